@@ -1,32 +1,36 @@
-# make help lists the targets. Everything needs Go only; the demo and some tests need /dev/fuse too.
+# make help lists the targets. Everything needs Go only; mounts need /dev/fuse too.
 
 STATICCHECK := go run honnef.co/go/tools/cmd/staticcheck@v0.8.2
-GOTESTSUM   := go run gotest.tools/gotestsum@v1.13.0
 PROGRAMS    := ./cmd/dfsnode ./cmd/dfsmount ./cmd/dfs
 
 # With these two settings, all builds and tests share the build cache.
 export GOFLAGS     := $(GOFLAGS) -trimpath
 export CGO_ENABLED := 0
 
-.PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
+.PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' Makefile)
 
 help: ## list the targets
-	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 16
+	@sed -n 's/^\([a-z0-9-]*\):.*## /\1\t/p' Makefile | expand -t 16
 
-build: ## static binaries into ./bin
+# If the installed Go is too old, .ci/toolchain puts a newer one there.
+export PATH := $(CURDIR)/bin/_go/bin:$(PATH)
+toolchain:
+	@.ci/toolchain
+
+build: toolchain ## static binaries into ./bin
 	go build -ldflags '-s -w' -o bin/ $(PROGRAMS)
 
 PREFIX ?= /usr/local
 install: build ## programs, mount helper, manual pages and units into DESTDIR/PREFIX
 	PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' .packaging/install
 
-packages: ## .deb and .rpm for amd64 and arm64 into ./dist
+packages: toolchain ## .deb and .rpm for amd64 and arm64 into ./dist
 	.packaging/build
 
 DIST ?= dist
 ARCH ?= $(shell go env GOARCH)
 VERSION = $(shell .packaging/version)
-image: ## container image for ARCH into ./dist; needs no Docker
+image: toolchain ## container image for ARCH into ./dist; needs no Docker
 	GOARCH=$(ARCH) go build -ldflags '-s -w' -o '$(DIST)/programs/' $(PROGRAMS)
 	go -C .packaging/image run . -programs '$(abspath $(DIST))/programs' -arch $(ARCH) -version $(VERSION) \
 		-o '$(abspath $(DIST))/dfs-$(VERSION)-$(ARCH).tar'
@@ -47,58 +51,55 @@ ISOLATE = -exec "'$(CURDIR)/.ci/isolate'"
 # The tests use the programs in ./bin.
 HARNESS = HARNESS_PROGRAMS='$(CURDIR)/bin'
 
-# TEST prints the result of each package when it has ended, and then the slowest and the failed tests.
-# A target that uses it depends on build. With STRICT=1, a skipped test is a failure.
-TEST = $(SCRATCH) $(HARNESS) $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --jsonfile bin/$@.json \
-	--post-run-command "sh -c '.ci/slowest bin/$@.json; .ci/failures bin/$@.json'" \
-	-- $(ISOLATE) -count=1 -vet=off -ldflags '-s -w' -timeout 25m
-NO_SKIPS = @[ -z "$(STRICT)" ] || ! grep '"Action":"skip".*"Test":' bin/$@.json || { echo "tests were skipped"; exit 1; }
+# The tests are sorted into tiers; see test/tier. A target that runs one depends on build.
+# With STRICT=1, a skipped test is a failure.
+TEST_FLAGS = $(ISOLATE) -count=1 -vet=off -ldflags '-s -w' -timeout 25m
+TIER       = @$(SCRATCH) $(HARNESS) GOGC=400 go run ./test/run $(1) $(TEST_FLAGS)
+GO_TEST    = $(SCRATCH) $(HARNESS) go test $(TEST_FLAGS)
 
-# These tests of test/e2e build an earlier release or a foreign program, which takes minutes the first time.
-WITH_RELEASE := TestRollingUpgrade_|TestUpgradedCluster_|TestMountOfALostCluster_
-WITH_CSI_SANITY := TestCSI_PassesTheConformanceTests
-WITH_JUMPS := TestExpiredCertificate_FailsCalls|TestClocksThatJump
+# Many tests wait for most of the time, so more of them run than there are processors.
+JOBS = $(shell expr $$(nproc) + 2)
 
-# This one needs all of two processors for minutes.
-CROWD := TestThousandSessions_
+test: build ## unit tests, the simulation and one real cluster; for each change
+	$(call TIER,short) -p $(JOBS) -parallel 8
 
-# This one bounds the time of an election, which is longer by design while the machine is busy.
-ALONE := TestLeaderCutOff_IsLeftSoon
+test-slow: build ## unit tests that take seconds each, and more seeds of the simulation
+	$(call TIER,slow) -p $(JOBS) -parallel 4
 
-# Most tests wait for most of the time, so more of them run than there are processors. Packages that take long start first.
-# Those of test/e2e also wait until the processors have time; see harness.Parallel. So they run after the other
-# packages: beside them, their time-out would count the compiler and all other tests, too.
-test: build ## all tests, apart from those of compat, test-install, test-systemd, test-kubernetes, gateways and jumps
-	$(TEST) -run '$(ALONE)' ./test/e2e
-	$(NO_SKIPS)
-	$(TEST) -p 4 -parallel 10 ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./fs/lease ./raftmeta/state \
-		./test/inprocess $$(go list ./... | grep -vE 'test/(e2e|compat|install|gateways)$$')
-	$(NO_SKIPS)
-	$(TEST) -parallel 10 -skip '$(ALONE)|$(CROWD)|$(WITH_RELEASE)|$(WITH_CSI_SANITY)|$(WITH_JUMPS)' ./test/e2e
-	$(NO_SKIPS)
+test-encrypted: build ## the unit tests of the stored metadata once more, with encryption
+	DFS_TEST_ENCRYPTION=1 $(GO_TEST) -run . ./raftmeta ./raftmeta/internal/machine ./raftmeta/storage/...
+
+# Compiling comes first, so that it does not count against the time-outs of running clusters.
+test-e2e: build ## real clusters and mounts, with one round of chaos and torture; most need root
+	go list -test -deps -export ./test/... >/dev/null
+	$(call TIER,e2e) -p 2 -parallel 6
+
+test-timing: build ## upper bounds on real time, one test at a time; needs a quiet machine
+	$(call TIER,timing) -p 1 -parallel 1
 
 compat: build ## today's programs keep the data and the interfaces of each release; needs the git history
-	$(TEST) -parallel 4 ./test/compat
-	$(NO_SKIPS)
-	$(TEST) -parallel 4 -run '$(WITH_RELEASE)' ./test/e2e
-	$(NO_SKIPS)
+	$(call TIER,compat) -p 1 -parallel 4
 
-test-install: build ## install the package, the image and a clone, and run a cluster with each; needs root
-	$(TEST) -parallel 4 -skip 'TestSystemd|TestKubernetesCluster' ./test/install
-	$(NO_SKIPS)
-	$(TEST) -run '$(WITH_CSI_SANITY)' ./test/e2e
-	$(NO_SKIPS)
+test-install: build ## the package, the image, a clone, CSI, Samba and NFS-Ganesha; needs root and the packages in .ci/run
+	$(call TIER,install) -p 1 -parallel 4
+
+test-soak: build machines ## the tests that CI has no time for; needs root, Debian 12 and micromamba
+	$(call TIER,soak) -p 1 -parallel 4 -timeout 2h
+
+# Searches use a new seed, unless one is given; see test/dice.
+NEW_SEED := $(shell date +%s)
+soak torture upgrades crashes databases powercut chaos bitrot deadnode: export TEST_SEED ?= $(NEW_SEED)
+
+soak: ## search with new seeds, and run all that CI has no time for; takes hours; TEST_SEED repeats a run
+	$(MAKE) -j 1 --keep-going TEST_SEED=$(TEST_SEED) CYCLES=30 test test-slow test-encrypted test-e2e compat test-soak \
+		sim torture chaos powercut bitrot deadnode upgrades crashes databases absence kernels fuzz planted
 
 test-systemd: build machines ## follow docs/systemd.md with the package, in three containers and in qemu; needs root and Debian 12
-	$(TEST) -run TestSystemd ./test/install
-	$(NO_SKIPS)
+	$(GO_TEST) -v -run TestSystemd ./test/install
 
 test-kubernetes: build machines ## follow docs/kubernetes.md with three kubelets; needs root, Debian 12 and micromamba
 	@command -v micromamba >/dev/null || { echo "install micromamba: it fetches Kubernetes from conda-forge"; exit 1; }
-	$(TEST) -timeout 1h -run TestKubernetesCluster ./test/install
-	$(NO_SKIPS)
-	$(TEST) -run '$(CROWD)' ./test/e2e
-	$(NO_SKIPS)
+	$(GO_TEST) -v -timeout 1h -run TestKubernetesCluster ./test/install
 
 # Installs what boots containers and virtual machines.
 machines:
@@ -106,32 +107,21 @@ machines:
 		apt-get -qq -y --no-install-recommends install systemd-container mmdebstrap qemu-system-x86 busybox-static nftables iproute2; }
 
 gateways: build ## Samba and NFS-Ganesha on two gateways, with real clients and smbtorture; needs root and the packages in .ci/run
-	$(TEST) -parallel 4 ./test/gateways
-	$(NO_SKIPS)
-
-gateways-short: build ## the same without smbtorture, in half a minute
-	$(TEST) -parallel 4 -skip TestSmbtorture ./test/gateways
-	$(NO_SKIPS)
-
-# These packages start processes, or take more than a few seconds.
-SLOW := test/[^a]|raftmeta$$|raftmeta/consensus$$|cluster/internal/(rpc|gossip)$$|fs/lease$$|raftmeta/state$$|blob/replica$$|blob/badgerstore$$|fs/vfs$$|cmd/dfsnode/node$$|cmd/dfs/backup$$
-
-quick: format vet ## fast tests for the edit loop, in less than a minute; results of unchanged packages are cached
-	go test -p 4 $$(go list ./... | grep -vE '$(SLOW)')
+	$(GO_TEST) -v -parallel 4 -run . ./test/gateways
 
 # The packages in which goroutines share state.
 CONCURRENT := fs/vfs|fs/fusefs|fs/lock|raftmeta(/(internal|consensus|leader|leases|changes|metarpc)|$$)|blob/(replica|disks|diskcache)|cluster
 RACED = $$(go list ./... | grep -E '^dfs/($(CONCURRENT))')
 
-race: ## the packages with concurrency, under the race detector; needs a C compiler
-	$(SCRATCH) CGO_ENABLED=1 go test $(ISOLATE) -race -count=1 -vet=off -p 4 -timeout 25m ./raftmeta ./fs/vfs $(RACED)
+race: toolchain ## the packages with concurrency, under the race detector; needs a C compiler
+	$(SCRATCH) CGO_ENABLED=1 go test $(ISOLATE) -race -run . -count=1 -vet=off -p 4 -timeout 25m ./raftmeta ./fs/vfs $(RACED)
 
 # Compiles what race needs into the build cache.
 race-build:
 	CGO_ENABLED=1 go list -race -test -deps -export $(RACED) >/dev/null
 
 FUZZTIME ?= 60s
-fuzz: ## every fuzz target for FUZZTIME each; their seeds are part of the tests
+fuzz: toolchain ## every fuzz target for FUZZTIME each; their seeds are part of the tests
 	@grep -rho --include=*_test.go -H 'func Fuzz[A-Za-z_]*' cmd fs cluster blob raftmeta | sed 's/func //' | sort | \
 	while IFS=: read -r file target; do \
 		echo "$$target in $$(dirname $$file)"; \
@@ -139,78 +129,75 @@ fuzz: ## every fuzz target for FUZZTIME each; their seeds are part of the tests
 	done
 
 TORTURE ?= 200000
-torture: ## three mounts, random operations, locks and faults, for TORTURE operations; about half an hour
-	go test -count=1 -run 'TestTorture_.*AsOneMachine' -v -timeout 3h ./test/e2e -torture.ops $(TORTURE)
+torture: toolchain ## three mounts, random operations, locks and faults, for TORTURE operations; about half an hour
+	go test -count=1 -run 'TestTorture_.*AsOneMachine' -v -timeout 3h ./test/e2e/coherence -torture.ops $(TORTURE)
 
 CYCLES ?= 200
-TAKEOVERS = $(SCRATCH) go test -count=1 -run TestTakeoversUnderLoad -v -timeout 3h ./test/e2e -takeover.nodes 3 -takeover.postgres
+TAKEOVERS = $(SCRATCH) go test -count=1 -run TestTakeoversUnderLoad -v -timeout 3h ./test/e2e/mounts -takeover.nodes 3 -takeover.postgres
 
-upgrades: ## upgrade a mount CYCLES times under PostgreSQL, tar, tail -F, a mapping and locks; needs root and Debian's postgresql
+upgrades: toolchain ## upgrade a mount CYCLES times under PostgreSQL, tar, tail -F, a mapping and locks; needs root and Debian's postgresql
 	$(TAKEOVERS) -takeover.upgrades $(CYCLES) -takeover.kills 0
 
-crashes: ## kill a mount's worker CYCLES times under the same load
+crashes: toolchain ## kill a mount's worker CYCLES times under the same load
 	$(TAKEOVERS) -takeover.upgrades 0 -takeover.kills $(CYCLES)
 
-databases: ## PostgreSQL and SQLite keep their rows through CYCLES kills of the worker and 20 ended sessions
+databases: toolchain ## PostgreSQL and SQLite keep their rows through CYCLES kills of the worker and 20 ended sessions
 	$(TAKEOVERS) -run TestDatabases_Keep -takeover.kills $(CYCLES) -takeover.ends 20
 
 ABSENCE ?= 10m
-absence: ## stop mounts with unsynced files for ABSENCE, and check that nothing is lost
+absence: toolchain ## stop mounts with unsynced files for ABSENCE, and check that nothing is lost
 	$(SCRATCH) go test -count=1 -run 'NobodyNeedsIt|SurvivesARestartOfTheCluster|MountThatIsAway' -v -parallel 4 -timeout 0 \
-		./test/e2e -absence $(ABSENCE)
-
-jumps: ## let certificates expire and clocks jump by years; builds programs with another clock; about eight minutes
-	$(SCRATCH) go test -count=1 -run '$(WITH_JUMPS)' -v -timeout 30m ./test/e2e -jumps
+		./test/e2e/sessions -absence $(ABSENCE)
 
 SEED   ?= 0
 GIB    ?= 2
 CHAOS  = $(SCRATCH) go test $(ISOLATE) -count=1 -v -timeout 0 ./test/chaos -cycles=$(CYCLES) -seed=$(SEED) -fault='$(FAULT)' -gib=$(GIB)
 
 OPS ?= 1000000
-sim: ## simulate mounts under faults, for OPS operations on new seeds; SEED or PLAN repeats and shrinks a failure
+sim: toolchain ## simulate mounts under faults, for OPS operations on new seeds; SEED or PLAN repeats and shrinks a failure
 	$(SCRATCH) go run ./test/sim -ops $(OPS) -seed $(SEED) -plan '$(PLAN)'
 
-powercut: ## cut the power of all nodes CYCLES times, and check that nothing synced is lost; needs root
+powercut: toolchain ## cut the power of all nodes CYCLES times, and check that nothing synced is lost; needs root
 	$(CHAOS) -run TestPowerCut
 
-chaos: ## CYCLES rounds with random faults, as many with operators' tasks, and the same check; needs root; SEED repeats the faults of a run, FAULT=killed selects some
+chaos: toolchain ## CYCLES rounds with random faults, as many with operators' tasks, and the same check; needs root; SEED repeats the faults of a run, FAULT=killed selects some
 	$(CHAOS) -run TestChaos
 
-bitrot: ## flip CYCLES single bits in each kind of file that a node stores, one after the other; needs root; FAULT=log selects a kind
+bitrot: toolchain ## flip CYCLES single bits in each kind of file that a node stores, one after the other; needs root; FAULT=log selects a kind
 	$(CHAOS) -run TestBitrot
 
-deadnode: ## kill one of five nodes for good while writers work, with GIB of data, and measure how long the others copy it
+deadnode: toolchain ## kill one of five nodes for good while writers work, with GIB of data, and measure how long the others copy it
 	$(CHAOS) -run TestDeadNode
 
-kernels: ## boot Debian's Linux 6.1 and 6.12 in qemu, and run the coherence, mapping, lock, SQLite and takeover tests there
+kernels: toolchain ## boot Debian's Linux 6.1 and 6.12 in qemu, and run the coherence, mapping, lock, SQLite and takeover tests there
 	.ci/kernels
 
-planted: ## plant bugs that lose data, one after the other, and see that the tests fail; about a quarter of an hour
+planted: toolchain ## plant bugs that lose data, one after the other, and see that the tests fail; about a quarter of an hour
 	$(SCRATCH) go run ./test/planted
 
 # The tests of other programs leave processor time unused, and the analysis gets that.
 check: ## what CI runs
-	$(MAKE) STRICT=1 format tidy generated test
+	$(MAKE) -j 1 STRICT=1 test format tidy generated test-slow test-encrypted test-timing test-e2e
 	$(MAKE) -j 2 check-others check-source
 	$(MAKE) race
 	.ci/kernels -short
 
 check-others:
-	$(MAKE) -j 1 STRICT=1 compat test-install gateways-short
+	$(MAKE) -j 1 STRICT=1 compat test-install
 
 check-source:
 	nice -n 19 $(MAKE) -j 1 vet staticcheck race-build
 
-format:
+format: toolchain
 	@bad=$$(gofmt -l cmd fs cluster blob raftmeta test); if [ -n "$$bad" ]; then echo "not formatted by gofmt:" $$bad; exit 1; fi
 
-tidy:
+tidy: toolchain
 	go mod tidy -diff
 
-vet:
+vet: toolchain
 	go vet ./...
 
-staticcheck:
+staticcheck: toolchain
 	$(STATICCHECK) ./...
 
 # A part of it, and more systems: make bench BENCH="-settings one,three" SYSTEMS="old=../old/bin nfs=/mnt/a,/mnt/b,/mnt/c"
@@ -226,7 +213,7 @@ bench-compare: build ## time and processor time of this tree, divided by those o
 	go build -o bin/compare ./test/bench/compare
 	bin/compare -systems dfs -settings fixed -rounds 5 $(BENCH) '$(RELEASE)=bin/_release/bin'
 
-microbench: ## benchmarks of single packages
+microbench: toolchain ## benchmarks of single packages
 	go test -run '^$$' -bench . -benchtime 2s $$(go list ./... | grep -v /test/bench)
 
 # GENERATE writes the Go code of the .proto files below the directory $(1). The plug-ins are built into ./bin.
@@ -237,10 +224,10 @@ define GENERATE
 		$(wildcard */*pb/*.proto)
 endef
 
-generate: ## Go code from the .proto files; needs protoc
+generate: toolchain ## Go code from the .proto files; needs protoc
 	$(call GENERATE,.)
 
-generated:
+generated: toolchain
 	rm -rf bin/_generated && mkdir -p bin/_generated
 	$(call GENERATE,bin/_generated)
 	@cd bin/_generated && for f in $$(find . -name '*.go'); do \

@@ -2,6 +2,9 @@ module dfs
 
 go 1.26.0
 
+// The demo mounts a filesystem there.
+ignore ./mnt
+
 require (
 	filippo.io/age v1.3.2
 	github.com/anishathalye/porcupine v1.3.1

@@ -11,6 +11,7 @@ import (
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/test/dice"
 )
 
 func randomBytes(n int, seed uint64) []byte {
@@ -51,7 +52,7 @@ func rangeOf(b *blob.Blob, off, n uint32) *blob.Range {
 }
 
 func TestRangeVerify_YieldsTheBytesAskedFor(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		length := rapid.IntRange(1, 4*blob.ChunkSize).Draw(t, "length")
 		off := rapid.IntRange(0, length-1).Draw(t, "off")
 		n := rapid.IntRange(1, length-off).Draw(t, "n")

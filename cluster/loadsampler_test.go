@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster/internal/clustertest"
+	"dfs/test/must"
 )
 
 func TestSampler_SmoothsCPUAndKeepsValuesThatItCannotMeasure(t *testing.T) {
@@ -57,7 +58,7 @@ func TestSampler_SmoothsCPUAndKeepsValuesThatItCannotMeasure(t *testing.T) {
 func TestSampler_MeasuresThisMachine(t *testing.T) {
 	s := StartSampler(t.TempDir(), clustertest.Log(t))
 	defer s.Close()
-	clustertest.Eventually(t, 5*time.Second, "memory and disk are measured", func() bool {
+	must.Happen(t, 5*time.Second, "memory and disk are measured", func() bool {
 		l := s.Load()
 		return l.Memory > 0 && l.Memory < 1 && l.DiskTotalBytes > 0 && l.DiskFreeBytes <= l.DiskTotalBytes &&
 			l.CPU >= 0 && l.CPU <= 1

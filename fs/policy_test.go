@@ -6,6 +6,7 @@ import (
 	"pgregory.net/rapid"
 
 	"dfs/fs"
+	"dfs/test/dice"
 )
 
 // The state machine joins the policies of files in any order, and some of them more than once.
@@ -16,7 +17,7 @@ func TestPolicyJoin_DependsOnNeitherOrderNorRepetition(t *testing.T) {
 			Placement: rapid.SampledFrom([]string{"", "a", "b", "a,b", "b,c"}).Draw(t, name),
 			Compress:  rapid.SampledFrom([]string{"", "on", "off"}).Draw(t, name)}
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		a, b, c, n := draw(t, "a"), draw(t, "b"), draw(t, "c"), rapid.IntRange(1, fs.PolicyReplicasMax).Draw(t, "replicas")
 		ab := a.Join(b, n)
 		if ab != b.Join(a, n) || ab != ab.Join(a, n) || ab != ab.Join(b, n) || ab.Join(c, n) != a.Join(b.Join(c, n), n) {

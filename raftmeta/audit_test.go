@@ -11,6 +11,7 @@ import (
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
+	"dfs/test/must"
 )
 
 func TestAuditor_ReadsTheWholeMetadata(t *testing.T) {
@@ -75,7 +76,7 @@ func TestCheckAndExplain_KnowWhatOnlySnapshotsHave(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		c.eventually("the cluster has the newest level", func() bool { return c.level(n.cfg.ID) == state.NewestLevel })
+		must.Happen(c.t, waitMax, "the cluster has the newest level", func() bool { return c.level(n.cfg.ID) == state.NewestLevel })
 		snapshot("before")
 		id := fs.BlobID{Session: s.ID, Counter: 9}
 		dir := fs.Create{Parent: fs.RootIno, Name: "d", Ino: s.next, Type: fs.TypeDir}

@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 // A restarted node must know the members at once, and replay only what its state has not applied: the
@@ -124,7 +125,7 @@ func TestStatus_SaysWhatWasChangedLast(t *testing.T) {
 			t.Fatalf("%+v, %v", status, err)
 		}
 		for _, id := range c.ids() {
-			c.eventually("all nodes have the last change", func() bool { return c.node(id).store.State.Applied() >= status.Changed })
+			must.Happen(c.t, waitMax, "all nodes have the last change", func() bool { return c.node(id).store.State.Applied() >= status.Changed })
 		}
 	})
 }

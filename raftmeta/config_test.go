@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 func TestConfig_IsChecked(t *testing.T) {
@@ -70,7 +71,7 @@ func TestSnapshots_AreTakenByThemselvesAndBoundTheLog(t *testing.T) {
 		for range 60 {
 			c.must(n, s.tx(setBigXattr(file.Ino)))
 		}
-		c.eventually("the log is cut", func() bool {
+		must.Happen(c.t, waitMax, "the log is cut", func() bool {
 			first, err := n.store.Log.FirstIndex()
 			last, err2 := n.store.Log.LastIndex()
 			return err == nil && err2 == nil && first > 20 && last-first < 40

@@ -18,6 +18,9 @@ import (
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/internal/testfiles"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/dice"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 const crashDir = "RAFTMETA_CRASH_DIR" // tells the test binary that it is the victim
@@ -25,6 +28,7 @@ const crashDir = "RAFTMETA_CRASH_DIR" // tells the test binary that it is the vi
 // TestKill9_LosesNothingAcknowledged kills a node repeatedly while it works. Afterwards everything
 // that it acknowledged must be there, and its state must be the one that results from its log.
 func TestKill9_LosesNothingAcknowledged(t *testing.T) {
+	tier.Slow.Test(t)
 	if dir := os.Getenv(crashDir); dir != "" {
 		crashVictim(t, dir)
 		return
@@ -41,7 +45,7 @@ func TestKill9_LosesNothingAcknowledged(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		want := acked + 150 + rand.IntN(200)
+		want := acked + 150 + dice.N(200)
 		lines := bufio.NewScanner(out)
 		for acked < want && lines.Scan() {
 			if _, err := fmt.Sscanf(lines.Text(), "acked %d", &acked); err != nil && strings.Contains(lines.Text(), "FAIL") {
@@ -89,7 +93,7 @@ func crashVictim(t *testing.T, dir string) {
 		}
 	}
 	var s fs.Session
-	eventually(t, "a session is open", func() bool {
+	must.Happen(t, waitMax, "a session is open", func() bool {
 		s, err = n.OpenSession(t.Context(), fs.Mount{})
 		return err == nil
 	})
@@ -135,7 +139,7 @@ func reopenVictim(t *testing.T, dir string) victimState {
 			t.Error(err)
 		}
 	}()
-	eventually(t, "it leads again", n.IsLeader)
+	must.Happen(t, waitMax, "it leads again", n.IsLeader)
 	st, err := n.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
+	"dfs/test/must"
 )
 
 // checkpointAt is a state of one key.
@@ -45,7 +46,7 @@ func corrupt(t *testing.T, n *Node) {
 // stopped waits until a node has stopped by itself, and returns the error.
 func (c *testCluster) stopped(n *Node) (err error) {
 	c.t.Helper()
-	c.eventually(fmt.Sprintf("%s has stopped", n.cfg.ID), func() bool {
+	must.Happen(c.t, waitMax, fmt.Sprintf("%s has stopped", n.cfg.ID), func() bool {
 		select {
 		case err = <-n.Failed():
 			return true
@@ -83,7 +84,7 @@ func TestDivergedNode_StopsAndIsRebuilt(t *testing.T) {
 				}
 				c.retry(s.tx(s.create("c")))
 				c.converge()
-				c.eventually("the rebuilt state is found to be right", func() bool { return again.divergence.rebuilt.Load() == 0 })
+				must.Happen(c.t, waitMax, "the rebuilt state is found to be right", func() bool { return again.divergence.rebuilt.Load() == 0 })
 			})
 		})
 	}
@@ -139,7 +140,7 @@ func TestDivergedNode_AnswersTheHeartbeatBeforeItWritesToTheDisk(t *testing.T) {
 		t.Error("the answer waited for a file")
 	}
 	n.loops.Go(n.divergence.handleVerdicts)
-	eventually(t, "the verdict is handled", written)
+	must.Happen(t, waitMax, "the verdict is handled", written)
 	n.cancel()
 	n.loops.Wait()
 }
@@ -214,7 +215,7 @@ func TestDivergedNode_WithoutAMajorityIsReported(t *testing.T) {
 		c.converge()
 		corrupt(t, c.follower())
 		c.must(c.leader(), s.tx(s.create("b")))
-		c.eventually("the status says so", func() bool {
+		must.Happen(c.t, waitMax, "the status says so", func() bool {
 			status, err := c.leader().Status(t.Context())
 			return err == nil && slices.Equal(status.Differing, []fs.NodeID{"n1", "n2"})
 		})

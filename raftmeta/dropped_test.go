@@ -11,6 +11,8 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 func isDropped(err error) bool {
@@ -55,7 +57,7 @@ func (c *testCluster) forget(s *testSession, unnoticed, elect bool) {
 	if elect {
 		c.leader()
 		c.setCut("n1", true)
-		c.eventually("there is no leader", func() bool { return !c.node("n1").isRaftLeader() && !c.node("n2").isRaftLeader() })
+		must.Happen(c.t, waitMax, "there is no leader", func() bool { return !c.node("n1").isRaftLeader() && !c.node("n2").isRaftLeader() })
 		c.setCut("n1", false)
 	}
 	for i := range 10 {
@@ -80,7 +82,7 @@ func (c *testCluster) mustHave(name string) {
 func (c *testCluster) mustElectNobody(a, b *Node) {
 	c.t.Helper()
 	end := time.Now().Add(10 * fast.Heartbeat)
-	c.eventually("the rounds are over", func() bool {
+	must.Happen(c.t, waitMax, "the rounds are over", func() bool {
 		if a.isRaftLeader() || b.isRaftLeader() {
 			c.t.Fatal("the old copy has elected a leader")
 		}
@@ -99,7 +101,7 @@ func TestRestoredVoter_ElectsNoLeaderThatLacksCommittedEntries(t *testing.T) {
 		}
 		c.start("n1")
 		c.mustHave("acked9")
-		c.eventually("n2 has caught up", func() bool { return !n2.Restored() })
+		must.Happen(c.t, waitMax, "n2 has caught up", func() bool { return !n2.Restored() })
 		c.converge()
 		c.stop("n1")
 		c.stop("n2")
@@ -148,12 +150,13 @@ func TestRestoredVoters_ElectALeaderWhenAllAnswer(t *testing.T) {
 		}
 		c.mustHave("f")
 		for _, id := range ids {
-			c.eventually("no node is restored any more", func() bool { return !c.node(id).Restored() })
+			must.Happen(c.t, waitMax, "no node is restored any more", func() bool { return !c.node(id).Restored() })
 		}
 	})
 }
 
 func TestDroppedEntries_TheNodeThatHasThemKeepsThem(t *testing.T) {
+	tier.Slow.Test(t)
 	for name, o := range map[string]struct {
 		later                      int // entries in the new history
 		snapshot, stateless, elect bool

@@ -7,6 +7,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/space"
+	"dfs/test/must"
 )
 
 func TestFullDisk_OfOneMemberStopsGrowthOnly(t *testing.T) {
@@ -21,7 +22,7 @@ func TestFullDisk_OfOneMemberStopsGrowthOnly(t *testing.T) {
 		follower := c.follower().cfg.ID
 		c.report(fs.NodeInfo{ID: follower, State: fs.NodeAlive, Load: fs.Load{MetaFull: true}})
 		refused := s.tx(s.create("b"))
-		c.eventually("growth is refused", func() bool {
+		must.Happen(c.t, waitMax, "growth is refused", func() bool {
 			r, err := n.Commit(c.ctx(), refused)
 			if err != nil {
 				t.Fatal(err)
@@ -44,7 +45,7 @@ func TestFullDisk_OfOneMemberStopsGrowthOnly(t *testing.T) {
 		}
 
 		c.report(fs.NodeInfo{ID: follower, State: fs.NodeDead, Load: fs.Load{MetaFull: true}})
-		c.eventually("a dead member does not count", func() bool {
+		must.Happen(c.t, waitMax, "a dead member does not count", func() bool {
 			r, err := n.Commit(c.ctx(), s.tx(s.create("d")))
 			return err == nil && r.Err == fs.CodeOK
 		})
@@ -68,7 +69,7 @@ func TestFullDisk_TakesDataThatWasAcceptedBefore(t *testing.T) {
 		c.must(n, s.tx(file))
 
 		c.report(fs.NodeInfo{ID: follower, State: fs.NodeAlive, Load: fs.Load{MetaFull: true, MetaFreeBytes: 10 << 20}})
-		c.eventually("the leader knows", func() bool { _, full, _ := n.probe().LogSpace(); return full })
+		must.Happen(c.t, waitMax, "the leader knows", func() bool { _, full, _ := n.probe().LogSpace(); return full })
 		if got, err := n.Commit(c.ctx(), s.tx(s.create("b"))); err != nil || got.Err != fs.CodeNoSpace {
 			t.Errorf("a new file: %+v, %v", got, err)
 		}
@@ -82,7 +83,7 @@ func TestFullDisk_TakesDataThatWasAcceptedBefore(t *testing.T) {
 		}
 
 		c.report(fs.NodeInfo{ID: follower, State: fs.NodeAlive, Load: fs.Load{MetaFull: true}})
-		c.eventually("the leader knows", func() bool { _, _, empty := n.probe().LogSpace(); return empty })
+		must.Happen(c.t, waitMax, "the leader knows", func() bool { _, _, empty := n.probe().LogSpace(); return empty })
 		if got, err := n.Commit(c.ctx(), s.tx(write(file.Ino, "too much"))); err != nil || got.Err != fs.CodeNoSpace {
 			t.Errorf("data for which there is no room at all: %+v, %v", got, err)
 		}
@@ -103,19 +104,19 @@ func TestFullDisk_RefusesNoDataWhileAMemberCatchesUp(t *testing.T) {
 		c.retry(s.tx(much...)) // on a busy machine, so large an entry may cost the leader its leadership
 		n, follower := c.leader(), c.follower().cfg.ID
 		c.report(fs.NodeInfo{ID: follower, State: fs.NodeAlive, Load: fs.Load{MetaFreeBytes: 1 << 20}})
-		c.eventually("the leader knows", func() bool { left, _, _ := n.probe().LogSpace(); return left <= 0 })
+		must.Happen(c.t, waitMax, "the leader knows", func() bool { left, _, _ := n.probe().LogSpace(); return left <= 0 })
 		flush, create := s.tx(write(file.Ino, "accepted")), s.tx(s.create("b"))
 		for _, tx := range []*fs.Tx{flush, create} {
 			if got, err := n.Commit(c.ctx(), tx); !errors.Is(err, fs.ErrUnavailable) {
 				t.Errorf("while a member catches up: %+v, %v", got, err)
 			}
 		}
-		c.eventually("mounts are told not to accept more, since the member does not catch up", func() bool {
+		must.Happen(c.t, waitMax, "mounts are told not to accept more, since the member does not catch up", func() bool {
 			_, full, _ := n.probe().LogSpace()
 			return full && n.probe().Event().Limits
 		})
 		c.report(fs.NodeInfo{ID: follower, State: fs.NodeAlive, Load: fs.Load{MetaFreeBytes: 100 << 20}})
-		c.eventually("the leader knows", func() bool {
+		must.Happen(c.t, waitMax, "the leader knows", func() bool {
 			left, full, _ := n.probe().LogSpace()
 			return left > space.Accepted/2 && !full
 		})

@@ -11,6 +11,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 func TestClose_HandsLeadershipOverAtOnce(t *testing.T) {
@@ -32,7 +33,7 @@ func TestClose_HandsLeadershipOverAtOnce(t *testing.T) {
 			t.Fatalf("nobody leads in term %d right after the old leader of term %d has closed", term+1, term)
 		}
 		for _, id := range ids {
-			c.eventually(fmt.Sprintf("%s follows the next leader", id), func() bool {
+			must.Happen(c.t, waitMax, fmt.Sprintf("%s follows the next leader", id), func() bool {
 				_, leader := c.node(id).raft.Load().LeaderWithID()
 				return leader == c.node(ids[next]).server
 			})

@@ -24,7 +24,11 @@ import (
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 	"dfs/test/arch"
+	"dfs/test/must"
 )
+
+// waitMax is how long a test waits for a condition.
+const waitMax = 20 * time.Second
 
 // testCluster is a cluster of nodes in one process, for use in simnet.Test. A test can cut nodes off
 // from the network.
@@ -87,14 +91,14 @@ func (c *testCluster) found(n int, init command.Init) {
 		if members := leader.roster.Members(); len(members) != n {
 			t.Fatalf("the leader knows the members %v", members)
 		}
-		c.eventually("all nodes follow the leader, and it knows that", func() bool {
+		must.Happen(c.t, waitMax, "all nodes follow the leader, and it knows that", func() bool {
 			r, _ := c.leader().leader.get()
 			return r != nil && !slices.ContainsFunc(c.ids(), func(id fs.NodeID) bool {
 				applied, _ := c.node(id).progress.Now()
 				return applied == 0 || !r.members.Replies(id)
 			})
 		})
-		c.eventually("the first quota scan is over, so that only the test changes the state", func() bool {
+		must.Happen(c.t, waitMax, "the first quota scan is over, so that only the test changes the state", func() bool {
 			var scanning bool
 			err := c.leader().local(func(s *storage.ReadView) (err error) {
 				scanning, err = s.QuotaScanning()
@@ -289,7 +293,7 @@ func (c *testCluster) node(id fs.NodeID) *Node {
 func (c *testCluster) leader() *Node {
 	c.t.Helper()
 	var leader *Node
-	c.eventually("there is a leader", func() bool {
+	must.Happen(c.t, waitMax, "there is a leader", func() bool {
 		for _, id := range c.ids() {
 			c.mu.Lock()
 			n, cut := c.nodes[id], c.cut[id]
@@ -323,23 +327,6 @@ func (c *testCluster) ctx() context.Context { return c.t.Context() }
 
 // pollPause is the time between two checks of a condition.
 const pollPause = 5 * time.Millisecond
-
-// eventually polls until cond returns true.
-func (c *testCluster) eventually(what string, cond func() bool) {
-	c.t.Helper()
-	eventually(c.t, what, cond)
-}
-
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
-	for !cond() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within 20 s: %s", what)
-		}
-		time.Sleep(pollPause)
-	}
-}
 
 // session opens a session and allocates inode numbers for it.
 type testSession struct {
@@ -391,7 +378,7 @@ func (c *testCluster) must(n *Node, tx *fs.Tx) *fs.TxResult {
 func (c *testCluster) retry(tx *fs.Tx) *fs.TxResult {
 	c.t.Helper()
 	var result *fs.TxResult
-	c.eventually("the transaction is decided", func() bool {
+	must.Happen(c.t, waitMax, "the transaction is decided", func() bool {
 		r, err := c.leader().Commit(c.ctx(), tx)
 		if err != nil && !errors.Is(err, fs.ErrUnavailable) && !errors.Is(err, fs.ErrNotLeader) {
 			c.t.Fatal(err)
@@ -414,7 +401,7 @@ func (c *testCluster) converge() {
 	c.t.Helper()
 	leader := c.leader()
 	for _, id := range c.ids() {
-		c.eventually(fmt.Sprintf("%s has applied what %s has", id, leader.cfg.ID), func() bool {
+		must.Happen(c.t, waitMax, fmt.Sprintf("%s has applied what %s has", id, leader.cfg.ID), func() bool {
 			at, d := c.node(id).indexAndDigest(c.t)
 			leaderAt, want := leader.indexAndDigest(c.t)
 			if at == leaderAt && d != want {

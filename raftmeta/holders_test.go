@@ -12,6 +12,7 @@ import (
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/leader"
+	"dfs/test/must"
 )
 
 // storageWorld is a cluster whose members call Join again and again, like dfsnode, so that the leader
@@ -82,14 +83,14 @@ func TestManyMembers_SevenHoldTheMetadata(t *testing.T) {
 	simnet.Test(t, func(t *testing.T) {
 		w := newStorageWorld(t, nil)
 		w.add(1, 10)
-		w.eventually("five vote", func() bool { return len(voting(w.leader())) == 5 })
+		must.Happen(w.t, waitMax, "five vote", func() bool { return len(voting(w.leader())) == 5 })
 		if ids := w.holding(); len(ids) != 7 {
 			t.Errorf("%v hold the metadata, not seven members", ids)
 		}
 		if without := w.call(); len(without) != 3 {
 			t.Errorf("%v are told that they hold no metadata, not three members", without)
 		}
-		w.eventually("all members count for min-replicas, also those without metadata", func() bool {
+		must.Happen(w.t, waitMax, "all members count for min-replicas, also those without metadata", func() bool {
 			s, err := w.leader().Status(w.ctx())
 			return err == nil && len(s.Nodes) == 10 && !slices.ContainsFunc(s.Nodes, func(n fs.NodeStatus) bool { return !n.Storing })
 		})
@@ -110,11 +111,11 @@ func TestHolderThatIsGone_IsReplaced(t *testing.T) {
 	simnet.Test(t, func(t *testing.T) {
 		w := newStorageWorld(t, nil)
 		w.add(1, 9)
-		w.eventually("five vote", func() bool { return len(voting(w.leader())) == 5 })
+		must.Happen(w.t, waitMax, "five vote", func() bool { return len(voting(w.leader())) == 5 })
 		gone := w.holding()[slices.IndexFunc(w.holding(), func(id fs.NodeID) bool { return id != w.leader().cfg.ID })]
 		w.stop(gone)
 		w.alive(gone, fs.NodeDead)
-		w.eventually("another member has the metadata", func() bool {
+		must.Happen(w.t, waitMax, "another member has the metadata", func() bool {
 			w.call()
 			return len(w.holding()) == 7 && !w.holds(gone) && len(voting(w.leader())) == 5
 		})
@@ -123,13 +124,13 @@ func TestHolderThatIsGone_IsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.stop(removed)
-		w.eventually("the last member gets the metadata", func() bool {
+		must.Happen(w.t, waitMax, "the last member gets the metadata", func() bool {
 			w.call()
 			return len(w.holding()) == 7 && !w.holds(removed)
 		})
 		w.start(gone) // its old metadata is worth nothing
 		w.alive(gone, fs.NodeAlive)
-		w.eventually("the leader tells it so", func() bool { return slices.Contains(w.call(), gone) })
+		must.Happen(w.t, waitMax, "the leader tells it so", func() bool { return slices.Contains(w.call(), gone) })
 	})
 }
 
@@ -141,12 +142,12 @@ func TestTooManyHolders_Release(t *testing.T) {
 			w.wishes[nodeID(i)] = fs.MetadataAlways
 		}
 		w.add(1, 9)
-		w.eventually("all nine members of an old version hold the metadata", func() bool {
+		must.Happen(w.t, waitMax, "all nine members of an old version hold the metadata", func() bool {
 			w.call() // a node repeats Join until the leader has accepted it
 			return len(w.holding()) == 9
 		})
 		clear(w.wishes)
-		w.eventually("two have given up the metadata", func() bool {
+		must.Happen(w.t, waitMax, "two have given up the metadata", func() bool {
 			w.call()
 			return len(w.holding()) == 7 && len(voting(w.leader())) == 5
 		})
@@ -162,9 +163,9 @@ func TestUnwillingMembers_ReleaseTheMetadata(t *testing.T) {
 			}
 		})
 		w.add(1, 3)
-		w.eventually("all of three vote, because there are no others", func() bool { return len(voting(w.leader())) == 3 })
+		must.Happen(w.t, waitMax, "all of three vote, because there are no others", func() bool { return len(voting(w.leader())) == 3 })
 		w.add(3, 6)
-		w.eventually("only the willing hold the metadata", func() bool {
+		must.Happen(w.t, waitMax, "only the willing hold the metadata", func() bool {
 			w.call()
 			return slices.Equal(w.holding(), []fs.NodeID{nodeID(2), nodeID(3), nodeID(4), nodeID(5)})
 		})
@@ -178,14 +179,14 @@ func TestUnwillingMembers_LeaveOneAfterTheOther(t *testing.T) {
 		const release = time.Second
 		w := newStorageWorld(t, func(c *Config) { c.Voters, c.Timings.Release = 3, release })
 		w.add(1, 5)
-		w.eventually("three of five vote", func() bool { return len(voting(w.leader())) == 3 && len(w.holding()) == 5 })
+		must.Happen(w.t, waitMax, "three of five vote", func() bool { return len(voting(w.leader())) == 3 && len(w.holding()) == 5 })
 		for _, s := range w.leader().adapter.Servers() {
 			if s.Suffrage != raft.Voter {
 				w.wishes[consensus.NodeOf(s.ID)] = fs.MetadataNo
 			}
 		}
 		var left []time.Time
-		w.eventually("two have given up the metadata", func() bool {
+		must.Happen(w.t, waitMax, "two have given up the metadata", func() bool {
 			w.call()
 			for range 5 - len(w.holding()) - len(left) {
 				left = append(left, time.Now())
@@ -256,7 +257,7 @@ func TestMemberWithAFullDisk_DoesNotGetTheMetadata(t *testing.T) {
 			t.Error("its disk counts as space for the log, so new files are refused, and the trash is purged")
 		}
 		w.alive(full.ID, fs.NodeAlive)
-		w.eventually("it gets the metadata when there is space", func() bool { return len(w.call()) == 0 })
+		must.Happen(w.t, waitMax, "it gets the metadata when there is space", func() bool { return len(w.call()) == 0 })
 	})
 }
 

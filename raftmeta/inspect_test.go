@@ -8,13 +8,14 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 func TestRaftStatus_TellsOfEveryMemberAtTheLeader(t *testing.T) {
 	simnet.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.leader()
-		c.eventually("the leader knows the others' logs", func() bool {
+		must.Happen(c.t, waitMax, "the leader knows the others' logs", func() bool {
 			s, err := leader.Raft(c.ctx())
 			if err != nil || s.State != "leader" || !s.Quorum || s.Leader != leader.cfg.ID || s.Term == 0 ||
 				s.LastTerm == 0 || s.LastTerm > s.Term || s.First != 1 || s.Last < s.Commit || len(s.Servers) != 3 {
@@ -109,7 +110,7 @@ func TestRaft_OfANodeThatCaughtUpByASnapshotEndsWhereThatDoes(t *testing.T) {
 			t.Fatal(err)
 		}
 		n := c.start(late)
-		c.eventually("it has the snapshot", func() bool { return n.store.State.Applied() >= leader.store.State.Applied() })
+		must.Happen(c.t, waitMax, "it has the snapshot", func() bool { return n.store.State.Applied() >= leader.store.State.Applied() })
 		got, err := n.Raft(c.ctx())
 		if err != nil {
 			t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 func TestLeaderPartition_AcknowledgedWritesSurvive(t *testing.T) {
@@ -95,7 +96,7 @@ func TestReads_AreNeverStale(t *testing.T) {
 					n := c.leader()
 					written, read := acked.Load(), total()
 					c.setCut(n.cfg.ID, true)
-					c.eventually("another leader acknowledges writes and answers reads", func() bool {
+					must.Happen(c.t, waitMax, "another leader acknowledges writes and answers reads", func() bool {
 						return acked.Load() > written+20 && total() > read+25
 					})
 					c.setCut(n.cfg.ID, false)
@@ -218,7 +219,7 @@ func TestRetriedTransaction_HappensOnceOverLeaderChange(t *testing.T) {
 func decided(t *testing.T, n *Node, id fs.TxID) uint64 {
 	t.Helper()
 	var index uint64
-	eventually(t, "the transaction is decided", func() bool {
+	must.Happen(t, waitMax, "the transaction is decided", func() bool {
 		st, err := n.Transaction(t.Context(), id)
 		if err == nil {
 			index = st.Index

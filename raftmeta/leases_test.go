@@ -11,6 +11,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 // mount is the stream of a session. It reads all events as they arrive.
@@ -34,7 +35,7 @@ func (c *testCluster) mount() *mount {
 
 func (m *mount) attach(held fs.Held) {
 	m.c.t.Helper()
-	m.c.eventually("the session attaches", func() (ok bool) {
+	must.Happen(m.c.t, waitMax, "the session attaches", func() (ok bool) {
 		var err error
 		m.st, err = m.c.leader().Attach(m.c.ctx(), m.Session, held)
 		return err == nil
@@ -58,7 +59,7 @@ func (m *mount) attach(held fs.Held) {
 // recalled waits for the revocation of an inode's lease and returns it.
 func (m *mount) recalled(ino fs.Ino) (r fs.Revocation) {
 	m.c.t.Helper()
-	m.c.eventually("the lease is recalled", func() bool {
+	must.Happen(m.c.t, waitMax, "the lease is recalled", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		k := slices.IndexFunc(m.recalls, func(r fs.Revocation) bool { return r.Ino == ino })
@@ -373,7 +374,7 @@ func TestChange_OfACallerThatHasGoneIsStillOne(t *testing.T) {
 			t.Errorf("granted %v, %v", got, err)
 		}
 		close(release)
-		c.eventually("what was applied can be cached", func() bool {
+		must.Happen(c.t, waitMax, "what was applied can be cached", func() bool {
 			ctx, call := b.call(fs.LeaseShared)
 			got, err := n.Getattr(ctx, file.Ino)
 			return err == nil && got.Mode == 0o600 && len(call.Got) == 1
@@ -422,7 +423,7 @@ func TestBorn_ComeWithTheAnswerThatMadeThemOnly(t *testing.T) {
 			t.Fatalf("%+v, %v, with %+v", r, err, call)
 		}
 		a.beat(a.ack(fs.Revocation{Ino: file.Ino, Seq: call.Got[0].Seq}))
-		c.eventually("it is given back", func() bool { return c.holds(a.ID, file.Ino) == fs.LeaseNone })
+		must.Happen(c.t, waitMax, "it is given back", func() bool { return c.holds(a.ID, file.Ino) == fs.LeaseNone })
 		c.must(c.leader(), b.tx(chmod(file.Ino, 0o600)))
 		ctx, call = a.call(fs.LeaseExclusive)
 		r, err = c.leader().Commit(ctx, tx) // the answer tells what was there then

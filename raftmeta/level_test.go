@@ -14,6 +14,7 @@ import (
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
+	"dfs/test/must"
 )
 
 // newOldCluster returns a cluster of nodes from before feature levels, and a function that upgrades
@@ -68,7 +69,7 @@ func TestFeatureLevel_RisesWithTheLastUpgradedMember(t *testing.T) {
 		if voters := voting(c.leader()); slices.Contains(voters, "n4") {
 			t.Fatalf("the voters are %v", voters)
 		}
-		c.eventually("all members answer the leader, which tries to raise the level", func() bool {
+		must.Happen(c.t, waitMax, "all members answer the leader, which tries to raise the level", func() bool {
 			r, _ := c.leader().leader.get()
 			return r != nil && !slices.ContainsFunc(c.ids(), func(id fs.NodeID) bool { return !r.members.Replies(id) }) &&
 				r.members.RaiseLevel(c.ctx()) == nil
@@ -78,7 +79,7 @@ func TestFeatureLevel_RisesWithTheLastUpgradedMember(t *testing.T) {
 		}
 		upgrade("n4")
 		for _, id := range c.ids() {
-			c.eventually(string(id)+" has the new level", func() bool { return c.level(id) == state.NewestLevel })
+			must.Happen(c.t, waitMax, string(id)+" has the new level", func() bool { return c.level(id) == state.NewestLevel })
 		}
 		c.converge()
 	})
@@ -94,9 +95,9 @@ func TestFeatureLevel_IsNotRaisedWhileAMemberIsDown(t *testing.T) {
 				return r != nil && r.members.CommonLevel() == level
 			}
 		}
-		c.eventually("the leader hears that all members know the newest level", known(state.NewestLevel))
+		must.Happen(c.t, waitMax, "the leader hears that all members know the newest level", known(state.NewestLevel))
 		c.setCut(down, true)
-		c.eventually("the leader does not rely on a member that is silent", known(0))
+		must.Happen(c.t, waitMax, "the leader does not rely on a member that is silent", known(0))
 	})
 }
 
@@ -163,7 +164,7 @@ func TestJoin_RefusesAnOlderNodeWhileItIsUnknownWhetherTheLevelRises(t *testing.
 		errNoAnswer := errors.New("no answer")
 		c.onStep("n1", "propose.before", func() error { return errNoAnswer })
 		upgrade("n1")
-		c.eventually("the leader has tried to raise the level", func() bool {
+		must.Happen(c.t, waitMax, "the leader has tried to raise the level", func() bool {
 			r, _ := c.leader().leader.get()
 			return r != nil && errors.Is(r.members.RaiseLevel(c.ctx()), errNoAnswer)
 		})
@@ -190,21 +191,21 @@ func TestMaxLevel_HoldsTheLevelUntilTheLastMemberIsReleased(t *testing.T) {
 		}
 		release("n1")
 		release("n2")
-		c.eventually("all members reply to the leader, which tries to raise the level", func() bool {
+		must.Happen(c.t, waitMax, "all members reply to the leader, which tries to raise the level", func() bool {
 			r, _ := c.leader().leader.get()
 			return r != nil && r.members.CommonLevel() == held && r.members.RaiseLevel(c.ctx()) == nil
 		})
 		if level := c.level(c.leader().cfg.ID); level != held {
 			t.Fatalf("with a member that holds it the level is %d", level)
 		}
-		c.eventually("the leader and the member itself say who holds the level", func() bool {
+		must.Happen(c.t, waitMax, "the leader and the member itself say who holds the level", func() bool {
 			return !slices.ContainsFunc([]*Node{c.leader(), c.node("n3")}, func(n *Node) bool {
 				s, err := n.Status(c.ctx())
 				return err != nil || !slices.Equal(s.LevelHeldBy, []fs.NodeID{"n3"})
 			})
 		})
 		release("n3")
-		c.eventually("the level rises", func() bool { return c.level("n3") == state.NewestLevel })
+		must.Happen(c.t, waitMax, "the level rises", func() bool { return c.level("n3") == state.NewestLevel })
 		if s, err := c.leader().Status(c.ctx()); err != nil || len(s.LevelHeldBy) > 0 {
 			t.Errorf("status after the release: %+v, %v", s, err)
 		}

@@ -11,6 +11,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 // lockMount is a mount that locks one inode.
@@ -241,8 +242,8 @@ func TestClaimOfAnothersLock_EndsTheSession(t *testing.T) {
 		if err := m[1].tell(m[1].lock(5, 5)); err == nil {
 			t.Error("both claims were taken")
 		}
-		c.eventually("the second one's session is over", func() bool { return c.leader().Fenced(m[1].Epoch, m[1].ID) })
-		c.eventually("the leader waits for no more claims", func() bool { // until then, it answers LockLater
+		must.Happen(c.t, waitMax, "the second one's session is over", func() bool { return c.leader().Fenced(m[1].Epoch, m[1].ID) })
+		must.Happen(c.t, waitMax, "the leader waits for no more claims", func() bool { // until then, it answers LockLater
 			got, err := m[0].ask(fs.LockTry, 0, m[0].lock(10, 10))
 			return err == nil && got == fs.LockGranted
 		})

@@ -16,6 +16,7 @@ import (
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 func (c *testCluster) join(id fs.NodeID, zone string) {
@@ -28,7 +29,7 @@ func (c *testCluster) join(id fs.NodeID, zone string) {
 // rejoin repeats Join until the leader accepts the node, as dfsnode does.
 func (c *testCluster) rejoin(id fs.NodeID) {
 	c.t.Helper()
-	c.eventually(string(id)+" joins", func() bool {
+	must.Happen(c.t, waitMax, string(id)+" joins", func() bool {
 		_, err := c.leader().Join(c.ctx(), c.info(id, ""), "test-cluster")
 		return err == nil
 	})
@@ -54,7 +55,7 @@ func TestOneNodeGrows_ToFiveVotersAndALearner(t *testing.T) {
 			c.join(nodeID(i), "")
 			c.join(nodeID(i), "") // a repeated call changes nothing
 		}
-		c.eventually("five vote", func() bool { return len(voting(c.leader())) == 5 })
+		must.Happen(c.t, waitMax, "five vote", func() bool { return len(voting(c.leader())) == 5 })
 		c.converge() // the learner has the state too
 		st, err := c.leader().Status(c.ctx())
 		if err != nil {
@@ -88,12 +89,12 @@ func TestFailedVoter_IsReplacedByALearner(t *testing.T) {
 		if failed.cfg.ID == "n4" {
 			failed = c.node("n2")
 		}
-		c.eventually("the fourth follows", func() bool { return c.node("n4").ClusterID() != "" })
+		must.Happen(c.t, waitMax, "the fourth follows", func() bool { return c.node("n4").ClusterID() != "" })
 		c.mu.Lock()
 		c.gossip[failed.cfg.ID] = fs.NodeInfo{ID: failed.cfg.ID, State: fs.NodeDead}
 		c.mu.Unlock()
 		c.setCut(failed.cfg.ID, true)
-		c.eventually("the learner votes in the failed one's place", func() bool {
+		must.Happen(c.t, waitMax, "the learner votes in the failed one's place", func() bool {
 			v := voting(c.leader())
 			return len(v) == 3 && slices.Contains(v, "n4") && !slices.Contains(v, string(failed.cfg.ID))
 		})
@@ -151,7 +152,7 @@ func TestJoin_AgainUpdatesAddressAndZone(t *testing.T) {
 				t.Errorf("in the configuration: %+v", s)
 			}
 		}
-		c.eventually("the new address is recorded", func() bool {
+		must.Happen(c.t, waitMax, "the new address is recorded", func() bool {
 			return slices.ContainsFunc(c.leader().roster.Members(), func(m fs.NodeInfo) bool {
 				return m.ID == f.cfg.ID && m.Addr == "elsewhere:1" && m.Zone == "z"
 			})
@@ -297,7 +298,7 @@ func openTCP(t *testing.T, dir string, id fs.NodeID, ln net.Listener) *Node {
 func listen(t *testing.T, addr string) net.Listener {
 	t.Helper()
 	var ln net.Listener
-	eventually(t, "the port is free", func() (ok bool) {
+	must.Happen(t, waitMax, "the port is free", func() (ok bool) {
 		var err error
 		ln, err = net.Listen("tcp", addr)
 		return err == nil
@@ -328,7 +329,7 @@ func TestNewNodeAtAnOldAddress_DoesNotAnswerForTheOldOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	leaderOf := func() (leader *Node) {
-		eventually(t, "there is a leader", func() bool {
+		must.Happen(t, waitMax, "there is a leader", func() bool {
 			for _, n := range nodes {
 				tellNothing(n)
 				if _, err := n.Getattr(t.Context(), fs.RootIno); err == nil {
@@ -361,18 +362,18 @@ func TestNewNodeAtAnOldAddress_DoesNotAnswerForTheOldOne(t *testing.T) {
 		t.Errorf("the new node has taken what was meant for the old one (%v)", err)
 	}
 	nodes[other] = openTCP(t, filepath.Join(dir, string(otherID)), otherID, listen(t, otherAddr))
-	eventually(t, "the new node has joined", func() bool {
+	must.Happen(t, waitMax, "the new node has joined", func() bool {
 		_, err := leaderOf().Join(t.Context(), fs.NodeInfo{ID: "fresh", Addr: addr, Directory: nodes[lost].directory,
 			Level: state.NewestLevel}, "")
 		return err == nil
 	})
-	eventually(t, "it has the state", func() bool { return nodes[lost].ClusterID() == "test-cluster" })
+	must.Happen(t, waitMax, "it has the state", func() bool { return nodes[lost].ClusterID() == "test-cluster" })
 	for _, s := range leaderOf().adapter.Servers() {
 		if consensus.NodeOf(s.ID) == oldID && !strings.HasSuffix(string(s.Address), ".invalid:0") {
 			t.Errorf("the old node is still at %s", s.Address)
 		}
 	}
-	eventually(t, "it votes in the old one's place", func() bool {
+	must.Happen(t, waitMax, "it votes in the old one's place", func() bool {
 		v := voting(leaderOf())
 		return len(v) == 3 && slices.Contains(v, "fresh") && !slices.Contains(v, string(oldID))
 	})

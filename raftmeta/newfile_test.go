@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 // nameless returns an operation that creates a file without a name and pins it.
@@ -36,14 +37,14 @@ func TestCreateWithPin_IsPinnedBeforeItIsProposedAndNotReaped(t *testing.T) {
 			t.Errorf("pinned by %d sessions before it was proposed", got)
 		}
 		free := c.orphan(s, "free")
-		c.eventually("what nobody pins is reaped", func() bool { return !c.exists(free) })
+		must.Happen(c.t, waitMax, "what nobody pins is reaped", func() bool { return !c.exists(free) })
 		if !c.exists(file.Ino) {
 			t.Fatal("the nameless file was reaped")
 		}
 		if err := beat(st, 1, file.Ino); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("it is reaped when it is unpinned", func() bool { return !c.exists(file.Ino) })
+		must.Happen(c.t, waitMax, "it is reaped when it is unpinned", func() bool { return !c.exists(file.Ino) })
 	})
 }
 
@@ -99,7 +100,7 @@ func TestCreateWithPin_WhoseAnswerWasLostIsPinnedAtTheNextLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		free := c.orphan(s, "free")
-		c.eventually("what nobody pins is reaped", func() bool { return !c.exists(free) })
+		must.Happen(c.t, waitMax, "what nobody pins is reaped", func() bool { return !c.exists(free) })
 		if !c.exists(file.Ino) {
 			t.Error("it was reaped")
 		}

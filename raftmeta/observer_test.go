@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 func TestObserver_IsToldOfCommitsSyncsAndLeaders(t *testing.T) {
@@ -19,7 +20,7 @@ func TestObserver_IsToldOfCommitsSyncsAndLeaders(t *testing.T) {
 			}
 		})
 		n1 := c.node("n1")
-		c.eventually("n1 leads", func() bool {
+		must.Happen(c.t, waitMax, "n1 leads", func() bool {
 			if leader := c.leader(); leader != n1 {
 				leader.transferLeadership()
 			}
@@ -37,6 +38,6 @@ func TestObserver_IsToldOfCommitsSyncsAndLeaders(t *testing.T) {
 			t.Error("n2 has heard of no leader")
 		}
 		c.stop("n1")
-		c.eventually("n2 has heard of the next leader", func() bool { return c.node("n2").LeaderChanges() > changes })
+		must.Happen(c.t, waitMax, "n2 has heard of the next leader", func() bool { return c.node("n2").LeaderChanges() > changes })
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 // A leader sends entries to its followers while it still writes them to its own disk. Raft then
@@ -29,7 +30,7 @@ func TestLeaderWithSlowDisk_SendsEntriesButNobodyAppliesThemBeforeItHasSynced(t 
 			}
 			done <- err
 		}()
-		c.eventually("Raft takes the entry for committed, because a follower has synced it", func() bool {
+		must.Happen(c.t, waitMax, "Raft takes the entry for committed, because a follower has synced it", func() bool {
 			return l.raft.Load().CommitIndex() > before
 		})
 		time.Sleep(20 * fast.Commit) // the leader tells its followers the commit index every fast.Commit

@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 func TestOrphans_LiveWhilePinnedAndAreReapedAfter(t *testing.T) {
@@ -21,7 +22,7 @@ func TestOrphans_LiveWhilePinnedAndAreReapedAfter(t *testing.T) {
 		}
 		c.must(c.leader(), s.tx(&fs.Unlink{Parent: fs.RootIno, Name: "pinned", Time: 6}))
 		free := c.orphan(s, "free")
-		c.eventually("the one that nobody pins is reaped", func() bool { return !c.exists(free) })
+		must.Happen(c.t, waitMax, "the one that nobody pins is reaped", func() bool { return !c.exists(free) })
 		if !c.exists(pinned.Ino) {
 			t.Fatal("a pinned inode was reaped")
 		}
@@ -31,8 +32,8 @@ func TestOrphans_LiveWhilePinnedAndAreReapedAfter(t *testing.T) {
 		if err := beat(st, 1, pinned.Ino, 999); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("the other is reaped after it was unpinned", func() bool { return !c.exists(pinned.Ino) })
-		c.eventually("nothing is pinned, nor marked as being reaped", c.leader().probe().NothingPinned)
+		must.Happen(c.t, waitMax, "the other is reaped after it was unpinned", func() bool { return !c.exists(pinned.Ino) })
+		must.Happen(c.t, waitMax, "nothing is pinned, nor marked as being reaped", c.leader().probe().NothingPinned)
 	})
 }
 
@@ -46,7 +47,7 @@ func TestExpiredSession_LosesItsPins(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.must(c.leader(), s.tx(&fs.Unlink{Parent: fs.RootIno, Name: "a", Time: 6}))
-		c.eventually("the orphan is reaped when its session is over", func() bool { return !c.exists(file.Ino) })
+		must.Happen(c.t, waitMax, "the orphan is reaped when its session is over", func() bool { return !c.exists(file.Ino) })
 	})
 }
 
@@ -85,7 +86,7 @@ func TestPins_SurviveFailOverAndHoldTheReaper(t *testing.T) {
 		if err := beat(st, 3, kept); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("what is not pinned any more is reaped", func() bool { return !c.exists(kept) })
+		must.Happen(c.t, waitMax, "what is not pinned any more is reaped", func() bool { return !c.exists(kept) })
 		if !c.exists(free) {
 			t.Error("what the late session pins was reaped")
 		}
@@ -119,7 +120,7 @@ func TestPin_OfAFileThatWasLinkedWhileItWasReaped_CanBeRepeated(t *testing.T) {
 			t.Errorf("got %v, want an error after which the mount tries again", err)
 		}
 		close(release)
-		c.eventually("it can be pinned", func() bool {
+		must.Happen(c.t, waitMax, "it can be pinned", func() bool {
 			_, err := n.Pin(c.ctx(), s.Session, file.Ino)
 			return err == nil
 		})
@@ -148,7 +149,7 @@ func TestPinAndReap_ExcludeEachOther(t *testing.T) {
 			t.Errorf("pinned what is being reaped: %v", err)
 		}
 		close(release)
-		c.eventually("it is reaped", func() bool { return !c.exists(ino) })
+		must.Happen(c.t, waitMax, "it is reaped", func() bool { return !c.exists(ino) })
 		// Now the pin is registered first, but its call has not read the inode yet.
 		file := s.create("b")
 		c.must(n, s.tx(file))
@@ -191,7 +192,7 @@ func TestReap_OfAFileOfManyExtentsTakesSeveralCommands(t *testing.T) {
 		if err := beat(st, 1, file.Ino); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("it is reaped", func() bool { return !c.exists(file.Ino) })
+		must.Happen(c.t, waitMax, "it is reaped", func() bool { return !c.exists(file.Ino) })
 		if entries := n.raft.Load().LastIndex() - before; entries < 2 {
 			t.Errorf("6000 extents were freed by %d commands", entries)
 		}
@@ -265,13 +266,13 @@ func TestPinThatTheListOfAttachMissed_HoldsTheReaperOfTheNextLeader(t *testing.T
 			t.Fatal(err)
 		}
 		free := c.orphan(s, "b")
-		c.eventually("what nobody pins is reaped", func() bool { return !c.exists(free) })
+		must.Happen(c.t, waitMax, "what nobody pins is reaped", func() bool { return !c.exists(free) })
 		if !c.exists(missed) || c.leader() != leads {
 			t.Error("it was reaped, or the leader changed again")
 		}
 		if err := beat(st, 2, missed); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("it is reaped when it is unpinned", func() bool { return !c.exists(missed) })
+		must.Happen(c.t, waitMax, "it is reaped when it is unpinned", func() bool { return !c.exists(missed) })
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
+	"dfs/test/must"
 )
 
 // fill creates a directory in the root that contains directories with files, and returns the number
@@ -37,7 +38,7 @@ func (c *testCluster) fill(s *testSession, name string, dirs, files int) (top fs
 // quota returns the quota of a tree at the leader.
 func (c *testCluster) quota(path string) (q fs.Quota) {
 	c.t.Helper()
-	c.eventually("the quotas are listed", func() bool {
+	must.Happen(c.t, waitMax, "the quotas are listed", func() bool {
 		list, err := c.leader().Quotas(c.ctx(), fs.QuotaID{}, 100, true)
 		for _, one := range list {
 			if one.Path == path {
@@ -85,7 +86,7 @@ func TestQuotaScan_GoesOnUnderTheNextLeader(t *testing.T) {
 		more := s.create("new")
 		c.must(old, s.tx(more, &fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: top, NewName: "new", Time: 9}))
 		c.stop(old.cfg.ID)
-		c.eventually("it is counted", func() bool { return c.quota("/t").State == fs.QuotaCounted })
+		must.Happen(c.t, waitMax, "it is counted", func() bool { return c.quota("/t").State == fs.QuotaCounted })
 		if q := c.quota("/t"); q.Used != (fs.Usage{Bytes: 9 * 400 * 3, Inodes: inodes + 1}) || q.Limits != tenMillion.Limits {
 			t.Errorf("of %d inodes: %+v", inodes+1, q)
 		}
@@ -93,7 +94,7 @@ func TestQuotaScan_GoesOnUnderTheNextLeader(t *testing.T) {
 		if err := errors.Join(closed, c.leader().RemoveQuota(c.ctx(), fs.QuotaOf{Path: "/t"})); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("it is left", func() bool { return c.quota("/t").Path == "" })
+		must.Happen(c.t, waitMax, "it is left", func() bool { return c.quota("/t").Path == "" })
 		if err := c.leader().local(func(s *storage.ReadView) error { return state.Check(s.Reader()) }); err != nil {
 			t.Error(err)
 		}
@@ -114,7 +115,7 @@ func TestSetQuota_WaitsForTheRemovalOfTheOneBefore(t *testing.T) {
 		if err := n.SetQuota(c.ctx(), fs.QuotaOf{Path: "/t"}, tenMillion); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("it is counted", func() bool { return c.quota("/t").State == fs.QuotaCounted })
+		must.Happen(c.t, waitMax, "it is counted", func() bool { return c.quota("/t").State == fs.QuotaCounted })
 		var steps, held atomic.Int64
 		begun := make(chan struct{})
 		c.onStep(n.cfg.ID, "quotascan.propose", func() error {
@@ -133,7 +134,7 @@ func TestSetQuota_WaitsForTheRemovalOfTheOneBefore(t *testing.T) {
 		if err := n.SetQuota(c.ctx(), fs.QuotaOf{Path: "/t"}, tenMillion); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("it is counted again", func() bool { return c.quota("/t").State == fs.QuotaCounted })
+		must.Happen(c.t, waitMax, "it is counted again", func() bool { return c.quota("/t").State == fs.QuotaCounted })
 	})
 }
 
@@ -150,7 +151,7 @@ func TestQuota_IsRefusedInTheTransactionAndToldToMounts(t *testing.T) {
 		if err := n.SetQuota(c.ctx(), of, fs.LimitChange{SetInodes: true, Limits: fs.Limits{Inodes: 1}}); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("the mount hears of it", func() bool {
+		must.Happen(c.t, waitMax, "the mount hears of it", func() bool {
 			n, err := st.Recv()
 			return err == nil && n.Limits
 		})
@@ -232,7 +233,7 @@ func TestRoom_IsGrantedAgainstTheQuotaAndToSessionsOfTheirOwners(t *testing.T) {
 		if err := n.SetQuota(c.ctx(), fs.QuotaOf{}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 4000}}); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("it is counted", func() bool { return c.quota("/").State == fs.QuotaCounted })
+		must.Happen(c.t, waitMax, "it is counted", func() bool { return c.quota("/").State == fs.QuotaCounted })
 		if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1000}},
 			fs.Return{}); err != nil || r.Bytes != 2000 || r.Left != 4000 {
 			t.Errorf("%+v, %v", r, err)

@@ -20,6 +20,7 @@ import (
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/internal/testfiles"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // flip changes one bit of a file.
@@ -93,7 +94,7 @@ func TestRestartedNode_KnowsHowLargeItsStateIs(t *testing.T) {
 		if logged := n.store.Log.BytesWritten(); logged < 3_000_000 {
 			t.Fatalf("only %d bytes were logged", logged)
 		}
-		c.eventually("the state's size is measured", func() bool { return n.store.State.Size() < 100_000 })
+		must.Happen(c.t, waitMax, "the state's size is measured", func() bool { return n.store.State.Size() < 100_000 })
 		if size := n.store.State.Size(); size < 30_000 {
 			t.Errorf("a state with an attribute of 30 KiB is said to have %d bytes", size)
 		}
@@ -265,7 +266,7 @@ func TestLaggingAndNewNodes_GetASnapshot(t *testing.T) {
 			t.Fatalf("the node that was away ends at %d (%v), the leader's log begins at %d: no snapshot is needed", last, err, first)
 		}
 		c.converge()
-		c.eventually("the local blob store is told to compare what it has with the new state", n.MissedDecisions)
+		must.Happen(c.t, waitMax, "the local blob store is told to compare what it has with the new state", n.MissedDecisions)
 		joined := c.start("n9")
 		if id, err := c.leader().Join(c.ctx(), c.info("n9", ""), ""); err != nil || id.Cluster != "test-cluster" {
 			t.Fatalf("join: %+v %v", id, err)
@@ -355,7 +356,7 @@ func TestOldLeader_WithEntriesPastTheSnapshotCatchesUp(t *testing.T) {
 				}
 				for _, id := range c.ids() { // either may lead later
 					if id != old.cfg.ID {
-						c.eventually("the follower has the files", func() bool { return digest(t, c.node(id)) == digest(t, c.leader()) })
+						must.Happen(c.t, waitMax, "the follower has the files", func() bool { return digest(t, c.node(id)) == digest(t, c.leader()) })
 						snapshotNow(t, c.node(id))
 					}
 				}
@@ -436,7 +437,7 @@ func TestNodeThatHasLostItsLog_ComesBackAsANewServer(t *testing.T) {
 			t.Error(err)
 		}
 		c.rejoin(loses.ID)
-		c.eventually("it votes again", func() bool { return len(c.leader().adapter.Voters()) == 3 })
+		must.Happen(c.t, waitMax, "it votes again", func() bool { return len(c.leader().adapter.Voters()) == 3 })
 		c.converge()
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
+	"dfs/test/must"
 )
 
 func (c *testCluster) plan(id fs.NodeID) *fs.Removal {
@@ -53,7 +54,7 @@ func TestRemoveNode_TakesItOutForGood(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.isOut(f.cfg.ID)
-		c.eventually("it reads in the log that it is out", func() bool {
+		must.Happen(c.t, waitMax, "it reads in the log that it is out", func() bool {
 			removed, err := f.roster.Removed(f.cfg.ID)
 			return removed && err == nil
 		})
@@ -82,7 +83,7 @@ func TestRemoveNode_TakesItOutForGood(t *testing.T) {
 		if err := leader.RemoveNode(c.ctx(), leader.cfg.ID, true); !errors.Is(err, fs.ErrNotLeader) {
 			t.Errorf("the leader itself: %v", err)
 		}
-		c.eventually("another one leads", func() bool { return c.leader().cfg.ID != leader.cfg.ID })
+		must.Happen(c.t, waitMax, "another one leads", func() bool { return c.leader().cfg.ID != leader.cfg.ID })
 		if err := c.leader().RemoveNode(c.ctx(), leader.cfg.ID, true); err != nil {
 			t.Error(err)
 		}
@@ -99,7 +100,7 @@ func TestRemoveNode_ThatWouldLeaveNoQuorumIsRefusedAlways(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader, dead := c.leader(), c.follower()
 		c.stop(dead.cfg.ID)
-		c.eventually("the leader misses it", func() bool { return !c.plan(dead.cfg.ID).Alive })
+		must.Happen(c.t, waitMax, "the leader misses it", func() bool { return !c.plan(dead.cfg.ID).Alive })
 		var other fs.NodeID
 		for _, id := range c.ids() {
 			if id != leader.cfg.ID {
@@ -142,7 +143,7 @@ func TestRemoveNode_SparesTheLastReplicaOfABlob(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.stop(dead.cfg.ID)
-		c.eventually("the leader misses it", func() bool { return !c.plan(dead.cfg.ID).Alive })
+		must.Happen(c.t, waitMax, "the leader misses it", func() bool { return !c.plan(dead.cfg.ID).Alive })
 		if plan := c.plan(dead.cfg.ID); plan.Blobs != 2 || plan.Last != 1 {
 			t.Errorf("the plan is %+v", plan)
 		}
@@ -152,7 +153,7 @@ func TestRemoveNode_SparesTheLastReplicaOfABlob(t *testing.T) {
 		if err := leader.RemoveNode(c.ctx(), dead.cfg.ID, true); err != nil {
 			t.Error(err)
 		}
-		c.eventually("only the blob that nobody else has lists the node", func() (done bool) {
+		must.Happen(c.t, waitMax, "only the blob that nobody else has lists the node", func() (done bool) {
 			err := leader.local(func(s *storage.ReadView) error {
 				blobs, err := s.Blobs(fs.BlobID{}, 10)
 				listing := slices.DeleteFunc(blobs, func(b state.BlobRecord) bool {
@@ -170,7 +171,7 @@ func TestRemoveNode_SparesTheLastReplicaOfABlob(t *testing.T) {
 func TestRemoveNode_DoesNotSpareACodedBlob(t *testing.T) {
 	simnet.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		c.eventually("the cluster knows stripes", func() bool { return c.level(c.leader().cfg.ID) >= state.LevelStripes })
+		must.Happen(c.t, waitMax, "the cluster knows stripes", func() bool { return c.level(c.leader().cfg.ID) >= state.LevelStripes })
 		leader, dead, s := c.leader(), c.follower(), c.session()
 		file := s.create("a")
 		c.must(leader, s.tx(file))
@@ -185,7 +186,7 @@ func TestRemoveNode_DoesNotSpareACodedBlob(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.stop(dead.cfg.ID)
-		c.eventually("the leader misses it", func() bool { return !c.plan(dead.cfg.ID).Alive })
+		must.Happen(c.t, waitMax, "the leader misses it", func() bool { return !c.plan(dead.cfg.ID).Alive })
 		if plan := c.plan(dead.cfg.ID); plan.Blobs != 1 || plan.Last != 0 {
 			t.Errorf("the plan is %+v", plan)
 		}
@@ -203,7 +204,7 @@ func TestRemovalHalfDone_IsFinishedByTheLeader(t *testing.T) {
 		if _, err := c.leader().change(c.ctx(), &command.RemoveNode{Node: f.cfg.ID}); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("it is out of the configuration", func() bool {
+		must.Happen(c.t, waitMax, "it is out of the configuration", func() bool {
 			return !slices.Contains(voting(c.leader()), string(f.cfg.ID))
 		})
 		c.isOut(f.cfg.ID)
@@ -218,7 +219,7 @@ func TestRemoveNode_AtANewLeaderWaitsForTheFirstRepliesOfTheVoters(t *testing.T)
 		c.setCut(slow.cfg.ID, true)
 		c.session() // so that the other follower has the longer log
 		old.transferLeadership()
-		c.eventually("another one leads", func() bool { return c.leader() != old })
+		must.Happen(c.t, waitMax, "another one leads", func() bool { return c.leader() != old })
 		if _, err := c.leader().leading(c.ctx()); err != nil {
 			t.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // wipe stops a node, deletes its metadata, and starts it again with the same name.
@@ -28,7 +29,7 @@ func (c *testCluster) wipe(id fs.NodeID) *Node {
 // state.
 func (c *testCluster) all(voters int) {
 	c.t.Helper()
-	c.eventually(fmt.Sprintf("%d nodes vote", voters), func() bool {
+	must.Happen(c.t, waitMax, fmt.Sprintf("%d nodes vote", voters), func() bool {
 		v := voting(c.leader())
 		return len(v) == voters && len(slices.Compact(v)) == voters
 	})
@@ -70,7 +71,7 @@ func TestReplacedDisk_SurvivesTheLeadersDeathHalfWay(t *testing.T) {
 				f, leader := c.follower(), c.leader()
 				c.onStep(leader.cfg.ID, step, func() error { return errors.New("killed") })
 				c.wipe(f.cfg.ID)
-				c.eventually("the leader comes to the step", func() bool {
+				must.Happen(c.t, waitMax, "the leader comes to the step", func() bool {
 					_, err := leader.Join(c.ctx(), c.info(f.cfg.ID, ""), "test-cluster")
 					return err != nil && err.Error() == fmt.Sprintf("join %s: killed", f.cfg.ID)
 				})

@@ -10,6 +10,7 @@ import (
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 // shortSessions returns a cluster with a short session time-out.
@@ -25,7 +26,7 @@ func shortSessions(t *testing.T, n int, timeout time.Duration, tune func(*Config
 func (c *testCluster) attach(s fs.Session, pins ...fs.Ino) fs.Stream {
 	c.t.Helper()
 	var st fs.Stream
-	c.eventually("the session attaches", func() (ok bool) {
+	must.Happen(c.t, waitMax, "the session attaches", func() (ok bool) {
 		var err error
 		st, err = c.leader().Attach(c.ctx(), s, fs.Held{Pins: pins})
 		return err == nil
@@ -58,7 +59,7 @@ func (c *testCluster) orphan(s *testSession, name string) fs.Ino {
 func (c *testCluster) exists(ino fs.Ino) bool {
 	c.t.Helper()
 	var err error
-	c.eventually("the inode can be asked for", func() bool {
+	must.Happen(c.t, waitMax, "the inode can be asked for", func() bool {
 		_, err = c.leader().Getattr(c.ctx(), ino)
 		return err == nil || errors.Is(err, fs.ErrNotExist)
 	})
@@ -73,7 +74,7 @@ func TestSilentSession_ExpiresAndIsFenced(t *testing.T) {
 		dead := c.attach(silent.Session)
 		opened := time.Now()
 		seq := uint64(0)
-		c.eventually("the silent session is over", func() bool {
+		must.Happen(c.t, waitMax, "the silent session is over", func() bool {
 			seq++
 			if err := beat(st, seq); err != nil {
 				t.Fatalf("the session that beats: %v", err)
@@ -88,8 +89,8 @@ func TestSilentSession_ExpiresAndIsFenced(t *testing.T) {
 		if _, err := dead.Recv(); err != nil { // news, or the end
 			t.Log(err)
 		}
-		c.eventually("its stream has ended", func() bool { return dead.Send(fs.Keepalive{Seq: 9}) != nil })
-		c.eventually("the leader's table has followed the state", func() bool {
+		must.Happen(c.t, waitMax, "its stream has ended", func() bool { return dead.Send(fs.Keepalive{Seq: 9}) != nil })
+		must.Happen(c.t, waitMax, "the leader's table has followed the state", func() bool {
 			_, err := c.leader().Attach(c.ctx(), silent.Session, fs.Held{})
 			return errors.Is(err, fs.ErrFenced)
 		})
@@ -136,7 +137,7 @@ func TestStream_TellsTheNodes(t *testing.T) {
 		st := c.attach(c.session().Session)
 		wait := func(what string, ok func(fs.NodeInfo) bool) {
 			t.Helper()
-			c.eventually(what, func() bool {
+			must.Happen(c.t, waitMax, what, func() bool {
 				n, err := st.Recv()
 				if err != nil {
 					t.Fatal(err)

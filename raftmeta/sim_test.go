@@ -23,6 +23,8 @@ import (
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/storage"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 var (
@@ -37,6 +39,7 @@ const (
 )
 
 func TestSimulation_LosesNothingAcknowledged(t *testing.T) {
+	tier.Slow.Test(t)
 	for i := range *simSeeds {
 		seed := *simSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -212,7 +215,7 @@ func (s *simulation) catchUp(*rand.Rand) {
 	s.awaitCommit()
 	index := s.c.leader().store.State.Applied()
 	for _, n := range s.running() {
-		s.c.eventually(fmt.Sprintf("%s has applied entry %d", n.cfg.ID, index), func() bool {
+		must.Happen(s.c.t, waitMax, fmt.Sprintf("%s has applied entry %d", n.cfg.ID, index), func() bool {
 			s.check()
 			return n.store.State.Applied() >= index || !s.isMember(n.cfg.ID)
 		})
@@ -228,7 +231,7 @@ func (s *simulation) recover() {
 	s.calm()
 	s.awaitCommit() // it also decides the changes of members that are in doubt
 	for _, id := range s.all {
-		s.c.eventually(fmt.Sprintf("%s is a member, or removed", id), func() bool {
+		must.Happen(s.c.t, waitMax, fmt.Sprintf("%s is a member, or removed", id), func() bool {
 			s.check()
 			_, err := s.c.leader().Join(s.c.ctx(), s.c.info(id, ""), "test-cluster")
 			return err == nil || errors.Is(err, fs.ErrRemoved)
@@ -243,7 +246,7 @@ func (s *simulation) recover() {
 
 // awaitCommit waits until a leader commits a new entry. Late messages may still cause elections.
 func (s *simulation) awaitCommit() {
-	s.c.eventually("a leader commits", func() bool {
+	must.Happen(s.c.t, waitMax, "a leader commits", func() bool {
 		s.check()
 		_, err := s.c.leader().OpenSession(s.c.ctx(), fs.Mount{})
 		return err == nil

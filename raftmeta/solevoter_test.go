@@ -13,6 +13,7 @@ import (
 	"dfs/raftmeta/internal/membership"
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/storage"
+	"dfs/test/must"
 )
 
 func TestSoleVoter_LeadsWithWhatItHas(t *testing.T) {
@@ -186,7 +187,7 @@ func TestSoleVoter_InterruptedRecoveryOutdatesNoMember(t *testing.T) {
 		for i := range 3 {
 			c.start(nodeID(i))
 		}
-		c.eventually("the leader has the new term", func() bool { return c.leader().Recovered() > 0 })
+		must.Happen(c.t, waitMax, "the leader has the new term", func() bool { return c.leader().Recovered() > 0 })
 		if _, err := c.leader().Join(c.ctx(), member, "test-cluster"); err != nil {
 			t.Errorf("%s announces itself: %v", member.ID, err)
 		}

@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 // report sets what gossip says about a node.
@@ -72,7 +73,7 @@ func TestNewMember_CountsOnceItTakesBlobs(t *testing.T) {
 		well := full
 		well.Load.ReadOnly = false
 		c.setCut("n2", true)
-		c.eventually("the leader misses it", func() bool {
+		must.Happen(c.t, waitMax, "the leader misses it", func() bool {
 			term, _ := n.Leader()
 			sent, _, ok := n.adapter.LastContact(term, c.node("n2").server)
 			return ok && time.Since(sent) > 7*fast.Heartbeat // longer than Adapter.SilenceMax can be
@@ -80,8 +81,8 @@ func TestNewMember_CountsOnceItTakesBlobs(t *testing.T) {
 		c.report(well)
 		c.leastStays(n, 1, "one that cannot be reached")
 		c.setCut("n2", false)
-		c.eventually("it counts", func() bool { return c.least(n) == 2 })
-		c.eventually("the mount is told", func() bool {
+		must.Happen(c.t, waitMax, "it counts", func() bool { return c.least(n) == 2 })
+		must.Happen(c.t, waitMax, "the mount is told", func() bool {
 			notice, err := stream.Recv()
 			if err != nil {
 				t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 // A caller gets the current term from Leader and proposes a command for it. If that term has ended,
@@ -24,7 +25,7 @@ func TestProposeIn_DoesNotWaitForANewTerm(t *testing.T) {
 		defer freed()
 		c.onStep("n1", "term.prepare", func() error { <-release; return nil })
 		n := c.start("n1")
-		c.eventually("raft leads", func() bool { return n.raft.Load().State() == raft.Leader })
+		must.Happen(c.t, waitMax, "raft leads", func() bool { return n.raft.Load().State() == raft.Leader })
 		if _, leads := n.Leader(); leads {
 			t.Fatal("the leader term serves before it is prepared")
 		}

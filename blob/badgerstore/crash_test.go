@@ -17,6 +17,7 @@ import (
 	"dfs/blob/blobtest"
 	"dfs/fs"
 	"dfs/fs/keyring"
+	"dfs/test/tier"
 )
 
 const childEnv = "DFS_BADGERSTORE_CRASH_CHILD"
@@ -222,6 +223,7 @@ func (p promises) check(t *testing.T, dir string) {
 }
 
 func TestKilledProcess_LosesNothingItVotedFor(t *testing.T) {
+	tier.Slow.Test(t)
 	dir := filepath.Join(t.TempDir(), "store")
 	p := make(promises)
 	for _, lines := range []int{50, 200, 400, 500} {

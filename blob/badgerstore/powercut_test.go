@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"dfs/test/tier"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -13,6 +15,7 @@ import (
 // down the filesystem in such a way that nothing that has not been synced reaches the disk, not
 // even the journal. Then it mounts the filesystem again.
 func TestPowerCut_LosesNothingItVotedFor(t *testing.T) {
+	tier.Slow.Test(t)
 	disk := newDisk(t, 700*mib)
 	p := make(promises)
 	for _, lines := range []int{60, 300, 500} {

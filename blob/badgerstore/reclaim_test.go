@@ -13,6 +13,7 @@ import (
 	"dfs/blob"
 	"dfs/blob/blobtest"
 	"dfs/fs"
+	"dfs/test/tier"
 )
 
 const (
@@ -109,6 +110,7 @@ func diskUse(t *testing.T, s *Store) diskUsage {
 func all(int) bool { return true }
 
 func TestReclaimer_FreesTheSpaceOfDeletedBlobs(t *testing.T) {
+	tier.Slow.Test(t)
 	cfg := testConfig(t, t.TempDir())
 	cfg.ReclaimEvery = 50 * time.Millisecond
 	s := openStore(t, cfg)
@@ -136,6 +138,7 @@ func TestReclaimer_RunsAtOnceForWhatAnEarlierProcessDeleted(t *testing.T) {
 // Erasure coding deletes two thirds of the blobs that a node has, in no order. The files that were
 // rewritten early still have a third of garbage at the end.
 func TestReclaimer_AlsoFreesFilesWithLittleGarbageWhenDeletingHasEnded(t *testing.T) {
+	tier.Slow.Test(t)
 	var p reclaimPace
 	const much = 64 * mib
 	now, full := time.Now(), false

@@ -14,11 +14,13 @@ import (
 	"dfs/blob"
 	"dfs/blob/blobtest"
 	"dfs/fs"
+	"dfs/test/tier"
 )
 
 // Without rescueDamaged, Badger would lose all blobs behind a flipped bit in the file that it
 // rewrites.
 func TestReclaimOfADamagedFile_LosesOnlyTheDamagedBlob(t *testing.T) {
+	tier.Slow.Test(t)
 	inEachFormat(t, testReclaimOfADamagedFile)
 }
 

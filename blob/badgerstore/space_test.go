@@ -14,6 +14,7 @@ import (
 	"dfs/blob"
 	"dfs/blob/blobtest"
 	"dfs/fs"
+	"dfs/test/tier"
 )
 
 // smallDisk mounts a tmpfs of the given size.
@@ -54,6 +55,7 @@ func stageUntilFull(t *testing.T, s *Store, session uint64) []*blob.Blob {
 }
 
 func TestFullDisk_ReadsAndDeletesGoOnAndSpaceComesBack(t *testing.T) {
+	tier.Slow.Test(t)
 	cfg := Config{Dir: smallDisk(t, 200*mib), NodeID: "n1", ReclaimEvery: 20 * time.Millisecond, Logger: testConfig(t, "").Logger}
 	s := openStore(t, cfg)
 	for round := uint64(1); round <= 4; round++ {

@@ -17,6 +17,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/tier"
 )
 
 // history is a log, and what nodes have applied of it.
@@ -143,6 +144,7 @@ func TestClient_NeverUsesOlderMetadataThanBefore(t *testing.T) {
 }
 
 func TestClient_AsksAnotherNodeIfOneHangs(t *testing.T) {
+	tier.Timing.Test(t)
 	h, info := newHistory(t)
 	hangs, works := h.upTo(len(h.log), 1), h.upTo(len(h.log), 1)
 	hangs.hangs = make(chan struct{})

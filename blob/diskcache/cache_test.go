@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -15,6 +14,8 @@ import (
 	"dfs/blob"
 	"dfs/blob/memstore"
 	"dfs/fs"
+	"dfs/test/dice"
+	"dfs/test/tier"
 )
 
 // source is a store with some blobs that counts the reads.
@@ -41,7 +42,7 @@ func newWorld(t *testing.T, sizes ...int) *world {
 	for n, size := range sizes {
 		data := make([]byte, size)
 		for i := range data {
-			data[i] = byte(rand.Uint32())
+			data[i] = byte(dice.Rand().Uint32())
 		}
 		b := blob.New(fs.BlobID{Session: 7, Counter: uint64(n + 1)}, data)
 		if _, err := w.src.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: 7, Seq: 1}, Epoch: 1}, b); err != nil {
@@ -110,6 +111,7 @@ func TestCache_AnswersLaterReadsAlsoAfterARemount(t *testing.T) {
 }
 
 func TestCache_DamagedFilesAreReadAgain(t *testing.T) {
+	tier.Slow.Test(t)
 	for name, damage := range map[string]func([]byte) []byte{
 		"a flipped bit in the data":     func(p []byte) []byte { p[dataOff+70_000] ^= 1; return p },
 		"a flipped bit in the checksum": func(p []byte) []byte { p[25] ^= 1; return p },
@@ -142,6 +144,7 @@ func TestCache_DamagedFilesAreReadAgain(t *testing.T) {
 }
 
 func TestCache_KeepsItsBound(t *testing.T) {
+	tier.Slow.Test(t)
 	w := newWorld(t, 200_000, 200_000, 200_000, 200_000)
 	c := w.open(500_000)
 	for n := range 4 {

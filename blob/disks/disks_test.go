@@ -16,7 +16,11 @@ import (
 	"dfs/blob/blobtest"
 	"dfs/blob/memstore"
 	"dfs/fs"
+	"dfs/test/must"
 )
+
+// waitMax is how long a test waits for a condition.
+const waitMax = time.Minute
 
 // testDisk is a disk in memory, which keeps its blobs when it fails.
 type testDisk struct {
@@ -171,16 +175,6 @@ func missing(t *testing.T, s blob.Store, blobs []*blob.Blob) (n int) {
 	return n
 }
 
-// eventually waits for up to a minute.
-func eventually(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !is(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within a minute: %s", what)
-		}
-	}
-}
-
 func stateOf(t *testing.T, s *Set, path string) fs.DiskStatus {
 	for _, d := range s.Disks(t.Context()) {
 		if d.Path == path {
@@ -227,7 +221,7 @@ func TestPulledDisk_CostsOnlyItsBlobs(t *testing.T) {
 	if err := s.Change(m.paths[1], fs.DiskNew); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the new disk works", func() bool { return stateOf(t, s, m.paths[1]).State == fs.DiskWorks })
+	must.Happen(t, waitMax, "the new disk works", func() bool { return stateOf(t, s, m.paths[1]).State == fs.DiskWorks })
 	for i := range uint64(100) {
 		if _, err := s.Stage(t.Context(), blobtest.Tx(2, 1), blob.New(blobtest.ID(2, i+1), []byte("new"))); err != nil {
 			t.Fatal(err)
@@ -256,7 +250,7 @@ func TestReplacementOfADrainedDisk_IsNotDrained(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		eventually(t, "the new disk works", func() bool { return stateOf(t, s, m.paths[1]).State == fs.DiskWorks })
+		must.Happen(t, waitMax, "the new disk works", func() bool { return stateOf(t, s, m.paths[1]).State == fs.DiskWorks })
 		if d := stateOf(t, s, m.paths[1]); d.Draining || d.Failures > 0 {
 			t.Errorf("the new disk is %+v", d)
 		}
@@ -271,7 +265,7 @@ func TestStoreThatIsOpenedAgain_ReportsNothingAsMissing(t *testing.T) {
 	s := m.open()
 	blobs := fill(t, s, 100)
 	m.disk(m.paths[0]).failed <- fs.ErrUnavailable // its process has ended, and the disk is right
-	eventually(t, "the disk is used again", func() bool {
+	must.Happen(t, waitMax, "the disk is used again", func() bool {
 		d := stateOf(t, s, m.paths[0])
 		return d.Failures == 1 && d.State == fs.DiskWorks
 	})
@@ -291,7 +285,7 @@ func TestDiskThatIsOpened_FailsTheList(t *testing.T) {
 	blobs := fill(t, s, 20)
 	m.slow = make(chan struct{})
 	m.disk(m.paths[0]).failed <- fs.ErrUnavailable
-	eventually(t, "the disk is being opened", func() bool { return stateOf(t, s, m.paths[0]).State == fs.DiskOpening })
+	must.Happen(t, waitMax, "the disk is being opened", func() bool { return stateOf(t, s, m.paths[0]).State == fs.DiskOpening })
 	if list, err := s.List(t.Context(), fs.BlobID{}, 100); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("the list has %d of %d blobs, and the error is %v", len(list), len(blobs), err)
 	}
@@ -302,7 +296,7 @@ func TestDiskThatIsOpened_FailsTheList(t *testing.T) {
 		}
 	}
 	close(m.slow)
-	eventually(t, "all blobs are there", func() bool {
+	must.Happen(t, waitMax, "all blobs are there", func() bool {
 		list, err := s.List(t.Context(), fs.BlobID{}, 100)
 		return err == nil && len(list) == len(blobs)
 	})
@@ -318,7 +312,7 @@ func TestDiskThatIsOpened_DoesNotMakeTheNodeSeemFull(t *testing.T) {
 	m.slow = make(chan struct{})
 	defer close(m.slow)
 	m.disk(m.paths[0]).failed <- fs.ErrUnavailable
-	eventually(t, "the disk is being opened", func() bool { return stateOf(t, s, m.paths[0]).State == fs.DiskOpening })
+	must.Happen(t, waitMax, "the disk is being opened", func() bool { return stateOf(t, s, m.paths[0]).State == fs.DiskOpening })
 	if u, err := s.Usage(t.Context()); err != nil || u.TotalBytes != 0 || u.ReadOnly {
 		t.Errorf("the space is said to be known, or no blobs are taken: %+v, %v", u, err)
 	}

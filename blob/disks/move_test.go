@@ -13,6 +13,8 @@ import (
 	"dfs/blob/blobtest"
 	"dfs/blob/memstore"
 	"dfs/fs"
+	"dfs/test/dice"
+	"dfs/test/must"
 )
 
 func flipByte(t *testing.T, path string) {
@@ -49,7 +51,7 @@ func TestDrainedDisk_HasNoBlobsAndNoneIsLost(t *testing.T) {
 		if err := s.Change(path, fs.DiskDrain); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the disk is empty", func() bool {
+		must.Happen(t, waitMax, "the disk is empty", func() bool {
 			if n := missing(t, s, blobs[:100]); n > 0 {
 				t.Fatalf("%d blobs are missing while they are moved", n)
 			}
@@ -68,8 +70,8 @@ func TestDrainedDisk_HasNoBlobsAndNoneIsLost(t *testing.T) {
 	if err := s.Change(m.paths[0], fs.DiskUndrain); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the disk gets blobs again", func() bool {
-		b := blob.New(blobtest.ID(4, rand.Uint64()), []byte("x"))
+	must.Happen(t, waitMax, "the disk gets blobs again", func() bool {
+		b := blob.New(blobtest.ID(4, dice.Rand().Uint64()), []byte("x"))
 		if _, err := s.Stage(t.Context(), blobtest.Tx(4, 1), b); err != nil {
 			t.Fatal(err)
 		}
@@ -86,7 +88,7 @@ func TestDrain_WithoutSpaceElsewhere_KeepsTheBlobs(t *testing.T) {
 	if err := s.Change(m.paths[0], fs.DiskDrain); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the small disk is full", func() bool { return stateOf(t, s, "/mnt/small").Blobs >= 49 })
+	must.Happen(t, waitMax, "the small disk is full", func() bool { return stateOf(t, s, "/mnt/small").Blobs >= 49 })
 	if n := missing(t, s, blobs); n > 0 {
 		t.Errorf("%d blobs are missing", n)
 	}
@@ -141,7 +143,7 @@ func testInterruptedMove(t *testing.T, live bool, at string) {
 	if err := s.Change(m.paths[from], fs.DiskDrain); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the move reaches the step", reached.Load)
+	must.Happen(t, waitMax, "the move reaches the step", reached.Load)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +157,7 @@ func testInterruptedMove(t *testing.T, live bool, at string) {
 	if err := s.Drop(t.Context(), []blob.Staged{{ID: b.ID, Tx: moveTx().ID}}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the disk is empty", func() bool {
+	must.Happen(t, waitMax, "the disk is empty", func() bool {
 		if n := missing(t, s, []*blob.Blob{b}); n > 0 {
 			t.Fatal("the blob is missing")
 		}
@@ -183,7 +185,7 @@ func TestBlobOnTwoDisks_LosesOneCopy(t *testing.T) {
 		}
 	}
 	s := m.open()
-	eventually(t, "each blob is on one disk", func() bool {
+	must.Happen(t, waitMax, "each blob is on one disk", func() bool {
 		if list := mustList(t, s); len(list) != len(blobs) {
 			t.Fatalf("the list has %d blobs", len(list))
 		}
@@ -214,7 +216,7 @@ func TestMove_KeepsTheLabelOfARepair(t *testing.T) {
 	if err := s.Change(m.paths[from], fs.DiskDrain); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the disk is empty", func() bool { return stateOf(t, s, m.paths[from]).Blobs == 0 })
+	must.Happen(t, waitMax, "the disk is empty", func() bool { return stateOf(t, s, m.paths[from]).Blobs == 0 })
 	if list := mustList(t, s); len(list) != 1 || list[0].Tx != repair {
 		t.Errorf("the blob is listed as %+v", list)
 	}
@@ -222,7 +224,7 @@ func TestMove_KeepsTheLabelOfARepair(t *testing.T) {
 
 // Random calls must have the same results as on a single store, while blobs move between the disks.
 func TestRandomCalls_HaveTheSameResultsAsOnOneDisk(t *testing.T) {
-	seed := rand.Uint64()
+	seed := dice.Rand().Uint64()
 	t.Logf("seed %d", seed)
 	chance := rand.New(rand.NewPCG(seed, 1))
 	m := newMachine(t, 4, 0)
@@ -301,7 +303,7 @@ func TestList_DuringAMoveFindsTheBlob(t *testing.T) {
 		if err := s.Change(m.paths[1], fs.DiskDrain); err != nil {
 			t.Error(err)
 		}
-		eventually(t, "the blob is on the first disk", func() bool {
+		must.Happen(t, waitMax, "the blob is on the first disk", func() bool {
 			list, err := first.Store.List(t.Context(), fs.BlobID{}, 1)
 			return err == nil && len(list) == 1 && !list[0].Staged
 		})
@@ -315,7 +317,7 @@ func TestList_DuringAMoveFindsTheBlob(t *testing.T) {
 	if list := mustList(t, s); len(list) != 1 {
 		t.Errorf("the list has %d blobs", len(list))
 	}
-	eventually(t, "the disk is empty", func() bool { return stateOf(t, s, m.paths[1]).Blobs == 0 })
+	must.Happen(t, waitMax, "the disk is empty", func() bool { return stateOf(t, s, m.paths[1]).Blobs == 0 })
 }
 
 // The keeper replaces a damaged blob, so that it can be moved.
@@ -339,7 +341,7 @@ func TestDrain_ReportsADamagedBlob(t *testing.T) {
 	if err := s.Change(m.paths[from], fs.DiskDrain); err != nil { // does not wait for the next attempt
 		t.Fatal(err)
 	}
-	eventually(t, "the disk is empty", func() bool { return stateOf(t, s, m.paths[from]).Blobs == 0 })
+	must.Happen(t, waitMax, "the disk is empty", func() bool { return stateOf(t, s, m.paths[from]).Blobs == 0 })
 	if missing(t, s, []*blob.Blob{b}) != 0 {
 		t.Error("the blob is missing")
 	}

@@ -13,6 +13,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/tier"
 )
 
 // everyStep runs a scenario that passes every failpoint: blobs are staged through a Set, committed,
@@ -86,7 +87,10 @@ func (s *fullStore) Stage(context.Context, blob.Tx, *blob.Blob) ([]fs.NodeID, er
 	return nil, fs.ErrNoSpace
 }
 
-func TestEveryFailpoint_LeavesAllOrNothing(t *testing.T) { withEachCatalog(t, runEveryFailpoint) }
+func TestEveryFailpoint_LeavesAllOrNothing(t *testing.T) {
+	tier.Slow.Test(t)
+	withEachCatalog(t, runEveryFailpoint)
+}
 
 func runEveryFailpoint(t *testing.T, from metadataAt) {
 	seen := map[string]bool{}

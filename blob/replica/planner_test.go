@@ -16,6 +16,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/tier"
 )
 
 // fleet is a world in fake time, in which a task takes a second. It watches the tasks and the log.
@@ -166,6 +167,7 @@ func (f *fleet) kill(id fs.NodeID) {
 var plannerSeeds = flag.Uint64("planner.seeds", 2, "number of clusters in the test with a hundred nodes")
 
 func TestPlanner_HealsAHundredNodesEvenly(t *testing.T) {
+	tier.Slow.Test(t)
 	for seed := range *plannerSeeds {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { healAHundredNodes(t, seed) }) })
 	}
@@ -218,6 +220,7 @@ func healAHundredNodes(t *testing.T, seed uint64) {
 
 // The last copies come at the end of a list that is longer than the queue.
 func TestPlanner_CopiesTheMostEndangeredBlobsFirst(t *testing.T) {
+	tier.Slow.Test(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 7, 1)
 		drained := f.register(10, fixedOn("n0", "n1", "n6"))

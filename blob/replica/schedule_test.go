@@ -14,6 +14,8 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/dice"
+	"dfs/test/tier"
 )
 
 // chaos runs a world under a random schedule.
@@ -38,9 +40,10 @@ func (c *chaos) anyNode() *node { return c.nodes[c.ids[c.pick("node", len(c.ids)
 // At any time, each replica that the metadata lists must be on its node's disk, unless the test has
 // damaged it. In the end the disks must hold exactly what the metadata lists.
 func TestRandomSchedules_LoseNothingAndLeaveNothing(t *testing.T) {
+	tier.Slow.Test(t)
 	made, ended := 0, 0
 	withEachCatalog(t, func(t *testing.T, from metadataAt) {
-		rapid.Check(t, func(t *rapid.T) {
+		dice.Check(t, func(t *rapid.T) {
 			for _, e := range randomSchedule(t, from) {
 				// partial: only the commands about stripes are counted
 				switch m := e.cmd.(type) {

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/test/tier"
 )
 
 // signWith returns a Sign that uses an issuer directly.
@@ -238,6 +239,7 @@ func TestRenewal_AnInvalidReplyIsNotUsed(t *testing.T) {
 }
 
 func TestKeepRenewed_RenewsInTimeAndLogsFailures(t *testing.T) {
+	tier.Slow.Test(t)
 	synctest.Test(t, func(t *testing.T) {
 		ca := authorityIn(t)
 		dir := issue(t, ca, Request{Role: RoleMount, Name: "x"})

@@ -96,8 +96,9 @@ func (t *Tree) freeze(ctx context.Context, stage *vfs.Stage, ino fs.Ino) (fs.Att
 	if !IsPast(ino) {
 		s, err := stage.Snapshot(ctx)
 		if errors.Is(err, fs.ErrTooLarge) {
-			return fs.Attr{}, fmt.Errorf("the cluster makes no more temporary snapshots, because it has %d snapshots or has made "+
-				"%d; clone from a snapshot in %s instead: %w", fs.SnapshotsMax, fs.SnapshotIDMax/2, fs.SnapshotDir, fs.ErrBusy)
+			return fs.Attr{}, fmt.Errorf("the cluster makes no more temporary snapshots, because it has %d snapshots "+
+				"or has made %d; clone from a snapshot in %s instead: %w",
+				fs.SnapshotsMax, fs.SnapshotIDMax/2, fs.SnapshotDir, fs.ErrBusy)
 		}
 		if errors.Is(err, fs.ErrBusy) {
 			return fs.Attr{}, fmt.Errorf("at most %d clones run at a time; try again later: %w", fs.TemporarySnapshotsMax, err)

@@ -11,6 +11,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 var anyUse = []*csi.VolumeCapability{{AccessType: &csi.VolumeCapability_Mount{Mount: &csi.VolumeCapability_MountVolume{}},
@@ -33,19 +34,19 @@ func snapshotSource(id string) *csi.VolumeContentSource {
 func (w *world) origin(c *controller) string {
 	w.t.Helper()
 	ctx := w.t.Context()
-	must[*csi.CreateVolumeResponse](w.t)(c.CreateVolume(ctx, creation("origin", 1<<30, nil)))
+	must.Get(c.CreateVolume(ctx, creation("origin", 1<<30, nil)))
 	const dir = "/k8s/volumes/origin"
-	must[fs.Attr](w.t)(w.user.Mkdir(ctx, pathOf(dir+"/d"), nil))
+	must.Get(w.user.Mkdir(ctx, pathOf(dir+"/d"), nil))
 	w.write(dir+"/small", "small")
 	w.write(dir+"/d/large", strings.Repeat("large ", 50_000))
 	small, d := w.ino(dir+"/small"), w.ino(dir+"/d")
-	must[fs.Attr](w.t)(w.user.FS.Link(ctx, small, d, "link"))
-	must[fs.Attr](w.t)(w.user.FS.Symlink(ctx, vfs.Caller{UID: 7}, d, "symlink", "../small"))
-	must[fs.Attr](w.t)(w.user.FS.Mkdir(ctx, vfs.Caller{UID: 7, GID: 8}, d, "empty", 0o2750))
+	must.Get(w.user.FS.Link(ctx, small, d, "link"))
+	must.Get(w.user.FS.Symlink(ctx, vfs.Caller{UID: 7}, d, "symlink", "../small"))
+	must.Get(w.user.FS.Mkdir(ctx, vfs.Caller{UID: 7, GID: 8}, d, "empty", 0o2750))
 	if err := w.user.FS.Setxattr(ctx, small, "user.colour", []byte("green"), 0); err != nil {
 		w.t.Fatal(err)
 	}
-	must[fs.Attr](w.t)(w.user.FS.Setattr(ctx, w.ino(dir), fs.Setattr{Set: fs.SetMode | fs.SetUID, Mode: 0o2770, UID: 1000}))
+	must.Get(w.user.FS.Setattr(ctx, w.ino(dir), fs.Setattr{Set: fs.SetMode | fs.SetUID, Mode: 0o2770, UID: 1000}))
 	return dir
 }
 
@@ -110,7 +111,7 @@ func (w *world) restart(dead *controller) *controller {
 	cancel()
 	_ = dead.Files.Close(ctx) // it cannot reach the cluster
 	var all []state.SessionRecord
-	w.meta.View(func(v state.View) { all = must[[]state.SessionRecord](w.t)(v.Sessions()) })
+	w.meta.View(func(v state.View) { all = must.Get(v.Sessions()) })
 	for _, s := range all {
 		if s.ID == id {
 			if err := w.meta.Expire(s.Session); err != nil {
@@ -124,7 +125,7 @@ func (w *world) restart(dead *controller) *controller {
 // checkNothingLeft fails the test if there are unfinished volumes, or snapshots for clones.
 func (w *world) checkNothingLeft(c *controller) {
 	w.t.Helper()
-	if left := must[[]string](w.t)(c.hidden(w.t.Context(), "")); len(left) > 0 {
+	if left := must.Get(c.hidden(w.t.Context(), "")); len(left) > 0 {
 		w.t.Errorf("unfinished volumes are left: %q", left)
 	}
 	list, _, err := c.Snapshots.Snapshots(w.t.Context())
@@ -146,7 +147,7 @@ func TestCrashAtAnyStep_NeverShowsAnIncompleteVolume(t *testing.T) {
 	first := w.start(nil)
 	dir := w.origin(first)
 	whole := w.describe(dir)
-	must[*csi.CreateSnapshotResponse](t)(first.CreateSnapshot(t.Context(), &csi.CreateSnapshotRequest{Name: "s",
+	must.Get(first.CreateSnapshot(t.Context(), &csi.CreateSnapshotRequest{Name: "s",
 		SourceVolumeId: "origin"}))
 	first.close()
 	created := func(from *csi.VolumeContentSource) func(context.Context, *controller) error {

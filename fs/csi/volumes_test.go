@@ -10,6 +10,7 @@ import (
 	"github.com/container-storage-interface/spec/lib/go/csi"
 
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // pauseAt starts a controller that stops at its n-th change of quotas and snapshots, before or
@@ -64,7 +65,7 @@ func TestTwoProcessesThatCloneTheSameVolume_MakeOneCompleteVolume(t *testing.T) 
 		if got := w.volume(fast, "v"); got != want {
 			t.Fatalf("after a pause at step %d, the volume is\n%s\nnot\n%s", n, got, want)
 		}
-		must[*csi.DeleteVolumeResponse](t)(fast.DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: "v"}))
+		must.Get(fast.DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: "v"}))
 		w.checkNothingLeft(fast)
 	}
 }
@@ -90,7 +91,7 @@ func TestCloneThatTakesLongerThanItsCaller_IsFinished(t *testing.T) {
 	if got := w.volume(c, "v"); got != want {
 		t.Errorf("the volume is\n%s\nnot\n%s", got, want)
 	}
-	must[*csi.CreateVolumeResponse](t)(c.CreateVolume(t.Context(), request))
+	must.Get(c.CreateVolume(t.Context(), request))
 }
 
 func TestCloneThatExceedsItsQuota_FailsAndLeavesNothing(t *testing.T) {
@@ -121,12 +122,12 @@ func TestVolume_WithoutASizeGetsThatOfItsOrigin(t *testing.T) {
 		request := creation("v", r.required, r.from)
 		request.CapacityRange.LimitBytes = r.limit
 		for range 2 { // the second call finds the volume
-			if got := must[*csi.CreateVolumeResponse](t)(c.CreateVolume(t.Context(),
+			if got := must.Get(c.CreateVolume(t.Context(),
 				request)); got.Volume.CapacityBytes != r.want {
 				t.Errorf("%+v: the volume has %d bytes", r, got.Volume.CapacityBytes)
 			}
 		}
-		must[*csi.DeleteVolumeResponse](t)(c.DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: "v"}))
+		must.Get(c.DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: "v"}))
 	}
 }
 
@@ -164,6 +165,6 @@ func TestVolumeWithImmutableFiles_CanBeDeleted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must[*csi.DeleteVolumeResponse](t)(c.DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: "origin"}))
+	must.Get(c.DeleteVolume(t.Context(), &csi.DeleteVolumeRequest{VolumeId: "origin"}))
 	w.checkNothingLeft(c)
 }

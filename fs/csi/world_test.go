@@ -17,6 +17,7 @@ import (
 	"dfs/fs/vfs"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // world is a cluster of one node in memory. user is a mount on which the tests look at the volumes.
@@ -120,17 +121,6 @@ func (a admin) ScheduleSnapshots(context.Context, fs.SnapshotSchedule) error {
 	return fs.ErrNotSupported
 }
 
-// must fails the test after an error.
-func must[T any](t *testing.T) func(T, error) T {
-	return func(v T, err error) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
-
 func pathOf(name string) access.Path {
 	return access.Path{Names: strings.Split(strings.Trim(name, "/"), "/")}
 }
@@ -138,10 +128,10 @@ func pathOf(name string) access.Path {
 func (w *world) write(name, text string) {
 	w.t.Helper()
 	ctx, p := w.t.Context(), pathOf(name)
-	dir := must[fs.Ino](w.t)(w.user.CheckPut(ctx, p, nil))
-	h := must[*vfs.Handle](w.t)(w.user.NewFile(ctx, dir))
+	dir := must.Get(w.user.CheckPut(ctx, p, nil))
+	h := must.Get(w.user.NewFile(ctx, dir))
 	defer h.Release()
-	must[uint64](w.t)(access.Receive(ctx, h, strings.NewReader(text)))
+	must.Get(access.Receive(ctx, h, strings.NewReader(text)))
 	if _, _, err := w.user.Publish(ctx, h, p, nil); err != nil {
 		w.t.Fatal(err)
 	}
@@ -151,7 +141,7 @@ func (w *world) write(name, text string) {
 // without numbers that are different in a copy.
 func (w *world) describe(name string) string {
 	w.t.Helper()
-	dir := must[access.Target](w.t)(w.user.Resolve(w.t.Context(), pathOf(name), false))
+	dir := must.Get(w.user.Resolve(w.t.Context(), pathOf(name), false))
 	if !dir.Exists() {
 		w.t.Fatalf("%s does not exist", name)
 	}
@@ -164,22 +154,22 @@ func (w *world) describeEntry(out *strings.Builder, name string, a *fs.Attr) {
 	w.t.Helper()
 	ctx, f := w.t.Context(), w.user.FS
 	fmt.Fprintf(out, "%s type %d mode %o owner %d:%d mtime %d", name, a.Type, a.Mode, a.UID, a.GID, a.Mtime)
-	for _, x := range must[[]string](w.t)(f.Listxattr(ctx, a.Ino)) {
+	for _, x := range must.Get(f.Listxattr(ctx, a.Ino)) {
 		if x != originXattr {
-			fmt.Fprintf(out, " %s=%q", x, must[[]byte](w.t)(f.Getxattr(ctx, a.Ino, x)))
+			fmt.Fprintf(out, " %s=%q", x, must.Get(f.Getxattr(ctx, a.Ino, x)))
 		}
 	}
 	switch a.Type {
 	case fs.TypeDir:
 		fmt.Fprintln(out)
-		list := must[[]fs.Dirent](w.t)(w.user.List(ctx, a))
+		list := must.Get(w.user.List(ctx, a))
 		slices.SortFunc(list, func(a, b fs.Dirent) int { return strings.Compare(a.Name, b.Name) })
 		for _, e := range list {
 			w.describeEntry(out, path.Join(name, e.Name), &e.Attr)
 		}
 		return
 	case fs.TypeSymlink:
-		fmt.Fprintf(out, " to %s", must[string](w.t)(f.Readlink(ctx, a.Ino)))
+		fmt.Fprintf(out, " to %s", must.Get(f.Readlink(ctx, a.Ino)))
 	case fs.TypeRegular:
 		_, h, _, err := f.Open(ctx, a.Ino, syscall.O_RDONLY)
 		if err != nil {
@@ -187,7 +177,7 @@ func (w *world) describeEntry(out *strings.Builder, name string, a *fs.Attr) {
 		}
 		defer h.Release()
 		p := make([]byte, a.Size)
-		if n := must[int](w.t)(h.Read(ctx, p, 0)); n != len(p) {
+		if n := must.Get(h.Read(ctx, p, 0)); n != len(p) {
 			w.t.Fatalf("%s: read %d of %d bytes", name, n, len(p))
 		}
 		fmt.Fprintf(out, " links %d content %d %.40q", a.Nlink, a.Size, p)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"dfs/test/tier"
 )
 
 // sessionTime is a small model of the time limits of one session: keepalives, one revocation, and
@@ -188,6 +190,7 @@ func exploreTime(r timeRules) (states int, bad []string) {
 }
 
 func TestExtendedRevocation_NoLeaseIsUsedAfterTheSessionHasEnded(t *testing.T) {
+	tier.Slow.Test(t)
 	states, bad := exploreTime(timeRules{})
 	if bad != nil {
 		t.Fatalf("after %d states:\n%s", states, strings.Join(bad, "\n"))

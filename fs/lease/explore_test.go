@@ -6,6 +6,8 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"dfs/test/tier"
 )
 
 // explore tries every order of events. It returns the number of states and, if there is a
@@ -213,6 +215,7 @@ var longer = map[string]func(r rules) *world{
 var long = flag.Bool("long", false, "explore the longer scenarios, too")
 
 func TestEveryOrderOfEvents_IsCoherent(t *testing.T) {
+	tier.Slow.Test(t)
 	all := maps.Clone(scenarios)
 	if *long {
 		maps.Copy(all, longer)
@@ -231,6 +234,7 @@ func TestEveryOrderOfEvents_IsCoherent(t *testing.T) {
 
 // Proves that the model can fail: without any one of these rules, the explorer finds a violation.
 func TestMissingRule_IsFound(t *testing.T) {
+	tier.Slow.Test(t)
 	all := maps.Clone(scenarios)
 	maps.Copy(all, longer)
 	for name, test := range map[string]struct {

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"dfs/fs"
+	"dfs/test/dice"
 )
 
 const (
@@ -512,7 +513,7 @@ func (w *twin) compare(at place) {
 }
 
 func TestTable_EqualsASimpleModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		w := newTwin(t)
 		t.Repeat(map[string]func(*rapid.T){"try": w.Try, "wait": w.Wait, "again": w.AskAgain,
 			"unlock": w.Unlock, "cancel": w.Cancel,

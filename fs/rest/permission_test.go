@@ -20,6 +20,8 @@ import (
 	"dfs/fs/access"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/dice"
+	"dfs/test/must"
 )
 
 // aclEntry is one entry of an ACL, as in linux/posix_acl_xattr.h.
@@ -149,29 +151,21 @@ func as(u User, fn func() error) error {
 // onDisk creates the tree of a test case in a directory of this machine.
 func onDisk(t *testing.T, root string, d, f, s node) {
 	t.Helper()
-	must := func(err error) {
-		if errors.Is(err, unix.ENOTSUP) {
-			t.Skip("the filesystem of temporary files has no ACLs")
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(os.RemoveAll(root))
-	must(errors.Join(os.Mkdir(root, 0o755), os.Mkdir(root+"/d", 0o755), os.Mkdir(root+"/d/s", 0o755),
+	must.Succeed(t, os.RemoveAll(root))
+	must.Succeed(t, errors.Join(os.Mkdir(root, 0o755), os.Mkdir(root+"/d", 0o755), os.Mkdir(root+"/d/s", 0o755),
 		os.Mkdir(root+"/e", 0o777), os.Chmod(root+"/e", 0o777)))
 	for _, name := range []string{"/d/f", "/d/g", "/e/x"} {
-		must(os.WriteFile(root+name, []byte("x"), 0o644))
+		must.Succeed(t, os.WriteFile(root+name, []byte("x"), 0o644))
 	}
-	must(os.Chown(root+"/e/x", alice, staff))
+	must.Succeed(t, os.Chown(root+"/e/x", alice, staff))
 	for name, n := range map[string]node{"/d/f": f, "/d/s": s, "/d": d} {
-		must(unix.Chown(root+name, int(n.uid), int(n.gid)))
-		must(unix.Chmod(root+name, n.mode))
+		must.Succeed(t, unix.Chown(root+name, int(n.uid), int(n.gid)))
+		must.Succeed(t, unix.Chmod(root+name, n.mode))
 		if n.access != nil {
-			must(unix.Setxattr(root+name, fs.XattrACLAccess, n.access, 0))
+			must.Succeed(t, unix.Setxattr(root+name, fs.XattrACLAccess, n.access, 0))
 		}
 		if n.inherited != nil {
-			must(unix.Setxattr(root+name, fs.XattrACLDefault, n.inherited, 0))
+			must.Succeed(t, unix.Setxattr(root+name, fs.XattrACLDefault, n.inherited, 0))
 		}
 	}
 }
@@ -243,7 +237,7 @@ func TestPermissions_EqualTheKernels(t *testing.T) {
 	t.Cleanup(func() { _ = os.RemoveAll(shared) })
 	root := filepath.Join(shared, "case")
 	defer unix.Umask(unix.Umask(access.Umask))
-	seed := rand.Uint64()
+	seed := dice.Rand().Uint64()
 	r := rand.New(rand.NewPCG(seed, 0))
 	allowed, all := 0, 0
 	const rounds = 20

@@ -15,6 +15,7 @@ import (
 	"dfs/fs/access"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 func TestPut_AndMountSeeEachOthersChangesAtOnce(t *testing.T) {
@@ -273,7 +274,7 @@ func TestIfMatch_IsCheckedWhenTheChangeIsApplied(t *testing.T) {
 		}
 		late <- a
 	}()
-	eventually(t, "the first part has been taken", func() bool { return w.meta.Pins() == 1 })
+	must.Happen(t, waitMax, "the first part has been taken", func() bool { return w.meta.Pins() == 1 })
 	w.put("/f", "newer").is(t, 204, "")
 	close(open)
 	if a := <-late; a != nil {

@@ -18,7 +18,11 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
+
+// waitMax is how long a test waits for a condition.
+const waitMax = 20 * time.Second
 
 // world is a cluster of one node in memory, with an HTTP server and a mount, each with a session of
 // its own.
@@ -195,17 +199,6 @@ func (w *world) write(name, content string) fs.Attr {
 	return a
 }
 
-// eventually waits until ok returns true.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !ok(); {
-		if time.Now().After(end) {
-			t.Fatalf("never happened: %s", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
-}
-
 // noise returns n random bytes.
 func noise(n int) string {
 	p, x := make([]byte, n), uint32(1)
@@ -219,7 +212,7 @@ func noise(n int) string {
 // settled waits until the cluster contains only the expected inodes and blobs.
 func (w *world) settled(inodes uint64) {
 	w.t.Helper()
-	eventually(w.t, "all pins are gone", func() bool { return w.meta.Pins() == 0 })
+	must.Happen(w.t, waitMax, "all pins are gone", func() bool { return w.meta.Pins() == 0 })
 	if err := w.meta.Reap(); err != nil {
 		w.t.Fatal(err)
 	}

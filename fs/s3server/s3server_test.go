@@ -22,6 +22,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/test/dice"
 )
 
 func TestObject_IsAFileOfTheMount(t *testing.T) {
@@ -212,7 +213,7 @@ func TestAccounts_StayInTheirDirectories(t *testing.T) {
 // Compares listings with a sorted list of the keys.
 func TestListing_EqualsASortedList(t *testing.T) {
 	b := newBucket(t)
-	seed := rand.Uint64()
+	seed := dice.Rand().Uint64()
 	r := rand.New(rand.NewPCG(seed, 0))
 	names := []string{"a", "a-", "a.b", "a0", "b", "é"}
 	var keys []string

@@ -13,6 +13,7 @@ import (
 	"github.com/dgraph-io/badger/v4/options"
 
 	"dfs/fs"
+	"dfs/test/tier"
 )
 
 const guardedKeys = 500
@@ -94,6 +95,7 @@ func TestGuard_RefusesEachResultThatAFlippedBitInABlockMakesWrong(t *testing.T) 
 }
 
 func TestGuard_RefusesEachResultThatADamagedIndexMakesWrong(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	db := openGuarded(t, nil, 2)
 	path := Files(db)[1]

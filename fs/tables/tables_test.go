@@ -12,6 +12,7 @@ import (
 	"github.com/dgraph-io/badger/v4/options"
 
 	"dfs/fs"
+	"dfs/test/tier"
 )
 
 // testKeys are the encryption keys with which damage must be found.
@@ -68,6 +69,7 @@ func flip(t *testing.T, path string, at int, old byte) {
 }
 
 func TestCheck_FindsAFlippedBitAnywhereInATable(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	for name, key := range testKeys {
 		t.Run(name, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // absentee is a courteous mount that has read the directory "dir", and has unsynced data in a file.
@@ -68,7 +69,7 @@ func TestAbsentMount_SeesNewNamesAndLosesNothing(t *testing.T) {
 				meanwhile(t, a)
 				time.Sleep(time.Minute)
 				a.sw.set("*", nil)
-				eventually(t, "the mount is back", a.cache.Valid)
+				must.Happen(t, waitMax, "the mount is back", a.cache.Valid)
 				if _, err := a.Lookup(t.Context(), a.dir, "new"); err != nil {
 					t.Errorf("the new name: %v", err)
 				}
@@ -92,7 +93,7 @@ func TestSuspendedMount_KeepsItsLeasesExceptSharedOnesOnDirectories(t *testing.T
 		if a.cache.Holds(a.unsynced.Ino(), fs.LeaseShared) {
 			t.Error("a lease is used before a keepalive is acknowledged")
 		}
-		eventually(t, "the mount is back", a.cache.Valid)
+		must.Happen(t, waitMax, "the mount is back", a.cache.Valid)
 		if a.cache.Holds(a.dir, fs.LeaseShared) || !a.cache.Holds(a.unsynced.Ino(), fs.LeaseExclusive) {
 			t.Error("the lease on the directory is used again, or that on the file is not")
 		}

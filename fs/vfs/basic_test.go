@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 func TestWrite_IsReadBackBeforeAndAfterFlush(t *testing.T) {
@@ -345,7 +346,7 @@ func TestUnlinkedFile_WorksUntilReleased(t *testing.T) {
 			t.Fatalf("nlink %d, %v", a.Nlink, err)
 		}
 		h.Release()
-		eventually(t, "the orphan is reaped", func() bool {
+		must.Happen(t, waitMax, "the orphan is reaped", func() bool {
 			_, err := m.Getattr(ctxT(t), h.Ino())
 			return fs.CodeOf(err) == fs.CodeNotExist
 		})

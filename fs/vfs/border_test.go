@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // In these tests a directory gets a storage policy. From then on, the cluster refuses a hard link between
@@ -71,7 +72,7 @@ func TestNewPolicy_RefusesAHardLinkAtOnceDespiteOldRecords(t *testing.T) {
 		if err := scan(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the mount has heard of the policy", s.Limited)
+		must.Happen(t, waitMax, "the mount has heard of the policy", s.Limited)
 		if err := s.link(); !errors.Is(err, fs.ErrCrossDevice) {
 			t.Errorf("link: %v, want ErrCrossDevice", err)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // slowListing holds back the reply to a Readdir until the test lets it pass.
@@ -71,7 +72,7 @@ func TestLateListing_DoesNotUndoAChangeUnderAnEarlierLease(t *testing.T) {
 				t.Error(err)
 			}
 			m.cache.Release([]fs.Ino{h.Ino()}, false)
-			eventually(t, "the lease is released", func() bool { return !m.cache.IsUnreleased(h.Ino()) })
+			must.Happen(t, waitMax, "the lease is released", func() bool { return !m.cache.IsUnreleased(h.Ino()) })
 		})
 		if mode := m.attr(h.Ino()).Mode; mode != 0o400 {
 			t.Errorf("the mode is %o", mode)

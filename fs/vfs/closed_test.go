@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 func wholeFile(owner uint64) fs.Lock {
@@ -73,7 +74,7 @@ func TestLock_OfAFileWithLateStoresIsRefusedWhileAnotherMountHasItOpen(t *testin
 		h.mustWrite(t, []byte("data"), 0)
 		mustLock(t, h, rangeLock(1, fs.LockRead, 0, 0), fs.LockGranted)
 		other := b.open("f", rw)
-		eventually(t, "the leader knows both pins", func() bool { return b.client.Pins.IsReported(h.Ino()) })
+		must.Happen(t, waitMax, "the leader knows both pins", func() bool { return b.client.Pins.IsReported(h.Ino()) })
 		mustLock(t, other, rangeLock(1, fs.LockRead, 0, 0), fs.LockGranted)
 		mustLock(t, h, rangeLock(1, fs.LockWrite, 1, 1), fs.LockGranted) // nothing was stored yet
 		if _, err := h.WritePages(ctxT(t), []byte("DATA"), 0); err != nil {
@@ -83,7 +84,7 @@ func TestLock_OfAFileWithLateStoresIsRefusedWhileAnotherMountHasItOpen(t *testin
 		mustLock(t, other, rangeLock(1, fs.LockWrite, 2, 2), fs.LockGranted)
 		mustLock(t, other, rangeLock(1, fs.LockWrite, 1, 1), fs.LockBusy)
 		other.Release()
-		eventually(t, "locks work again", func() bool {
+		must.Happen(t, waitMax, "locks work again", func() bool {
 			state, err := h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 2, 2), false)
 			return err == nil && state == fs.LockGranted
 		})

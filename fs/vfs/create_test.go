@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // makers returns the two calls that create and open a file.
@@ -38,7 +39,7 @@ func (m *mount) untilReply(fn func() error) {
 // holds checks that the handle's file exists and is pinned, and that closing the handle unpins it.
 func (w *world) holds(t *testing.T, m *mount, h *Handle) {
 	t.Helper()
-	eventually(t, "it is pinned", func() bool { return w.meta.Pins() == 1 })
+	must.Happen(t, waitMax, "it is pinned", func() bool { return w.meta.Pins() == 1 })
 	if err := w.meta.Reap(); err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +47,7 @@ func (w *world) holds(t *testing.T, m *mount, h *Handle) {
 	h.mustFlush(t)
 	h.mustBe(t, []byte("data"))
 	h.Release()
-	eventually(t, "it is unpinned", func() bool { return w.meta.Pins() == 0 })
+	must.Happen(t, waitMax, "it is unpinned", func() bool { return w.meta.Pins() == 0 })
 }
 
 func TestCreateAndOpen_IsOneCall(t *testing.T) {
@@ -55,7 +56,7 @@ func TestCreateAndOpen_IsOneCall(t *testing.T) {
 			w := newWorld(t, memleader.Config{TimeoutMillis: 60})
 			m := w.mount(t, Config{WriteThrough: true})
 			warm(t, m)
-			eventually(t, "nothing is pinned", func() bool { return w.meta.Pins() == 0 })
+			must.Happen(t, waitMax, "nothing is pinned", func() bool { return w.meta.Pins() == 0 })
 			commits, pins, inos := m.sw.count("commit"), m.sw.count("pin"), m.sw.count("allocinos")
 			h, err := makeOne(m)
 			if err != nil {
@@ -104,14 +105,14 @@ func TestCreateAndOpen_SurvivesAChangeOfLeadersBeforeItsAnswer(t *testing.T) {
 		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{TimeoutMillis: 60})
 			m := w.mount(t, Config{})
-			eventually(t, "the session is attached", func() bool { return m.sw.count("beat") > 0 })
+			must.Happen(t, waitMax, "the session is attached", func() bool { return m.sw.count("beat") > 0 })
 			m.untilReply(func() error {
 				if err := w.meta.Failover(); err != nil {
 					return err
 				}
-				eventually(t, "the next leader has been told", func() bool { return w.meta.Pins() == 1 })
+				must.Happen(t, waitMax, "the next leader has been told", func() bool { return w.meta.Pins() == 1 })
 				beats := m.sw.count("beat")
-				eventually(t, "and the first beat is past", func() bool { return m.sw.count("beat") > beats+1 })
+				must.Happen(t, waitMax, "and the first beat is past", func() bool { return m.sw.count("beat") > beats+1 })
 				return errors.Join(w.meta.Reap(), fs.ErrUnavailable)
 			})
 			pins := m.sw.count("pin")
@@ -144,7 +145,7 @@ func TestCreateAndOpen_UnderASessionThatEndedMeanwhile(t *testing.T) {
 					return nil
 				})
 				expire(t, w, m)
-				eventually(t, "there is another session", func() bool { r := m.client.Session(); return r != nil && r != old })
+				must.Happen(t, waitMax, "there is another session", func() bool { r := m.client.Session(); return r != nil && r != old })
 				return w.meta.Reap()
 			})
 			h, err := makeOne(m)
@@ -155,7 +156,7 @@ func TestCreateAndOpen_UnderASessionThatEndedMeanwhile(t *testing.T) {
 			} else {
 				w.holds(t, m, h)
 			}
-			eventually(t, "nothing is held", func() bool { return len(m.client.Pins.All()) == 0 && w.meta.Pins() == 0 })
+			must.Happen(t, waitMax, "nothing is held", func() bool { return len(m.client.Pins.All()) == 0 && w.meta.Pins() == 0 })
 		})
 	}
 }
@@ -167,7 +168,7 @@ func TestCreate_ThatIsRefusedLeavesNoPin(t *testing.T) {
 		m := w.mount(t, Config{})
 		// Otherwise the first keepalive may report the new file, and the leader relies on the mount to
 		// unpin it.
-		eventually(t, "the first beat is past", func() bool { return m.sw.count("beat") > 1 })
+		must.Happen(t, waitMax, "the first beat is past", func() bool { return m.sw.count("beat") > 1 })
 		if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "f", 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -179,7 +180,7 @@ func TestCreate_ThatIsRefusedLeavesNoPin(t *testing.T) {
 		if w.meta.Pins() != 0 {
 			t.Error("the leader pins what was never made")
 		}
-		eventually(t, "the mount has forgotten it", func() bool {
+		must.Happen(t, waitMax, "the mount has forgotten it", func() bool {
 			return m.client.Pins.Len() == 0
 		})
 	})

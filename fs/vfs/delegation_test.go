@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // delegated creates a file on a mount, which then decides about its locks. Owner 1 has locked the
@@ -97,7 +98,7 @@ func TestLock_OfAnotherMountMeetsTheLocksThatTheLeaderHasNotSeen(t *testing.T) {
 		mustUnlock(t, ha, rangeLock(2, fs.LockRead, 20, 29))
 		mustLock(t, hb, rangeLock(1, fs.LockWrite, 29, 29), fs.LockGranted)
 		hb.Release()
-		eventually(t, "the leader delegates the locks again", func() bool {
+		must.Happen(t, waitMax, "the leader delegates the locks again", func() bool {
 			mustLock(t, ha, rangeLock(1, fs.LockRead, 50, 59), fs.LockGranted)
 			here, _ := a.lockTable.Delegated(ha.Ino())
 			return here
@@ -182,7 +183,7 @@ func TestNextLeader_LearnsTheLocksThatTheMountHasGranted(t *testing.T) {
 		mustLock(t, ha, rangeLock(2, fs.LockWrite, 20, 29), fs.LockGranted)
 		mustUnlock(t, ha, rangeLock(1, fs.LockWrite, 0, 9))
 		hb := b.open("f", 0)
-		eventually(t, "the locks are delegated again", func() bool { // opening the file has ended it
+		must.Happen(t, waitMax, "the locks are delegated again", func() bool { // opening the file has ended it
 			hb.Release()
 			mustLock(t, ha, rangeLock(3, fs.LockWrite, 50, 50), fs.LockGranted)
 			here, _ := a.lockTable.Delegated(ha.Ino())
@@ -209,9 +210,9 @@ func TestSecondStream_EndsDelegations(t *testing.T) {
 		mustLock(t, ha, rangeLock(2, fs.LockWrite, 20, 29), fs.LockGranted)
 		told, _ := a.lockTable.Generation()
 		a.once("beat", func() { a.sw.set("beat", fs.ErrUnavailable) })
-		eventually(t, "the stream is broken", func() bool { return a.sw.count("attach") > 1 })
+		must.Happen(t, waitMax, "the stream is broken", func() bool { return a.sw.count("attach") > 1 })
 		a.sw.set("beat", nil)
-		eventually(t, "the leader is told the locks", func() bool { now, _ := a.lockTable.Generation(); return now != told })
+		must.Happen(t, waitMax, "the leader is told the locks", func() bool { now, _ := a.lockTable.Generation(); return now != told })
 		hb := b.open("f", rw)
 		mustLock(t, hb, rangeLock(1, fs.LockWrite, 25, 25), fs.LockBusy)
 		mustLock(t, hb, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
@@ -229,15 +230,15 @@ func TestReopenedFile_HasNoLocksFromBefore(t *testing.T) {
 		m.sw.set("beat", fs.ErrUnavailable)
 		h.Release()
 		attached := m.sw.count("attach")
-		eventually(t, "the keepalive is lost", func() bool { return m.sw.count("attach") > attached+1 })
+		must.Happen(t, waitMax, "the keepalive is lost", func() bool { return m.sw.count("attach") > attached+1 })
 		h = m.open("f", rw)
 		calls := m.sw.count("lock.answer")
 		go func() {
-			eventually(t, "the lock is requested", func() bool { return m.sw.count("lock.answer") > calls })
+			must.Happen(t, waitMax, "the lock is requested", func() bool { return m.sw.count("lock.answer") > calls })
 			m.sw.set("beat", nil)
 		}()
 		mustLock(t, h, rangeLock(2, fs.LockWrite, 0, 9), fs.LockGranted)
-		eventually(t, "the leader knows one lock", func() bool {
+		must.Happen(t, waitMax, "the leader knows one lock", func() bool {
 			list := w.meta.Locks()
 			return len(list) == 1 &&
 				list[0].Owner == 2
@@ -252,7 +253,7 @@ func TestClosedFile_IsNotDelegatedAnyMore(t *testing.T) {
 		ha := delegated(t, a)
 		mustUnlock(t, ha, rangeLock(1, fs.LockWrite, 0, 9))
 		ha.Release()
-		eventually(t, "the leader knows that the file is closed", func() bool { return w.meta.Pins() == 0 })
+		must.Happen(t, waitMax, "the leader knows that the file is closed", func() bool { return w.meta.Pins() == 0 })
 		mustLock(t, b.open("f", rw), rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
 		mustLock(t, a.open("f", rw), rangeLock(1, fs.LockWrite, 0, 9), fs.LockBusy)
 	})
@@ -277,7 +278,7 @@ func TestRelease_KeepsTheFilePinnedUntilItsLocksAreReleased(t *testing.T) {
 		}
 		o.End()
 		m.lockTable.Release(o)
-		eventually(t, "the file is closed", func() bool { return !m.client.Pins.IsHeld(l.Ino) })
+		must.Happen(t, waitMax, "the file is closed", func() bool { return !m.client.Pins.IsHeld(l.Ino) })
 	})
 }
 
@@ -298,7 +299,7 @@ func TestLostSession_LosesTheLocksThatTheMountHasGranted(t *testing.T) {
 		expire(t, w, a)
 		mustLock(t, hb, rangeLock(1, fs.LockWrite, 0, 29), fs.LockGranted)
 		a.sw.set("*", nil)
-		eventually(t, "the handle is useless", func() bool { return errors.Is(ha.LockLost(), fs.ErrFenced) })
+		must.Happen(t, waitMax, "the handle is useless", func() bool { return errors.Is(ha.LockLost(), fs.ErrFenced) })
 	})
 }
 
@@ -318,7 +319,7 @@ func TestLock_DetectsADeadlockBetweenTwoFilesOfOneMount(t *testing.T) {
 			}
 			waits <- state
 		}()
-		eventually(t, "owner 1 waits", func() bool { return w.waiting() == 1 })
+		must.Happen(t, waitMax, "owner 1 waits", func() bool { return w.waiting() == 1 })
 		if state, err := f.Lock(ctxT(t), rangeLock(2, fs.LockWrite, 0, 9), true); err != nil || state != fs.LockDeadlock {
 			t.Errorf("state %d, %v; want %d", state, err, fs.LockDeadlock)
 		}
@@ -350,15 +351,15 @@ func TestLock_WaitsForAnotherOwnerOfItsMount(t *testing.T) {
 			_, err := h.Lock(ctx, rangeLock(2, fs.LockWrite, 0, 9), true)
 			ended <- err
 		}()
-		eventually(t, "owner 2 waits", func() bool { return w.waiting() == 1 })
+		must.Happen(t, waitMax, "owner 2 waits", func() bool { return w.waiting() == 1 })
 		interrupt()
 		mustBeErr(t, <-ended, context.Canceled)
-		eventually(t, "it does not wait any more", func() bool { return w.waiting() == 0 })
+		must.Happen(t, waitMax, "it does not wait any more", func() bool { return w.waiting() == 0 })
 		go func() {
 			_, err := h.Lock(ctxT(t), rangeLock(3, fs.LockWrite, 0, 9), true)
 			ended <- err
 		}()
-		eventually(t, "owner 3 waits", func() bool { return w.waiting() == 1 })
+		must.Happen(t, waitMax, "owner 3 waits", func() bool { return w.waiting() == 1 })
 		mustUnlock(t, h, rangeLock(1, fs.LockWrite, 0, 9))
 		if err := <-ended; err != nil {
 			t.Error(err)

@@ -11,11 +11,13 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/tier"
 
 	"pgregory.net/rapid"
 )
 
 func TestFragmentedFile_IsOverwrittenTruncatedAndClonedInSteps(t *testing.T) {
+	tier.Slow.Test(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
 		m := w.mount(t, Config{})
@@ -76,6 +78,7 @@ func fragment(t *testing.T, m *mount, h *Handle, n, stride int) {
 
 // Each operation is small enough, but all operations for one blob together touch too many extents.
 func TestFlushThatIsTooMuchForOneTransaction_TakesSeveral(t *testing.T) {
+	tier.Slow.Test(t)
 	synctest.Test(t, func(t *testing.T) {
 		const stride, n = 8, fs.TxExtentsMax + fs.TxExtentsMax/8
 		w := newWorld(t, memleader.Config{})

@@ -11,6 +11,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 func TestNoSpace_IsReportedOnceByEachHandle(t *testing.T) {
@@ -76,7 +77,7 @@ func TestOutage_KeepsTheDataAndFlushesItLater(t *testing.T) {
 				h.mustWrite(t, pattern(2, 50_000), 50_000)
 				m.sw.set(step, nil)
 				want := append(pattern(1, 50_000), pattern(2, 50_000)...)
-				eventually(t, "fsync succeeds", func() bool { return h.Fsync(ctxT(t), false) == nil })
+				must.Happen(t, waitMax, "fsync succeeds", func() bool { return h.Fsync(ctxT(t), false) == nil })
 				h.mustBe(t, want)
 				w.mount(t, Config{}).open("f", rw).mustBe(t, want)
 			})
@@ -96,7 +97,7 @@ func TestOutage_EndsAWaitingWriterInTime(t *testing.T) {
 		}
 		mustBeErr(t, err, fs.ErrUnavailable)
 		m.sw.set("commit", nil)
-		eventually(t, "fsync succeeds", func() bool { return h.Fsync(ctxT(t), false) == nil })
+		must.Happen(t, waitMax, "fsync succeeds", func() bool { return h.Fsync(ctxT(t), false) == nil })
 	})
 }
 
@@ -217,7 +218,7 @@ func TestUnresolvedOperation_IsNotDoneUntilItHasAnOutcome(t *testing.T) {
 		}
 		m.sw.set("commit.answer", nil)
 		m.sw.set("abort", nil)
-		eventually(t, "the outcome is known", func() bool { return r.Undecided() == 0 })
+		must.Happen(t, waitMax, "the outcome is known", func() bool { return r.Undecided() == 0 })
 	})
 }
 
@@ -238,7 +239,7 @@ func interrupted(t *testing.T, m *mount, call func(ctx context.Context) error) e
 	returned := make(chan error, 1)
 	before := m.sw.count("commit")
 	go func() { returned <- call(ctx) }()
-	eventually(t, "it is sent", func() bool { return m.sw.count("commit") > before })
+	must.Happen(t, waitMax, "it is sent", func() bool { return m.sw.count("commit") > before })
 	cancel()
 	return <-returned
 }

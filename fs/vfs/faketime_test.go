@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"dfs/test/dice"
 )
 
 // The tests of this package run in fake time, so they never wait, and a busy machine cannot make a
@@ -25,7 +27,7 @@ func runInFakeTime(t *testing.T, name string, test func(*testing.T)) {
 
 // checkInFakeTime is rapid.Check in fake time.
 func checkInFakeTime(t *testing.T, property func(testing.TB, *rapid.T)) {
-	rapid.Check(t, func(rt *rapid.T) {
+	dice.Check(t, func(rt *rapid.T) {
 		rapid.SyncTest(rt, func(rt *rapid.T) { property(rapidCase{t, rt}, rt) })
 	})
 }

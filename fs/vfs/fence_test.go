@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // A writer waits for memory, and continues because the session's end frees some. What it writes
@@ -72,7 +73,7 @@ func TestNextSession_BeginsWhenTheLastOnesLeasesAreForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	attached := m.sw.count("attach")
-	eventually(t, "the keeper attaches anew", func() bool { return m.sw.count("attach") > attached })
+	must.Happen(t, waitMax, "the keeper attaches anew", func() bool { return m.sw.count("attach") > attached })
 	opened := m.sw.count("opensession")
 	go m.client.Fenced(expire(t, w, m))
 	<-k.reached
@@ -82,5 +83,5 @@ func TestNextSession_BeginsWhenTheLastOnesLeasesAreForgotten(t *testing.T) {
 		}
 	}
 	release()
-	eventually(t, "there is a new session", func() bool { return m.client.Session() != nil })
+	must.Happen(t, waitMax, "there is a new session", func() bool { return m.client.Session() != nil })
 }

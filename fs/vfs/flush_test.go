@@ -13,6 +13,7 @@ import (
 	"dfs/blob"
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // gate blocks a step until it is opened.
@@ -76,7 +77,7 @@ func TestFullSegments_LeaveBeforeAnybodyAsks(t *testing.T) {
 		for i := range 16 {
 			h.mustWrite(t, pattern(i, 64<<10), uint64(i)<<16)
 		}
-		eventually(t, "sixteen full blobs are staged", func() bool { return m.sw.count("stage") == 16 })
+		must.Happen(t, waitMax, "sixteen full blobs are staged", func() bool { return m.sw.count("stage") == 16 })
 	})
 }
 
@@ -90,7 +91,7 @@ func TestStages_RunSideBySide(t *testing.T) {
 		for i := range 8 {
 			h.mustWrite(t, pattern(i, 64<<10), uint64(i)<<16)
 		}
-		eventually(t, "four stages run at once", func() bool { return m.sw.count("stage") == stagesMax })
+		must.Happen(t, waitMax, "four stages run at once", func() bool { return m.sw.count("stage") == stagesMax })
 		close(release)
 		h.mustFlush(t)
 	})
@@ -109,7 +110,7 @@ func TestOlderFlush_NeverOverwritesANewerOne(t *testing.T) {
 		h.mustBe(t, bytes.Repeat([]byte("new"), 1000))
 		flushed := make(chan error, 1)
 		go func() { flushed <- h.Fsync(ctxT(t), false) }()
-		eventually(t, "the newer one is staged", func() bool { return m.sw.count("stage.answer") == 1 })
+		must.Happen(t, waitMax, "the newer one is staged", func() bool { return m.sw.count("stage.answer") == 1 })
 		select {
 		case err := <-flushed:
 			t.Fatalf("the newer flush was decided before the older one: %v", err)
@@ -276,7 +277,7 @@ func TestCommitThatNeedsMoreVotes_IsStagedAgainUntilTheMountKnows(t *testing.T) 
 		w.votes = func() []fs.NodeID { return []fs.NodeID{"n1", "n2"}[:staged.Load()] }
 		m := w.mount(t, Config{InlineMax: -1})
 		m.OnNodes(func(_ []fs.NodeInfo, minReplicas int) { told.Store(int32(minReplicas)) })
-		eventually(t, "the first news has arrived", func() bool { return len(m.Nodes()) == 1 })
+		must.Happen(t, waitMax, "the first news has arrived", func() bool { return len(m.Nodes()) == 1 })
 		h := m.create("f")
 		early := pattern(1, 10_000)
 		h.mustWrite(t, early, 0)
@@ -290,13 +291,13 @@ func TestCommitThatNeedsMoreVotes_IsStagedAgainUntilTheMountKnows(t *testing.T) 
 		before := m.sw.count("stage")
 		flushed := make(chan error, 1)
 		go func() { flushed <- h.Fsync(ctxT(t), false) }()
-		eventually(t, "it is staged anew", func() bool { return m.sw.count("stage") >= before+2 })
+		must.Happen(t, waitMax, "it is staged anew", func() bool { return m.sw.count("stage") >= before+2 })
 		select {
 		case err := <-flushed:
 			t.Fatalf("acknowledged with one of two votes: %v", err)
 		default:
 		}
-		eventually(t, "the mount is told", func() bool { return told.Load() == 2 })
+		must.Happen(t, waitMax, "the mount is told", func() bool { return told.Load() == 2 })
 		staged.Store(2)
 		if err := <-flushed; err != nil {
 			t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // guesser is a mount that counts what its calls guess, and the revocations that it gets.
@@ -89,16 +90,9 @@ func guessing(t *testing.T, test func(t *testing.T, start func(Config) *guesser)
 	})
 }
 
-func (g *guesser) check(err error) {
-	g.t.Helper()
-	if err != nil {
-		g.t.Fatal(err)
-	}
-}
-
 func (g *guesser) mkdir(parent fs.Ino, name string) fs.Ino {
 	a, err := g.Mkdir(g.t.Context(), Caller{}, parent, name, 0o755)
-	g.check(err)
+	must.Succeed(g.t, err)
 	return a.Ino
 }
 
@@ -106,10 +100,10 @@ func (g *guesser) mkdir(parent fs.Ino, name string) fs.Ino {
 func (g *guesser) makeFiles(dir fs.Ino, count int) (inos []fs.Ino) {
 	for n := range count {
 		a, err := g.Mknod(g.t.Context(), Caller{}, dir, fmt.Sprint("f", n), fs.TypeRegular, 0o644, 0)
-		g.check(err)
+		must.Succeed(g.t, err)
 		inos = append(inos, a.Ino)
 	}
-	g.check(g.Sync(g.t.Context()))
+	must.Succeed(g.t, g.Sync(g.t.Context()))
 	return inos
 }
 
@@ -126,9 +120,9 @@ func (g *guesser) makeTree(dir fs.Ino, depth int) []fs.Ino {
 
 func (g *guesser) list(dir fs.Ino) (all []fs.Dirent) {
 	d, err := g.OpenDir(g.t.Context(), dir)
-	g.check(err)
+	must.Succeed(g.t, err)
 	defer d.Release()
-	g.check(d.Read(g.t.Context(), 0, func(e fs.Dirent) bool { all = append(all, e); return true }))
+	must.Succeed(g.t, d.Read(g.t.Context(), 0, func(e fs.Dirent) bool { all = append(all, e); return true }))
 	return all
 }
 
@@ -136,7 +130,7 @@ func (g *guesser) list(dir fs.Ino) (all []fs.Dirent) {
 func (g *guesser) walk(dir fs.Ino, visit func(dir fs.Ino, e fs.Dirent)) (paths []string) {
 	for _, e := range g.list(dir) {
 		a, err := g.Lookup(g.t.Context(), dir, e.Name)
-		g.check(err)
+		must.Succeed(g.t, err)
 		if paths = append(paths, fmt.Sprintf("%s %o", e.Name, a.Mode)); a.IsDir() {
 			for _, below := range g.walk(a.Ino, visit) {
 				paths = append(paths, e.Name+"/"+below)
@@ -151,14 +145,14 @@ func (g *guesser) walk(dir fs.Ino, visit func(dir fs.Ino, e fs.Dirent)) (paths [
 
 func (g *guesser) chmod(ino fs.Ino, mode uint32) {
 	_, err := g.Setattr(g.t.Context(), ino, fs.Setattr{Set: fs.SetMode, Mode: mode})
-	g.check(err)
+	must.Succeed(g.t, err)
 }
 
 func (g *guesser) remove(dir fs.Ino, e fs.Dirent) {
 	if e.Attr.IsDir() {
-		g.check(g.Rmdir(g.t.Context(), dir, e.Name))
+		must.Succeed(g.t, g.Rmdir(g.t.Context(), dir, e.Name))
 	} else {
-		g.check(g.Unlink(g.t.Context(), dir, e.Name))
+		must.Succeed(g.t, g.Unlink(g.t.Context(), dir, e.Name))
 	}
 }
 
@@ -177,7 +171,7 @@ func TestAnotherMountsTree_IsHandedOverInBulk(t *testing.T) {
 		"remove": (*guesser).remove,
 		"chmod":  func(g *guesser, _ fs.Ino, e fs.Dirent) { g.chmod(e.Attr.Ino, 0o700) },
 		"rename": func(g *guesser, dir fs.Ino, e fs.Dirent) {
-			g.check(g.Rename(g.t.Context(), dir, e.Name, dir, e.Name+"~", 0))
+			must.Succeed(g.t, g.Rename(g.t.Context(), dir, e.Name, dir, e.Name+"~", 0))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -236,7 +230,7 @@ func TestLookupsOfAnotherMountsFiles_EndInListings(t *testing.T) {
 			calls := b.asked(func() {
 				for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(files) {
 					_, err := b.Lookup(t.Context(), fs.RootIno, fmt.Sprint("f", n))
-					b.check(err)
+					must.Succeed(b.t, err)
 				}
 			}, reads...)
 			if calls > want {
@@ -252,9 +246,9 @@ func TestOneChange_GuessesNothing(t *testing.T) {
 		dir := a.mkdir(fs.RootIno, "d")
 		a.makeFiles(dir, 30)
 		b.list(dir)
-		b.check(b.Unlink(t.Context(), dir, "f3"))
+		must.Succeed(b.t, b.Unlink(t.Context(), dir, "f3"))
 		time.Sleep(time.Minute)
-		b.check(b.Unlink(t.Context(), dir, "f4"))
+		must.Succeed(b.t, b.Unlink(t.Context(), dir, "f4"))
 		if n := b.guessed.Load(); n > 0 {
 			t.Errorf("%d inodes were guessed", n)
 		}
@@ -329,7 +323,7 @@ func TestGuesses_DoNotWaitForASlowMount(t *testing.T) {
 			slow.chmod(e.Attr.Ino, 0o600)
 			slow.attr(e.Attr.Ino)
 		}
-		slow.check(slow.Sync(t.Context()))
+		must.Succeed(slow.t, slow.Sync(t.Context()))
 		began := time.Now()
 		b.list(fs.RootIno)
 		b.walk(dirs[1], b.remove)
@@ -351,9 +345,9 @@ func TestWalk_NeverServesAnOldListing(t *testing.T) {
 				}
 				change := func() {
 					for n, dir := range dirs[2:] {
-						changer.check(changer.Rename(t.Context(), dir, "f0", dir, "renamed", 0))
+						must.Succeed(changer.t, changer.Rename(t.Context(), dir, "f0", dir, "renamed", 0))
 						if n == len(dirs)/2 { // the rest stays in the journal
-							changer.check(changer.Sync(t.Context()))
+							must.Succeed(changer.t, changer.Sync(t.Context()))
 						}
 					}
 				}
@@ -384,7 +378,7 @@ func TestWalk_SeesWhatTheRevocationsHaveFlushed(t *testing.T) {
 		dirs := a.makeTree(fs.RootIno, 2)
 		b.list(fs.RootIno)
 		a.mkdir(dirs[2], "new")
-		a.check(a.Rename(t.Context(), dirs[3], "f0", dirs[3], "renamed", 0))
+		must.Succeed(a.t, a.Rename(t.Context(), dirs[3], "f0", dirs[3], "renamed", 0))
 		b.list(dirs[1])
 		for _, dir := range dirs[2:4] {
 			if got, want := b.walk(dir, nil), a.walk(dir, nil); !slices.Equal(got, want) {
@@ -403,7 +397,7 @@ func TestGuesses_StayWithinWhatASessionMayDo(t *testing.T) {
 			s := g.client.Session()
 			call.Session, call.Epoch = s.ID, s.Epoch
 			ctx := fs.WithCaller(fs.WithLeases(t.Context(), &call), fs.Caller{Session: s.ID, Epoch: s.Epoch})
-			g.check(send(ctx, g.line))
+			must.Succeed(g.t, send(ctx, g.line))
 			return call
 		}
 		getattr := func(ctx context.Context, m fs.Meta) error { _, err := m.Getattr(ctx, own[0]); return err }

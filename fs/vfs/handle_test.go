@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 func TestRemovedDirectory_ReadsAsEmpty(t *testing.T) {
@@ -28,7 +29,7 @@ func TestRemovedDirectory_ReadsAsEmpty(t *testing.T) {
 		}
 		d.Release()
 		mustBeErr(t, d.Read(ctxT(t), 0, nil), fs.ErrClosed)
-		eventually(t, "the directory is reaped", func() bool {
+		must.Happen(t, waitMax, "the directory is reaped", func() bool {
 			_, err := m.Getattr(ctxT(t), a.Ino)
 			return fs.CodeOf(err) == fs.CodeNotExist
 		})

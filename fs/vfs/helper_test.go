@@ -15,7 +15,11 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
 	"dfs/test/arch"
+	"dfs/test/must"
 )
+
+// waitMax is how long a test waits for a condition.
+const waitMax = 10 * time.Second
 
 // Thresholds of the packages below, which do not export them.
 const (
@@ -201,7 +205,7 @@ func (w *world) start(t testing.TB, cfg Config) *mount {
 	// Most tests need the leases and the journal, which come with the first keepalive. A wrapped
 	// connection may have no leases.
 	began := time.Now()
-	eventually(t, "the first keepalive has got its reply", func() bool {
+	must.Happen(t, waitMax, "the first keepalive has got its reply", func() bool {
 		return m.cache.Valid() || w.wrap != nil && time.Since(began) > 100*time.Millisecond
 	})
 	return m
@@ -325,17 +329,6 @@ func pattern(seed, n int) []byte {
 		p[i] = byte(x >> 24)
 	}
 	return p
-}
-
-// eventually waits until something that happens in the background is true.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); {
-		if time.Now().After(end) {
-			t.Fatalf("never happened: %s", what)
-		}
-		time.Sleep(time.Millisecond)
-	}
 }
 
 // audit checks the invariants of the metadata, and that every blob in it can be read.

@@ -21,6 +21,8 @@ import (
 	"dfs/raftmeta/memleader"
 
 	"pgregory.net/rapid"
+
+	"dfs/test/must"
 )
 
 func TestJournal_ChangesOfNamesNeedNoCall(t *testing.T) {
@@ -418,7 +420,7 @@ func TestJournal_WhenFullIsCommittedWhateverFillsIt(t *testing.T) {
 		for range journal.OpsMax - 1 {
 			setattr(t, m, dir.Ino, fs.Setattr{Set: fs.SetMode, Mode: 0o700})
 		}
-		eventually(t, "the journal is committed", func() bool { return m.cache.Pending(dir.Ino) == nil })
+		must.Happen(t, waitMax, "the journal is committed", func() bool { return m.cache.Pending(dir.Ino) == nil })
 	})
 }
 
@@ -507,7 +509,7 @@ func TestJournal_ARenameNeedsItsOwnData(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.writer.StartCommit()
-		eventually(t, "the first job is committed", func() bool { return m.cache.Pending(fs.RootIno) == nil })
+		must.Happen(t, waitMax, "the first job is committed", func() bool { return m.cache.Pending(fs.RootIno) == nil })
 		if _, err := m.writer.DoAfter(ctxT(t), needs, &fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: fs.RootIno,
 			NewName: "old", Time: m.FS.now()}); err != nil {
 			t.Fatal(err)
@@ -591,7 +593,7 @@ func TestJournal_EndsWithItsSession(t *testing.T) {
 			t.Fatal(err)
 		}
 		expire(t, w, m)
-		eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
+		must.Happen(t, waitMax, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
 		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrFenced)
 		if got := m.tree(); !(tree{"kept": ""}).is(got) {
 			t.Errorf("got %s", got)
@@ -660,7 +662,7 @@ func TestCallsThatAreAnsweredHere_DoNotUseTheirContext(t *testing.T) {
 
 func TestFlush_KeepsTheCtimeOfAnOperationInALaterTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, must := newWorld(t, memleader.Config{}).leased(t, Config{}), noError[fs.Attr](t)
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
 		m.tree() // now the mount knows all names
 		h := m.createKnown("f")
 		h.mustWrite(t, []byte("data"), 0)
@@ -669,7 +671,7 @@ func TestFlush_KeepsTheCtimeOfAnOperationInALaterTransaction(t *testing.T) {
 		m.writer.StartCommit()
 		time.Sleep(time.Second / 2)
 		want, err := m.Link(ctxT(t), h.Ino(), fs.RootIno, "h")
-		must(want, err)
+		must.Get(want, err)
 		time.Sleep(time.Second)
 		if got, _ := m.cache.Cached(h.Ino()); got.Ctime != want.Ctime {
 			t.Errorf("the ctime has changed from %d to %d", want.Ctime, got.Ctime)

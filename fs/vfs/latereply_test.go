@@ -12,6 +12,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // In these tests the leader has applied a transaction of a mount, and other replies overtake the one to
@@ -76,7 +77,7 @@ func TestLateReply_AReadDoesNotMixOldSizeAndNewExtents(t *testing.T) {
 			_, err := other.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
 			done <- err
 		}()
-		eventually(t, "the lease is revoked", func() bool { return m.cache.IsReleasing(h.Ino()) })
+		must.Happen(t, waitMax, "the lease is revoked", func() bool { return m.cache.IsReleasing(h.Ino()) })
 		got := make([]byte, len(old))
 		n, readErr := h.Read(ctxT(t), got, 0)
 		a, err := m.Getattr(ctxT(t), h.Ino())

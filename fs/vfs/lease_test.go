@@ -14,6 +14,8 @@ import (
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/journal"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 // leased starts a mount, and waits until its leases are valid.
@@ -26,7 +28,7 @@ func (w *world) leased(t testing.TB, cfg Config) *mount {
 
 func (m *mount) awaitLeases() {
 	m.t.Helper()
-	eventually(m.t, "leases may be used", func() bool {
+	must.Happen(m.t, waitMax, "leases may be used", func() bool {
 		if !m.cache.Valid() {
 			return false
 		}
@@ -298,7 +300,7 @@ func TestOwnUnlinkOfAnOpenFile_KeepsIt(t *testing.T) {
 		h.mustWrite(t, []byte("data"), 0)
 		h.mustFlush(t)
 		h.Release()
-		eventually(t, "the pin of the first handle is gone", func() bool {
+		must.Happen(t, waitMax, "the pin of the first handle is gone", func() bool {
 			a.client.Pins.Due <- struct{}{}
 			return !a.client.Pins.Has(h.Ino())
 		})
@@ -347,7 +349,7 @@ func TestEndedSession_KnowsNothing(t *testing.T) {
 		if _, err := b.Setattr(ctxT(t), ino, fs.Setattr{Set: fs.SetMode, Mode: 0o600}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the front forgets", func() bool { k.mu.Lock(); defer k.mu.Unlock(); return k.dropped[ino] > 0 && k.names > 0 })
+		must.Happen(t, waitMax, "the front forgets", func() bool { k.mu.Lock(); defer k.mu.Unlock(); return k.dropped[ino] > 0 && k.names > 0 })
 		if at, err := a.Getattr(ctxT(t), ino); err != nil || at.Mode != 0o600 {
 			t.Fatal(at, err)
 		}
@@ -356,6 +358,7 @@ func TestEndedSession_KnowsNothing(t *testing.T) {
 
 // Two mounts change the same two directories in both orders, and the same file, all the time.
 func TestAcquire_NeverDeadlocks(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	w := newWorld(t, memleader.Config{})
 	mounts := []*mount{w.leased(t, Config{}), w.leased(t, Config{})}
@@ -454,7 +457,7 @@ func TestExpiredLeases_MakeTheKernelDropItsCaches(t *testing.T) {
 		}
 		m.sw.set("beat", fs.ErrUnavailable)
 		m.sw.set("attach", fs.ErrUnavailable)
-		eventually(t, "the front forgets", func() bool { k.mu.Lock(); defer k.mu.Unlock(); return k.dropped[ino] > 0 && k.names > 0 })
+		must.Happen(t, waitMax, "the front forgets", func() bool { k.mu.Lock(); defer k.mu.Unlock(); return k.dropped[ino] > 0 && k.names > 0 })
 		asked := func() int {
 			return m.asked(func() {
 				if _, err := m.Getattr(ctxT(t), ino); err != nil {
@@ -467,7 +470,7 @@ func TestExpiredLeases_MakeTheKernelDropItsCaches(t *testing.T) {
 		}
 		m.sw.set("beat", nil)
 		m.sw.set("attach", nil)
-		eventually(t, "leases are as good as before", func() bool { return asked() == 0 })
+		must.Happen(t, waitMax, "leases are as good as before", func() bool { return asked() == 0 })
 	})
 }
 
@@ -498,7 +501,7 @@ func TestOrphan_ThatIsNotOpenHereIsAskedForEachTime(t *testing.T) {
 			t.Errorf("the front may believe it for %v, %v", valid, err)
 		}
 		h.Release()
-		eventually(t, "it is reaped", func() bool {
+		must.Happen(t, waitMax, "it is reaped", func() bool {
 			_, err := m.Getattr(ctxT(t), ino)
 			return errors.Is(err, fs.ErrNotExist)
 		})

@@ -12,6 +12,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 func rangeLock(owner uint64, t fs.LockType, start, end uint64) fs.Lock {
@@ -50,7 +51,7 @@ func TestLock_WithoutAnAnswerIsReleased(t *testing.T) {
 			t.Fatalf("%d locks at the leader, the test is void", n)
 		}
 		m.sw.set("lock.answer", nil)
-		eventually(t, "it is given up", func() bool { return len(w.meta.Locks()) == 0 })
+		must.Happen(t, waitMax, "it is given up", func() bool { return len(w.meta.Locks()) == 0 })
 		mustLock(t, h, rangeLock(2, fs.LockWrite, 0, 9), fs.LockGranted)
 	})
 }
@@ -70,7 +71,7 @@ func TestFlock_WhoseConversionFailsIsReleasedAtTheLeader(t *testing.T) {
 		_, err := h.Lock(ctxT(t), l, false)
 		mustBeErr(t, err, fs.ErrUnavailable)
 		m.sw.set("lock", nil)
-		eventually(t, "the leader has no lock", func() bool { return len(w.meta.Locks()) == 0 })
+		must.Happen(t, waitMax, "the leader has no lock", func() bool { return len(w.meta.Locks()) == 0 })
 	})
 }
 
@@ -88,7 +89,7 @@ func TestUnlock_WithoutALeaderEnds(t *testing.T) {
 		_, err = h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 20, 29), false)
 		mustBeErr(t, err, fs.ErrUnavailable)
 		m.sw.set("lock", nil)
-		eventually(t, "it is given up", func() bool { return len(w.meta.Locks()) == 0 })
+		must.Happen(t, waitMax, "it is given up", func() bool { return len(w.meta.Locks()) == 0 })
 	})
 }
 
@@ -103,7 +104,7 @@ func TestLock_GrantedByAnEarlierLeaderIsAskedForAgain(t *testing.T) {
 			if err := w.meta.Failover(); err != nil {
 				t.Error(err)
 			}
-			eventually(t, "the next leader was told", func() bool { now, _ := m.lockTable.Generation(); return now != told })
+			must.Happen(t, waitMax, "the next leader was told", func() bool { now, _ := m.lockTable.Generation(); return now != told })
 		})
 		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
 		if n := len(w.meta.Locks()); n != 1 {
@@ -126,7 +127,7 @@ func TestUnlock_InProgressIsNotReportedToTheNextLeaderAsALock(t *testing.T) {
 			if err := w.meta.Failover(); err != nil {
 				t.Error(err)
 			}
-			eventually(t, "the next leader was told", func() bool { return len(w.meta.Locks()) > 0 })
+			must.Happen(t, waitMax, "the next leader was told", func() bool { return len(w.meta.Locks()) > 0 })
 			if list := w.meta.Locks(); len(list) != 1 || list[0].Start != 20 {
 				t.Errorf("it was told %+v", list)
 			}
@@ -160,7 +161,7 @@ func TestLock_OfWhatWasOpenedUnderALease(t *testing.T) {
 		m, other := w.leased(t, Config{}), w.leased(t, Config{})
 		theirs := other.create("f")
 		m.open("f", rw).Release()
-		eventually(t, "the file is not pinned", func() bool { return !m.client.Pins.IsHeld(theirs.Ino()) })
+		must.Happen(t, waitMax, "the file is not pinned", func() bool { return !m.client.Pins.IsHeld(theirs.Ino()) })
 		var h *Handle
 		if n := m.asked(func() { h = m.open("f", rw) }, "pin"); n != 0 {
 			t.Fatalf("opening asked %d times", n)
@@ -178,7 +179,7 @@ func TestLostSession_FailsTheHandlesThatRelyOnALock(t *testing.T) {
 		guarded, reader := m.createKnown("g"), m.open("f", syscall.O_RDONLY)
 		mustLock(t, locked, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
 		expire(t, w, m)
-		eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
+		must.Happen(t, waitMax, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
 		_, err := locked.Write(ctxT(t), []byte("x"), 0)
 		mustBeErr(t, err, fs.ErrFenced)
 		_, err = locked.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false)
@@ -211,7 +212,7 @@ func TestUnlock_MakesWritesVisible(t *testing.T) {
 			_, err := hb.Lock(context.Background(), rangeLock(1, fs.LockRead, 0, 9), true)
 			granted <- err
 		}()
-		eventually(t, "the other mount waits", func() bool { return len(w.meta.Locks()) == 2 })
+		must.Happen(t, waitMax, "the other mount waits", func() bool { return len(w.meta.Locks()) == 2 })
 		if state, err := ha.Unlock(ctxT(t), rangeLock(1, fs.LockRead, 0, 9)); err != nil || state != fs.LockGranted {
 			t.Fatal(state, err)
 		}

@@ -2,7 +2,6 @@ package vfs
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,6 +11,8 @@ import (
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/memleader"
+	"dfs/test/dice"
+	"dfs/test/must"
 )
 
 // Requests and replies get lost, and the leader changes. Nevertheless two owners never have the
@@ -30,7 +31,7 @@ func TestLocks_ExcludeWhileLeadersChangeAndAnswersAreLost(t *testing.T) {
 			}
 			workers.Wait()
 		})
-		eventually(t, "nothing is locked at the end", func() bool { return len(w.meta.Locks()) == 0 })
+		must.Happen(t, waitMax, "nothing is locked at the end", func() bool { return len(w.meta.Locks()) == 0 })
 		if err := file.LockLost(); err != nil {
 			t.Error(err)
 		}
@@ -65,7 +66,7 @@ func TestLocks_ExcludeWhileDelegationsComeAndGo(t *testing.T) {
 			}
 			workers.Wait()
 		})
-		eventually(t, "nothing is locked at the end", func() bool { return len(w.meta.Locks()) == 0 })
+		must.Happen(t, waitMax, "nothing is locked at the end", func() bool { return len(w.meta.Locks()) == 0 })
 		if here.Load() == 0 {
 			t.Error("no mount ever decided, the test is void")
 		}
@@ -86,12 +87,12 @@ func (w *world) underChaos(t *testing.T, mounts []*mount, fn func(unlocked chan<
 	for _, m := range mounts {
 		for _, step := range []string{"lock", "lock.answer"} {
 			m.sw.hook(step, func() error {
-				switch rand.N(15) {
+				switch dice.N(15) {
 				case 0:
 					return fs.ErrUnavailable
 				case 1, 2: // the call or its reply is on its way while the mounts attach to another leader
 					err := w.meta.Failover()
-					time.Sleep(rand.N(30 * time.Millisecond))
+					time.Sleep(dice.N(30 * time.Millisecond))
 					return err
 				}
 				return nil
@@ -106,7 +107,7 @@ func (w *world) underChaos(t *testing.T, mounts []*mount, fn func(unlocked chan<
 			if err := w.meta.Failover(); err != nil {
 				t.Error(err)
 			}
-			_ = retry.Sleep(over, rand.N(40*time.Millisecond))
+			_ = retry.Sleep(over, dice.N(40*time.Millisecond))
 			select { // on a slow machine, a leader stays until a mount has found it
 			case <-unlocked:
 			case <-over.Done():
@@ -126,9 +127,9 @@ func (w *world) underChaos(t *testing.T, mounts []*mount, fn func(unlocked chan<
 // are interrupted.
 func lockUnlock(t *testing.T, h *Handle, owner uint64, times int, writers, readers *atomic.Int32, unlocked chan<- struct{}) {
 	for got := 0; got < times; {
-		l := fs.Lock{Kind: fs.LockRange, Owner: owner, Type: fs.LockType(1 + rand.N(2)), End: 9}
-		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(1+rand.N(200))*time.Millisecond)
-		state, err := h.Lock(ctx, l, rand.N(4) > 0)
+		l := fs.Lock{Kind: fs.LockRange, Owner: owner, Type: fs.LockType(1 + dice.N(2)), End: 9}
+		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(1+dice.N(200))*time.Millisecond)
+		state, err := h.Lock(ctx, l, dice.N(4) > 0)
 		cancel()
 		if err != nil || state != fs.LockGranted {
 			continue
@@ -138,7 +139,7 @@ func lockUnlock(t *testing.T, h *Handle, owner uint64, times int, writers, reade
 		if alone && (writers.Add(1) != 1 || readers.Load() != 0) || !alone && (readers.Add(1) < 1 || writers.Load() != 0) {
 			t.Errorf("%d writers, %d readers", writers.Load(), readers.Load())
 		}
-		time.Sleep(rand.N(time.Millisecond)) // gives others time to take the lock, too
+		time.Sleep(dice.N(time.Millisecond)) // gives others time to take the lock, too
 		if alone {
 			writers.Add(-1)
 		} else {

@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/tier"
 )
 
 // counting counts the names that the leader was asked for.
@@ -112,6 +113,7 @@ func TestLookupsOfNewNames_LeaveTheDataOfOtherMountsAlone(t *testing.T) {
 
 // A mail server creates and removes names in one directory for years.
 func TestMetadata_OfADirectoryInUseIsBounded(t *testing.T) {
+	tier.Slow.Test(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
 		const limit = 200_000

@@ -12,6 +12,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/internal/losses"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // In these tests write(2) succeeds, but the data cannot be stored later. The program must get an error,
@@ -130,7 +131,7 @@ func TestSubtreeMount_KeepsWritesToAFileThatHasOtherNamesOutside(t *testing.T) {
 			}
 			w.wrap = func(m fs.Meta) fs.Meta { return withCaller{m} }
 			m := w.mount(t, Config{Mount: fs.Mount{Subtree: "/sub"}})
-			eventually(t, "leases may be used", m.cache.Valid)
+			must.Happen(t, waitMax, "leases may be used", m.cache.Valid)
 			_, h, _, err := m.FS.Open(ctxT(t), outside.Ino(), rw)
 			if err != nil {
 				t.Fatal(err)
@@ -156,7 +157,7 @@ func (m *mount) loseAWrite(name string) *Handle {
 	h.mustWrite(m.t, pattern(1, 100_000), 0)
 	m.sw.set("stage", fs.ErrNoSpace)
 	m.writer.StartFlush()
-	eventually(m.t, "the data is lost", func() bool { return !h.n.IsUnflushed() })
+	must.Happen(m.t, waitMax, "the data is lost", func() bool { return !h.n.IsUnflushed() })
 	m.sw.set("stage", nil)
 	return h
 }
@@ -233,7 +234,7 @@ func TestSubtreeMount_KeepsItsWorkInADirectoryThatIsMovedOut(t *testing.T) {
 			}
 			w.wrap = func(m fs.Meta) fs.Meta { return withCaller{m} }
 			m := w.mount(t, Config{Mount: fs.Mount{Subtree: "/sub"}})
-			eventually(t, "leases may be used", m.cache.Valid)
+			must.Happen(t, waitMax, "leases may be used", m.cache.Valid)
 			_, h, _, err := m.FS.Open(ctx, f.Ino(), rw)
 			if err != nil {
 				t.Fatal(err)

@@ -2,7 +2,6 @@ package vfs
 
 import (
 	"encoding/binary"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
@@ -12,6 +11,8 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/mapped"
 	"dfs/raftmeta/memleader"
+	"dfs/test/dice"
+	"dfs/test/must"
 )
 
 // mapper is a kernel in which programs have mapped a file. Like a real one, it holds a page locked
@@ -100,7 +101,7 @@ func (k *mapper) locked(owner uint64, at int, fn func()) {
 		return
 	}
 	fn()
-	time.Sleep(rand.N(time.Millisecond)) // gives others time to change theirs
+	time.Sleep(dice.N(time.Millisecond)) // gives others time to change theirs
 	if _, err := k.h.Unlock(ctxT(k.t), l); err != nil {
 		k.t.Error(err)
 	}
@@ -159,8 +160,8 @@ func TestMapping_CountersUnderLocksAreExact(t *testing.T) {
 						}
 						k.add(own)
 					})
-					if rand.N(4) == 0 {
-						k.writeBack(rand.N(2) == 0)
+					if dice.N(4) == 0 {
+						k.writeBack(dice.N(2) == 0)
 					}
 					_ = k.load(3*mapped.PageSize - 8) // programs also read without a lock
 				}
@@ -198,7 +199,7 @@ func TestMapping_StoresOutliveTheMountAfterItsDelegation(t *testing.T) {
 		}
 		m.once("lock", func() { m.sw.set("*", fs.ErrUnavailable) })
 		m.locks.ReturnDelegations([]fs.Ino{k.h.Ino()})
-		eventually(t, "the delegation is returned", func() bool { return m.sw.count("lock") > 2 })
+		must.Happen(t, waitMax, "the delegation is returned", func() bool { return m.sw.count("lock") > 2 })
 		expire(t, w, m)
 		var p [8]byte
 		if _, err := w.leased(t, Config{}).open("f", rw).Read(ctxT(t), p[:], 0); err != nil ||

@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // queue is a front end's queue.
@@ -38,7 +39,7 @@ func (q *queue) AwaitReleases(context.Context, fs.Ino) error {
 func replaceSession(t *testing.T, w *world, m *mount) {
 	t.Helper()
 	old := expire(t, w, m)
-	eventually(t, "a new session is open", func() bool {
+	must.Happen(t, waitMax, "a new session is open", func() bool {
 		s := m.client.Session()
 		return s != nil && s != old && m.cache.Valid()
 	})

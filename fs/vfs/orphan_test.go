@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // The kernel has found the name before the unlink, and opens the file after it.
@@ -98,7 +99,7 @@ func TestUnnamedFile_LosesNoChangeWhenItIsClosed(t *testing.T) {
 				t.Fatal(err)
 			}
 			h.Release()
-			eventually(t, "the leader has dropped the pin", func() bool {
+			must.Happen(t, waitMax, "the leader has dropped the pin", func() bool {
 				m.client.Pins.ReportNow()
 				return !m.client.Pins.Has(h.Ino())
 			})

@@ -10,6 +10,8 @@ import (
 	"dfs/raftmeta/memleader"
 
 	"pgregory.net/rapid"
+
+	"dfs/test/must"
 )
 
 func setattr(t testing.TB, m *mount, ino fs.Ino, s fs.Setattr) fs.Attr {
@@ -187,9 +189,9 @@ func TestTimesLostAlone_AreReported(t *testing.T) {
 		<-g.reached
 		setattr(t, m, h.Ino(), mtime(42))
 		close(g.open)
-		eventually(t, "the data is committed", func() bool { return m.writer.MemoryInUse() == 0 })
+		must.Happen(t, waitMax, "the data is committed", func() bool { return m.writer.MemoryInUse() == 0 })
 		expire(t, w, m)
-		eventually(t, "the loss is noticed", func() bool { return !h.n.IsUnflushed() })
+		must.Happen(t, waitMax, "the loss is noticed", func() bool { return !h.n.IsUnflushed() })
 		mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrFenced)
 	})
 }

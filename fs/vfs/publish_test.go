@@ -8,6 +8,8 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 // nameless creates a file without a name that has unflushed data.
@@ -77,7 +79,7 @@ func TestLinkNew_AfterALossNamesNothing(t *testing.T) {
 		if err := w.meta.Reap(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "there is another session", func() bool { r := m.client.Session(); return r != nil && r != old })
+		must.Happen(t, waitMax, "there is another session", func() bool { r := m.client.Session(); return r != nil && r != old })
 		_, err = h.LinkNew(ctxT(t), fs.RootIno, "f")
 		mustBeErr(t, err, fs.ErrStale)
 		_, err = m.Lookup(ctxT(t), fs.RootIno, "f")
@@ -184,6 +186,7 @@ func TestReplace_ComesAfterWhatThisMountHasWritten(t *testing.T) {
 }
 
 func TestReplace_InManyPiecesIsStillOneTransaction(t *testing.T) {
+	tier.Slow.Test(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
 		m := w.mount(t, Config{BlobSize: 4096, InlineMax: -1})

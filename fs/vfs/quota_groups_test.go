@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // A reservation for one group must not pay for another one of the same user. Nothing that the mount has
@@ -28,18 +29,11 @@ func TestGroupQuota_IsReportedByTheCall(t *testing.T) {
 			}
 			return h, err
 		}
-		must := func(h *Handle, err error) *Handle {
-			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
-			return h
-		}
 		dir := m.mkdir(fs.RootIno, "project")
 		if _, err := m.Setattr(ctxT(t), dir, fs.Setattr{Set: fs.SetGID | fs.SetMode, GID: full, Mode: 0o2777}); err != nil {
 			t.Fatal(err)
 		}
-		outside, inside := must(create(fs.RootIno, "outside", free)), must(create(dir, "a", free))
+		outside, inside := must.Get(create(fs.RootIno, "outside", free)), must.Get(create(dir, "a", free))
 		outside.mustWrite(t, make([]byte, 20_000), 0)
 		inside.mustWrite(t, make([]byte, 10_000), 0)
 		_, err = inside.Write(ctxT(t), make([]byte, 1000), 10_000)
@@ -50,8 +44,8 @@ func TestGroupQuota_IsReportedByTheCall(t *testing.T) {
 		mustBeErr(t, err, fs.ErrQuota)
 		outside.mustBe(t, append(make([]byte, 20_000), "dirty"...))
 
-		must(create(fs.RootIno, "b", full))
-		must(create(fs.RootIno, "c", free))
+		must.Get(create(fs.RootIno, "b", full))
+		must.Get(create(fs.RootIno, "c", free))
 		_, err = create(dir, "d", free)
 		mustBeErr(t, err, fs.ErrQuota)
 		if err := m.Sync(ctxT(t)); err != nil {

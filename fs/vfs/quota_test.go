@@ -12,6 +12,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
+	"dfs/test/tier"
 )
 
 // setQuota limits a directory, or a user if path is empty.
@@ -105,6 +106,7 @@ func TestQuota_FilesOfATreeAreMadeHere(t *testing.T) {
 // Several mounts create files until a quota stops them. If a create succeeds, the file stays,
 // whatever happens to the leader and to other mounts.
 func TestQuota_MountsShareTheInodesExactly(t *testing.T) {
+	tier.Slow.Test(t)
 	for _, happens := range []string{"nothing", "failover", "a mount dies", "slow commits", "very slow commits"} {
 		for _, limit := range []uint64{20, 333, 30_000} {
 			if happens == "very slow commits" && limit > 1000 {

@@ -10,6 +10,8 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 func TestSequentialReader_FindsItsDataFetchedAhead(t *testing.T) {
@@ -29,7 +31,7 @@ func TestSequentialReader_FindsItsDataFetchedAhead(t *testing.T) {
 				t.Fatalf("read at %d: %v", off, err)
 			}
 		}
-		eventually(t, "data is fetched ahead", func() bool { return b.reader.Cache().Bytes() >= 6<<20 })
+		must.Happen(t, waitMax, "data is fetched ahead", func() bool { return b.reader.Cache().Bytes() >= 6<<20 })
 		if n := b.reader.Cache().Bytes(); n > 9<<20 {
 			t.Fatalf("%d bytes were fetched for a reader at 3 MiB", n)
 		}
@@ -69,7 +71,7 @@ func TestBlobCache_StaysWithinItsBound(t *testing.T) {
 		h.mustWrite(t, want, 0)
 		h.mustFlush(t)
 		h.mustBe(t, want)
-		eventually(t, "the cache is within its bound", func() bool { return m.reader.Cache().Bytes() <= 300_000 })
+		must.Happen(t, waitMax, "the cache is within its bound", func() bool { return m.reader.Cache().Bytes() <= 300_000 })
 	})
 }
 
@@ -135,6 +137,7 @@ func TestHugeHole_CostsNothing(t *testing.T) {
 }
 
 func TestSeekHole_FindsTheEndOfAFileThatIsTooFragmentedToBeRemembered(t *testing.T) {
+	tier.Slow.Test(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{InlineMax: 5}) // so that neighbours are not merged
 		m := w.mount(t, Config{})

@@ -10,6 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // A program opens a file while another one removes it.
@@ -23,7 +24,7 @@ func TestOpenDuringTheUnlink_IsPinnedSoon(t *testing.T) {
 		ino := h.Ino()
 		h.Release()
 		m.client.Pins.ReportNow()
-		eventually(t, "the pin of the first handle is gone", func() bool { return !m.client.Pins.Has(ino) })
+		must.Happen(t, waitMax, "the pin of the first handle is gone", func() bool { return !m.client.Pins.Has(ino) })
 		var r *Handle
 		var once sync.Once
 		m.sw.hook("op.decide.before", func() error {
@@ -33,8 +34,8 @@ func TestOpenDuringTheUnlink_IsPinnedSoon(t *testing.T) {
 		if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the leader is told", func() bool { return !m.client.Pins.IsUnreported(ino) && m.client.Pins.IsHeld(ino) })
-		eventually(t, "it knows", func() bool { return w.meta.Pins() == 1 })
+		must.Happen(t, waitMax, "the leader is told", func() bool { return !m.client.Pins.IsUnreported(ino) && m.client.Pins.IsHeld(ino) })
+		must.Happen(t, waitMax, "it knows", func() bool { return w.meta.Pins() == 1 })
 		if err := w.meta.Reap(); err != nil {
 			t.Fatal(err)
 		}
@@ -53,7 +54,7 @@ func TestRenameWithoutLeases_MakesTheKernelDropNames(t *testing.T) {
 		drops := func() int { k.mu.Lock(); defer k.mu.Unlock(); return k.names }
 		m.sw.set("beat", fs.ErrUnavailable)
 		m.sw.set("attach", fs.ErrUnavailable)
-		eventually(t, "the leases have expired", func() bool { return drops() == 1 })
+		must.Happen(t, waitMax, "the leases have expired", func() bool { return drops() == 1 })
 		if err := m.Rename(ctxT(t), fs.RootIno, "f", fs.RootIno, "g", 0); err != nil {
 			t.Fatal(err)
 		}

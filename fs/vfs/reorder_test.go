@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,8 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/dice"
+	"dfs/test/tier"
 )
 
 // reordering is a connection to the leader that delays a third of the replies at random, so that
@@ -21,8 +22,8 @@ import (
 type reordering struct{ fs.Meta }
 
 func sometimesLate[T any](v T, err error) (T, error) {
-	if rand.N(3) == 0 {
-		time.Sleep(rand.N(3 * time.Millisecond))
+	if dice.N(3) == 0 {
+		time.Sleep(dice.N(3 * time.Millisecond))
 	}
 	return v, err
 }
@@ -53,6 +54,7 @@ func (r reordering) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, li
 type aspect func(round int) (check func(*mount) error, err error)
 
 func TestReorderedReplies_LeaveEachChangeVisible(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	for _, through := range []bool{false, true} {
 		for _, watched := range []bool{false, true} {
@@ -81,6 +83,7 @@ func TestReorderedReplies_LeaveEachChangeVisible(t *testing.T) {
 }
 
 func TestReorderedReplies_LeaveEachNameRight(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	for _, through := range []bool{false, true} {
 		for _, watched := range []bool{false, true} {
@@ -90,7 +93,7 @@ func TestReorderedReplies_LeaveEachNameRight(t *testing.T) {
 				w.wrap = func(m fs.Meta) fs.Meta { return reordering{m} }
 				m, other := w.leased(t, Config{WriteThrough: through, FlushAge: time.Millisecond}), w.leased(t, Config{})
 				dirs := []fs.Ino{m.mustMake(fs.RootIno, "a", fs.TypeDir), m.mustMake(fs.RootIno, "b", fs.TypeDir)}
-				anyDir := func() fs.Ino { return dirs[rand.N(len(dirs))] }
+				anyDir := func() fs.Ino { return dirs[dice.N(len(dirs))] }
 				disturbances := []func(){
 					func() { _, _, _ = m.client.FetchAttr(ctxT(t), anyDir()) },
 					func() { _, _ = m.List(ctxT(t), anyDir(), 0, 100) },
@@ -112,7 +115,7 @@ func changeAll(t *testing.T, m, other *mount, disturbances []func(), aspects ...
 	var over atomic.Bool
 	for _, disturb := range disturbances {
 		disturbing.Go(func() {
-			for ; !over.Load(); time.Sleep(rand.N(4 * time.Millisecond)) {
+			for ; !over.Load(); time.Sleep(dice.N(4 * time.Millisecond)) {
 				disturb()
 			}
 		})
@@ -124,7 +127,7 @@ func changeAll(t *testing.T, m, other *mount, disturbances []func(), aspects ...
 				check, err := change(round)
 				for again := 0; again < 2 && err == nil; again++ {
 					err = check(m)
-					time.Sleep(rand.N(time.Millisecond))
+					time.Sleep(dice.N(time.Millisecond))
 				}
 				if last[i] = check; err != nil {
 					t.Errorf("round %d: %v", round, err)
@@ -212,7 +215,7 @@ func (m *mount) subdirAspect() aspect {
 // namesAspect creates, moves and removes inodes of a type, with two names in each directory.
 func (m *mount) namesAspect(dirs []fs.Ino, prefix string, typ fs.FileType) aspect {
 	want := map[fs.Name]fs.Ino{}
-	pick := func() fs.Name { return fs.Name{Dir: dirs[rand.N(len(dirs))], Name: fmt.Sprint(prefix, rand.N(2))} }
+	pick := func() fs.Name { return fs.Name{Dir: dirs[dice.N(len(dirs))], Name: fmt.Sprint(prefix, dice.N(2))} }
 	return func(int) (_ func(*mount) error, err error) {
 		switch ctx, n, to := ctxT(m.t), pick(), pick(); {
 		case want[n] == 0:
@@ -249,15 +252,15 @@ func (m *mount) contentAspect() aspect {
 	source, h, log := m.stored("source", cloned), m.open("f", rw), m.open("f", rw|syscall.O_APPEND)
 	var want []byte
 	return func(round int) (_ func(*mount) error, err error) {
-		switch ctx := ctxT(m.t); rand.N(6) {
+		switch ctx := ctxT(m.t); dice.N(6) {
 		case 0:
-			want = want[:rand.N(len(want)+1)]
+			want = want[:dice.N(len(want)+1)]
 			_, err = m.Setattr(ctx, h.Ino(), fs.Setattr{Set: fs.SetSize, Size: uint64(len(want))})
 		case 1:
 			_, err = source.CopyTo(ctx, h, fs.Clone{DstOff: uint64(len(want)), Len: cloneMin})
 			want = append(want, cloned...)
 		default:
-			more := pattern(round, 1+rand.N(1000))
+			more := pattern(round, 1+dice.N(1000))
 			_, err = log.Write(ctx, more, 0)
 			want = append(want, more...)
 		}

@@ -19,6 +19,7 @@ import (
 	"dfs/fs/vfs/cache"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
+	"dfs/test/tier"
 )
 
 // localMeta is the metadata as the leader's compactor reads it.
@@ -126,6 +127,7 @@ func TestCompaction_FreesTheSpaceOfPunchedFiles(t *testing.T) {
 }
 
 func TestCompaction_JoinsTheExtentsOfALog(t *testing.T) {
+	tier.Slow.Test(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
 		m, node := w.leased(t, Config{}), w.leased(t, Config{})
@@ -269,6 +271,7 @@ func TestMostReplicas_OfACodedBlobIsAll(t *testing.T) {
 // Two mounts write to one file in turns, and with flushes at random, while the compactor moves its
 // data all the time.
 func TestCompaction_LosesNothingOfConcurrentWriters(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	w := newWorld(t, memleader.Config{})
 	mounts, node := []*mount{w.leased(t, Config{}), w.leased(t, Config{})}, w.leased(t, Config{})

@@ -19,6 +19,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/internal/losses"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // rescuing is a mount with a rescue directory. Inode N has the path /N.
@@ -106,15 +107,6 @@ func wantNote(t *testing.T, r Rescue, text string) {
 	}
 }
 
-func noError[T any](t *testing.T) func(T, error) {
-	return func(_ T, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
 // stored returns a file with durable content in a blob.
 func (m *rescuing) stored(name string, content []byte) *Handle {
 	h := m.create(name)
@@ -168,7 +160,7 @@ func TestFencedSession_DoesNotCallAFileWithLostWritesComplete(t *testing.T) {
 
 func TestFencedSession_SavesEachKindOfUnsyncedFile(t *testing.T) {
 	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
-		big, must := pattern(1, 300<<10), noError[fs.Attr](t)
+		big := pattern(1, 300<<10)
 		synced, moved, changed, flying := m.stored("synced", big), m.stored("moved", big), m.stored("changed", big), m.stored("flying", nil)
 		m.sw.set("stage", fs.ErrUnavailable)
 		flying.mustWrite(t, big, 0)
@@ -179,9 +171,9 @@ func TestFencedSession_SavesEachKindOfUnsyncedFile(t *testing.T) {
 		small.mustWrite(t, []byte("small"), 0)
 		removed.mustWrite(t, big, 0)
 		renamed.mustWrite(t, big, 0)
-		must(m.Symlink(ctxT(t), Caller{}, fs.RootIno, "link", "some/where"))
+		must.Get(m.Symlink(ctxT(t), Caller{}, fs.RootIno, "link", "some/where"))
 		for from, to := range map[string]string{"tmp": "renamed", "moved": "elsewhere"} {
-			noError[fs.Result](t)(m.RenameOp(ctxT(t), Guards{}, fs.Rename{Parent: fs.RootIno, Name: from, NewParent: fs.RootIno, NewName: to}))
+			must.Get(m.RenameOp(ctxT(t), Guards{}, fs.Rename{Parent: fs.RootIno, Name: from, NewParent: fs.RootIno, NewName: to}))
 		}
 		if err := m.Unlink(ctxT(t), fs.RootIno, "removed"); err != nil {
 			t.Fatal(err)
@@ -223,7 +215,7 @@ func TestRescuedFile_IsWhatTheProgramWouldHaveRead(t *testing.T) {
 					h.mustFlush(t)
 				case 1:
 					resize(random.IntN(200 << 10))
-					noError[fs.Attr](t)(m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: uint64(len(model))}))
+					must.Get(m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: uint64(len(model))}))
 				default:
 					write(step)
 				}
@@ -249,7 +241,7 @@ func TestRescuedFile_HasNoContentThatWasCutOff(t *testing.T) {
 		old := pattern(1, 200<<10)
 		h := m.stored("f", old)
 		for _, size := range []uint64{1000, 100 << 10} {
-			noError[fs.Attr](t)(m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: size}))
+			must.Get(m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: size}))
 		}
 		h.mustWrite(t, []byte("new"), 5000)
 		want := h.content(t)

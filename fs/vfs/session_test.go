@@ -13,6 +13,7 @@ import (
 	"dfs/fs/vfs/session"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 func expire(t *testing.T, w *world, m *mount) *session.Session {
@@ -45,7 +46,7 @@ func TestFencedSession_LosesItsDataAndSaysSoOnce(t *testing.T) {
 			} else {
 				expire(t, w, m)
 			}
-			eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
+			must.Happen(t, waitMax, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
 			mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrFenced)
 			mustBeErr(t, h2.Fsync(ctxT(t), false), fs.ErrFenced)
 			h.mustFlush(t)
@@ -68,11 +69,11 @@ func TestFencedSession_FailsTheChangeThatFindsOutAndRepeatsARead(t *testing.T) {
 		if err := w.meta.Failover(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the stream has ended", func() bool { return m.sw.count("attach") > attached })
+		must.Happen(t, waitMax, "the stream has ended", func() bool { return m.sw.count("attach") > attached })
 		expire(t, w, m)
 		_, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
 		mustBeErr(t, err, fs.ErrFenced)
-		eventually(t, "a new session is open", func() bool { return m.client.Session() != nil })
+		must.Happen(t, waitMax, "a new session is open", func() bool { return m.client.Session() != nil })
 		expire(t, w, m)
 		_, err = m.Lookup(ctxT(t), fs.RootIno, "d")
 		mustBeErr(t, err, fs.ErrNotExist)
@@ -96,7 +97,7 @@ func TestFencedSession_OpenFilesArePinnedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		expire(t, w, m) // the leader deletes the file
-		eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
+		must.Happen(t, waitMax, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
 		if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
 			t.Fatal(err)
 		}
@@ -129,11 +130,11 @@ func TestReleaseWhileASessionIsReplaced_LeavesNoPin(t *testing.T) {
 		})
 		expire(t, w, m)
 		<-pinned
-		eventually(t, "f is pinned under the new session", func() bool { return w.meta.Pins() == 1 })
+		must.Happen(t, waitMax, "f is pinned under the new session", func() bool { return w.meta.Pins() == 1 })
 		h.Release()
 		close(released)
-		eventually(t, "only g is pinned", func() bool { return m.client.Session() != nil && pinnedOnly(m, stay.Ino()) })
-		eventually(t, "and the leader knows", func() bool { return w.meta.Pins() == 1 })
+		must.Happen(t, waitMax, "only g is pinned", func() bool { return m.client.Session() != nil && pinnedOnly(m, stay.Ino()) })
+		must.Happen(t, waitMax, "and the leader knows", func() bool { return w.meta.Pins() == 1 })
 	})
 }
 
@@ -184,7 +185,7 @@ func TestSendThatHangs_IsBrokenOffAndTheSessionAttachedAgain(t *testing.T) {
 			return line
 		}
 		w.mount(t, Config{})
-		eventually(t, "two streams were given up", func() bool { return line.closed.Load() >= 2 })
+		must.Happen(t, waitMax, "two streams were given up", func() bool { return line.closed.Load() >= 2 })
 	})
 }
 
@@ -197,14 +198,14 @@ func TestFailover_PinsAreReclaimed(t *testing.T) {
 		h.mustFlush(t)
 		// Otherwise an earlier Attach could arrive after the fail-over, with a list of pins from before
 		// the file.
-		eventually(t, "the session is attached", func() bool { return m.sw.count("beat") > 0 })
+		must.Happen(t, waitMax, "the session is attached", func() bool { return m.sw.count("beat") > 0 })
 		if err := w.meta.Failover(); err != nil {
 			t.Fatal(err)
 		}
 		if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the pin is back", func() bool { return w.meta.Pins() == 1 })
+		must.Happen(t, waitMax, "the pin is back", func() bool { return w.meta.Pins() == 1 })
 		if err := w.meta.Reap(); err != nil {
 			t.Fatal(err)
 		}
@@ -221,7 +222,7 @@ func TestFailover_TheFirstKeepaliveReportsPinsThatTheListMissed(t *testing.T) {
 		h.mustWrite(t, []byte("data"), 0)
 		h.mustFlush(t)
 		h.Release()
-		eventually(t, "f is not pinned", func() bool { return w.meta.Pins() == 0 && !m.client.Pins.Has(h.Ino()) })
+		must.Happen(t, waitMax, "f is not pinned", func() bool { return w.meta.Pins() == 0 && !m.client.Pins.Has(h.Ino()) })
 
 		var opened *Handle
 		missed := make(chan error, 1)
@@ -250,13 +251,13 @@ func TestFailover_TheFirstKeepaliveReportsPinsThatTheListMissed(t *testing.T) {
 		if err := <-missed; err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the pin is back", func() bool { return w.meta.Pins() == 1 })
+		must.Happen(t, waitMax, "the pin is back", func() bool { return w.meta.Pins() == 1 })
 		if err := w.meta.Reap(); err != nil {
 			t.Fatal(err)
 		}
 		opened.mustBe(t, []byte("data"))
 		opened.Release()
-		eventually(t, "and goes with the handle", func() bool { return w.meta.Pins() == 0 })
+		must.Happen(t, waitMax, "and goes with the handle", func() bool { return w.meta.Pins() == 0 })
 	})
 }
 
@@ -292,10 +293,10 @@ func TestSession_IsAttachedAgainWhenKeepalivesAreNotAnswered(t *testing.T) {
 		w := newWorld(t, memleader.Config{TimeoutMillis: 60})
 		m := w.mount(t, Config{})
 		m.sw.set("beat", fs.ErrUnavailable)
-		eventually(t, "several tries", func() bool { return m.sw.count("attach") > 3 })
+		must.Happen(t, waitMax, "several tries", func() bool { return m.sw.count("attach") > 3 })
 		m.sw.set("beat", nil)
 		at := m.sw.count("attach")
-		eventually(t, "beats go through", func() bool { return m.sw.count("beat") > at+10 })
+		must.Happen(t, waitMax, "beats go through", func() bool { return m.sw.count("beat") > at+10 })
 	})
 }
 
@@ -344,14 +345,14 @@ func TestPins_ManyUnpinsDoNotWaitForTheNextKeepalive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{}) // keepalives every 2.5 s
 		m := w.mount(t, Config{})
-		eventually(t, "the first beat", func() bool { return m.sw.count("beat") > 0 })
+		must.Happen(t, waitMax, "the first beat", func() bool { return m.sw.count("beat") > 0 })
 		for ino := range fs.Ino(4096) {
 			if err := m.client.Pins.Hold(ctxT(t), ino+100); err != nil {
 				t.Fatal(err)
 			}
 			m.client.Pins.Release(ino + 100)
 		}
-		eventually(t, "all are unpinned", func() bool {
+		must.Happen(t, waitMax, "all are unpinned", func() bool {
 			return m.client.Pins.Len() == 0
 		})
 		if n := m.sw.count("beat"); n > 3 {

@@ -4,18 +4,20 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/dice"
+	"dfs/test/tier"
 )
 
 // Each goroutine owns the bytes at its offsets, in files that all share. Meanwhile there are
 // flushes, truncations beyond the end, renames, reopened files and failing calls.
 func TestManyGoroutines_LeaveEveryFileWhole(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	w := newWorld(t, memleader.Config{TimeoutMillis: 60})
 	m := w.mount(t, Config{FlushAge: 2 * time.Millisecond, DirtyMax: 100_000, BlobSize: 5000, InlineMax: 300, CacheSize: 100_000})
@@ -25,7 +27,7 @@ func TestManyGoroutines_LeaveEveryFileWhole(t *testing.T) {
 	}
 	for _, step := range []string{"stage", "stage.answer", "commit.answer", "get", "beat"} {
 		m.sw.hook(step, func() error {
-			if rand.N(20) == 0 {
+			if dice.N(20) == 0 {
 				return fs.ErrUnavailable
 			}
 			return nil
@@ -70,7 +72,7 @@ func work(t *testing.T, m *mount, h *Handle, g, round int) {
 		return
 	}
 	var err error
-	switch rand.N(5) {
+	switch dice.N(5) {
 	case 0:
 		err = h.Fsync(ctxT(t), false)
 	case 1:

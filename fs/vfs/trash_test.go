@@ -12,6 +12,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // switchTrashOff lets the mount drop the data of files that are deleted before their flush.
@@ -82,40 +83,34 @@ func TestRemoveTree_RevokesTheLeasesOfOtherMounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{Trash: true, TimeoutMillis: 600_000, ReapDelay: time.Hour})
 		a, b, ctx, user := w.leased(t, Config{}), w.leased(t, Config{}), ctxT(t), Caller{UID: 7}
-		must := func(err error) {
-			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
 		home, err := b.Mkdir(ctx, user, fs.RootIno, "home", 0o755)
-		must(err)
+		must.Succeed(t, err)
 		top, err := b.Mkdir(ctx, user, home.Ino, "top", 0o755)
-		must(err)
+		must.Succeed(t, err)
 		dir, err := b.Mkdir(ctx, user, top.Ino, "dir", 0o755)
-		must(err)
+		must.Succeed(t, err)
 		_, open, err := b.Create(ctx, user, dir.Ino, "open", 0o644, rw)
-		must(err)
+		must.Succeed(t, err)
 		defer open.Release()
 		linked, h, err := b.Create(ctx, user, dir.Ino, "linked", 0o644, rw)
-		must(err)
+		must.Succeed(t, err)
 		h.Release()
 		_, err = b.Link(ctx, linked.Ino, fs.RootIno, "outside")
-		must(err)
+		must.Succeed(t, err)
 		_, err = a.Lookup(ctx, fs.RootIno, "home")
-		must(err)
+		must.Succeed(t, err)
 
 		_, err = b.Setattr(ctx, dir.Ino, fs.Setattr{Set: fs.SetMode, Mode: 0o555}) // only in the journal of b
-		must(err)
+		must.Succeed(t, err)
 		mustBeErr(t, a.RemoveTree(ctx, nil, home.Ino, "top", fs.Remover{UID: 7}), fs.ErrAccess)
 		open.mustWrite(t, []byte("unflushed"), 0)
-		must(a.RemoveTree(ctx, nil, home.Ino, "top", fs.Remover{Root: true}))
+		must.Succeed(t, a.RemoveTree(ctx, nil, home.Ino, "top", fs.Remover{Root: true}))
 		for _, m := range []*mount{a, b} {
 			_, err = m.Lookup(ctx, home.Ino, "top")
 			mustBeErr(t, err, fs.ErrNotExist)
 		}
-		must(w.meta.Failover())
-		eventually(t, "the tree is taken apart", func() (done bool) {
+		must.Succeed(t, w.meta.Failover())
+		must.Happen(t, waitMax, "the tree is taken apart", func() (done bool) {
 			w.meta.View(func(v state.View) {
 				left, err := v.Removals(1)
 				done = err == nil && len(left) == 0
@@ -182,23 +177,17 @@ func TestTrash_ThatIsSwitchedOnGetsNoFileWithoutItsData(t *testing.T) {
 		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{Trash: true, TimeoutMillis: 600_000})
 			a, b, ctx := w.leased(t, Config{}), w.leased(t, Config{}), ctxT(t)
-			must := func(errs ...error) {
-				t.Helper()
-				if err := errors.Join(errs...); err != nil {
-					t.Fatal(err)
-				}
-			}
 			top := a.mkdir(fs.RootIno, "top")
 			dir := a.mkdir(a.mkdir(top, "mid"), "dir")
-			must(a.Setxattr(ctx, top, fs.XattrTrash, []byte(fs.TrashOff), 0), a.Sync(ctx))
+			must.Succeed(t, a.Setxattr(ctx, top, fs.XattrTrash, []byte(fs.TrashOff), 0), a.Sync(ctx))
 			h := a.create("f")
-			must(a.Rename(ctx, fs.RootIno, "f", dir, "f", 0))
+			must.Succeed(t, a.Rename(ctx, fs.RootIno, "f", dir, "f", 0))
 			h.mustWrite(t, []byte("data"), 0)
 			h.Release()
-			if must(a.Unlink(ctx, dir, "f")); a.writer.MemoryInUse() != 0 {
+			if must.Succeed(t, a.Unlink(ctx, dir, "f")); a.writer.MemoryInUse() != 0 {
 				t.Fatal("the data is kept, although the trash is off")
 			}
-			must(switchOn(a, b, top), b.Sync(ctx), a.Sync(ctx))
+			must.Succeed(t, switchOn(a, b, top), b.Sync(ctx), a.Sync(ctx))
 			trash := dir.In(fs.Trash)
 			lookup := func(ctx context.Context, r fs.Reader) (fs.Attr, error) { return r.Lookup(ctx, trash, "f") }
 			_, err := ReadPast(ctx, b.FS, trash, lookup)

@@ -13,6 +13,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/access"
 	"dfs/fs/vfs"
+	"dfs/test/tier"
 )
 
 // build creates directories (paths that end in a slash) and files, whose content is their path.
@@ -150,6 +151,7 @@ func TestMoveOutOfAQuota_LeavesTheDestination(t *testing.T) {
 
 // The cluster refuses one transaction of a request: the first, the second, and so on.
 func TestFailureAtAnyStep_ChangesAllOrNothing(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	for _, c := range []struct{ method, path, header, has string }{
 		{"MOVE", "/src", "Destination: /dst", "/dst/d/f"}, {"COPY", "/src", "Destination: /dst", "/dst/d/f"},

@@ -12,6 +12,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs"
+	"dfs/test/tier"
 )
 
 func TestUnreadableFolder_IsAnError(t *testing.T) {
@@ -76,6 +77,7 @@ func TestListing_IsCompleteOrAnError(t *testing.T) {
 
 // Editors save a file by renaming a new one over it.
 func TestFileThatIsReplacedByRenames_NeverLooksMissing(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	w := newWorld(t, nil)
 	w.build("root", "/d/", "/d/f")

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"dfs/fs/wire"
+	"dfs/test/dice"
 )
 
 // everything has a field of each type that a Coder supports.
@@ -69,7 +70,7 @@ func draw(t *rapid.T) everything {
 }
 
 func TestCoder_DecodesWhatItEncodes(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		want := draw(t)
 		data := want.encode()
 		var got everything

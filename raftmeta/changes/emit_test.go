@@ -11,11 +11,13 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/tier"
 )
 
 // A watcher that repeats all reported changes must have the same tree as the state after each log
 // entry. So nothing may be reported too early, too late, twice, or with a wrong path.
 func TestChanges_LeadToTheTreeThatTheStateHas(t *testing.T) {
+	tier.Slow.Test(t)
 	renames, kinds := 0, map[fs.ChangeKind]int{}
 	for seed := range uint64(40) {
 		w := newWorld(t)

@@ -12,6 +12,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/wire"
+	"dfs/test/dice"
 )
 
 func TestCommand_DecodesWhatWasEncoded(t *testing.T) {
@@ -31,7 +32,7 @@ func TestCommand_DecodesWhatWasEncoded(t *testing.T) {
 }
 
 func TestCommand_RandomTransactionsAreDecoded(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		want := randomTx(t)
 		got, err := Decode(Encode(want))
 		if err != nil || !reflect.DeepEqual(got, want) {
@@ -220,7 +221,7 @@ func TestDecode_NewerCommandsAreUnknown(t *testing.T) {
 }
 
 func TestBatch_DoesNotDecodeItsCommands(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		want := Batch(rapid.SliceOf(rapid.SliceOfN(rapid.Byte(), 1, 50)).Draw(t, "batch"))
 		got, err := DecodeBatch(EncodeBatch(want))
 		if err != nil || len(got) != len(want) || len(want) > 0 && !reflect.DeepEqual(got, want) {

@@ -13,7 +13,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"dfs/raftmeta/hclogger"
+	"dfs/test/must"
 )
+
+// waitMax is how long a test waits for a condition.
+const waitMax = 20 * time.Second
 
 // testCluster is a group of Rafts that only elect leaders. They have no state, and everything is in
 // memory.
@@ -90,7 +94,7 @@ func newCluster(t *testing.T, n int, heartbeat time.Duration) *testCluster {
 	c.connect()
 	leader := c.leader()
 	for _, m := range c.members {
-		eventually(t, fmt.Sprintf("%s follows", m.id), func() bool { return m == leader || m.receiver.promised.Load() != nil })
+		must.Happen(t, waitMax, fmt.Sprintf("%s follows", m.id), func() bool { return m == leader || m.receiver.promised.Load() != nil })
 	}
 	return c
 }
@@ -150,7 +154,7 @@ func (c *testCluster) setCut(m *member, cut bool) {
 // leader waits for a leader that a majority follows.
 func (c *testCluster) leader() (leader *member) {
 	c.t.Helper()
-	eventually(c.t, "there is a leader", func() bool {
+	must.Happen(c.t, waitMax, "there is a leader", func() bool {
 		for _, m := range c.members {
 			if r := m.raft.Load(); !m.cut && r.State() == raft.Leader && r.VerifyLeader().Error() == nil {
 				leader = m
@@ -173,13 +177,4 @@ func (c *testCluster) follower() *member {
 	}
 	c.t.Fatal("there is no follower")
 	return nil
-}
-
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !cond(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within 20 s: %s", what)
-		}
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 func TestDelays_TimeoutsFollowTheWorstForAMinute(t *testing.T) {
@@ -73,7 +74,7 @@ func TestBusyMachine_SilentLeaderKeepsLeading(t *testing.T) {
 		busy := func() {
 			for _, m := range c.members {
 				m.delays.add(heartbeat)
-				eventually(t, "the time-outs have grown", func() bool {
+				must.Happen(t, waitMax, "the time-outs have grown", func() bool {
 					return m.raft.Load().ReloadableConfig().ElectionTimeout >= delayFactor*heartbeat
 				})
 			}
@@ -120,7 +121,7 @@ func TestBusyMachine_SilentFollowersProveNothing(t *testing.T) {
 		if got := r.ReloadableConfig().HeartbeatTimeout; got != heartbeat {
 			t.Errorf("the leader sends heartbeats in every tenth of %v", got)
 		}
-		eventually(t, "the leader steps down", func() bool { return r.State() != raft.Leader })
+		must.Happen(t, waitMax, "the leader steps down", func() bool { return r.State() != raft.Leader })
 	})
 }
 

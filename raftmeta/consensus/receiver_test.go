@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 const testHeartbeat = 150 * time.Millisecond
@@ -86,7 +87,7 @@ func TestReceiver_WithholdsTheAnswerOfACandidate(t *testing.T) {
 			t.Error("a success in an older term was passed on")
 		}
 		c.setCut(f, true)
-		eventually(t, "it is a candidate", func() bool { return f.raft.Load().State() == raft.Candidate })
+		must.Happen(t, waitMax, "it is a candidate", func() bool { return f.raft.Load().State() == raft.Candidate })
 		if err := heartbeat(f.raft.Load().CurrentTerm()); err == nil {
 			t.Error("a candidate's success was passed on")
 		}
@@ -107,7 +108,7 @@ func TestReceiver_AnswersNoHeartbeatWhileAVoteIsStored(t *testing.T) {
 			}
 		}
 		c.setCut(f, true)
-		eventually(t, "the follower is a candidate", func() bool { return f.raft.Load().State() == raft.Candidate })
+		must.Happen(t, waitMax, "the follower is a candidate", func() bool { return f.raft.Load().State() == raft.Candidate })
 
 		storing, stored := make(chan struct{}, 16), make(chan struct{})
 		slow := func() { storing <- struct{}{}; <-stored }

@@ -19,6 +19,8 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/pki"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 // logText is a log that tests look into.
@@ -81,6 +83,7 @@ func TestRudePeer_IsCutOffWithTheReason(t *testing.T) {
 }
 
 func TestSilentPeer_IsCutOffInTheMiddleOfAMessage(t *testing.T) {
+	tier.Slow.Test(t)
 	mustCutOff(t, map[string]struct{ sent, reason string }{
 		"half a message":  {"\x00\x81\xa4Term", "is incomplete"},
 		"half a snapshot": {"\x02\x81\xa4Size\xce\x00\x10\x00\x00half", "is incomplete"},
@@ -129,7 +132,7 @@ func mustCutOff(t *testing.T, cases map[string]struct{ sent, reason string }, co
 			_, _ = io.WriteString(conn, "\x01"+to+c.sent) // it may be cut off before all has been sent
 			mustServe()
 			mustBeCut(t, conn)
-			eventually(t, "the log says "+c.reason, func() bool { return log.contains(c.reason) })
+			must.Happen(t, waitMax, "the log says "+c.reason, func() bool { return log.contains(c.reason) })
 		})
 	}
 	if grown := heap() - before; grown > 64<<20 {

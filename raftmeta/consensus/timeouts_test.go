@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"dfs/raftmeta/internal/simnet"
+	"dfs/test/must"
 )
 
 // All remaining followers must notice that their leader is silent before one of them can be elected.
@@ -19,7 +20,7 @@ func TestWatchLeader_FollowersNoticeASilentLeaderInTime(t *testing.T) {
 			old := c.leader()
 			c.setCut(old, true)
 			began := time.Now()
-			eventually(t, "another member leads", func() bool {
+			must.Happen(t, waitMax, "another member leads", func() bool {
 				for _, m := range c.members {
 					if m != old && m.raft.Load().State() == raft.Leader {
 						return true
@@ -37,7 +38,7 @@ func TestWatchLeader_FollowersNoticeASilentLeaderInTime(t *testing.T) {
 				t.Errorf("elected %v after the leader was cut off, later than %v", took, most)
 			}
 			c.setCut(old, false)
-			eventually(t, "the old leader follows", func() bool {
+			must.Happen(t, waitMax, "the old leader follows", func() bool {
 				_, id := old.raft.Load().LeaderWithID()
 				return id != "" && id != old.id
 			})

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // layer is plain TCP as a raft.StreamLayer.
@@ -79,7 +80,7 @@ func TestTransport_CloseEndsMessagesUnderWay(t *testing.T) {
 		done <- a.InstallSnapshot("deaf", at, &raft.InstallSnapshotRequest{Size: 1 << 20},
 			&raft.InstallSnapshotResponse{}, snapshot)
 	}()
-	eventually(t, "both are under way", func() bool {
+	must.Happen(t, waitMax, "both are under way", func() bool {
 		a.layer.mu.Lock()
 		defer a.layer.mu.Unlock()
 		return len(a.layer.conns) == 2

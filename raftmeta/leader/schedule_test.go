@@ -12,6 +12,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // scheduled is a scheduler with a state in memory and a clock of its own.
@@ -60,15 +61,8 @@ func (s *scheduled) Propose(_ context.Context, encoded []byte, _ func(Outcome)) 
 		s.index++
 		o.Answer, err = state.Apply(s.kv, s.index, cmd)
 	}
-	s.check(err)
+	must.Succeed(s.t, err)
 	return o
-}
-
-func (s *scheduled) check(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 func (s *scheduled) do(cmd command.Command) state.Reply {
@@ -77,7 +71,7 @@ func (s *scheduled) do(cmd command.Command) state.Reply {
 	if err == nil && reply.Tx != nil {
 		err = fs.FromCode(reply.Tx.Err)
 	}
-	s.check(err)
+	must.Succeed(s.t, err)
 	return reply
 }
 
@@ -100,7 +94,7 @@ func (s *scheduled) write(ino fs.Ino) fs.BlobID {
 func (s *scheduled) truncate(ino fs.Ino) { s.commit(nil, &fs.Setattr{Ino: ino, Set: fs.SetSize}) }
 
 func (s *scheduled) makeByHand(name string) {
-	s.check(s.l.makeSnapshot(s.t.Context(), &command.MakeSnapshot{Name: name, Time: fs.TimeOf(s.now), Origin: fs.OriginManual}))
+	must.Succeed(s.t, s.l.makeSnapshot(s.t.Context(), &command.MakeSnapshot{Name: name, Time: fs.TimeOf(s.now), Origin: fs.OriginManual}))
 }
 
 // pass lets time pass, with a look at the schedule every minute.
@@ -108,16 +102,16 @@ func (s *scheduled) pass(d time.Duration) {
 	s.t.Helper()
 	for range d / time.Minute {
 		s.now = s.now.Add(time.Minute)
-		s.check(s.step(s.now))
+		must.Succeed(s.t, s.step(s.now))
 		s.do(&command.ForgetHistory{Records: 1000})
 	}
-	s.check(state.Check(s.kv))
+	must.Succeed(s.t, state.Check(s.kv))
 }
 
 func (s *scheduled) want(names ...string) {
 	s.t.Helper()
 	list, err := state.NewView(s.kv).Snapshots(false)
-	s.check(err)
+	must.Succeed(s.t, err)
 	var got []string
 	for _, one := range list {
 		got = append(got, one.Name)
@@ -129,7 +123,7 @@ func (s *scheduled) want(names ...string) {
 
 func (s *scheduled) status() fs.SnapshotsStatus {
 	status, err := state.NewView(s.kv).SnapshotsStatus()
-	s.check(err)
+	must.Succeed(s.t, err)
 	return status
 }
 
@@ -184,7 +178,7 @@ func TestSchedule_RemovesNoSnapshotWhoseSuccessorCannotBeMade(t *testing.T) {
 
 func TestSchedule_GoesOnAfterTheClockWasWrong(t *testing.T) {
 	s := newScheduled(t, state.NewestLevel, fs.SnapshotSchedule{Hourly: 5})
-	s.check(s.step(s.now.AddDate(10, 0, 0)))
+	must.Succeed(s.t, s.step(s.now.AddDate(10, 0, 0)))
 	s.pass(time.Minute)
 	s.want("hourly-2036-03-01_10.30", "hourly-2026-03-01_10.31")
 }
@@ -198,15 +192,15 @@ func TestSchedule_LosesNoSnapshotToAJumpOfTheClock(t *testing.T) {
 			s := newScheduled(t, state.NewestLevel, fs.SnapshotSchedule{Hourly: 2, Daily: 1})
 			s.pass(24 * time.Hour)
 			before, err := s.readPlan()
-			s.check(err)
+			must.Succeed(s.t, err)
 			right := s.now
 			for _, ahead := range years {
 				right = right.Add(time.Minute)
 				s.now = right.AddDate(ahead, 0, 0)
-				s.check(s.step(s.now))
+				must.Succeed(s.t, s.step(s.now))
 			}
 			after, err := s.readPlan()
-			s.check(err)
+			must.Succeed(s.t, err)
 			if n := len(after.list); n <= 3 || n > 3+3+2 || !slices.Equal(after.list[:3], before.list) {
 				t.Fatalf("the snapshots were %v, and are %v", before.list, after.list)
 			}
@@ -223,7 +217,7 @@ func TestSchedule_RemovesOldSnapshotsOfAClusterThatRunsRarely(t *testing.T) {
 	s.pass(2 * time.Hour)
 	for range 4 {
 		s.now = s.now.AddDate(0, 0, 3)
-		s.check(s.step(s.now))
+		must.Succeed(s.t, s.step(s.now))
 	}
 	s.want("hourly-2026-03-07_12.30", "hourly-2026-03-10_12.30", "hourly-2026-03-13_12.30")
 }

@@ -15,6 +15,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/dice"
 )
 
 // all is everything that a transaction may change.
@@ -88,7 +89,7 @@ func TestTouch_OnlyMappedPagesCountIfNothingElseIsDoneToTheInode(t *testing.T) {
 
 // All else rests on this: no inode changes that its transaction did not wait for.
 func TestTouch_LeavesOutNothingThatTheStateMachineChanges(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		follow(t, statetest.NewGenerator(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "n") }), 60)
 	})
 	changes := 0

@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/test/tier"
 )
 
 func TestRevokedCertificate_HasNoSessions(t *testing.T) {
@@ -41,6 +42,7 @@ func TestRevokedCertificate_HasNoSessions(t *testing.T) {
 }
 
 func TestRevokedCertificates_AreLimited(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	c := newCluster(t)
 	for _, name := range []string{"", "a/b"} {

@@ -11,6 +11,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/tier"
 )
 
 // spell formats extents as "off+len:source". The source is blob@offset or the inline data.
@@ -232,6 +233,7 @@ func TestOperation_ThatTouchesTooManyExtentsIsRefused(t *testing.T) {
 // Each of these operations is allowed alone. Together they would block the state machine for too
 // long.
 func TestTx_ThatTouchesTooManyExtentsIsRefused(t *testing.T) {
+	tier.Slow.Test(t)
 	c := newCluster(t)
 	c.file(2, "a")
 	c.file(3, "b")

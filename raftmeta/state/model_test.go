@@ -12,6 +12,8 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/dice"
+	"dfs/test/tier"
 )
 
 // world applies each command to a state and to the model, and compares them.
@@ -75,7 +77,7 @@ func (w *world) scanPolicies() (changed int, err error) {
 
 func TestApply_AgreesWithTheModel(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		g := statetest.NewGenerator(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "n") })
 		g.Remaps = true
 		w := newWorld()
@@ -92,6 +94,7 @@ func TestApply_AgreesWithTheModel(t *testing.T) {
 
 // Package rapid prefers small numbers and short runs. Plain random numbers allow longer runs.
 func TestApply_AgreesWithTheModelOverLongRuns(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	runs, steps := 12, 400
 	if testing.Short() {

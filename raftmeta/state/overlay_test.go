@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"dfs/raftmeta/state"
+	"dfs/test/dice"
 )
 
 type pair struct{ key, value string }
@@ -29,7 +30,7 @@ func contents(t interface{ Fatal(...any) }, r state.Reader, from, to string, lim
 
 func TestOverlay_ReadsLikeTheStoreAfterItsFlush(t *testing.T) {
 	key := rapid.StringOfN(rapid.RuneFrom([]rune("abc")), 1, 3, -1)
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		base, plain := state.NewMemory(), state.NewMemory()
 		for range rapid.IntRange(0, 10).Draw(t, "base") {
 			k := []byte(key.Draw(t, "key"))

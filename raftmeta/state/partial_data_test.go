@@ -8,6 +8,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/internal/record"
+	"dfs/test/dice"
 )
 
 // A Partial learns random ranges of a file, as the cluster returns them. It must give back each range
@@ -15,7 +16,7 @@ import (
 func TestPartial_GivesBackTheLayoutsThatItWasTold(t *testing.T) {
 	t.Parallel()
 	const size = 1000
-	rapid.Check(t, func(rt *rapid.T) {
+	dice.Check(t, func(rt *rapid.T) {
 		var file []fs.Extent
 		used := uint64(0)
 		for off := uint64(0); ; {

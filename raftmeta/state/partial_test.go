@@ -11,6 +11,8 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/dice"
+	"dfs/test/tier"
 )
 
 // knowSome returns a Partial with the records of some inodes and the entries of some directories.
@@ -25,22 +27,22 @@ func knowSome(t *testing.T, kv state.Reader, share float64) *state.Partial {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(records) == 0 || rand.Float64() > share {
+		if len(records) == 0 || dice.Rand().Float64() > share {
 			continue
 		}
-		extents, err := v.ExtentRecords(ino, rand.Float64() > 0.5)
+		extents, err := v.ExtentRecords(ino, dice.Rand().Float64() > 0.5)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := p.Learn(append(records, extents...), func(fs.Ino, bool) bool { return true }); err != nil {
 			t.Fatal(err)
 		}
-		if rand.Float64() > share {
+		if dice.Rand().Float64() > share {
 			continue
 		}
 		from, length := uint64(0), uint64(fs.SizeMax)
-		if rand.Float64() > share { // only a part of the file
-			from, length = rand.Uint64N(1<<14), rand.Uint64N(1<<14)+1
+		if dice.Rand().Float64() > share { // only a part of the file
+			from, length = dice.N[uint64](1<<14), dice.N[uint64](1<<14)+1
 		}
 		if l, err := v.Layout(ino, from, length); err == nil {
 			p.LearnLayout(from, from+length, l)
@@ -55,6 +57,7 @@ func knowSome(t *testing.T, kv state.Reader, share float64) *state.Partial {
 // A mount that applies operations to the records that it has gets what the cluster gets, or learns
 // that it cannot know.
 func TestPartial_GivesTheResultsOfTheCluster(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	// The cluster also refuses for reasons that a mount does not see: its own numbers, quotas,
 	// blobs and sessions.

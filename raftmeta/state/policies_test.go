@@ -8,12 +8,14 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/tier"
 )
 
 // A policy scan runs in small steps, between random commands that change policies, move files and
 // share blobs. Check compares the policy of each blob with those of its files after every command.
 // In the end, a scan must leave each blob with exactly what its files want.
 func TestPolicies_ReachEveryBlobWhileFilesChange(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	runs, steps := 60, 400
 	if testing.Short() {

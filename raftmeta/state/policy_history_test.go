@@ -12,6 +12,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/tier"
 )
 
 // snapshotOfFile makes the file f (inode 10) in a directory, and then a snapshot. It returns the
@@ -101,6 +102,7 @@ func TestUpgrade_MakesAPolicyScanOfTheSnapshotsDue(t *testing.T) {
 // Scans run in small steps while random commands change files, policies and snapshots. Whenever no
 // scan is due, a walk through each snapshot must find no file with fewer replicas than it wants.
 func TestPolicies_ReachEveryBlobOfEverySnapshot(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	runs, checked := 60, 0
 	if testing.Short() {

@@ -10,11 +10,13 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/tier"
 )
 
 // The quota scan runs in small steps, between random commands that also set and remove quotas.
 // Check counts the usage again after every command. In the end the scan must finish.
 func TestQuotas_UsageEqualsARecountAfterEveryCommand(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	runs, steps := 60, 300
 	if testing.Short() {

@@ -15,6 +15,8 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/dice"
+	"dfs/test/tier"
 )
 
 // as calls do with another session.
@@ -387,8 +389,9 @@ func confined(t interface{ Fatal(...any) }, choose statetest.Chooser, steps int)
 }
 
 func TestBoundSession_NeverChangesAKeyOutsideItsSubtree(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		confined(t, func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "n") }, 60)
 	})
 	done := 0
@@ -403,6 +406,7 @@ func TestBoundSession_NeverChangesAKeyOutsideItsSubtree(t *testing.T) {
 // For each operation of a bound session, the state machine looks at the directories above its
 // inodes. With many names or a deep tree, a transaction could take minutes on every node.
 func TestBoundSession_ScopeChecksOfATransactionAreLimited(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	c := grove(t)
 	own := c.do(&command.AllocInos{Session: c.s.ID, Epoch: c.s.Epoch, N: 8000}).Inos

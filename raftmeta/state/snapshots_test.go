@@ -13,11 +13,13 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/tier"
 )
 
 // TestSnapshots_StayAsTheTreeWas compares each snapshot with a copy of the state that was made at the
 // same moment, while random commands change the tree, and snapshots are made and removed.
 func TestSnapshots_StayAsTheTreeWas(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	runs, steps := 12, 400
 	if testing.Short() {

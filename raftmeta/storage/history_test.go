@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"dfs/test/dice"
 )
 
 func TestHistory_SurvivesARestartAndNeverGoesBack(t *testing.T) {
@@ -31,7 +33,7 @@ func TestHistory_SurvivesARestartAndNeverGoesBack(t *testing.T) {
 
 // A node must never stop because of a leader that has its entries.
 func TestApplied_ExcludesNothingOfItsOwnLog(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		var entries, commands []Position
 		var changes []TermChange
 		term := uint64(1)

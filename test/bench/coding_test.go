@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 var codingGiB = flag.Int("coding.gib", 2, "GiB of files for BenchmarkCoding; the disk of TMPDIR needs up to three times as much")
@@ -91,7 +92,7 @@ func report(b *testing.B, value float64, unit string) {
 // files may be too short to be coded.
 func waitCoded(b *testing.B, c *harness.Cluster, files int) {
 	b.Helper()
-	harness.Eventually(b, codingWait, func() error {
+	must.Eventually(b, codingWait, func() error {
 		s, err := c.Status()
 		if err == nil && int(s.Blobs.CodedBytes>>20) < files*256*95/100 {
 			err = fmt.Errorf("only %d MiB are coded", s.Blobs.CodedBytes>>20)
@@ -162,7 +163,7 @@ func replaceNode(b *testing.B, c *harness.Cluster, f *harness.Fabric) {
 	before := f.Traffic(node)
 	began := time.Now()
 	node.Restart()
-	harness.Eventually(b, codingWait, func() error {
+	must.Eventually(b, codingWait, func() error {
 		now, err := c.Status(node)
 		if err == nil && now.Upkeep.Whole < s.Commit {
 			err = fmt.Errorf("%d blobs are missing", now.Upkeep.Missing)

@@ -14,7 +14,7 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 
 	"dfs/fs"
-	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // BenchmarkFloors does the work of two workloads with the libraries alone, all in one process.
@@ -61,7 +61,7 @@ func raftAlone(b *testing.B) {
 	if err := leader.BootstrapCluster(members).Error(); err != nil {
 		b.Fatal(err)
 	}
-	harness.Eventually(b, time.Minute, func() error { return leader.Barrier(0).Error() })
+	must.Eventually(b, time.Minute, func() error { return leader.Barrier(0).Error() })
 	entry := make([]byte, 4<<10)
 	loopWithProcessorTime(b, func() {
 		for range 1000 {

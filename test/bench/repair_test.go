@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 var (
@@ -30,7 +31,7 @@ func BenchmarkSmallBlobRepair(b *testing.B) {
 	})
 	leader := c.Leader()
 	await := func(reached func(*fs.Relocation) bool) (s *fs.Status) {
-		harness.Eventually(b, time.Hour, func() (err error) {
+		must.Eventually(b, time.Hour, func() (err error) {
 			if s, err = c.Status(leader); err == nil && !reached(&s.Relocation) {
 				err = fmt.Errorf("%+v", s.Relocation)
 			}

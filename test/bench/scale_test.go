@@ -16,6 +16,7 @@ import (
 
 	"dfs/fs"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 var (
@@ -188,7 +189,7 @@ func (s *scale) restart() {
 		added := s.Add()
 		s.until(what, func() { added.Start(); s.caughtUp(added) })
 	}
-	harness.Eventually(s.b, scaleWait, func() error {
+	must.Eventually(s.b, scaleWait, func() error {
 		now, err := s.Status()
 		if err != nil {
 			return err
@@ -226,7 +227,7 @@ func (s *scale) until(what string, fn func()) {
 // caughtUp waits until a node has applied the whole log.
 func (s *scale) caughtUp(n *harness.Node) {
 	s.b.Helper()
-	harness.Eventually(s.b, scaleWait, func() error {
+	must.Eventually(s.b, scaleWait, func() error {
 		own, err := s.Status(n)
 		if err != nil {
 			return err
@@ -242,5 +243,5 @@ func (s *scale) caughtUp(n *harness.Node) {
 // writes waits until a new file can be made durable.
 func (s *scale) writes() {
 	s.b.Helper()
-	harness.Eventually(s.b, scaleWait, s.write)
+	must.Eventually(s.b, scaleWait, s.write)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 const (
@@ -69,7 +70,7 @@ func loopback(b *testing.B) string {
 		_ = cmd.Process.Kill() // fails if the process has ended already
 		_ = cmd.Wait()
 	})
-	harness.Eventually(b, 10*time.Second, func() error {
+	must.Eventually(b, 10*time.Second, func() error {
 		r := harness.Command{Argv: []string{"mountpoint", "-q", mnt}}.Exec()
 		return r.Failure()
 	})

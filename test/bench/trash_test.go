@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 var (
@@ -36,7 +37,7 @@ func BenchmarkTrash(b *testing.B) {
 			return time.Since(began)
 		}
 		awaitReaper := func() {
-			harness.Eventually(b, wait, func() error {
+			must.Eventually(b, wait, func() error {
 				status, err := c.Status()
 				if err == nil && status.Inodes > 1 {
 					err = fmt.Errorf("%d inodes are left", status.Inodes)

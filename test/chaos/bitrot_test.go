@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // fileKind is a kind of files in a node's data directory.
@@ -139,7 +140,7 @@ func (b *bitrot) readAll() {
 func (b *bitrot) flipInStopped(k fileKind) {
 	b.t.Helper()
 	n := b.nodes[b.chance.IntN(len(b.nodes))]
-	harness.Eventually(b.t, time.Minute, func() error { // a stopped node would never take its first snapshot
+	must.Eventually(b.t, time.Minute, func() error { // a stopped node would never take its first snapshot
 		if k.name == "snapshots" && len(b.files(n, k)) == 0 {
 			return fmt.Errorf("%s has no snapshot", n.Name)
 		}
@@ -167,7 +168,7 @@ func (b *bitrot) flipOne(n *harness.Node, k fileKind) {
 	b.t.Helper()
 	var content []byte
 	var path string
-	harness.Eventually(b.t, time.Minute, func() error { // for the first snapshot
+	must.Eventually(b.t, time.Minute, func() error { // for the first snapshot
 		files := b.files(n, k)
 		if len(files) == 0 {
 			return fmt.Errorf("%s has no files of the kind %q", n.Name, k.name)
@@ -222,7 +223,7 @@ func (b *bitrot) waitWhole(n *harness.Node) (outcome string) {
 	b.t.Helper()
 	outcome = "repaired or harmless"
 	began := time.Now()
-	harness.Eventually(b.t, waitMax, func() error {
+	must.Eventually(b.t, waitMax, func() error {
 		if !n.Alive() {
 			text := n.Tail(2)
 			switch found := advice.FindStringSubmatch(text); {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // A local directory stands for the mount.
@@ -16,7 +16,7 @@ func TestCheck_FindsWhatIsLostOrWrong(t *testing.T) {
 	mount := t.TempDir()
 	c := startCrew(t, mount, filepath.Join(t.TempDir(), "r1"), 0)
 	victim, first := "", 0
-	harness.Eventually(t, waitMax, func() error {
+	must.Eventually(t, waitMax, func() error {
 		for file, p := range c.read().files {
 			if strings.Contains(file, "appended") && p.acked > 0 {
 				victim, first = filepath.Join(mount, file), len(record(file, 0))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // waitMax is how long the writers may take to go on after a failure. All system calls end within the
@@ -75,7 +76,7 @@ func (c *crew) read() *notes {
 func (c *crew) waitForProgress() {
 	c.t.Helper()
 	before, _, _ := c.read().count()
-	harness.Eventually(c.t, waitMax, func() error {
+	must.Eventually(c.t, waitMax, func() error {
 		if acked, _, _ := c.read().count(); acked < before+10 {
 			return fmt.Errorf("only %d more records of %s are acknowledged", acked-before, c.notes)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 var gib = flag.Float64("gib", 0.02, "GiB of data in the cluster when a node dies for good")
@@ -30,7 +31,7 @@ func TestDeadNode_IsReplacedUnderLoad(t *testing.T) {
 	var dead *harness.Node
 	var onDead int64
 	// fsync promises only two copies, and with little data some nodes have none of it.
-	harness.Eventually(t, waitMax, func() (err error) {
+	must.Eventually(t, waitMax, func() (err error) {
 		dead = r.nodes[r.chance.IntN(len(r.nodes))]
 		if onDead, err = copiesOn(c, dead); err == nil && onDead == 0 {
 			err = fmt.Errorf("%s has none of the data", dead.Name)
@@ -41,7 +42,7 @@ func TestDeadNode_IsReplacedUnderLoad(t *testing.T) {
 		dead.Kill()
 		r.nodes = slices.DeleteFunc(slices.Clone(r.nodes), func(n *harness.Node) bool { return n == dead })
 		began := time.Now()
-		harness.Eventually(t, time.Minute+time.Duration(*gib*float64(20*time.Minute)), func() error {
+		must.Eventually(t, time.Minute+time.Duration(*gib*float64(20*time.Minute)), func() error {
 			if left, err := copiesOn(c, dead); left > 0 || err != nil {
 				return fmt.Errorf("%d of %d bytes still count on a copy on the dead node: %w", left, onDead, err)
 			}

@@ -14,11 +14,12 @@ import (
 	"time"
 
 	"dfs/test/harness"
+	"dfs/test/tier"
 )
 
 var (
 	cycles = flag.Int("cycles", 0, "number of power cuts, of rounds with random faults, or of flipped bits in each kind of file; 0: a few")
-	seed   = flag.Uint64("seed", 0, "repeat the faults of a run that has printed this seed; 0: random faults")
+	seed   = flag.Uint64("seed", 0, "repeat the faults of a run that has printed this seed; 0: TEST_SEED chooses")
 	only   = flag.String("fault", "", "inject only faults, or damage only kinds of files, whose names contain this")
 )
 
@@ -34,7 +35,7 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
-	harness.GiveWay()
+	tier.E2E.Package()
 	os.Exit(harness.Main(m))
 }
 

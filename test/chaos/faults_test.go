@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // fault is something that fails for some seconds.
@@ -142,7 +143,7 @@ func (x *chaos) disturbMount() func() {
 // replaceNode removes a node for good. The returned function adds another one.
 func (x *chaos) replaceNode() func() {
 	gone := x.node()
-	harness.Eventually(x.t, time.Minute, func() error { // the leader refuses while another node seems to be dead
+	must.Eventually(x.t, time.Minute, func() error { // the leader refuses while another node seems to be dead
 		return x.cluster.Dfs(x.cluster.Addrs(), "node", "remove", gone.Name, "--force").Failure()
 	})
 	gone.Wait(time.Minute)
@@ -178,7 +179,7 @@ func (x *chaos) flipBit() func() {
 		x.flip(path, at+int64(len(data)/2), 1)
 		return func() {
 			n.Restart()
-			harness.Eventually(x.t, waitMax, func() error {
+			must.Eventually(x.t, waitMax, func() error {
 				if path, _ := x.find(n, data); path == "" {
 					return fmt.Errorf("%s has not replaced the damaged blob with %s", n.Name, file)
 				}

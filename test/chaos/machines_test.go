@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // The operator's tasks with nodes and disks.
@@ -54,7 +55,7 @@ func (x *operator) addNode() {
 	added := x.cluster.Add()
 	added.Start()
 	x.nodes = append(slices.Clone(x.nodes), added)
-	harness.Eventually(x.t, waitMax, func() error {
+	must.Eventually(x.t, waitMax, func() error {
 		if !slices.ContainsFunc(show[fs.Status](x, "status").Nodes, func(n fs.NodeStatus) bool {
 			return string(n.ID) == added.Name && n.Storing
 		}) {
@@ -110,7 +111,7 @@ func (x *operator) awaitAddresses() {
 	x.t.Helper()
 	x.cluster.WaitFormed(len(x.nodes))
 	for _, n := range x.nodes {
-		harness.Eventually(x.t, waitMax, func() error {
+		must.Eventually(x.t, waitMax, func() error {
 			s, err := x.cluster.Status(n)
 			if err != nil {
 				return err
@@ -161,7 +162,7 @@ func (x *operator) replaceDisk() func() {
 
 func (x *operator) awaitDisk(d *harness.Disk, want fs.DiskState) {
 	x.t.Helper()
-	harness.Eventually(x.t, waitMax, func() error {
+	must.Eventually(x.t, waitMax, func() error {
 		s, err := x.cluster.Status(x.diskNode)
 		if err == nil && !slices.ContainsFunc(s.Disks, func(is fs.DiskStatus) bool {
 			return is.Path == d.Dir && is.State == want

@@ -25,7 +25,9 @@ import (
 	"dfs/fs/keyring"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
+	"dfs/test/dice"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // TestPowerCut_LeavesTheStateAfterAnEntry cuts the power of a disk on which a process keeps the metadata
@@ -34,7 +36,7 @@ import (
 func TestPowerCut_LeavesTheStateAfterAnEntry(t *testing.T) {
 	t.Parallel()
 	mustRun(t)
-	chosen := cmp.Or(*seed, rand.Uint64())
+	chosen := cmp.Or(*seed, dice.Rand().Uint64())
 	t.Logf("seed %d", chosen)
 	chance := rand.New(rand.NewPCG(chosen, 0))
 	disk, notes := harness.NewDisk(t, diskBytes), filepath.Join(t.TempDir(), "notes")
@@ -93,7 +95,7 @@ func freeze(t *testing.T, p *os.Process) {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	harness.Eventually(t, time.Minute, func() error {
+	must.Eventually(t, time.Minute, func() error {
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", p.Pid))
 		for _, thread := range threads {
 			status, err := os.ReadFile(thread)
@@ -365,7 +367,7 @@ func TestPowerCut_KeepsEntriesThatAnotherProcessHasNotSynced(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	harness.Eventually(t, time.Minute, func() error { _, err := os.Stat(notes); return err })
+	must.Eventually(t, time.Minute, func() error { _, err := os.Stat(notes); return err })
 	freeze(t, cmd.Process)
 	disk.CutPower()
 	_ = cmd.Process.Kill() // it cannot have ended

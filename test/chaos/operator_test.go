@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/dfs/fsck"
 	"dfs/fs"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // operator is a run in which an operator does several things at once in each round.
@@ -251,7 +252,7 @@ func (x *operator) examine() error {
 // awaitHealth waits until all data has all its copies again.
 func (x *operator) awaitHealth() {
 	x.t.Helper()
-	harness.Eventually(x.t, waitMax, x.examine)
+	must.Eventually(x.t, waitMax, x.examine)
 }
 
 func (x *operator) must(err error) {
@@ -279,7 +280,7 @@ func (x *operator) checkAll() {
 	x.t.Helper()
 	x.checker.Start(nil)
 	x.must(x.tree.compare(x.checker.Dir, x.now().span))
-	harness.Eventually(x.t, waitMax, func() error {
+	must.Eventually(x.t, waitMax, func() error {
 		if x.listSnapshots(); len(x.snapshots.automatic) == 0 {
 			return errors.New("the schedule has made no snapshot")
 		}

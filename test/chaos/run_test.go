@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/test/dice"
 	"dfs/test/harness"
 )
 
@@ -51,7 +52,7 @@ func newRun(t *testing.T, c *harness.Cluster, mounts ...*harness.Mount) *run {
 	t.Helper()
 	chosen := *seed
 	if chosen == 0 {
-		chosen = rand.Uint64()
+		chosen = dice.Rand().Uint64()
 	}
 	t.Logf("seed %d", chosen)
 	r := &run{t: t, cluster: c, nodes: c.Nodes, mounts: mounts, chance: rand.New(rand.NewPCG(chosen, 0)),

@@ -12,6 +12,7 @@ import (
 
 	"dfs/fs"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // The operator's tasks that say how files are stored.
@@ -53,7 +54,7 @@ func samePolicies(list []fs.Quota, want map[string]fs.Policy) error {
 // awaitPolicies waits until the policies have reached all older files.
 func (x *operator) awaitPolicies() {
 	x.t.Helper()
-	harness.Eventually(x.t, waitMax, func() error {
+	must.Eventually(x.t, waitMax, func() error {
 		for _, q := range show[[]fs.Quota](x, "policy", "ls") {
 			if q.PolicyPending {
 				return fmt.Errorf("the policy of %s is still being applied", q.Path)
@@ -86,7 +87,7 @@ func (x *operator) blobs(name string) ([]fs.BlobOrigin, error) {
 // awaitBlobs waits until a file has blobs, and they are as wanted.
 func (x *operator) awaitBlobs(name, what string, are func([]fs.BlobOrigin) bool) {
 	x.t.Helper()
-	harness.Eventually(x.t, waitMax, func() error {
+	must.Eventually(x.t, waitMax, func() error {
 		list, err := x.blobs(name)
 		if err == nil && (len(list) == 0 || !are(list)) {
 			err = fmt.Errorf("the blobs of %s are not %s: %+v", name, what, list)
@@ -161,7 +162,7 @@ func (x *operator) setQuota() func() {
 				inodes, least, most = inodes+1, least+uint64(len(f.data)-bytes.Count(f.data, []byte{0})), most+uint64(len(f.data))
 			}
 		}
-		harness.Eventually(x.t, waitMax, func() error {
+		must.Eventually(x.t, waitMax, func() error {
 			list := show[[]fs.Quota](x, "quota", "ls")
 			if !slices.ContainsFunc(list, func(q fs.Quota) bool {
 				return q.Path == dir && q.State == fs.QuotaCounted && q.Used.Inodes == inodes && least <= q.Used.Bytes &&

@@ -4,12 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"dfs/test/dice"
 )
 
 // recordsPerFile limits the size of files.
@@ -77,7 +78,7 @@ func (w *writer) appendTo(file string) error {
 		}
 		w.note("written", file, n)
 		stop := w.stop.Load()
-		if rand.IntN(8) > 0 && n < recordsPerFile-1 && !stop {
+		if dice.N(8) > 0 && n < recordsPerFile-1 && !stop {
 			continue
 		}
 		if err := f.Sync(); err != nil {

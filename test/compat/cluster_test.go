@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 const (
@@ -96,7 +97,7 @@ func (c *cluster) configure(n *harness.Node) {
 	switch n.Name {
 	case "n1":
 		key := filepath.Join(c.work, "key")
-		must(c.t, os.WriteFile(key, []byte(strings.Repeat("5a", 32)), 0o600))
+		must.Succeed(c.t, os.WriteFile(key, []byte(strings.Repeat("5a", 32)), 0o600))
 		n.Flags = append(n.Flags, "--encryption-key", key)
 	case "n2":
 		n.Flags = append(n.Flags, "--compress")
@@ -151,14 +152,14 @@ func (c *cluster) check(m *harness.Mount) {
 func (c *cluster) finish(m *harness.Mount) {
 	c.t.Helper()
 	c.sh(m, harness.Program(c.t, "dfs"), `dd if=/dev/zero of=data/limited/more bs=1M count=4 conv=fsync 2>&1 | grep -qi quota`)
-	harness.Eventually(c.t, stepTime, func() error { return c.Dfs(c.Addrs(), "fsck").Failure() })
+	must.Eventually(c.t, stepTime, func() error { return c.Dfs(c.Addrs(), "fsck").Failure() })
 }
 
 // awaitLevel waits until all nodes have a feature level.
 func (c *cluster) awaitLevel(level uint64) {
 	c.t.Helper()
 	for _, n := range c.Nodes {
-		harness.Eventually(c.t, stepTime, func() error {
+		must.Eventually(c.t, stepTime, func() error {
 			s, err := c.Status(n)
 			if err == nil && s.Level != level {
 				err = fmt.Errorf("%s has feature level %d, want %d", n.Name, s.Level, level)

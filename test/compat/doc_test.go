@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"dfs/test/harness"
+	"dfs/test/tier"
 	"dfs/test/torture"
 )
 
@@ -17,6 +18,7 @@ func TestMain(m *testing.M) {
 	if env := os.Getenv(torture.WorkerEnv); env != "" {
 		os.Exit(torture.WorkerMain(env))
 	}
+	tier.Compat.Package()
 	os.Exit(harness.Main(m))
 }
 
@@ -28,12 +30,5 @@ func forEachRelease(t *testing.T, releases []*harness.Release, test func(*testin
 			t.Parallel()
 			test(t, r)
 		})
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

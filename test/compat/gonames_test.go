@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 const apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5"
@@ -115,7 +116,7 @@ func load(t *testing.T, dir string) declarations {
 			continue
 		}
 		p, err := packages.Import(path)
-		must(t, err)
+		must.Succeed(t, err)
 		for _, name := range p.Scope().Names() {
 			all[path+"."+name] = p.Scope().Lookup(name)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // requests prints the status of each kind of HTTP request. $URL is that of a node.
@@ -85,7 +86,7 @@ func (c *cluster) fields(source, text string) (lines []string) {
 	}
 	for d := json.NewDecoder(strings.NewReader(text)); d.More(); {
 		var value any
-		must(c.t, d.Decode(&value))
+		must.Succeed(c.t, d.Decode(&value))
 		walk("", value)
 	}
 	if len(lines) == 0 {

@@ -1,12 +1,13 @@
 package compat
 
 import (
-	"math/rand/v2"
 	"testing"
 	"time"
 
 	"dfs/raftmeta/state"
+	"dfs/test/dice"
 	"dfs/test/harness"
+	"dfs/test/must"
 	"dfs/test/torture"
 )
 
@@ -28,9 +29,9 @@ func playWithOldMount(t *testing.T, r *harness.Release) {
 	}
 	mounts := [torture.Mounts]string{c.MountBy(r.MendedMount(t), nil).Dir, c.Mount().Dir, c.Mount().Dir}
 	crew, err := torture.NewCrew(mounts)
-	must(t, err)
-	t.Cleanup(func() { must(t, crew.Close()) })
-	plan, rounds := torture.Plan{Seed: rand.Uint64(), AloneFor: 200 * time.Millisecond, OldMount: true}, 0
+	must.Succeed(t, err)
+	t.Cleanup(func() { must.Succeed(t, crew.Close()) })
+	plan, rounds := torture.Plan{Seed: dice.Rand().Uint64(), AloneFor: 200 * time.Millisecond, OldMount: true}, 0
 	play := func(stage string) {
 		began := time.Now()
 		var result torture.Result

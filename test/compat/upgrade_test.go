@@ -11,6 +11,7 @@ import (
 
 	"dfs/raftmeta/state"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 func TestColdUpgrade_KeepsDataAndInterfaces(t *testing.T) {
@@ -46,7 +47,7 @@ func TestColdUpgrade_KeepsDataAndInterfaces(t *testing.T) {
 func (c *cluster) checkBackup(m *harness.Mount) {
 	c.t.Helper()
 	fresh := harness.StartCluster(c.t, 3)
-	must(c.t, fresh.Dfs(fresh.Addrs(), "restore", filepath.Join(c.work, "backup")).Failure())
+	must.Succeed(c.t, fresh.Dfs(fresh.Addrs(), "restore", filepath.Join(c.work, "backup")).Failure())
 	c.same("the restored files", fresh.Mount().Sh(stepTime, describe), c.files)
 	c.sh(m, harness.Program(c.t, "dfs"), `$DFS backup "$WORK/backup"; $DFS backup verify "$WORK/backup"`)
 }
@@ -69,11 +70,11 @@ func (c *cluster) whileWriting(m *harness.Mount, do func()) (check string) {
 			Timeout: buildTime}.Exec()
 	}()
 	func() {
-		defer func() { must(c.t, os.WriteFile(stop, nil, 0o600)) }() // also if the test ends
+		defer func() { must.Succeed(c.t, os.WriteFile(stop, nil, 0o600)) }() // also if the test ends
 		do()
 	}()
 	r := <-done
-	must(c.t, r.Failure())
+	must.Succeed(c.t, r.Failure())
 	return fmt.Sprintf("n=%s; test $n -gt 0; for i in $(seq $n); do seq $((i %% 3 * 20000 + i)) | cmp - written/$i; done",
 		strings.TrimSpace(r.Out))
 }

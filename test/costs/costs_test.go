@@ -21,6 +21,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // cost is what a workload uses.
@@ -58,16 +59,16 @@ func TestWorkloads_CostWhatTheyDid(t *testing.T) {
 // measure includes the work that follows in the background.
 func measure(t *testing.T, w workload) cost {
 	backlog := compact.NewBacklog()
-	meta := must(memleader.New(memleader.Config{Trash: true, ReapDelay: time.Second, Backlog: backlog}))
+	meta := must.Get(memleader.New(memleader.Config{Trash: true, ReapDelay: time.Second, Backlog: backlog}))
 	t.Cleanup(meta.Close)
 	store := memstore.New(memstore.Config{Node: "n1"})
 	run := func(work func(context.Context, *vfs.FS)) cost {
 		c := &counter{}
 		c.Meta = meta.Mount(c.countCall)
 		began := time.Now()
-		f := must(vfs.New(t.Context(), vfs.Config{Logger: slog.New(slog.DiscardHandler),
+		f := must.Get(vfs.New(t.Context(), vfs.Config{Logger: slog.New(slog.DiscardHandler),
 			Boottime: func() time.Duration { return time.Hour + time.Since(began) }}, c, store))
-		t.Cleanup(func() { check(f.Close(context.Background())) })
+		t.Cleanup(func() { must.Do(f.Close(context.Background())) })
 		time.Sleep(time.Second) // the first keepalive allows leases
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
@@ -77,7 +78,7 @@ func measure(t *testing.T, w workload) cost {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		work(t.Context(), f)
-		check(f.Sync(t.Context()))
+		must.Do(f.Sync(t.Context()))
 		time.Sleep(10 * time.Second)
 		runtime.ReadMemStats(&after)
 		return cost{c.calls.Load(), c.entries.Load(), c.logBytes.Load(),
@@ -116,15 +117,4 @@ func (c *counter) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	c.entries.Add(1)
 	c.logBytes.Add(int64(len(command.Encode(&command.Tx{Tx: *tx}))))
 	return c.Meta.Commit(ctx, tx)
-}
-
-func check(err error) {
-	if err != nil {
-		panic(err)
-	}
-}
-
-func must[T any](v T, err error) T {
-	check(err)
-	return v
 }

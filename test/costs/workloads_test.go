@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs"
+	"dfs/test/must"
 )
 
 // operations is how many files or writes each workload has.
@@ -46,27 +47,27 @@ func repeat(operation func(i uint64, name string)) {
 // create first looks the name up, as the kernel does.
 func create(ctx context.Context, f *vfs.FS, name string) *vfs.Handle {
 	if _, err := f.Lookup(ctx, fs.RootIno, name); !errors.Is(err, fs.ErrNotExist) {
-		check(err)
+		must.Do(err)
 	}
 	_, h, err := f.Create(ctx, vfs.Caller{}, fs.RootIno, name, 0o644, syscall.O_WRONLY)
-	return must(h, err)
+	return must.Get(h, err)
 }
 
 func createFiles(ctx context.Context, f *vfs.FS) {
 	repeat(func(_ uint64, name string) {
 		h := create(ctx, f, name)
 		defer h.Release()
-		must(h.Write(ctx, data[:fileSize], 0))
-		check(h.Flush(ctx))
+		must.Get(h.Write(ctx, data[:fileSize], 0))
+		must.Do(h.Flush(ctx))
 	})
 }
 
 func readFiles(ctx context.Context, f *vfs.FS) {
 	p := make([]byte, fileSize)
 	repeat(func(_ uint64, name string) {
-		_, h, _, err := f.Open(ctx, must(f.Lookup(ctx, fs.RootIno, name)).Ino, syscall.O_RDONLY)
-		defer must(h, err).Release()
-		if n := must(h.Read(ctx, p, 0)); !bytes.Equal(p[:n], data[:fileSize]) {
+		_, h, _, err := f.Open(ctx, must.Get(f.Lookup(ctx, fs.RootIno, name)).Ino, syscall.O_RDONLY)
+		defer must.Get(h, err).Release()
+		if n := must.Get(h.Read(ctx, p, 0)); !bytes.Equal(p[:n], data[:fileSize]) {
 			panic("wrong content in file " + name)
 		}
 	})
@@ -74,8 +75,8 @@ func readFiles(ctx context.Context, f *vfs.FS) {
 
 func removeFiles(ctx context.Context, f *vfs.FS) {
 	repeat(func(_ uint64, name string) {
-		must(f.Lookup(ctx, fs.RootIno, name))
-		check(f.Unlink(ctx, fs.RootIno, name))
+		must.Get(f.Lookup(ctx, fs.RootIno, name))
+		must.Do(f.Unlink(ctx, fs.RootIno, name))
 	})
 }
 
@@ -83,24 +84,24 @@ func appendAndSync(ctx context.Context, f *vfs.FS) {
 	h := create(ctx, f, "log")
 	defer h.Release()
 	repeat(func(i uint64, _ string) {
-		must(h.Write(ctx, data[:4096], i*4096))
-		check(h.Fsync(ctx, false))
+		must.Get(h.Write(ctx, data[:4096], i*4096))
+		must.Do(h.Fsync(ctx, false))
 	})
 }
 
 func deliverMail(ctx context.Context, f *vfs.FS) {
 	repeat(func(_ uint64, name string) {
 		h := create(ctx, f, "new")
-		must(h.Write(ctx, data[:fileSize], 0))
-		check(h.Fsync(ctx, false))
+		must.Get(h.Write(ctx, data[:fileSize], 0))
+		must.Do(h.Fsync(ctx, false))
 		h.Release()
 		_, _ = f.Lookup(ctx, fs.RootIno, name) // it does not exist yet
-		check(f.Rename(ctx, fs.RootIno, "new", fs.RootIno, name, 0))
+		must.Do(f.Rename(ctx, fs.RootIno, "new", fs.RootIno, name, 0))
 	})
 }
 
 func stream(ctx context.Context, f *vfs.FS) {
 	h := create(ctx, f, "large")
 	defer h.Release()
-	repeat(func(i uint64, _ string) { must(h.Write(ctx, data, i*uint64(len(data)))) })
+	repeat(func(i uint64, _ string) { must.Get(h.Write(ctx, data, i*uint64(len(data)))) })
 }

@@ -1,5 +1,5 @@
 // Package docs tests the documents: their links, and that the pages in docs/reference agree with the
-// programs. "go test ./test/docs -update" writes these pages anew. The tests that run the commands of
+// programs. "go test ./test/docs -run . -update" writes these pages anew. The tests that run the commands of
 // the manual are in test/e2e.
 package docs
 

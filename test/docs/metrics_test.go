@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/dfsmount/fusemetrics"
 	"dfs/fs/fusefs"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 var (
@@ -99,7 +100,7 @@ func TestReference_OfMetricsIsCurrent(t *testing.T) {
 
 	declared := declaredMetrics(t)
 	c := harness.StartCluster(t, 2)
-	harness.Eventually(t, time.Minute, func() error {
+	must.Eventually(t, time.Minute, func() error {
 		for _, n := range c.Nodes {
 			// Counters with labels appear when they have counted something.
 			request(t, http.MethodPut, n.URL("/v1/fs/file"), strings.Repeat("x", 100_000))

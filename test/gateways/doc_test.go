@@ -13,6 +13,10 @@ import (
 	"testing"
 
 	"dfs/test/harness"
+	"dfs/test/tier"
 )
 
-func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+func TestMain(m *testing.M) {
+	tier.Install.Package()
+	os.Exit(harness.Main(m))
+}

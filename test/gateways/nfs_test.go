@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // Inode numbers are consecutive, so a client can make up the handle of any file.
@@ -38,7 +39,7 @@ func TestGanesha_ClosesFilesThatNoClientUses(t *testing.T) {
 	s := newSite(t)
 	server := s.a.startGanesha()
 	s.a.nfsClient().put("idle", "text")
-	harness.Eventually(t, waitMax, func() error {
+	must.Eventually(t, waitMax, func() error {
 		open := harness.Command{Argv: []string{"find", fmt.Sprintf("/proc/%d/fd", server.first()), "-printf", "%l\n"}}.Exec().Out
 		if !strings.Contains(open, "/"+share+"\n") || strings.Contains(open, "/idle\n") {
 			return fmt.Errorf("the server should have the export open, but not the file:\n%s", open)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 const (
@@ -102,7 +103,7 @@ func (g *gateway) start(port int, script string) *daemon {
 		"NAME="+g.name, "STATE="+g.state, "EXPORTED="+g.exported, "POINT="+point, "SCRIPT="+script)
 	d := &daemon{g.t, p}
 	g.t.Cleanup(d.kill)
-	harness.Eventually(g.t, waitMax, func() error {
+	must.Eventually(g.t, waitMax, func() error {
 		if !p.Alive() {
 			g.t.Fatalf("%s has ended:\n%s", script, p.Tail(20))
 		}

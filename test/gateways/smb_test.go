@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 func TestSMB_KeepsAttributesStreamsAndLargeFilesInTheCluster(t *testing.T) {
@@ -39,7 +40,7 @@ func TestSMB_NotifiesOfChangesOnOtherMachines(t *testing.T) {
 	watcher := s.cluster.StartProgram("watcher",
 		append([]string{"stdbuf", "-oL"}, s.a.sambaTool("smbclient", "--command", "notify watched")...)...)
 	count := 0
-	harness.Eventually(t, waitMax, func() error { // smbclient does not say when it has begun to watch
+	must.Eventually(t, waitMax, func() error { // smbclient does not say when it has begun to watch
 		count++
 		mount.put(fmt.Sprint("watched/created", count), "x")
 		if !watcher.Logged("0001 created") { // FILE_ACTION_ADDED

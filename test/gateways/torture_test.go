@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/test/harness"
+	"dfs/test/tier"
 )
 
 var local = flag.Bool("local", false,
@@ -47,6 +48,7 @@ var failOnDfs = map[string][]string{"smb2.timestamps": {"time_t_10000000000", "t
 var outcome = regexp.MustCompile(`(?m)^(success|failure|error|skip): (.*?)(?: \[)?$`)
 
 func TestSmbtorture_FailsOnlyInKnownCases(t *testing.T) {
+	tier.Soak.Test(t)
 	t.Parallel()
 	for _, group := range slices.Sorted(maps.Keys(suites)) {
 		t.Run(group, func(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"dfs/test/must"
 )
 
 // StartDfs runs the command dfs with --addr addrs in the background. Output returns what it prints.
@@ -31,7 +33,7 @@ func (p *Process) Output() string {
 // WaitPrinted waits until the process has printed text.
 func (p *Process) WaitPrinted(timeout time.Duration, text string) {
 	p.t.Helper()
-	Eventually(p.t, timeout, func() error {
+	must.Eventually(p.t, timeout, func() error {
 		if !strings.Contains(p.Output(), text) {
 			return &notPrinted{text, p.Output()}
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // Cluster is a cluster of real dfsnode processes.
@@ -193,7 +194,7 @@ func (c *Cluster) WaitFormed(n int) {
 // WaitFormedAt is WaitFormed for one node.
 func (c *Cluster) WaitFormedAt(node *Node, n int) {
 	c.t.Helper()
-	Eventually(c.t, 40*time.Second, func() error {
+	must.Eventually(c.t, 40*time.Second, func() error {
 		if !node.Alive() {
 			return fmt.Errorf("%s has ended:\n%s", node.Name, node.Tail(5))
 		}
@@ -228,7 +229,7 @@ func formed(s *fs.Status, n int) error {
 func (c *Cluster) Leader() *Node {
 	c.t.Helper()
 	var leader *Node
-	Eventually(c.t, 30*time.Second, func() error {
+	must.Eventually(c.t, 30*time.Second, func() error {
 		s, err := c.Status()
 		if err != nil {
 			return err
@@ -277,7 +278,7 @@ func (c *Cluster) Node(name string) *Node {
 func (c *Cluster) WaitSettled(timeout time.Duration) *fs.Status {
 	c.t.Helper()
 	var s *fs.Status
-	Eventually(c.t, timeout, func() (err error) {
+	must.Eventually(c.t, timeout, func() (err error) {
 		if s, err = c.Status(); err != nil {
 			return err
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	iofs "io/fs"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +13,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/dice"
+	"dfs/test/must"
 )
 
 // mkfs is the command that formats a Disk. HARNESS_MKFS names another one, such as mkfs.xfs.
@@ -77,7 +79,7 @@ func (d *Disk) mount() Result {
 
 func (d *Disk) unmount() {
 	d.t.Helper()
-	Eventually(d.t, 30*time.Second, func() error { return unix.Unmount(d.Dir, 0) })
+	must.Eventually(d.t, 30*time.Second, func() error { return unix.Unmount(d.Dir, 0) })
 }
 
 // CutPower makes the disk forget everything that was written but not synced. From then on, every
@@ -104,7 +106,7 @@ func (d *Disk) CutPower() {
 func (d *Disk) WriteBack() {
 	d.t.Helper()
 	err := filepath.WalkDir(d.Dir, func(path string, e iofs.DirEntry, err error) error {
-		if err != nil || !e.Type().IsRegular() || rand.IntN(2) == 0 {
+		if err != nil || !e.Type().IsRegular() || dice.N(2) == 0 {
 			return err
 		}
 		f, err := os.Open(path)
@@ -158,7 +160,7 @@ func (d *Disk) PutBack() {
 func (d *Disk) insert(script string) {
 	d.t.Helper()
 	old := d.image
-	d.image = fmt.Sprintf("%s.%x.disk", d.Dir, rand.Uint64())
+	d.image = fmt.Sprintf("%s.%x.disk", d.Dir, dice.Rand().Uint64())
 	Run(d.t, "sh", "-ec", script+`; rm "$0"`, old, d.image)
 	d.Mount()
 }
@@ -169,7 +171,7 @@ func (d *Disk) RestorePower() {
 	d.t.Helper()
 	// If another program has just copied all mounts into a new namespace, the filesystem without
 	// power still exists, and is what mount(8) mounts.
-	Eventually(d.t, time.Minute, func() error {
+	must.Eventually(d.t, time.Minute, func() error {
 		d.unmount()
 		if err := d.mount().Failure(); err != nil {
 			d.t.Fatalf("mount %s after a power cut: %v", d.Dir, err)

@@ -11,6 +11,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 func TestMain(m *testing.M) { os.Exit(Main(m)) }
@@ -71,6 +74,7 @@ func TestLeftoverProcess_IsFoundAndRemoved(t *testing.T) {
 }
 
 func TestLeftoverMount_IsFoundAndRemoved(t *testing.T) {
+	tier.E2E.Test(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to mount")
 	}
@@ -86,6 +90,7 @@ func TestLeftoverMount_IsFoundAndRemoved(t *testing.T) {
 }
 
 func TestLeftoverNamespace_IsFoundAndRemoved(t *testing.T) {
+	tier.E2E.Test(t)
 	NewFabric(t) // skips the test if there are no namespaces
 	name := namespaceTag() + "left"
 	Run(t, "ip", "netns", "add", name)
@@ -128,6 +133,7 @@ func TestPorts_OfTwoTestBinariesDiffer(t *testing.T) {
 }
 
 func TestCut_DisconnectsTheNode(t *testing.T) {
+	tier.E2E.Test(t)
 	f := NewFabric(t)
 	n := &Node{Name: "a"}
 	a := f.host("a")
@@ -143,17 +149,18 @@ func TestCut_DisconnectsTheNode(t *testing.T) {
 		return nil
 	}
 	for name, cut := range map[string]func(host string){"cut off": f.CutHost, "that receives nothing": f.DeafenHost} {
-		Eventually(t, 10*time.Second, reachable)
+		must.Eventually(t, 10*time.Second, reachable)
 		cut(n.Name)
 		if reachable() == nil {
 			t.Errorf("a node %s still answers", name)
 		}
 		f.Heal(n)
 	}
-	Eventually(t, 10*time.Second, reachable)
+	must.Eventually(t, 10*time.Second, reachable)
 }
 
 func TestDiskWithoutPower_KeepsWhatWasSynced(t *testing.T) {
+	tier.E2E.Test(t)
 	d := NewDisk(t, 64<<20)
 	Shell(t, time.Minute, d.Dir, "echo kept > synced; sync synced; echo lost > written")
 	d.CutPower()
@@ -202,7 +209,7 @@ func TestProcess_DiesWithAKilledTestBinary(t *testing.T) {
 		t.Fatal(err)
 	}
 	var pid []byte
-	Eventually(t, 20*time.Second, func() (err error) {
+	must.Eventually(t, 20*time.Second, func() (err error) {
 		if pid, err = os.ReadFile(filepath.Join(dir, "pid")); err == nil && len(pid) == 0 {
 			err = errors.New("no pid yet")
 		}
@@ -212,7 +219,7 @@ func TestProcess_DiesWithAKilledTestBinary(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = child.Wait() // it was killed, so its exit code does not matter
-	Eventually(t, 10*time.Second, func() error {
+	must.Eventually(t, 10*time.Second, func() error {
 		stat, err := os.ReadFile("/proc/" + string(pid) + "/stat")
 		if err != nil || strings.Contains(string(stat), ") Z ") {
 			return nil

@@ -17,6 +17,7 @@ import (
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/dfsnode/node"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // Local is a cluster in the process of the test. It uses the same code as the commands, but no
@@ -160,7 +161,7 @@ func (x *LocalNode) Crash() {
 	x.local.t.Helper()
 	x.local.Isolate(x.Name)
 	copied := fmt.Sprintf("%s.%d", x.config.Dir, x.starts)
-	Eventually(x.local.t, 30*time.Second, func() error { return copyAtRest(x.config.Dir, copied) })
+	must.Eventually(x.local.t, 30*time.Second, func() error { return copyAtRest(x.config.Dir, copied) })
 	x.end()
 	// The node recognizes a copied directory by this file. After a crash it is still the same file.
 	mark := filepath.Join("meta", "wal", "mark")
@@ -299,7 +300,7 @@ func (l *Local) WaitFormed() {
 		if !x.Runs() {
 			continue
 		}
-		Eventually(l.t, 60*time.Second, func() error {
+		must.Eventually(l.t, 60*time.Second, func() error {
 			s, err := x.Status()
 			if err != nil {
 				return err
@@ -314,7 +315,7 @@ func (l *Local) WaitFormed() {
 func (l *Local) Leader(except ...*LocalNode) *LocalNode {
 	l.t.Helper()
 	var leader *LocalNode
-	Eventually(l.t, 60*time.Second, func() error {
+	must.Eventually(l.t, 60*time.Second, func() error {
 		for _, x := range l.Nodes {
 			if !x.Runs() || slices.Contains(except, x) {
 				continue
@@ -374,7 +375,7 @@ func (c *LocalClient) Abandon() {
 // WaitSettled waits until no blob has too few replicas, is garbage, or is staged on any node.
 func (l *Local) WaitSettled(timeout time.Duration) {
 	l.t.Helper()
-	Eventually(l.t, timeout, func() error {
+	must.Eventually(l.t, timeout, func() error {
 		for _, x := range l.Nodes {
 			if !x.Runs() {
 				continue

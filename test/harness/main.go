@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -87,24 +86,6 @@ func Main(m *testing.M) int {
 	return code
 }
 
-// GiveWay lowers the CPU priority of this process and of the processes that it starts. Tests of other
-// packages run at the same time, and some of them have shorter time-outs.
-func GiveWay() {
-	threads, err := os.ReadDir("/proc/self/task")
-	if err != nil {
-		return // the tests work with any priority
-	}
-	for _, thread := range threads { // a new thread inherits the priority of the one that starts it
-		id, err := strconv.Atoi(thread.Name())
-		if err != nil {
-			continue
-		}
-		if now, err := syscall.Getpriority(syscall.PRIO_PROCESS, id); err == nil { // Linux returns 20 minus the nice value
-			_ = syscall.Setpriority(syscall.PRIO_PROCESS, id, max(5, 20-now)) // fails if the thread has ended
-		}
-	}
-}
-
 // Program returns the path of a command. The first call builds the commands.
 func Program(t testing.TB, name string) string {
 	t.Helper()
@@ -113,16 +94,6 @@ func Program(t testing.TB, name string) string {
 		t.Fatal(err)
 	}
 	return filepath.Join(bin, name)
-}
-
-// NeedFUSE skips the test if this machine cannot mount FUSE filesystems.
-func NeedFUSE(t testing.TB) {
-	t.Helper()
-	f, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
-	if err != nil {
-		t.Skipf("needs /dev/fuse: %v", err)
-	}
-	_ = f.Close() // it was only opened to see whether that works
 }
 
 // NeedProgram skips the test if one of the programs is not installed.

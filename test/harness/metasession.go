@@ -15,6 +15,7 @@ import (
 	"dfs/cluster"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
+	"dfs/test/must"
 )
 
 // MetaSession is a session of a client that sends its own transactions to the cluster, as a mount
@@ -172,7 +173,7 @@ func (m *Mount) EndSession() {
 
 // sessionAfter waits until the mount has a later session than old.
 func (m *Mount) sessionAfter(old fs.SessionID) (found fs.Session) {
-	Eventually(m.cluster.t, 30*time.Second, func() error {
+	must.Eventually(m.cluster.t, 30*time.Second, func() error {
 		status, err := m.cluster.Status()
 		if err != nil {
 			return err

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // Mount is a dfsmount process: a supervisor with its worker, unless it is of a release or has the
@@ -97,7 +99,7 @@ func (m *Mount) Start(env []string, flags ...string) {
 
 func (m *Mount) awaitAnswer() {
 	m.cluster.t.Helper()
-	Eventually(m.cluster.t, 30*time.Second, func() error {
+	must.Eventually(m.cluster.t, 30*time.Second, func() error {
 		if !m.Alive() {
 			m.cluster.t.Fatalf("dfsmount has exited:\n%s", m.Tail(10))
 		}
@@ -123,7 +125,11 @@ func (m *Mount) answers() error {
 // exited.
 func (m *Mount) Unmount() {
 	m.cluster.t.Helper()
-	Run(m.cluster.t, "umount", m.Dir)
+	if os.Geteuid() == 0 {
+		Run(m.cluster.t, "umount", m.Dir)
+	} else {
+		Run(m.cluster.t, "fusermount3", "-u", m.Dir)
+	}
 	if code := m.Wait(30 * time.Second); code != 0 {
 		m.cluster.t.Errorf("after umount dfsmount returned the exit code %d:\n%s", code, m.Tail(10))
 	}
@@ -137,7 +143,7 @@ func (m *Mount) Crash() {
 	m.Signal(syscall.SIGKILL)
 	detach(m.cluster.t, m.Dir) // before Wait: a thread may wait in the kernel for one of its own replies
 	m.Wait(30 * time.Second)
-	Eventually(m.cluster.t, 30*time.Second, func() error { return allEnded(workers) })
+	must.Eventually(m.cluster.t, 30*time.Second, func() error { return allEnded(workers) })
 }
 
 // detach removes all mounts on dir, even if their process is dead or hangs.
@@ -203,7 +209,7 @@ func KillDetached(t testing.TB, pidFile string, s syscall.Signal) {
 	if s == syscall.SIGKILL {
 		killAll(all)
 	}
-	Eventually(t, 30*time.Second, func() error { return allEnded(all) })
+	must.Eventually(t, 30*time.Second, func() error { return allEnded(all) })
 }
 
 // withoutMounts returns a command line that runs argv in a mount namespace without dfs mounts. It is

@@ -11,7 +11,7 @@ import (
 
 const (
 	// runningMin tests may run at any load, which may come from other programs.
-	runningMin = 3
+	runningMin = 2
 	// loadMax is the number of runnable threads for each processor up to which more tests start.
 	loadMax = 3
 	// The load is the mean of loadSamples samples.
@@ -42,7 +42,7 @@ func Parallel(t *testing.T) {
 	began := time.Now()
 	parallelTests.enter()
 	t.Cleanup(parallelTests.leave)
-	t.Logf("waited %.1f s for a processor", time.Since(began).Seconds()) // .ci/slowest reads this
+	t.Logf("waited %.1f s for a processor", time.Since(began).Seconds())
 }
 
 func (a *admission) enter() {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"dfs/test/arch"
+	"dfs/test/must"
 )
 
 // Process is a program that a test has started. It is killed at the end of the test. If the test
@@ -151,7 +152,7 @@ func (p *Process) Signal(s syscall.Signal) {
 		killAll(workers)
 	}
 	if s == syscall.SIGSTOP {
-		Eventually(p.t, 20*time.Second, func() error {
+		must.Eventually(p.t, 20*time.Second, func() error {
 			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 			if err == nil && !bytes.Contains(status, []byte("\nState:\tT")) {
 				err = fmt.Errorf("%s has not stopped", p.name)
@@ -236,23 +237,6 @@ func showLogs(t testing.TB, dir string) {
 	for _, name := range logs {
 		p := Process{log: name}
 		t.Logf("--- end of %s\n%s", filepath.Base(name), p.Tail(15))
-	}
-}
-
-// Eventually calls check repeatedly until it returns nil. After the timeout it fails the test with
-// the last error.
-func Eventually(t testing.TB, timeout time.Duration, check func() error) {
-	t.Helper()
-	deadline := time.Now().Add(timeout)
-	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %v", timeout, err)
-		}
-		time.Sleep(pause)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"dfs/test/must"
 )
 
 // S3 is an S3 server on the loopback interface.
@@ -52,7 +54,7 @@ func StartS3(t testing.TB) *S3 {
 		"AWS_REGION=us-east-1",
 		"AWS_CONFIG_FILE=/dev/null", "AWS_SHARED_CREDENTIALS_FILE=/dev/null"}
 	s.Process = start(t, "s3server", s.Dir+".log", s.Env, program, addr, s.Dir)
-	Eventually(t, 30*time.Second, func() error {
+	must.Eventually(t, 30*time.Second, func() error {
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
 			return err

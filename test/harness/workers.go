@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/test/arch"
+	"dfs/test/must"
 )
 
 // workersOf returns the workers of a supervisor, the oldest first. There are two during an upgrade.
@@ -87,7 +88,7 @@ func (m *Mount) KillWorker() {
 	if err := syscall.Kill(old, syscall.SIGKILL); err != nil {
 		t.Fatalf("kill the worker (process %d): %v", old, err)
 	}
-	Eventually(t, 30*time.Second, func() error {
+	must.Eventually(t, 30*time.Second, func() error {
 		if !m.Alive() {
 			t.Fatalf("dfsmount has exited:\n%s", m.Tail(10))
 		}

@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // A program overwrites and punches a file all the time, while the leader compacts its data and the
@@ -32,7 +33,7 @@ func TestNodesCrashingInTurn_CompactionLosesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustHold(t, l.Client("another"), "f", want)
-	harness.Eventually(t, time.Minute, func() error {
+	must.Eventually(t, time.Minute, func() error {
 		s, err := l.Nodes[0].Status()
 		if err != nil {
 			return err

@@ -9,12 +9,13 @@ import (
 
 	"dfs/fs"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // waitMinReplicas waits until a node says that a blob needs want replicas.
 func waitMinReplicas(t *testing.T, x *harness.LocalNode, want int) {
 	t.Helper()
-	harness.Eventually(t, 30*time.Second, func() error {
+	must.Eventually(t, 30*time.Second, func() error {
 		s, err := x.Status()
 		if err == nil && s.MinReplicas != want {
 			err = fmt.Errorf("a blob needs %d replicas (configured: %d), want %d", s.MinReplicas, s.MinReplicasWanted, want)

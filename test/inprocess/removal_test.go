@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // The leader records the removal of a node, and dies before it has removed the node from Raft's
@@ -36,7 +37,7 @@ func TestLeaderLostDuringARemoval_RemovedNodeRunsUntilItIsOutOfRaft(t *testing.T
 	leader.Crash()
 	removed.Faults.Clear()
 	leader.Restart()
-	harness.Eventually(t, time.Minute, func() error {
+	must.Eventually(t, time.Minute, func() error {
 		s, err := leader.Status()
 		switch {
 		case err != nil:

@@ -17,9 +17,14 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/test/harness"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
-func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+func TestMain(m *testing.M) {
+	tier.E2E.Package()
+	os.Exit(harness.Main(m))
+}
 
 // content returns n random bytes that depend only on the seed.
 func content(seed uint64, n int) []byte {
@@ -207,7 +212,7 @@ func TestIsolatedLeader_AcknowledgedWritesSurvive(t *testing.T) {
 	mustPut(t, c, "before", content(1, fileSize))
 	lost := l.Leader()
 	l.IsolateFromNodes(lost.Name)
-	harness.Eventually(t, 20*time.Second, func() error {
+	must.Eventually(t, 20*time.Second, func() error {
 		s, err := lost.Status()
 		if err != nil {
 			return err

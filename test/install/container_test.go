@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // container is a Debian with systemd as its first process, on a host of a Fabric.
@@ -40,7 +41,7 @@ func newContainer(t *testing.T, fabric *harness.Fabric, name, base string) *cont
 }
 
 func (c *container) removeGroups(depth string) {
-	harness.Eventually(c.t, time.Minute, func() error {
+	must.Eventually(c.t, time.Minute, func() error {
 		return harness.Command{Argv: []string{"find", c.group, "-mindepth", depth, "-type", "d", "-delete"}}.Exec().Failure()
 	})
 }
@@ -86,7 +87,7 @@ func (c *container) run(script string) string {
 
 func (c *container) await(script string) {
 	c.t.Helper()
-	harness.Eventually(c.t, 3*time.Minute, func() error {
+	must.Eventually(c.t, 3*time.Minute, func() error {
 		err := c.try(script).Failure()
 		if err != nil && !c.nspawn.Alive() {
 			c.t.Fatal(c.nspawn.Output())

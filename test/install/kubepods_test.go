@@ -5,9 +5,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"dfs/test/tier"
 )
 
 func TestKubernetesCluster_WorksAsPrinted(t *testing.T) {
+	tier.Soak.Test(t)
 	all := startKubernetes(t)
 	k := kubernetes{all[0], all[1], all[2]}
 	for _, step := range []func(){k.install, k.share, k.copyVolume, k.disturbDriver, k.moveNodes, k.checkWriter, k.uninstall} {

@@ -10,6 +10,7 @@ import (
 
 	"dfs/cluster/pki"
 	"dfs/test/harness"
+	"dfs/test/tier"
 )
 
 // printed returns the code blocks below a heading of the manual.
@@ -24,6 +25,7 @@ func printed(t *testing.T, page, heading string) (blocks []string) {
 }
 
 func TestSystemd(t *testing.T) {
+	tier.Soak.Test(t)
 	base := newDebian(t, "mount,passwd,systemd,systemd-sysv,dbus,udev")
 	t.Run("ThreeMachinesWorkAsPrinted", func(t *testing.T) { t.Parallel(); threeMachines(t, base) })
 	t.Run("AutomountWorksInAVirtualMachine", func(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"dfs/fs"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // acls contains the users for the tests of ACLs.
@@ -119,12 +121,12 @@ func TestTmpfile_InheritsTheDefaultACL(t *testing.T) {
 	need(t, "setfacl", "getfacl")
 	r := start(t, 2, options{})
 	d := r.dir() + "/d"
-	must(t, os.Mkdir(d, 0o755))
+	must.Succeed(t, os.Mkdir(d, 0o755))
 	script(t, d, "setfacl -d -m u:1001:rw,o::- .; chgrp 1005 .; chmod g+s .")
 	fd, err := unix.Open(d, unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o666)
-	must(t, err)
-	must(t, unix.Linkat(unix.AT_FDCWD, fdPath(fd), unix.AT_FDCWD, d+"/f", unix.AT_SYMLINK_FOLLOW))
-	must(t, unix.Close(fd))
+	must.Succeed(t, err)
+	must.Succeed(t, unix.Linkat(unix.AT_FDCWD, fdPath(fd), unix.AT_FDCWD, d+"/f", unix.AT_SYMLINK_FOLLOW))
+	must.Succeed(t, unix.Close(fd))
 	if st := lstat(t, r.opts.Dirs[1]+"/d/f"); st.Mode&0o7777 != 0o660 || st.Gid != 1005 {
 		t.Errorf("mode %o of group %d", st.Mode, st.Gid)
 	}
@@ -135,7 +137,7 @@ func TestACL_IsRefusedWhereNobodyChecksPermissions(t *testing.T) {
 	t.Parallel()
 	need(t, "setfacl")
 	d := start(t, 1, options{NoPermissionChecks: true}).dir()
-	must(t, os.WriteFile(d+"/f", nil, 0o600))
+	must.Succeed(t, os.WriteFile(d+"/f", nil, 0o600))
 	script(t, d, "if setfacl -m u:1001:r f 2>err; then exit 1; fi; grep -q 'not supported' err; [ $(stat -c %a f) = 600 ]")
 }
 
@@ -146,16 +148,16 @@ func TestACL_IsCheckedWithoutACallToTheCluster(t *testing.T) {
 		t.Skip("only root can become somebody else")
 	}
 	r := start(t, 2, options{AllowOther: true})
-	must(t, os.Mkdir(r.dir()+"/d", 0o755))
-	must(t, os.WriteFile(r.dir()+"/d/f", nil, 0o644))
-	must(t, asNobody(t, "stat", r.dir()+"/d/f"))
+	must.Succeed(t, os.Mkdir(r.dir()+"/d", 0o755))
+	must.Succeed(t, os.WriteFile(r.dir()+"/d/f", nil, 0o644))
+	must.Succeed(t, asNobody(t, "stat", r.dir()+"/d/f"))
 	for _, step := range []string{"getxattr", "listxattr"} {
 		r.must(command{Do: "fault", Step: step, Err: fs.CodeCorrupt})
 	}
-	must(t, asNobody(t, "stat", r.dir()+"/d/f"))
-	must(t, unix.Chmod(r.opts.Dirs[1]+"/d", 0o751))
-	must(t, asNobody(t, "stat", r.dir()+"/d/f"))
-	must(t, unix.Chmod(r.opts.Dirs[1]+"/d", 0o750))
+	must.Succeed(t, asNobody(t, "stat", r.dir()+"/d/f"))
+	must.Succeed(t, unix.Chmod(r.opts.Dirs[1]+"/d", 0o751))
+	must.Succeed(t, asNobody(t, "stat", r.dir()+"/d/f"))
+	must.Succeed(t, unix.Chmod(r.opts.Dirs[1]+"/d", 0o750))
 	if err := asNobody(t, "stat", r.dir()+"/d/f"); err == nil {
 		t.Error("nobody may search a directory of mode 750")
 	}
@@ -164,9 +166,9 @@ func TestACL_IsCheckedWithoutACallToTheCluster(t *testing.T) {
 func TestACL_ReadThroughADescriptorIsWhatWasSetThere(t *testing.T) {
 	t.Parallel()
 	f := start(t, 1, options{}).dir() + "/f"
-	must(t, os.WriteFile(f, nil, 0o640))
+	must.Succeed(t, os.WriteFile(f, nil, 0o640))
 	fd, err := unix.Open(f, unix.O_RDWR|unix.O_CLOEXEC, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	defer unix.Close(fd)
 	const name = "system.posix_acl_access"
 	get := func() string {
@@ -182,20 +184,20 @@ func TestACL_ReadThroughADescriptorIsWhatWasSetThere(t *testing.T) {
 	}
 	acl := "\x02\x00\x00\x00\x01\x00\x06\x00\xff\xff\xff\xff\x02\x00\x06\x00\x01\x00\x00\x00\x04\x00\x04\x00\xff\xff\xff\xff" +
 		"\x10\x00\x06\x00\xff\xff\xff\xff\x20\x00\x00\x00\xff\xff\xff\xff"
-	must(t, unix.Fsetxattr(fd, name, []byte(acl), 0))
+	must.Succeed(t, unix.Fsetxattr(fd, name, []byte(acl), 0))
 	if got := get(); got != acl {
 		t.Errorf("set: %q", got)
 	}
 	var st unix.Stat_t
-	must(t, unix.Fstat(fd, &st)) // now the mount may remember it
+	must.Succeed(t, unix.Fstat(fd, &st)) // now the mount may remember it
 	if got := get(); got != acl {
 		t.Errorf("after stat: %q", got)
 	}
-	must(t, unix.Fchmod(fd, 0o600))
+	must.Succeed(t, unix.Fchmod(fd, 0o600))
 	if got, want := get(), strings.Replace(acl, "\x10\x00\x06", "\x10\x00\x00", 1); got != want {
 		t.Errorf("after chmod: %q, want %q", got, want)
 	}
-	must(t, unix.Fremovexattr(fd, name))
+	must.Succeed(t, unix.Fremovexattr(fd, name))
 	if got := get(); got != unix.ENODATA.Error() {
 		t.Errorf("removed: %q", got)
 	}

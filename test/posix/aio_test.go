@@ -6,6 +6,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // iocb is struct iocb of linux/aio_abi.h.
@@ -26,9 +28,9 @@ type iocb struct {
 func TestAsynchronousWrite_ChangesTheMtime(t *testing.T) {
 	const pwrite = 1 // IOCB_CMD_PWRITE
 	path := start(t, 1, options{}).dir() + "/f"
-	must(t, os.WriteFile(path, make([]byte, 4096), 0o644))
+	must.Succeed(t, os.WriteFile(path, make([]byte, 4096), 0o644))
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	var queue uintptr
 	if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, 1, uintptr(unsafe.Pointer(&queue)), 0); errno != 0 {
@@ -49,7 +51,7 @@ func TestAsynchronousWrite_ChangesTheMtime(t *testing.T) {
 		if n%2 == 0 {
 			mtime()
 		} else {
-			must(t, os.Chmod(path, 0o600))
+			must.Succeed(t, os.Chmod(path, 0o600))
 		}
 		var event [32]byte
 		errno := unix.EINTR

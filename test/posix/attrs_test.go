@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 func lstat(t *testing.T, path string) unix.Stat_t {
@@ -23,21 +25,21 @@ func TestAttributes_ComeBackAsTheyWereSet(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f := d + "/f"
-	must(t, os.WriteFile(f, make([]byte, 1000), 0o640))
+	must.Succeed(t, os.WriteFile(f, make([]byte, 1000), 0o640))
 
-	must(t, unix.Chmod(f, 0o4751))
+	must.Succeed(t, unix.Chmod(f, 0o4751))
 	if st := lstat(t, f); st.Mode != unix.S_IFREG|0o4751 {
 		t.Errorf("mode %o after chmod 4751", st.Mode)
 	}
-	must(t, unix.Chown(f, 12, 34))
+	must.Succeed(t, unix.Chown(f, 12, 34))
 	if st := lstat(t, f); st.Uid != 12 || st.Gid != 34 || st.Mode&unix.S_ISUID != 0 {
 		t.Errorf("%d:%d mode %o after chown, which takes the set-uid bit", st.Uid, st.Gid, st.Mode)
 	}
-	must(t, unix.Chown(f, -1, 56))
+	must.Succeed(t, unix.Chown(f, -1, 56))
 	if st := lstat(t, f); st.Uid != 12 || st.Gid != 56 {
 		t.Errorf("%d:%d after chown -1:56", st.Uid, st.Gid)
 	}
-	must(t, unix.Truncate(f, 10))
+	must.Succeed(t, unix.Truncate(f, 10))
 	if st := lstat(t, f); st.Size != 10 {
 		t.Errorf("size %d after truncate", st.Size)
 	}
@@ -49,12 +51,12 @@ func TestAttributes_ComeBackAsTheyWereSet(t *testing.T) {
 func TestDirectories_CountTheirLinks(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
-	must(t, os.MkdirAll(d+"/a/b", 0o755))
-	must(t, os.Mkdir(d+"/a/c", 0o755))
+	must.Succeed(t, os.MkdirAll(d+"/a/b", 0o755))
+	must.Succeed(t, os.Mkdir(d+"/a/c", 0o755))
 	if st := lstat(t, d+"/a"); st.Nlink != 4 {
 		t.Errorf("nlink %d of a directory with two in it, want 4", st.Nlink)
 	}
-	must(t, unix.Rename(d+"/a/b", d+"/b"))
+	must.Succeed(t, unix.Rename(d+"/a/b", d+"/b"))
 	if st := lstat(t, d+"/a"); st.Nlink != 3 {
 		t.Errorf("nlink %d after one moved away, want 3", st.Nlink)
 	}
@@ -64,10 +66,10 @@ func TestTimes_AreSetToTheNanosecond(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f := d + "/f"
-	must(t, os.WriteFile(f, nil, 0o644))
+	must.Succeed(t, os.WriteFile(f, nil, 0o644))
 	set := func(a, m unix.Timespec) {
 		t.Helper()
-		must(t, unix.UtimesNanoAt(unix.AT_FDCWD, f, []unix.Timespec{a, m}, unix.AT_SYMLINK_NOFOLLOW))
+		must.Succeed(t, unix.UtimesNanoAt(unix.AT_FDCWD, f, []unix.Timespec{a, m}, unix.AT_SYMLINK_NOFOLLOW))
 	}
 	a, m := unix.Timespec{Sec: 1e9, Nsec: 123456789}, unix.Timespec{Sec: -2, Nsec: 999999999}
 	set(a, m)
@@ -94,11 +96,11 @@ func TestBirthTime_IsTold(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	before := time.Now().Add(-time.Second).Unix()
-	must(t, os.WriteFile(d+"/f", nil, 0o644))
+	must.Succeed(t, os.WriteFile(d+"/f", nil, 0o644))
 	old := []unix.Timespec{{Sec: 1}, {Sec: 1}}
-	must(t, unix.UtimesNanoAt(unix.AT_FDCWD, d+"/f", old, 0))
+	must.Succeed(t, unix.UtimesNanoAt(unix.AT_FDCWD, d+"/f", old, 0))
 	var st unix.Statx_t
-	must(t, unix.Statx(unix.AT_FDCWD, d+"/f", 0, unix.STATX_BTIME|unix.STATX_BASIC_STATS, &st))
+	must.Succeed(t, unix.Statx(unix.AT_FDCWD, d+"/f", 0, unix.STATX_BTIME|unix.STATX_BASIC_STATS, &st))
 	if st.Mask&unix.STATX_BTIME == 0 || st.Btime.Sec < before || st.Mtime.Sec != 1 {
 		t.Errorf("mask %#x, btime %v, mtime %v", st.Mask, st.Btime, st.Mtime)
 	}
@@ -112,12 +114,12 @@ func TestDeviceNodes_KeepTheirNumbers(t *testing.T) {
 	d := start(t, 1, options{}).dir()
 	for name, dev := range map[string]uint64{"small": unix.Mkdev(1, 3), "large": unix.Mkdev(0xabc, 0xfedcb)} {
 		path := filepath.Join(d, name)
-		must(t, unix.Mknod(path, unix.S_IFCHR|0o600, int(dev)))
+		must.Succeed(t, unix.Mknod(path, unix.S_IFCHR|0o600, int(dev)))
 		if st := lstat(t, path); st.Rdev != dev || st.Mode != unix.S_IFCHR|0o600 {
 			t.Errorf("%s: rdev %#x mode %o, want %#x", name, st.Rdev, st.Mode, dev)
 		}
 		var st unix.Statx_t
-		must(t, unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME|unix.STATX_BASIC_STATS, &st))
+		must.Succeed(t, unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME|unix.STATX_BASIC_STATS, &st))
 		if unix.Mkdev(st.Rdev_major, st.Rdev_minor) != dev {
 			t.Errorf("%s: statx has %d:%d", name, st.Rdev_major, st.Rdev_minor)
 		}
@@ -127,17 +129,17 @@ func TestDeviceNodes_KeepTheirNumbers(t *testing.T) {
 func TestFifo_ConnectsTwoProcesses(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
-	must(t, unix.Mkfifo(d+"/p", 0o600))
+	must.Succeed(t, unix.Mkfifo(d+"/p", 0o600))
 	cat := exec.Command("cat", d+"/p")
 	out, err := cat.StdoutPipe()
-	must(t, err)
-	must(t, cat.Start())
-	must(t, os.WriteFile(d+"/p", []byte("through"), 0))
+	must.Succeed(t, err)
+	must.Succeed(t, cat.Start())
+	must.Succeed(t, os.WriteFile(d+"/p", []byte("through"), 0))
 	got := make([]byte, 7)
 	if _, err := out.Read(got); err != nil || string(got) != "through" {
 		t.Errorf("got %q, %v", got, err)
 	}
-	must(t, cat.Wait())
+	must.Succeed(t, cat.Wait())
 }
 
 func TestUmask_IsAppliedOnce(t *testing.T) {
@@ -158,7 +160,7 @@ func TestStatfs_TellsSpaceAndNames(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	var st unix.Statfs_t
-	must(t, unix.Statfs(d, &st))
+	must.Succeed(t, unix.Statfs(d, &st))
 	total, free := st.Blocks*uint64(st.Bsize), st.Bavail*uint64(st.Bsize)
 	if total != 1<<40 || free != 1<<39 || st.Namelen != 255 || st.Ffree == 0 || st.Files <= st.Ffree {
 		t.Errorf("%+v", st)
@@ -170,10 +172,10 @@ func TestBlocks_AreNotZeroForUnflushedData(t *testing.T) {
 	// tar --sparse would treat a file without blocks as one hole.
 	d := start(t, 1, options{}).dir()
 	f, err := os.Create(d + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	_, err = f.Write(make([]byte, 100_000))
-	must(t, err)
+	must.Succeed(t, err)
 	if st := lstat(t, d+"/f"); st.Blocks < 100_000/512 {
 		t.Errorf("%d blocks for 100,000 unflushed bytes", st.Blocks)
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // call is one system call in a new directory d, which setup has prepared, and the expected result.
@@ -23,9 +25,9 @@ func runCalls(t *testing.T, calls []call) {
 	for _, c := range calls {
 		t.Run(c.name, func(t *testing.T) {
 			d, err := os.MkdirTemp(r.dir(), "")
-			must(t, err)
+			must.Succeed(t, err)
 			if c.setup != nil {
-				must(t, c.setup(d))
+				must.Succeed(t, c.setup(d))
 			}
 			want(t, c.name, c.do(d), c.want)
 		})

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // two starts two mounts of the same filesystem.
@@ -23,23 +25,23 @@ func TestOtherMount_SeesEachChangeAtItsNextCall(t *testing.T) {
 	a, b := two(t)
 	// Look first, so that the kernel caches something that will be wrong.
 	want(t, "stat", stat(b+"/f"), unix.ENOENT)
-	must(t, os.WriteFile(a+"/f", []byte("one"), 0o600))
+	must.Succeed(t, os.WriteFile(a+"/f", []byte("one"), 0o600))
 	wantContent(t, b+"/f", []byte("one"))
 
-	must(t, os.Chmod(a+"/f", 0o640))
+	must.Succeed(t, os.Chmod(a+"/f", 0o640))
 	if st := lstat(t, b+"/f"); st.Mode&0o777 != 0o640 {
 		t.Errorf("mode %o", st.Mode)
 	}
-	must(t, os.WriteFile(a+"/f", []byte("two and more"), 0o600))
+	must.Succeed(t, os.WriteFile(a+"/f", []byte("two and more"), 0o600))
 	wantContent(t, b+"/f", []byte("two and more"))
-	must(t, os.Truncate(b+"/f", 3))
+	must.Succeed(t, os.Truncate(b+"/f", 3))
 	wantContent(t, a+"/f", []byte("two"))
-	must(t, os.Rename(a+"/f", a+"/g"))
+	must.Succeed(t, os.Rename(a+"/f", a+"/g"))
 	want(t, "stat of the old name", stat(b+"/f"), unix.ENOENT)
 	wantContent(t, b+"/g", []byte("two"))
-	must(t, os.Remove(b+"/g"))
+	must.Succeed(t, os.Remove(b+"/g"))
 	want(t, "stat of the removed", stat(a+"/g"), unix.ENOENT)
-	must(t, unix.Mkdir(a+"/d", 0o755))
+	must.Succeed(t, unix.Mkdir(a+"/d", 0o755))
 	want(t, "mkdir of what the other made", unix.Mkdir(b+"/d", 0o755), unix.EEXIST)
 }
 
@@ -55,23 +57,23 @@ func TestOtherMount_ChangesAFileWhileItIsCreated(t *testing.T) {
 			}
 		})
 		f, err := os.OpenFile(a+name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-		must(t, err)
+		must.Succeed(t, err)
 		if i%2 == 0 { // the answer to a change, not to the creation
-			must(t, unix.Utimes(a+name, make([]unix.Timeval, 2)))
+			must.Succeed(t, unix.Utimes(a+name, make([]unix.Timeval, 2)))
 		}
 		all.Wait()
 		if st := lstat(t, a+name); st.Mode&0o777 != 0o611 {
 			t.Fatalf("file %d: the mode is still %o", i, st.Mode&0o777)
 		}
-		must(t, f.Close())
+		must.Succeed(t, f.Close())
 	}
 }
 
 func TestOtherMount_SeesDataThroughAFileThatIsOpen(t *testing.T) {
 	a, b := two(t)
-	must(t, os.WriteFile(a+"/f", []byte("old content"), 0o644))
+	must.Succeed(t, os.WriteFile(a+"/f", []byte("old content"), 0o644))
 	f, err := os.Open(b + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	got := make([]byte, 100)
 	n, err := f.ReadAt(got, 0)
@@ -79,15 +81,15 @@ func TestOtherMount_SeesDataThroughAFileThatIsOpen(t *testing.T) {
 		t.Fatalf("%q, %v", got[:n], err)
 	}
 	w, err := os.OpenFile(a+"/f", os.O_RDWR, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = w.WriteAt([]byte("new"), 0) // the same size
-	must(t, err)
-	must(t, w.Close())
+	must.Succeed(t, err)
+	must.Succeed(t, w.Close())
 	n, err = f.ReadAt(got, 0)
 	if err != io.EOF || string(got[:n]) != "new content" {
 		t.Errorf("read %q, %v", got[:n], err)
 	}
-	must(t, os.Truncate(a+"/f", 3))
+	must.Succeed(t, os.Truncate(a+"/f", 3))
 	n, err = f.ReadAt(got, 0)
 	if err != io.EOF || string(got[:n]) != "new" {
 		t.Errorf("read %q, %v after truncation", got[:n], err)
@@ -99,13 +101,13 @@ func TestOtherMount_SeesDataThroughAFileThatIsOpen(t *testing.T) {
 
 func TestOtherMount_SeesChangeThatKeptTheTimes(t *testing.T) {
 	a, b := two(t)
-	must(t, os.WriteFile(a+"/f", bytes.Repeat([]byte("a"), 5000), 0o644))
+	must.Succeed(t, os.WriteFile(a+"/f", bytes.Repeat([]byte("a"), 5000), 0o644))
 	stamp := time.Unix(1e9, 0)
-	must(t, os.Chtimes(a+"/f", stamp, stamp))
+	must.Succeed(t, os.Chtimes(a+"/f", stamp, stamp))
 	wantContent(t, b+"/f", bytes.Repeat([]byte("a"), 5000))
 	// This is what rsync --inplace --times does: the size and the mtime stay the same.
-	must(t, os.WriteFile(a+"/f", bytes.Repeat([]byte("b"), 5000), 0o644))
-	must(t, os.Chtimes(a+"/f", stamp, stamp))
+	must.Succeed(t, os.WriteFile(a+"/f", bytes.Repeat([]byte("b"), 5000), 0o644))
+	must.Succeed(t, os.Chtimes(a+"/f", stamp, stamp))
 	wantContent(t, b+"/f", bytes.Repeat([]byte("b"), 5000))
 }
 
@@ -154,7 +156,7 @@ func TestCreate_OnTwoMountsOpensOneFile(t *testing.T) {
 func TestReplacingByRename_NeverShowsAGap(t *testing.T) {
 	a, b := two(t)
 	old, now := bytes.Repeat([]byte("o"), 9000), bytes.Repeat([]byte("n"), 9000)
-	must(t, os.WriteFile(a+"/f", old, 0o644))
+	must.Succeed(t, os.WriteFile(a+"/f", old, 0o644))
 	stop := make(chan struct{})
 	var writer sync.WaitGroup
 	writer.Go(func() {
@@ -195,25 +197,25 @@ func TestReplacingByRename_NeverShowsAGap(t *testing.T) {
 
 func TestOtherMount_SeesChangeThatKeptTheTimes_ThroughAnOpenFile(t *testing.T) {
 	a, b := two(t)
-	must(t, os.WriteFile(a+"/f", bytes.Repeat([]byte("a"), 5000), 0o644))
+	must.Succeed(t, os.WriteFile(a+"/f", bytes.Repeat([]byte("a"), 5000), 0o644))
 	stamp := time.Unix(1e9, 0)
-	must(t, os.Chtimes(a+"/f", stamp, stamp))
+	must.Succeed(t, os.Chtimes(a+"/f", stamp, stamp))
 	f, err := os.Open(b + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	m, err := unix.Mmap(int(f.Fd()), 0, 5000, unix.PROT_READ, unix.MAP_SHARED)
-	must(t, err)
+	must.Succeed(t, err)
 	defer unix.Munmap(m)
 	got := make([]byte, 5000)
 	for i, c := range []byte("abcd") {
-		must(t, os.WriteFile(a+"/f", bytes.Repeat([]byte{c}, 5000), 0o644))
-		must(t, os.Chtimes(a+"/f", stamp, stamp))
+		must.Succeed(t, os.WriteFile(a+"/f", bytes.Repeat([]byte{c}, 5000), 0o644))
+		must.Succeed(t, os.Chtimes(a+"/f", stamp, stamp))
 		if i == 2 { // a change of its own in between, of which the kernel thinks less
 			later := unix.Timeval{Sec: stamp.Unix() + 3600}
-			must(t, unix.Futimes(int(f.Fd()), []unix.Timeval{later, later})) // by descriptor: nothing is looked up first
+			must.Succeed(t, unix.Futimes(int(f.Fd()), []unix.Timeval{later, later})) // by descriptor: nothing is looked up first
 		}
 		_, err := f.ReadAt(got, 0)
-		must(t, err)
+		must.Succeed(t, err)
 		if wanted := bytes.Repeat([]byte{c}, 5000); !bytes.Equal(got, wanted) || !bytes.Equal(m, wanted) {
 			t.Errorf("read %q…, mapped %q…, want %q…", got[:3], m[:3], wanted[:3])
 		}
@@ -222,26 +224,26 @@ func TestOtherMount_SeesChangeThatKeptTheTimes_ThroughAnOpenFile(t *testing.T) {
 
 func TestAppendAfterAnotherMounts_LeavesNoWrongBytesInTheCache(t *testing.T) {
 	a, b := two(t)
-	must(t, os.WriteFile(a+"/f", []byte("aaa"), 0o644))
+	must.Succeed(t, os.WriteFile(a+"/f", []byte("aaa"), 0o644))
 	log, err := os.OpenFile(a+"/f", os.O_APPEND|os.O_RDWR, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	defer log.Close()
 	f, err := os.Open(a + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	m, err := unix.Mmap(int(f.Fd()), 0, 9, unix.PROT_READ, unix.MAP_SHARED)
-	must(t, err)
+	must.Succeed(t, err)
 	defer unix.Munmap(m)
 	if string(m[:3]) != "aaa" { // brings the page in
 		t.Fatalf("mapped %q", m)
 	}
 	other, err := os.OpenFile(b+"/f", os.O_APPEND|os.O_WRONLY, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = other.WriteString("bbb")
-	must(t, err)
-	must(t, other.Close())
+	must.Succeed(t, err)
+	must.Succeed(t, other.Close())
 	_, err = log.WriteString("ccc") // the kernel thinks that this goes to offset 3
-	must(t, err)
+	must.Succeed(t, err)
 	if string(m) != "aaabbbccc" {
 		t.Errorf("mapped %q", m)
 	}
@@ -250,20 +252,20 @@ func TestAppendAfterAnotherMounts_LeavesNoWrongBytesInTheCache(t *testing.T) {
 
 func TestDirectRead_SeesAnotherMountsChange(t *testing.T) {
 	a, b := two(t)
-	must(t, os.WriteFile(a+"/f", bytes.Repeat([]byte("a"), 8192), 0o644))
+	must.Succeed(t, os.WriteFile(a+"/f", bytes.Repeat([]byte("a"), 8192), 0o644))
 	page, err := unix.Mmap(-1, 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-	must(t, err)
+	must.Succeed(t, err)
 	defer unix.Munmap(page)
 	for _, flags := range []int{unix.O_RDONLY | unix.O_DIRECT, unix.O_RDWR | unix.O_APPEND} {
 		fd, err := unix.Open(b+"/f", flags, 0)
-		must(t, err)
+		must.Succeed(t, err)
 		for _, c := range []byte("xy") {
-			must(t, os.WriteFile(a+"/f", bytes.Repeat([]byte{c}, 8192), 0o644))
+			must.Succeed(t, os.WriteFile(a+"/f", bytes.Repeat([]byte{c}, 8192), 0o644))
 			if n, err := unix.Pread(fd, page, 4096); n != 4096 || err != nil || page[0] != c {
 				t.Errorf("flags %#x: %d bytes, %v, %q, want %q", flags, n, err, page[0], c)
 			}
 		}
-		must(t, unix.Close(fd))
+		must.Succeed(t, unix.Close(fd))
 	}
 }
 
@@ -271,16 +273,16 @@ func TestDirectRead_SeesAnotherMountsChange(t *testing.T) {
 // pages of its mapping for ever.
 func TestMapping_OfAFileThatAnotherMountWritesAllTheTimeShowsTheLastWrite(t *testing.T) {
 	a, b := two(t)
-	must(t, os.WriteFile(a+"/f", make([]byte, 4096), 0o644))
+	must.Succeed(t, os.WriteFile(a+"/f", make([]byte, 4096), 0o644))
 	w, err := os.OpenFile(a+"/f", os.O_WRONLY, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	defer w.Close()
 	r, err := os.Open(b + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	defer r.Close()
 	mapped, err := unix.Mmap(int(r.Fd()), 0, 4096, unix.PROT_READ, unix.MAP_SHARED)
-	must(t, err)
-	defer func() { must(t, unix.Munmap(mapped)) }()
+	must.Succeed(t, err)
+	defer func() { must.Succeed(t, unix.Munmap(mapped)) }()
 	for round := range 20 {
 		last := byte(round + 1)
 		wrote := make(chan error, 1)
@@ -297,13 +299,13 @@ func TestMapping_OfAFileThatAnotherMountWritesAllTheTimeShowsTheLastWrite(t *tes
 		for done := false; !done; {
 			select {
 			case err := <-wrote:
-				must(t, err)
+				must.Succeed(t, err)
 				done = true
 			default:
 				sink = mapped[0]
 			}
 		}
-		eventually(t, "the mapping shows the last write", func() bool { return mapped[0] == last })
+		must.Happen(t, waitMax, "the mapping shows the last write", func() bool { return mapped[0] == last })
 	}
 }
 

@@ -10,6 +10,9 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/dice"
+	"dfs/test/must"
 )
 
 // noise returns n bytes without repetitions. They depend only on the seed.
@@ -23,7 +26,7 @@ func noise(seed uint64, n int) []byte {
 func content(t *testing.T, path string) []byte {
 	t.Helper()
 	b, err := os.ReadFile(path)
-	must(t, err)
+	must.Succeed(t, err)
 	return b
 }
 
@@ -42,14 +45,14 @@ func TestLargeFile_ComesBackAsWritten(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	data := noise(1, 40<<20+123)
-	must(t, os.WriteFile(d+"/f", data, 0o644))
+	must.Succeed(t, os.WriteFile(d+"/f", data, 0o644))
 	wantContent(t, d+"/f", data)
 	f, err := os.Open(d + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	for range 200 {
-		off := rand.Int64N(int64(len(data)))
-		p := make([]byte, rand.IntN(300_000))
+		off := dice.N(int64(len(data)))
+		p := make([]byte, dice.N(300_000))
 		n, err := f.ReadAt(p, off)
 		if err != nil && err != io.EOF {
 			t.Fatal(err)
@@ -64,7 +67,7 @@ func TestRandomWrites_MatchAModel(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f, err := os.Create(d + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	var model []byte
 	grow := func(n int) {
@@ -77,20 +80,20 @@ func TestRandomWrites_MatchAModel(t *testing.T) {
 		off, n := rng.IntN(3<<20), rng.IntN(200_000)
 		switch rng.IntN(12) {
 		case 0:
-			must(t, f.Truncate(int64(off)))
+			must.Succeed(t, f.Truncate(int64(off)))
 			grow(off)
 			model = model[:off]
 		case 1:
-			must(t, f.Sync())
+			must.Succeed(t, f.Sync())
 		case 2:
-			must(t, unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(off), int64(n+1)))
+			must.Succeed(t, unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(off), int64(n+1)))
 			if off < len(model) {
 				clear(model[off:min(off+n+1, len(model))])
 			}
 		default:
 			p := noise(uint64(i), n)
 			_, err := f.WriteAt(p, int64(off))
-			must(t, err)
+			must.Succeed(t, err)
 			if n > 0 {
 				grow(off + n)
 				copy(model[off:], p)
@@ -137,18 +140,18 @@ func TestAppend_OfManyLosesNothing(t *testing.T) {
 func TestAppendHandle_ReadsAndMaps(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{StatusFiles: true}).dir()
-	must(t, os.WriteFile(d+"/f", []byte("head "), 0o644))
+	must.Succeed(t, os.WriteFile(d+"/f", []byte("head "), 0o644))
 	f, err := os.OpenFile(d+"/f", os.O_APPEND|os.O_RDWR, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	_, err = f.WriteString("tail")
-	must(t, err)
+	must.Succeed(t, err)
 	// On Linux, pwrite(2) to this file also appends.
 	_, err = unix.Pwrite(int(f.Fd()), []byte("!"), 0)
-	must(t, err)
+	must.Succeed(t, err)
 	got := make([]byte, 10)
 	_, err = f.ReadAt(got, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	if hasLimit(t, d, "ENODEV") { // only a handle without O_APPEND can be mapped
 		_, err := unix.Mmap(int(f.Fd()), 0, 10, unix.PROT_READ, unix.MAP_SHARED)
 		want(t, "mmap", err, unix.ENODEV)
@@ -163,77 +166,77 @@ func TestAppendHandle_ReadsAndMaps(t *testing.T) {
 func TestAppendFlag_SetLaterWorks(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
-	must(t, os.WriteFile(d+"/f", []byte("0123456789"), 0o644))
+	must.Succeed(t, os.WriteFile(d+"/f", []byte("0123456789"), 0o644))
 	f, err := os.OpenFile(d+"/f", os.O_RDWR, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	_, err = unix.FcntlInt(f.Fd(), unix.F_SETFL, unix.O_APPEND)
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = f.Write([]byte("abc")) // at position 0, but appended
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = unix.FcntlInt(f.Fd(), unix.F_SETFL, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = unix.Pwrite(int(f.Fd()), []byte("X"), 1)
-	must(t, err)
+	must.Succeed(t, err)
 	wantContent(t, d+"/f", []byte("0X23456789abc"))
 }
 
 func TestAppendFlag_TakenAwayWorks(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
-	must(t, os.WriteFile(d+"/f", []byte("0123456789"), 0o644))
+	must.Succeed(t, os.WriteFile(d+"/f", []byte("0123456789"), 0o644))
 	f, err := os.OpenFile(d+"/f", os.O_RDWR|os.O_APPEND, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	_, err = unix.FcntlInt(f.Fd(), unix.F_SETFL, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = unix.Pwrite(int(f.Fd()), []byte("X"), 1)
-	must(t, err)
-	must(t, unix.Fsync(int(f.Fd())))
+	must.Succeed(t, err)
+	must.Succeed(t, unix.Fsync(int(f.Fd())))
 	wantContent(t, d+"/f", []byte("0X23456789"))
 }
 
 func TestMapping_ReadsAndWrites(t *testing.T) {
 	d := start(t, 1, options{}).dir()
 	data := noise(3, 300_000)
-	must(t, os.WriteFile(d+"/f", data, 0o644))
+	must.Succeed(t, os.WriteFile(d+"/f", data, 0o644))
 	f, err := os.OpenFile(d+"/f", os.O_RDWR, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	m, err := unix.Mmap(int(f.Fd()), 0, len(data), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
-	must(t, err)
+	must.Succeed(t, err)
 	if !bytes.Equal(m, data) {
 		t.Error("the mapping shows something else")
 	}
 	copy(m[100_000:], "stored through a mapping")
 	copy(data[100_000:], "stored through a mapping")
-	must(t, unix.Msync(m, unix.MS_SYNC))
-	must(t, unix.Munmap(m))
+	must.Succeed(t, unix.Msync(m, unix.MS_SYNC))
+	must.Succeed(t, unix.Munmap(m))
 	wantContent(t, d+"/f", data)
 }
 
 func TestMapping_WritesAfterClose(t *testing.T) {
 	d := start(t, 1, options{}).dir()
-	must(t, os.WriteFile(d+"/f", make([]byte, 8192), 0o644))
+	must.Succeed(t, os.WriteFile(d+"/f", make([]byte, 8192), 0o644))
 	f, err := os.OpenFile(d+"/f", os.O_RDWR, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	m, err := unix.Mmap(int(f.Fd()), 0, 8192, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
-	must(t, err)
-	must(t, f.Close())
+	must.Succeed(t, err)
+	must.Succeed(t, f.Close())
 	m[5000] = 'x'
-	must(t, unix.Munmap(m))
-	eventually(t, "the store reaches the file", func() bool { return content(t, d+"/f")[5000] == 'x' })
+	must.Succeed(t, unix.Munmap(m))
+	must.Happen(t, waitMax, "the store reaches the file", func() bool { return content(t, d+"/f")[5000] == 'x' })
 }
 
 func TestHoles_ReadAsZerosAndAreFound(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f, err := os.Create(d + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	_, err = f.WriteAt([]byte("end"), 10<<20)
-	must(t, err)
-	must(t, f.Sync())
+	must.Succeed(t, err)
+	must.Succeed(t, f.Sync())
 	fd := int(f.Fd())
 	for _, s := range []struct {
 		off    int64
@@ -259,12 +262,12 @@ func TestHugeSparseFile_HasItsBytes(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f, err := os.Create(d + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	const last = 1<<60 - 5
 	_, err = f.WriteAt([]byte("tail!"), last)
-	must(t, err)
-	must(t, f.Sync())
+	must.Succeed(t, err)
+	must.Succeed(t, f.Sync())
 	if st := lstat(t, d+"/f"); st.Size != 1<<60 {
 		t.Errorf("size %d", st.Size)
 	}
@@ -286,14 +289,14 @@ func TestUnlinkedOpenFile_LivesOn(t *testing.T) {
 	d := r.dir()
 	before := inodes(t, d)
 	f, err := os.Create(d + "/f")
-	must(t, err)
-	must(t, os.Remove(d+"/f"))
+	must.Succeed(t, err)
+	must.Succeed(t, os.Remove(d+"/f"))
 	data := noise(4, 500_000)
 	_, err = f.Write(data)
-	must(t, err)
-	must(t, f.Sync())
+	must.Succeed(t, err)
+	must.Succeed(t, f.Sync())
 	var st unix.Stat_t
-	must(t, unix.Fstat(int(f.Fd()), &st))
+	must.Succeed(t, unix.Fstat(int(f.Fd()), &st))
 	if st.Nlink != 0 || st.Size != int64(len(data)) {
 		t.Errorf("nlink %d, size %d", st.Nlink, st.Size)
 	}
@@ -301,10 +304,10 @@ func TestUnlinkedOpenFile_LivesOn(t *testing.T) {
 	if _, err := f.ReadAt(got, 0); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("read back: %v", err)
 	}
-	must(t, f.Truncate(3))
-	must(t, f.Chmod(0o600))
-	must(t, f.Close())
-	eventually(t, "it is reaped", func() bool { return inodes(t, d) == before })
+	must.Succeed(t, f.Truncate(3))
+	must.Succeed(t, f.Chmod(0o600))
+	must.Succeed(t, f.Close())
+	must.Happen(t, waitMax, "it is reaped", func() bool { return inodes(t, d) == before })
 	r.must(command{Do: "check"})
 }
 
@@ -312,7 +315,7 @@ func TestUnlinkedOpenFile_LivesOn(t *testing.T) {
 func inodes(t *testing.T, d string) uint64 {
 	t.Helper()
 	var st unix.Statfs_t
-	must(t, unix.Statfs(d, &st))
+	must.Succeed(t, unix.Statfs(d, &st))
 	return st.Files - st.Ffree
 }
 
@@ -320,11 +323,11 @@ func TestTmpfile_GetsANameByLink(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	fd, err := unix.Open(d, unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o640)
-	must(t, err)
+	must.Succeed(t, err)
 	defer unix.Close(fd)
 	_, err = unix.Write(fd, []byte("nameless"))
-	must(t, err)
-	must(t, unix.Linkat(unix.AT_FDCWD, fdPath(fd), unix.AT_FDCWD, d+"/named", unix.AT_SYMLINK_FOLLOW))
+	must.Succeed(t, err)
+	must.Succeed(t, unix.Linkat(unix.AT_FDCWD, fdPath(fd), unix.AT_FDCWD, d+"/named", unix.AT_SYMLINK_FOLLOW))
 	wantContent(t, d+"/named", []byte("nameless"))
 	if st := lstat(t, d+"/named"); st.Nlink != 1 || st.Mode&0o777 != 0o640 {
 		t.Errorf("nlink %d, mode %o", st.Nlink, st.Mode)
@@ -334,8 +337,8 @@ func TestTmpfile_GetsANameByLink(t *testing.T) {
 func TestOpenTruncate_EmptiesTheFileInOneRequest(t *testing.T) {
 	r := start(t, 1, options{})
 	d := r.dir()
-	must(t, os.WriteFile(d+"/f", noise(5, 100_000), 0o644))
-	must(t, os.WriteFile(d+"/f", []byte("short"), 0o644))
+	must.Succeed(t, os.WriteFile(d+"/f", noise(5, 100_000), 0o644))
+	must.Succeed(t, os.WriteFile(d+"/f", []byte("short"), 0o644))
 	wantContent(t, d+"/f", []byte("short"))
 	if n := r.stats().Ops["setattr"]; n != 0 {
 		t.Errorf("%d requests to truncate besides the open", n)
@@ -349,15 +352,15 @@ func TestSyncWrites_AreDurableAtOnce(t *testing.T) {
 		"sync": unix.O_SYNC, "dsync": unix.O_DSYNC, "append": unix.O_SYNC | unix.O_APPEND, "direct": unix.O_SYNC | unix.O_DIRECT,
 	} {
 		fd, err := unix.Open(r.opts.Dirs[0]+"/"+name, unix.O_CREAT|unix.O_WRONLY|flags|unix.O_CLOEXEC, 0o644)
-		must(t, err)
+		must.Succeed(t, err)
 		page, err := unix.Mmap(-1, 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-		must(t, err)
+		must.Succeed(t, err)
 		page[0] = 'x'
 		_, err = unix.Write(fd, page)
-		must(t, err)
+		must.Succeed(t, err)
 		// The file is neither closed nor fsynced, but the other mount must see the data.
 		wantContent(t, r.opts.Dirs[1]+"/"+name, page)
-		must(t, unix.Munmap(page))
-		must(t, unix.Close(fd))
+		must.Succeed(t, unix.Munmap(page))
+		must.Succeed(t, unix.Close(fd))
 	}
 }

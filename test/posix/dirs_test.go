@@ -11,6 +11,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // entries reads up to max entries from the current offset of an open directory; all if max < 0.
@@ -19,7 +21,7 @@ func entries(t *testing.T, fd, max int) []fuse.DirEntry {
 	var all []fuse.DirEntry
 	for buf := make([]byte, 2048); max < 0 || len(all) < max; {
 		n, err := unix.Getdents(fd, buf)
-		must(t, err)
+		must.Succeed(t, err)
 		if n == 0 {
 			break
 		}
@@ -43,7 +45,7 @@ func names(list []fuse.DirEntry) []string {
 func openDir(t *testing.T, dir string) int {
 	t.Helper()
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(func() { unix.Close(fd) })
 	return fd
 }
@@ -51,7 +53,7 @@ func openDir(t *testing.T, dir string) int {
 func fill(t *testing.T, dir string, n int, prefix string) {
 	t.Helper()
 	for i := range n {
-		must(t, unix.Mknod(fmt.Sprintf("%s/%s%d", dir, prefix, i), unix.S_IFREG|0o644, 0))
+		must.Succeed(t, unix.Mknod(fmt.Sprintf("%s/%s%d", dir, prefix, i), unix.S_IFREG|0o644, 0))
 	}
 }
 
@@ -59,10 +61,10 @@ func TestListing_HasEveryNameOnceWithItsType(t *testing.T) {
 	for name, opts := range map[string]options{"plain": {}, "plus": {CacheMillis: 1000}} {
 		t.Run(name, func(t *testing.T) {
 			d := filepath.Join(start(t, 1, opts).dir(), "d")
-			must(t, os.Mkdir(d, 0o755))
+			must.Succeed(t, os.Mkdir(d, 0o755))
 			fill(t, d, 3000, strings.Repeat("n", 250))
-			must(t, os.Mkdir(d+"/sub", 0o755))
-			must(t, os.Symlink("x", d+"/link"))
+			must.Succeed(t, os.Mkdir(d+"/sub", 0o755))
+			must.Succeed(t, os.Symlink("x", d+"/link"))
 			got := entries(t, openDir(t, d), -1)
 			if got[0].Name != "." || got[1].Name != ".." {
 				t.Errorf("begins with %v", names(got[:2]))
@@ -95,24 +97,24 @@ func TestSeekdir_FindsItsPlaceWhileEntriesGo(t *testing.T) {
 	rest := names(entries(t, fd, -1))
 	// Removing entries before or after the current offset must not move it.
 	for _, e := range first[2:50] {
-		must(t, os.Remove(d+"/"+e.Name))
+		must.Succeed(t, os.Remove(d+"/"+e.Name))
 	}
-	must(t, os.Remove(d+"/"+rest[0]))
-	must(t, os.Remove(d+"/"+rest[10]))
+	must.Succeed(t, os.Remove(d+"/"+rest[0]))
+	must.Succeed(t, os.Remove(d+"/"+rest[10]))
 	_, err := unix.Seek(fd, place, unix.SEEK_SET)
-	must(t, err)
+	must.Succeed(t, err)
 	if again := names(entries(t, fd, -1)); !slices.Equal(again, append(slices.Clone(rest[1:10]), rest[11:]...)) {
 		t.Errorf("%d names behind the place, want %d", len(again), len(rest)-2)
 	}
 	// The entry at the offset may be removed, too.
-	must(t, os.Remove(d+"/"+first[len(first)-1].Name))
+	must.Succeed(t, os.Remove(d+"/"+first[len(first)-1].Name))
 	_, err = unix.Seek(fd, place, unix.SEEK_SET)
-	must(t, err)
+	must.Succeed(t, err)
 	if again := names(entries(t, fd, -1)); len(again) != len(rest)-2 {
 		t.Errorf("%d names behind a removed one, want %d", len(again), len(rest)-2)
 	}
 	_, err = unix.Seek(fd, 0, unix.SEEK_SET)
-	must(t, err)
+	must.Succeed(t, err)
 	if again := entries(t, fd, -1); len(again) != 502-51 || again[0].Name != "." {
 		t.Errorf("%d names after rewinding, want %d", len(again), 502-51)
 	}
@@ -131,7 +133,7 @@ func TestListing_WhileRemoving_MissesNothing(t *testing.T) {
 		}
 		for _, e := range some {
 			if e.Name != "." && e.Name != ".." {
-				must(t, os.Remove(d+"/"+e.Name))
+				must.Succeed(t, os.Remove(d+"/"+e.Name))
 				removed++
 			}
 		}
@@ -158,14 +160,14 @@ func TestListing_WhileRenaming_EndsAndHasEachNameOnce(t *testing.T) {
 func TestRemovedDirectory_StaysWhileOpen(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
-	must(t, os.Mkdir(d+"/d", 0o755))
+	must.Succeed(t, os.Mkdir(d+"/d", 0o755))
 	fd := openDir(t, d+"/d")
-	must(t, os.Remove(d+"/d"))
+	must.Succeed(t, os.Remove(d+"/d"))
 	// Linux itself returns ENOENT, which readdir(3) reports as the end.
 	_, err := unix.Getdents(fd, make([]byte, 1000))
 	want(t, "list it", err, unix.ENOENT)
 	var st unix.Stat_t
-	must(t, unix.Fstat(fd, &st))
+	must.Succeed(t, unix.Fstat(fd, &st))
 	if st.Nlink != 0 {
 		t.Errorf("nlink %d", st.Nlink)
 	}
@@ -178,7 +180,7 @@ func TestRemoveAll_OfManyFilesLeavesNothing(t *testing.T) {
 	d := r.dir() + "/d"
 	for i := range 20 {
 		sub := fmt.Sprintf("%s/%d", d, i)
-		must(t, os.MkdirAll(sub, 0o755))
+		must.Succeed(t, os.MkdirAll(sub, 0o755))
 		fill(t, sub, 500, "f")
 	}
 	out, err := exec.Command("rm", "-rf", d).CombinedOutput()

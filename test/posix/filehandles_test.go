@@ -8,13 +8,15 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // handleOf calls name_to_handle_at(2).
 func handleOf(t *testing.T, path string) unix.FileHandle {
 	t.Helper()
 	h, _, err := unix.NameToHandleAt(unix.AT_FDCWD, path, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	return h
 }
 
@@ -22,7 +24,7 @@ func handleOf(t *testing.T, path string) unix.FileHandle {
 func openHandle(t *testing.T, dir string, h unix.FileHandle, flags int) (int, error) {
 	t.Helper()
 	mount, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	defer unix.Close(mount)
 	return unix.OpenByHandleAt(mount, h, flags|unix.O_CLOEXEC)
 }
@@ -47,12 +49,12 @@ func wantHandle(t *testing.T, what, dir string, h unix.FileHandle, content strin
 // because any other open would keep it.
 func eventuallyGone(t *testing.T, dir string, h unix.FileHandle) {
 	t.Helper()
-	eventually(t, "a removed file is reaped", func() bool {
+	must.Happen(t, waitMax, "a removed file is reaped", func() bool {
 		fd, err := openHandle(t, dir, h, unix.O_PATH)
 		if err == nil {
 			var st unix.Stat_t
 			err = unix.Fstat(fd, &st)
-			must(t, unix.Close(fd))
+			must.Succeed(t, unix.Close(fd))
 		}
 		if err != nil {
 			want(t, "a removed file", err, unix.ESTALE)
@@ -72,12 +74,12 @@ func TestFileHandle_OutlivesTheMount(t *testing.T) {
 	rooted(t)
 	r := start(t, 2, options{})
 	d, other := r.dir(), r.opts.Dirs[1]
-	must(t, os.MkdirAll(d+"/a/b", 0o755))
+	must.Succeed(t, os.MkdirAll(d+"/a/b", 0o755))
 	for _, name := range []string{"/a/b/kept", "/a/b/renamed", "/a/b/removed", "/a/b/held"} {
-		must(t, os.WriteFile(d+name, []byte(name), 0o644))
+		must.Succeed(t, os.WriteFile(d+name, []byte(name), 0o644))
 	}
-	must(t, os.Symlink("target", d+"/link"))
-	must(t, os.Mkdir(d+"/gone", 0o755))
+	must.Succeed(t, os.Symlink("target", d+"/link"))
+	must.Succeed(t, os.Mkdir(d+"/gone", 0o755))
 	handles := map[string]unix.FileHandle{}
 	for _, name := range []string{"/", "/a", "/a/b", "/a/b/kept", "/a/b/renamed", "/a/b/removed", "/a/b/held", "/link", "/gone"} {
 		handles[name] = handleOf(t, d+name)
@@ -87,10 +89,10 @@ func TestFileHandle_OutlivesTheMount(t *testing.T) {
 			r.must(command{Do: "remount", Wait: 5000})
 		}
 		if round == 1 {
-			must(t, os.Rename(other+"/a/b/renamed", other+"/elsewhere"))
-			must(t, os.Rename(other+"/a", other+"/c"))
-			must(t, os.Remove(other+"/c/b/removed"))
-			must(t, os.Remove(other+"/gone"))
+			must.Succeed(t, os.Rename(other+"/a/b/renamed", other+"/elsewhere"))
+			must.Succeed(t, os.Rename(other+"/a", other+"/c"))
+			must.Succeed(t, os.Remove(other+"/c/b/removed"))
+			must.Succeed(t, os.Remove(other+"/gone"))
 		}
 		for _, name := range []string{"/a/b/kept", "/a/b/renamed", "/a/b/held"} {
 			wantHandle(t, name, d, handles[name], name, 0)
@@ -101,12 +103,12 @@ func TestFileHandle_OutlivesTheMount(t *testing.T) {
 		}
 		testDirHandles(t, d, handles, round > 0)
 		fd, err := openHandle(t, d, handles["/link"], unix.O_PATH|unix.O_NOFOLLOW)
-		must(t, err)
+		must.Succeed(t, err)
 		buf := make([]byte, 100)
 		if n, err := unix.Readlinkat(fd, "", buf); err != nil || string(buf[:n]) != "target" {
 			t.Errorf("a symlink: %q, %v", buf[:n], err)
 		}
-		must(t, unix.Close(fd))
+		must.Succeed(t, unix.Close(fd))
 	}
 	r.must(command{Do: "check"})
 }
@@ -120,22 +122,22 @@ func testDirHandles(t *testing.T, d string, handles map[string]unix.FileHandle, 
 	}
 	for name, place := range places {
 		fd, err := openHandle(t, d, handles[name], unix.O_RDONLY|unix.O_DIRECTORY)
-		must(t, err)
+		must.Succeed(t, err)
 		if got, err := os.Readlink(fdPath(fd)); err != nil || got != d+place {
 			t.Errorf("%s is at %s, %v", name, got, err)
 		}
 		if name == "/a/b" {
 			kept, err := unix.Openat(fd, "kept", unix.O_RDONLY|unix.O_CLOEXEC, 0)
-			must(t, err)
-			must(t, unix.Close(kept))
+			must.Succeed(t, err)
+			must.Succeed(t, unix.Close(kept))
 			var up, parent unix.Stat_t
-			must(t, unix.Fstatat(fd, "..", &up, 0))
-			must(t, unix.Stat(d+places["/a"], &parent))
+			must.Succeed(t, unix.Fstatat(fd, "..", &up, 0))
+			must.Succeed(t, unix.Stat(d+places["/a"], &parent))
 			if up.Ino != parent.Ino {
 				t.Errorf(".. is inode %d, not %d", up.Ino, parent.Ino)
 			}
 		}
-		must(t, unix.Close(fd))
+		must.Succeed(t, unix.Close(fd))
 	}
 }
 
@@ -144,14 +146,14 @@ func TestFileHandle_OfARemovedFileWorksWhileItIsOpen(t *testing.T) {
 	rooted(t)
 	r := start(t, 2, options{})
 	d, other := r.dir(), r.opts.Dirs[1]
-	must(t, os.WriteFile(d+"/f", []byte("orphan"), 0o644))
+	must.Succeed(t, os.WriteFile(d+"/f", []byte("orphan"), 0o644))
 	h := handleOf(t, d+"/f")
 	held, err := unix.Open(other+"/f", unix.O_RDWR|unix.O_CLOEXEC, 0)
-	must(t, err)
-	must(t, os.Remove(d+"/f"))
+	must.Succeed(t, err)
+	must.Succeed(t, os.Remove(d+"/f"))
 	r.must(command{Do: "remount", Wait: 5000})
 	wantHandle(t, "an orphan", d, h, "orphan", 0)
-	must(t, unix.Close(held))
+	must.Succeed(t, unix.Close(held))
 	eventuallyGone(t, d, h)
 	wantHandle(t, "what was removed", d, h, "", unix.ESTALE)
 }
@@ -165,22 +167,22 @@ func TestFileHandle_OfARemovedFileThatNobodyHasOpenIsStale(t *testing.T) {
 	d, other := r.dir(), r.opts.Dirs[1]
 	for i := range 20 {
 		f := fmt.Sprint("/f", i)
-		must(t, os.WriteFile(d+f, []byte("data"), 0o644))
+		must.Succeed(t, os.WriteFile(d+f, []byte("data"), 0o644))
 		h := handleOf(t, d+f)
 		if i%2 == 0 {
 			wantHandle(t, "a file that another mount has made", other, h, "data", 0)
 		} else { // to other mounts, a file looks open while its data is being flushed to the trash
 			written, err := os.Open(d + f)
-			must(t, err)
-			must(t, errors.Join(written.Sync(), written.Close()))
+			must.Succeed(t, err)
+			must.Succeed(t, errors.Join(written.Sync(), written.Close()))
 		}
-		eventually(t, "the file is closed", func() bool { return r.must(command{Do: "open"}).Held == 0 })
-		must(t, os.Remove(r.opts.Dirs[i/2%2]+f))
+		must.Happen(t, waitMax, "the file is closed", func() bool { return r.must(command{Do: "open"}).Held == 0 })
+		must.Succeed(t, os.Remove(r.opts.Dirs[i/2%2]+f))
 		for _, dir := range r.opts.Dirs {
 			fd, err := openHandle(t, dir, h, unix.O_RDWR)
 			want(t, fmt.Sprintf("%s was removed; its handle on %s", f, dir), err, unix.ESTALE)
 			if err == nil {
-				must(t, unix.Close(fd))
+				must.Succeed(t, unix.Close(fd))
 			}
 		}
 	}
@@ -191,20 +193,20 @@ func TestRemovedFile_OpensAgainThroughADescriptor(t *testing.T) {
 	r := start(t, 2, options{})
 	for i := range 20 {
 		name := fmt.Sprint("/f", i)
-		must(t, os.WriteFile(r.dir()+name, []byte("data"), 0o644))
+		must.Succeed(t, os.WriteFile(r.dir()+name, []byte("data"), 0o644))
 		f, err := os.Open(r.opts.Dirs[i%2] + name)
-		must(t, err)
-		must(t, os.Remove(r.opts.Dirs[i/2%2]+name))
+		must.Succeed(t, err)
+		must.Succeed(t, os.Remove(r.opts.Dirs[i/2%2]+name))
 		again, err := os.OpenFile(fdPath(int(f.Fd())), os.O_RDWR, 0)
-		must(t, err)
-		must(t, f.Close())
+		must.Succeed(t, err)
+		must.Succeed(t, f.Close())
 		third, err := os.OpenFile(fdPath(int(again.Fd())), os.O_RDWR, 0)
-		must(t, err)
-		must(t, again.Close())
+		must.Succeed(t, err)
+		must.Succeed(t, again.Close())
 		if b, err := io.ReadAll(third); err != nil || string(b) != "data" {
 			t.Errorf("%s has %q, %v", name, b, err)
 		}
-		must(t, third.Close())
+		must.Succeed(t, third.Close())
 	}
 }
 
@@ -212,10 +214,10 @@ func TestFileHandle_ShowsWhatOtherMountsWrite(t *testing.T) {
 	t.Parallel()
 	rooted(t)
 	r := start(t, 2, options{})
-	must(t, os.WriteFile(r.dir()+"/f", []byte("old"), 0o644))
+	must.Succeed(t, os.WriteFile(r.dir()+"/f", []byte("old"), 0o644))
 	h := handleOf(t, r.dir()+"/f")
 	wantHandle(t, "before", r.opts.Dirs[1], h, "old", 0) // one filesystem, one handle
-	must(t, os.WriteFile(r.opts.Dirs[1]+"/f", []byte("newer"), 0o644))
+	must.Succeed(t, os.WriteFile(r.opts.Dirs[1]+"/f", []byte("newer"), 0o644))
 	wantHandle(t, "after", r.dir(), h, "newer", 0)
 	for _, bad := range []unix.FileHandle{unix.NewFileHandle(h.Type(), make([]byte, h.Size())),
 		unix.NewFileHandle(h.Type(), h.Bytes()[:4])} {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // chattr sets or removes flags with chattr(1).
@@ -33,10 +35,10 @@ func TestChattr_ForbidsChangesThroughEveryMount(t *testing.T) {
 	}
 	r := start(t, 2, options{})
 	here, d := r.dir(), r.opts.Dirs[1]
-	must(t, os.MkdirAll(here+"/dir/sub", 0o755))
-	must(t, os.WriteFile(here+"/f", []byte("data"), 0o644))
-	must(t, os.WriteFile(here+"/dir/f", []byte("data"), 0o644))
-	must(t, os.WriteFile(here+"/other", nil, 0o644))
+	must.Succeed(t, os.MkdirAll(here+"/dir/sub", 0o755))
+	must.Succeed(t, os.WriteFile(here+"/f", []byte("data"), 0o644))
+	must.Succeed(t, os.WriteFile(here+"/dir/f", []byte("data"), 0o644))
+	must.Succeed(t, os.WriteFile(here+"/other", nil, 0o644))
 	open := func(path string, flags int) func() error {
 		return func() error {
 			f, err := os.OpenFile(path, flags, 0o644)
@@ -76,7 +78,7 @@ func TestChattr_ForbidsChangesThroughEveryMount(t *testing.T) {
 	var held []*os.File
 	for _, m := range r.opts.Dirs {
 		f, err := os.OpenFile(m+"/f", os.O_RDWR, 0)
-		must(t, err)
+		must.Succeed(t, err)
 		defer f.Close()
 		held = append(held, f)
 	}
@@ -98,14 +100,14 @@ func TestChattr_ForbidsChangesThroughEveryMount(t *testing.T) {
 			want(t, flag.set+": "+a.name, a.do(), flag.growing)
 		}
 		if flag.growing == 0 {
-			must(t, held[0].Sync())
+			must.Succeed(t, held[0].Sync())
 			f, err := os.OpenFile(d+"/f", os.O_WRONLY|os.O_APPEND, 0)
-			must(t, err)
+			must.Succeed(t, err)
 			for range 3 {
 				_, err := f.WriteString("+")
-				must(t, errors.Join(err, f.Sync()))
+				must.Succeed(t, errors.Join(err, f.Sync()))
 			}
-			must(t, f.Close())
+			must.Succeed(t, f.Close())
 		}
 		chattr(t, d, "-"+flag.set[1:], "f dir")
 	}
@@ -127,8 +129,8 @@ func TestChattr_ShowsFlagsAndKeepsTheAtime(t *testing.T) {
 		t.Skip("only root may set these flags")
 	}
 	r := start(t, 2, options{})
-	must(t, os.WriteFile(r.dir()+"/f", []byte("data"), 0o644))
-	must(t, os.Chtimes(r.dir()+"/f", stamp, stamp))
+	must.Succeed(t, os.WriteFile(r.dir()+"/f", []byte("data"), 0o644))
+	must.Succeed(t, os.Chtimes(r.dir()+"/f", stamp, stamp))
 	chattr(t, r.dir(), "+A", "f")
 	script(t, r.opts.Dirs[1], `
 cat f > /dev/null

@@ -17,7 +17,13 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
+	"dfs/test/tier"
 )
+
+// waitMax is how long a test waits for a condition.
+const waitMax = 10 * time.Second
 
 const (
 	testTimeout  = 4 * time.Minute // of one test; then its server is killed
@@ -33,6 +39,7 @@ func TestMain(m *testing.M) {
 	if env := os.Getenv(childEnv); env != "" {
 		os.Exit(childMain(env))
 	}
+	tier.E2E.Package()
 	// The umask must not change the modes in these tests.
 	syscall.Umask(0o022)
 	code := m.Run()
@@ -64,13 +71,13 @@ func prefix() string { return fmt.Sprintf("TestPosix%d-", os.Getpid()) }
 func tempDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", prefix())
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(func() {
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
 		}
 	})
-	must(t, os.Chmod(dir, 0o755))
+	must.Succeed(t, os.Chmod(dir, 0o755))
 	return dir
 }
 
@@ -112,7 +119,7 @@ func start(t *testing.T, n int, opts options) *remote {
 	base := tempDir(t)
 	for i := range n {
 		dir := filepath.Join(base, fmt.Sprint("m", i))
-		must(t, os.Mkdir(dir, 0o755))
+		must.Succeed(t, os.Mkdir(dir, 0o755))
 		opts.Dirs = append(opts.Dirs, dir)
 	}
 	return launch(t, opts)
@@ -132,19 +139,19 @@ func tryLaunch(t *testing.T, opts options, change func(*exec.Cmd)) (*remote, err
 	t.Helper()
 	opts.OldKernel = opts.OldKernel || *oldKernel
 	env, err := json.Marshal(opts)
-	must(t, err)
+	must.Succeed(t, err)
 	r := &remote{t: t, opts: opts, replies: make(chan *reply), exited: make(chan struct{}), log: &buffer{}}
 	r.cmd = exec.Command("/proc/self/exe")
 	r.cmd.Env = append(os.Environ(), serverEnv+"="+string(env))
 	r.cmd.Stderr = r.log
 	r.stdin, err = r.cmd.StdinPipe()
-	must(t, err)
+	must.Succeed(t, err)
 	stdout, err := r.cmd.StdoutPipe()
-	must(t, err)
+	must.Succeed(t, err)
 	if change != nil {
 		change(r.cmd)
 	}
-	must(t, r.cmd.Start())
+	must.Succeed(t, r.cmd.Start())
 	go r.listen(stdout)
 	watchdog := time.AfterFunc(testTimeout, func() {
 		t.Errorf("not done after %v; killing the server", testTimeout)
@@ -203,7 +210,7 @@ func (r *remote) tell(c command) (*reply, error) {
 func (r *remote) must(c command) *reply {
 	r.t.Helper()
 	answer, err := r.tell(c)
-	must(r.t, err)
+	must.Succeed(r.t, err)
 	return answer
 }
 
@@ -266,13 +273,6 @@ func (b *buffer) String() string {
 	return b.b.String()
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // want checks an errno; 0 means success.
 func want(t *testing.T, what string, err error, errno syscall.Errno) {
 	t.Helper()
@@ -281,16 +281,6 @@ func want(t *testing.T, what string, err error, errno syscall.Errno) {
 	}
 	if errno != 0 && !errors.Is(err, errno) {
 		t.Errorf("%s: got %v, want %v", what, err, errno)
-	}
-}
-
-// eventually polls until ok returns true.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not after 10 s", what)
-		}
 	}
 }
 

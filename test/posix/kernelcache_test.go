@@ -16,6 +16,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/fusefs"
+	"dfs/test/must"
 )
 
 // onBothKernels runs a test on two mounts that use all that this kernel offers, and on two that use
@@ -40,7 +41,7 @@ func rounds(n int) int {
 func openFile(t *testing.T, path string, flags int) *os.File {
 	t.Helper()
 	f, err := os.OpenFile(path, flags, 0o644)
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(func() { f.Close() })
 	return f
 }
@@ -48,7 +49,7 @@ func openFile(t *testing.T, path string, flags int) *os.File {
 func mapFile(t *testing.T, f *os.File, length, prot int) []byte {
 	t.Helper()
 	m, err := unix.Mmap(int(f.Fd()), 0, length, prot, unix.MAP_SHARED)
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(func() { unix.Munmap(m) })
 	return m
 }
@@ -74,7 +75,7 @@ func countUp(t *testing.T, w, r *os.File, count int) {
 		written.Store(n)
 		return err
 	}
-	must(t, write(0))
+	must.Succeed(t, write(0))
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	writer.Go(func() {
@@ -87,7 +88,7 @@ func countUp(t *testing.T, w, r *os.File, count int) {
 	for least, word := uint64(0), make([]byte, 8); least < writes; {
 		least = written.Load()
 		_, err := r.ReadAt(word, 0)
-		must(t, err)
+		must.Succeed(t, err)
 		if got := binary.LittleEndian.Uint64(word); got < least {
 			t.Fatalf("read %d after the write of %d had returned", got, least)
 		}
@@ -106,7 +107,7 @@ func TestKernelCache_ReadIsNeverOlderThanAWrite(t *testing.T) {
 
 func TestKernelCache_MappingShowsAWriteOfTheSameMountAtOnce(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, _ string) {
-		must(t, os.WriteFile(a+"/f", make([]byte, 100), 0o644))
+		must.Succeed(t, os.WriteFile(a+"/f", make([]byte, 100), 0o644))
 		m := mapFile(t, openFile(t, a+"/f", os.O_RDONLY), 100, unix.PROT_READ)
 		for i, flags := range []int{os.O_WRONLY, os.O_RDWR, os.O_WRONLY, os.O_RDWR} {
 			w := openFile(t, a+"/f", flags)
@@ -114,7 +115,7 @@ func TestKernelCache_MappingShowsAWriteOfTheSameMountAtOnce(t *testing.T) {
 				word := byte(10*i) + n + 1
 				before := m[7] // now the kernel has the page
 				_, err := w.WriteAt([]byte{word}, 7)
-				if must(t, err); m[7] != word {
+				if must.Succeed(t, err); m[7] != word {
 					t.Errorf("flags %#x: the mapping shows %d after %d was written over %d", flags, m[7], word, before)
 				}
 			}
@@ -124,18 +125,18 @@ func TestKernelCache_MappingShowsAWriteOfTheSameMountAtOnce(t *testing.T) {
 
 func TestKernelCache_StoresAndWritesToOnePageAreBothKept(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, b string) {
-		must(t, os.WriteFile(a+"/f", []byte("......"), 0o644))
+		must.Succeed(t, os.WriteFile(a+"/f", []byte("......"), 0o644))
 		wantContent(t, b+"/f", []byte("......")) // so that a has no exclusive lease when it reads the page
 		f := openFile(t, a+"/f", os.O_RDWR)
 		m := mapFile(t, f, 6, unix.PROT_READ|unix.PROT_WRITE)
 		m[0] = 'm'
 		_, err := f.WriteAt([]byte("ww"), 1)
-		must(t, err)
+		must.Succeed(t, err)
 		m[2] = '.' // as it was before the write
 		_, err = openFile(t, a+"/f", os.O_WRONLY).WriteAt([]byte("d"), 4)
-		must(t, err)
+		must.Succeed(t, err)
 		m[5] = 'm'
-		must(t, unix.Msync(m, unix.MS_SYNC))
+		must.Succeed(t, unix.Msync(m, unix.MS_SYNC))
 		wantContent(t, b+"/f", []byte("mw..dm"))
 	})
 }
@@ -177,7 +178,7 @@ func TestKernelCache_FirstLookupLeavesNoOldAttributes(t *testing.T) {
 			name := fmt.Sprint("/", i)
 			w := openFile(t, a+name, os.O_WRONLY|os.O_CREATE)
 			_, err := w.WriteString("one")
-			must(t, err)
+			must.Succeed(t, err)
 			var looker sync.WaitGroup
 			looker.Go(func() {
 				runtime.LockOSThread() // never unlocked, so the thread ends with its low priority
@@ -189,7 +190,7 @@ func TestKernelCache_FirstLookupLeavesNoOldAttributes(t *testing.T) {
 			})
 			for range 1 + i%5 {
 				_, err = w.WriteString("two")
-				must(t, errors.Join(err, w.Sync()))
+				must.Succeed(t, errors.Join(err, w.Sync()))
 			}
 			looker.Wait()
 			if got, want := lstat(t, b+name).Size, lstat(t, a+name).Size; got != want {
@@ -204,7 +205,7 @@ func TestKernelCache_SpliceSeesTheAppendOfAnotherMount(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, b string) {
 		out := int(openFile(t, b+"/out", os.O_WRONLY|os.O_CREATE).Fd())
 		pr, pw, err := os.Pipe()
-		must(t, err)
+		must.Succeed(t, err)
 		defer pr.Close()
 		defer pw.Close()
 		for name, move := range map[string]func(in int) (int, error){
@@ -219,26 +220,26 @@ func TestKernelCache_SpliceSeesTheAppendOfAnotherMount(t *testing.T) {
 			in := int(openFile(t, b+"/"+name, os.O_RDONLY).Fd())
 			for range 2 {
 				_, err := w.WriteString("abc")
-				must(t, err)
-				eventually(t, name+" returns the new bytes", func() bool {
+				must.Succeed(t, err)
+				must.Happen(t, waitMax, name+" returns the new bytes", func() bool {
 					n, err := move(in)
-					must(t, err)
+					must.Succeed(t, err)
 					return n == 3
 				})
 			}
 		}
 		wantContent(t, a+"/out", []byte("abcabcabcabc"))
 
-		must(t, os.WriteFile(a+"/log", make([]byte, 9000), 0o644))
+		must.Succeed(t, os.WriteFile(a+"/log", make([]byte, 9000), 0o644))
 		in := int(openFile(t, b+"/log", os.O_RDONLY).Fd())
 		w := openFile(t, a+"/log", os.O_WRONLY|os.O_TRUNC)
 		_, err = unix.Sendfile(out, in, nil, 99) // the kernel finds the file empty
-		must(t, err)
+		must.Succeed(t, err)
 		_, err = w.WriteString("abc")
-		must(t, err)
-		eventually(t, "sendfile returns what was appended after a truncation", func() bool {
+		must.Succeed(t, err)
+		must.Happen(t, waitMax, "sendfile returns what was appended after a truncation", func() bool {
 			n, err := unix.Sendfile(out, in, nil, 99)
-			must(t, err)
+			must.Succeed(t, err)
 			return n == 3
 		})
 	})
@@ -247,21 +248,21 @@ func TestKernelCache_SpliceSeesTheAppendOfAnotherMount(t *testing.T) {
 // Workers on two mounts claim each job by the same rename.
 func TestKernelCache_RenameHasOneWinner(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, b string) {
-		must(t, os.Mkdir(a+"/cur", 0o755))
+		must.Succeed(t, os.Mkdir(a+"/cur", 0o755))
 		for i := range rounds(160) {
 			from, to := fmt.Sprint("/", i), fmt.Sprint("/cur/", i)
 			switch i % 4 {
 			case 0:
-				must(t, os.WriteFile(a+from, nil, 0o644))
+				must.Succeed(t, os.WriteFile(a+from, nil, 0o644))
 			case 1:
-				must(t, errors.Join(os.WriteFile(a+from, nil, 0o644), os.Link(a+from, a+from+".link")))
+				must.Succeed(t, errors.Join(os.WriteFile(a+from, nil, 0o644), os.Link(a+from, a+from+".link")))
 			case 2:
-				must(t, os.Mkdir(a+from, 0o755))
+				must.Succeed(t, os.Mkdir(a+from, 0o755))
 				to = from + ".taken"
 			case 3:
-				must(t, errors.Join(os.WriteFile(a+from, nil, 0o644), os.WriteFile(a+to, nil, 0o644), stat(b+to)))
+				must.Succeed(t, errors.Join(os.WriteFile(a+from, nil, 0o644), os.WriteFile(a+to, nil, 0o644), stat(b+to)))
 			}
-			must(t, errors.Join(stat(a+from), stat(b+from)))
+			must.Succeed(t, errors.Join(stat(a+from), stat(b+from)))
 			results := make(chan error, 2)
 			for _, mount := range []string{a, b} {
 				go func() { results <- unix.Rename(mount+from, mount+to) }()
@@ -276,7 +277,7 @@ func TestKernelCache_RenameHasOneWinner(t *testing.T) {
 // The kernel resolves the paths of a rename again after ESTALE, but only once.
 func TestKernelCache_RenamesBackAndForthSucceedInTurns(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, b string) {
-		must(t, errors.Join(os.Mkdir(a+"/x", 0o755), os.Mkdir(a+"/y", 0o755), os.WriteFile(a+"/x/f", nil, 0o644)))
+		must.Succeed(t, errors.Join(os.Mkdir(a+"/x", 0o755), os.Mkdir(a+"/y", 0o755), os.WriteFile(a+"/x/f", nil, 0o644)))
 		var inY atomic.Int64
 		var workers sync.WaitGroup
 		move := func(from, to string, change int64) {
@@ -329,9 +330,9 @@ func TestKernelCache_WrittenPageIsNotStoredAfterItsSession(t *testing.T) {
 	f := openFile(t, a+"/f", os.O_RDWR|os.O_CREATE)
 	page := noise(1, os.Getpagesize())
 	_, err := f.Write(page)
-	must(t, errors.Join(err, f.Sync()))
+	must.Succeed(t, errors.Join(err, f.Sync()))
 	mapFile(t, f, len(page), unix.PROT_READ|unix.PROT_WRITE)[0]++
 	r.must(command{Do: "expire"})
-	eventually(t, "the mount refuses the page", func() bool { return strings.Contains(r.log.String(), "write back a mapping") })
+	must.Happen(t, waitMax, "the mount refuses the page", func() bool { return strings.Contains(r.log.String(), "write back a mapping") })
 	wantContent(t, b+"/f", page)
 }

@@ -10,25 +10,27 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // mountsAt returns the number of mounts at dir.
 func mountsAt(t *testing.T, dir string) int {
 	t.Helper()
 	info, err := os.ReadFile("/proc/self/mountinfo")
-	must(t, err)
+	must.Succeed(t, err)
 	return strings.Count(string(info), " "+dir+" ")
 }
 
 func TestKilledServer_LeavesAMountThatTheNextOneReplaces(t *testing.T) {
 	r := start(t, 1, options{})
-	must(t, os.WriteFile(r.dir()+"/f", []byte("x"), 0o644))
+	must.Succeed(t, os.WriteFile(r.dir()+"/f", []byte("x"), 0o644))
 	r.kill()
 	<-r.exited
 	want(t, "stat of the dead mount", stat(r.dir()), unix.ENOTCONN)
 
 	again := launch(t, r.opts)
-	must(t, os.WriteFile(again.dir()+"/g", []byte("y"), 0o644))
+	must.Succeed(t, os.WriteFile(again.dir()+"/g", []byte("y"), 0o644))
 	if n := mountsAt(t, r.dir()); n != 1 {
 		t.Errorf("%d mounts, want the dead one to be gone", n)
 	}
@@ -37,7 +39,7 @@ func TestKilledServer_LeavesAMountThatTheNextOneReplaces(t *testing.T) {
 func TestMount_RefusesWhatCannotBe(t *testing.T) {
 	r := start(t, 1, options{})
 	base := filepath.Dir(r.dir())
-	must(t, os.WriteFile(base+"/file", nil, 0o644))
+	must.Succeed(t, os.WriteFile(base+"/file", nil, 0o644))
 	for _, c := range []struct{ dir, says string }{
 		{r.dir(), "already mounted by a running dfs"},
 		{base + "/nothing", "no such file or directory"},
@@ -50,37 +52,37 @@ func TestMount_RefusesWhatCannotBe(t *testing.T) {
 			t.Errorf("mount on %s: %v, want %q", c.dir, err, c.says)
 		}
 	}
-	must(t, stat(r.dir()))
+	must.Succeed(t, stat(r.dir()))
 }
 
 func TestMount_FollowsASymlinkAndCoversWhatIsThere(t *testing.T) {
 	base := tempDir(t)
-	must(t, os.Mkdir(base+"/a dir", 0o755)) // mountinfo writes the blank as \040
-	must(t, os.WriteFile(base+"/a dir/hidden", nil, 0o644))
-	must(t, os.Symlink("a dir", base+"/link"))
+	must.Succeed(t, os.Mkdir(base+"/a dir", 0o755)) // mountinfo writes the blank as \040
+	must.Succeed(t, os.WriteFile(base+"/a dir/hidden", nil, 0o644))
+	must.Succeed(t, os.Symlink("a dir", base+"/link"))
 	r := launch(t, options{Dirs: []string{base + "/link"}})
 	want(t, "stat of the hidden", stat(base+"/a dir/hidden"), unix.ENOENT)
-	must(t, os.WriteFile(base+"/link/f", nil, 0o644))
+	must.Succeed(t, os.WriteFile(base+"/link/f", nil, 0o644))
 	if _, err := tryLaunch(t, options{Dirs: []string{base + "/a dir"}}, nil); err == nil {
 		t.Error("mounted twice")
 	}
 	r.must(command{Do: "unmount", Wait: 5000})
-	must(t, stat(base+"/a dir/hidden"))
+	must.Succeed(t, stat(base+"/a dir/hidden"))
 }
 
 func TestUmountByOthers_EndsTheServer(t *testing.T) {
 	r := start(t, 1, options{})
-	must(t, os.WriteFile(r.dir()+"/f", []byte("x"), 0o644))
-	must(t, unix.Unmount(r.dir(), 0))
+	must.Succeed(t, os.WriteFile(r.dir()+"/f", []byte("x"), 0o644))
+	must.Succeed(t, unix.Unmount(r.dir(), 0))
 	// Unmounting twice is no error.
 	r.must(command{Do: "unmount", Wait: 5000})
 }
 
 func TestUnmount_WaitsForUsersAndThenDetaches(t *testing.T) {
 	r := start(t, 1, options{})
-	must(t, os.WriteFile(r.dir()+"/f", []byte("x"), 0o644))
+	must.Succeed(t, os.WriteFile(r.dir()+"/f", []byte("x"), 0o644))
 	f, err := os.OpenFile(r.dir()+"/f", os.O_RDWR, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	begin := time.Now()
 	_, err = r.tell(command{Do: "unmount", Wait: 500})
 	if err == nil || !strings.Contains(err.Error(), "in use") {
@@ -94,24 +96,24 @@ func TestUnmount_WaitsForUsersAndThenDetaches(t *testing.T) {
 	}
 	// A program that has the file open can continue.
 	_, err = f.WriteAt([]byte("y"), 0)
-	must(t, err)
-	must(t, f.Close())
+	must.Succeed(t, err)
+	must.Succeed(t, f.Close())
 }
 
 func TestUnmount_SucceedsWhenTheLastUserLeaves(t *testing.T) {
 	r := start(t, 1, options{})
-	must(t, os.WriteFile(r.dir()+"/f", []byte("x"), 0o644))
+	must.Succeed(t, os.WriteFile(r.dir()+"/f", []byte("x"), 0o644))
 	cmd := child("hold", r.dir()+"/f", 0)
 	in, err := cmd.StdinPipe()
-	must(t, err)
+	must.Succeed(t, err)
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	must.Succeed(t, err)
+	must.Succeed(t, cmd.Start())
 	_, err = out.Read(make([]byte, 1))
-	must(t, err)
+	must.Succeed(t, err)
 	time.AfterFunc(300*time.Millisecond, func() { in.Write([]byte("\n")) })
 	r.must(command{Do: "unmount", Wait: 10_000})
-	must(t, cmd.Wait())
+	must.Succeed(t, cmd.Wait())
 }
 
 func TestAbortedConnection_IsUnmounted(t *testing.T) {
@@ -120,15 +122,15 @@ func TestAbortedConnection_IsUnmounted(t *testing.T) {
 	}
 	r := start(t, 1, options{})
 	var st unix.Stat_t
-	must(t, unix.Stat(r.dir(), &st))
+	must.Succeed(t, unix.Stat(r.dir(), &st))
 	control := tempDir(t)
 	if err := unix.Mount("fusectl", control, "fusectl", 0, ""); err != nil {
 		t.Skip("no fusectl: ", err)
 	}
-	t.Cleanup(func() { must(t, unix.Unmount(control, 0)) })
+	t.Cleanup(func() { must.Succeed(t, unix.Unmount(control, 0)) })
 	abort := filepath.Join(control, itoa(unix.Minor(st.Dev)), "abort")
-	must(t, os.WriteFile(abort, []byte("1"), 0))
-	eventually(t, "the mount disappears", func() bool { return mountsAt(t, r.dir()) == 0 })
+	must.Succeed(t, os.WriteFile(abort, []byte("1"), 0))
+	must.Happen(t, waitMax, "the mount disappears", func() bool { return mountsAt(t, r.dir()) == 0 })
 }
 
 func TestReadOnlyMount_RefusesEveryChange(t *testing.T) {
@@ -157,13 +159,13 @@ func TestMountAsUser_WorksThroughFusermount(t *testing.T) {
 		t.Skip("needs fusermount3, and root to become somebody else")
 	}
 	info, err := os.Stat("/dev/fuse")
-	must(t, err)
+	must.Succeed(t, err)
 	if info.Mode()&0o006 != 0o006 {
 		t.Skip("users may not open /dev/fuse here, and ", bin, " opens it as they")
 	}
 	base := tempDir(t)
-	must(t, os.Mkdir(base+"/m", 0o755))
-	must(t, unix.Chown(base+"/m", nobody, nobody))
+	must.Succeed(t, os.Mkdir(base+"/m", 0o755))
+	must.Succeed(t, unix.Chown(base+"/m", nobody, nobody))
 	asUser := func(cmd *exec.Cmd) {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	}
@@ -173,7 +175,7 @@ func TestMountAsUser_WorksThroughFusermount(t *testing.T) {
 		t.Fatalf("%v\n%s", err, r.log)
 	}
 	// The root of the tree belongs to root, but other users can look it up.
-	must(t, asNobody(t, "stat", base+"/m"))
+	must.Succeed(t, asNobody(t, "stat", base+"/m"))
 	if _, err := tryLaunch(t, opts, asUser); err == nil || !strings.Contains(err.Error(), "already mounted") {
 		t.Errorf("mounted twice: %v", err)
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // lockWords are the commands of a child that locks a file, one in each line: "VERB TYPE START
@@ -112,11 +114,11 @@ func newLocker(t *testing.T, path string) *locker {
 	l := &locker{t: t, cmd: child("locks", path, 0), out: make(chan string, 1)}
 	var err error
 	l.in, err = l.cmd.StdinPipe()
-	must(t, err)
+	must.Succeed(t, err)
 	out, err := l.cmd.StdoutPipe()
-	must(t, err)
+	must.Succeed(t, err)
 	l.cmd.Stderr = os.Stderr
-	must(t, l.cmd.Start())
+	must.Succeed(t, l.cmd.Start())
 	go func() {
 		defer close(l.out)
 		for lines := bufio.NewScanner(out); lines.Scan(); {
@@ -138,7 +140,7 @@ func (l *locker) kill() {
 func (l *locker) tell(command string) {
 	l.t.Helper()
 	_, err := fmt.Fprintln(l.in, command)
-	must(l.t, err)
+	must.Succeed(l.t, err)
 }
 
 func (l *locker) answers(want string) {
@@ -171,5 +173,5 @@ func (l *locker) do(command, want string) {
 func (l *locker) waits(r *remote, line string, n int) {
 	l.t.Helper()
 	l.tell(line)
-	eventually(l.t, line+" waits", func() bool { return r.must(command{Do: "locks"}).Waiting == n })
+	must.Happen(l.t, waitMax, line+" waits", func() bool { return r.must(command{Do: "locks"}).Waiting == n })
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // twoMounts starts a server with two mounts of the same filesystem, and returns a path on each.
@@ -24,7 +26,7 @@ func onOneAndTwoMounts(t *testing.T, play func(t *testing.T, r *remote, a, b *lo
 	r, first, second := twoMounts(t)
 	for name, path := range map[string]string{"one mount": first, "two mounts": second} {
 		t.Run(name, func(t *testing.T) {
-			must(t, os.RemoveAll(first))
+			must.Succeed(t, os.RemoveAll(first))
 			play(t, r, newLocker(t, first), newLocker(t, path))
 		})
 	}
@@ -115,7 +117,7 @@ func TestDeathOfAHolder_FreesItsLocks(t *testing.T) {
 		a.kill()
 		b.answers("ok")
 		b.do("flock-wait w", "ok")
-		eventually(t, "nobody waits", func() bool { return r.must(command{Do: "locks"}).Waiting == 0 })
+		must.Happen(t, waitMax, "nobody waits", func() bool { return r.must(command{Do: "locks"}).Waiting == 0 })
 	})
 }
 
@@ -125,7 +127,7 @@ func TestDeathOfWhoWaits_TakesItOutOfTheLine(t *testing.T) {
 		a.do("set w 0 0", "ok")
 		b.waits(r, "wait w 0 0", 1)
 		b.kill()
-		eventually(t, "nobody waits", func() bool { return r.must(command{Do: "locks"}).Waiting == 0 })
+		must.Happen(t, waitMax, "nobody waits", func() bool { return r.must(command{Do: "locks"}).Waiting == 0 })
 		a.do("set u 0 0", "ok")
 		a.do("set w 0 0", "ok")
 		if n := r.must(command{Do: "locks"}).Held; n != 1 {
@@ -160,9 +162,9 @@ func TestSignal_EndsTheWait(t *testing.T) {
 			cmd := exec.Command(python, "-c", interrupted, r.opts.Dirs[0]+"/f", kind)
 			out := &strings.Builder{}
 			cmd.Stdout, cmd.Stderr = out, os.Stderr
-			must(t, cmd.Start())
-			eventually(t, "it waits", func() bool { return r.must(command{Do: "locks"}).Waiting == 1 })
-			must(t, cmd.Process.Signal(syscall.SIGUSR1))
+			must.Succeed(t, cmd.Start())
+			must.Happen(t, waitMax, "it waits", func() bool { return r.must(command{Do: "locks"}).Waiting == 1 })
+			must.Succeed(t, cmd.Process.Signal(syscall.SIGUSR1))
 			ended := time.AfterFunc(10*time.Second, func() { _ = cmd.Process.Kill() })
 			err := cmd.Wait()
 			if ended.Stop(); err != nil || out.String() != "ready\ninterrupted\n" {
@@ -182,9 +184,9 @@ func TestSignal_ThatRestartsTheCallIsHarmless(t *testing.T) {
 		a.do("set w 0 0", "ok")
 		b.waits(r, "wait w 0 0", 1)
 		for range 20 {
-			must(t, b.cmd.Process.Signal(syscall.SIGURG))
+			must.Succeed(t, b.cmd.Process.Signal(syscall.SIGURG))
 		}
-		eventually(t, "it waits again", func() bool { return r.must(command{Do: "locks"}).Waiting == 1 })
+		must.Happen(t, waitMax, "it waits again", func() bool { return r.must(command{Do: "locks"}).Waiting == 1 })
 		a.do("set u 0 0", "ok")
 		b.answers("ok")
 	})
@@ -198,7 +200,7 @@ func TestLostSession_MakesHandlesUseless(t *testing.T) {
 	free.do("read", "ok")
 	r.must(command{Do: "expire"})
 	b.do("wait w 0 0", "ok")
-	eventually(t, "the mount knows", func() bool { a.tell("read"); return <-a.out == "EIO" })
+	must.Happen(t, waitMax, "the mount knows", func() bool { a.tell("read"); return <-a.out == "EIO" })
 	a.do("write y", "EIO")
 	a.do("set r 0 1", "EIO")
 	free.do("write y", "EIO") // it may rely on the lock, too
@@ -214,7 +216,7 @@ func TestFailover_KeepsLocksAndWaits(t *testing.T) {
 		b.do("set r 20 10", "ok")
 		b.waits(r, "wait w 5 10", 1)
 		r.must(command{Do: "failover"})
-		eventually(t, "it waits at the next leader", func() bool { return r.must(command{Do: "locks"}).Waiting == 1 })
+		must.Happen(t, waitMax, "it waits at the next leader", func() bool { return r.must(command{Do: "locks"}).Waiting == 1 })
 		a.do("set w 20 1", "EAGAIN")
 		a.do("set u 0 10", "ok")
 		b.answers("ok")

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"dfs/test/must"
 )
 
 // overlay is a shell script that works in an overlayfs with its upper layer on the mount, as a
@@ -38,7 +40,7 @@ func TestOverlayfs_KeepsTheUpperLayerOfAContainer(t *testing.T) {
 		t.Skip("only root can mount an overlayfs")
 	}
 	known, err := os.ReadFile("/proc/filesystems")
-	must(t, err)
+	must.Succeed(t, err)
 	if !strings.Contains(string(known), "\toverlay\n") {
 		t.Skip("no overlayfs in this kernel")
 	}
@@ -46,7 +48,7 @@ func TestOverlayfs_KeepsTheUpperLayerOfAContainer(t *testing.T) {
 	for _, opts := range []string{"", ",index=on,redirect_dir=on", ",metacopy=on"} {
 		t.Run("options"+opts, func(t *testing.T) {
 			d, err := os.MkdirTemp(r.dir(), "")
-			must(t, err)
+			must.Succeed(t, err)
 			script(t, d, "unshare -m --propagation private bash -euo pipefail -c '"+strings.ReplaceAll(overlay, "'",
 				`'\''`)+"' - '"+opts+"'")
 		})

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/hanwen/go-fuse/v2/posixtest"
+
+	"dfs/test/must"
 )
 
 // wrong are tests that go-fuse's own runs skip, too.
@@ -24,7 +26,7 @@ func TestGoFusePosixSuite_Passes(t *testing.T) {
 				}
 				t.Run(name, func(t *testing.T) {
 					dir := filepath.Join(r.dir(), name)
-					must(t, os.Mkdir(dir, 0o755))
+					must.Succeed(t, os.Mkdir(dir, 0o755))
 					posixtest.All[name](t, dir)
 				})
 			}

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 func TestUnprivilegedChange_TakesSetIDBits(t *testing.T) {
@@ -21,13 +23,13 @@ func TestUnprivilegedChange_TakesSetIDBits(t *testing.T) {
 		{"open-truncate", 0o6777, 0o777},
 		{"fallocate", 0o6777, 0o777},
 	} {
-		must(t, os.WriteFile(f, []byte("program"), 0o777))
-		must(t, unix.Chmod(f, c.mode))
-		must(t, asNobody(t, c.verb, f))
+		must.Succeed(t, os.WriteFile(f, []byte("program"), 0o777))
+		must.Succeed(t, unix.Chmod(f, c.mode))
+		must.Succeed(t, asNobody(t, c.verb, f))
 		if st := lstat(t, f); st.Mode&0o7777 != c.want {
 			t.Errorf("%s: mode %o became %o, want %o", c.verb, c.mode, st.Mode&0o7777, c.want)
 		}
-		must(t, os.Remove(f))
+		must.Succeed(t, os.Remove(f))
 	}
 }
 
@@ -37,10 +39,10 @@ func TestPrivilegedChange_KeepsSetIDBits(t *testing.T) {
 		t.Skip("only root is privileged")
 	}
 	f := start(t, 1, options{Suid: true}).dir() + "/f"
-	must(t, os.WriteFile(f, []byte("program"), 0o755))
-	must(t, unix.Chmod(f, 0o6755))
+	must.Succeed(t, os.WriteFile(f, []byte("program"), 0o755))
+	must.Succeed(t, unix.Chmod(f, 0o6755))
 	for _, verb := range []string{"write", "truncate", "fallocate", "open-truncate"} {
-		must(t, childDo(verb, f))
+		must.Succeed(t, childDo(verb, f))
 		if st := lstat(t, f); st.Mode&0o7777 != 0o6755 {
 			t.Errorf("mode %o after root's %s", st.Mode&0o7777, verb)
 		}
@@ -51,24 +53,24 @@ func TestSetIDBitsSetWhileOpen_AreTakenByTheNextWrite(t *testing.T) {
 	t.Parallel()
 	r := start(t, 1, options{AllowOther: true, Suid: true})
 	f := r.dir() + "/f"
-	must(t, os.WriteFile(f, []byte("program"), 0o777))
-	must(t, unix.Chmod(f, 0o777))
+	must.Succeed(t, os.WriteFile(f, []byte("program"), 0o777))
+	must.Succeed(t, unix.Chmod(f, 0o777))
 	if os.Geteuid() != 0 {
 		t.Skip("only root can become somebody else")
 	}
 	// The child writes, waits for a line, and writes again.
 	cmd := child("write-twice", f, nobody)
 	in, err := cmd.StdinPipe()
-	must(t, err)
+	must.Succeed(t, err)
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	must.Succeed(t, err)
+	must.Succeed(t, cmd.Start())
 	_, err = out.Read(make([]byte, 1))
-	must(t, err)
-	must(t, unix.Chmod(f, 0o4777))
+	must.Succeed(t, err)
+	must.Succeed(t, unix.Chmod(f, 0o4777))
 	_, err = in.Write([]byte("\n"))
-	must(t, err)
-	must(t, cmd.Wait())
+	must.Succeed(t, err)
+	must.Succeed(t, cmd.Wait())
 	if st := lstat(t, f); st.Mode&0o7777 != 0o777 {
 		t.Errorf("mode %o after the second write", st.Mode&0o7777)
 	}
@@ -77,12 +79,12 @@ func TestSetIDBitsSetWhileOpen_AreTakenByTheNextWrite(t *testing.T) {
 func TestPermissions_AreCheckedForOthers(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{AllowOther: true}).dir()
-	must(t, os.Mkdir(d+"/private", 0o700))
-	must(t, os.WriteFile(d+"/private/f", []byte("x"), 0o644))
-	must(t, os.WriteFile(d+"/f", []byte("x"), 0o644))
-	must(t, os.Mkdir(d+"/sticky", 0o777))
-	must(t, unix.Chmod(d+"/sticky", 0o1777))
-	must(t, os.WriteFile(d+"/sticky/f", []byte("x"), 0o666))
+	must.Succeed(t, os.Mkdir(d+"/private", 0o700))
+	must.Succeed(t, os.WriteFile(d+"/private/f", []byte("x"), 0o644))
+	must.Succeed(t, os.WriteFile(d+"/f", []byte("x"), 0o644))
+	must.Succeed(t, os.Mkdir(d+"/sticky", 0o777))
+	must.Succeed(t, unix.Chmod(d+"/sticky", 0o1777))
+	must.Succeed(t, os.WriteFile(d+"/sticky/f", []byte("x"), 0o666))
 	for _, c := range []struct {
 		verb, path string
 		allowed    bool
@@ -100,15 +102,15 @@ func TestPermissions_AreCheckedForOthers(t *testing.T) {
 func TestNewFiles_BelongToTheirMaker(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{AllowOther: true}).dir()
-	must(t, unix.Chmod(d, 0o777))
-	must(t, asNobody(t, "create", d+"/f"))
+	must.Succeed(t, unix.Chmod(d, 0o777))
+	must.Succeed(t, asNobody(t, "create", d+"/f"))
 	if st := lstat(t, d+"/f"); st.Uid != nobody || st.Gid != nobody {
 		t.Errorf("%d:%d", st.Uid, st.Gid)
 	}
-	must(t, os.Mkdir(d+"/team", 0o777))
-	must(t, unix.Chown(d+"/team", 0, 77))
-	must(t, unix.Chmod(d+"/team", 0o2777))
-	must(t, asNobody(t, "create", d+"/team/f"))
+	must.Succeed(t, os.Mkdir(d+"/team", 0o777))
+	must.Succeed(t, unix.Chown(d+"/team", 0, 77))
+	must.Succeed(t, unix.Chmod(d+"/team", 0o2777))
+	must.Succeed(t, asNobody(t, "create", d+"/team/f"))
 	if st := lstat(t, d+"/team/f"); st.Uid != nobody || st.Gid != 77 {
 		t.Errorf("%d:%d in a set-gid directory of group 77", st.Uid, st.Gid)
 	}

@@ -6,34 +6,36 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 func TestFallocate_DoesEachMode(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f, err := os.Create(d + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
 	fd, data := int(f.Fd()), bytes.Repeat([]byte("x"), 100_000)
 	_, err = f.Write(data)
-	must(t, err)
+	must.Succeed(t, err)
 
-	must(t, unix.Fallocate(fd, 0, 90_000, 20_000))
+	must.Succeed(t, unix.Fallocate(fd, 0, 90_000, 20_000))
 	data = append(data, make([]byte, 10_000)...)
 	wantContent(t, d+"/f", data)
 
-	must(t, unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, 0, 1<<20))
+	must.Succeed(t, unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, 0, 1<<20))
 	wantContent(t, d+"/f", data)
 
-	must(t, unix.Fallocate(fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 1000, 50_000))
+	must.Succeed(t, unix.Fallocate(fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 1000, 50_000))
 	clear(data[1000:51_000])
 	wantContent(t, d+"/f", data)
 
-	must(t, unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE, 99_000, 20_000))
+	must.Succeed(t, unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE, 99_000, 20_000))
 	data = append(data[:99_000], make([]byte, 20_000)...)
 	wantContent(t, d+"/f", data)
 
-	must(t, unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, 60_000, 1<<20))
+	must.Succeed(t, unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, 60_000, 1<<20))
 	clear(data[60_000:])
 	wantContent(t, d+"/f", data)
 
@@ -47,20 +49,20 @@ func TestCopyFileRange_CopiesAnyBytes(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	src := noise(6, 10<<20+77)
-	must(t, os.WriteFile(d+"/src", src, 0o644))
+	must.Succeed(t, os.WriteFile(d+"/src", src, 0o644))
 	dst := noise(7, 3<<20)
-	must(t, os.WriteFile(d+"/dst", dst, 0o644))
+	must.Succeed(t, os.WriteFile(d+"/dst", dst, 0o644))
 	in, err := os.OpenFile(d+"/src", os.O_RDWR, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	defer in.Close()
 	out, err := os.OpenFile(d+"/dst", os.O_RDWR, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	defer out.Close()
 	for _, c := range []struct{ from, to, n int }{{0, 1 << 20, 5 << 20}, {12345, 54321, 67}, {10 << 20, 100, 1000},
 		{1 << 20, 9<<20 + 1, 1<<20 + 1}} {
 		from, to := int64(c.from), int64(c.to)
 		n, err := unix.CopyFileRange(int(in.Fd()), &from, int(out.Fd()), &to, c.n, 0)
-		must(t, err)
+		must.Succeed(t, err)
 		if wantN := min(c.n, len(src)-c.from); n != wantN {
 			t.Fatalf("copied %d of %+v, want %d", n, c, wantN)
 		}
@@ -85,12 +87,12 @@ func TestCopyFileRange_CopiesAnyBytes(t *testing.T) {
 func TestClone_IsRefusedByTheKernelAndCpFallsBack(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir()
-	must(t, os.WriteFile(d+"/a", []byte("x"), 0o644))
+	must.Succeed(t, os.WriteFile(d+"/a", []byte("x"), 0o644))
 	a, err := os.Open(d + "/a")
-	must(t, err)
+	must.Succeed(t, err)
 	defer a.Close()
 	b, err := os.Create(d + "/b")
-	must(t, err)
+	must.Succeed(t, err)
 	defer b.Close()
 	want(t, "FICLONE", unix.IoctlFileClone(int(b.Fd()), int(a.Fd())), unix.EOPNOTSUPP)
 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/fusefs"
+	"dfs/test/must"
 )
 
 // A page fault reads what another mount has appended, but does not refresh the file size that the
@@ -19,13 +20,13 @@ func TestKernelCache_MappingShowsNothingBeyondATruncation(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, b string) {
 		own, other := openFile(t, a+"/f", os.O_RDWR|os.O_CREATE), openFile(t, b+"/f", os.O_WRONLY)
 		_, err := own.WriteString("own")
-		must(t, err)
+		must.Succeed(t, err)
 		m := mapFile(t, own, 8, unix.PROT_READ)
 		for range rounds(20) {
 			_, err = other.WriteAt([]byte("other"), 3)
-			must(t, err)
+			must.Succeed(t, err)
 			sink = m[0]
-			if must(t, own.Truncate(3)); string(m) != "own\x00\x00\x00\x00\x00" {
+			if must.Succeed(t, own.Truncate(3)); string(m) != "own\x00\x00\x00\x00\x00" {
 				t.Fatalf("after a truncation to 3 bytes, the mapping shows %q", m)
 			}
 		}
@@ -38,15 +39,15 @@ func TestKernelCache_StoresBeforeATruncationAreKept(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, b string) {
 		own, other := openFile(t, a+"/f", os.O_RDWR|os.O_CREATE), openFile(t, b+"/f", os.O_WRONLY)
 		_, err := own.WriteString("own")
-		must(t, err)
+		must.Succeed(t, err)
 		m := mapFile(t, own, 8, unix.PROT_READ|unix.PROT_WRITE)
 		_, err = other.WriteAt([]byte("other"), 3)
-		must(t, err)
+		must.Succeed(t, err)
 		m[0] = 'O'
-		if must(t, own.Truncate(3)); !bytes.Equal(m, []byte("Own\x00\x00\x00\x00\x00")) {
+		if must.Succeed(t, own.Truncate(3)); !bytes.Equal(m, []byte("Own\x00\x00\x00\x00\x00")) {
 			t.Errorf("the mapping shows %q", m)
 		}
-		must(t, own.Sync())
+		must.Succeed(t, own.Sync())
 		wantContent(t, b+"/f", []byte("Own"))
 	})
 }
@@ -55,7 +56,7 @@ func TestKernelCache_StoresBeforeATruncationAreKept(t *testing.T) {
 // kernel returns the old size, which the mount cannot prevent (kernelcache/DESIGN.md, gap 10).
 func TestStatDuringAnExtension_IsNotBehindARead(t *testing.T) {
 	a, _ := two(t)
-	must(t, os.WriteFile(a+"/f", []byte("x"), 0o644))
+	must.Succeed(t, os.WriteFile(a+"/f", []byte("x"), 0o644))
 	f := openFile(t, a+"/f", os.O_RDWR|os.O_APPEND) // its reads bypass the page cache
 	cached := openFile(t, a+"/f", os.O_RDONLY)
 	for name, extend := range map[string]func(size int64) error{
@@ -64,7 +65,7 @@ func TestStatDuringAnExtension_IsNotBehindARead(t *testing.T) {
 	} {
 		for range rounds(1000) {
 			old, err := cached.Seek(0, io.SeekEnd) // now the mount knows that the kernel's size is right
-			must(t, err)
+			must.Succeed(t, err)
 			extended := make(chan error, 1)
 			go func() { extended <- extend(old + 1) }()
 			for over := false; !over; {
@@ -75,7 +76,7 @@ func TestStatDuringAnExtension_IsNotBehindARead(t *testing.T) {
 			}
 			var st unix.Statx_t
 			err = unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_FORCE_SYNC, unix.STATX_BASIC_STATS, &st)
-			if must(t, errors.Join(err, <-extended)); int64(st.Size) != old+1 {
+			if must.Succeed(t, errors.Join(err, <-extended)); int64(st.Size) != old+1 {
 				t.Fatalf("%s: a read has seen the size %d, and then statx reports %d", name, old+1, st.Size)
 			}
 		}
@@ -87,24 +88,24 @@ func TestStatDuringAnExtension_IsNotBehindARead(t *testing.T) {
 func TestStatDuringATruncation_SeesTheWriteOfAnotherMount(t *testing.T) {
 	r := start(t, 2, options{FlushNever: true})
 	f, err := os.Create(r.opts.Dirs[0] + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	defer f.Close()
-	must(t, os.WriteFile(r.opts.Dirs[1]+"/f", make([]byte, 48), 0o644))
+	must.Succeed(t, os.WriteFile(r.opts.Dirs[1]+"/f", make([]byte, 48), 0o644))
 	_, err = f.Write([]byte("x")) // the truncation must flush this
-	must(t, err)
+	must.Succeed(t, err)
 	inFlight := func(op fusefs.Op) bool { return r.must(command{Do: "stats"}).Stats.Ops[op].InFlight > 0 }
 	r.must(command{Do: "fault", Step: "commit"})
 	truncated, sizes := make(chan error), make(chan int64, 1)
 	go func() { truncated <- f.Truncate(40) }()
-	eventually(t, "the truncation waits", func() bool { return inFlight(fusefs.OpSetattr) })
+	must.Happen(t, waitMax, "the truncation waits", func() bool { return inFlight(fusefs.OpSetattr) })
 	go func() {
 		st := unix.Stat_t{Size: -1}
 		_ = unix.Fstat(int(f.Fd()), &st) // after an error the size is wrong
 		sizes <- st.Size
 	}()
-	eventually(t, "fstat waits or has returned", func() bool { return len(sizes) > 0 || inFlight(fusefs.OpGetattr) })
+	must.Happen(t, waitMax, "fstat waits or has returned", func() bool { return len(sizes) > 0 || inFlight(fusefs.OpGetattr) })
 	r.must(command{Do: "clear"})
-	must(t, <-truncated)
+	must.Succeed(t, <-truncated)
 	if size := <-sizes; size != 48 && size != 40 {
 		t.Errorf("the size is %d", size)
 	}

@@ -15,20 +15,24 @@ import (
 	"dfs/fs"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 func itoa[T ~uint32 | ~int](n T) string { return strconv.FormatInt(int64(n), 10) }
 
 func TestKill_EndsAProcessInAHungCall(t *testing.T) {
+	tier.Timing.Test(t)
 	for _, sig := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
 		r := start(t, 1, options{OpTimeoutMillis: 50_000})
 		r.must(command{Do: "fault", Step: "lookup"})
 		// This uses stat(1), because a Go program would handle SIGTERM in its runtime.
 		cmd := exec.Command("stat", r.dir()+"/f")
-		must(t, cmd.Start())
-		eventually(t, "the call hangs", func() bool { return r.stats().Hung > 0 })
+		must.Succeed(t, cmd.Start())
+		must.Happen(t, waitMax, "the call hangs", func() bool { return r.stats().Hung > 0 })
 		begin := time.Now()
-		must(t, cmd.Process.Signal(sig))
+		must.Succeed(t, cmd.Process.Signal(sig))
 		var exit *exec.ExitError
 		if err := cmd.Wait(); !errors.As(err, &exit) || !exit.Sys().(syscall.WaitStatus).Signaled() {
 			t.Errorf("%v: %v", sig, err)
@@ -48,9 +52,9 @@ func TestHarmlessSignal_InterruptsNothing(t *testing.T) {
 	r.must(command{Do: "fault", Step: "lookup"})
 	result := make(chan error, 1)
 	go func() { result <- unix.Mkdir(r.dir()+"/d", 0o755) }()
-	eventually(t, "the call hangs", func() bool { return r.stats().Hung > 0 })
-	must(t, signalAllThreads(syscall.SIGURG)) // among them the one that hangs
-	eventually(t, "the server hears of it", func() bool { return r.stats().Stats.Survived > 0 })
+	must.Happen(t, waitMax, "the call hangs", func() bool { return r.stats().Hung > 0 })
+	must.Succeed(t, signalAllThreads(syscall.SIGURG)) // among them the one that hangs
+	must.Happen(t, waitMax, "the server hears of it", func() bool { return r.stats().Stats.Survived > 0 })
 	r.must(command{Do: "clear"})
 	select {
 	case err := <-result:
@@ -58,7 +62,7 @@ func TestHarmlessSignal_InterruptsNothing(t *testing.T) {
 	case <-time.After(10 * time.Second):
 		t.Fatal("mkdir hangs")
 	}
-	must(t, stat(r.dir()+"/d"))
+	must.Succeed(t, stat(r.dir()+"/d"))
 }
 
 func signalAllThreads(sig syscall.Signal) error {
@@ -79,6 +83,7 @@ func signalAllThreads(sig syscall.Signal) error {
 }
 
 func TestHungCluster_FailsInBoundedTime(t *testing.T) {
+	tier.Timing.Test(t)
 	r := start(t, 1, options{OpTimeoutMillis: 500})
 	r.must(command{Do: "fault", Step: "lookup"})
 	begin := time.Now()
@@ -88,8 +93,8 @@ func TestHungCluster_FailsInBoundedTime(t *testing.T) {
 		t.Errorf("it took %v", took)
 	}
 	r.must(command{Do: "clear"})
-	must(t, unix.Stat(r.dir(), &st))
-	eventually(t, "the log tells of it", func() bool { return strings.Contains(r.log.String(), "op=lookup") })
+	must.Succeed(t, unix.Stat(r.dir(), &st))
+	must.Happen(t, waitMax, "the log tells of it", func() bool { return strings.Contains(r.log.String(), "op=lookup") })
 }
 
 func TestErrorsOfTheCluster_AreLoggedWithoutAFlood(t *testing.T) {
@@ -99,7 +104,7 @@ func TestErrorsOfTheCluster_AreLoggedWithoutAFlood(t *testing.T) {
 		want(t, "stat", unix.Stat(r.dir()+"/f", &unix.Stat_t{}), unix.EIO)
 	}
 	r.must(command{Do: "clear"})
-	eventually(t, "the log tells of it", func() bool { return strings.Contains(r.log.String(), "checksum mismatch") })
+	must.Happen(t, waitMax, "the log tells of it", func() bool { return strings.Contains(r.log.String(), "checksum mismatch") })
 	if n := strings.Count(r.log.String(), "checksum mismatch"); n > 30 {
 		t.Errorf("%d lines in the log for 200 errors", n)
 	}
@@ -124,7 +129,7 @@ func TestManyCalls_AtOnceAllEnd(t *testing.T) {
 		})
 	}
 	all.Wait()
-	eventually(t, "everything is released", func() bool { return r.stats().Stats.Files == 0 })
+	must.Happen(t, waitMax, "everything is released", func() bool { return r.stats().Stats.Files == 0 })
 	for _, o := range r.stats().Stats.Ops {
 		if o.InFlight != 0 {
 			t.Errorf("%d of %v still in flight", o.InFlight, o.Op)

@@ -6,13 +6,15 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"dfs/test/must"
 )
 
 func TestStatusFiles_AreThereButNotInTheWay(t *testing.T) {
 	t.Parallel()
 	r := start(t, 1, options{StatusFiles: true})
 	dir := r.dir()
-	must(t, os.Mkdir(filepath.Join(dir, "d"), 0o755))
+	must.Succeed(t, os.Mkdir(filepath.Join(dir, "d"), 0o755))
 	script(t, dir, `
 [ "$(ls -A)" = d ]
 [ "$(cat .dfs/hello)" = "hello, world" ]

@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/fusefs"
+	"dfs/test/must"
 )
 
 func syncfs(dir string) error {
@@ -28,10 +29,10 @@ func TestSync_ReturnsOnlyWhenClosedFilesAreCommitted(t *testing.T) {
 		ways["syncfs"] = syncfs
 	}
 	for name, sync := range ways {
-		must(t, os.WriteFile(a+"/"+name, noise(1, 100<<10), 0o644))
-		must(t, sync(a))
+		must.Succeed(t, os.WriteFile(a+"/"+name, noise(1, 100<<10), 0o644))
+		must.Succeed(t, sync(a))
 		r.must(command{Do: "expire"})
-		eventually(t, "the mounts have new sessions", func() bool { return stat(a+"/"+name) == nil && stat(b+"/"+name) == nil })
+		must.Happen(t, waitMax, "the mounts have new sessions", func() bool { return stat(a+"/"+name) == nil && stat(b+"/"+name) == nil })
 		wantContent(t, b+"/"+name, noise(1, 100<<10))
 	}
 }
@@ -42,10 +43,10 @@ func TestUmount_ReturnsOnlyWhenClosedFilesAreCommitted(t *testing.T) {
 	}
 	r := start(t, 2, options{FlushNever: true, BlockDevice: true})
 	a, b := r.opts.Dirs[0], r.opts.Dirs[1]
-	must(t, os.WriteFile(a+"/f", noise(1, 100<<10), 0o644))
-	must(t, unix.Unmount(a, 0))
+	must.Succeed(t, os.WriteFile(a+"/f", noise(1, 100<<10), 0o644))
+	must.Succeed(t, unix.Unmount(a, 0))
 	r.must(command{Do: "expire"})
-	eventually(t, "the other mount has the file", func() bool { return stat(b+"/f") == nil })
+	must.Happen(t, waitMax, "the other mount has the file", func() bool { return stat(b+"/f") == nil })
 	wantContent(t, b+"/f", noise(1, 100<<10))
 }
 
@@ -53,23 +54,23 @@ func TestLostFiles_AreToldByName(t *testing.T) {
 	r := start(t, 1, options{StatusFiles: true, FlushNever: true})
 	dir := r.dir()
 	for _, d := range []string{"/new", "/changed", "/untouched"} {
-		must(t, errors.Join(os.Mkdir(dir+d, 0o755), os.WriteFile(dir+d+"/old", []byte("old"), 0o644)))
+		must.Succeed(t, errors.Join(os.Mkdir(dir+d, 0o755), os.WriteFile(dir+d+"/old", []byte("old"), 0o644)))
 	}
-	must(t, fusefs.Sync(dir))
-	must(t, os.WriteFile(dir+"/new/thesis", []byte("lost"), 0o644))
+	must.Succeed(t, fusefs.Sync(dir))
+	must.Succeed(t, os.WriteFile(dir+"/new/thesis", []byte("lost"), 0o644))
 	log := openFile(t, dir+"/changed/old", os.O_WRONLY|os.O_APPEND)
 	_, err := log.WriteString("lost")
-	must(t, errors.Join(err, log.Close()))
+	must.Succeed(t, errors.Join(err, log.Close()))
 	r.must(command{Do: "expire"})
 
 	for _, path := range []string{"/new/thesis", "/changed/old"} {
-		eventually(t, "status and log name "+path, func() bool {
+		must.Happen(t, waitMax, "status and log name "+path, func() bool {
 			status, _ := os.ReadFile(dir + "/" + fs.StatusDir + "/status")
 			return strings.Contains(string(status), `"`+path+`"`) && strings.Contains(r.log.String(), "path="+path)
 		})
 	}
 	// The new name is lost separately from the data.
-	eventually(t, "the log names the directory", func() bool { return strings.Contains(r.log.String(), "path=/new/ ") })
+	must.Happen(t, waitMax, "the log names the directory", func() bool { return strings.Contains(r.log.String(), "path=/new/ ") })
 	want(t, "the next change of the job that has lost work", os.Mkdir(dir+"/next", 0o755), unix.EIO)
 	for d, errno := range map[string]unix.Errno{"/new": unix.EIO, "/changed": unix.EIO, "/untouched": 0} {
 		f := openFile(t, dir+d, os.O_RDONLY)
@@ -79,5 +80,5 @@ func TestLostFiles_AreToldByName(t *testing.T) {
 	if err := fusefs.Sync(dir); !errors.Is(err, fusefs.ErrUncommitted) {
 		t.Errorf("sync after the loss: %v", err)
 	}
-	must(t, fusefs.Sync(dir))
+	must.Succeed(t, fusefs.Sync(dir))
 }

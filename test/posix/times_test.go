@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // stamps are the times of an inode.
@@ -40,8 +42,8 @@ func TestEveryCall_UpdatesTheTimesThatItShould(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{}).dir() + "/d"
 	f := d + "/f"
-	must(t, os.Mkdir(d, 0o755))
-	must(t, os.WriteFile(f, []byte("data"), 0o644))
+	must.Succeed(t, os.Mkdir(d, 0o755))
+	must.Succeed(t, os.WriteFile(f, []byte("data"), 0o644))
 	for _, c := range []struct {
 		name     string
 		do       func() error
@@ -91,7 +93,7 @@ func TestEveryCall_UpdatesTheTimesThatItShould(t *testing.T) {
 		{"a lookup that fails", func() error { os.Remove(d + "/nothing"); return nil }, "", ""},
 	} {
 		file, in := stampsOf(t, f), stampsOf(t, d)
-		must(t, c.do())
+		must.Succeed(t, c.do())
 		if got := stampsOf(t, f).since(file); got != c.file {
 			t.Errorf("%s: of the file %q have changed, want %q", c.name, got, c.file)
 		}
@@ -104,7 +106,7 @@ func TestEveryCall_UpdatesTheTimesThatItShould(t *testing.T) {
 // later waits until the second mount sees the given atime of a path. An older lease may delay this.
 func (r *remote) later(t *testing.T, path string, want unix.Timespec) {
 	t.Helper()
-	eventually(t, "the other mount sees the atime", func() bool {
+	must.Happen(t, waitMax, "the other mount sees the atime", func() bool {
 		r.must(command{Do: "remount", Mount: 1, Wait: 5000})
 		return stampsOf(t, path).a == want
 	})
@@ -114,16 +116,16 @@ func TestRead_SetsAtimeAsRelatimeDoes(t *testing.T) {
 	t.Parallel()
 	r := start(t, 2, options{})
 	f, other := r.dir()+"/f", r.opts.Dirs[1]+"/f"
-	must(t, os.WriteFile(f, make([]byte, 3<<20), 0o644)) // its pages stay in the kernel
+	must.Succeed(t, os.WriteFile(f, make([]byte, 3<<20), 0o644)) // its pages stay in the kernel
 	read := func(flags int) string {
 		was := stampsOf(t, f)
 		fd, err := unix.Open(f, unix.O_RDONLY|flags|unix.O_CLOEXEC, 0)
-		must(t, err)
+		must.Succeed(t, err)
 		defer unix.Close(fd)
 		var st unix.Stat_t
-		must(t, unix.Fstat(fd, &st))
+		must.Succeed(t, unix.Fstat(fd, &st))
 		_, err = unix.Pread(fd, make([]byte, 4096), 1<<20)
-		must(t, err)
+		must.Succeed(t, err)
 		return stampsOf(t, f).since(was)
 	}
 	for _, c := range []struct {
@@ -145,9 +147,9 @@ func TestRead_SetsAtimeAsRelatimeDoes(t *testing.T) {
 			t.Errorf("%s: %q have changed, want %q", c.name, got, c.want)
 		}
 		r.later(t, other, stampsOf(t, f).a)
-		must(t, c.after())
+		must.Succeed(t, c.after())
 	}
-	must(t, os.Chtimes(f, time.Unix(1e9, 0), time.Unix(1e9, 0)))
+	must.Succeed(t, os.Chtimes(f, time.Unix(1e9, 0), time.Unix(1e9, 0)))
 	if st := stampsOf(t, other); st.a.Sec != 1e9 {
 		t.Errorf("utimes after a read: %v", st.a)
 	}
@@ -157,9 +159,9 @@ func TestRead_SetsAtimeAsRelatimeDoes(t *testing.T) {
 func TestAtime_ReadJustBeforeUnmountingIsKept(t *testing.T) {
 	t.Parallel()
 	r := start(t, 2, options{})
-	must(t, os.WriteFile(r.dir()+"/f", []byte("x"), 0o644))
+	must.Succeed(t, os.WriteFile(r.dir()+"/f", []byte("x"), 0o644))
 	_, err := os.ReadFile(r.dir() + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	want := stampsOf(t, r.dir()+"/f").a
 	r.must(command{Do: "remount", Wait: 5000})
 	if got := stampsOf(t, r.opts.Dirs[1]+"/f").a; got != want {
@@ -170,17 +172,17 @@ func TestAtime_ReadJustBeforeUnmountingIsKept(t *testing.T) {
 func TestNoatime_RecordsNoReads(t *testing.T) {
 	t.Parallel()
 	d := start(t, 1, options{NoAtime: true}).dir()
-	must(t, os.WriteFile(d+"/f", []byte("x"), 0o644))
+	must.Succeed(t, os.WriteFile(d+"/f", []byte("x"), 0o644))
 	file, dir := stampsOf(t, d+"/f"), stampsOf(t, d)
 	_, err := os.ReadFile(d + "/f")
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = os.ReadDir(d)
-	must(t, err)
+	must.Succeed(t, err)
 	if stampsOf(t, d+"/f") != file || stampsOf(t, d) != dir {
 		t.Error("an atime has changed")
 	}
 	info, err := os.ReadFile("/proc/self/mountinfo")
-	must(t, err)
+	must.Succeed(t, err)
 	for line := range strings.Lines(string(info)) {
 		if strings.Contains(line, " "+d+" ") && !strings.Contains(line, "noatime") {
 			t.Errorf("the mount says %s", line)
@@ -194,14 +196,14 @@ func TestAtimeSetBackAfterAReadStays(t *testing.T) {
 	t.Parallel()
 	r := start(t, 2, options{})
 	f := r.dir() + "/f"
-	must(t, os.WriteFile(f, []byte("x"), 0o644))
+	must.Succeed(t, os.WriteFile(f, []byte("x"), 0o644))
 	o, err := os.Open(f)
-	must(t, err)
+	must.Succeed(t, err)
 	was := stampsOf(t, f)
 	_, err = io.ReadAll(o)
-	must(t, err)
-	must(t, o.Close())
-	must(t, unix.UtimesNanoAt(unix.AT_FDCWD, f, []unix.Timespec{was.a, {Nsec: unix.UTIME_OMIT}}, 0))
+	must.Succeed(t, err)
+	must.Succeed(t, o.Close())
+	must.Succeed(t, unix.UtimesNanoAt(unix.AT_FDCWD, f, []unix.Timespec{was.a, {Nsec: unix.UTIME_OMIT}}, 0))
 	r.must(command{Do: "remount", Wait: 5000}) // which tells all reads that are not told yet
 	if got := stampsOf(t, r.opts.Dirs[1]+"/f"); got.a != was.a || got.m != was.m {
 		t.Errorf("%v, want %v", got, was)

@@ -1,31 +1,47 @@
 package main
 
 import (
+	"errors"
 	"path/filepath"
 	"testing"
 
+	"dfs/test/must"
 	"dfs/test/sim/internal/plan"
 	"dfs/test/sim/internal/runner"
 	"dfs/test/sim/internal/world"
+	"dfs/test/tier"
 )
 
-func TestSimulation(t *testing.T) {
+func build(t *testing.T) *runner.Program {
 	program, err := runner.Build(t.TempDir(), "")
-	if err != nil {
-		t.Fatal(err)
+	if errors.Is(err, runner.ErrNoToolchain) {
+		t.Skip(err)
 	}
+	must.Succeed(t, err)
+	return program
+}
+
+func TestSimulation_PassesItsFirstSeeds(t *testing.T) { runSeeds(t, build(t), 50) }
+
+func TestSimulation(t *testing.T) {
+	tier.Slow.Test(t)
+	program := build(t)
 	t.Run("FixedSeedsPassAndReachEverything", func(t *testing.T) { testFixedSeeds(t, program) })
 	t.Run("OneSeedGivesTheSameSteps", func(t *testing.T) { testRepetition(t, program) })
 	t.Run("PlansThatHaveFoundFaultsPass", func(t *testing.T) { testPlans(t, program) })
 }
 
-func testFixedSeeds(t *testing.T, program *runner.Program) {
-	s := program.Search(1, func(s *runner.Summary) bool { return s.Seeds < 400 })
+func runSeeds(t *testing.T, program *runner.Program, seeds int) *runner.Summary {
+	s := program.Search(1, func(s *runner.Summary) bool { return s.Seeds < seeds })
 	t.Log(s)
 	for seed, failure := range s.Failures {
 		t.Errorf("make sim SEED=%d: %s", seed, failure)
 	}
-	if missed := s.Unreached(); len(missed) > 0 {
+	return s
+}
+
+func testFixedSeeds(t *testing.T, program *runner.Program) {
+	if missed := runSeeds(t, program, 400).Unreached(); len(missed) > 0 {
 		t.Errorf("never reached: %q", missed)
 	}
 }

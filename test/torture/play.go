@@ -3,8 +3,9 @@ package torture
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
+
+	"dfs/test/dice"
 )
 
 // Injection is a fault that Play injects. Without Begin there is none.
@@ -99,7 +100,7 @@ func (p *play) inject(fault Injection) {
 // for one more phase.
 func (p *play) restart(fault Injection) {
 	first := p.start(during, everybody)
-	time.Sleep(rand.N(headStart))
+	time.Sleep(dice.N(headStart))
 	p.round.Fault.From = now()
 	fault.Begin()
 	p.round.Fault.To = now()

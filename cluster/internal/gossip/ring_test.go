@@ -15,6 +15,8 @@ import (
 	"dfs/cluster/internal/endpoint"
 	"dfs/cluster/internal/rpc"
 	"dfs/fs"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 func ringConfig(t *testing.T, id string, join ...string) RingConfig {
@@ -74,7 +76,7 @@ func TestRing_FindsMembersThatStartLater(t *testing.T) {
 	}
 	cfg.Applied = func() uint64 { return 77 }
 	b := openRing(t, cfg)
-	clustertest.Eventually(t, 10*time.Second, "both see both", func() bool {
+	must.Happen(t, 10*time.Second, "both see both", func() bool {
 		return seesAlive(a, "a", "b") && seesAlive(b, "a", "b")
 	})
 	got := member(a, "b")
@@ -93,22 +95,23 @@ func TestRing_SpreadsNewLoads(t *testing.T) {
 	cfg := ringConfig(t, "b", a.Gossip())
 	cfg.Load = func() fs.Load { return fs.Load{InFlight: busy.Load()} }
 	openRing(t, cfg)
-	clustertest.Eventually(t, 5*time.Second, "b is seen", func() bool { return seesAlive(a, "a", "b") })
+	must.Happen(t, 5*time.Second, "b is seen", func() bool { return seesAlive(a, "a", "b") })
 	busy.Store(9)
-	clustertest.Eventually(t, 4*time.Second, "b's load is seen", func() bool { return member(a, "b").Load.InFlight == 9 })
+	must.Happen(t, 4*time.Second, "b's load is seen", func() bool { return member(a, "b").Load.InFlight == 9 })
 }
 
 func TestRing_DetectsACrashedNodeAndItsReturn(t *testing.T) {
+	tier.Timing.Test(t)
 	a := openRing(t, ringConfig(t, "a"))
 	b := openRing(t, ringConfig(t, "b", a.Gossip()))
 	c := openRing(t, ringConfig(t, "c", a.Gossip()))
-	clustertest.Eventually(t, 10*time.Second, "all see all", func() bool {
+	must.Happen(t, 10*time.Second, "all see all", func() bool {
 		return seesAlive(a, "a", "b", "c") && seesAlive(b, "a", "b", "c") && seesAlive(c, "a", "b", "c")
 	})
 	changed := a.Changed()
 	start := time.Now()
 	crash(t, c)
-	clustertest.Eventually(t, 10*time.Second, "a and b declare c dead", func() bool {
+	must.Happen(t, 10*time.Second, "a and b declare c dead", func() bool {
 		return member(a, "c").State == fs.NodeDead && member(b, "c").State == fs.NodeDead
 	})
 	t.Logf("c was declared dead after %v", time.Since(start))
@@ -121,15 +124,16 @@ func TestRing_DetectsACrashedNodeAndItsReturn(t *testing.T) {
 		t.Error("Changed has not signalled the death of c")
 	}
 	openRing(t, ringConfig(t, "c", b.Gossip())) // on another port
-	clustertest.Eventually(t, 10*time.Second, "c is alive again", func() bool {
+	must.Happen(t, 10*time.Second, "c is alive again", func() bool {
 		return member(a, "c").State == fs.NodeAlive && member(b, "c").State == fs.NodeAlive
 	})
 }
 
 func TestRing_CloseTellsTheOthers(t *testing.T) {
+	tier.Timing.Test(t)
 	a := openRing(t, ringConfig(t, "a"))
 	b := openRing(t, ringConfig(t, "b", a.Gossip()))
-	clustertest.Eventually(t, 10*time.Second, "a sees b", func() bool { return seesAlive(a, "a", "b") && seesAlive(b, "a", "b") })
+	must.Happen(t, 10*time.Second, "a sees b", func() bool { return seesAlive(a, "a", "b") && seesAlive(b, "a", "b") })
 	start := time.Now()
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
@@ -137,12 +141,13 @@ func TestRing_CloseTellsTheOthers(t *testing.T) {
 	if took := time.Since(start); took > 3*time.Second {
 		t.Errorf("Close took %v", took)
 	}
-	clustertest.Eventually(t, 3*time.Second, "a knows that b has left", func() bool {
+	must.Happen(t, 3*time.Second, "a knows that b has left", func() bool {
 		return member(a, "b").State == fs.NodeLeft
 	})
 }
 
 func TestRing_BreaksConnectionsToDeadNodes(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	// It stays open, as if b hung while its kernel still responds.
 	tr, err := rpc.Listen(t.Context(), rpc.Config{Listen: "127.0.0.1:0"})
@@ -156,7 +161,7 @@ func TestRing_BreaksConnectionsToDeadNodes(t *testing.T) {
 	cfg = ringConfig(t, "b", a.Gossip())
 	cfg.Addr = tr.Addr()
 	b := openRing(t, cfg)
-	clustertest.Eventually(t, 10*time.Second, "a sees b", func() bool { return seesAlive(a, "a", "b") })
+	must.Happen(t, 10*time.Second, "a sees b", func() bool { return seesAlive(a, "a", "b") })
 	conn, err := rpc.RaftLayer[string](tr).Dial(tr.Addr(), 0)
 	if err != nil {
 		t.Fatal(err)
@@ -214,7 +219,7 @@ func TestRing_RefusesNodesOfAnotherCluster(t *testing.T) {
 		}
 		return false
 	}
-	clustertest.Eventually(t, 10*time.Second, "both have refused the other", func() bool {
+	must.Happen(t, 10*time.Second, "both have refused the other", func() bool {
 		return rejected(a, "b") && rejected(b, "a")
 	})
 	if !seesAlive(a, "a") || !seesAlive(b, "b") {
@@ -236,7 +241,7 @@ func TestRing_ANodeWithoutAClusterStaysWithTheFirstThatItMeets(t *testing.T) {
 	cfg.Cluster = "two"
 	b := openRing(t, cfg)
 	c := openRing(t, ringConfig(t, "c", a.Gossip()))
-	clustertest.Eventually(t, 10*time.Second, "c has met a", func() bool {
+	must.Happen(t, 10*time.Second, "c has met a", func() bool {
 		return seesAlive(a, "a", "c") && seesAlive(c, "a", "c")
 	})
 	if _, err := c.list.Join([]string{b.Gossip()}); err == nil {
@@ -253,11 +258,11 @@ func TestRing_ANodeWithoutAClusterStaysWithTheFirstThatItMeets(t *testing.T) {
 func TestRing_SetClusterIsFinalAndReported(t *testing.T) {
 	a := openRing(t, ringConfig(t, "a"))
 	b := openRing(t, ringConfig(t, "b", a.Gossip()))
-	clustertest.Eventually(t, 10*time.Second, "they meet", func() bool { return seesAlive(b, "a", "b") })
+	must.Happen(t, 10*time.Second, "they meet", func() bool { return seesAlive(b, "a", "b") })
 	if err := a.SetCluster("one"); err != nil {
 		t.Fatal(err)
 	}
-	clustertest.Eventually(t, 3*time.Second, "b has seen the cluster", func() bool {
+	must.Happen(t, 3*time.Second, "b has seen the cluster", func() bool {
 		return b.SeenCluster() == "one" && member(b, "a").Cluster == "one"
 	})
 	if err := a.SetCluster("one"); err != nil {
@@ -271,9 +276,9 @@ func TestRing_SetClusterIsFinalAndReported(t *testing.T) {
 func TestRing_ReportsTwoMachinesWithOneID(t *testing.T) {
 	a := openRing(t, ringConfig(t, "a"))
 	openRing(t, ringConfig(t, "b", a.Gossip()))
-	clustertest.Eventually(t, 10*time.Second, "a sees b", func() bool { return seesAlive(a, "a", "b") })
+	must.Happen(t, 10*time.Second, "a sees b", func() bool { return seesAlive(a, "a", "b") })
 	openRing(t, ringConfig(t, "b", a.Gossip()))
-	clustertest.Eventually(t, 10*time.Second, "a reports the second machine", func() bool {
+	must.Happen(t, 10*time.Second, "a reports the second machine", func() bool {
 		return slices.ContainsFunc(a.Rejected(), func(r Rejection) bool {
 			return r.Node == "b" && errors.Is(r.Reason, fs.ErrExist)
 		})
@@ -299,8 +304,8 @@ func TestRing_RefusesNodesWithoutTheKey(t *testing.T) {
 		t.Error("d joined with another key")
 	}
 	const reason = "gossip.key must be the same on all nodes"
-	clustertest.Eventually(t, 5*time.Second, reason, func() bool { return log.Contains(reason) })
-	clustertest.Eventually(t, 10*time.Second, "a and b, which have the key, see each other", func() bool {
+	must.Happen(t, 5*time.Second, reason, func() bool { return log.Contains(reason) })
+	must.Happen(t, 10*time.Second, "a and b, which have the key, see each other", func() bool {
 		return seesAlive(a, "a", "b") && seesAlive(b, "a", "b")
 	})
 }
@@ -352,6 +357,7 @@ func TestRing_RefusesPlaintextBeyondLoopback(t *testing.T) {
 
 // The other node answers probes, because they contain only the name.
 func TestRing_MemberIsDeadIfANodeOfAnotherClusterHasItsNameAndAddress(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	open := func(id, cluster, listen string, join ...string) *Ring {
 		cfg := ringConfig(t, id, join...)
@@ -360,12 +366,12 @@ func TestRing_MemberIsDeadIfANodeOfAnotherClusterHasItsNameAndAddress(t *testing
 	}
 	a := open("a", "one", "127.0.0.1:0")
 	b := open("b", "one", "127.0.0.1:0", a.Gossip())
-	clustertest.Eventually(t, 10*time.Second, "a sees b", func() bool { return seesAlive(a, "a", "b") })
+	must.Happen(t, 10*time.Second, "a sees b", func() bool { return seesAlive(a, "a", "b") })
 	crash(t, b)
 	open("b", "two", b.Gossip())
-	clustertest.Eventually(t, 30*time.Second, "b is dead", func() bool { return member(a, "b").State == fs.NodeDead })
+	must.Happen(t, 30*time.Second, "b is dead", func() bool { return member(a, "b").State == fs.NodeDead })
 	moved := open("b", "one", "127.0.0.1:0", a.Gossip())
-	clustertest.Eventually(t, 30*time.Second, "b is alive at its new address", func() bool {
+	must.Happen(t, 30*time.Second, "b is alive at its new address", func() bool {
 		m := member(a, "b")
 		return m.State == fs.NodeAlive && m.Gossip == moved.Gossip()
 	})

@@ -20,6 +20,7 @@ import (
 
 	"dfs/cluster/internal/clustertest"
 	"dfs/cluster/internal/endpoint"
+	"dfs/test/must"
 )
 
 // A gossip peer can neither send more than gossipStreamMax bytes on a stream, nor open more than
@@ -50,14 +51,14 @@ func TestGossip_LimitsStreams(t *testing.T) {
 	if grown := clustertest.Heap() - before; grown > 32<<20 {
 		t.Errorf("the heap has grown by %d MiB", grown>>20)
 	}
-	clustertest.Eventually(t, 5*time.Second, "the reason is logged", func() bool {
+	must.Happen(t, 5*time.Second, "the reason is logged", func() bool {
 		return log.Contains("a gossip stream has more than")
 	})
 	var idle []net.Conn
 	for range gossipStreamsMax + 1 {
 		idle = append(idle, clustertest.RawDial(t, ring.Gossip()))
 	}
-	clustertest.Eventually(t, 5*time.Second, "the last stream is refused", func() bool {
+	must.Happen(t, 5*time.Second, "the last stream is refused", func() bool {
 		return log.Contains("refused: 32 streams are open")
 	})
 	clustertest.AwaitClose(t, idle[gossipStreamsMax], 2*time.Second)
@@ -84,7 +85,7 @@ func TestGossip_ShutsDownWhileStreamsArrive(t *testing.T) {
 	for range 3 {
 		late = append(late, clustertest.RawDial(t, addr))
 	}
-	clustertest.Eventually(t, 5*time.Second, "forwardStreams has received one", func() bool { return len(g.slots) == 1 })
+	must.Happen(t, 5*time.Second, "forwardStreams has received one", func() bool { return len(g.slots) == 1 })
 	done := make(chan error, 1)
 	go func() { done <- errors.Join(g.Shutdown(), g.Shutdown()) }()
 	select {

@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"dfs/cluster/internal/clustertest"
+	"dfs/test/tier"
 )
 
 func TestHTTP_LimitsConnectionsAndHeaders(t *testing.T) {
+	tier.Slow.Test(t)
 	log := &clustertest.LogBuffer{}
 	ln, err := Listen(t.Context(), "127.0.0.1:0", false, nil, "--http", log.Logger())
 	if err != nil {

@@ -25,6 +25,7 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cluster/rpcerr"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 const (
@@ -129,7 +130,7 @@ func (h *testServer) mustServe(t *testing.T) {
 func (h *testServer) mustLog(t *testing.T, parts ...string) {
 	t.Helper()
 	for _, p := range parts {
-		clustertest.Eventually(t, 2*time.Second, "the log says "+p, func() bool { return h.log.Contains(p) })
+		must.Happen(t, 2*time.Second, "the log says "+p, func() bool { return h.log.Contains(p) })
 	}
 }
 
@@ -215,7 +216,7 @@ func TestThousandBlobsAtOnce_WaitInTheClient(t *testing.T) {
 		}()
 	}
 	most := int32(budgets[blobRequests].peer / (4 << 20))
-	clustertest.Eventually(t, 30*time.Second, "some are being staged", func() bool { return h.staged.Load() >= most-1 })
+	must.Happen(t, 30*time.Second, "some are being staged", func() bool { return h.staged.Load() >= most-1 })
 	bad.await(30*time.Second, "the windows of all others are used up", func() bool {
 		full := 0
 		for _, w := range bad.windows {
@@ -236,7 +237,7 @@ func TestThousandBlobsAtOnce_WaitInTheClient(t *testing.T) {
 	}
 	h.mustServe(t)
 	close(h.disk)
-	clustertest.Eventually(t, 30*time.Second, "the others are staged, too", func() bool { return h.staged.Load() >= 4*most })
+	must.Happen(t, 30*time.Second, "the others are staged, too", func() bool { return h.staged.Load() >= 4*most })
 }
 
 func TestTenThousandStreams_AreRefused(t *testing.T) {
@@ -259,7 +260,7 @@ func TestTenThousandStreams_AreRefused(t *testing.T) {
 		}
 		return n
 	}
-	clustertest.Eventually(t, 30*time.Second, "all calls beyond the limit are refused", func() bool {
+	must.Happen(t, 30*time.Second, "all calls beyond the limit are refused", func() bool {
 		return ended() >= 10000-callsMax
 	})
 	h.mustLog(t, fmt.Sprintf("the peer has more than %d calls", callsMax), `from="mount bad"`)
@@ -289,7 +290,7 @@ func TestPeerUsage_IsReturnedWhenCallsEnd(t *testing.T) {
 	bad := newBadClient(t, d, h.tr.Addr())
 	bad.send(bad.open(stageMethod), message(4<<20, nil))
 	endpoint.Drop(bad.conn)
-	clustertest.Eventually(t, 5*time.Second, "no call is in progress", func() bool {
+	must.Happen(t, 5*time.Second, "no call is in progress", func() bool {
 		h.tr.mux.peers.mu.Lock()
 		defer h.tr.mux.peers.mu.Unlock()
 		usage := h.tr.mux.peers.byPeer[peerKey{"mount m", "127.0.0.1"}]
@@ -301,7 +302,7 @@ func TestPeerUsage_IsReturnedWhenCallsEnd(t *testing.T) {
 		return true
 	})
 	for c, s := range h.server.admission.total {
-		clustertest.Eventually(t, 5*time.Second, fmt.Sprintf("all memory of class %d is returned", c), func() bool {
+		must.Happen(t, 5*time.Second, fmt.Sprintf("all memory of class %d is returned", c), func() bool {
 			return s.TryAcquire(budgets[c].all)
 		})
 	}

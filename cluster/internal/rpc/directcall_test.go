@@ -20,6 +20,7 @@ import (
 	"dfs/cluster/directcall"
 	"dfs/cluster/internal/clustertest"
 	"dfs/cluster/pki"
+	"dfs/test/must"
 )
 
 var errUsesGRPC = errors.New("the call was passed on to gRPC")
@@ -55,7 +56,7 @@ func callDirectly(t *testing.T, d *Dialer, addr, method string, request []byte) 
 	}
 	direct := d.directClient(addr)
 	out := new(wrapperspb.BytesValue)
-	clustertest.Eventually(t, 20*time.Second, "a connection for direct calls", func() bool {
+	must.Happen(t, 20*time.Second, "a connection for direct calls", func() bool {
 		var made bool
 		made, err = tryDirectly(clustertest.Context(t, 20*time.Second), direct, method, wrapperspb.Bytes(request), out)
 		return made
@@ -134,13 +135,13 @@ func TestUnreadReplyToADirectCall_EndsItsConnection(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		clustertest.Eventually(t, 20*time.Second, "a direct call", func() bool {
+		must.Happen(t, 20*time.Second, "a direct call", func() bool {
 			made, _ := tryDirectly(t.Context(), bad, getMethod, new(wrapperspb.BytesValue), new(wrapperspb.BytesValue))
 			return made
 		})
 	}()
 	h.mustLog(t, "the peer did not read a reply in time", "method="+getMethod, `from="mount bad"`)
-	clustertest.Eventually(t, 5*time.Second, "the memory is returned", func() bool {
+	must.Happen(t, 5*time.Second, "the memory is returned", func() bool {
 		return h.server.admission.total[blobReplies].TryAcquire(budgets[blobReplies].all)
 	})
 	close(end)

@@ -22,6 +22,8 @@ import (
 	"dfs/cluster/internal/httpserver"
 	"dfs/cluster/pki"
 	"dfs/fs"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 // enrolNode starts a listener that decides about enrolments with decide, and returns a token for
@@ -85,7 +87,7 @@ func TestEnrol_RefusalsLookTheSameAndTheLogSaysWhy(t *testing.T) {
 			t.Errorf("%v: %v", reason, err)
 		}
 		replies[err.Error()] = true
-		clustertest.Eventually(t, 2*time.Second, reason.Error(), func() bool { return log.Contains(reason.Error()) })
+		must.Happen(t, 2*time.Second, reason.Error(), func() bool { return log.Contains(reason.Error()) })
 	}
 	if len(replies) != 1 || strings.Contains(fmt.Sprint(replies), "secret") {
 		t.Errorf("the errors differ or reveal the reason: %v", replies)
@@ -116,7 +118,7 @@ func TestEnrol_GivesAccessToNoOtherProtocol(t *testing.T) {
 		if rest, err := io.ReadAll(conn); len(rest) > 0 || err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("%s: after the reply came %q, %v", p, rest, err)
 		}
-		clustertest.Eventually(t, 2*time.Second, "the log says why", func() bool {
+		must.Happen(t, 2*time.Second, "the log says why", func() bool {
 			return log.Contains(fmt.Sprintf("asks for %s without a certificate", p))
 		})
 	}
@@ -185,6 +187,7 @@ func TestEnrol_SendsNoSecretToAnotherCluster(t *testing.T) {
 }
 
 func TestEnrol_EndsMalformedAndSlowRequests(t *testing.T) {
+	tier.Timing.Test(t)
 	t.Parallel()
 	log := &clustertest.LogBuffer{}
 	tr, token := enrolNode(t, log, func(context.Context, *EnrolRequest) (*pki.Grant, error) {
@@ -208,7 +211,7 @@ func TestEnrol_EndsMalformedAndSlowRequests(t *testing.T) {
 		if rest, _ := io.ReadAll(conn); len(rest) > 0 || time.Since(start) > 2*preambleTimeout {
 			t.Errorf("%s: the connection ended after %s, with %q", name, time.Since(start), rest)
 		}
-		clustertest.Eventually(t, 2*time.Second, name, func() bool { return log.Contains(c.log) })
+		must.Happen(t, 2*time.Second, name, func() bool { return log.Contains(c.log) })
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"dfs/cluster/internal/clustertest"
 	"dfs/cluster/internal/endpoint"
+	"dfs/test/must"
 )
 
 // badClient is a gRPC client with a valid certificate that tries to use up the server's memory. It
@@ -158,7 +159,7 @@ func (r *badClient) finish(id uint32) {
 // await waits until ok returns true. ok may read the client's fields.
 func (r *badClient) await(limit time.Duration, what string, ok func() bool) {
 	r.t.Helper()
-	clustertest.Eventually(r.t, limit, what, func() bool {
+	must.Happen(r.t, limit, what, func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return ok()

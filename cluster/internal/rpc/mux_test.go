@@ -12,6 +12,8 @@ import (
 	"dfs/cluster/internal/clustertest"
 	"dfs/cluster/internal/endpoint"
 	"dfs/fs"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 func TestMux_ClosesInvalidConnectionsAndLogsWhy(t *testing.T) {
@@ -32,12 +34,13 @@ func TestMux_ClosesInvalidConnectionsAndLogsWhy(t *testing.T) {
 				t.Fatal(err) // ENOTCONN: the other side has already closed the connection
 			}
 			clustertest.AwaitClose(t, conn, preambleTimeout-time.Second)
-			clustertest.Eventually(t, time.Second, c.reason, func() bool { return log.Contains(c.reason) })
+			must.Happen(t, time.Second, c.reason, func() bool { return log.Contains(c.reason) })
 		})
 	}
 }
 
 func TestMux_ClosesSlowHandshakesAtTheDeadline(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	tr := listen(t, Config{})
 	conn := clustertest.RawDial(t, tr.Addr())
@@ -70,7 +73,7 @@ func TestMux_LimitsPendingConnectionsAndRecovers(t *testing.T) {
 	for range pendingMax {
 		idle = append(idle, clustertest.RawDial(t, tr.Addr()))
 	}
-	clustertest.Eventually(t, time.Second, "all connections are pending", func() bool {
+	must.Happen(t, time.Second, "all connections are pending", func() bool {
 		tr.mux.mu.Lock()
 		defer tr.mux.mu.Unlock()
 		return len(tr.mux.pending) == pendingMax
@@ -83,15 +86,16 @@ func TestMux_LimitsPendingConnectionsAndRecovers(t *testing.T) {
 		endpoint.Drop(c)
 	}
 	d := dialer(t, DialerConfig{})
-	clustertest.Eventually(t, 5*time.Second, "a call succeeds", func() bool {
+	must.Happen(t, 5*time.Second, "a call succeeds", func() bool {
 		return checkHealth(clustertest.Context(t, time.Second), t, d, tr.Addr()) == nil
 	})
 }
 
 func TestMux_CloseEndsPendingConnections(t *testing.T) {
+	tier.Timing.Test(t)
 	tr := listen(t, Config{})
 	conn := clustertest.RawDial(t, tr.Addr())
-	clustertest.Eventually(t, time.Second, "the connection is pending", func() bool {
+	must.Happen(t, time.Second, "the connection is pending", func() bool {
 		tr.mux.mu.Lock()
 		defer tr.mux.mu.Unlock()
 		return len(tr.mux.pending) == 1
@@ -125,6 +129,7 @@ func TestMux_ClosingOneProtocolKeepsTheOther(t *testing.T) {
 }
 
 func TestMux_ClosesConnectionsThatNobodyAccepts(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	tr := listen(t, Config{})
 	d := dialer(t, DialerConfig{})
@@ -139,7 +144,7 @@ func TestMux_ClosesConnectionsThatNobodyAccepts(t *testing.T) {
 	// The dialler gets its reply shortly before the connection is queued. Wait, so that the next
 	// connection is the last one.
 	queue := tr.mux.routes[ProtocolRaft].conns
-	clustertest.Eventually(t, 2*time.Second, "all of them wait to be accepted", func() bool { return len(queue) == backlogMax })
+	must.Happen(t, 2*time.Second, "all of them wait to be accepted", func() bool { return len(queue) == backlogMax })
 	c, err := d.dial(t.Context(), ProtocolRaft, tr.Addr())
 	if err != nil {
 		t.Fatal(err)

@@ -4,12 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/internal/clustertest"
 	"dfs/cluster/pki"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 // A blob on a slow link may take longer than messageTimeout.
 func TestSlowRequest_IsAcceptedWhileItsBytesArrive(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	const limit = 2 * time.Second
 	h := newTestServer(t, func(in *admission) { in.messageTimeout = limit })
@@ -25,7 +27,7 @@ func TestSlowRequest_IsAcceptedWhileItsBytesArrive(t *testing.T) {
 		<-pause.C
 	}
 	slow.finish(id)
-	clustertest.Eventually(t, 10*time.Second, "the blob is staged", func() bool { return h.staged.Load() == 1 })
+	must.Happen(t, 10*time.Second, "the blob is staged", func() bool { return h.staged.Load() == 1 })
 }
 
 func TestProgressTimeout_IsExtendedALimitedNumberOfTimes(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"dfs/cluster/internal/clustertest"
 	"dfs/cluster/internal/endpoint"
 	"dfs/cluster/pki"
+	"dfs/test/must"
 )
 
 const getMethod = "/dfs.blob.v1.Blobs/Get"
@@ -49,7 +50,7 @@ func TestThousandUnreadReplies_AreNotMade(t *testing.T) {
 		requestBlob(bad)
 	}
 	most := int32(budgets[blobReplies].peer / (4 << 20))
-	clustertest.Eventually(t, 30*time.Second, "some replies are made", func() bool { return h.replies.Load() >= most-1 })
+	must.Happen(t, 30*time.Second, "some replies are made", func() bool { return h.replies.Load() >= most-1 })
 	const others = 20
 	// in this time the node could have made more replies for the bad client
 	h.mustGet(t, h.peer(t, pki.RoleMount, "good"), others)
@@ -60,7 +61,7 @@ func TestThousandUnreadReplies_AreNotMade(t *testing.T) {
 		t.Errorf("the heap has grown by %d MiB", grown>>20)
 	}
 	endpoint.Drop(bad.conn)
-	clustertest.Eventually(t, 5*time.Second, "the memory is returned when the connection ends", func() bool {
+	must.Happen(t, 5*time.Second, "the memory is returned when the connection ends", func() bool {
 		return h.server.admission.total[blobReplies].TryAcquire(budgets[blobReplies].all)
 	})
 	h.server.admission.total[blobReplies].Release(budgets[blobReplies].all)
@@ -74,7 +75,7 @@ func TestUnreadReply_EndsItsConnection(t *testing.T) {
 	h.mustServe(t)
 	bad.awaitDisconnect(10 * time.Second)
 	h.mustLog(t, "the peer did not read a reply in time", "method="+getMethod, `from="mount bad"`)
-	clustertest.Eventually(t, 5*time.Second, "the memory is returned", func() bool {
+	must.Happen(t, 5*time.Second, "the memory is returned", func() bool {
 		return h.server.admission.total[blobReplies].TryAcquire(budgets[blobReplies].all)
 	})
 }

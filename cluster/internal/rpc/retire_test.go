@@ -14,6 +14,8 @@ import (
 	"dfs/cluster/internal/endpoint"
 	"dfs/cluster/pki"
 	"dfs/fs/retry"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 // shortLived returns credentials whose certificate has the given lifetime. If sign is not nil, it
@@ -40,6 +42,7 @@ func shortLived(t *testing.T, ca string, role pki.Role, life time.Duration,
 // A node and a mount have certificates that last for a few seconds, and the mount calls the node
 // all the time.
 func TestRenewal_NoCallFailsWhenConnectionsAreReplaced(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	const life = 8 * time.Second
 	ca := testCA(t)
@@ -148,6 +151,7 @@ func TestRetireTime_IsAfterTheRenewalAndBeforeTheFirstExpiry(t *testing.T) {
 }
 
 func TestCallTracker_WaitsForCallsAndHoldsBackNewOnes(t *testing.T) {
+	tier.Timing.Test(t)
 	tracker := &callTracker{}
 	ctx := clustertest.Context(t, 10*time.Second)
 	if err := tracker.begin(ctx); err != nil {
@@ -157,7 +161,7 @@ func TestCallTracker_WaitsForCallsAndHoldsBackNewOnes(t *testing.T) {
 	busy := atomic.Bool{}
 	busy.Store(true)
 	go tracker.whileIdle(func() { idle <- !busy.Load() })
-	clustertest.Eventually(t, 5*time.Second, "new calls are held back", func() bool {
+	must.Happen(t, 5*time.Second, "new calls are held back", func() bool {
 		tracker.mu.Lock()
 		defer tracker.mu.Unlock()
 		return tracker.paused != nil

@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/internal/httpserver"
 	"dfs/cluster/pki"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // A node ends its connections with the holder of a revoked certificate, and makes and accepts no new
@@ -37,8 +38,8 @@ func TestRevokedCertificate_EndsConnectionsInBothDirections(t *testing.T) {
 	}
 	before := open()
 	a.Revoke([]string{"the-mount"})
-	clustertest.Eventually(t, 10*time.Second, "the connection ends", func() bool { return open() < before })
-	clustertest.Eventually(t, 10*time.Second, "new connections are refused", func() bool { // the first call may find the old one
+	must.Happen(t, 10*time.Second, "the connection ends", func() bool { return open() < before })
+	must.Happen(t, 10*time.Second, "new connections are refused", func() bool { // the first call may find the old one
 		err := checkHealth(ctx, t, mount, a.Addr())
 		return err != nil && strings.Contains(err.Error(), "was revoked")
 	})
@@ -53,7 +54,7 @@ func TestRevokedCertificate_EndsConnectionsInBothDirections(t *testing.T) {
 	}
 
 	a.Revoke(nil)
-	clustertest.Eventually(t, 10*time.Second, "the certificate is valid again", func() bool {
+	must.Happen(t, 10*time.Second, "the certificate is valid again", func() bool {
 		return checkHealth(ctx, t, mount, a.Addr()) == nil
 	})
 }

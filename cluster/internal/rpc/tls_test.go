@@ -19,6 +19,8 @@ import (
 	"dfs/cluster/internal/httpserver"
 	"dfs/cluster/pki"
 	"dfs/fs"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 const day = 24 * time.Hour
@@ -181,7 +183,7 @@ func TestInvalidCertificates_AreRefusedAndOnlyTheLogSaysWhy(t *testing.T) {
 			if reply := replyTo(t, tr.Addr(), c.proto, c.certs...); reply != c.reply {
 				t.Errorf("the reply is %q, want %q", reply, c.reply)
 			}
-			clustertest.Eventually(t, 2*time.Second, c.reason, func() bool { return log.Contains(c.reason) })
+			must.Happen(t, 2*time.Second, c.reason, func() bool { return log.Contains(c.reason) })
 		})
 	}
 }
@@ -248,7 +250,7 @@ func TestPlaintextAndTLS_BothSidesNameTheMismatch(t *testing.T) {
 			if !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), c.err) {
 				t.Errorf("the dialler's error is: %v", err)
 			}
-			clustertest.Eventually(t, 2*time.Second, c.log, func() bool { return log.Contains(c.log) })
+			must.Happen(t, 2*time.Second, c.log, func() bool { return log.Contains(c.log) })
 		})
 	}
 }
@@ -270,6 +272,7 @@ func TestRefusal_ArrivesAlthoughThePeerHasSentMore(t *testing.T) {
 }
 
 func TestHangingHandshake_EndsAtTheDeadline(t *testing.T) {
+	tier.Slow.Test(t)
 	ca := testCA(t)
 	tr := listen(t, Config{TLS: credentialsFor(t, ca, pki.RoleNode)})
 	for name, sent := range map[string]string{
@@ -291,6 +294,7 @@ func TestHangingHandshake_EndsAtTheDeadline(t *testing.T) {
 }
 
 func TestConnection_EndsWithItsCertificate(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	ca := testCA(t)
 	tr := listen(t, Config{TLS: credentialsFor(t, ca, pki.RoleNode)})
@@ -317,6 +321,7 @@ func TestConnection_EndsWithItsCertificate(t *testing.T) {
 }
 
 func TestClose_DoesNotWaitForAPeerThatDoesNotRead(t *testing.T) {
+	tier.Timing.Test(t)
 	ca := testCA(t)
 	tr := listen(t, Config{TLS: credentialsFor(t, ca, pki.RoleNode)})
 	d := dialer(t, DialerConfig{TLS: credentialsFor(t, ca, pki.RoleNode)})

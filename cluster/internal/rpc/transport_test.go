@@ -18,6 +18,8 @@ import (
 
 	"dfs/cluster/internal/clustertest"
 	"dfs/fs"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 var _ raft.StreamLayer = StreamLayer[raft.ServerAddress]{}
@@ -148,6 +150,7 @@ func TestDialGRPC_ReturnsTheSameClientForAnAddress(t *testing.T) {
 }
 
 func TestDialGRPC_ReconnectsSoonAfterARestart(t *testing.T) {
+	tier.Timing.Test(t)
 	tr := listen(t, Config{})
 	addr := tr.Addr()
 	stop := serveHealth(t, tr)
@@ -160,7 +163,7 @@ func TestDialGRPC_ReconnectsSoonAfterARestart(t *testing.T) {
 	if err := tr.Close(); err != nil {
 		t.Fatal(err)
 	}
-	clustertest.Eventually(t, 5*time.Second, "calls fail", func() bool { return checkHealth(ctx, t, d, addr) != nil })
+	must.Happen(t, 5*time.Second, "calls fail", func() bool { return checkHealth(ctx, t, d, addr) != nil })
 	serveHealth(t, listen(t, Config{Listen: addr}))
 	start := time.Now()
 	if err := checkHealth(ctx, t, d, addr, grpc.WaitForReady(true)); err != nil {
@@ -172,6 +175,7 @@ func TestDialGRPC_ReconnectsSoonAfterARestart(t *testing.T) {
 }
 
 func TestDialGRPC_FailsFastAndNamesTheCauseIfNobodyListens(t *testing.T) {
+	tier.Timing.Test(t)
 	tr := listen(t, Config{})
 	addr := tr.Addr()
 	if err := tr.Close(); err != nil {
@@ -188,6 +192,7 @@ func TestDialGRPC_FailsFastAndNamesTheCauseIfNobodyListens(t *testing.T) {
 }
 
 func TestDial_TimesOutIfThePeerAcceptsAndSendsNothing(t *testing.T) {
+	tier.Timing.Test(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

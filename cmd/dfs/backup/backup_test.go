@@ -22,6 +22,8 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/state"
 	"dfs/test/harness"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -38,7 +40,7 @@ type repository struct {
 func openDir(t *testing.T) repository {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "backups")
-	return repository{must[*Repository](t)(Open(t.Context(), path)), path}
+	return repository{must.Get(Open(t.Context(), path)), path}
 }
 
 // startS3 starts a server, and returns the place of a new repository in its bucket, and the path of
@@ -58,7 +60,7 @@ func onEachStorage(t *testing.T, test func(t *testing.T, d repository)) {
 	t.Run("directory", func(t *testing.T) { test(t, openDir(t)) })
 	t.Run("S3", func(t *testing.T) {
 		place, path := startS3(t)
-		test(t, repository{must[*Repository](t)(Open(t.Context(), place)), path})
+		test(t, repository{must.Get(Open(t.Context(), place)), path})
 	})
 }
 
@@ -68,13 +70,13 @@ func tryCreate(ctx context.Context, d *Repository, from Source, keep int) (*Resu
 
 func create(t *testing.T, d repository, from Source, keep int) *Result {
 	t.Helper()
-	return must[*Result](t)(tryCreate(t.Context(), d.Repository, from, keep))
+	return must.Get(tryCreate(t.Context(), d.Repository, from, keep))
 }
 
 // backups returns the names of all backups.
 func backups(t *testing.T, d repository) (names []string) {
 	t.Helper()
-	for _, b := range must[[]Backup](t)(d.Backups(t.Context())) {
+	for _, b := range must.Get(d.Backups(t.Context())) {
 		names = append(names, b.Name)
 	}
 	return names
@@ -108,6 +110,7 @@ func requireEqual(t *testing.T, got, want map[string]string) {
 }
 
 func TestRestore_GivesTheSameTree(t *testing.T) {
+	tier.Slow.Test(t)
 	onEachStorage(t, func(t *testing.T, d repository) {
 		old := newWorld(t)
 		old.fill()
@@ -123,7 +126,7 @@ func TestRestore_GivesTheSameTree(t *testing.T) {
 		requireEqual(t, fresh.list(), old.list())
 		quotas := func(w *world) (text []string) {
 			w.View(func(v state.View) {
-				for _, q := range must[[]fs.Quota](t)(v.Quotas(fs.QuotaID{}, fs.QuotasMax, false)) {
+				for _, q := range must.Get(v.Quotas(fs.QuotaID{}, fs.QuotasMax, false)) {
 					text = append(text, q.ID.Of(q.Path).String(), q.State, fmt.Sprint(q.Policy),
 						fs.TxID{Session: fs.SessionID(q.Limits.Bytes), Seq: q.Used.Bytes}.String())
 				}
@@ -140,6 +143,7 @@ func TestRestore_GivesTheSameTree(t *testing.T) {
 }
 
 func TestSecondBackup_CopiesNewBlobsAndDeletesUnneededOnes(t *testing.T) {
+	tier.Slow.Test(t)
 	onEachStorage(t, func(t *testing.T, d repository) {
 		w := newWorld(t)
 		root, data := w.fs.Root(), make([]byte, 100_000)
@@ -308,7 +312,7 @@ func TestIncompleteBackup_DeletesNoOlderOnes(t *testing.T) {
 		w.remove(w.fs.Root(), "old")
 		w.write(w.fs.Root(), "lost", 0o644, 0, append(make([]byte, 100_000), 1))
 		incomplete := create(t, d, &source{w, func(*fs.BlobInfo) error { return fs.ErrNotExist }}, 1)
-		if all, want := must[[]Backup](t)(d.Backups(t.Context())), []Backup{{complete.Name, false},
+		if all, want := must.Get(d.Backups(t.Context())), []Backup{{complete.Name, false},
 			{incomplete.Name, true}}; !slices.Equal(all, want) {
 			t.Errorf("the backups are %v, want %v", all, want)
 		}
@@ -336,7 +340,7 @@ func TestName_IsTheTimeOfTheLastDump(t *testing.T) {
 			t.Errorf("the name is %s, but the last dump was made at %v", r.Name, now)
 		}
 		const future = "2999-01-01T00-00-00.000Z" // the clock was wrong
-		w.check(os.Rename(filepath.Join(d.path, dumpsDir, r.Name), filepath.Join(d.path, dumpsDir, future)))
+		must.Succeed(w.t, os.Rename(filepath.Join(d.path, dumpsDir, r.Name), filepath.Join(d.path, dumpsDir, future)))
 		if r := create(t, d, w, 2); r.Name <= future {
 			t.Errorf("the name %s is not later than %s", r.Name, future)
 		}
@@ -407,7 +411,7 @@ func TestRepository_RefusesAnotherClusterAndOtherFiles(t *testing.T) {
 		if err := as("c2"); !errors.Is(err, fs.ErrWrongCluster) {
 			t.Errorf("another cluster: %v, want %v", err, fs.ErrWrongCluster)
 		}
-		w.check(os.Remove(filepath.Join(d.path, clusterFile)))
+		must.Succeed(w.t, os.Remove(filepath.Join(d.path, clusterFile)))
 		if err := as("c1"); !errors.Is(err, fs.ErrExist) {
 			t.Errorf("other files: %v, want %v", err, fs.ErrExist)
 		}

@@ -11,11 +11,12 @@ import (
 	"testing"
 
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 func flipBit(t *testing.T, path string) {
 	t.Helper()
-	data := must[[]byte](t)(os.ReadFile(path))
+	data := must.Get(os.ReadFile(path))
 	data[len(data)/2] ^= 1
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
@@ -35,7 +36,7 @@ func verify(t *testing.T, d repository, name string) []VerifiedBackup {
 // createUnchecked makes a backup that checks only what is known to be damaged.
 func createUnchecked(t *testing.T, d repository, from Source) *Result {
 	t.Helper()
-	return must[*Result](t)(d.Create(t.Context(), CreateConfig{Cluster: "c1", From: from, Keep: 9, CheckPercent: -1,
+	return must.Get(d.Create(t.Context(), CreateConfig{Cluster: "c1", From: from, Keep: 9, CheckPercent: -1,
 		Progress: func(_, _ uint64) {}}))
 }
 
@@ -114,7 +115,7 @@ func TestVerify_NamesDamagedFilesAndHasThemMended(t *testing.T) {
 		want(intact, intact, intact)
 		files := blobFiles(t, d)
 		flipBit(t, files[1])
-		w.check(os.Remove(files[2]))
+		must.Succeed(w.t, os.Remove(files[2]))
 		want(intact, "false 1 [/b]", "false 2 [/b /c]")
 		createUnchecked(t, d, w)
 		want(intact, intact, intact, intact)
@@ -144,13 +145,13 @@ func TestBackup_NeedsNoDataOfSnapshotsAndOrphans(t *testing.T) {
 	w.write(root, "stays", 0o644, 0, make([]byte, 100_000))
 	w.write(root, "deleted", 0o644, 0, make([]byte, 100_001))
 	cut := w.write(root, "cut", 0o644, 0, make([]byte, 100_002))
-	w.check(w.CreateSnapshot(t.Context(), "monday", 1))
+	must.Succeed(w.t, w.CreateSnapshot(t.Context(), "monday", 1))
 	w.remove(root, "deleted")
-	must[fs.Attr](t)(w.fs.Setattr(t.Context(), cut, fs.Setattr{Set: fs.SetSize, Size: 10}))
+	must.Get(w.fs.Setattr(t.Context(), cut, fs.Setattr{Set: fs.SetSize, Size: 10}))
 	_, h, _, err := w.fs.Open(t.Context(), w.write(root, "open", 0o644, 0, make([]byte, 100_003)), syscall.O_RDONLY)
-	w.check(err)
+	must.Succeed(w.t, err)
 	defer h.Release()
-	w.check(errors.Join(w.fs.Unlink(t.Context(), root, "open"), w.fs.Sync(t.Context())))
+	must.Succeed(w.t, errors.Join(w.fs.Unlink(t.Context(), root, "open"), w.fs.Sync(t.Context())))
 	r := create(t, d, &source{w, func(info *fs.BlobInfo) error {
 		if info.Length%2 == 1 {
 			return fs.ErrNotExist
@@ -171,11 +172,11 @@ func TestCommandsOfRoot_LeaveThePlaceToItsOwner(t *testing.T) {
 	}
 	w, d := newWorld(t), openDir(t)
 	w.write(w.fs.Root(), "f", 0o644, 0, make([]byte, 100_000))
-	w.check(errors.Join(os.Mkdir(d.path, 0o700), os.Chown(d.path, 7, 8)))
+	must.Succeed(w.t, errors.Join(os.Mkdir(d.path, 0o700), os.Chown(d.path, 7, 8)))
 	create(t, d, w, 1)
 	flipBit(t, blobFiles(t, d)[0])
 	verify(t, d, "")
-	w.check(filepath.Walk(d.path, func(path string, info os.FileInfo, err error) error {
+	must.Succeed(w.t, filepath.Walk(d.path, func(path string, info os.FileInfo, err error) error {
 		if err == nil && info.Sys().(*syscall.Stat_t).Uid != 7 {
 			t.Errorf("%s belongs to another user", path)
 		}

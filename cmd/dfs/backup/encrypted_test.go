@@ -15,11 +15,12 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 func (d repository) encrypted(t *testing.T, secret string) repository {
 	t.Helper()
-	return repository{must[*Repository](t)(d.Encrypt(t.Context(), secret)), d.path}
+	return repository{must.Get(d.Encrypt(t.Context(), secret)), d.path}
 }
 
 // stored returns what the storage sees.
@@ -27,7 +28,7 @@ func (d repository) stored(t *testing.T) map[string]string {
 	files := map[string]string{}
 	err := filepath.WalkDir(d.path, func(path string, e iofs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() {
-			files[path] = string(must[[]byte](t)(os.ReadFile(path)))
+			files[path] = string(must.Get(os.ReadFile(path)))
 		}
 		return err
 	})
@@ -47,7 +48,7 @@ func TestEncryptedBackup_ShowsNothingAndStaysIncremental(t *testing.T) {
 		create(t, d, w, 1)
 		secrets := []string{"hard link", "a few bytes", "0123456789abcdef0123"}
 		w.View(func(v state.View) {
-			for _, b := range must[[]state.BlobRecord](t)(v.Blobs(fs.BlobID{}, 100)) {
+			for _, b := range must.Get(v.Blobs(fs.BlobID{}, 100)) {
 				secrets = append(secrets, fmt.Sprintf("-%08x", b.Sum))
 			}
 		})
@@ -57,7 +58,7 @@ func TestEncryptedBackup_ShowsNothingAndStaysIncremental(t *testing.T) {
 			}
 		}
 		w.remove(w.fs.Root(), "sparse")
-		r := must[*Result](t)(plain.encrypted(t, "one").Create(t.Context(),
+		r := must.Get(plain.encrypted(t, "one").Create(t.Context(),
 			CreateConfig{Cluster: "c1", From: w, CheckPercent: -1, Progress: func(_, _ uint64) {}}))
 		if r.Copied != 0 || r.CheckedBytes != 0 || r.DeletedBlobs != 1 {
 			t.Errorf("the second backup: %+v", r)
@@ -78,7 +79,7 @@ func TestEncryptedBackup_NoticesEachChangeOfAnObject(t *testing.T) {
 		}
 		intact := func() bool {
 			r, err := plain.WithSecret(t.Context(), "one")
-			if err != nil || must[*checks](t)(r.readChecks(t.Context())).All {
+			if err != nil || must.Get(r.readChecks(t.Context())).All {
 				return false
 			}
 			v, err := r.Verify(t.Context(), VerifyConfig{Progress: func(uint64) {}})
@@ -90,12 +91,12 @@ func TestEncryptedBackup_NoticesEachChangeOfAnObject(t *testing.T) {
 			flipped[len(was)/2] ^= 1
 			for i, content := range append([]string{"", was[:len(was)-1], was + "x", string(flipped)},
 				slices.Collect(maps.Values(files))...) {
-				w.check(os.WriteFile(path, []byte(content), 0o600))
+				must.Succeed(w.t, os.WriteFile(path, []byte(content), 0o600))
 				if intact() != (content == was) {
 					t.Errorf("%s with content %d: changed is %v, but Verify disagrees", path, i, content != was)
 				}
 			}
-			w.check(os.WriteFile(path, []byte(was), 0o600))
+			must.Succeed(w.t, os.WriteFile(path, []byte(was), 0o600))
 		}
 	})
 }
@@ -123,9 +124,9 @@ func TestKey_IsReplacedButTheLastOneStays(t *testing.T) {
 	w.write(w.fs.Root(), "f", 0o644, 0, make([]byte, 100_000))
 	one := plain.encrypted(t, "one")
 	create(t, one, w, 1)
-	first, second := must[[]Key](t)(one.Keys(t.Context()))[0].Name, must[string](t)(one.AddKey(t.Context(), "two"))
+	first, second := must.Get(one.Keys(t.Context()))[0].Name, must.Get(one.AddKey(t.Context(), "two"))
 	two := plain.encrypted(t, "two")
-	w.check(two.RemoveKey(t.Context(), first))
+	must.Succeed(w.t, two.RemoveKey(t.Context(), first))
 	for _, d := range []repository{one, two, plain} {
 		if d.RemoveKey(t.Context(), second) == nil || d.RemoveKey(t.Context(), "../cluster") == nil {
 			t.Error("the last key, or another object, was removed")

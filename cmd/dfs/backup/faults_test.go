@@ -18,6 +18,8 @@ import (
 	"dfs/blob"
 	"dfs/fs"
 	"dfs/raftmeta/storage"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 var errInjected = errors.New("injected")
@@ -90,7 +92,7 @@ func (f *faulty) list(ctx context.Context, dir string) iter.Seq2[object, error] 
 // requireWhole checks that everything that the complete backups need is stored.
 func requireWhole(t *testing.T, d repository) {
 	t.Helper()
-	for _, b := range must[[]Backup](t)(d.Backups(t.Context())) {
+	for _, b := range must.Get(d.Backups(t.Context())) {
 		dump, err := os.Open(filepath.Join(d.path, dumpsDir, b.Name))
 		if err != nil {
 			t.Fatal(err)
@@ -115,6 +117,7 @@ func requireWhole(t *testing.T, d repository) {
 // repeats that with a fault in each call of the storage. Whatever happens, all backups that are
 // listed are whole, and the next attempt succeeds.
 func TestFaultInAnyStep_LeavesAllBackupsWhole(t *testing.T) {
+	tier.Slow.Test(t)
 	type mode struct{ after, dead bool }
 	test := func(t *testing.T, place, files string, modes ...mode) {
 		w := newWorld(t)
@@ -122,7 +125,7 @@ func TestFaultInAnyStep_LeavesAllBackupsWhole(t *testing.T) {
 		w.write(old, "stays", 0o644, 0, make([]byte, 100_000))
 		w.write(old, "goes", 0o644, 0, append(make([]byte, 100_000), 1))
 		open := func(name string) repository {
-			return repository{must[*Repository](t)(Open(t.Context(), place+"/"+name)), filepath.Join(files, name)}
+			return repository{must.Get(Open(t.Context(), place+"/"+name)), filepath.Join(files, name)}
 		}
 		first := open("first")
 		create(t, first, w, 1)
@@ -132,7 +135,7 @@ func TestFaultInAnyStep_LeavesAllBackupsWhole(t *testing.T) {
 			for step, ended := int32(1), false; !ended; step++ {
 				name := fmt.Sprintf("step %d, %+v", step, mode)
 				d := open(strings.ReplaceAll(name, " ", "-"))
-				w.check(os.CopyFS(d.path, os.DirFS(first.path)))
+				must.Succeed(w.t, os.CopyFS(d.path, os.DirFS(first.path)))
 				f := &faulty{objects: d.objects, fail: step, after: mode.after, dead: mode.dead}
 				_, err := tryCreate(t.Context(), &Repository{f, d.temp}, w, 1)
 				ended = f.calls.Load() < step

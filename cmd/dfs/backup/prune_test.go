@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // forgetful leaves objects out of one list of the dumps.
@@ -49,7 +50,7 @@ func TestIncompleteListInAnyStep_LosesNoBackup(t *testing.T) {
 	}} {
 		for n, lists := 1, 1; n <= lists; n++ {
 			d := openDir(t)
-			w.check(os.CopyFS(d.path, os.DirFS(first.path)))
+			must.Succeed(w.t, os.CopyFS(d.path, os.DirFS(first.path)))
 			lists = 0
 			_, err := tryCreate(t.Context(), &Repository{forgetful{d.objects, n, omits, &lists}, d.temp}, w, 3)
 			if names := backups(t, d); len(names) != 3 {
@@ -124,7 +125,7 @@ func TestPrune_SaysWhatItDeletesAndLeavesOtherFiles(t *testing.T) {
 	old := create(t, d, w, 1).Name
 	others := []string{filepath.Join(d.path, blobsDir, "notes"), filepath.Join(d.path, dumpsDir, old+".copy")}
 	for _, name := range others {
-		w.check(os.WriteFile(name, nil, 0o600))
+		must.Succeed(w.t, os.WriteFile(name, nil, 0o600))
 	}
 	w.remove(w.fs.Root(), "f")
 	if r := create(t, d, w, 1); !slices.Equal(r.Deleted, []string{old}) || r.DeletedBlobs != 1 {

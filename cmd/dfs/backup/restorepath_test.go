@@ -14,13 +14,14 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 func (w *world) restorePath(d *Repository, path, as string) error {
 	_, err := d.Restore(w.t.Context(), RestoreConfig{Path: path, As: as, To: w.fs, Quotas: w, Temp: w.t.TempDir(),
 		Logger: slog.New(slog.DiscardHandler),
 		Report: func(err error) { w.t.Error(err) }, Progress: func(_, _ uint64) {}})
-	w.check(w.Check())
+	must.Succeed(w.t, w.Check())
 	return err
 }
 
@@ -33,7 +34,7 @@ func (w *world) wantPaths(want ...string) {
 
 func (w *world) quotas() (text []string) {
 	w.View(func(v state.View) {
-		for _, q := range must[[]fs.Quota](w.t)(v.Quotas(fs.QuotaID{}, fs.QuotasMax, false)) {
+		for _, q := range must.Get(v.Quotas(fs.QuotaID{}, fs.QuotasMax, false)) {
 			text = append(text, fmt.Sprint(q.Path, " ", q.Limits.Bytes>>30, " ", q.Policy.Replicas))
 		}
 	})
@@ -46,7 +47,7 @@ func TestRestorePath_BringsBackAFileWithItsDirectories(t *testing.T) {
 	create(t, d, old, 1)
 	w := newWorld(t)
 	w.write(w.fs.Root(), "other", 0o644, 0, []byte("in use"))
-	w.check(w.restorePath(d.Repository, "dir/small", ""))
+	must.Succeed(w.t, w.restorePath(d.Repository, "dir/small", ""))
 	w.wantPaths("/dir", "/dir/small", "/other")
 	got, want := w.list(), old.list()
 	// The directory has its owner, mode, ACL and flags, but not its subdirectory.
@@ -63,10 +64,10 @@ func TestRestorePath_CopiesATreeToANewPathAndInheritsNothing(t *testing.T) {
 	w.fill()
 	before := w.list()
 	create(t, d, w, 1)
-	dir := must[fs.Attr](t)(w.fs.Lookup(t.Context(), w.fs.Root(), "dir")).Ino
-	sub := must[fs.Attr](t)(w.fs.Lookup(t.Context(), dir, "sub")).Ino // has a default ACL
-	must[fs.Attr](t)(w.fs.Setattr(t.Context(), sub, fs.Setattr{Set: fs.SetMode | fs.SetGID, Mode: 0o2777, GID: 99}))
-	w.check(w.restorePath(d.Repository, "/", "/dir/sub/all/"))
+	dir := must.Get(w.fs.Lookup(t.Context(), w.fs.Root(), "dir")).Ino
+	sub := must.Get(w.fs.Lookup(t.Context(), dir, "sub")).Ino // has a default ACL
+	must.Get(w.fs.Setattr(t.Context(), sub, fs.Setattr{Set: fs.SetMode | fs.SetGID, Mode: 0o2777, GID: 99}))
+	must.Succeed(w.t, w.restorePath(d.Repository, "/", "/dir/sub/all/"))
 	got := map[string]string{}
 	for path, text := range w.list() {
 		if rest, ok := strings.CutPrefix(path, "/dir/sub/all"); ok {
@@ -82,10 +83,10 @@ func TestRestorePath_CopiesATreeToANewPathAndInheritsNothing(t *testing.T) {
 func TestRestorePath_ChangesNothingIfItFails(t *testing.T) {
 	w, d := newWorld(t), openDir(t)
 	root := w.fs.Root()
-	dir := must[fs.Attr](t)(w.fs.Mkdir(t.Context(), vfs.Caller{}, root, "d", 0o755)).Ino
+	dir := must.Get(w.fs.Mkdir(t.Context(), vfs.Caller{}, root, "d", 0o755)).Ino
 	w.write(dir, "f", 0o644, 0, make([]byte, 100_000))
 	w.write(dir, "g", 0o644, 0, make([]byte, 100_001))
-	must[fs.Attr](t)(w.fs.Symlink(t.Context(), vfs.Caller{}, root, "link", "d"))
+	must.Get(w.fs.Symlink(t.Context(), vfs.Caller{}, root, "link", "d"))
 	create(t, d, w, 1)
 	for _, c := range []struct {
 		path, as string
@@ -107,7 +108,7 @@ func TestRestorePath_ChangesNothingIfItFails(t *testing.T) {
 		f := &faulty{objects: d.objects, fail: step, dead: true}
 		err := w.restorePath(&Repository{f, d.temp}, "/d", "/e")
 		if f.calls.Load() < step {
-			w.check(err)
+			must.Succeed(w.t, err)
 			break
 		}
 		if !errors.Is(err, errInjected) {
@@ -123,14 +124,14 @@ func TestRestore_IntoASubtreeChangesNoDirectoryOutside(t *testing.T) {
 	create(t, d, old, 1)
 	w := newWorld(t)
 	for _, name := range []string{"dir", "sub"} {
-		must[fs.Attr](t)(w.fs.Mkdir(t.Context(), vfs.Caller{}, w.fs.Root(), name, 0o755))
+		must.Get(w.fs.Mkdir(t.Context(), vfs.Caller{}, w.fs.Root(), name, 0o755))
 	}
-	w.check(w.fs.Sync(t.Context()))
+	must.Succeed(w.t, w.fs.Sync(t.Context()))
 	cfg := vfs.Config{OpTimeout: 10 * time.Second, FlushAge: time.Hour}
 	cfg.Mount.Subtree = "/sub"
 	inner := *w
-	inner.fs = must[*vfs.FS](t)(vfs.New(t.Context(), cfg, w.Mount(nil), w.Store))
-	t.Cleanup(func() { w.check(inner.fs.Close(context.Background())) })
+	inner.fs = must.Get(vfs.New(t.Context(), cfg, w.Mount(nil), w.Store))
+	t.Cleanup(func() { must.Succeed(w.t, inner.fs.Close(context.Background())) })
 	for _, path := range []string{"", "/dir/small"} {
 		if err := inner.restorePath(d.Repository, path, ""); !errors.Is(err, fs.ErrAccess) {
 			t.Errorf("restore %q: %v, want %v", path, err, fs.ErrAccess)
@@ -147,12 +148,12 @@ func TestRestore_RefusesACertificateThatWouldChangeTheOwners(t *testing.T) {
 	old.fill()
 	create(t, d, old, 1)
 	w := newWorld(t)
-	must[fs.Attr](t)(w.fs.Setattr(t.Context(), w.fs.Root(), fs.Setattr{Set: fs.SetMode, Mode: 0o777}))
-	w.check(w.fs.Sync(t.Context()))
+	must.Get(w.fs.Setattr(t.Context(), w.fs.Root(), fs.Setattr{Set: fs.SetMode, Mode: 0o777}))
+	must.Succeed(w.t, w.fs.Sync(t.Context()))
 	owner := fs.Owner{Name: "m", Role: "mount", Scope: fs.Scope{Squash: fs.Squash{All: true, UID: 100, GID: 100}}}
 	squashed := *w
-	squashed.fs = must[*vfs.FS](t)(vfs.New(fs.WithCaller(t.Context(), fs.Caller{Owner: owner}), vfs.Config{}, w.Mount(nil), w.Store))
-	t.Cleanup(func() { w.check(squashed.fs.Close(context.Background())) })
+	squashed.fs = must.Get(vfs.New(fs.WithCaller(t.Context(), fs.Caller{Owner: owner}), vfs.Config{}, w.Mount(nil), w.Store))
+	t.Cleanup(func() { must.Succeed(w.t, squashed.fs.Close(context.Background())) })
 	if err := squashed.restorePath(d.Repository, "/dir/small", "/small"); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("%v, want %v", err, fs.ErrPermission)
 	}

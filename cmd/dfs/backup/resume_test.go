@@ -24,6 +24,8 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 func (w *world) restoreConfig() RestoreConfig {
@@ -53,27 +55,27 @@ func (w *world) restoreUntil(d *Repository, cfg RestoreConfig, transactions int3
 	defer cancel()
 	meta := &stopping{Mount: w.Mount(nil), stop: cancel}
 	meta.left.Store(transactions)
-	cfg.To = must[*vfs.FS](w.t)(vfs.New(ctx, vfs.Config{}, meta, w.Store))
+	cfg.To = must.Get(vfs.New(ctx, vfs.Config{}, meta, w.Store))
 	if _, err := d.Restore(ctx, cfg); !errors.Is(err, context.Canceled) {
-		w.check(err)
+		must.Succeed(w.t, err)
 	}
-	w.check(cfg.To.Close(w.t.Context()))
+	must.Succeed(w.t, cfg.To.Close(w.t.Context()))
 	return ctx.Err() != nil
 }
 
 // fillMany makes files for several transactions, with hard links and flags that cross them.
 func (w *world) fillMany() {
 	ctx, root := w.t.Context(), w.fs.Root()
-	dir := must[fs.Attr](w.t)(w.fs.Mkdir(ctx, vfs.Caller{}, root, "many", 0o2755)).Ino
+	dir := must.Get(w.fs.Mkdir(ctx, vfs.Caller{}, root, "many", 0o2755)).Ino
 	for i := range 600 {
 		name := strconv.Itoa(i)
 		if i%100 > 0 {
-			must[fs.Attr](w.t)(w.fs.Symlink(ctx, vfs.Caller{GID: 3}, dir, name, name))
+			must.Get(w.fs.Symlink(ctx, vfs.Caller{GID: 3}, dir, name, name))
 			continue
 		}
 		ino := w.write(dir, name, 0o644, uint64(i), bytes.Repeat([]byte(name), 10+i*100))
-		must[fs.Attr](w.t)(w.fs.Link(ctx, ino, root, name))
-		w.check(w.fs.SetFlags(ctx, ino, fs.Immutable))
+		must.Get(w.fs.Link(ctx, ino, root, name))
+		must.Succeed(w.t, w.fs.SetFlags(ctx, ino, fs.Immutable))
 	}
 	w.fill()
 }
@@ -83,6 +85,7 @@ func isUnfinished(files map[string]string) bool {
 }
 
 func TestRestore_GoesOnAfterEachTransaction(t *testing.T) {
+	tier.Slow.Test(t)
 	old, d := newWorld(t), openDir(t)
 	old.fillMany()
 	create(t, d, old, 1)
@@ -133,18 +136,18 @@ func (d repository) tapped(before func(name string) error) *Repository {
 func (w *world) scatter(blobs int) {
 	ctx, random := w.t.Context(), rand.NewChaCha8([32]byte{})
 	a, h, err := w.fs.Create(ctx, vfs.Caller{}, w.fs.Root(), "scattered", 0o644, syscall.O_RDWR)
-	w.check(err)
+	must.Succeed(w.t, err)
 	for range blobs {
 		for range 4 {
 			data := make([]byte, 20_000)
 			_, _ = random.Read(data) // it never fails
-			w.check(bulk.WriteAt(ctx, h, data, random.Uint64()%(32<<20)))
+			must.Succeed(w.t, bulk.WriteAt(ctx, h, data, random.Uint64()%(32<<20)))
 		}
-		w.check(w.fs.Sync(ctx))
+		must.Succeed(w.t, w.fs.Sync(ctx))
 	}
 	h.Release()
 	shared := w.write(w.fs.Root(), "shared", 0o644, 0, nil)
-	must[fs.Result](w.t)(w.fs.Transact(ctx, nil, &fs.Clone{Src: a.Ino, SrcOff: 1e6, Dst: shared, Len: 3e6, Time: 1}))
+	must.Get(w.fs.Transact(ctx, nil, &fs.Clone{Src: a.Ino, SrcOff: 1e6, Dst: shared, Len: 3e6, Time: 1}))
 }
 
 func TestRestore_ReadsEachBlobOnceAndManyAtATime(t *testing.T) {
@@ -194,16 +197,16 @@ func (noQuotas) SetQuota(context.Context, fs.QuotaOf, fs.LimitChange) error { re
 func TestRestore_ReportsWhatIsLostOrRemovedAlsoAfterAnInterruption(t *testing.T) {
 	old, w, d := newWorld(t), newWorld(t), openDir(t)
 	old.write(fs.RootIno, strings.Repeat("n", fs.NameMax), 0o644, 0, make([]byte, 100_000))
-	must[fs.Attr](t)(old.fs.Mkdir(t.Context(), vfs.Caller{}, fs.RootIno, "d", 0o755))
-	old.check(old.fs.Sync(t.Context()))
-	old.check(old.SetQuota(t.Context(), fs.QuotaOf{Path: "/d"}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1e9}}))
+	must.Get(old.fs.Mkdir(t.Context(), vfs.Caller{}, fs.RootIno, "d", 0o755))
+	must.Succeed(old.t, old.fs.Sync(t.Context()))
+	must.Succeed(old.t, old.SetQuota(t.Context(), fs.QuotaOf{Path: "/d"}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1e9}}))
 	create(t, d, old, 1)
 	cfg := w.restoreConfig()
 	cfg.Quotas = noQuotas{w}
 	if _, err := d.tapped(func(string) error { return os.ErrNotExist }).Restore(t.Context(), cfg); !errors.Is(err, errInjected) {
 		t.Fatal(err)
 	}
-	w.check(w.fs.Rmdir(t.Context(), fs.RootIno, "d"))
+	must.Succeed(w.t, w.fs.Rmdir(t.Context(), fs.RootIno, "d"))
 	_, damaged := w.restore(d.Repository, "") // the file, the directory and its quota
 	if got := slices.Sorted(maps.Keys(w.list())); len(damaged) != 3 || len(got) != 2 || !strings.HasSuffix(got[1], ".dfs-damaged") {
 		t.Errorf("%v: %q", damaged, got)
@@ -211,14 +214,15 @@ func TestRestore_ReportsWhatIsLostOrRemovedAlsoAfterAnInterruption(t *testing.T)
 }
 
 func TestRestore_KeepsCapabilitiesAndReflinksWhereverATransactionEnds(t *testing.T) {
+	tier.Slow.Test(t)
 	old, w, d := newWorld(t), newWorld(t), openDir(t)
 	ctx, first := t.Context(), old.write(fs.RootIno, "first", 0o644, 0, bytes.Repeat([]byte("x"), 100_000))
 	for i := range 1200 {
-		ino, size := must[fs.Ino](t)(old.fs.NewIno(ctx)), uint64(i%2)
+		ino, size := must.Get(old.fs.NewIno(ctx)), uint64(i%2)
 		if i < 100 {
 			size = 50_000
 		}
-		must[fs.Result](t)(old.fs.Transact(ctx, nil,
+		must.Get(old.fs.Transact(ctx, nil,
 			&fs.Create{Parent: fs.RootIno, Name: strconv.Itoa(i), Ino: ino, Type: fs.TypeRegular},
 			&fs.Clone{Src: first, Dst: ino, Len: size},
 			&fs.Setxattr{Ino: ino, Name: fs.CapabilityXattr, Value: []byte{3: 2, 4: 4, 19: 0}}))
@@ -234,7 +238,7 @@ func TestRestorePath_EndsInAnAppendOnlyDirectory(t *testing.T) {
 	w.fill()
 	create(t, d, w, 1)
 	before := w.list()
-	w.check(w.restorePath(d.Repository, "/sparse", "/dir/copy"))
+	must.Succeed(w.t, w.restorePath(d.Repository, "/sparse", "/dir/copy"))
 	if got := w.list(); len(got) != len(before)+2 || got[""] != before[""] {
 		t.Errorf("want the file, an empty directory and no mark: %q", got)
 	}
@@ -250,7 +254,7 @@ func TestRestore_TakesNoPassingFaultForDamage(t *testing.T) {
 			t.Fatalf("%+v", done)
 		}
 	}
-	w.check(os.Rename(d.path+".away", d.path))
+	must.Succeed(w.t, os.Rename(d.path+".away", d.path))
 	lie := error(os.ErrNotExist)
 	w.restore(d.tapped(func(string) (err error) { err, lie = lie, nil; return err }), "")
 	requireEqual(t, w.list(), old.list())
@@ -261,7 +265,7 @@ func TestRestore_StopsWhenAnotherProcessHasTakenOver(t *testing.T) {
 	old.fillMany()
 	create(t, d, old, 1)
 	twin, cfg := openDir(t), w.restoreConfig()
-	w.check(os.CopyFS(twin.path, os.DirFS(d.path)))
+	must.Succeed(w.t, os.CopyFS(twin.path, os.DirFS(d.path)))
 	cfg.Progress = func(done, _ uint64) {
 		if done == 1 {
 			w.restoreUntil(twin.Repository, w.restoreConfig(), 1)
@@ -278,8 +282,8 @@ func TestRestorePath_NeedsNoSecondQuota(t *testing.T) {
 	old, w, d := newWorld(t), newWorld(t), openDir(t)
 	old.write(old.fs.Root(), "f", 0o644, 0, make([]byte, 16<<20))
 	create(t, d, old, 1)
-	w.check(w.SetQuota(t.Context(), fs.QuotaOf{Path: "/"}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 21 << 20}}))
-	w.check(w.restorePath(d.Repository, "/f", ""))
+	must.Succeed(w.t, w.SetQuota(t.Context(), fs.QuotaOf{Path: "/"}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 21 << 20}}))
+	must.Succeed(w.t, w.restorePath(d.Repository, "/f", ""))
 	w.wantPaths("/f")
 }
 
@@ -300,7 +304,7 @@ func TestInterruptedCheck_IsContinued(t *testing.T) {
 		if _, err := tryCreate(t.Context(), slow, w, 1); !errors.Is(err, errInjected) {
 			t.Fatal(err)
 		}
-		must[*Result](t)(tryCreate(t.Context(), slow, w, 1))
+		must.Get(tryCreate(t.Context(), slow, w, 1))
 		if n := uint64(len(maps.Collect(checked.Range))); n != blobs || reads.Load() > blobs+4*copiesMax {
 			t.Errorf("%d reads have checked %d of %d blobs", reads.Load(), n, blobs)
 		}

@@ -15,6 +15,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 // proxy runs a proxy before the S3 server that clients find. It responds a request by itself if
@@ -46,10 +49,11 @@ func fail(w http.ResponseWriter, status int, code string) bool {
 
 func openS3(t *testing.T, place string) *Repository {
 	t.Helper()
-	return must[*Repository](t)(Open(t.Context(), place))
+	return must.Get(Open(t.Context(), place))
 }
 
 func TestS3_DumpLargerThanOnePartIsStoredWhole(t *testing.T) {
+	tier.Slow.Test(t)
 	place, path := startS3(t)
 	d, w := repository{openS3(t, place), path}, newWorld(t)
 	random := rand.NewChaCha8([32]byte{})
@@ -58,7 +62,7 @@ func TestS3_DumpLargerThanOnePartIsStoredWhole(t *testing.T) {
 		for j := range 4 {
 			value := make([]byte, 60_000)
 			_, _ = random.Read(value) // it never fails
-			w.check(w.fs.Setxattr(t.Context(), ino, "user."+strconv.Itoa(j), value, 0))
+			must.Succeed(w.t, w.fs.Setxattr(t.Context(), ino, "user."+strconv.Itoa(j), value, 0))
 		}
 	}
 	r := create(t, d, w, 1)
@@ -94,6 +98,7 @@ func TestS3_ListHasMoreThanOnePage(t *testing.T) {
 }
 
 func TestS3_FailuresOfTheServerAreRepeated(t *testing.T) {
+	tier.Slow.Test(t)
 	place, path := startS3(t)
 	var requests atomic.Int32
 	proxy(t, func(w http.ResponseWriter, _ *http.Request) bool {

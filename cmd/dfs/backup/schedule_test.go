@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"dfs/test/must"
 )
 
 // schedule runs Schedule with a period of a day for a while, and returns after how many hours it has
@@ -24,7 +26,7 @@ func schedule(t *testing.T, d repository, duration time.Duration, fail func() er
 		if err := fail(); err != nil {
 			return err
 		}
-		return putText(ctx, d, path.Join(dumpsDir, must[string](t)(d.nextName(ctx))), "a dump")
+		return putText(ctx, d, path.Join(dumpsDir, must.Get(d.nextName(ctx))), "a dump")
 	}, slog.New(slog.DiscardHandler))
 	return hours
 }

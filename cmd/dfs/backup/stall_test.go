@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"dfs/test/must"
 )
 
 // The server sends a byte each minute, and hangs after five.
@@ -28,7 +30,7 @@ func TestStallGuard_EndsOnlyATransferThatHangs(t *testing.T) {
 		}()
 		dial := func(context.Context, string, string) (net.Conn, error) { return client, nil }
 		guard := stallGuard{&http.Client{Transport: &http.Transport{DialContext: dial}}}
-		reply := must[*http.Response](t)(guard.Do(must[*http.Request](t)(http.NewRequest("GET", "http://localhost", nil))))
+		reply := must.Get(guard.Do(must.Get(http.NewRequest("GET", "http://localhost", nil))))
 		defer reply.Body.Close()
 		time.Sleep(time.Hour) // a slow reader is no fault of the server
 		if got, err := io.ReadAll(reply.Body); len(got) != 5 || !errors.Is(err, os.ErrDeadlineExceeded) {

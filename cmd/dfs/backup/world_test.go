@@ -16,7 +16,7 @@ import (
 	"dfs/fs/vfs"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
-	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // world is a cluster in memory with one mount.
@@ -66,32 +66,14 @@ func (w *world) Quotas(context.Context, fs.QuotaID, int, bool) ([]fs.Quota, erro
 	return nil, fs.ErrNotSupported
 }
 
-// must returns v, and ends the test after an error.
-func must[T any](t *testing.T) func(v T, err error) T {
-	return func(v T, err error) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
-
-func (w *world) check(err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
-}
-
 // write creates a file whose data begins at off.
 func (w *world) write(dir fs.Ino, name string, mode uint32, off uint64, data []byte) fs.Ino {
 	w.t.Helper()
 	a, h, err := w.fs.Create(w.t.Context(), vfs.Caller{UID: 5, GID: 6}, dir, name, mode, syscall.O_WRONLY|syscall.O_EXCL)
-	w.check(err)
+	must.Succeed(w.t, err)
 	defer h.Release()
-	w.check(bulk.WriteAt(w.t.Context(), h, data, off))
-	w.check(w.fs.Sync(w.t.Context()))
+	must.Succeed(w.t, bulk.WriteAt(w.t.Context(), h, data, off))
+	must.Succeed(w.t, w.fs.Sync(w.t.Context()))
 	return a.Ino
 }
 
@@ -99,8 +81,8 @@ func (w *world) write(dir fs.Ino, name string, mode uint32, off uint64, data []b
 func (w *world) writeBlobs(name string, n int) {
 	w.t.Helper()
 	m := w.Mount(nil)
-	s := must[fs.Session](w.t)(m.OpenSession(w.t.Context(), fs.Mount{}))
-	ino := must[fs.InoRange](w.t)(m.AllocInos(w.t.Context(), s, 1)).From
+	s := must.Get(m.OpenSession(w.t.Context(), fs.Mount{}))
+	ino := must.Get(m.AllocInos(w.t.Context(), s, 1)).From
 	data := &fs.Write{Ino: ino, Time: 1}
 	tx := &fs.Tx{ID: fs.TxID{Session: s.ID, Seq: 1}, Epoch: s.Epoch, Done: 1, Replicas: 1, Ops: []fs.Op{
 		&fs.Create{Parent: fs.RootIno, Name: name, Ino: ino, Type: fs.TypeRegular, Time: 1}, data}}
@@ -109,18 +91,18 @@ func (w *world) writeBlobs(name string, n int) {
 		tx.Blobs = append(tx.Blobs, fs.BlobInfo{ID: id, Length: 1, Replicas: []fs.NodeID{"n1"}})
 		data.Extents = append(data.Extents, fs.Extent{Off: i, Len: 1, Blob: id})
 	}
-	r := must[*fs.TxResult](w.t)(m.Commit(w.t.Context(), tx))
-	w.check(fs.FromCode(r.Err))
-	w.check(m.CloseSession(w.t.Context(), s))
+	r := must.Get(m.Commit(w.t.Context(), tx))
+	must.Succeed(w.t, fs.FromCode(r.Err))
+	must.Succeed(w.t, m.CloseSession(w.t.Context(), s))
 }
 
 // remove deletes a file, and its blob at once, as the leader does after a while.
 func (w *world) remove(dir fs.Ino, name string) {
 	w.t.Helper()
-	ino := must[fs.Attr](w.t)(w.fs.Lookup(w.t.Context(), dir, name)).Ino
-	w.check(w.fs.Unlink(w.t.Context(), dir, name))
-	w.check(w.fs.Sync(w.t.Context()))
-	harness.Eventually(w.t, 10*time.Second, func() (err error) { // a keepalive unpins the file
+	ino := must.Get(w.fs.Lookup(w.t.Context(), dir, name)).Ino
+	must.Succeed(w.t, w.fs.Unlink(w.t.Context(), dir, name))
+	must.Succeed(w.t, w.fs.Sync(w.t.Context()))
+	must.Eventually(w.t, 10*time.Second, func() (err error) { // a keepalive unpins the file
 		w.View(func(v state.View) {
 			if a, gone := v.Getattr(ino); gone == nil && a.Nlink == 0 {
 				err = fmt.Errorf("the removed file %s is not freed yet", name)
@@ -134,39 +116,38 @@ func (w *world) remove(dir fs.Ino, name string) {
 func (w *world) fill() {
 	w.t.Helper()
 	ctx, root, who := w.t.Context(), w.fs.Root(), vfs.Caller{UID: 5, GID: 6}
-	ino := must[fs.Attr](w.t)
 	acl := []byte{2, 0, 0, 0, 1, 0, 6, 0, 255, 255, 255, 255, 2, 0, 6, 0, 7, 0, 0, 0, 4, 0, 4, 0, 255, 255, 255, 255,
 		16, 0, 6, 0, 255, 255, 255, 255, 32, 0, 0, 0, 255, 255, 255, 255}
-	dir := ino(w.fs.Mkdir(ctx, who, root, "dir", 0o2750)).Ino
-	w.check(w.fs.Setxattr(ctx, dir, fs.XattrACLDefault, acl, 0))
+	dir := must.Get(w.fs.Mkdir(ctx, who, root, "dir", 0o2750)).Ino
+	must.Succeed(w.t, w.fs.Setxattr(ctx, dir, fs.XattrACLDefault, acl, 0))
 	program := w.write(dir, "program", 0o755, 0, []byte("#!/bin/sh"))
-	w.check(w.fs.Setxattr(ctx, program, fs.CapabilityXattr, []byte{0, 0, 0, 2, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0,
+	must.Succeed(w.t, w.fs.Setxattr(ctx, program, fs.CapabilityXattr, []byte{0, 0, 0, 2, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0,
 		0, 0, 0, 0, 0, 0}, 0))
 	file := w.write(dir, "small", 0o4711, 0, []byte("a few bytes"))
-	w.check(w.fs.Setxattr(ctx, file, "user.note", []byte{0, 1, 255}, 0))
+	must.Succeed(w.t, w.fs.Setxattr(ctx, file, "user.note", []byte{0, 1, 255}, 0))
 	large := w.write(dir, "large \xff", 0o640, 0, bytes.Repeat([]byte("0123456789abcdef"), 9<<16))
-	w.check(w.fs.Setxattr(ctx, large, fs.XattrACLAccess, acl, 0))
+	must.Succeed(w.t, w.fs.Setxattr(ctx, large, fs.XattrACLAccess, acl, 0))
 	sparse := w.write(root, "sparse", 0o600, 3<<30, bytes.Repeat([]byte("x"), 100_000))
-	ino(w.fs.Setattr(ctx, sparse, fs.Setattr{Set: fs.SetSize, Size: 5 << 30}))
+	must.Get(w.fs.Setattr(ctx, sparse, fs.Setattr{Set: fs.SetSize, Size: 5 << 30}))
 	w.write(root, "empty", 0, 0, nil)
-	ino(w.fs.Link(ctx, large, root, "hard link"))
-	ino(w.fs.Link(ctx, large, dir, "another"))
-	ino(w.fs.Symlink(ctx, who, root, "symlink", "dir/small"))
-	ino(w.fs.Mknod(ctx, who, root, "fifo", fs.TypeFIFO, 0o622, 0))
-	ino(w.fs.Mknod(ctx, who, root, "device", fs.TypeChar, 0o666, 0x103))
-	sub := ino(w.fs.Mkdir(ctx, who, dir, "sub", 0o1777)).Ino
+	must.Get(w.fs.Link(ctx, large, root, "hard link"))
+	must.Get(w.fs.Link(ctx, large, dir, "another"))
+	must.Get(w.fs.Symlink(ctx, who, root, "symlink", "dir/small"))
+	must.Get(w.fs.Mknod(ctx, who, root, "fifo", fs.TypeFIFO, 0o622, 0))
+	must.Get(w.fs.Mknod(ctx, who, root, "device", fs.TypeChar, 0o666, 0x103))
+	sub := must.Get(w.fs.Mkdir(ctx, who, dir, "sub", 0o1777)).Ino
 	for i, to := range []fs.Ino{file, large, sparse, sub, dir, root} {
 		at := fs.Time(1e18 + i)
-		ino(w.fs.Setattr(ctx, to, fs.Setattr{Set: fs.SetAtime | fs.SetMtime, Atime: at, Mtime: at + 1e9}))
+		must.Get(w.fs.Setattr(ctx, to, fs.Setattr{Set: fs.SetAtime | fs.SetMtime, Atime: at, Mtime: at + 1e9}))
 	}
-	w.check(w.fs.SetFlags(ctx, large, fs.Immutable|fs.NoAtime))
-	w.check(w.fs.SetFlags(ctx, dir, fs.AppendOnly))
-	w.check(w.fs.Sync(ctx))
-	w.check(w.SetQuota(ctx, fs.QuotaOf{}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 40}}))
-	w.check(w.SetQuota(ctx, fs.QuotaOf{Path: "/dir"}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 30}}))
-	w.check(w.SetPolicy(ctx, "/dir", fs.Policy{Replicas: 2, Placement: "a,b"}))
-	w.check(w.SetQuota(ctx, fs.QuotaOf{User: true, UID: 5}, fs.LimitChange{SetInodes: true, Limits: fs.Limits{Inodes: 1000}}))
-	w.check(w.SetQuota(ctx, fs.QuotaOf{Group: true, GID: 6}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 31}}))
+	must.Succeed(w.t, w.fs.SetFlags(ctx, large, fs.Immutable|fs.NoAtime))
+	must.Succeed(w.t, w.fs.SetFlags(ctx, dir, fs.AppendOnly))
+	must.Succeed(w.t, w.fs.Sync(ctx))
+	must.Succeed(w.t, w.SetQuota(ctx, fs.QuotaOf{}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 40}}))
+	must.Succeed(w.t, w.SetQuota(ctx, fs.QuotaOf{Path: "/dir"}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 30}}))
+	must.Succeed(w.t, w.SetPolicy(ctx, "/dir", fs.Policy{Replicas: 2, Placement: "a,b"}))
+	must.Succeed(w.t, w.SetQuota(ctx, fs.QuotaOf{User: true, UID: 5}, fs.LimitChange{SetInodes: true, Limits: fs.Limits{Inodes: 1000}}))
+	must.Succeed(w.t, w.SetQuota(ctx, fs.QuotaOf{Group: true, GID: 6}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 31}}))
 }
 
 // list describes all files: everything that a restored tree must have in common with the old one.
@@ -182,28 +163,28 @@ func (w *world) list() map[string]string {
 			a.GID, a.Rdev, a.Size, a.Used,
 			a.Atime, a.Mtime, a.Nlink, first[a.Ino])
 		if a.Type != fs.TypeSymlink {
-			text += fmt.Sprintf(" flags %x", must[fs.InodeFlags](w.t)(w.fs.Flags(w.t.Context(), a.Ino)))
+			text += fmt.Sprintf(" flags %x", must.Get(w.fs.Flags(w.t.Context(), a.Ino)))
 		}
-		for _, name := range must[[]string](w.t)(w.fs.Listxattr(w.t.Context(), a.Ino)) {
-			text += fmt.Sprintf(" %s=%x", name, must[[]byte](w.t)(w.fs.Getxattr(w.t.Context(), a.Ino, name)))
+		for _, name := range must.Get(w.fs.Listxattr(w.t.Context(), a.Ino)) {
+			text += fmt.Sprintf(" %s=%x", name, must.Get(w.fs.Getxattr(w.t.Context(), a.Ino, name)))
 		}
 		switch a.Type {
 		case fs.TypeSymlink:
-			text += " to " + must[string](w.t)(w.fs.Readlink(w.t.Context(), a.Ino))
+			text += " to " + must.Get(w.fs.Readlink(w.t.Context(), a.Ino))
 		case fs.TypeRegular:
 			text += " ends with " + w.tail(a)
 		}
 		found[path] = text
 	}
 	visit = func(dir fs.Ino, path string) {
-		for _, e := range must[fs.Listing](w.t)(w.fs.List(w.t.Context(), dir, 0, fs.ReaddirMax)).Entries {
+		for _, e := range must.Get(w.fs.List(w.t.Context(), dir, 0, fs.ReaddirMax)).Entries {
 			describe(e.Attr, path+"/"+e.Name)
 			if e.Attr.IsDir() {
 				visit(e.Attr.Ino, path+"/"+e.Name)
 			}
 		}
 	}
-	describe(must[fs.Attr](w.t)(w.fs.Getattr(w.t.Context(), w.fs.Root())), "")
+	describe(must.Get(w.fs.Getattr(w.t.Context(), w.fs.Root())), "")
 	visit(w.fs.Root(), "")
 	return found
 }
@@ -212,7 +193,7 @@ func (w *world) list() map[string]string {
 func (w *world) tail(a fs.Attr) string {
 	w.t.Helper()
 	_, h, _, err := w.fs.Open(w.t.Context(), a.Ino, syscall.O_RDONLY|syscall.O_NOATIME)
-	w.check(err)
+	must.Succeed(w.t, err)
 	defer h.Release()
 	sum := uint64(0)
 	for off := uint64(0); off < a.Size; {
@@ -220,10 +201,10 @@ func (w *world) tail(a fs.Attr) string {
 		if off, err = h.Seek(w.t.Context(), off, vfs.SeekData); errors.Is(err, vfs.ErrNoData) {
 			break
 		}
-		w.check(err)
+		must.Succeed(w.t, err)
 		p := make([]byte, 1<<20)
 		n, err := h.Read(w.t.Context(), p, off)
-		w.check(err)
+		must.Succeed(w.t, err)
 		for i, b := range p[:n] {
 			sum = sum*31 + uint64(b) + off + uint64(i)
 		}
@@ -238,7 +219,7 @@ func (w *world) restore(d *Repository, name string) (*Restored, []error) {
 	done, err := d.Restore(w.t.Context(), RestoreConfig{Name: name, To: w.fs, Quotas: w, Temp: w.t.TempDir(),
 		Logger: slog.New(slog.DiscardHandler),
 		Report: func(err error) { damaged = append(damaged, err) }, Progress: func(_, _ uint64) {}})
-	w.check(err)
-	w.check(w.Check())
+	must.Succeed(w.t, err)
+	must.Succeed(w.t, w.Check())
 	return done, damaged
 }

@@ -16,6 +16,7 @@ import (
 	"dfs/blob"
 	"dfs/blob/blobtest"
 	"dfs/fs"
+	"dfs/test/tier"
 )
 
 // The processes are started from the program of this test.
@@ -149,6 +150,7 @@ func shutDown(t *testing.T, dir string) {
 }
 
 func TestStoppedProcess_Hangs(t *testing.T) {
+	tier.Slow.Test(t)
 	p := mustStart(t, Config{Create: true})
 	if p.Hangs() {
 		t.Error("a new process hangs")

@@ -12,6 +12,8 @@ import (
 	"dfs/blob"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/fs"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 // startNode starts a node on loopback, and stops it at the end of the test.
@@ -50,18 +52,8 @@ func startNode(t *testing.T, name, join string, change func(*Node)) *Node {
 	return n
 }
 
-func eventually(t *testing.T, what string, holds func() error) {
-	t.Helper()
-	err := holds()
-	for end := time.Now().Add(time.Minute); err != nil; err = holds() {
-		if time.Now().After(end) {
-			t.Fatalf("%s: %v", what, err)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-}
-
 func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
+	tier.Timing.Test(t)
 	t.Parallel()
 	first := startNode(t, "n1", "", func(*Node) {})
 	nodes := []*Node{first}
@@ -70,7 +62,7 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 			n.catalog.HasLocal = func() bool { return false }
 		}))
 	}
-	eventually(t, "the nodes are members", func() error {
+	must.Eventually(t, time.Minute, func() error { // the nodes are members
 		for _, n := range nodes {
 			if o, err := n.overview(t.Context()); err != nil || len(o.Nodes) != 3 || o.MinReplicas != 2 ||
 				n.keeper.running.Load() == nil {
@@ -101,7 +93,7 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 		return nil
 	}
 	for _, n := range nodes {
-		eventually(t, "the copies are live", func() error { return isLive(n) })
+		must.Eventually(t, time.Minute, func() error { return isLive(n) }) // the copies are live
 	}
 	lost := nodes[1]
 	if err := lost.store.Delete(t.Context(), []fs.BlobID{info.ID}); err != nil {
@@ -110,7 +102,7 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 	keeper := lost.keeper.running.Swap(nil) // as just after the start
 	lost.keeper.suspect(info.ID)
 	lost.keeper.running.Store(keeper)
-	eventually(t, "the lost copy is replaced", func() error { return isLive(lost) })
+	must.Eventually(t, time.Minute, func() error { return isLive(lost) }) // the lost copy is replaced
 	// No decision of Raft tells the node that nobody needs these copies. Inspections, which also drop them,
 	// are 5 s, 10 s, 20 s … apart.
 	began := time.Now()
@@ -120,7 +112,7 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 			stray); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the stray copy is dropped", func() error {
+		must.Eventually(t, time.Minute, func() error { // the stray copy is dropped
 			if staged, err := lost.store.Staged(t.Context()); err != nil || len(staged) > 0 {
 				return fmt.Errorf("%+v, %w", staged, err)
 			}
@@ -140,7 +132,7 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range nodes {
-		eventually(t, "the copies are deleted", func() error {
+		must.Eventually(t, time.Minute, func() error { // the copies are deleted
 			if isLive(n) == nil {
 				return fmt.Errorf("node %s still has the blob", n.ID())
 			}
@@ -151,12 +143,13 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 
 // A node without metadata asks another one for the status. That answers it as a node, which may see all mounts.
 func TestNodeWithoutMetadata_ShowsNoMountsToCallersOfASubtree(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	first := startNode(t, "n1", "", func(n *Node) { n.cfg.SessionTimeout = time.Minute }) // the session sends no keepalives
 	for _, name := range []string{"n2", "n3"} {
 		startNode(t, name, first.Gossip(), func(*Node) {})
 	}
-	eventually(t, "three nodes have the metadata", func() error {
+	must.Eventually(t, time.Minute, func() error { // three nodes have the metadata
 		r, err := first.meta.Raft(t.Context())
 		if err != nil || len(r.Servers) != 3 {
 			return fmt.Errorf("%+v, %w", r, err)
@@ -167,7 +160,7 @@ func TestNodeWithoutMetadata_ShowsNoMountsToCallersOfASubtree(t *testing.T) {
 	if _, err := first.meta.OpenSession(t.Context(), fs.Mount{Host: "h", Path: "/mnt"}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node shows the mount", func() error {
+	must.Eventually(t, time.Minute, func() error { // the node shows the mount
 		s, err := n.Admin().Status(t.Context())
 		if err != nil || len(s.Sessions) == 0 || s.Applied > 0 {
 			return fmt.Errorf("%+v, %w", s, err)

@@ -5,6 +5,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -13,6 +14,7 @@ import (
 	"dfs/cmd/dfsmount/mount"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
+	"dfs/test/must"
 )
 
 func TestDiskUsage_FlushesMountsAndKeepsToTheCertificate(t *testing.T) {
@@ -71,5 +73,5 @@ func TestDiskUsage_PassesOverANodeOfAnOlderVersion(t *testing.T) {
 		t.Errorf("with only the older node: %v", err)
 	}
 	n := startNode(t, "n1", "", func(*Node) {})
-	eventually(t, "the newer node replies", func() error { return count(older, n.Addr()) })
+	must.Eventually(t, time.Minute, func() error { return count(older, n.Addr()) }) // the newer node replies
 }

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/cluster"
 	"dfs/cluster/pki"
@@ -21,6 +22,7 @@ import (
 	"dfs/fs/access"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metapb"
+	"dfs/test/must"
 )
 
 // consoleWorld is the web console of a boundWorld.
@@ -150,7 +152,7 @@ func TestConsole_IsManagedOnlyWithAnOperatorsCertificate(t *testing.T) {
 	if a := ops("quota/set", `{"Directory": "/in", "Bytes": "101kB"}`); a.Code != http.StatusOK {
 		t.Fatal(a.Body)
 	}
-	eventually(t, "the quota scan", func() error {
+	must.Eventually(t, time.Minute, func() error { // the quota scan
 		if s := w.node.metricsState(); s == nil || s.FullQuotas != 1 {
 			return errors.New("no quota is full")
 		}

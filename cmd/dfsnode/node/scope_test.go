@@ -32,6 +32,7 @@ import (
 	"dfs/fs/vfs"
 	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/state"
+	"dfs/test/tier"
 )
 
 // boundWorld is a cluster of one node with TLS. It has a directory /in with a file and another file
@@ -276,6 +277,7 @@ func (w *boundWorld) layout(ino fs.Ino) (fs.Extent, fs.BlobInfo, uint64) {
 }
 
 func TestStorageNode_ServesARestrictedCertificateOnlyItsOwnFiles(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	w := newBoundWorld(t)
 	ctx := t.Context()
@@ -368,6 +370,7 @@ func TestStorageNode_ServesARestrictedCertificateOnlyItsOwnFiles(t *testing.T) {
 }
 
 func TestStorageNode_StagesOnlyForTheOwnerOfTheSession(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	w := newBoundWorld(t)
 	ctx := t.Context()

@@ -94,8 +94,10 @@ func BestStatus(first *fs.Status, nodes []NodeAnswer) *fs.Status {
 func rank(s *fs.Status) int {
 	switch {
 	case s.Quorum && s.Leader == s.Node:
-		return 2
+		return 3
 	case s.Quorum && !s.CatchingUp():
+		return 2
+	case s.Quorum:
 		return 1
 	}
 	return 0
@@ -117,7 +119,7 @@ func FromLeader(ctx context.Context, c *metarpc.Client, s *fs.Status) *fs.Status
 // catching up, it returns the status of the node that knows most.
 func CurrentStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
 	s, err := c.Status(ctx)
-	if err != nil || rank(s) > 0 {
+	if err != nil || s.Quorum && !s.CatchingUp() {
 		return s, err
 	}
 	return BestStatus(s, AskMembers(ctx, c, s)), nil

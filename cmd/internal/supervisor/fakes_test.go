@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/internal/config"
+	"dfs/test/must"
 )
 
 // The tests run this program as a real supervisor with fake workers. The "mount" is a socket: a
@@ -162,24 +163,24 @@ type fakeMount struct {
 func startSupervisor(t *testing.T, settings ...string) *fakeMount {
 	t.Helper()
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
-	must(t, err)
+	must.Succeed(t, err)
 	ours, theirs := os.NewFile(uintptr(pair[0]), "ours"), os.NewFile(uintptr(pair[1]), "theirs")
 	defer theirs.Close()
 	m := &fakeMount{t: t, socket: ours, log: filepath.Join(t.TempDir(), "log")}
 	log, err := os.Create(m.log)
-	must(t, err)
+	must.Succeed(t, err)
 	defer log.Close()
 	m.Mount = Mount{Dir: "/proc", Owner: uint32(os.Geteuid())} // any other device than that of this program
 	m.Device, _, err = deviceOf(unix.AT_FDCWD, m.Dir)
-	must(t, err)
+	must.Succeed(t, err)
 	m.cmd = exec.Command("/proc/self/exe", append([]string{superviseFlag, m.Dir}, settings...)...)
 	m.cmd.Stderr, m.cmd.ExtraFiles = log, []*os.File{mountFD - 3: theirs}
 	m.cmd.Env = []string{"GORACE=atexit_sleep_ms=0"}
 	out, err := m.cmd.StdoutPipe()
-	must(t, err)
+	must.Succeed(t, err)
 	m.out = bufio.NewReader(out)
 	m.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	must(t, m.cmd.Start())
+	must.Succeed(t, m.cmd.Start())
 	t.Cleanup(func() {
 		if m.cmd.ProcessState == nil {
 			_ = syscall.Kill(-m.cmd.Process.Pid, syscall.SIGKILL) // with its workers; they may have ended
@@ -202,13 +203,6 @@ func mounted(t *testing.T, settings ...string) *fakeMount {
 	return m
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func (m *fakeMount) logged() string {
 	text, _ := os.ReadFile(m.log) // it exists
 	return string(text)
@@ -217,21 +211,21 @@ func (m *fakeMount) logged() string {
 // call is a system call on the mount. It returns what the worker says about itself.
 func (m *fakeMount) call() (pid int, about string) {
 	m.t.Helper()
-	must(m.t, m.socket.SetDeadline(time.Now().Add(waitMax)))
+	must.Succeed(m.t, m.socket.SetDeadline(time.Now().Add(waitMax)))
 	_, err := m.socket.WriteString("call\n")
-	must(m.t, err)
+	must.Succeed(m.t, err)
 	line, err := bufio.NewReader(m.socket).ReadString('\n')
-	must(m.t, err)
+	must.Succeed(m.t, err)
 	first, about, _ := strings.Cut(strings.TrimSpace(line), " ")
 	pid, err = strconv.Atoi(strings.TrimPrefix(first, "pid="))
-	must(m.t, err)
+	must.Succeed(m.t, err)
 	return pid, about
 }
 
 // kill kills a worker, and waits until the supervisor has reaped it.
 func (m *fakeMount) kill(pid int) {
 	m.t.Helper()
-	must(m.t, syscall.Kill(pid, syscall.SIGKILL))
+	must.Succeed(m.t, syscall.Kill(pid, syscall.SIGKILL))
 	for end := time.Now().Add(waitMax); syscall.Kill(pid, 0) == nil; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			m.t.Fatalf("process %d is still there", pid)
@@ -242,9 +236,9 @@ func (m *fakeMount) kill(pid int) {
 // awaitEnd waits until no process holds the mount any more, and returns the supervisor's exit code.
 func (m *fakeMount) awaitEnd() int {
 	m.t.Helper()
-	must(m.t, m.socket.SetDeadline(time.Now().Add(waitMax)))
+	must.Succeed(m.t, m.socket.SetDeadline(time.Now().Add(waitMax)))
 	_, err := io.ReadAll(m.socket)
-	must(m.t, err)
+	must.Succeed(m.t, err)
 	_ = m.cmd.Wait() // the exit code says all
 	return m.cmd.ProcessState.ExitCode()
 }
@@ -253,7 +247,7 @@ func (m *fakeMount) awaitEnd() int {
 func (m *fakeMount) connect() conn {
 	m.t.Helper()
 	c, _, err := dial(m.Device, func(peer *unix.Ucred) bool { return int(peer.Pid) == m.cmd.Process.Pid })
-	must(m.t, err)
+	must.Succeed(m.t, err)
 	m.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -261,7 +255,7 @@ func (m *fakeMount) connect() conn {
 func (m *fakeMount) upgrade(r Request) (message, error) {
 	m.t.Helper()
 	program, err := openProgram(cmp.Or(r.Program, "/proc/self/exe"))
-	must(m.t, err)
+	must.Succeed(m.t, err)
 	defer unix.Close(program)
 	reply, err := ask(m.connect(), int32(m.cmd.Process.Pid), program, r)
 	return reply, cmp.Or(err, reply.err())

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/internal/config"
+	"dfs/test/must"
 )
 
 func TestKilledWorker_IsReplacedMoreOftenThanTheLimit(t *testing.T) {
@@ -33,7 +34,7 @@ func TestKilledWorker_IsReplacedMoreOftenThanTheLimit(t *testing.T) {
 			t.Fatalf("got %s, want %s", about, want)
 		}
 	}
-	must(t, m.cmd.Process.Signal(syscall.SIGTERM))
+	must.Succeed(t, m.cmd.Process.Signal(syscall.SIGTERM))
 	if code := m.awaitEnd(); code != 0 {
 		t.Errorf("exit code %d after SIGTERM", code)
 	}
@@ -71,7 +72,7 @@ func TestResultOfTheWorker_IsThatOfTheSupervisor(t *testing.T) {
 		m := startSupervisor(t, c.setting)
 		if strings.HasPrefix(c.setting, "end") {
 			m.call()
-			must(t, m.cmd.Process.Signal(syscall.SIGTERM))
+			must.Succeed(t, m.cmd.Process.Signal(syscall.SIGTERM))
 		}
 		if code := m.awaitEnd(); code != c.code || !strings.Contains(m.logged(), c.says) || strings.Contains(m.logged(), "again") {
 			t.Errorf("%s: exit code %d, %s", c.setting, code, m.logged())
@@ -102,13 +103,13 @@ func TestUpgradesAndCrashes_LeakNoDescriptors(t *testing.T) {
 	m := mounted(t)
 	open := func() int {
 		entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", m.cmd.Process.Pid))
-		must(t, err)
+		must.Succeed(t, err)
 		return len(entries)
 	}
 	before := open()
 	for range 3 {
 		_, err := m.upgrade(Request{})
-		must(t, err)
+		must.Succeed(t, err)
 		if _, err := m.upgrade(Request{Settings: Settings{"start": "fail"}}); err == nil {
 			t.Fatal("a failure is not reported")
 		}
@@ -126,7 +127,7 @@ func TestUpgradesAndCrashes_LeakNoDescriptors(t *testing.T) {
 func TestFailedUpgrade_LeavesTheOldVersionServing(t *testing.T) {
 	t.Parallel()
 	text := filepath.Join(t.TempDir(), "text")
-	must(t, os.WriteFile(text, nil, 0o644))
+	must.Succeed(t, os.WriteFile(text, nil, 0o644))
 	const short = time.Second // only hangs depend on it, and on a slow machine they fail at an earlier step
 	for name, c := range map[string]struct {
 		old, new, program string
@@ -175,14 +176,14 @@ func TestRequestWithoutTheKey_IsRefused(t *testing.T) {
 	m := mounted(t)
 	old, _ := m.call()
 	program, err := openProgram("/proc/self/exe")
-	must(t, err)
+	must.Succeed(t, err)
 	defer unix.Close(program)
 	other, err := unix.MemfdCreate("dfsmount-key", unix.MFD_CLOEXEC)
-	must(t, err)
+	must.Succeed(t, err)
 	defer unix.Close(other)
 	for says, fds := range map[string]descriptors{"wrong key": {other, program}, "needs the key": {program}} {
 		c := m.connect()
-		must(t, c.send(message{Kind: kindUpgrade, Timeout: waitMax, fds: fds}))
+		must.Succeed(t, c.send(message{Kind: kindUpgrade, Timeout: waitMax, fds: fds}))
 		if reply, err := c.expect(kindUpgraded); err != nil || !strings.Contains(reply.Error, says) {
 			t.Errorf("got %q, %v, want %q", reply.Error, err, says)
 		}
@@ -204,7 +205,7 @@ func TestMessageOfVersion1_IsUnderstood(t *testing.T) {
 		Upgrade: true, Crashes: 2, LastCrash: time.Unix(3, 0).UTC(), Timeout: 4, Pause: 5, Version: "6", OldVersion: "7",
 		Device: 8, KeyFD: 9, Error: "f", Usage: true}
 	packet, err := hex.DecodeString(version1)
-	must(t, err)
+	must.Succeed(t, err)
 	var got message
 	if err := gob.NewDecoder(bytes.NewReader(packet)).Decode(&got); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; now it is encoded as %x", got, err, encoded(want))
@@ -236,10 +237,10 @@ func TestStuckProcess_IsRecognized(t *testing.T) {
 		"a thread was not killed": {[]string{zombie, idle}, false},
 	} {
 		dir := t.TempDir()
-		must(t, os.WriteFile(filepath.Join(dir, "stat"), []byte(c.threads[0]), 0o644))
+		must.Succeed(t, os.WriteFile(filepath.Join(dir, "stat"), []byte(c.threads[0]), 0o644))
 		for i, thread := range c.threads {
 			task := filepath.Join(dir, "task", fmt.Sprint(i))
-			must(t, errors.Join(os.MkdirAll(task, 0o755), os.WriteFile(filepath.Join(task, "stat"), []byte(thread), 0o644)))
+			must.Succeed(t, errors.Join(os.MkdirAll(task, 0o755), os.WriteFile(filepath.Join(task, "stat"), []byte(thread), 0o644)))
 		}
 		if got := isStuck(dir); got != c.stuck {
 			t.Errorf("%s: got %t", name, got)

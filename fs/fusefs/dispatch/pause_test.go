@@ -9,6 +9,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // SetLkw waits until it is interrupted.
@@ -22,7 +23,7 @@ func (r *rig) read() uint64 { return r.send(opRead, bytesOf(&fuse.ReadIn{Size: 1
 
 func TestPause_HoldsCallsBackButServesWhatTheyMayWaitFor(t *testing.T) {
 	r := newRig(t)
-	r.must(r.server.Pause(t.Context(), PauseCalls))
+	must.Succeed(r.t, r.server.Pause(t.Context(), PauseCalls))
 	held := r.access(replyAtOnce)
 	r.expect(r.read(), fuse.OK)
 	r.server.Resume()
@@ -44,7 +45,7 @@ func TestStop_LeavesAWaitingLockAndLaterRequestsUnanswered(t *testing.T) {
 	r := newRig(t)
 	lock := r.send(opSetlkw, bytesOf(&fuse.LkIn{}))
 	r.await(r.waiting)
-	r.must(r.server.Pause(t.Context(), PauseAll))
+	must.Succeed(r.t, r.server.Pause(t.Context(), PauseAll))
 	r.expect(lock|interruptBit, fuse.EAGAIN) // the question whether a signal has come, and no EINTR
 	read := r.read()
 	r.server.Drain()

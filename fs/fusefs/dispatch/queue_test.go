@@ -12,6 +12,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // slowFiles is a filesystem whose READs and RELEASEs each wait for a token.
@@ -37,12 +39,12 @@ func (f *slowFiles) Release(<-chan struct{}, *fuse.ReleaseIn) { <-f.releases }
 func newStoppedRig(t *testing.T) (*rig, *slowFiles) {
 	r, files := &rig{t: t}, &slowFiles{fuse.NewDefaultRawFileSystem(), make(chan struct{}), make(chan struct{})}
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-	r.must(err)
+	must.Succeed(r.t, err)
 	r.kernel = os.NewFile(uintptr(pair[0]), "kernel")
 	r.send(opInit, bytesOf(&fuse.InitIn{Major: 7, Minor: 40}))
 	r.server, err = New(pair[1], files, &fuse.MountOptions{MaxWrite: largeBytes, MaxBackground: 8,
 		Logger: log.New(t.Output(), "", 0)})
-	r.must(err)
+	must.Succeed(r.t, err)
 	r.expect(r.unique, fuse.OK)
 	t.Cleanup(func() {
 		close(files.reads)
@@ -67,7 +69,7 @@ func TestDrain_ServesWhatWaitsAndReturnsTheNewestNumber(t *testing.T) {
 func TestAwaitReleases_WaitsForTheReleaseThatFollowsAReadAhead(t *testing.T) {
 	r, files := newStoppedRig(t)
 	read := r.send(opRead, bytesOf(&fuse.ReadIn{Size: 1}))
-	r.must(r.server.AwaitReleases(t.Context(), 3)) // another file
+	must.Succeed(r.t, r.server.AwaitReleases(t.Context(), 3)) // another file
 	waits := func(what string) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 		defer cancel()
@@ -81,7 +83,7 @@ func TestAwaitReleases_WaitsForTheReleaseThatFollowsAReadAhead(t *testing.T) {
 	r.send(opRelease, bytesOf(&fuse.ReleaseIn{}))
 	waits("RELEASE")
 	files.releases <- struct{}{}
-	r.must(r.server.AwaitReleases(t.Context(), 2))
+	must.Succeed(r.t, r.server.AwaitReleases(t.Context(), 2))
 }
 
 func TestAwaitWriteBack_WaitsForWritesOfMappedPages(t *testing.T) {
@@ -94,7 +96,7 @@ func TestAwaitWriteBack_WaitsForWritesOfMappedPages(t *testing.T) {
 	}
 	files.reads <- struct{}{}
 	r.send(opWrite, bytesOf(&fuse.WriteIn{})) // of write(2)
-	r.must(r.server.AwaitWriteBack(t.Context()))
+	must.Succeed(r.t, r.server.AwaitWriteBack(t.Context()))
 }
 
 // After EAGAIN the kernel sends an INTERRUPT again, with the same number. So the worker can read it
@@ -127,7 +129,7 @@ func TestRepeatedInterrupt_DoesNotTakeTheTokenFromTheWorker(t *testing.T) {
 		r.server.serveAside(r.server.newMessage(interrupt(first), r.server.queue.records.Reserve()))
 		r.await(began)
 		_, err := r.kernel.Write(interrupt(second))
-		r.must(err)
+		must.Succeed(r.t, err)
 		r.expect(r.unique|1, fuse.EAGAIN)
 		r.expect(r.unique|1, fuse.EAGAIN)
 		r.expect(r.access(replyAtOnce), fuse.OK)

@@ -14,6 +14,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 const (
@@ -45,12 +47,12 @@ func newRig(t *testing.T) *rig { return newRigWith(t, func(*Server) {}) }
 func newRigWith(t *testing.T, configure func(*Server)) *rig {
 	r := &rig{RawFileSystem: fuse.NewDefaultRawFileSystem(), t: t, waiting: make(chan struct{}, 100)}
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-	r.must(err)
-	r.must(unix.SetsockoptInt(pair[1], unix.SOL_SOCKET, unix.SO_SNDBUF, 1<<20))
+	must.Succeed(r.t, err)
+	must.Succeed(r.t, unix.SetsockoptInt(pair[1], unix.SOL_SOCKET, unix.SO_SNDBUF, 1<<20))
 	r.kernel = os.NewFile(uintptr(pair[0]), "kernel")
 	r.send(opInit, bytesOf(&fuse.InitIn{Major: 7, Minor: 40}))
 	r.server, err = New(pair[1], r, &fuse.MountOptions{MaxWrite: largeBytes, Logger: log.New(t.Output(), "", 0)})
-	r.must(err)
+	must.Succeed(r.t, err)
 	r.expect(r.unique, fuse.OK)
 	configure(r.server)
 	served := make(chan struct{})
@@ -90,13 +92,6 @@ func (r *rig) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadRes
 	return fuse.ReadResultVector([][]byte{bytes.Repeat([]byte("a"), int(in.Size-1)), buf[in.Size-1:]}), fuse.OK
 }
 
-func (r *rig) must(err error) {
-	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
-}
-
 func (r *rig) await(event <-chan struct{}) {
 	r.t.Helper()
 	select {
@@ -110,7 +105,7 @@ func (r *rig) send(opcode uint32, message request) (unique uint64) {
 	r.unique += 2
 	*message.header() = fuse.InHeader{Length: uint32(len(message)), Opcode: opcode, Unique: r.unique, NodeId: 2}
 	_, err := r.kernel.Write(message)
-	r.must(err)
+	must.Succeed(r.t, err)
 	return r.unique
 }
 
@@ -122,9 +117,9 @@ func (r *rig) access(mask uint32) uint64 {
 func (r *rig) receive(dataBytes int) (unique uint64, status fuse.Status, data []byte) {
 	r.t.Helper()
 	reply := make([]byte, dataBytes+headersMax)
-	r.must(r.kernel.SetReadDeadline(time.Now().Add(waitMax)))
+	must.Succeed(r.t, r.kernel.SetReadDeadline(time.Now().Add(waitMax)))
 	n, err := r.kernel.Read(reply)
-	r.must(err)
+	must.Succeed(r.t, err)
 	h := (*fuse.OutHeader)(unsafe.Pointer(&reply[0]))
 	if int(h.Length) != n {
 		r.t.Fatalf("a reply of %d bytes says that it has %d", n, h.Length)

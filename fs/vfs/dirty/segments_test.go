@@ -7,13 +7,15 @@ import (
 	"dfs/fs"
 
 	"pgregory.net/rapid"
+
+	"dfs/test/dice"
 )
 
 // TestSegments_BehaveAsAnArray compares segments with an array of bytes and a map of what is
 // written.
 func TestSegments_BehaveAsAnArray(t *testing.T) {
 	const size = 300
-	rapid.Check(t, func(rt *rapid.T) {
+	dice.Check(t, func(rt *rapid.T) {
 		limit := rapid.IntRange(1, 50).Draw(rt, "max")
 		var l Segments
 		var want [size]byte
@@ -97,7 +99,7 @@ func TestSegments_SequentialWritesFillOneSegment(t *testing.T) {
 }
 
 func TestRuns_CutSegmentsWithoutALoss(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	dice.Check(t, func(rt *rapid.T) {
 		var l Segments
 		for range rapid.IntRange(0, 20).Draw(rt, "writes") {
 			l.Write(uint64(rapid.IntRange(0, 500).Draw(rt, "off")), rapid.SliceOfN(rapid.Byte(), 1, 200).Draw(rt, "data"), 100)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 func TestJournal_KeepsNoFinishedJobs(t *testing.T) {
@@ -44,14 +45,14 @@ func TestJournal_OfASessionThatHasEndedIsFinished(t *testing.T) {
 		t.Fatal("the journal is empty")
 	}
 	r.client.Fenced(r.client.Session())
-	r.eventually("the journal is empty", func() bool { return len(r.journal.all()) == 0 })
+	must.Happen(r.t, waitMax, "the journal is empty", func() bool { return len(r.journal.all()) == 0 })
 }
 
 // The first fsync finds that its job cannot be started any more. Later operations must not go into that job.
 func TestJournal_WhileTheMountClosesReportsEachLoss(t *testing.T) {
 	r := newRig(t)
 	first, second := r.create("first"), r.create("second")
-	r.must(r.Sync(t.Context()))
+	must.Succeed(r.t, r.Sync(t.Context()))
 	r.tasks.Stop()
 	for _, n := range []*Inode{first, second} {
 		if _, done, err := r.Apply(t.Context(), &fs.Setattr{Ino: n.ino, Set: fs.SetMode, Time: 2}); !done || err != nil {

@@ -19,7 +19,11 @@ import (
 	"dfs/fs/vfs/mapped"
 	"dfs/fs/vfs/tasks"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
+
+// waitMax is how long a test waits for a condition.
+const waitMax = 10 * time.Second
 
 // These tests need the inside of this package. The others are in package vfs, and use a whole mount.
 
@@ -53,40 +57,24 @@ func newRig(t *testing.T) *rig {
 	c.Start(client.Hooks{CommitJournal: r.CommitJournal, EndSession: r.EndSession, Gone: r.Gone,
 		Flushed: r.Progress, Late: r.IsLate,
 		Recall: func([]fs.Ino) {}})
-	r.eventually("the journal may be used", func() bool { return records.Valid() && c.Nodes.AcceptJournal() })
+	must.Happen(r.t, waitMax, "the journal may be used", func() bool { return records.Valid() && c.Nodes.AcceptJournal() })
 	return r
-}
-
-func (r *rig) must(err error) {
-	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
-}
-
-func (r *rig) eventually(what string, ok func() bool) {
-	r.t.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			r.t.Fatalf("never happened: %s", what)
-		}
-	}
 }
 
 // create creates a file in the root, and opens it.
 func (r *rig) create(name string) *Inode {
 	r.t.Helper()
 	ino, err := r.client.NewIno(r.t.Context())
-	r.must(err)
+	must.Succeed(r.t, err)
 	_, err = r.Do(r.t.Context(), &fs.Create{Ino: ino, Parent: fs.RootIno, Name: name, Type: fs.TypeRegular, Mode: 0o644, Time: 1})
-	r.must(err)
+	must.Succeed(r.t, err)
 	return r.open(ino)
 }
 
 func (r *rig) open(ino fs.Ino) *Inode {
 	r.t.Helper()
 	a, err := r.client.Hold(r.t.Context(), ino, false)
-	r.must(err)
+	must.Succeed(r.t, err)
 	n := r.Use(ino)
 	n.Observe(a)
 	n.Open(true)
@@ -96,22 +84,22 @@ func (r *rig) open(ino fs.Ino) *Inode {
 func (r *rig) write(n *Inode, p []byte, off uint64) {
 	r.t.Helper()
 	_, err := n.Write(r.t.Context(), p, off, false, 0)
-	r.must(err)
+	must.Succeed(r.t, err)
 }
 
 func (r *rig) writeSynced(n *Inode, p []byte, off uint64) {
 	r.t.Helper()
 	r.write(n, p, off)
-	r.must(n.Flush(r.t.Context()))
+	must.Succeed(r.t, n.Flush(r.t.Context()))
 }
 
 func (r *rig) rename(n *Inode, from, to string) {
 	r.t.Helper()
 	needs, err := r.PrepareName(r.t.Context(), n.ino)
-	r.must(err)
+	must.Succeed(r.t, err)
 	_, err = r.DoAfter(r.t.Context(), needs, &fs.Rename{Parent: fs.RootIno, Name: from, NewParent: fs.RootIno,
 		NewName: to, Time: 1})
-	r.must(err)
+	must.Succeed(r.t, err)
 }
 
 func TestLosses_AreKeptOnlyForFilesThatExist(t *testing.T) {
@@ -159,15 +147,15 @@ func TestRelease_FlushesTheWriteThatIsInProgress(t *testing.T) {
 	n := r.create("f")
 	r.writeSynced(n, []byte("old"), 0)
 	s, done, err := n.acquire(t.Context())
-	r.must(err)
+	must.Succeed(r.t, err)
 	r.cache.Release([]fs.Ino{n.ino}, false)
 	if left := r.releaseClean([]fs.Ino{n.ino}); len(left) == 0 {
 		t.Fatal("the lease was released during a change")
 	}
 	_, err = (&write{n: n, session: s, yielded: true}).writeLocked(t.Context(), []byte("new"), 0)
-	r.must(err)
+	must.Succeed(r.t, err)
 	done()
-	r.eventually("the lease is released", func() bool { return !r.cache.IsUnreleased(n.ino) })
+	must.Happen(r.t, waitMax, "the lease is released", func() bool { return !r.cache.IsUnreleased(n.ino) })
 	if !r.isClean(n.ino) {
 		t.Fatal("the lease is gone, and what was written under it is here only")
 	}
@@ -178,7 +166,7 @@ func TestWrite_ThatOutlastsItsSessionTakesNothing(t *testing.T) {
 	r := newRig(t)
 	n := r.create("f")
 	s, done, err := n.acquire(t.Context())
-	r.must(err)
+	must.Succeed(r.t, err)
 	defer done()
 	r.client.Fenced(s)
 	if _, err := (&write{n: n, session: s}).writeLocked(t.Context(), []byte("late"), 0); !errors.Is(err, fs.ErrFenced) {

@@ -18,6 +18,7 @@ func Of(cmd command.Command, code fs.Code) error {
 		}
 		return fmt.Errorf("a cluster has at most %d %s; %s: %w", limit, what, remedy, err)
 	}
+	// partial: the other commands have no limit that an operator can reach.
 	switch cmd.(type) {
 	case *command.PutAccount:
 		return atLimit(fs.ErrBusy, fs.AccountsMax, "accounts", "remove one first")

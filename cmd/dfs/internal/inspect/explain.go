@@ -56,7 +56,8 @@ func writeExplanation(w io.Writer, e *fs.Explanation) error {
 	out := &strings.Builder{}
 	output.WriteNoQuorum(out, e.Quorum, e.Node)
 	a := &e.Attr
-	output.Printf(out, "%s: %s, inode %d, according to node %s at log entry %d\n", e.Path, typeName(a.Type), a.Ino, e.Node, e.Index)
+	output.Printf(out, "%s: %s, inode %d, according to node %s at log entry %d\n",
+		e.Path, typeName(a.Type), a.Ino, e.Node, e.Index)
 	output.Printf(out, "  mode %04o, owner %d:%d, %d links, %d bytes, version %d\n",
 		a.Mode, a.UID, a.GID, a.Nlink, a.Size, a.Version)
 	output.Printf(out, "  modified %s, changed %s, created %s\n", stamp(a.Mtime), stamp(a.Ctime), stamp(a.Btime))

@@ -133,7 +133,7 @@ func TestTransactions_AreShown(t *testing.T) {
 func TestStatus_NamesTheNodesThatHoldTheFeatureLevel(t *testing.T) {
 	for want, nodes := range map[string][]fs.NodeID{"feature level 7\n": nil, "feature level 7, held by n1, n2\n": {"n1", "n2"}} {
 		out := &strings.Builder{}
-		if err := writeStatus(out, &statusReport{Status: fs.Status{Level: 7, LevelHeldBy: nodes}}); err != nil ||
+		if err := writeStatus(out, &statusReport{Status: fs.Status{Cluster: "c", Replicas: 3, Level: 7, LevelHeldBy: nodes}}); err != nil ||
 			!strings.Contains(out.String(), want) {
 			t.Errorf("the status lacks %q (%v):\n%s", want, err, out)
 		}

@@ -20,6 +20,8 @@ import (
 	"dfs/cmd/dfs/internal/treediff"
 	"dfs/fs"
 	"dfs/fs/vfs"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 var seeds = flag.Uint64("seeds", 8, "how many random histories each test tries")
@@ -43,19 +45,20 @@ func eachSeed(t *testing.T, test func(t *testing.T, r *rand.Rand, a, b *site)) {
 
 // differences runs the drill.
 func differences(run func(*treediff.Comparison) error) (found []string) {
-	check(run(&treediff.Comparison{SamplePercent: 100, Progress: func(uint64) {},
+	must.Do(run(&treediff.Comparison{SamplePercent: 100, Progress: func(uint64) {},
 		Report: func(path, what string) { found = append(found, path+" "+what) }}))
 	return found
 }
 
 func (s *site) backUp(place string, snapshots backup.Snapshots) Source {
-	r := must(backup.Open(s.t.Context(), place))
-	must(r.Create(s.t.Context(), backup.CreateConfig{Cluster: s.link.ID, From: s, Keep: 2, CheckPercent: -1, Snapshots: snapshots,
+	r := must.Get(backup.Open(s.t.Context(), place))
+	must.Get(r.Create(s.t.Context(), backup.CreateConfig{Cluster: s.link.ID, From: s, Keep: 2, CheckPercent: -1, Snapshots: snapshots,
 		Progress: func(_, _ uint64) {}}))
-	return Backups{must(r.NewReader(s.t.Context(), ""))}
+	return Backups{must.Get(r.NewReader(s.t.Context(), ""))}
 }
 
 func TestRounds_CopyRandomChangesThroughInterruptions(t *testing.T) {
+	tier.Slow.Test(t)
 	eachSeed(t, func(t *testing.T, r *rand.Rand, a, b *site) {
 		path, place, from := pick(r, "/", "/top"), pick(r, "", t.TempDir()), a.sourceFor(b)
 		var last Result
@@ -66,9 +69,9 @@ func TestRounds_CopyRandomChangesThroughInterruptions(t *testing.T) {
 			}
 			switch r.IntN(8) {
 			case 0:
-				check(from.release(t.Context(), last.Moment))
+				must.Do(from.release(t.Context(), last.Moment))
 			case 1:
-				check(b.Failover())
+				must.Do(b.Failover())
 			}
 			before, round := last, func(ctx context.Context) (err error) {
 				last, err = b.process(path).Round(ctx, b.link, from)
@@ -96,12 +99,13 @@ func TestRounds_CopyRandomChangesThroughInterruptions(t *testing.T) {
 }
 
 func TestPromote_LeavesOneWholeMomentAfterEachStepOfARound(t *testing.T) {
+	tier.Slow.Test(t)
 	outcomes := map[bool]int{}
 	for steps, cut := 0, true; cut; steps++ {
 		withSites(t, func(t *testing.T, a, b *site) {
 			r := rand.New(rand.NewPCG(1, 2))
 			a.change(r, 40)
-			old, want := must(b.follow(a, "/")), a.list("", "/")
+			old, want := must.Get(b.follow(a, "/")), a.list("", "/")
 			a.change(r, 40)
 			cut = b.interrupt(steps, func(ctx context.Context) error {
 				_, err := b.process("/").Round(ctx, b.link, a.sourceFor(b))
@@ -125,13 +129,14 @@ func TestPromote_LeavesOneWholeMomentAfterEachStepOfARound(t *testing.T) {
 }
 
 func TestDemote_SwitchesBackAndForthAndKeepsWhatWasNotMirrored(t *testing.T) {
+	tier.Slow.Test(t)
 	eachSeed(t, func(t *testing.T, r *rand.Rand, a, b *site) {
 		a.change(r, 50)
-		must(b.follow(a, "/"))
+		must.Get(b.follow(a, "/"))
 		for range 3 {
 			a.change(r, 30)
 			unmirrored, before := a.list("", "/"), ""
-			must(b.process("").Promote(t.Context(), b.link))
+			must.Get(b.process("").Promote(t.Context(), b.link))
 			b.remount()
 			b.change(r, 30)
 			if _, err := b.process("").Demote(t.Context(), b.link, a.link, false); !errors.Is(err, ErrRefused) {
@@ -142,7 +147,7 @@ func TestDemote_SwitchesBackAndForthAndKeepsWhatWasNotMirrored(t *testing.T) {
 				return err
 			}) {
 			}
-			must(a.follow(b, "/"))
+			must.Get(a.follow(b, "/"))
 			a.want("", b.list("", "/"))
 			a.want(before, unmirrored)
 			a, b = b, a
@@ -153,37 +158,38 @@ func TestDemote_SwitchesBackAndForthAndKeepsWhatWasNotMirrored(t *testing.T) {
 func TestDemote_UndoesATrialAndCanBeGivenUp(t *testing.T) {
 	withSites(t, func(t *testing.T, a, b *site) {
 		undo := func(ctx context.Context) error { _, err := b.process("").Demote(ctx, b.link, a.link, true); return err }
-		must(b.follow(a, "/top"))
-		must(b.process("").Promote(t.Context(), b.link))
+		must.Get(b.follow(a, "/top"))
+		must.Get(b.process("").Promote(t.Context(), b.link))
 		b.remount()
 		b.mkdir(fs.RootIno, "trial")
 		tried := b.list("", "/")
-		if !b.interrupt(4, undo) || must(b.process("").Promote(t.Context(), b.link)) != 0 {
+		if !b.interrupt(4, undo) || must.Get(b.process("").Promote(t.Context(), b.link)) != 0 {
 			t.Fatal("the rewind was not dropped")
 		}
 		b.want("", tried)
 		time.Sleep(time.Second)
-		check(undo(t.Context()))
-		must(b.follow(a, "/top"))
+		must.Do(undo(t.Context()))
+		must.Get(b.follow(a, "/top"))
 		b.want("", a.list("", "/top"))
 	})
 }
 
 func TestRound_ReplacesMoreExtentsThanOneOperationMay(t *testing.T) {
+	tier.Slow.Test(t)
 	withSites(t, func(t *testing.T, a, b *site) {
-		check(a.write(fs.RootIno, "f", 0, nil))
-		ino := must(a.user.Lookup(t.Context(), fs.RootIno, "f")).Ino
+		must.Do(a.write(fs.RootIno, "f", 0, nil))
+		ino := must.Get(a.user.Lookup(t.Context(), fs.RootIno, "f")).Ino
 		var extents []fs.Extent
 		for i := range uint64(fs.ExtentsMax + 100) {
 			extents = append(extents, fs.Extent{Off: 2 * i, Len: 1, Data: []byte("x")})
 		}
 		for part := range slices.Chunk(extents, 4096) {
-			must(a.user.Transact(t.Context(), nil, &fs.Write{Ino: ino, Extents: part}))
+			must.Get(a.user.Transact(t.Context(), nil, &fs.Write{Ino: ino, Extents: part}))
 		}
-		must(b.follow(a, "/"))
-		must(a.user.Setattr(t.Context(), ino, fs.Setattr{Set: fs.SetSize}))
-		check(a.write(fs.RootIno, "f", 0, make([]byte, 1<<20)))
-		must(b.follow(a, "/"))
+		must.Get(b.follow(a, "/"))
+		must.Get(a.user.Setattr(t.Context(), ino, fs.Setattr{Set: fs.SetSize}))
+		must.Do(a.write(fs.RootIno, "f", 0, make([]byte, 1<<20)))
+		must.Get(b.follow(a, "/"))
 		b.want("", a.list("", "/"))
 	})
 }
@@ -193,22 +199,22 @@ func TestRound_PassesOverDamagedBackups(t *testing.T) {
 		place := t.TempDir()
 		round := func(from Source) error { _, err := b.process("/").Round(t.Context(), b.link, from); return err }
 		damage := func(from Source) {
-			newest := backup.NameAt(must(from.next(t.Context(), 0)).Std())
-			check(os.Truncate(filepath.Join(place, "metadata", newest), 100))
+			newest := backup.NameAt(must.Get(from.next(t.Context(), 0)).Std())
+			must.Do(os.Truncate(filepath.Join(place, "metadata", newest), 100))
 		}
 		first := a.backUp(place, nil)
 		a.mkdir(fs.RootIno, "new")
-		check(a.user.Sync(t.Context()))
+		must.Do(a.user.Sync(t.Context()))
 		both := a.backUp(place, nil)
 		c := newSite(t, "c")
-		must(c.process("/").Round(t.Context(), c.link, first))
+		must.Get(c.process("/").Round(t.Context(), c.link, first))
 		damage(first)
 		if one, two := round(first), round(both); !errors.Is(one, fs.ErrCorrupt) || !errors.Is(two, fs.ErrCorrupt) {
 			t.Errorf("rounds to a damaged backup: %v; %v", one, two)
 		}
-		check(round(both))
+		must.Do(round(both))
 		b.want("", a.list("", "/"))
-		must(c.process("/").Round(t.Context(), c.link, both)) // its base is damaged
+		must.Get(c.process("/").Round(t.Context(), c.link, both)) // its base is damaged
 		c.want("", a.list("", "/"))
 	})
 }
@@ -219,13 +225,13 @@ func TestRound_CopiesOnlyWhatHasChanged(t *testing.T) {
 		for i := range 1000 {
 			a.mkdir(dir, fmt.Sprint(i))
 		}
-		check(a.write(dir, "large", 0, make([]byte, 9<<20)))
-		must(b.follow(a, "/"))
+		must.Do(a.write(dir, "large", 0, make([]byte, 9<<20)))
+		must.Get(b.follow(a, "/"))
 		a.read.Store(0)
-		must(a.user.Transact(t.Context(), nil, &fs.Rename{Parent: fs.RootIno, Name: "tree", NewParent: fs.RootIno, NewName: "moved"}))
-		check(a.write(dir, "large", 1<<20, bytes.Repeat([]byte("x"), 100_000)))
-		check(a.user.Rmdir(t.Context(), dir, "777"))
-		if r := must(b.follow(a, "/")); r.Operations > 7 || a.read.Load() != 100_000 {
+		must.Get(a.user.Transact(t.Context(), nil, &fs.Rename{Parent: fs.RootIno, Name: "tree", NewParent: fs.RootIno, NewName: "moved"}))
+		must.Do(a.write(dir, "large", 1<<20, bytes.Repeat([]byte("x"), 100_000)))
+		must.Do(a.user.Rmdir(t.Context(), dir, "777"))
+		if r := must.Get(b.follow(a, "/")); r.Operations > 7 || a.read.Load() != 100_000 {
 			t.Errorf("the round has read %d bytes: %+v", a.read.Load(), r)
 		}
 		b.want("", a.list("", "/"))
@@ -243,14 +249,14 @@ func TestRound_RefusesEmptyAndWrongSources(t *testing.T) {
 		refused(ErrRefused, a, b, "/")
 		refused(ErrRefused, b, b, "/")
 		refused(ErrEmptySource, b, a, "/typo")
-		must(b.follow(a, "/top"))
+		must.Get(b.follow(a, "/top"))
 		want, c := a.list("", "/top"), newSite(t, "c")
 		refused(ErrRefused, b, c, "/top")
 		refused(ErrRefused, b, a, "/")
 		refused(ErrRefused, c, b, "/")
-		check(a.user.Rmdir(t.Context(), must(a.user.Lookup(t.Context(), fs.RootIno, "top")).Ino, "keep"))
+		must.Do(a.user.Rmdir(t.Context(), must.Get(a.user.Lookup(t.Context(), fs.RootIno, "top")).Ino, "keep"))
 		refused(ErrEmptySource, b, a, "/top")
-		check(a.user.Rmdir(t.Context(), fs.RootIno, "top"))
+		must.Do(a.user.Rmdir(t.Context(), fs.RootIno, "top"))
 		refused(ErrEmptySource, b, a, "/top")
 		top := a.mkdir(fs.RootIno, "top")
 		refused(ErrEmptySource, b, a, "/top")
@@ -258,7 +264,7 @@ func TestRound_RefusesEmptyAndWrongSources(t *testing.T) {
 		refused(ErrEmptySource, b, a, "/top")
 		b.want("", want)
 		a.mkdir(top, "new")
-		must(b.follow(a, "/top"))
+		must.Get(b.follow(a, "/top"))
 		b.want("", a.list("", "/top"))
 	})
 }
@@ -271,32 +277,33 @@ func TestMirror_RefusesUsersAndEarlierWriters(t *testing.T) {
 			return cmp.Or(err, f.Sync(t.Context()))
 		}
 		first := b.process("/")
-		must(first.Round(t.Context(), b.link, a.sourceFor(b)))
+		must.Get(first.Round(t.Context(), b.link, a.sourceFor(b)))
 		if err := writes(b.user); !errors.Is(err, fs.ErrReadOnly) {
 			t.Errorf("a mount from before: %v", err)
 		}
-		for _, takeOver := range []func(){func() { must(b.follow(a, "/")) }, func() { must(b.process("").Promote(t.Context(), b.link)) }} {
+		for _, takeOver := range []func(){func() { must.Get(b.follow(a, "/")) }, func() { must.Get(b.process("").Promote(t.Context(), b.link)) }} {
 			err := b.link.Mount(t.Context(), b.state().Writer, func(f *vfs.FS) error { takeOver(); return writes(f) })
 			if _, again := first.Round(t.Context(), b.link, a.sourceFor(b)); !errors.Is(err, fs.ErrReadOnly) || !errors.Is(again, ErrRefused) {
 				t.Errorf("an earlier writer: %v; its next round: %v", err, again)
 			}
 		}
-		check(writes(b.user))
+		must.Do(writes(b.user))
 	})
 }
 
 func TestDrill_FindsEachChange(t *testing.T) {
+	tier.Slow.Test(t)
 	eachSeed(t, func(t *testing.T, r *rand.Rand, a, _ *site) {
-		check(a.write(fs.RootIno, "b", 0, []byte("old")))
-		file := must(a.user.Lookup(t.Context(), fs.RootIno, "b"))
+		must.Do(a.write(fs.RootIno, "b", 0, []byte("old")))
+		file := must.Get(a.user.Lookup(t.Context(), fs.RootIno, "b"))
 		for i := range 60 {
-			check(a.CreateSnapshot(t.Context(), fmt.Sprint(i), now()))
-			then, before := a.link.Tree(must(a.link.FindSnapshot(t.Context(), fmt.Sprint(i)))), a.list("", "/")
+			must.Do(a.CreateSnapshot(t.Context(), fmt.Sprint(i), now()))
+			then, before := a.link.Tree(must.Get(a.link.FindSnapshot(t.Context(), fmt.Sprint(i)))), a.list("", "/")
 			if i > 0 {
 				a.change(r, 1)
 			} else { // nothing but the content differs
-				check(a.write(fs.RootIno, "b", 0, []byte("new")))
-				must(a.user.Setattr(t.Context(), file.Ino, fs.Setattr{Set: fs.SetMtime, Mtime: file.Mtime}))
+				must.Do(a.write(fs.RootIno, "b", 0, []byte("new")))
+				must.Get(a.user.Setattr(t.Context(), file.Ino, fs.Setattr{Set: fs.SetMtime, Mtime: file.Mtime}))
 			}
 			same := slices.Equal(before, a.list("", "/"))
 			found := differences(func(c *treediff.Comparison) error { return c.Run(t.Context(), then, a.link.Tree(0)) })

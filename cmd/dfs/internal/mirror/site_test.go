@@ -22,6 +22,7 @@ import (
 	"dfs/fs/vfs"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // site is a cluster in memory, with the real leader.
@@ -36,7 +37,7 @@ type site struct {
 }
 
 func newSite(t *testing.T, id string) *site {
-	s := &site{Cluster: must(memleader.New(memleader.Config{Trash: true})), Store: memstore.New(memstore.Config{Node: "n1"}),
+	s := &site{Cluster: must.Get(memleader.New(memleader.Config{Trash: true})), Store: memstore.New(memstore.Config{Node: "n1"}),
 		t: t, fault: func() error { return nil }}
 	t.Cleanup(s.Cluster.Close)
 	s.link = &Cluster{ID: id, Admin: s, Data: s, Mount: func(ctx context.Context, name string, fn func(*vfs.FS) error) error {
@@ -52,20 +53,9 @@ func newSite(t *testing.T, id string) *site {
 }
 
 func (s *site) remount() {
-	f := must(vfs.New(s.t.Context(), vfs.Config{NoAtime: true, NoDirAtime: true}, s.Mount(nil), s.Store))
+	f := must.Get(vfs.New(s.t.Context(), vfs.Config{NoAtime: true, NoDirAtime: true}, s.Mount(nil), s.Store))
 	s.user = f
-	s.t.Cleanup(func() { check(f.Close(context.Background())) })
-}
-
-func must[T any](v T, err error) T {
-	check(err)
-	return v
-}
-
-func check(err error) {
-	if err != nil {
-		panic(err)
-	}
+	s.t.Cleanup(func() { must.Do(f.Close(context.Background())) })
 }
 
 type faultyMount struct {
@@ -111,7 +101,7 @@ func (s *site) follow(from *site, path string) (Result, error) {
 	return s.process(path).Round(s.t.Context(), s.link, from.sourceFor(s))
 }
 
-func (s *site) state() fs.Mirror { return must(s.Mirror(s.t.Context())) }
+func (s *site) state() fs.Mirror { return must.Get(s.Mirror(s.t.Context())) }
 
 // interrupt runs fn until it has reached so many faults, and reports whether it has.
 func (s *site) interrupt(steps int, fn func(context.Context) error) bool {
@@ -126,13 +116,13 @@ func (s *site) interrupt(steps int, fn func(context.Context) error) bool {
 	}
 	err := fn(ctx)
 	if s.fault = func() error { return nil }; ctx.Err() == nil {
-		check(err)
+		must.Do(err)
 	}
 	return err != nil
 }
 
 func (s *site) mkdir(dir fs.Ino, name string) fs.Ino {
-	return must(s.user.Mkdir(s.t.Context(), vfs.Caller{}, dir, name, 0o755)).Ino
+	return must.Get(s.user.Mkdir(s.t.Context(), vfs.Caller{}, dir, name, 0o755)).Ino
 }
 
 func (s *site) write(dir fs.Ino, name string, off uint64, data []byte) error {
@@ -146,7 +136,7 @@ func (s *site) write(dir fs.Ino, name string, off uint64, data []byte) error {
 
 // walk calls fn for all names below a directory, sorted.
 func walk(v state.View, dir fs.Ino, path string, fn func(dir fs.Ino, path string, e fs.Dirent)) {
-	list := must(v.Readdir(dir, 0, fs.ReaddirMax)).Entries
+	list := must.Get(v.Readdir(dir, 0, fs.ReaddirMax)).Entries
 	slices.SortFunc(list, func(a, b fs.Dirent) int { return cmp.Compare(a.Name, b.Name) })
 	for _, e := range list {
 		if fn(dir, path+"/"+e.Name, e); e.Attr.IsDir() {
@@ -158,14 +148,14 @@ func walk(v state.View, dir fs.Ino, path string, fn func(dir fs.Ino, path string
 // list describes the root or a directory in it, now or in a snapshot. It shares no code with the
 // mirror or the drill.
 func (s *site) list(snapshot, path string) (lines []string) {
-	check(s.user.Sync(s.t.Context()))
+	must.Do(s.user.Sync(s.t.Context()))
 	s.View(func(v state.View) {
 		if snapshot != "" {
 			v = state.NewView(s.recordsOf(v, snapshot))
 		}
-		top, first := must(v.Getattr(fs.RootIno)), map[fs.Ino]string{}
+		top, first := must.Get(v.Getattr(fs.RootIno)), map[fs.Ino]string{}
 		if path != "/" {
-			top = must(v.Lookup(fs.RootIno, path[1:]))
+			top = must.Get(v.Lookup(fs.RootIno, path[1:]))
 		}
 		lines = []string{s.describe(v, top)}
 		walk(v, top.Ino, "", func(_ fs.Ino, path string, e fs.Dirent) {
@@ -178,14 +168,14 @@ func (s *site) list(snapshot, path string) (lines []string) {
 
 func (s *site) recordsOf(v state.View, snapshot string) state.Reader {
 	m := state.NewMemory()
-	check(must(v.SnapshotFiles(snapshot)).Scan(nil, nil, func(key, value []byte) bool { return m.Set(key, value) == nil }))
+	must.Do(must.Get(v.SnapshotFiles(snapshot)).Scan(nil, nil, func(key, value []byte) bool { return m.Set(key, value) == nil }))
 	return m
 }
 
 func (s *site) describe(v state.View, a fs.Attr) string {
 	target, _ := v.Readlink(a.Ino)
 	text := fmt.Sprintln(a.Type, a.Mode, a.UID, a.GID, a.Rdev, a.Size, a.Used, a.Atime, a.Mtime, target)
-	for _, name := range append(must(v.Listxattr(a.Ino)), fs.XattrInodeFlags) {
+	for _, name := range append(must.Get(v.Listxattr(a.Ino)), fs.XattrInodeFlags) {
 		value, _ := v.Getxattr(a.Ino, name)
 		text += fmt.Sprintf(" %s=%x", name, value)
 	}
@@ -193,9 +183,9 @@ func (s *site) describe(v state.View, a fs.Attr) string {
 		return text
 	}
 	content := bytes.Repeat([]byte("-"), int(a.Size))
-	for _, x := range must(v.Layout(a.Ino, 0, a.Size)).Extents {
+	for _, x := range must.Get(v.Layout(a.Ino, 0, a.Size)).Extents {
 		if info, stored, _ := v.Blob(x.Blob); stored {
-			x.Data = must(must(s.Store.Get(s.t.Context(), &info, 0, info.Length)).Verify(&info, 0, info.Length))[x.BlobOff:]
+			x.Data = must.Get(must.Get(s.Store.Get(s.t.Context(), &info, 0, info.Length)).Verify(&info, 0, info.Length))[x.BlobOff:]
 		}
 		copy(content[x.Off:], x.Data[:x.Len])
 	}
@@ -204,7 +194,7 @@ func (s *site) describe(v state.View, a fs.Attr) string {
 
 func (s *site) want(snapshot string, want []string) {
 	s.t.Helper()
-	check(s.Check())
+	must.Do(s.Check())
 	got := s.list(snapshot, "/")
 	for i := range min(len(got), len(want)) {
 		if got[i] != want[i] {
@@ -242,7 +232,7 @@ func (s *site) change(r *rand.Rand, count int) {
 		if s.changeOne(r, pick(r, inos...), pick(r, names...), to) == nil {
 			count--
 		}
-		check(s.user.Sync(s.t.Context()))
+		must.Do(s.user.Sync(s.t.Context()))
 	}
 }
 
@@ -250,12 +240,12 @@ func (s *site) changeOne(r *rand.Rand, ino fs.Ino, old, to fs.Name) error {
 	ctx, at, size := s.t.Context(), now(), func() uint64 { return 1 + r.Uint64N(pick[uint64](r, 100, 200_000)) }
 	if r.IntN(3) == 0 {
 		data := make([]byte, size())
-		must(rand.NewChaCha8([32]byte{byte(r.Uint32())}).Read(data))
+		must.Get(rand.NewChaCha8([32]byte{byte(r.Uint32())}).Read(data))
 		to = pick(r, old, old, to)
 		return s.write(to.Dir, to.Name, size(), data)
 	}
 	create := func(t fs.FileType, target string) fs.Op {
-		return &fs.Create{Parent: to.Dir, Name: to.Name, Ino: must(s.user.NewIno(ctx)), Type: t, Mode: r.Uint32(), Rdev: 7,
+		return &fs.Create{Parent: to.Dir, Name: to.Name, Ino: must.Get(s.user.NewIno(ctx)), Type: t, Mode: r.Uint32(), Rdev: 7,
 			Target: target, Time: at}
 	}
 	rename := func(to fs.Name, flags fs.RenameFlags) fs.Op {

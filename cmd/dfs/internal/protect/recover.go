@@ -165,7 +165,8 @@ func planRecovery(members []survivor) *recovery {
 		"it has the newest\nmetadata: up to log entry %d of term %d.\n",
 		best.ID, strings.Join(present, ", "), best.Raft.Last, best.Raft.LastTerm)
 	fmt.Fprintln(out, diagnosis.MissingSince(best.Raft.LastTime, time.Now()))
-	output.Printf(out, "Also missing: files whose data is on no node that is left, or was moved since: \"dfs fsck\" lists these.\n")
+	output.Printf(out, "Also missing: files whose data is on no node that is left, or was moved since: "+
+		"\"dfs fsck\" lists these.\n")
 	p.text = out.String()
 	return p
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
+
+	"dfs/test/dice"
 )
 
 func TestXattrBuffers_FollowTheManPage(t *testing.T) {
@@ -34,7 +36,7 @@ func TestXattrBuffers_FollowTheManPage(t *testing.T) {
 }
 
 func TestTimes_SplitAndJoinAreInverse(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		want := fs.Time(rapid.Int64Range(math.MinInt64+2e9, math.MaxInt64-2e9).Draw(t, "time"))
 		sec, nsec := splitTime(want)
 		if got := JoinTime(sec, nsec); got != want || nsec >= 1e9 {
@@ -57,7 +59,7 @@ func TestTimes_BeyondTheRangeAreClamped(t *testing.T) {
 }
 
 func TestDeviceNumbers_AgreeWithTheKernelEncoding(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	dice.Check(t, func(t *rapid.T) {
 		major := rapid.Uint32Range(0, 1<<12-1).Draw(t, "major")
 		minor := rapid.Uint32Range(0, 1<<20-1).Draw(t, "minor")
 		// new_encode_dev of linux/kdev_t.h

@@ -16,14 +16,8 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/dirty"
+	"dfs/test/must"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func needRoot(t *testing.T) {
 	t.Helper()
@@ -44,7 +38,7 @@ func newJob(dir string, files ...File) *Job {
 func read(t *testing.T, path ...string) string {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(path...))
-	must(t, err)
+	must.Succeed(t, err)
 	return string(data)
 }
 
@@ -52,14 +46,14 @@ func read(t *testing.T, path ...string) string {
 func walk(t *testing.T, dir *os.Root, name string, fn func(name string, info os.FileInfo)) {
 	t.Helper()
 	info, err := dir.Lstat(name)
-	must(t, err)
+	must.Succeed(t, err)
 	if fn(name, info); !info.IsDir() {
 		return
 	}
 	file, err := dir.Open(name)
-	must(t, err)
+	must.Succeed(t, err)
 	names, err := file.Readdirnames(0)
-	must(t, errors.Join(err, file.Close()))
+	must.Succeed(t, errors.Join(err, file.Close()))
 	for _, child := range names {
 		walk(t, dir, filepath.Join(name, child), fn)
 	}
@@ -67,7 +61,7 @@ func walk(t *testing.T, dir *os.Root, name string, fn func(name string, info os.
 
 func openRoot(t *testing.T, dir string) *os.Root {
 	root, err := os.OpenRoot(dir)
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(func() { root.Close() })
 	return root
 }
@@ -81,12 +75,12 @@ func TestHostileNames_AreAllSavedInsideTheDirectory(t *testing.T) {
 		job.Files = append(job.Files, newFile(fs.Ino(i+1), path, fmt.Sprintf("content %02d", i)))
 	}
 	saved, err := job.Save(t.Context())
-	must(t, err)
+	must.Succeed(t, err)
 	root, contents := openRoot(t, top), map[string]bool{}
 	walk(t, root, ".", func(name string, info os.FileInfo) {
 		if !info.IsDir() && strings.HasPrefix(filepath.Join(top, name), saved.Dir+"/0/files/") {
 			data, err := root.ReadFile(name)
-			must(t, err)
+			must.Succeed(t, err)
 			contents[string(data)] = true
 		}
 	})
@@ -109,7 +103,7 @@ func TestEachUser_GetsOnlyTheOwnFiles(t *testing.T) {
 	job := newJob(top, alice, bob)
 	job.Names = []Name{{Path: "/users/bob/link", UID: 1002, Target: "/etc/passwd"}}
 	saved, err := job.Save(t.Context())
-	must(t, err)
+	must.Succeed(t, err)
 	walk(t, openRoot(t, filepath.Dir(top)), ".", func(name string, info os.FileInfo) {
 		owner, mode := "0", "drwxr-xr-x"
 		if parts := strings.Split(name, "/"); len(parts) > 2 {
@@ -144,7 +138,7 @@ func TestUser_CannotEnterTheDirectoryWhileRootWritesInIt(t *testing.T) {
 		return write([]byte("old"), 3)
 	}
 	saved, err := newJob(top, f).Save(t.Context())
-	if must(t, err); read(t, saved.Dir, "1001/files/f") != "newold" {
+	if must.Succeed(t, err); read(t, saved.Dir, "1001/files/f") != "newold" {
 		t.Error("the file has other content")
 	}
 }
@@ -152,10 +146,10 @@ func TestUser_CannotEnterTheDirectoryWhileRootWritesInIt(t *testing.T) {
 func TestDirectoryThatOthersControl_IsNotUsed(t *testing.T) {
 	needRoot(t)
 	theirs, open, good := t.TempDir(), t.TempDir(), t.TempDir()
-	must(t, errors.Join(os.Chown(theirs, 1001, 1001), os.Chmod(open, 0o777)))
+	must.Succeed(t, errors.Join(os.Chown(theirs, 1001, 1001), os.Chmod(open, 0o777)))
 	job := newJob("", newFile(2, "/f", "x"))
 	link := t.TempDir() + "/link"
-	must(t, errors.Join(os.Symlink(t.TempDir()+"/new", link), os.Lchown(link, 1001, 1001)))
+	must.Succeed(t, errors.Join(os.Symlink(t.TempDir()+"/new", link), os.Lchown(link, 1001, 1001)))
 	job.Dirs = []string{theirs, open, link, good}
 	if saved, err := job.Save(t.Context()); err != nil || filepath.Dir(saved.Dir) != good {
 		t.Errorf("%+v, %v", saved, err)
@@ -165,7 +159,7 @@ func TestDirectoryThatOthersControl_IsNotUsed(t *testing.T) {
 func TestDirectoryInTheMount_IsRefused(t *testing.T) {
 	top := t.TempDir()
 	mount := top + "/mnt"
-	must(t, errors.Join(os.Mkdir(mount, 0o755), os.Symlink("mnt/a", top+"/relative"), os.Symlink(mount, top+"/absolute"),
+	must.Succeed(t, errors.Join(os.Mkdir(mount, 0o755), os.Symlink("mnt/a", top+"/relative"), os.Symlink(mount, top+"/absolute"),
 		os.Symlink("loop", top+"/loop"), os.Symlink("mnt2", top+"/good")))
 	for _, dir := range []string{"/mnt", "/mnt/a/b", "/relative/b", "/absolute", "/x/../mnt/a", "/loop"} {
 		if got, err := ResolveLocal(top+dir, mount); err == nil {
@@ -182,13 +176,13 @@ func TestHugeFileWithASmallChange_IsNotCopied(t *testing.T) {
 	f := File{Path: "/disk.img", Attr: fs.Attr{Size: size, Used: size}, Committed: size,
 		Data: dirty.Segments{{Off: 1 << 30, Data: []byte("ab")}, {Off: 1<<30 + 2, Data: []byte("c")}, {Off: size - 1, Data: []byte("z")}}}
 	saved, err := newJob(t.TempDir(), f).Save(t.Context())
-	must(t, err)
+	must.Succeed(t, err)
 	notes := read(t, saved.Dir, "0", Notes)
 	if saved.Incomplete != 1 || !strings.HasSuffix(notes, "offset 1073741824 length 3\n    offset 107374182399 length 1\n") {
 		t.Errorf("%+v:\n%s", saved, notes)
 	}
 	var stat unix.Stat_t
-	if must(t, unix.Stat(saved.Dir+"/0/incomplete/disk.img", &stat)); stat.Size != size || stat.Blocks > 1<<15 {
+	if must.Succeed(t, unix.Stat(saved.Dir+"/0/incomplete/disk.img", &stat)); stat.Size != size || stat.Blocks > 1<<15 {
 		t.Errorf("%d bytes in %d blocks", stat.Size, stat.Blocks)
 	}
 }
@@ -199,7 +193,7 @@ func TestFullDisk_TakesWhatFitsAndLeavesNoPartOfTheRest(t *testing.T) {
 	if err := unix.Mount("tmpfs", top, "tmpfs", 0, "size=1m,mode=755"); err != nil {
 		t.Skipf("cannot mount a small disk: %v", err)
 	}
-	defer func() { must(t, unix.Unmount(top, unix.MNT_DETACH)) }()
+	defer func() { must.Succeed(t, unix.Unmount(top, unix.MNT_DETACH)) }()
 	saved, err := newJob(top, newFile(2, "/big", string(bytes.Repeat([]byte("x"), 2<<20))), newFile(3, "/small", "fits")).Save(t.Context())
 	if !errors.Is(err, syscall.ENOSPC) || saved.Complete != 1 || saved.Incomplete != 0 {
 		t.Fatalf("%+v, %v", saved, err)

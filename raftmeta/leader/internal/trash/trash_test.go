@@ -15,6 +15,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // world is a state with a trash and one session, and the Keeper of its leader.
@@ -40,7 +41,7 @@ func newWorld(t *testing.T) *world {
 	w.do(&command.AllocInos{Session: w.session.ID, Epoch: w.session.Epoch, N: 10_000})
 	w.elect()
 	w.work()
-	t.Cleanup(func() { w.check(state.Check(w.kv)) })
+	t.Cleanup(func() { must.Succeed(w.t, state.Check(w.kv)) })
 	return w
 }
 
@@ -52,19 +53,12 @@ func (w *world) elect() {
 		Members: func() ([]fs.NodeInfo, []fs.NodeID) { return w.members, nil }}
 }
 
-func (w *world) check(err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
-}
-
 func (w *world) do(cmd command.Command) state.Reply {
 	w.t.Helper()
 	w.index++
 	reply, err := state.Apply(w.kv, w.index, cmd)
-	if w.check(errors.Join(err, fs.FromCode(reply.Err))); reply.Tx != nil {
-		w.check(fs.FromCode(reply.Tx.Err))
+	if must.Succeed(w.t, errors.Join(err, fs.FromCode(reply.Err))); reply.Tx != nil {
+		must.Succeed(w.t, fs.FromCode(reply.Tx.Err))
 	}
 	return reply
 }
@@ -96,7 +90,7 @@ func (w *world) work() {
 	for did := true; did; {
 		var err error
 		did, err = w.Step(w.t.Context())
-		w.check(err)
+		must.Succeed(w.t, err)
 	}
 }
 
@@ -111,7 +105,7 @@ func (w *world) run(d time.Duration) {
 func (w *world) want(dir fs.Ino, names ...string) {
 	w.t.Helper()
 	list, err := state.NewView(w.kv).Whole().Readdir(dir.In(fs.Trash), 0, fs.ReaddirMax)
-	w.check(err)
+	must.Succeed(w.t, err)
 	var got []string
 	for _, e := range list.Entries {
 		got = append(got, e.Name)
@@ -241,7 +235,7 @@ func TestKeeper_EmptiesATreeThatIsStillBeingRemoved(t *testing.T) {
 	for did := true; did; w.work() {
 		var err error
 		did, err = p.Step(t.Context())
-		w.check(err)
+		must.Succeed(w.t, err)
 	}
 	w.want(fs.RootIno, "later")
 	if left, err := state.NewView(w.kv).Trash(); err != nil || left.Names != 1 {
@@ -267,7 +261,7 @@ func TestPruner_ContinuesInAnotherTermInBoundedSteps(t *testing.T) {
 		}
 		var err error
 		did, err = p.Step(t.Context())
-		w.check(err)
+		must.Succeed(w.t, err)
 	}
 	if stats, err := state.NewView(w.kv).Stats(); err != nil || stats.Orphans != stats.Inodes-1 || steps != 5 {
 		t.Errorf("after %d steps: %+v, %v", steps, stats, err)
@@ -375,7 +369,7 @@ func TestOlderName_StaysValidUTF8(t *testing.T) {
 func TestTrash_CountsAsReclaimableUnlessAManualSnapshotMayHaveIt(t *testing.T) {
 	w := newWorld(t)
 	want := func(bytes uint64) {
-		w.check(w.Local(func(v state.View, _ uint64) error {
+		must.Succeed(w.t, w.Local(func(v state.View, _ uint64) error {
 			got, err := v.Reclaimable(func(fs.Ino) bool { return false })
 			if got != bytes {
 				t.Errorf("%d bytes are reclaimable, want %d", got, bytes)

@@ -15,14 +15,8 @@ import (
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/internal/usage"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/must"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 func noPause(int) error { return nil }
 
@@ -41,7 +35,7 @@ func walkOf(v state.View, u *fs.UsageUser) *walk {
 	if u != nil {
 		w.user = &state.User{UID: u.UID, Groups: u.Groups}
 	}
-	w.visit("", must(v.Getattr(fs.RootIno)))
+	w.visit("", must.Get(v.Getattr(fs.RootIno)))
 	return w
 }
 
@@ -59,11 +53,11 @@ func (w *walk) visit(path string, a fs.Attr) {
 		return
 	}
 	acl, _ := w.v.Getxattr(a.Ino, fs.XattrACLAccess)
-	if w.user != nil && !must(w.user.Permits(&a, acl, state.PermRead|state.PermExecute)) {
+	if w.user != nil && !must.Get(w.user.Permits(&a, acl, state.PermRead|state.PermExecute)) {
 		w.unreadable++
 		return
 	}
-	for _, e := range must(w.v.Readdir(a.Ino, 0, fs.ReaddirMax)).Entries {
+	for _, e := range must.Get(w.v.Readdir(a.Ino, 0, fs.ReaddirMax)).Entries {
 		w.visit(path+"/"+e.Name, e.Attr)
 	}
 }
@@ -144,7 +138,7 @@ func TestCount_AgreesWithASimpleWalk(t *testing.T) {
 	for seed := range uint64(10) {
 		random := rand.New(rand.NewPCG(seed, 3))
 		g, kv, index := statetest.NewGenerator(random.IntN), state.NewMemory(), uint64(0)
-		apply := func(cmd command.Command) state.Reply { index++; return must(state.Apply(kv, index, cmd)) }
+		apply := func(cmd command.Command) state.Reply { index++; return must.Get(state.Apply(kv, index, cmd)) }
 		v, copies := state.NewView(kv), map[string]*state.Memory{}
 		for step := 1; step <= 1000; step++ {
 			cmd := g.Next()
@@ -160,30 +154,30 @@ func TestCount_AgreesWithASimpleWalk(t *testing.T) {
 			}
 			whole := walkOf(v, nil)
 			linked += uint64(len(whole.sizes) - len(whole.files))
-			check("as root", whole.compare(must(v.DiskUsage(&all, fs.Scope{}, noPause))))
+			check("as root", whole.compare(must.Get(v.DiskUsage(&all, fs.Scope{}, noPause))))
 
 			r := all
 			r.User = &fs.UsageUser{UID: uint32(random.IntN(3)), Groups: []uint32{uint32(random.IntN(3))}}
 			w := walkOf(v, r.User)
 			if u, err := v.DiskUsage(&r, fs.Scope{}, noPause); len(w.sizes) > 1 || !errors.Is(err, fs.ErrAccess) {
-				check("as a user", w.compare(must(u, err)))
+				check("as a user", w.compare(must.Get(u, err)))
 				denied += u.Top.Unreadable
 			}
 
 			for name, then := range copies {
 				r := all
 				r.Path = "/.snapshots/" + name
-				check(r.Path, walkOf(state.NewView(then), nil).compare(must(v.DiskUsage(&r, fs.Scope{}, noPause))))
+				check(r.Path, walkOf(state.NewView(then), nil).compare(must.Get(v.DiskUsage(&r, fs.Scope{}, noPause))))
 			}
 
 			r = fs.DiskUsageRequest{Depth: random.IntN(4), Limit: random.IntN(3), Retained: true}
-			u := must(v.DiskUsage(&r, fs.Scope{}, noPause))
+			u := must.Get(v.DiskUsage(&r, fs.Scope{}, noPause))
 			least, most := onlyInSnapshots(v, copies)
 			if kept += least; u.Top.SnapshotBytes < least || u.Top.SnapshotBytes > most {
 				check("snapshots", fmt.Errorf("they keep %d bytes, want %d to %d", u.Top.SnapshotBytes, least, most))
 			}
-			tree := usage.Tree{Now: kv, Top: must(v.Getattr(fs.RootIno)), Step: noPause}
-			if small := must(usage.CountInSmallSteps(tree, &r, 1+random.IntN(4))); !reflect.DeepEqual(small, u) {
+			tree := usage.Tree{Now: kv, Top: must.Get(v.Getattr(fs.RootIno)), Step: noPause}
+			if small := must.Get(usage.CountInSmallSteps(tree, &r, 1+random.IntN(4))); !reflect.DeepEqual(small, u) {
 				check("in small steps", fmt.Errorf("%+v, want %+v", small, u))
 			}
 

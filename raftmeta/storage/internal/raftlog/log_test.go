@@ -17,6 +17,8 @@ import (
 	"dfs/raftmeta/internal/testfiles"
 	"dfs/raftmeta/storage/internal/ondisk"
 	"dfs/raftmeta/storage/internal/storagetest"
+	"dfs/test/dice"
+	"dfs/test/tier"
 )
 
 func openTestLog(t *testing.T, dir string) (*Log, error) {
@@ -114,7 +116,7 @@ func TestLog_AnyFlippedBitIsRefusedOrHarmless(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		at := rand.Int64N(info.Size())
+		at := dice.N(info.Size())
 		storagetest.Flip(t, path, at)
 		l, err := openTestLog(t, work)
 		if err != nil {
@@ -158,6 +160,7 @@ func TestLog_RefusesALostTail(t *testing.T) {
 
 // A long log is verified only in part before the node starts.
 func TestLog_VerifiesTheRestLater(t *testing.T) {
+	tier.Slow.Test(t)
 	storagetest.VerifyLater(t)
 	dir := t.TempDir()
 	l := mustOpenLog(t, dir)

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/internal/testfiles"
 	"dfs/raftmeta/storage/internal/storagetest"
+	"dfs/test/dice"
 )
 
 func vote(l *Log, term uint64, candidate string) error {
@@ -52,9 +52,9 @@ func TestLog_AnyFlippedBitBesideTheVotesIsRefusedOrHarmless(t *testing.T) {
 	}
 	refused := 0
 	for range 250 {
-		at := rand.IntN(len(content))
+		at := dice.N(len(content))
 		for content[at] == 0 && at%os.Getpagesize() >= 32 { // most of the file is empty
-			at = rand.IntN(len(content))
+			at = dice.N(len(content))
 		}
 		work := testfiles.CopyDir(t, dir)
 		storagetest.Flip(t, filepath.Join(work, "wal-meta.db"), int64(at))

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"dfs/raftmeta/state"
+	"dfs/test/tier"
 )
 
 // numberedState is a state whose keys are numbers, and a simple model of it.
@@ -67,6 +68,7 @@ func (s *numberedState) readView() func(from, to int) (steps int) {
 }
 
 func TestScan_OldAndNewReadViewsAgreeWithAModel(t *testing.T) {
+	tier.Slow.Test(t)
 	const keys = 300
 	s, r := newNumberedState(t, keys), rand.New(rand.NewPCG(1, 2))
 	span := func(most int) (from, to int) {

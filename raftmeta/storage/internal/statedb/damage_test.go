@@ -19,6 +19,7 @@ import (
 	"dfs/raftmeta/storage/internal/ondisk"
 	"dfs/raftmeta/storage/internal/snapshot"
 	"dfs/raftmeta/storage/internal/storagetest"
+	"dfs/test/tier"
 )
 
 // checksumOf computes the checksum of a snapshot by a scan.
@@ -204,6 +205,7 @@ func TestScrub_FindsADamagedBlock(t *testing.T) {
 
 // Badger truncates and deletes tables at any time, also while they are verified.
 func TestScrub_DoesNotMistakeARemovedTableForADamagedOne(t *testing.T) {
+	tier.Slow.Test(t)
 	s, _ := openTestDB(t, t.TempDir())
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

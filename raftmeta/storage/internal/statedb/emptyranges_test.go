@@ -2,10 +2,11 @@ package statedb
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"testing"
 
 	badger "github.com/dgraph-io/badger/v4"
+
+	"dfs/test/dice"
 )
 
 func TestEmptyRanges_ContainNoKey(t *testing.T) {
@@ -19,7 +20,7 @@ func TestEmptyRanges_ContainNoKey(t *testing.T) {
 	for ts := uint64(1); ts <= 3; ts++ { // some keys exist, some were deleted, and some are written later
 		txn := db.NewTransactionAt(ts, true)
 		for range 40 {
-			n := rand.IntN(1000)
+			n := dice.N(1000)
 			if ts == 2 {
 				err = txn.Delete(key(n))
 			} else {
@@ -40,7 +41,7 @@ func TestEmptyRanges_ContainNoKey(t *testing.T) {
 	defer txn.Discard()
 	r, known := emptyRanges{txn: txn}, 0
 	for round := range 100 {
-		for n, end := rand.IntN(1000), 1000+round; n < end; n += 1 + rand.IntN(5) {
+		for n, end := dice.N(1000), 1000+round; n < end; n += 1 + dice.N(5) {
 			switch {
 			case r.contain(key(n)):
 				if known++; exists[n] {

@@ -3,11 +3,11 @@ package statedb
 import (
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"sync"
 	"testing"
 
 	"dfs/raftmeta/state"
+	"dfs/test/dice"
 )
 
 // Read views are read while later entries are written, so what is kept for one of them must not be
@@ -30,7 +30,7 @@ func TestRecentValues_EachReadViewHasTheValuesOfItsIndex(t *testing.T) {
 		want := model[view.Index]
 		mu.Unlock()
 		for range times {
-			k := rand.IntN(keys)
+			k := dice.N(keys)
 			got, err := view.Reader().Get(name(k))
 			if err != nil || got == nil != (want[k] == 0) || got != nil && string(got) != fmt.Sprint(want[k]) {
 				t.Errorf("key %d at index %d: %q, %v; want %d", k, view.Index, got, err, want[k])
@@ -56,8 +56,8 @@ func TestRecentValues_EachReadViewHasTheValuesOfItsIndex(t *testing.T) {
 	for index := uint64(1); index <= writes && !t.Failed(); index++ {
 		o := state.NewOverlay(state.NewMemory())
 		for range 20 {
-			k := rand.IntN(keys)
-			if now[k] = index; rand.IntN(3) == 0 {
+			k := dice.N(keys)
+			if now[k] = index; dice.N(3) == 0 {
 				now[k] = 0
 				_ = o.Delete(name(k))
 				continue

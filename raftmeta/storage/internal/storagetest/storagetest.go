@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"testing"
 	"time"
@@ -14,7 +13,7 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// encryptionEnv chooses whether the tests use encryption: 1 or 0. Otherwise half of the runs do.
+// With this environment variable set to 1, all tests use encryption; see "make test-encrypted".
 const encryptionEnv = "DFS_TEST_ENCRYPTION"
 
 // Keys are nil in runs without encryption.
@@ -25,12 +24,7 @@ var VerifyAtOpen = 10 * time.Second
 
 // Main is the TestMain of these packages. It sets Keys.
 func Main(m *testing.M) {
-	encrypted := os.Getenv(encryptionEnv)
-	if encrypted == "" {
-		encrypted = fmt.Sprint(rand.IntN(2))
-	}
-	fmt.Printf("%s=%s\n", encryptionEnv, encrypted) // shown if a test fails
-	if encrypted == "1" {
+	if os.Getenv(encryptionEnv) == "1" {
 		Keys = NewKeys()
 	}
 	os.Exit(m.Run())

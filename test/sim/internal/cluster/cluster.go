@@ -12,6 +12,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // operationTimeout and the timings in elect are the defaults of a node.
@@ -57,14 +58,6 @@ func New(ctx context.Context, env *Env, cfg Config) *Cluster {
 	return c
 }
 
-// Must returns a value that only a broken state can deny.
-func Must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
 // View reads the committed state.
 func (c *Cluster) View() state.View { return state.NewView(c.kv) }
 
@@ -82,7 +75,7 @@ func (c *Cluster) RaiseLevel() error {
 func (c *Cluster) apply(cmd command.Command) leader.Outcome {
 	c.index++
 	c.deny(cmd)
-	reply := Must(state.Apply(c.kv, c.index, cmd))
+	reply := must.Get(state.Apply(c.kv, c.index, cmd))
 	code, repeated := reply.Err, false
 	if reply.Tx != nil {
 		code, repeated = cmp.Or(code, reply.Tx.Err), reply.Tx.Index != c.index
@@ -121,7 +114,7 @@ func describe(cmd command.Command) Lazy {
 func (c *Cluster) elect(number uint64) {
 	t := &term{c: c, number: number, kv: c.kv, index: &c.index, proposed: make(chan struct{}, 1)}
 	t.ctx, t.end = context.WithCancel(c.life)
-	t.leader = Must(leader.New(t.ctx, number, t, leader.Config{Operation: operationTimeout, Retry: 600 * time.Millisecond,
+	t.leader = must.Get(leader.New(t.ctx, number, t, leader.Config{Operation: operationTimeout, Retry: 600 * time.Millisecond,
 		NodesInterval: time.Second, Reap: 2 * time.Second, Steps: 400 * time.Millisecond, Trash: c.cfg.Trash,
 		Backlog: backlog{}, Logger: c.Logger("led")}))
 	c.term = t

@@ -11,6 +11,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // term implements leader.Log for one leader.
@@ -57,7 +58,7 @@ func (t *term) replicate() {
 
 func (t *term) Propose(ctx context.Context, cmd []byte, settled func(leader.Outcome)) leader.Outcome {
 	outcome := make(chan leader.Outcome, 1)
-	p := proposal{Must(command.Decode(cmd)), time.Now().Add(t.c.latency(t.c.Dice("log"))), func(o leader.Outcome) {
+	p := proposal{must.Get(command.Decode(cmd)), time.Now().Add(t.c.latency(t.c.Dice("log"))), func(o leader.Outcome) {
 		if settled != nil {
 			settled(o)
 		}

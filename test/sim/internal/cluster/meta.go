@@ -7,6 +7,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/leader"
+	"dfs/test/must"
 )
 
 var _ fs.Meta = (*Conn)(nil)
@@ -118,7 +119,7 @@ func (n *Conn) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (fs.LockA
 func (n *Conn) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	sent := command.Encode(&command.Tx{Tx: *tx})
 	result, err := Call(ctx, n, "Commit", tx.ID, func(ctx context.Context, l *leader.Leader) (*fs.TxResult, error) {
-		return l.Commit(ctx, &Must(command.Decode(sent)).(*command.Tx).Tx)
+		return l.Commit(ctx, &must.Get(command.Decode(sent)).(*command.Tx).Tx)
 	})
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/test/must"
 )
 
 // A leader of an earlier release refuses acknowledged work when a limit appears. Today's leader does so
@@ -41,7 +42,7 @@ func (c *Cluster) deny(cmd command.Command) {
 
 // receive returns the mount's copy of a result. A refusal that deny has caused becomes ErrNoSpace.
 func (n *Conn) receive(id fs.TxID, result *fs.TxResult) *fs.TxResult {
-	result = Must(command.DecodeResult(command.EncodeResult(result)))
+	result = must.Get(command.DecodeResult(command.EncodeResult(result)))
 	ofCheck := result.Err == fs.CodeConflict || result.Err == fs.CodeAccess // a subtree hides the root
 	if at, ok := n.c.denied[id]; ok && at == result.Failed && ofCheck {
 		result.Err, n.link.NoSpaceAt = fs.CodeNoSpace, time.Now()

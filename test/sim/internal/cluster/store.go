@@ -12,6 +12,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // garbageGrace is for how long a node keeps a blob that no file uses.
@@ -82,7 +83,7 @@ func (s *Store) Content(l *fs.Layout) []byte {
 	for _, e := range l.Extents {
 		if !e.Inline() {
 			info := &l.Blobs[slices.IndexFunc(l.Blobs, func(b fs.BlobInfo) bool { return b.ID == e.Blob })]
-			r := Must(s.disk.Get(s.c.life, info, uint32(e.BlobOff), uint32(e.Len)))
+			r := must.Get(s.disk.Get(s.c.life, info, uint32(e.BlobOff), uint32(e.Len)))
 			e.Data = r.Data[uint32(e.BlobOff)-r.Off:][:e.Len]
 		}
 		copy(content[e.Off:], e.Data)
@@ -104,18 +105,18 @@ func (s *Store) HasAll(l *fs.Layout) bool {
 func (s *Store) Collect() (undecided error) {
 	v := s.c.View()
 	var due, aborted []fs.BlobID
-	for _, g := range Must(v.Garbage(fs.BlobID{}, blob.ListMax)) {
+	for _, g := range must.Get(v.Garbage(fs.BlobID{}, blob.ListMax)) {
 		if seen, ok := s.garbage[g.ID]; !ok {
 			s.garbage[g.ID] = time.Now()
 		} else if time.Since(seen) > garbageGrace {
 			due = append(due, g.ID)
 		}
 	}
-	for _, e := range Must(s.disk.Staged(context.Background())) {
+	for _, e := range must.Get(s.disk.Staged(context.Background())) {
 		if _, listed, _ := v.Blob(e.ID); listed {
 			continue
 		}
-		if Must(v.Outcome(e.Tx.ID, e.Tx.Epoch)) == state.Undecided {
+		if must.Get(v.Outcome(e.Tx.ID, e.Tx.Epoch)) == state.Undecided {
 			undecided = fmt.Errorf("blob %v of transaction %v", e.ID, e.Tx.ID)
 		} else {
 			aborted = append(aborted, e.ID)

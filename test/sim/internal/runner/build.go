@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"go/version"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,13 +20,13 @@ type Program struct{ dir string }
 // Build compiles the simulation into an empty directory, which the caller removes. planted is a file
 // for "go build -overlay" with changes of the product, or empty.
 func Build(dir, planted string) (*Program, error) {
-	out, err := exec.Command("go", "env", "GOROOT").Output()
+	installed, err := findGo()
 	if err != nil {
-		return nil, fmt.Errorf("find Go: %w", err)
+		return nil, err
 	}
 	// Go allows no overlay in the module cache, where a downloaded toolchain lies.
 	goroot := filepath.Join(dir, "go")
-	if err := os.Symlink(strings.TrimSpace(string(out)), goroot); err != nil {
+	if err := os.Symlink(installed, goroot); err != nil {
 		return nil, err
 	}
 	overlay, err := writeOverlay(dir, goroot, planted)
@@ -34,12 +35,35 @@ func Build(dir, planted string) (*Program, error) {
 	}
 	p := &Program{dir}
 	cmd := exec.Command(filepath.Join(goroot, "bin", "go"), "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w",
-		"-tags", seeded.Tag, "-overlay", overlay, "-o", p.path(), "dfs/test/sim/internal/worker")
-	cmd.Env = append(os.Environ(), "GOROOT="+goroot, "CGO_ENABLED=0")
+		"-gcflags=all=-dwarf=false", "-tags", seeded.Tag, "-overlay", overlay, "-o", p.path(), "dfs/test/sim/internal/worker")
+	cmd.Env = append(os.Environ(), "GOROOT="+goroot, "GOTOOLCHAIN=local", "CGO_ENABLED=0", "GOGC=400")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build the simulation: %w\n%s", err, out)
 	}
 	return p, nil
+}
+
+// ErrNoToolchain means that the simulation does not know the installed Go, and could not download its own.
+var ErrNoToolchain = errors.New("the simulation needs " + seeded.Toolchain + ", which cannot be downloaded")
+
+// findGo returns the root of a Go installation that the overlay fits.
+func findGo() (string, error) {
+	cmd := exec.Command("go", "env", "GOROOT", "GOVERSION")
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("find Go: %w", err)
+	}
+	root, installed, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
+	if _, err := seeded.Overlay(root); err == nil && version.Lang(installed) == version.Lang(seeded.Toolchain) {
+		return root, nil
+	}
+	var said strings.Builder
+	cmd = exec.Command("go", "env", "GOROOT")
+	cmd.Env, cmd.Stderr = append(os.Environ(), "GOTOOLCHAIN="+seeded.Toolchain, "GOROOT="), &said
+	if out, err = cmd.Output(); err != nil {
+		return "", fmt.Errorf("%w: %w\n%s", ErrNoToolchain, err, &said)
+	}
+	return strings.TrimSpace(string(out)), nil
 }
 
 func (p *Program) path() string { return filepath.Join(p.dir, "worker") }

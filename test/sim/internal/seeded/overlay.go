@@ -16,6 +16,9 @@ import (
 // Tag is the build tag that must be set together with the overlay.
 const Tag = "seeded"
 
+// Toolchain is the version of Go that the edits were made for.
+const Toolchain = "go1.26.8"
+
 // edit replaces text that occurs exactly once in a file. In with, "@" stands for that text.
 type edit struct{ file, text, with string }
 
@@ -79,8 +82,7 @@ func Overlay(goroot string) (map[string]string, error) {
 			files[path] = string(source)
 		}
 		if n := strings.Count(files[path], e.text); n != 1 {
-			return nil, fmt.Errorf("%s contains %q %d times, want once; use the Go version of go.mod, "+
-				"or adapt test/sim/internal/seeded", e.file, e.text, n)
+			return nil, fmt.Errorf("%s contains %q %d times, want once; adapt test/sim/internal/seeded", e.file, e.text, n)
 		}
 		files[path] = strings.Replace(files[path], e.text, strings.Replace(e.with, "@", e.text, 1), 1)
 	}

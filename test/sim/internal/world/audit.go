@@ -10,6 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/seeded"
 )
@@ -93,7 +94,7 @@ func (w *world) difference(cached state.View, ino fs.Ino) string {
 			}
 		}
 	} else if layout, err := cached.Layout(ino, 0, fs.SizeMax); err == nil {
-		return w.contentDifference(layout, cluster.Must(v.Layout(ino, 0, fs.SizeMax)))
+		return w.contentDifference(layout, must.Get(v.Layout(ino, 0, fs.SizeMax)))
 	}
 	return ""
 }

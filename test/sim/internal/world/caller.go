@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs"
+	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/model"
 	"dfs/test/sim/internal/plan"
@@ -239,7 +240,7 @@ func (c *caller) prepare() {
 		c.prepareMapping(c.mkdirAt(fs.Name{Dir: fs.RootIno, Name: sharedDir}))
 	}
 	if !c.isSubtree() {
-		c.home = cluster.Must(c.proc.Lookup(c.life, fs.RootIno, sharedDir)).Ino
+		c.home = must.Get(c.proc.Lookup(c.life, fs.RootIno, sharedDir)).Ino
 	}
 	if c.plan.Has(ownDirs) {
 		c.home = c.mkdirAt(fs.Name{Dir: c.home, Name: c.link.Name})

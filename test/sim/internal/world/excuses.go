@@ -10,7 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/state"
-	"dfs/test/sim/internal/cluster"
+	"dfs/test/must"
 	"dfs/test/sim/internal/model"
 )
 
@@ -144,8 +144,8 @@ func (l *limitWatch) update(v state.View) {
 			*until = time.Now()
 		}
 	}
-	follow(&l.quotaUntil, len(cluster.Must(v.Quotas(fs.QuotaID{}, 1, false))) > 0)
-	follow(&l.borderUntil, cluster.Must(v.HasBorders()) || cluster.Must(v.QuotaScanning()))
+	follow(&l.quotaUntil, len(must.Get(v.Quotas(fs.QuotaID{}, 1, false))) > 0)
+	follow(&l.borderUntil, must.Get(v.HasBorders()) || must.Get(v.QuotaScanning()))
 }
 
 // loss is a report of lost changes.

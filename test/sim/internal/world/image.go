@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"dfs/fs"
-	"dfs/test/sim/internal/cluster"
+	"dfs/test/must"
 	"dfs/test/sim/internal/model"
 )
 
@@ -25,7 +25,7 @@ func (w *world) image(ino fs.Ino) *image {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	im := &image{Attr: cluster.Must(a, err)}
+	im := &image{Attr: must.Get(a, err)}
 	if value, err := v.Getxattr(ino, xattrName); err == nil {
 		im.xattr = int(value[0])
 	}
@@ -33,7 +33,7 @@ func (w *world) image(ino fs.Ino) *image {
 		im.capability = int(value[0])
 	}
 	if a.Type == fs.TypeRegular {
-		im.content = w.blocks.decode(w.Store.Content(cluster.Must(v.Layout(ino, 0, fs.SizeMax))))
+		im.content = w.blocks.decode(w.Store.Content(must.Get(v.Layout(ino, 0, fs.SizeMax))))
 	}
 	if a.IsDir() {
 		list, _ := v.Readdir(ino, 0, fs.ReaddirMax) // a removed directory has no entries

@@ -10,6 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/fs/vfs/vfstest"
+	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/model"
 )
@@ -87,7 +88,7 @@ func (m *mount) config() vfs.Config {
 func (m *mount) spawn(open func(*cluster.Conn) (*vfs.FS, error)) *process {
 	p := &process{conn: m.Connect(&m.link)}
 	p.ctx, p.kill = context.WithCancel(m.life)
-	p.FS = cluster.Must(open(p.conn))
+	p.FS = must.Get(open(p.conn))
 	p.pages = pageCache{ctx: p.ctx, locked: make(chan struct{}, 1)}
 	p.SetKernel(&p.pages)
 	p.OnLoss(func(ino fs.Ino, err error) {
@@ -101,12 +102,12 @@ func (m *mount) spawn(open func(*cluster.Conn) (*vfs.FS, error)) *process {
 
 func (m *mount) start() {
 	m.proc = m.spawn(func(c *cluster.Conn) (*vfs.FS, error) { return vfs.NewInheritable(m.life, m.config(), c, c) })
-	m.ledger, m.home = cluster.Must(syscall.Dup(m.proc.Ledger().Descriptor())), m.proc.Root()
+	m.ledger, m.home = must.Get(syscall.Dup(m.proc.Ledger().Descriptor())), m.proc.Root()
 }
 
 // takeOver starts the next process; gate is held.
 func (m *mount) takeOver() {
-	before := cluster.Must(vfstest.Predecessor(cluster.Must(syscall.Dup(m.ledger))))
+	before := must.Get(vfstest.Predecessor(must.Get(syscall.Dup(m.ledger))))
 	p := m.spawn(func(c *cluster.Conn) (*vfs.FS, error) { return vfs.Continue(m.life, m.config(), c, c, before) })
 	for i, kept := range p.Resume(before, 1) {
 		if h := m.handles[before.Handles[i].ID]; h != nil {

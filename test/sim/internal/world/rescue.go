@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"dfs/fs"
-	"dfs/test/sim/internal/cluster"
+	"dfs/test/must"
 	"dfs/test/sim/internal/model"
 )
 
@@ -37,8 +37,8 @@ func (m *mount) noteRescue(p *process, ino fs.Ino) string {
 // when the session ended.
 func (m *mount) checkRescues() {
 	for _, r := range m.unsaved {
-		for _, path := range cluster.Must(filepath.Glob(filepath.Join(m.cfg.Dir, "*", "*", "files", fmt.Sprint(r.ID)))) {
-			tags := m.blocks.decode(cluster.Must(os.ReadFile(path)))
+		for _, path := range must.Get(filepath.Glob(filepath.Join(m.cfg.Dir, "*", "*", "files", fmt.Sprint(r.ID)))) {
+			tags := m.blocks.decode(must.Get(os.ReadFile(path)))
 			m.Notef(m.link.Name, "#%d has saved %v", r.ID, tags)
 			m.Reached[rescued]++
 			m.history.Rescue(r.Call, model.Ino(r.ino), func(f *model.File) { f.Read(0, blocksMax, values(tags)) })

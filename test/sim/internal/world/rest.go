@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"dfs/fs"
-	"dfs/test/sim/internal/cluster"
+	"dfs/test/must"
 	"dfs/test/sim/internal/model"
 )
 
@@ -31,7 +31,7 @@ func (w *world) rest() {
 	}
 	w.must("fsck", w.Check())
 	w.must("blob left over", w.Store.Collect())
-	for _, s := range cluster.Must(w.View().Sessions()) {
+	for _, s := range must.Get(w.View().Sessions()) {
 		if held, _, _ := w.Leader().Probe().Leases().Counts(s.ID); held > 0 {
 			w.failf("lease left over: session %d holds %d after its mount is gone", s.ID, held)
 		}
@@ -86,13 +86,13 @@ func (w *world) leftover() error {
 			return fmt.Errorf("revocation left over: session %d has not released %d leases", s.ID, s.Recalls)
 		}
 	}
-	if locks := cluster.Must(l.Locks(w.life, 0, 1)).Locks; len(locks) > 0 {
+	if locks := must.Get(l.Locks(w.life, 0, 1)).Locks; len(locks) > 0 {
 		return fmt.Errorf("lock left over: %+v", locks[0])
 	}
 	if !l.Probe().NothingReserved() {
 		return errors.New("reservation left over: the leader still has one")
 	}
-	if trees := cluster.Must(w.View().Removals(1)); len(trees) > 0 {
+	if trees := must.Get(w.View().Removals(1)); len(trees) > 0 {
 		return fmt.Errorf("tree left over: directory %d is not taken apart", trees[0])
 	}
 	return nil
@@ -121,7 +121,7 @@ func (w *world) compareAll() {
 // compare reads an inode through a mount, from its cache as far as that has it.
 func (c *caller) compare(im *image) {
 	got, err := c.proc.Getattr(c.life, im.Ino)
-	want := cluster.Must(c.View().Getattr(im.Ino))
+	want := must.Get(c.View().Getattr(im.Ino))
 	if im.Ino == c.proc.Root() {
 		want.Parent, got.Parent = 0, 0 // a subtree hides what is above it
 	}

@@ -11,7 +11,7 @@ import (
 	"dfs/fs/vfs"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
-	"dfs/test/sim/internal/cluster"
+	"dfs/test/must"
 	"dfs/test/sim/internal/model"
 )
 
@@ -76,7 +76,7 @@ func (c *caller) cloneTree() {
 		if _, ok := op.(*fs.HoldSnapshot); ok {
 			frozen = c.image(src)
 		} else if _, ok := op.(*fs.Rename); ok {
-			k.Committed, made = c.tick(), c.image(cluster.Must(c.View().Child(to.Dir, to.Name)))
+			k.Committed, made = c.tick(), c.image(must.Get(c.View().Child(to.Dir, to.Name)))
 			c.adopt(k, made, frozen)
 		}
 	}
@@ -135,10 +135,10 @@ func (w *world) adopt(k *call, made, source *image) {
 
 // compact moves some extents to a new blob, which no program may notice.
 func (c *caller) compact() {
-	if c.isSubtree() || !cluster.Must(c.View().CanRemap()) {
+	if c.isSubtree() || !must.Get(c.View().CanRemap()) {
 		return
 	}
-	list := cluster.Must(c.View().MappedExtents(c.pickFile(), 0, 12))
+	list := must.Get(c.View().MappedExtents(c.pickFile(), 0, 12))
 	if list = slices.DeleteFunc(list, func(state.MappedExtent) bool { return c.pick(4) == 3 }); len(list) > 0 {
 		k := c.begin(0, "compact %d extents, from inode %d on", len(list), list[0].Ino)
 		_, err := c.proc.Repack(k.ctx, list)

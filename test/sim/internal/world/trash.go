@@ -2,7 +2,7 @@ package world
 
 import (
 	"dfs/fs"
-	"dfs/test/sim/internal/cluster"
+	"dfs/test/must"
 	"dfs/test/sim/internal/model"
 )
 
@@ -21,7 +21,7 @@ func (w *world) noteDeletion(op fs.Op, r *fs.Result) {
 	if gone.Type != fs.TypeRegular || gone.Nlink > 0 {
 		return
 	}
-	if !w.plan.Has(trashOffHere) && cluster.Must(w.View().Trash()) != nil {
+	if !w.plan.Has(trashOffHere) && must.Get(w.View().Trash()) != nil {
 		w.deletions = append(w.deletions, deletion{w.stamps[timeOf(op)], gone.Ino})
 	}
 }

@@ -1,0 +1,58 @@
+package mounts
+
+import (
+	"fmt"
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"dfs/test/e2e/internal/rig"
+	"dfs/test/harness"
+)
+
+func TestSignalToOneProcess_LeavesTheMountWorking(t *testing.T) {
+	harness.Parallel(t)
+	harness.NeedFUSE(t)
+	c := harness.StartCluster(t, 1)
+	harness.Shell(t, 2*time.Minute, c.Dir, rig.ProcessFunc+fmt.Sprintf(`
+		await() { until eval "$1"; do sleep 0.05; done; }
+		%s --pid-file pid --log-file m.log --flush-age 1m %s %s
+		exec 7>m/f; echo a >&7
+		old=$(process m); kill $old; await '[ "$(process m)" != $old ]'; echo b >&7
+		for round in 1 2; do
+			old=$(cat pid); kill -9 $old; echo c >&7; await '[ -s pid ] && [ "$(cat pid)" != $old ]'
+		done
+		mv m.log rotated; kill -HUP $(cat pid) $(process m); await '[ /proc/$(process m)/fd/2 -ef m.log ]'
+		sync m/f; kill -9 $(process m); await 'grep -q "took over" m.log'; echo d >&7
+		exec 7>&-; test "$(xargs <m/f)" = "a b c c d"
+		kill $(cat pid); await '[ ! -e pid ]'; test ! -e m/f`, harness.Program(t, "dfsmount"), c.Addrs(), c.MountPoint("m")))
+	c.Nodes[0].Signal(syscall.SIGHUP)
+	c.Mount().Sh(time.Minute, "test -s f")
+}
+
+func TestCrash_IsToldToTheScriptThatHasLostFiles(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 1)
+	const crash = `old=$(process .); kill -9 $old; while [ "$(process .)" = $old ]; do sleep 0.05; done`
+	c.Mount("--flush-age=1m").Sh(time.Minute, rig.ProcessFunc+`mkdir d; sync .; cp /etc/passwd d/lost; `+crash+`
+		setsid -w mkdir by-another-job
+		if chmod 755 d; then exit 1; fi
+		chmod 755 d
+		if mkdir done; then exit 1; fi
+		mkdir done; test ! -e d/lost`)
+	c.Mount("--flush-age=1m", "-oclose_sync").Sh(time.Minute, rig.ProcessFunc+`ln -s f d/link; cp /etc/passwd d/f; `+crash+`
+		cmp /etc/passwd d/link; mkdir nothing-is-lost`)
+}
+
+func TestUnmountWithoutTheHelper_Commits(t *testing.T) {
+	harness.Parallel(t)
+	if os.Geteuid() != 0 {
+		t.Skip("needs root for umount(2)")
+	}
+	c := harness.StartCluster(t, 1)
+	m := c.Mount("--flush-age=1m", "--block-device=false")
+	m.Sh(time.Minute, fmt.Sprintf("echo kept >f; cd /; unshare --mount umount %q", m.Dir)) // the mount sees only STATFS
+	m.KillWorker()
+	m.Sh(time.Minute, "grep -q kept f")
+}

@@ -1,0 +1,242 @@
+package storage
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/fs/retry"
+	"dfs/test/harness"
+	"dfs/test/must"
+)
+
+const (
+	// fillWithAttributes creates small files with extended attributes of 60 KB each until there has
+	// been no space for five seconds, and prints their number. A snapshot may free space meanwhile.
+	// Extended attributes are stored in the metadata, not in blobs.
+	fillWithAttributes = `
+import errno, os, time
+os.makedirs("full", exist_ok=True)
+value, n, full = os.urandom(60000), 0, None
+while full is None or time.monotonic() < full + 5:
+    try:
+        name = "full/a%d" % n
+        os.close(os.open(name, os.O_CREAT | os.O_WRONLY))
+        os.setxattr(name, "user.a", value)
+        n, full = n + 1, None
+    except OSError as err:
+        if err.errno == errno.ENOTCONN:
+            raise
+        if err.errno == errno.ENOSPC: # a busy machine may lose its leader for a moment, which is another error
+            full = full or time.monotonic()
+        time.sleep(0.05)
+print(n, "files:", os.strerror(errno.ENOSPC))
+`
+	// fillWithSmallFiles creates files whose content is stored in the metadata.
+	fillWithSmallFiles = `
+import errno, os
+os.makedirs("full", exist_ok=True)
+value, n, e = os.urandom(4000), 0, None
+while e is None or e.errno != errno.ENOSPC:
+    try:
+        f = os.open("full/s%d" % n, os.O_CREAT | os.O_WRONLY)
+        try:
+            os.write(f, value)
+            n += 1
+            if n % 100 == 0:
+                os.fsync(f)
+        finally:
+            os.close(f)
+    except OSError as err:
+        if err.errno == errno.ENOTCONN:
+            raise # the test has ended early
+        e = err
+print(n, "files:", os.strerror(e.errno))
+`
+	// fillWithBlobs creates files of 4 MiB.
+	fillWithBlobs = `
+import errno, os
+os.makedirs("full", exist_ok=True)
+value, n, e = os.urandom(4 << 20), 0, None
+while e is None or e.errno != errno.ENOSPC:
+    try:
+        with open("full/b%d" % n, "wb", buffering=0) as f:
+            f.write(value)
+            os.fsync(f)
+        n += 1
+    except OSError as err:
+        if err.errno == errno.ENOTCONN:
+            raise # the test has ended early
+        e = err
+print(n, "files:", os.strerror(e.errno))
+`
+	noSpace = "No space left on device"
+)
+
+func TestFullDisk_OfBlobsCanBeEmptied(t *testing.T) {
+	fillAndEmpty(t, fillWithBlobs, 620<<20, "DISK FULL on node n") // blobs may use only half of the disk
+}
+
+func TestFullDisk_OfSmallFilesCanBeEmptied(t *testing.T) {
+	fillAndEmpty(t, fillWithSmallFiles, 250<<20, "DISK FULL on node n")
+}
+
+func TestFullDisk_OfExtendedAttributesCanBeEmptied(t *testing.T) {
+	fillAndEmpty(t, fillWithAttributes, 330<<20, "NO SPACE FOR METADATA on the disk of node n")
+}
+
+// fillAndEmpty fills three small disks with a script, and expects a finding of "dfs doctor". Then it
+// removes everything, and the space must come back. To save time, it first takes all but free bytes itself.
+func fillAndEmpty(t *testing.T, script string, free int64, finding string) {
+	harness.Parallel(t)
+	harness.NeedProgram(t, "python3")
+	c := harness.StartClusterOnDisks(t, 3, 1<<30, "--garbage-grace", "5s")
+	m := c.Mount()
+	m.Sh(time.Minute, "echo kept > kept; sync kept")
+	for _, n := range c.Nodes {
+		n.Disk.Take(n.Disk.Free() - free)
+	}
+	empty := usage(t, c, "empty")
+	// Run "dfs doctor" while the disks are being filled. A Raft snapshot may free space for
+	// metadata right after the last write, and the finding then disappears.
+	found := watchDoctor(t, c, finding)
+	fillDisk(t, m, script)
+	usage(t, c, "full")
+	select {
+	case <-found:
+	case <-time.After(20 * time.Second):
+		t.Fatalf("dfs doctor does not say %q:\n%s", finding, c.Dfs(c.Addrs(), "doctor").Out)
+	}
+	expectDoctor(t, c, "DISK FULL on node n") // this finding lasts until files are removed
+	m.Sh(3*time.Minute, "test $(cat kept) = kept; rm -r full")
+	m.EmptyTrash()
+	expectSpace(t, c, m, empty)
+	for _, n := range c.Nodes {
+		if !n.Alive() {
+			t.Errorf("%s has exited:\n%s", n.Name, n.Tail(10))
+		}
+	}
+}
+
+// Another program fills the disks. The nodes must keep running or exit in an orderly way. A node
+// that is started on a full disk must wait for space.
+func TestFullDisk_FilledByAnotherProgram(t *testing.T) {
+	harness.Parallel(t)
+	harness.NeedProgram(t, "python3")
+	c := harness.StartClusterOnDisks(t, 3, 1<<30, "--garbage-grace", "5s")
+	m := c.Mount()
+	for _, n := range c.Nodes {
+		n.Disk.Take(n.Disk.Free() - (225 << 20))
+	}
+	fillDisk(t, m, fillWithSmallFiles)
+	usage(t, c, "full of small files")
+	for _, n := range c.Nodes {
+		n.Kill()
+	}
+	for _, n := range c.Nodes {
+		n.Restart()
+	}
+	c.WaitFormed(3)
+	usage(t, c, "started again")
+	m.Sh(time.Minute, "rm full/s1 full/s2")
+	last := c.Nodes[2]
+	for _, n := range c.Nodes {
+		n.Disk.Take(n.Disk.Free())
+	}
+	last.Kill()
+	last.Disk.Take(last.Disk.Free())
+	harness.Run(t, "rm", "-f", last.Data+"/meta/ballast")
+	last.Disk.Take(last.Disk.Free())
+	usage(t, c, "filled by another program")
+	last.Restart()
+	must.Eventually(t, time.Minute, func() error {
+		if !last.Logged("waits until there is space") {
+			return fmt.Errorf("%s has not logged that it waits for space:\n%s", last.Name, last.Tail(5))
+		}
+		return nil
+	})
+	for _, n := range c.Nodes {
+		harness.Run(t, "sh", "-c", "rm "+n.Data+"/foreign*")
+	}
+	for _, n := range c.Nodes {
+		if !n.Alive() || n.Logged("the metadata node stops") { // it may exit, but not because of a signal
+			if code := n.Wait(10 * time.Second); code != 1 || !n.Logged("is full") {
+				t.Errorf("%s has exited with code %d:\n%s", n.Name, code, n.Tail(10))
+			}
+			n.Restart()
+		}
+	}
+	c.WaitFormed(3)
+	m.Sh(3*time.Minute, "rm -r full")
+	m.Sh(time.Minute, "echo again > again; sync again; setfattr -n user.a -v b again")
+}
+
+// fillDisk runs a Python script that must end because there is no space.
+func fillDisk(t *testing.T, m *harness.Mount, script string) {
+	t.Helper()
+	r := harness.Command{Dir: m.Dir, Timeout: 4 * time.Minute, Argv: []string{"python3", "-c", script}}.Exec()
+	if r.Failure() != nil || !strings.Contains(r.Out, noSpace) {
+		t.Fatalf("%s%v", r.Out, r.Failure())
+	}
+	t.Logf("the disk is full: %s", r.Out)
+}
+
+// expectDoctor checks that "dfs doctor" names the nodes whose disks are full.
+func expectDoctor(t *testing.T, c *harness.Cluster, finding string) {
+	t.Helper()
+	must.Eventually(t, 20*time.Second, func() error {
+		r := c.Dfs(c.Addrs(), "doctor")
+		if !strings.Contains(r.Out, finding) {
+			return fmt.Errorf("dfs doctor does not say %q:\n%s%s", finding, r.Out, r.Err)
+		}
+		return nil
+	})
+}
+
+// watchDoctor runs "dfs doctor" once a second. It closes the returned channel when the output
+// contains finding, or when the test ends.
+func watchDoctor(t *testing.T, c *harness.Cluster, finding string) <-chan struct{} {
+	found := make(chan struct{})
+	go func() {
+		defer close(found)
+		for retry.Sleep(t.Context(), time.Second) == nil {
+			if strings.Contains(c.Dfs(c.Addrs(), "doctor").Out, finding) {
+				return
+			}
+		}
+	}()
+	t.Cleanup(func() { <-found })
+	return found
+}
+
+// expectSpace checks that, within two minutes after everything was deleted, almost as much space is
+// free as before, and that writes work.
+func expectSpace(t *testing.T, c *harness.Cluster, m *harness.Mount, empty []int64) {
+	t.Helper()
+	began := time.Now()
+	must.Eventually(t, 2*time.Minute, func() error {
+		for i, n := range c.Nodes {
+			if lost := empty[i] - n.Disk.Free(); lost > 64<<20 {
+				return fmt.Errorf("%s still uses %d MiB more than when it was empty", n.Name, lost>>20)
+			}
+		}
+		// The nodes report their free space about once a second.
+		return harness.Command{Dir: m.Dir, Argv: []string{"sh", "-ec",
+			"echo again > again; sync again; setfattr -n user.a -v b again"}}.Exec().Failure()
+	})
+	t.Logf("the space was free again after %s", time.Since(began).Round(time.Second))
+	usage(t, c, "everything removed")
+}
+
+// usage returns the free space on each node's disk, and logs what uses the rest.
+func usage(t *testing.T, c *harness.Cluster, when string) (free []int64) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		r := harness.Command{Argv: []string{"sh", "-c",
+			"cd " + n.Data + " && du -sm blobs meta/* 2>/dev/null | tr '\\n\\t' ', '"}}.Exec()
+		free = append(free, n.Disk.Free())
+		t.Logf("%s: %s is running: %v, %d MiB free; MiB used: %s", when, n.Name, n.Alive(), n.Disk.Free()>>20, r.Out)
+	}
+	return free
+}

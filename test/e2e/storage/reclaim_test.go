@@ -1,0 +1,29 @@
+package storage
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"dfs/test/harness"
+)
+
+func TestDeletedFile_FreesItsQuotaAtOnce(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 1)
+	a, b := c.Mount(), c.Mount("--flush-age=1m")
+	a.Sh(time.Minute, fmt.Sprintf(`mkdir -p q/mine q/theirs; DFS_ADDR=%s %s quota set /q --bytes 3MiB
+		write() { dd if=/dev/urandom of=$1 bs=1M count=2 iflag=fullblock conv=fsync; }
+		write q/theirs/f; rm %q; write q/mine/f; rm q/mine/f; write q/mine/g
+		exec 3<q/mine/g; rm q/mine/g; if write q/mine/h; then exit 1; fi`, c.Addrs(), harness.Program(t, "dfs"), b.Path("q/theirs/f")))
+}
+
+func TestUndelete_LeavesOutEarlierFilesAndSearchesEarlierDirectories(t *testing.T) {
+	harness.Parallel(t)
+	harness.StartCluster(t, 1).Mount().Sh(time.Minute, "dfs="+harness.Program(t, "dfs")+`
+		mkdir repo; touch repo/lock repo/data; rm repo/lock; sleep 3; rm -r repo
+		$dfs undelete --all --to all repo; test "$(ls all | xargs)" = "data lock"
+		$dfs undelete repo; test "$(ls repo)" = data
+		mkdir -p d/e; echo first >d/e/f; rm -r d/e; mkdir d/e; rm -r d; mkdir d; rmdir d
+		$dfs undelete d/e/f; grep -q first d/e/f`)
+}
