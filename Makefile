@@ -52,7 +52,7 @@ ISOLATE = -exec "'$(CURDIR)/.ci/isolate'"
 HARNESS = HARNESS_PROGRAMS='$(CURDIR)/bin'
 
 # The tests are sorted into tiers; see test/tier. A target that runs one depends on build.
-# With STRICT=1, a skipped test is a failure.
+# With STRICT=1, a skipped test fails its tier.
 TEST_FLAGS = $(ISOLATE) -count=1 -vet=off -ldflags '-s -w' -timeout 25m
 TIER       = @$(SCRATCH) $(HARNESS) GOGC=400 go run ./test/run $(1) $(TEST_FLAGS)
 GO_TEST    = $(SCRATCH) $(HARNESS) go test $(TEST_FLAGS)
@@ -86,9 +86,8 @@ test-install: build ## the package, the image, a clone, CSI, Samba and NFS-Ganes
 test-soak: build machines ## the tests that CI has no time for; needs root, Debian 12 and micromamba
 	$(call TIER,soak) -p 1 -parallel 4 -timeout 2h
 
-# Searches use a new seed, unless one is given; see test/dice.
-NEW_SEED := $(shell date +%s)
-soak torture upgrades crashes databases powercut chaos bitrot deadnode: export TEST_SEED ?= $(NEW_SEED)
+# Searches use a new seed, unless one is given; see test/dice. Other targets do not pass it on.
+TEST_SEED := $(or $(TEST_SEED),$(shell date +%s))
 
 soak: ## search with new seeds, and run all that CI has no time for; takes hours; TEST_SEED repeats a run
 	$(MAKE) -j 1 --keep-going TEST_SEED=$(TEST_SEED) CYCLES=30 test test-slow test-encrypted test-e2e compat test-soak \
@@ -130,10 +129,10 @@ fuzz: toolchain ## every fuzz target for FUZZTIME each; their seeds are part of 
 
 TORTURE ?= 200000
 torture: toolchain ## three mounts, random operations, locks and faults, for TORTURE operations; about half an hour
-	go test -count=1 -run 'TestTorture_.*AsOneMachine' -v -timeout 3h ./test/e2e/coherence -torture.ops $(TORTURE)
+	TEST_SEED=$(TEST_SEED) go test -count=1 -run 'TestTorture_.*AsOneMachine' -v -timeout 3h ./test/e2e/coherence -torture.ops $(TORTURE)
 
 CYCLES ?= 200
-TAKEOVERS = $(SCRATCH) go test -count=1 -run TestTakeoversUnderLoad -v -timeout 3h ./test/e2e/mounts -takeover.nodes 3 -takeover.postgres
+TAKEOVERS = TEST_SEED=$(TEST_SEED) $(SCRATCH) go test -count=1 -run TestTakeoversUnderLoad -v -timeout 3h ./test/e2e/mounts -takeover.nodes 3 -takeover.postgres
 
 upgrades: toolchain ## upgrade a mount CYCLES times under PostgreSQL, tar, tail -F, a mapping and locks; needs root and Debian's postgresql
 	$(TAKEOVERS) -takeover.upgrades $(CYCLES) -takeover.kills 0
@@ -151,7 +150,7 @@ absence: toolchain ## stop mounts with unsynced files for ABSENCE, and check tha
 
 SEED   ?= 0
 GIB    ?= 2
-CHAOS  = $(SCRATCH) go test $(ISOLATE) -count=1 -v -timeout 0 ./test/chaos -cycles=$(CYCLES) -seed=$(SEED) -fault='$(FAULT)' -gib=$(GIB)
+CHAOS  = TEST_SEED=$(TEST_SEED) $(SCRATCH) go test $(ISOLATE) -count=1 -v -timeout 0 ./test/chaos -cycles=$(CYCLES) -seed=$(SEED) -fault='$(FAULT)' -gib=$(GIB)
 
 OPS ?= 1000000
 sim: toolchain ## simulate mounts under faults, for OPS operations on new seeds; SEED or PLAN repeats and shrinks a failure

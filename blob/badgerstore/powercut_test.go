@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"dfs/test/tier"
-
 	"golang.org/x/sys/unix"
+
+	"dfs/test/tier"
 )
 
 // TestPowerCut_LosesNothingItVotedFor simulates a power cut: while the store is working, it shuts

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/printable"
 	"dfs/cmd/internal/version"
 )
 
@@ -84,7 +85,7 @@ func (h *mountHelper) run(cmd *cobra.Command, env []string, args []string) error
 	if err := mount.ExecuteContext(cmd.Context()); err != nil || h.fake || !h.verbose {
 		return err
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "mount.dfs: %s mounted on %s\n", args[0], h.mounter.Dir)
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "mount.dfs: %s mounted on %s\n", args[0], printable.Name(h.mounter.Dir))
 	return err
 }
 

@@ -15,27 +15,30 @@ import (
 	"dfs/fs"
 )
 
-// sizeMax limits a file, in bytes. A mistyped path may name a disk image, or /dev/zero.
-const sizeMax = 1 << 20
+// SizeMax is the usual limit for a file, in bytes. A mistyped path may name a disk image, or /dev/zero.
+const SizeMax = 1 << 20
 
-// Read returns the content of a file, as Plain converts it. fs.ErrTooLarge: it has more than 1 MiB.
-func Read(path string) ([]byte, error) {
+// Read returns the content of a file, as Plain converts it. fs.ErrTooLarge: it has more than SizeMax.
+func Read(path string) ([]byte, error) { return ReadUpTo(path, SizeMax) }
+
+// ReadUpTo is Read with another limit, in bytes.
+func ReadUpTo(path string, sizeMax int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close() // it was only read
-	return ReadAll(f, path)
+	return ReadAll(f, path, sizeMax)
 }
 
-// ReadAll is Read for an open file. Errors call it by name.
-func ReadAll(r io.Reader, name string) ([]byte, error) {
+// ReadAll is ReadUpTo for an open file. Errors call it by name.
+func ReadAll(r io.Reader, name string, sizeMax int64) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(r, sizeMax+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(data) > sizeMax {
-		return nil, fmt.Errorf("%s has more than %d MiB, the limit for options, keys and tokens; "+
+	if int64(len(data)) > sizeMax {
+		return nil, fmt.Errorf("%s has more than %d MiB, the limit for such a file; "+
 			"check that it is the right file: %w", name, sizeMax>>20, fs.ErrTooLarge)
 	}
 	return Plain(data), nil

@@ -32,7 +32,7 @@ func TestRead_RefusesAnEndlessFile(t *testing.T) {
 	if _, err := Read("/dev/zero"); !errors.Is(err, fs.ErrTooLarge) || !strings.Contains(err.Error(), "1 MiB") {
 		t.Errorf("got %v, want an error that names the limit", err)
 	}
-	if text, err := ReadAll(bytes.NewReader(make([]byte, sizeMax)), "f"); err != nil || len(text) != sizeMax {
+	if text, err := ReadAll(bytes.NewReader(make([]byte, SizeMax)), "f", SizeMax); err != nil || len(text) != SizeMax {
 		t.Errorf("a file at the limit gives %d bytes, %v", len(text), err)
 	}
 }

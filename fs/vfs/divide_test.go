@@ -9,11 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
 	"dfs/test/tier"
-
-	"pgregory.net/rapid"
 )
 
 func TestFragmentedFile_IsOverwrittenTruncatedAndClonedInSteps(t *testing.T) {

@@ -14,14 +14,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"dfs/fs"
 	"dfs/fs/lazycontext"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/journal"
 	"dfs/raftmeta/memleader"
-
-	"pgregory.net/rapid"
-
 	"dfs/test/must"
 )
 

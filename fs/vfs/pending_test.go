@@ -6,11 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/fs"
-	"dfs/raftmeta/memleader"
-
 	"pgregory.net/rapid"
 
+	"dfs/fs"
+	"dfs/raftmeta/memleader"
 	"dfs/test/must"
 )
 

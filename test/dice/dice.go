@@ -30,8 +30,8 @@ var seed = sync.OnceValue(func() uint64 {
 	return n
 })
 
-// Rand returns the generator of the calling function, so its numbers do not depend on which other tests
-// run. Several goroutines may use it.
+// Rand returns the generator of the calling function, so other functions do not change its numbers.
+// Several goroutines may use it.
 func Rand() *rand.Rand { return ofCaller() }
 
 // N is rand.N with the generator of the calling function.

@@ -1,5 +1,6 @@
 // Package install tests each way to install dfs: the Debian package, the container image, "make
-// install" from a clone, and the manifests for Kubernetes. "make test-install" runs it.
+// install" from a clone, and the manifests for Kubernetes. "make test-install" runs it, apart from
+// the tests of the tier soak.
 package install
 
 import (

@@ -5,10 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/fs"
-
 	"golang.org/x/sys/unix"
 
+	"dfs/fs"
 	"dfs/test/must"
 )
 

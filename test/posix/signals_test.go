@@ -12,10 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"dfs/fs"
-
 	"golang.org/x/sys/unix"
 
+	"dfs/fs"
 	"dfs/test/must"
 	"dfs/test/tier"
 )

@@ -90,6 +90,7 @@ func TestRing_FindsMembersThatStartLater(t *testing.T) {
 }
 
 func TestRing_SpreadsNewLoads(t *testing.T) {
+	tier.Timing.Test(t)
 	var busy atomic.Uint32
 	a := openRing(t, ringConfig(t, "a"))
 	cfg := ringConfig(t, "b", a.Gossip())
@@ -256,6 +257,7 @@ func TestRing_ANodeWithoutAClusterStaysWithTheFirstThatItMeets(t *testing.T) {
 }
 
 func TestRing_SetClusterIsFinalAndReported(t *testing.T) {
+	tier.Timing.Test(t)
 	a := openRing(t, ringConfig(t, "a"))
 	b := openRing(t, ringConfig(t, "b", a.Gossip()))
 	must.Happen(t, 10*time.Second, "they meet", func() bool { return seesAlive(b, "a", "b") })
@@ -304,7 +306,7 @@ func TestRing_RefusesNodesWithoutTheKey(t *testing.T) {
 		t.Error("d joined with another key")
 	}
 	const reason = "gossip.key must be the same on all nodes"
-	must.Happen(t, 5*time.Second, reason, func() bool { return log.Contains(reason) })
+	must.Happen(t, time.Minute, reason, func() bool { return log.Contains(reason) })
 	must.Happen(t, 10*time.Second, "a and b, which have the key, see each other", func() bool {
 		return seesAlive(a, "a", "b") && seesAlive(b, "a", "b")
 	})

@@ -21,11 +21,13 @@ import (
 	"dfs/cluster/internal/clustertest"
 	"dfs/cluster/internal/endpoint"
 	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 // A gossip peer can neither send more than gossipStreamMax bytes on a stream, nor open more than
 // gossipStreamsMax streams.
 func TestGossip_LimitsStreams(t *testing.T) {
+	tier.Timing.Test(t)
 	log := &clustertest.LogBuffer{}
 	ring := openRing(t, RingConfig{Node: "a", Listen: "127.0.0.1:0", Addr: "127.0.0.1:1", Log: log.Logger()})
 	before := clustertest.Heap()

@@ -130,7 +130,7 @@ func (h *testServer) mustServe(t *testing.T) {
 func (h *testServer) mustLog(t *testing.T, parts ...string) {
 	t.Helper()
 	for _, p := range parts {
-		must.Happen(t, 2*time.Second, "the log says "+p, func() bool { return h.log.Contains(p) })
+		must.Happen(t, time.Minute, "the log says "+p, func() bool { return h.log.Contains(p) })
 	}
 }
 

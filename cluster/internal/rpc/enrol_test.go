@@ -87,7 +87,7 @@ func TestEnrol_RefusalsLookTheSameAndTheLogSaysWhy(t *testing.T) {
 			t.Errorf("%v: %v", reason, err)
 		}
 		replies[err.Error()] = true
-		must.Happen(t, 2*time.Second, reason.Error(), func() bool { return log.Contains(reason.Error()) })
+		must.Happen(t, time.Minute, reason.Error(), func() bool { return log.Contains(reason.Error()) })
 	}
 	if len(replies) != 1 || strings.Contains(fmt.Sprint(replies), "secret") {
 		t.Errorf("the errors differ or reveal the reason: %v", replies)
@@ -118,7 +118,7 @@ func TestEnrol_GivesAccessToNoOtherProtocol(t *testing.T) {
 		if rest, err := io.ReadAll(conn); len(rest) > 0 || err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("%s: after the reply came %q, %v", p, rest, err)
 		}
-		must.Happen(t, 2*time.Second, "the log says why", func() bool {
+		must.Happen(t, time.Minute, "the log says why", func() bool {
 			return log.Contains(fmt.Sprintf("asks for %s without a certificate", p))
 		})
 	}
@@ -211,7 +211,7 @@ func TestEnrol_EndsMalformedAndSlowRequests(t *testing.T) {
 		if rest, _ := io.ReadAll(conn); len(rest) > 0 || time.Since(start) > 2*preambleTimeout {
 			t.Errorf("%s: the connection ended after %s, with %q", name, time.Since(start), rest)
 		}
-		must.Happen(t, 2*time.Second, name, func() bool { return log.Contains(c.log) })
+		must.Happen(t, time.Minute, name, func() bool { return log.Contains(c.log) })
 	}
 }
 

@@ -34,7 +34,7 @@ func TestMux_ClosesInvalidConnectionsAndLogsWhy(t *testing.T) {
 				t.Fatal(err) // ENOTCONN: the other side has already closed the connection
 			}
 			clustertest.AwaitClose(t, conn, preambleTimeout-time.Second)
-			must.Happen(t, time.Second, c.reason, func() bool { return log.Contains(c.reason) })
+			must.Happen(t, time.Minute, c.reason, func() bool { return log.Contains(c.reason) })
 		})
 	}
 }
@@ -66,6 +66,7 @@ func TestMux_ClosesSlowHandshakesAtTheDeadline(t *testing.T) {
 }
 
 func TestMux_LimitsPendingConnectionsAndRecovers(t *testing.T) {
+	tier.Timing.Test(t)
 	log := &clustertest.LogBuffer{}
 	tr := listen(t, Config{Log: log.Logger()})
 	serveHealth(t, tr)

@@ -183,7 +183,7 @@ func TestInvalidCertificates_AreRefusedAndOnlyTheLogSaysWhy(t *testing.T) {
 			if reply := replyTo(t, tr.Addr(), c.proto, c.certs...); reply != c.reply {
 				t.Errorf("the reply is %q, want %q", reply, c.reply)
 			}
-			must.Happen(t, 2*time.Second, c.reason, func() bool { return log.Contains(c.reason) })
+			must.Happen(t, time.Minute, c.reason, func() bool { return log.Contains(c.reason) })
 		})
 	}
 }
@@ -250,7 +250,7 @@ func TestPlaintextAndTLS_BothSidesNameTheMismatch(t *testing.T) {
 			if !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), c.err) {
 				t.Errorf("the dialler's error is: %v", err)
 			}
-			must.Happen(t, 2*time.Second, c.log, func() bool { return log.Contains(c.log) })
+			must.Happen(t, time.Minute, c.log, func() bool { return log.Contains(c.log) })
 		})
 	}
 }

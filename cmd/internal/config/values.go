@@ -10,9 +10,9 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"dfs/fs"
-
 	"github.com/spf13/pflag"
+
+	"dfs/fs"
 )
 
 // AcceptTyped makes flags accept their values as people type them: 7d for a duration, yes and off

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 )
 
@@ -82,7 +83,7 @@ func QuotaAlarms(full []fs.Quota) (list []Finding) {
 			used = fmt.Sprintf("%d of %d inodes", q.Used.Inodes, q.Limits.Inodes)
 		}
 		list = append(list, Finding{name,
-			fmt.Sprintf("%s: %s uses %s (%d%%)", cause, Printable(QuotaOwner(q)), used, uint64(100*Fullness(q))), remedy})
+			fmt.Sprintf("%s: %s uses %s (%d%%)", cause, printable.Name(QuotaOwner(q)), used, uint64(100*Fullness(q))), remedy})
 	}
 	if more := len(full) - quotasNamed; more > 0 {
 		list = append(list, Finding{"quota-nearly-full",
@@ -108,12 +109,4 @@ func QuotaOwner(q *fs.Quota) string {
 		return "removed directory, inode " + id
 	}
 	return of
-}
-
-// Printable quotes a name if it has characters that a terminal would not show as they are.
-func Printable(name string) string {
-	if quoted := strconv.Quote(name); quoted != `"`+name+`"` {
-		return quoted
-	}
-	return name
 }

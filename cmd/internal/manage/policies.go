@@ -15,6 +15,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -138,7 +139,7 @@ func (x *PolicyChange) Warning(ctx context.Context, c fs.Reader) string {
 	if err != nil { // there are too many files, or a node of an older version does not list them
 		amount = fmt.Sprintf("between %s and %s", amount, humanize.IBytes(max(bytes, x.status.Blobs.LiveBytes)))
 	}
-	return fmt.Sprintf("%s of files in %s will have %s", amount, diagnosis.Printable(x.dir), loss)
+	return fmt.Sprintf("%s of files in %s will have %s", amount, printable.Name(x.dir), loss)
 }
 
 // lookupDir returns the directory at a path. Unlike Explain, it knows of one that a mount has just made.

@@ -4,10 +4,9 @@ import (
 	"bytes"
 	"testing"
 
-	"dfs/fs"
-
 	"pgregory.net/rapid"
 
+	"dfs/fs"
 	"dfs/test/dice"
 )
 

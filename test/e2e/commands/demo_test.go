@@ -35,7 +35,7 @@ func TestDemo_CopesWithTakenPortsAndWithoutFUSE(t *testing.T) {
 	// The namespace drops its copies of the other tests' mounts.
 	second(`unshare --mount sh -c 'umount -alc -t fuse.dfs,fuseblk.dfs; mount --bind /dev/null /dev/fuse && .ci/demo up'
 		test ! -e mnt`, "NOTHING IS MOUNTED", ":7580/")
-	second(`eval "$(.ci/demo up | grep export)"; bin/dfs cat /README.md | cmp - mnt/README.md; test ! -e mnt/first`)
+	second(`eval "$(.ci/demo up | grep export)"; bin/dfs cat /demo-copy.md | cmp - mnt/demo-copy.md; test ! -e mnt/first`)
 }
 
 func TestDemoThatFails_LeavesNothingRunning(t *testing.T) {

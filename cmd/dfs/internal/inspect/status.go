@@ -39,7 +39,7 @@ is the last state that the node knows.`,
 		if err != nil {
 			return nil, err
 		}
-		if ready && !s.Quorum {
+		if ready && (!s.Quorum || s.CatchingUp()) {
 			return nil, fmt.Errorf("node %s is not ready: %w", s.Node, fs.ErrUnavailable)
 		}
 		r := &statusReport{Status: *s, CatchingUp: s.CatchingUp()}

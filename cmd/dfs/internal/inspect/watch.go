@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -138,9 +137,6 @@ func writeChange(w *strings.Builder, c *fs.Change) {
 func shown(name string) string {
 	if name == "" {
 		return "(elsewhere)"
-	}
-	if quoted := strconv.Quote(name); quoted != `"`+name+`"` {
-		return quoted
 	}
 	return name
 }

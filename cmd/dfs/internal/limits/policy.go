@@ -268,7 +268,7 @@ func writePolicies(w io.Writer, list []fs.Quota) error {
 			state = "being applied to older files"
 		}
 		output.Printf(t, "%s\t%s\t%s\t%s\t%s\t%s\n",
-			diagnosis.Printable(diagnosis.QuotaOwner(q)), replicas, output.Dash(q.Policy.Code),
+			diagnosis.QuotaOwner(q), replicas, output.Dash(q.Policy.Code),
 			output.Dash(q.Policy.Placement), output.Dash(q.Policy.Compress), state)
 	}
 	return t.Flush()

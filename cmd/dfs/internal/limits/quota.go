@@ -195,7 +195,7 @@ func writeQuotas(w io.Writer, list []fs.Quota) error {
 	t := output.NewTable(w, "QUOTA OF\tUSED\tLIMIT\t%\tINODES\tLIMIT\t%\tSTATE")
 	for _, q := range list {
 		output.Printf(t, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n",
-			diagnosis.Printable(diagnosis.QuotaOwner(&q)), humanize.IBytes(q.Used.Bytes), limit(q.Limits.Bytes, humanize.IBytes),
+			diagnosis.QuotaOwner(&q), humanize.IBytes(q.Used.Bytes), limit(q.Limits.Bytes, humanize.IBytes),
 			percent(q.Used.Bytes, q.Limits.Bytes), q.Used.Inodes, limit(q.Limits.Inodes, func(n uint64) string {
 				return strconv.FormatUint(n, 10)
 			}),

@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -86,7 +87,7 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 			_, _ = fmt.Fprint(w, text) // an error of the terminal does not matter here
 		}
 	}
-	progress := func(text string) { line("\r\x1b[Kmoving the data of " + string(id) + "  " + text) }
+	progress := func(text string) { line("\r\x1b[Kmoving the data of " + printable.Line(string(id)+"  "+text)) }
 	for polls := 1; ; polls++ {
 		if err := retry.Sleep(ctx, drainPoll); err != nil {
 			return fmt.Errorf("%w; the cluster continues to move the data, see \"dfs status\"", err)

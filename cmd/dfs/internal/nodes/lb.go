@@ -83,7 +83,7 @@ func (s *simulation) run(stdin io.Reader, stdout io.Writer) error {
 func (s *simulation) read(stdin io.Reader) ([]placement.Candidate, error) {
 	name, read := s.file, func() ([]byte, error) { return textfile.Read(s.file) }
 	if s.file == "-" {
-		name, read = "standard input", func() ([]byte, error) { return textfile.ReadAll(stdin, name) }
+		name, read = "standard input", func() ([]byte, error) { return textfile.ReadAll(stdin, name, textfile.SizeMax) }
 	}
 	text, err := read()
 	if err != nil {

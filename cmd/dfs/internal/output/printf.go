@@ -12,7 +12,7 @@ import (
 type Verbatim string
 
 // Printf is like fmt.Fprintf, but quotes each argument that could control the terminal or break a
-// table; see printable.Name. Commands print all text with it, which test/arch checks.
+// table; see printable.Name. test/arch keeps commands from using fmt.Fprintf instead.
 func Printf(w io.Writer, format string, args ...any) error {
 	if false {
 		_ = fmt.Sprintf(format, args...) // makes go vet check the callers

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cmd/internal/printable"
-
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
+
+	"dfs/cmd/internal/printable"
 )
 
 const (

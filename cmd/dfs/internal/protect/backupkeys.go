@@ -39,9 +39,12 @@ func secretOf(cmd *cobra.Command) (string, error) {
 // normalSecret makes a passphrase the same on all systems: some store an accent apart from its letter.
 func normalSecret(text string) string { return norm.NFC.String(strings.TrimSpace(text)) }
 
+// keyFileMax is generous, because any file can be the key of an existing backup, such as a photo.
+const keyFileMax = 128 << 20
+
 // readSecret ignores what editors add to a text.
 func readSecret(path string) (string, error) {
-	text, err := textfile.Read(path)
+	text, err := textfile.ReadUpTo(path, keyFileMax)
 	if err != nil {
 		return "", admin.UsageError("read the key file: %v", err)
 	}

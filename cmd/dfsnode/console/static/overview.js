@@ -66,7 +66,7 @@ const members = (s) => (s.Nodes ?? []).filter((n) => n.Member)
 const sum = (list, value) => list.reduce((total, x) => total + value(x), 0)
 
 function summary(s) {
-  if (!s.Replicas) return html`<p>Node ${s.Node} does not know the files yet.</p>`
+  if (!s.Replicas || (s.Quorum && !s.Commit)) return html`<p>Node ${s.Node} does not know the files yet.</p>`
   const alive = members(s).filter((n) => n.State === 'alive')
   const away = members(s).filter((n) => n.State !== 'alive').map((n) => n.ID)
   const copies = Math.max(1, Math.min(s.Replicas, alive.length))

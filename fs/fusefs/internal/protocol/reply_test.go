@@ -5,12 +5,11 @@ import (
 	"syscall"
 	"testing"
 
-	"dfs/fs"
-
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"dfs/fs"
 	"dfs/test/dice"
 )
 
