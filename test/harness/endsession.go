@@ -38,7 +38,8 @@ func (c *Cluster) endSession(s fs.Session) error {
 	if err != nil {
 		return err
 	}
-	return Command{Argv: c.net.within(clientNamespace, []string{self}), Timeout: 30 * time.Second,
+	argv := []string{self, "-test.run=^$"} // without -run, a package of a long tier exits before it calls Main
+	return Command{Argv: c.net.within(clientNamespace, argv), Timeout: 30 * time.Second,
 		Env: []string{fmt.Sprintf("%s=%s %d %d", endSessionEnv, c.Addrs(), s.ID, s.Epoch)}}.Exec().Failure()
 }
 

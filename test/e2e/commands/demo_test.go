@@ -33,7 +33,7 @@ func TestDemo_CopesWithTakenPortsAndWithoutFUSE(t *testing.T) {
 	first("kill -9 $(cat .demo/n1.pid); .ci/demo up; test -e mnt/first", "is mounted", ":7480/")
 
 	// The namespace drops its copies of the other tests' mounts.
-	second(`unshare --mount sh -c 'umount -alc -t fuse.dfs,fuseblk.dfs; mount --bind /dev/null /dev/fuse && .ci/demo up'
+	second(`unshare --mount sh -c 'umount -alc -t fuse.dfs,fuseblk.dfs; mount --bind -o nodev /dev/fuse /dev/fuse && .ci/demo up'
 		test ! -e mnt`, "NOTHING IS MOUNTED", ":7580/")
 	second(`eval "$(.ci/demo up | grep export)"; bin/dfs cat /demo-copy.md | cmp - mnt/demo-copy.md; test ! -e mnt/first`)
 }
