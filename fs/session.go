@@ -210,6 +210,8 @@ type Event struct {
 	// ReservesInodes, sent with Limits, says that the disks have enough space, and that the
 	// leader reserves inodes, too. Then mounts may go on applying operations themselves.
 	ReservesInodes bool
+	// Index, sent with Nodes, is that of a recent committed log entry; see Tx.StagedAfter.
+	Index uint64
 	// Journal says that the leader supports LeaseCall.Journal. Every event has it.
 	Journal bool
 	// Compacts says that the leader supports LeaseCall.Compact, and keeps up with it. Every event says

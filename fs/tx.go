@@ -13,6 +13,10 @@ type Tx struct {
 	Blobs []BlobInfo // the new blobs; BlobInfo.Replicas names the nodes that voted yes
 	// Replicas is how many replicas each blob should have. A blob with fewer is repaired later.
 	Replicas int
+	// StagedAfter is the index of a log entry that was committed before the blobs were staged. If the
+	// votes of one of their nodes were voided after that entry, the result is CodeConflict, and the
+	// blobs must be staged again. It is 0 without blobs and from older mounts, and then not checked.
+	StagedAfter uint64
 }
 
 // TxResult is the outcome of a Tx. It stays the same when the Tx is sent again.

@@ -137,11 +137,7 @@ func wireCommand(c *wire.Coder, cmd Command) {
 	switch m := cmd.(type) {
 	case *Tx:
 		wireTx(c, &m.Tx)
-		if m.Acknowledged || c.Decoding() && c.Left() > 0 { // older versions end before it
-			if c.Bool(&m.Acknowledged); !m.Acknowledged {
-				c.Fail(wire.ErrMalformed)
-			}
-		}
+		wireTxOptions(c, m)
 	case *Init:
 		c.String(&m.Cluster)
 		wire.Int(c, &m.Time)
@@ -196,6 +192,8 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		wireNode(c, &m.Node)
 		c.Bool(&m.Storing)
 	case *RemoveNode:
+		WireNodeID(c, &m.Node)
+	case *VoidVotes:
 		WireNodeID(c, &m.Node)
 	case *PutToken:
 		c.String(&m.Token.ID)
@@ -312,6 +310,23 @@ func wireTx(c *wire.Coder, t *fs.Tx) {
 	wire.Slice(c, &t.Ops, wireOp)
 	wire.Slice(c, &t.Blobs, WireBlobInfo)
 	wire.Int(c, &t.Replicas)
+}
+
+// wireTxOptions handles the fields that older versions lack. The encoding ends with the last one that is set.
+func wireTxOptions(c *wire.Coder, m *Tx) {
+	hasMore := func() bool { return m.StagedAfter != 0 || c.Decoding() && c.Left() > 0 }
+	if !m.Acknowledged && !hasMore() {
+		return
+	}
+	c.Bool(&m.Acknowledged)
+	lastIsSet := m.Acknowledged
+	if hasMore() {
+		c.Uint64(&m.StagedAfter)
+		lastIsSet = m.StagedAfter != 0
+	}
+	if !lastIsSet {
+		c.Fail(wire.ErrMalformed)
+	}
 }
 
 func wireResult(c *wire.Coder, r *fs.TxResult) {

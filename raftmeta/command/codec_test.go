@@ -79,7 +79,8 @@ func filled(t *testing.T, v reflect.Value, path string) {
 		"*command.PutNode.Node.Level":     true, "*command.PutNode.Node.Term": true, "*command.PutNode.Node.Metadata": true,
 		"*command.PutNode.Node.Draining":       true,
 		"*command.OpenSession.Mount.Courteous": true,
-		// TestCommand_OptionalFieldsOnlyExtendTheEncoding has these four.
+		// TestCommand_OptionalFieldsOnlyExtendTheEncoding has these five.
+		"*command.Tx.Tx.StagedAfter":              true,
 		"*command.Tx.Acknowledged":                true,
 		"*command.OpenSession.Owner.Scope.Squash": true, "*command.SetQuota.Of.Group": true, "*command.SetQuota.Of.GID": true,
 		"*command.PutAccount.Account.CertificatesFrom": true}
@@ -99,6 +100,8 @@ func TestCommand_OptionalFieldsOnlyExtendTheEncoding(t *testing.T) {
 	for _, c := range []struct{ plain, extended Command }{
 		{&SetQuota{Remove: true}, &SetQuota{Remove: true, Of: fs.QuotaOf{Group: true}}},
 		{&Tx{}, &Tx{Acknowledged: true}},
+		{&Tx{}, &Tx{Tx: fs.Tx{StagedAfter: 7}}},
+		{&Tx{Acknowledged: true}, &Tx{Tx: fs.Tx{StagedAfter: 7}, Acknowledged: true}},
 		{&SetQuota{}, &SetQuota{Of: fs.QuotaOf{Group: true, GID: 700}}},
 		{&OpenSession{}, &OpenSession{Owner: fs.Owner{Scope: fs.Scope{Squash: fs.Squash{All: true, UID: 1, GID: 2}}}}},
 	} {
@@ -168,6 +171,7 @@ var goldenCommands = []string{
 	"2a02",
 	"2b0104",
 	"2c01017201770173012f0406080a01",
+	"2d016e",
 }
 
 const zeros31 = "00000000000000000000000000000000000000000000000000000000000000"

@@ -281,6 +281,10 @@ type SetRepair struct{ fs.RepairSettings }
 // SetMirror is that method of fs.Mirrors. It needs feature level 14.
 type SetMirror struct{ fs.Mirror }
 
+// VoidVotes says that a node may have lost the blobs that it has staged so far; see fs.Tx.StagedAfter. It
+// needs feature level 15.
+type VoidVotes struct{ Node fs.NodeID }
+
 type kind uint8
 
 // commandTypes has the type of each kind of command. Kinds are stored on disk, so their numbers must
@@ -330,6 +334,7 @@ var commandTypes = []reflect.Type{
 	42: reflect.TypeFor[IndexReplicas](),
 	43: reflect.TypeFor[SetRepair](),
 	44: reflect.TypeFor[SetMirror](),
+	45: reflect.TypeFor[VoidVotes](),
 }
 
 func (*Tx) isCommand()                 {}
@@ -370,6 +375,7 @@ func (*MakeSnapshot) isCommand()       {}
 func (*ExpireSnapshot) isCommand()     {}
 func (*RemoveAccountAt) isCommand()    {}
 func (*IndexReplicas) isCommand()      {}
+func (*VoidVotes) isCommand()          {}
 func (*SetMirror) isCommand()          {}
 func (*SetRepair) isCommand()          {}
 func (*Suspend) isCommand()            {}

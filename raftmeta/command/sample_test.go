@@ -93,6 +93,7 @@ func commands() []Command {
 		&SetRepair{fs.RepairSettings{BytesPerSecond: 1, PausedUntil: 2}},
 		&SetMirror{fs.Mirror{Version: 1, Role: "r", Writer: "w", Source: "s", Path: "/", Since: 2, Every: 3, Moment: 4, Next: 5,
 			Applying: true}},
+		&VoidVotes{Node: "n"},
 	}
 }
 

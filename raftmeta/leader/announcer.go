@@ -53,6 +53,7 @@ func (a *announcer) greet(s *stream) {
 func (a *announcer) event() fs.Event {
 	event := a.l.log.Nodes()
 	reserver{a.l}.limits(&event)
+	_ = a.l.local(func(s *readView) error { event.Index = s.index; return nil }) // without it, mounts keep an older one
 	event.Tidy = a.l.tidyNumber()
 	return event
 }

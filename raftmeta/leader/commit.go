@@ -32,8 +32,12 @@ func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 
 // commandFor returns the command for a transaction, in a form that all nodes know.
 func (l *Leader) commandFor(ctx context.Context, tx *fs.Tx) *command.Tx {
-	c := fs.LeasesOf(ctx)
-	return &command.Tx{Tx: *tx, Acknowledged: c != nil && c.Acknowledged && l.sessions.level.Load() >= state.LevelOverdraft}
+	c, level := fs.LeasesOf(ctx), l.sessions.level.Load()
+	cmd := &command.Tx{Tx: *tx, Acknowledged: c != nil && c.Acknowledged && level >= state.LevelOverdraft}
+	if level < state.LevelVoidVotes {
+		cmd.StagedAfter = 0
+	}
+	return cmd
 }
 
 // Abort implements fs.Committer.

@@ -848,6 +848,7 @@ type CommitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Command       []byte                 `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"` // command.Encode of a *command.Tx
 	Wish          *Wish                  `protobuf:"bytes,2,opt,name=wish,proto3" json:"wish,omitempty"`
+	StagedAfter   uint64                 `protobuf:"varint,3,opt,name=staged_after,json=stagedAfter,proto3" json:"staged_after,omitempty"` // not in the command, which older leaders could not decode then
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -894,6 +895,13 @@ func (x *CommitRequest) GetWish() *Wish {
 		return x.Wish
 	}
 	return nil
+}
+
+func (x *CommitRequest) GetStagedAfter() uint64 {
+	if x != nil {
+		return x.StagedAfter
+	}
+	return 0
 }
 
 type CommitReply struct {
@@ -3493,6 +3501,7 @@ type Notice struct {
 	Barrier         uint64                 `protobuf:"varint,16,opt,name=barrier,proto3" json:"barrier,omitempty"`
 	Tidy            uint64                 `protobuf:"varint,17,opt,name=tidy,proto3" json:"tidy,omitempty"`
 	Compacts        bool                   `protobuf:"varint,18,opt,name=compacts,proto3" json:"compacts,omitempty"`
+	Index           uint64                 `protobuf:"varint,19,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3651,6 +3660,13 @@ func (x *Notice) GetCompacts() bool {
 		return x.Compacts
 	}
 	return false
+}
+
+func (x *Notice) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
 }
 
 // Lock is a file lock. Kind and type are an fs.LockKind and an fs.LockType.
@@ -4802,6 +4818,7 @@ type GiveUpReplicasRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Blobs         []*BlobID              `protobuf:"bytes,2,rep,name=blobs,proto3" json:"blobs,omitempty"`
+	Votes         bool                   `protobuf:"varint,3,opt,name=votes,proto3" json:"votes,omitempty"` // instead of blobs: all copies whose transactions are undecided
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4848,6 +4865,13 @@ func (x *GiveUpReplicasRequest) GetBlobs() []*BlobID {
 		return x.Blobs
 	}
 	return nil
+}
+
+func (x *GiveUpReplicasRequest) GetVotes() bool {
+	if x != nil {
+		return x.Votes
+	}
+	return false
 }
 
 type StatusReply struct {
@@ -8886,10 +8910,11 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\"<\n" +
 	"\x06BlobID\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x18\n" +
-	"\acounter\x18\x02 \x01(\x04R\acounter\"P\n" +
+	"\acounter\x18\x02 \x01(\x04R\acounter\"s\n" +
 	"\rCommitRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\x12%\n" +
-	"\x04wish\x18\x02 \x01(\v2\x11.dfs.meta.v1.WishR\x04wish\"R\n" +
+	"\x04wish\x18\x02 \x01(\v2\x11.dfs.meta.v1.WishR\x04wish\x12!\n" +
+	"\fstaged_after\x18\x03 \x01(\x04R\vstagedAfter\"R\n" +
 	"\vCommitReply\x12\x16\n" +
 	"\x06result\x18\x01 \x01(\fR\x06result\x12+\n" +
 	"\x06leases\x18\x02 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\"\xd5\x03\n" +
@@ -9110,7 +9135,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03pid\x18\v \x01(\x03R\x03pid\x12\x1c\n" +
 	"\tcourteous\x18\f \x01(\bR\tcourteous\x12\x18\n" +
 	"\abarrier\x18\r \x01(\x04R\abarrier\x12\x12\n" +
-	"\x04tidy\x18\x0e \x01(\x04R\x04tidy\"\xcb\x04\n" +
+	"\x04tidy\x18\x0e \x01(\x04R\x04tidy\"\xe1\x04\n" +
 	"\x06Notice\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12+\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\x12!\n" +
@@ -9134,7 +9159,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"suspension\x12\x18\n" +
 	"\abarrier\x18\x10 \x01(\x04R\abarrier\x12\x12\n" +
 	"\x04tidy\x18\x11 \x01(\x04R\x04tidy\x12\x1a\n" +
-	"\bcompacts\x18\x12 \x01(\bR\bcompacts\"\x90\x01\n" +
+	"\bcompacts\x18\x12 \x01(\bR\bcompacts\x12\x14\n" +
+	"\x05index\x18\x13 \x01(\x04R\x05index\"\x90\x01\n" +
 	"\x04Lock\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -9229,10 +9255,11 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"<\n" +
 	"\x10DrainNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
-	"\x05drain\x18\x02 \x01(\bR\x05drain\"V\n" +
+	"\x05drain\x18\x02 \x01(\bR\x05drain\"l\n" +
 	"\x15GiveUpReplicasRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
-	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\xe8\b\n" +
+	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\x12\x14\n" +
+	"\x05votes\x18\x03 \x01(\bR\x05votes\"\xe8\b\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +

@@ -53,6 +53,13 @@ func (c *Client) GiveUpReplicas(ctx context.Context, node fs.NodeID, blobs []fs.
 	return atLeader(ctx, c, "give up replicas", req, checkGiveUpReplicas, metapb.ClusterClient.GiveUpReplicas, nil)
 }
 
+// VoidVotes tells the leader that a node may have lost blobs that it has staged; see fs.Tx.StagedAfter.
+// It does nothing while a member runs an older version of dfs.
+func (c *Client) VoidVotes(ctx context.Context, node fs.NodeID) error {
+	req := &metapb.GiveUpReplicasRequest{Node: string(node), Votes: true}
+	return atLeader(ctx, c, "void votes", req, checkGiveUpReplicas, metapb.ClusterClient.GiveUpReplicas, nil)
+}
+
 // Admin returns an fs.Admin that asks only the node at addr.
 func (c *Client) Admin(addr string) fs.Admin { return &admin{c, []string{addr}} }
 

@@ -12,7 +12,9 @@ import (
 // Commit implements fs.Meta. It encodes the transaction once, so that every attempt sends the same
 // bytes.
 func (c *Client) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
-	req := &metapb.CommitRequest{Command: command.Encode(&command.Tx{Tx: *tx}), Wish: toWish(ctx)}
+	cmd := command.Tx{Tx: *tx}
+	cmd.StagedAfter = 0
+	req := &metapb.CommitRequest{Command: command.Encode(&cmd), StagedAfter: tx.StagedAfter, Wish: toWish(ctx)}
 	rep, err := unary(ctx, c, "commit "+tx.ID.String(), req, checkCommit, metapb.MetaClient.Commit)
 	return decodeResult(rep, err)
 }

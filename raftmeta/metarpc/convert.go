@@ -191,6 +191,7 @@ func toNotice(n fs.Event) *metapb.Notice {
 		Term: n.Term, Recalls: toRecalls(n.Revocations, false), OptionalRecalls: toRecalls(n.Revocations, true),
 		Tickets: n.Tickets, Extended: n.Extended, Journal: n.Journal, Compacts: n.Compacts,
 		LockRecalls: each(n.LockRecalls, toIno), ReservesInodes: n.ReservesInodes, Suspension: n.Suspension,
+		Index:   n.Index,
 		Barrier: n.Barrier, Tidy: n.Tidy,
 		LockChecks: each(n.LockChecks, toIno), LockCheck: n.LockCheck}
 }
@@ -201,7 +202,8 @@ func fromNotice(n *metapb.Notice) fs.Event {
 		Extended: n.GetExtended(), Journal: n.GetJournal(), Compacts: n.GetCompacts(),
 		LockRecalls: each(n.GetLockRecalls(), fromIno),
 		Suspension:  n.GetSuspension(), Barrier: n.GetBarrier(), Tidy: n.GetTidy(),
-		ReservesInodes: n.GetReservesInodes(), LockChecks: each(n.GetLockChecks(), fromIno), LockCheck: n.GetLockCheck()}
+		ReservesInodes: n.GetReservesInodes(), LockChecks: each(n.GetLockChecks(), fromIno), LockCheck: n.GetLockCheck(),
+		Index: n.GetIndex()}
 }
 
 func toBase(b fs.Base) *metapb.Base {

@@ -211,7 +211,7 @@ func sampleTx() *fs.Tx {
 	create.Type, rename.Flags = fs.TypeSymlink, fs.RenameExchange
 	write.Extents[0].Data = nil
 	write.Extents[1].Blob, write.Extents[1].BlobOff = fs.BlobID{}, 0
-	return &fs.Tx{ID: tx.ID, Epoch: tx.Epoch, Done: tx.Done, Blobs: tx.Blobs, Replicas: tx.Replicas,
+	return &fs.Tx{ID: tx.ID, Epoch: tx.Epoch, Done: tx.Done, StagedAfter: 77, Blobs: tx.Blobs, Replicas: tx.Replicas,
 		Ops: []fs.Op{&create, &write, &rename}}
 }
 

@@ -41,6 +41,7 @@ type Services struct {
 	Auditor      fs.Auditor
 	FlushMounts  func(context.Context) error                    // see Client.FlushMounts
 	SetRepair    func(context.Context, fs.RepairSettings) error // see Client.SetRepair
+	VoidVotes    func(context.Context, fs.NodeID) error         // see Client.VoidVotes
 	Logger       *slog.Logger                                   // nil: no logging
 }
 

@@ -63,6 +63,11 @@ func (s *clusterServer) DrainNode(ctx context.Context, r *metapb.DrainNodeReques
 }
 
 func (s *clusterServer) GiveUpReplicas(ctx context.Context, r *metapb.GiveUpReplicasRequest) (*metapb.Empty, error) {
+	if r.GetVotes() {
+		return s.change(ctx, checkGiveUpReplicas(r), s.to.VoidVotes != nil, "membership", func() error {
+			return s.to.VoidVotes(ctx, fs.NodeID(r.GetNode()))
+		})
+	}
 	return s.change(ctx, checkGiveUpReplicas(r), s.to.Membership != nil, "membership", func() error {
 		return s.to.Membership.GiveUpReplicas(ctx, fs.NodeID(r.GetNode()), each(r.GetBlobs(), fromBlobID))
 	})

@@ -16,6 +16,7 @@ func (s *Server) Commit(ctx context.Context, r *metapb.CommitRequest) (*metapb.C
 		return err
 	}
 	return serve(ctx, s.limit, r, check, func(ctx context.Context) ([]byte, error) {
+		tx.StagedAfter = r.GetStagedAfter()
 		res, err := s.meta.Commit(ctx, tx)
 		return encodeResult(res, err)
 	}, toCommitReply)

@@ -110,6 +110,7 @@ const (
 	LevelAccountRemovals = record.LevelAccountRemovals
 	LevelAbsences        = record.LevelAbsences
 	LevelMirrors         = record.LevelMirrors
+	LevelVoidVotes       = record.LevelVoidVotes
 	LevelRepair          = record.LevelRepair
 	LevelSuspensions     = record.LevelSuspensions
 	LevelOverdraft       = record.LevelOverdraft

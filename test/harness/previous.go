@@ -30,6 +30,8 @@ var Releases = []*Release{
 	release("3192d74f", 7, staleExtent, droppedOrphan),
 	// Version 0.1.0; first format of a mount's ledger, hand-over and saved files.
 	release("347aaa64", 11, staleExtent),
+	// Version 0.2.0; first format of encrypted backups and of mirrors.
+	release("854f83d1", 14),
 }
 
 func release(commit string, level uint64, faults ...mountFault) *Release {

@@ -10,12 +10,15 @@ import (
 // pastFault is a fault that a commit has mended. The simulation must find it within a minute, by a
 // search and without its stored plans.
 type pastFault struct {
-	mendedBy string // the commit
+	mendedBy string // the commit, or the feature level
 	what     string
 	edits    []edit
 }
 
 var pastFaults = []pastFault{
+	{"level 15", "a vote counts although its disk was replaced", []edit{
+		{"raftmeta/state/internal/machine/votes.go", "stagedAfter < n.VoidedAt", "false"},
+	}},
 	{"c2028156", "a rename is committed although the file's data was refused", []edit{
 		{"fs/vfs/writeback/commit.go", "j.failPart(p, err)\n\tc.dropNamesOfLostData(j)", "j.failPart(p, err)"},
 	}},

@@ -105,6 +105,12 @@ func (b *Bootstrap) Status() string {
 	return b.status
 }
 
+// IsFounderOf reports whether this node has promised to found a cluster.
+func (b *Bootstrap) IsFounderOf(cluster string) bool {
+	held, broken := b.promiser.state()
+	return broken == nil && held != nil && held.Cluster == cluster
+}
+
 // Run blocks until there is a cluster to join or this node has founded one. It fails when ctx ends,
 // when the promise cannot be written, or when FormCluster fails. After such a failure the node must
 // stop; it may be restarted.

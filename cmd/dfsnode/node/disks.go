@@ -11,6 +11,9 @@ import (
 	"dfs/cmd/dfsnode/diskprocess"
 	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/fs"
+	"dfs/fs/broadcast"
+	"dfs/fs/retry"
+	"dfs/raftmeta/metarpc"
 )
 
 // localStore is the store of this node: on one disk or on several.
@@ -37,7 +40,7 @@ func (n *Node) openDisks(ctx context.Context) (err error) {
 	}
 	cfg := disks.Config{Paths: n.cfg.Stores, HomePath: n.dir.Sub(datadir.Blobs),
 		Record: n.dir.Sub(datadir.Disks), Open: n.openDisk, Fence: n.fenced,
-		Lost: n.keeper.tell((*replica.Keeper).Inspect), Bad: n.keeper.suspect,
+		Lost: n.diskLost, Bad: n.keeper.suspect,
 		Moved: n.keeper.tell((*replica.Keeper).Moved), Faults: n.deps.Faults, Logger: n.log}
 	if n.home != nil {
 		cfg.Home = homeStore{n.home}
@@ -77,4 +80,30 @@ func (n *Node) changeDisk(path string, change fs.DiskChange) error {
 			"further disk: %w", fs.ErrInvalid)
 	}
 	return n.disks.Change(path, change)
+}
+
+// diskLost has the copies of a failed disk replaced. It does not block.
+func (n *Node) diskLost() {
+	broadcast.Notify(n.member.votesLost)
+	n.keeper.tell((*replica.Keeper).Inspect)()
+}
+
+// reportLostVotes has the leader void this node's votes whenever it may have lost staged blobs, until ctx
+// ends. Inspections find the blobs of transactions that were committed before that.
+func (n *Node) reportLostVotes(ctx context.Context) error {
+	void := func(c *metarpc.Client) error { return c.VoidVotes(ctx, n.dir.ID) }
+	for {
+		select {
+		case <-n.member.votesLost:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		for wait := (retry.Backoff{Min: joinPause, Max: joinPauseMax}); ctx.Err() == nil; _ = wait.Sleep(ctx) {
+			err := n.peers.AtLeader(n.ring.Cluster(), joinTimeout, void)
+			if err == nil {
+				break
+			}
+			n.log.Debug("cannot tell the leader that staged blobs may be lost; retrying", "err", err)
+		}
+	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/fs"
+	"dfs/fs/broadcast"
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/metarpc"
@@ -28,6 +29,7 @@ const (
 type membership struct {
 	n         *Node
 	bootstrap *cluster.Bootstrap // nil if the node only joins clusters
+	votesLost chan struct{}      // wakes Node.reportLostVotes
 }
 
 // openBootstrap prepares for forming a cluster, unless the node belongs to one or may only join.
@@ -61,6 +63,9 @@ func (ms *membership) run(ctx context.Context) error {
 		if err := ms.n.ring.SetCluster(id); err != nil {
 			return err
 		}
+	}
+	if ms.bootstrap == nil || !ms.bootstrap.IsFounderOf(id) {
+		broadcast.Notify(ms.votesLost) // a disk may have been emptied or exchanged while the node was stopped
 	}
 	if err := ms.announce(ctx, id); err != nil {
 		return err

@@ -105,7 +105,7 @@ type closer struct {
 func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 	n := &Node{cfg: cfg, deps: deps, log: deps.Logger, metrics: nodemetrics.New(deps.Logger),
 		failures: make(chan error, 8), bound: make(chan struct{})}
-	n.member, n.keeper, n.http = &membership{n: n}, newKeeperHost(n), &httpPorts{n: n}
+	n.member, n.keeper, n.http = &membership{n: n, votesLost: make(chan struct{}, 1)}, newKeeperHost(n), &httpPorts{n: n}
 	n.certs = &certificates{n: n, revoking: make(chan struct{}, 1)}
 	n.backlog = compact.NewBacklog()
 	n.files = &filesSession{n: n, lock: make(chan struct{}, 1)}
@@ -146,6 +146,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.member.watchOldCluster(ctx) })
 	g.Go(func() error { return n.member.run(ctx) })
 	g.Go(n.onceBound(ctx, n.keeper.run))
+	g.Go(n.onceBound(ctx, n.reportLostVotes))
 	return g.Wait()
 }
 

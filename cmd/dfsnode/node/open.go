@@ -132,7 +132,8 @@ func (n *Node) serve(context.Context) error {
 	meta := metarpc.Register(n.grpc, metarpc.Services{
 		Meta: n.meta, Membership: n.meta, Tokens: n.meta, Accounts: n.meta, Locks: n.meta, Quotas: n.meta,
 		Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta, SetRepair: n.meta.SetRepair,
-		Admin: n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
+		VoidVotes: n.meta.VoidVotes,
+		Admin:     n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
 		Scrub: n.keeper.tell((*replica.Keeper).Scrub), ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
 		Mirrors: nodeAuditor{keeperMeta{n.meta, n}},
 	})

@@ -56,6 +56,7 @@ func (c *Client) Commit(ctx context.Context, tx *Tx) Outcome {
 	for wait := Backoff(); ; _ = wait.SleepOr(ctx, tx.Session.Over()) {
 		result, sent, err := c.commitOnce(ctx, tx)
 		if err == nil {
+			tx.Session.NoteCommitted(result.Index)
 			return outcomeOf(result, o.InDoubt)
 		}
 		o.InDoubt = o.InDoubt || sent && (fs.MayRetry(err) || errors.Is(err, fs.ErrUnavailable))

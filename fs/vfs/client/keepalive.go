@@ -170,6 +170,7 @@ func (c keeper) sendKeepalive(st *stream) error {
 }
 
 func (c keeper) handleEvent(s *session.Session, event *fs.Event) {
+	s.NoteCommitted(event.Index)
 	c.Nodes.update(event) // before the leases can be used
 	if event.Barrier != 0 && c.Nodes.barrier.Swap(event.Barrier) != event.Barrier && c.hooks.DropReservations != nil {
 		c.hooks.DropReservations()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/fs"
@@ -19,12 +20,14 @@ type Session struct {
 	life context.Context // ends when the mount knows that the session has ended
 	end  context.CancelFunc
 
+	index atomic.Uint64 // see NoteCommitted
+
 	mu        sync.Mutex
-	seq       uint64              // of the newest transaction
-	open      map[uint64]struct{} // transactions without a known outcome
-	blobs     uint64              // the counter of the newest blob
-	inos      fs.InoRange         // not used yet
-	allocated []fs.InoRange       // the last ranges that the cluster has allocated
+	seq       uint64            // of the newest transaction
+	open      map[uint64]uint64 // transactions without a known outcome, each with the index at its Begin
+	blobs     uint64            // the counter of the newest blob
+	inos      fs.InoRange       // not used yet
+	allocated []fs.InoRange     // the last ranges that the cluster has allocated
 }
 
 // rangesMax is how many ranges of inode numbers count. A session that is restricted to a subtree
@@ -34,7 +37,7 @@ const rangesMax = 8
 // New returns a session that has just been opened.
 func New(s fs.Session) *Session {
 	life, end := context.WithCancel(context.Background())
-	return &Session{Session: s, life: life, end: end, open: make(map[uint64]struct{})}
+	return &Session{Session: s, life: life, end: end, open: make(map[uint64]uint64)}
 }
 
 // Continue returns a session that another process has used before.
@@ -52,13 +55,21 @@ func (s *Session) Used() *ledger.Session {
 		Allocated: slices.Clone(s.allocated)}
 }
 
+// NoteCommitted records the index of a committed log entry, for fs.Tx.StagedAfter. It ignores 0. The
+// latest index counts and not the highest, because the log of a recovered cluster may be shorter.
+func (s *Session) NoteCommitted(index uint64) {
+	if index != 0 {
+		s.index.Store(index)
+	}
+}
+
 // Begin returns the id of a new transaction. The caller must call End when the outcome is known, or
 // when the transaction has not been sent and never will be.
 func (s *Session) Begin() fs.TxID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.seq++
-	s.open[s.seq] = struct{}{}
+	s.open[s.seq] = max(s.index.Load(), uint64(s.Epoch)) // the epoch is an index, too
 	return fs.TxID{Session: s.ID, Seq: s.seq}
 }
 
@@ -78,7 +89,11 @@ func (s *Session) Tx(id fs.TxID, ops []fs.Op, blobs []fs.BlobInfo) *fs.Tx {
 	for seq := range s.open {
 		done = min(done, seq)
 	}
-	return &fs.Tx{ID: id, Epoch: s.Epoch, Done: done, Ops: ops, Blobs: blobs, Replicas: s.Replicas}
+	tx := &fs.Tx{ID: id, Epoch: s.Epoch, Done: done, Ops: ops, Blobs: blobs, Replicas: s.Replicas}
+	if len(blobs) > 0 {
+		tx.StagedAfter = s.open[id.Seq]
+	}
+	return tx
 }
 
 // LastTx returns the id of the newest transaction.

@@ -58,8 +58,8 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 		case o.Result.Failed < len(a.ops):
 			c.refused(j, a, o.Result)
 		case o.Result.Err == fs.CodeConflict:
-			// A storage node was removed since it voted, or one was added and more votes are
-			// needed. The leader's next event brings the new list of nodes.
+			// A vote is void, or a node was added and more votes are needed. The leader's next event
+			// brings the new list of nodes.
 			c.noteRetry(j, fmt.Errorf("too few votes count, the blob is staged anew: %w", fs.ErrConflict))
 			_ = wait.SleepOr(ctx, j.session.Over())
 		case o.Result.Err == fs.CodeNoXattr:

@@ -105,6 +105,14 @@ func (a *Admin) GiveUpReplicas(ctx context.Context, id fs.NodeID, blobs []fs.Blo
 	return nil
 }
 
+// VoidVotes proposes command.VoidVotes. It does nothing below the feature level of that command.
+func (a *Admin) VoidVotes(ctx context.Context, id fs.NodeID) error {
+	if _, err := a.node.Change(ctx, &command.VoidVotes{Node: id}); err != nil && !errors.Is(err, fs.ErrNotSupported) {
+		return fmt.Errorf("void the votes of node %s: %w", id, err)
+	}
+	return nil
+}
+
 // SetRepair replaces the limits of the repair. All nodes apply them within seconds.
 func (a *Admin) SetRepair(ctx context.Context, s fs.RepairSettings) error {
 	err := s.Validate()

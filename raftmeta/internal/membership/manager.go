@@ -41,6 +41,7 @@ type Manager struct {
 	began   time.Time
 	ctx     context.Context // ends with the term
 	callers callers
+	voided  map[fs.NodeID]bool // see voidGone; only Run uses it
 
 	mu       longlock.RWMutex // held during a whole change of members, also while Raft commits it
 	proposed uint64           // the highest feature level that was proposed in this term
@@ -49,7 +50,7 @@ type Manager struct {
 
 // NewManager returns the Manager of a term that has begun at began, and ends with ctx.
 func NewManager(ctx context.Context, roster *Roster, log Log, term uint64, began time.Time) *Manager {
-	return &Manager{Roster: roster, log: log, term: term, began: began, ctx: ctx}
+	return &Manager{Roster: roster, log: log, term: term, began: began, ctx: ctx, voided: map[fs.NodeID]bool{}}
 }
 
 // Run chooses the voters, records which members store blobs, completes removals, chooses who holds
@@ -67,6 +68,7 @@ func (r *Manager) Run() {
 	}
 	for retry.Sleep(r.ctx, min(r.Timings.Heartbeat, 400*time.Millisecond)) == nil {
 		try(r.recordStoring, "cannot record that a member stores blobs")
+		try(r.voidGone, "cannot void the votes of a member that is gone")
 		try(r.finishRemovals, "cannot finish the removal of a member")
 		try(r.keepHolders, "cannot change who holds the metadata")
 		try(r.RaiseLevel, "cannot raise the feature level")

@@ -2,9 +2,11 @@ package membership
 
 import (
 	"context"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/consensus"
 )
 
 // recordStoring records members that now accept blobs. From then on they count for min-replicas;
@@ -58,4 +60,23 @@ func (r *Manager) stores(ctx context.Context, n fs.NodeInfo) bool {
 	ctx, cancel := context.WithTimeout(ctx, r.Timings.Heartbeat)
 	defer cancel()
 	return r.Reach(ctx, n.Addr) == nil
+}
+
+// voidGone voids the votes of each member that has died or left, once. Repair replaces only those of its
+// copies that the metadata lists.
+func (r *Manager) voidGone(ctx context.Context) error {
+	heard := r.Heard()
+	// Gossip never hears of a member that died before this node started.
+	knowsAllLiving := heard[consensus.NodeOf(r.Server)].State.Works() && time.Since(r.began) > r.Timings.Failed
+	for _, m := range r.Members() {
+		state := heard[m.ID].State
+		gone := state.IsGone() || state == fs.NodeUnknown && knowsAllLiving
+		if gone && !r.voided[m.ID] {
+			if _, err := r.log.Change(ctx, &command.VoidVotes{Node: m.ID}); err != nil {
+				return err
+			}
+		}
+		r.voided[m.ID] = gone
+	}
+	return nil
 }

@@ -92,6 +92,8 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		err = c.blobs.removeNode(m)
 	case *command.DrainNode:
 		err = c.nodes.drainNode(m)
+	case *command.VoidVotes:
+		err = c.nodes.voidVotes(m)
 	case *command.PutToken:
 		err = c.credentials.putToken(m)
 	case *command.RedeemToken:

@@ -75,6 +75,9 @@ func (c *blobTable) register(tx *fs.Tx, info *fs.BlobInfo) error {
 		// number of replicas.
 		return record.Refuse(fs.ErrConflict)
 	}
+	if err := c.nodes.checkVotes(b.Replicas, tx.StagedAfter); err != nil {
+		return err
+	}
 	c.addBlob(b)
 	return nil
 }

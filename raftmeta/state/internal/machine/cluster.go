@@ -113,6 +113,9 @@ func (c *nodeTable) drainNode(m *command.DrainNode) error {
 	if n.Removed {
 		return record.Refuse(fs.ErrRemoved)
 	}
+	if m.Drain && c.n.Level >= record.LevelVoidVotes { // the drain moves only the blobs that the metadata lists
+		n.VoidedAt = c.index
+	}
 	n.Draining = m.Drain
 	return c.KV.Set(record.NodeKey(m.Node), record.Encode(&n))
 }

@@ -112,6 +112,8 @@ type Node struct {
 	Storing    bool // it has stored blobs and counts for MinReplicas
 	Removed    bool
 	Draining   bool // its replicas are to be moved to other nodes
+	// VoidedAt is the index of the last entry that has voided its votes; see fs.Tx.StagedAfter.
+	VoidedAt uint64
 
 	// A removed node that is draining is still listed as a replica by blobs with ids above past.
 	Past fs.BlobID
@@ -125,20 +127,32 @@ func (r *Node) wire(c *wire.Coder) {
 	c.String(&r.Zone)
 	c.Bool(&r.Storing)
 	c.Bool(&r.Removed)
-	// Only records of version 2 have these fields.
-	if c.Decoding() && c.Left() > 0 || r.Draining {
-		if c.Bool(&r.Draining); !r.Draining {
-			c.Fail(wire.ErrMalformed)
-		}
+	// Records of version 1 end here. Decode checks that the fields fit the version.
+	if c.Decoding() && c.Left() == 0 || !c.Decoding() && r.version() == recordVersion {
+		return
 	}
+	c.Bool(&r.Draining)
 	if r.Listed() {
 		command.WireBlobID(c, &r.Past)
+	}
+	lastIsSet := r.Draining
+	if c.Decoding() && c.Left() > 0 || r.VoidedAt != 0 {
+		c.Uint64(&r.VoidedAt)
+		lastIsSet = r.VoidedAt != 0
+	}
+	if !lastIsSet {
+		c.Fail(wire.ErrMalformed)
 	}
 }
 
 // version returns the record version that r needs. Versions of dfs that cannot drain nodes know only
 // version 1.
-func (r *Node) version() byte { return version2If(r.Draining) }
+func (r *Node) version() byte {
+	if r.VoidedAt != 0 {
+		return 3
+	}
+	return version2If(r.Draining)
+}
 
 // ListedNode returns a removed node that blobs may still list as a replica, or "" if there is none.
 func ListedNode(r Reader) (id fs.NodeID, n Node, err error) {

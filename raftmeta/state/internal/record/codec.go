@@ -30,7 +30,7 @@ func newestVersion(r Value) byte {
 	switch r.(type) {
 	case *Counters, *SessionRecord:
 		return 4
-	case *BlobRecord:
+	case *BlobRecord, *Node:
 		return 3
 	case versioned:
 		return 2

@@ -70,8 +70,11 @@ const (
 	// LevelMirrors adds command.SetMirror.
 	LevelMirrors = 14
 
+	// LevelVoidVotes adds command.VoidVotes and fs.Tx.StagedAfter.
+	LevelVoidVotes = 15
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
-	NewestLevel = LevelMirrors
+	NewestLevel = LevelVoidVotes
 )
 
 // ErrTooOld means that the state, or the log, has a feature level that this version of dfs does not
@@ -97,6 +100,9 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		if m.Acknowledged {
 			needs = LevelOverdraft
 		}
+		if m.StagedAfter != 0 {
+			needs = LevelVoidVotes
+		}
 		for _, op := range m.Ops {
 			needs = max(needs, levelOf(op))
 		}
@@ -121,6 +127,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelRepair
 	case *command.SetMirror:
 		needs = LevelMirrors
+	case *command.VoidVotes:
+		needs = LevelVoidVotes
 	case *command.Suspend:
 		needs = LevelSuspensions
 	case *command.TendTrash, *command.PruneTree:

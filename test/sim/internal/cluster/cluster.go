@@ -80,6 +80,9 @@ func (c *Cluster) apply(cmd command.Command) leader.Outcome {
 	if reply.Tx != nil {
 		code, repeated = cmp.Or(code, reply.Tx.Err), reply.Tx.Index != c.index
 	}
+	if _, voids := cmd.(*command.VoidVotes); voids && code == fs.CodeOK {
+		c.Store.loseUnlisted()
+	}
 	if c.term != nil && !repeated {
 		c.Notef("log", "    %v: %v", describe(cmd), Verdict(fs.FromCode(code)))
 		if code == fs.CodeOK {

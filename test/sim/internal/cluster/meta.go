@@ -124,7 +124,8 @@ func (n *Conn) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	if result.Err != fs.CodeOK && !fs.LeasesOf(ctx).Direct {
+	isVoid := result.Err == fs.CodeConflict && result.Failed >= len(tx.Ops) // the mount must stage again, and lose nothing
+	if result.Err != fs.CodeOK && !isVoid && !fs.LeasesOf(ctx).Direct {
 		n.link.Refused()
 	}
 	return n.receive(tx.ID, result), nil

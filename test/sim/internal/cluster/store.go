@@ -99,6 +99,20 @@ func (s *Store) HasAll(l *fs.Layout) bool {
 	})
 }
 
+// ReplaceDisk makes the node lose its staged blobs at the moment when the log records that. The other
+// blobs stay, as if repair had brought them back.
+func (s *Store) ReplaceDisk() error {
+	return s.c.term.Propose(s.c.life, command.Encode(&command.VoidVotes{Node: s.node().ID}), nil).Err
+}
+
+func (s *Store) loseUnlisted() {
+	for _, e := range must.Get(s.disk.Staged(context.Background())) {
+		if _, listed, _ := s.c.View().Blob(e.ID); !listed {
+			must.Do(s.disk.Delete(context.Background(), []fs.BlobID{e.ID}))
+		}
+	}
+}
+
 // Collect deletes the blobs that the state machine has given up: garbage after its grace time, and
 // the blobs of transactions that can no longer be committed. The error names a blob that is neither
 // in the state nor given up, which is normal only while its transaction runs.

@@ -23,6 +23,9 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 	// partial: the other commands change nothing that programs see
 	switch cmd := cmd.(type) {
 	case *command.Tx:
+		if !w.Store.HasAll(&fs.Layout{Blobs: cmd.Blobs}) && w.life.Err() == nil {
+			w.failf("copies: transaction %v has committed a blob that no node has", cmd.ID)
+		}
 		for i, op := range cmd.Ops {
 			w.committed(op, &reply.Tx.Results[i])
 			w.noteChanged(cmd.ID.Session, op, &reply.Tx.Results[i])

@@ -116,7 +116,7 @@ var faults = []kind{
 	{"failover", 3, (*caller).failover}, {"absence", 3, (*caller).absence}, {"crash", 3, (*caller).crash},
 	{"upgrade", 3, (*caller).upgrade}, {"store-down", 2, (*caller).storeDown}, {"store-full", 3, (*caller).storeFull},
 	{"store-tight", 1, (*caller).storeTight}, {"quota", 3, (*caller).quota}, {"policy", 2, (*caller).policy},
-	{"raise-level", 1, (*caller).raiseLevel},
+	{"raise-level", 1, (*caller).raiseLevel}, {"disk-replaced", 3, (*caller).diskReplaced},
 }
 
 func find(kinds []kind, name string) *kind {

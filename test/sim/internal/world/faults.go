@@ -46,6 +46,10 @@ func (c *caller) storeFull() { setFor(&c.Store.FullUntil, c.pickDuration()/10) }
 
 func (c *caller) storeTight() { setFor(&c.Store.TightUntil, c.pickDuration()) }
 
+func (c *caller) diskReplaced() {
+	c.Notef("op", "replace the disk: %v", cluster.Verdict(c.Store.ReplaceDisk()))
+}
+
 func (c *caller) raiseLevel() { c.Notef("op", "raise the level: %v", cluster.Verdict(c.RaiseLevel())) }
 
 func (c *caller) pickPath() string {

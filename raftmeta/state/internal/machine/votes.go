@@ -1,0 +1,54 @@
+package machine
+
+import (
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// A vote says that a node has stored a blob. Until the transaction is committed, no repair and no drain
+// knows of that blob, and a mount may sleep for hours in between. See blob/replica/DESIGN.md, "Void votes".
+
+// voidVotes ignores a node that is no member.
+func (c *nodeTable) voidVotes(m *command.VoidVotes) error {
+	if c.n.Level < record.LevelVoidVotes {
+		return record.Refuse(fs.ErrNotSupported)
+	}
+	var n record.Node
+	if found, err := record.Get(c.KV, record.NodeKey(m.Node), &n); err != nil || !found || n.Removed {
+		return err
+	}
+	n.VoidedAt = c.index
+	return c.KV.Set(record.NodeKey(m.Node), record.Encode(&n))
+}
+
+// checkVotes refuses with ErrConflict if a vote may be void. It does so, too, if only draining nodes have
+// voted although the cluster has others, because an operator may have been told that those are empty.
+func (c *nodeTable) checkVotes(voters []fs.NodeID, stagedAfter uint64) error {
+	if stagedAfter == 0 {
+		return nil
+	}
+	allDraining := true
+	for _, id := range voters {
+		var n record.Node
+		if _, err := record.Get(c.KV, record.NodeKey(id), &n); err != nil {
+			return err
+		}
+		if stagedAfter < n.VoidedAt {
+			return record.Refuse(fs.ErrConflict)
+		}
+		allDraining = allDraining && n.Draining
+	}
+	if !allDraining {
+		return nil
+	}
+	hasOthers := false
+	err := record.List(c.KV, record.KeyNode, nil, func(_ []byte, n *record.Node) bool {
+		hasOthers = n.Storing && !n.Draining
+		return !hasOthers
+	})
+	if err == nil && hasOthers {
+		return record.Refuse(fs.ErrConflict)
+	}
+	return err
+}
