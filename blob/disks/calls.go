@@ -26,19 +26,27 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 	open, complete := s.working()
 	order(open, b.ID)
 	places := s.holders(ctx, open, b)
+	// A mount drops its data after ErrNoSpace, so that is the result only if each disk is known to be full.
+	refusal := fmt.Errorf("stage blob %s: no disk of this node takes new blobs: %w", b.ID, fs.ErrNoSpace)
+	note := func(err error) {
+		if errors.Is(refusal, fs.ErrNoSpace) {
+			refusal = err
+		}
+	}
+	if !complete || len(open) == 0 {
+		note(fmt.Errorf("stage blob %s: this node's disks have failed or are being opened: %w", b.ID, fs.ErrUnavailable))
+	}
 	for _, m := range open {
-		if m.takes(ctx) && !slices.ContainsFunc(places, func(p member) bool { return p.disk == m.disk }) {
+		if err := m.admit(ctx); err != nil {
+			note(fmt.Errorf("stage blob %s: %w", b.ID, err))
+		} else if !slices.ContainsFunc(places, func(p member) bool { return p.disk == m.disk }) {
 			places = append(places, m)
 		}
 	}
-	err := fmt.Errorf("stage blob %s: no disk of this node takes new blobs: %w", b.ID, fs.ErrNoSpace)
-	if !complete {
-		err = fmt.Errorf("stage blob %s: this node's disks are being opened: %w", b.ID, fs.ErrUnavailable)
-	}
 	for _, m := range places {
-		var voters []fs.NodeID
 		m.ids.stage(b.ID)
-		if voters, err = m.store.Stage(ctx, tx, b); err == nil {
+		voters, err := m.store.Stage(ctx, tx, b)
+		if err == nil {
 			// The session may have ended since the first check. Then nobody may count on the copy, and
 			// the keeper drops it.
 			if err = s.checkFence(tx); err != nil {
@@ -49,8 +57,9 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 		if ctx.Err() != nil || !isDiskFault(err) {
 			return nil, err
 		}
+		note(err)
 	}
-	return nil, err
+	return nil, refusal
 }
 
 // isDiskFault reports whether a Stage may succeed on another disk.
@@ -214,7 +223,7 @@ func (s *Set) Usage(ctx context.Context) (all blob.Usage, err error) {
 		all.Blobs, all.Staged = all.Blobs+u.Blobs, all.Staged+u.Staged
 		if !m.draining {
 			all.TotalBytes, all.FreeBytes = all.TotalBytes+u.TotalBytes, all.FreeBytes+u.FreeBytes
-			all.ReadOnly = all.ReadOnly && (u.ReadOnly || m.store.Hangs())
+			all.ReadOnly = all.ReadOnly && u.ReadOnly
 		}
 	}
 	if !complete && all.FreeBytes < all.TotalBytes/2 {

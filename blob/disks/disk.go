@@ -261,13 +261,20 @@ func (s *Set) works(m member) bool {
 	return m.disk.store == m.store
 }
 
-// takes reports whether m takes new blobs.
-func (m *member) takes(ctx context.Context) bool {
-	if m.draining || m.store.Hangs() {
-		return false
+// admit returns nil if m takes new blobs, and ErrNoSpace if it is full or being drained. Other errors
+// may pass.
+func (m *member) admit(ctx context.Context) error {
+	if m.draining {
+		return fmt.Errorf("disk %s is being drained: %w", m.path, fs.ErrNoSpace)
+	}
+	if m.store.Hangs() {
+		return fmt.Errorf("disk %s does not reply: %w", m.path, fs.ErrUnavailable)
 	}
 	u, err := m.store.Usage(ctx)
-	return err == nil && !u.ReadOnly
+	if err == nil && u.ReadOnly {
+		return fmt.Errorf("disk %s is full: %w", m.path, fs.ErrNoSpace)
+	}
+	return err
 }
 
 // idBound is an upper bound for the ids of the blobs on a disk. With it, List does not ask a disk

@@ -328,6 +328,32 @@ func TestHangingDisk_GetsNoNewBlobs(t *testing.T) {
 	}
 }
 
+func TestDiskThatHangsOrHasFailed_IsNotReportedAsFull(t *testing.T) {
+	m := newMachine(t, 2, 0)
+	m.plug(m.paths[1], 1) // too small for any blob
+	s := m.open()
+	stage := func(when string, want error) {
+		t.Helper()
+		b := blob.New(blobtest.ID(1, 1), []byte("data"))
+		if _, err := s.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: 1, Seq: 1}, Epoch: 1}, b); !errors.Is(err, want) {
+			t.Errorf("%s: %v, want %v", when, err, want)
+		}
+	}
+	for _, path := range m.paths {
+		m.disk(path).hangs.Store(true)
+		stage("the disk with space hangs", fs.ErrUnavailable)
+	}
+	if must.Get(s.Usage(t.Context())).ReadOnly {
+		t.Error("a node whose disks hang says that it is full")
+	}
+	m.disk(m.paths[1]).hangs.Store(false)
+	for i, want := range []error{fs.ErrNoSpace, fs.ErrUnavailable} {
+		m.pull(m.paths[i])
+		must.Happen(t, waitMax, "the disk has failed", func() bool { return stateOf(t, s, m.paths[i]).State == fs.DiskFailed })
+		stage(fmt.Sprintf("%d of 2 disks have failed", i+1), want)
+	}
+}
+
 func TestDamagedRecord_IsWrittenAnew(t *testing.T) {
 	m := newMachine(t, 2, 0)
 	s := m.open()

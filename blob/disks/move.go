@@ -144,7 +144,7 @@ func (s *Set) move(ctx context.Context, from member, id fs.BlobID) error {
 	order(open, id)
 	err := fmt.Errorf("no other disk of this node takes new blobs: %w", fs.ErrNoSpace)
 	for _, to := range open {
-		if to.disk == from.disk || !to.takes(ctx) {
+		if to.disk == from.disk || to.admit(ctx) != nil {
 			continue
 		}
 		if err = s.moveTo(ctx, from, to, id); err == nil || ctx.Err() != nil {
