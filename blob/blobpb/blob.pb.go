@@ -532,6 +532,7 @@ type GetRequest struct {
 	OwnCopy       bool                   `protobuf:"varint,7,opt,name=own_copy,json=ownCopy,proto3" json:"own_copy,omitempty"` // only the copy on the node's own disk, not bytes that it computes from other blobs
 	Trim          bool                   `protobuf:"varint,8,opt,name=trim,proto3" json:"trim,omitempty"`                      // the node may leave out the rest of the first and of the last chunk
 	Background    bool                   `protobuf:"varint,9,opt,name=background,proto3" json:"background,omitempty"`          // no user waits for the reply
+	Verify        bool                   `protobuf:"varint,10,opt,name=verify,proto3" json:"verify,omitempty"`                 // the node may check the bytes itself, and reply with "verified" instead of them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -629,6 +630,13 @@ func (x *GetRequest) GetBackground() bool {
 	return false
 }
 
+func (x *GetRequest) GetVerify() bool {
+	if x != nil {
+		return x.Verify
+	}
+	return false
+}
+
 // Claim states which file the requested bytes belong to. The node checks it against the metadata.
 type Claim struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -715,6 +723,7 @@ type GetReply struct {
 	TailSum       uint32                 `protobuf:"fixed32,5,opt,name=tail_sum,json=tailSum,proto3" json:"tail_sum,omitempty"`       // and from the last chunk
 	UserShare     float64                `protobuf:"fixed64,6,opt,name=user_share,json=userShare,proto3" json:"user_share,omitempty"` // these two are a blob.Backoff
 	DelayNanos    int64                  `protobuf:"varint,7,opt,name=delay_nanos,json=delayNanos,proto3" json:"delay_nanos,omitempty"`
+	Verified      bool                   `protobuf:"varint,8,opt,name=verified,proto3" json:"verified,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -796,6 +805,13 @@ func (x *GetReply) GetDelayNanos() int64 {
 		return x.DelayNanos
 	}
 	return 0
+}
+
+func (x *GetReply) GetVerified() bool {
+	if x != nil {
+		return x.Verified
+	}
+	return false
 }
 
 type ListRequest struct {
@@ -1103,7 +1119,7 @@ const file_blob_blobpb_blob_proto_rawDesc = "" +
 	"\x03ids\x18\x01 \x03(\v2\x13.dfs.blob.v1.BlobIDR\x03ids\"H\n" +
 	"\x0fCompressRequest\x12%\n" +
 	"\x03ids\x18\x01 \x03(\v2\x13.dfs.blob.v1.BlobIDR\x03ids\x12\x0e\n" +
-	"\x02on\x18\x02 \x01(\bR\x02on\"\xf4\x01\n" +
+	"\x02on\x18\x02 \x01(\bR\x02on\"\x8c\x02\n" +
 	"\n" +
 	"GetRequest\x12#\n" +
 	"\x02id\x18\x01 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x02id\x12\x16\n" +
@@ -1116,13 +1132,15 @@ const file_blob_blobpb_blob_proto_rawDesc = "" +
 	"\x04trim\x18\b \x01(\bR\x04trim\x12\x1e\n" +
 	"\n" +
 	"background\x18\t \x01(\bR\n" +
-	"background\"q\n" +
+	"background\x12\x16\n" +
+	"\x06verify\x18\n" +
+	" \x01(\bR\x06verify\"q\n" +
 	"\x05Claim\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03ino\x18\x03 \x01(\x04R\x03ino\x12\x10\n" +
 	"\x03off\x18\x04 \x01(\x04R\x03off\x12\x14\n" +
-	"\x05index\x18\x05 \x01(\x04R\x05index\"\xba\x01\n" +
+	"\x05index\x18\x05 \x01(\x04R\x05index\"\xd6\x01\n" +
 	"\bGetReply\x12\x10\n" +
 	"\x03off\x18\x01 \x01(\rR\x03off\x12\x12\n" +
 	"\x04sums\x18\x02 \x03(\aR\x04sums\x12\x12\n" +
@@ -1132,7 +1150,8 @@ const file_blob_blobpb_blob_proto_rawDesc = "" +
 	"\n" +
 	"user_share\x18\x06 \x01(\x01R\tuserShare\x12\x1f\n" +
 	"\vdelay_nanos\x18\a \x01(\x03R\n" +
-	"delayNanos\"f\n" +
+	"delayNanos\x12\x1a\n" +
+	"\bverified\x18\b \x01(\bR\bverified\"f\n" +
 	"\vListRequest\x12)\n" +
 	"\x05after\x18\x01 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x05after\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x16\n" +

@@ -154,8 +154,27 @@ func (c *Client) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*bl
 	if err != nil {
 		return nil, c.callError("get blob "+info.ID.String(), err)
 	}
+	return rangeFromPB(reply), nil
+}
+
+// Verify implements blob.Verifier.
+func (c *Client) Verify(ctx context.Context, info *fs.BlobInfo) (blob.Backoff, error) {
+	req := &blobpb.GetRequest{Id: IDToPB(info.ID), Length: info.Length, Sum: info.Sum, N: info.Length,
+		OwnCopy: true, Background: true, Verify: true}
+	reply, err := c.rpc.Get(c.withNode(ctx), req, c.opts...)
+	if err != nil {
+		return blob.Backoff{}, c.callError("verify blob "+info.ID.String(), err)
+	}
+	r := rangeFromPB(reply)
+	if !reply.Verified { // a node of an older version sends the bytes
+		_, err = r.Verify(info, 0, info.Length)
+	}
+	return r.Backoff, err
+}
+
+func rangeFromPB(reply *blobpb.GetReply) *blob.Range {
 	return &blob.Range{Off: reply.Off, Data: reply.Data, Sums: reply.Sums, HeadSum: reply.HeadSum, TailSum: reply.TailSum,
-		Backoff: blob.Backoff{UserShare: reply.UserShare, Delay: time.Duration(reply.DelayNanos)}}, nil
+		Backoff: blob.Backoff{UserShare: reply.UserShare, Delay: time.Duration(reply.DelayNanos)}}
 }
 
 // List implements blob.Store.

@@ -41,7 +41,7 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	case *blobpb.GetReply:
 		data := m.Data // belongs to the server, which uses it for nothing else
 		return appendData(&blobpb.GetReply{Off: m.Off, Sums: m.Sums, HeadSum: m.HeadSum, TailSum: m.TailSum,
-			UserShare: m.UserShare, DelayNanos: m.DelayNanos}, getDataField,
+			UserShare: m.UserShare, DelayNanos: m.DelayNanos, Verified: m.Verified}, getDataField,
 			mem.BufferSlice{mem.NewBuffer(&data, &buffers.Shared)})
 	}
 	return c.CodecV2.Marshal(v)

@@ -174,6 +174,10 @@ func (s *Server) Get(ctx context.Context, req *blobpb.GetRequest) (*blobpb.GetRe
 			return nil, fmt.Errorf("get: %w", err)
 		}
 		r, err := s.get(ctx, info, req)
+		if err == nil && req.Verify {
+			_, err = r.Verify(info, req.Off, req.N)
+			r = &blob.Range{}
+		}
 		if s.cfg.Bad != nil && (errors.Is(err, fs.ErrCorrupt) || errors.Is(err, fs.ErrNotExist)) {
 			s.cfg.Bad(info.ID)
 		}
@@ -182,7 +186,7 @@ func (s *Server) Get(ctx context.Context, req *blobpb.GetRequest) (*blobpb.GetRe
 		}
 		backoff := s.cfg.Served(len(r.Data), req.Background)
 		return &blobpb.GetReply{Off: r.Off, Sums: r.Sums, Data: r.Data, HeadSum: r.HeadSum, TailSum: r.TailSum,
-			UserShare: backoff.UserShare, DelayNanos: int64(backoff.Delay)}, nil
+			UserShare: backoff.UserShare, DelayNanos: int64(backoff.Delay), Verified: req.Verify}, nil
 	})
 }
 

@@ -54,7 +54,7 @@ var bugs = []bug{
 		"blob/replica/internal/nodeset/get.go", "_, err = r.VerifyFor(ctx, info, off, n)", "_ = r",
 		"./blob/replica/internal/nodeset", "."},
 	{"bytes that a node has computed count as a replica",
-		"blob/replica/internal/task/read.go", "blob.WithOwnCopy(ctx), e.Pool.GetTimeout", "ctx, e.Pool.GetTimeout",
+		"blob/verify.go", "WithOwnCopy(ctx)", "ctx",
 		"./blob/replica", "TestConfirmation"},
 	{"erasure-coded blobs lose their parity before they are replicated again",
 		"raftmeta/state/internal/machine/stripes.go", "} else if m.End && uint64(count) <", "} else if false && uint64(count) <",

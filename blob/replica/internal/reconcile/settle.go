@@ -161,11 +161,11 @@ func (s *Settler) settle(ctx context.Context, entries []blob.Entry, unconfirmed 
 	if err != nil || len(plan.surplus) == 0 {
 		return plan.unknown, err
 	}
-	// The listed nodes may have lost these blobs, so one of them must confirm its copy first.
+	// The listed nodes may have lost these blobs, so each of them must confirm its copy first.
 	elsewhere := map[fs.BlobID]bool{}
 	var again []blob.Entry
 	for i := range plan.surplus {
-		if info := &plan.surplus[i]; s.IsConfirmed(ctx, info, nil, 1) {
+		if info := &plan.surplus[i]; s.IsConfirmed(ctx, info, nil, max(1, len(info.Replicas))) {
 			elsewhere[info.ID] = true
 			again = append(again, blob.Entry{ID: info.ID})
 		}
@@ -176,7 +176,7 @@ func (s *Settler) settle(ctx context.Context, entries []blob.Entry, unconfirmed 
 }
 
 // settleOnce makes one call of Judge. It drops a surplus live copy only if elsewhere confirms
-// another copy, and returns the other surplus copies in the plan.
+// the listed copies, and returns the other surplus copies in the plan.
 func (s *Settler) settleOnce(ctx context.Context, entries []blob.Entry, unconfirmed bool,
 	elsewhere map[fs.BlobID]bool) (plan settlePlan, err error) {
 	s.settling.Lock()

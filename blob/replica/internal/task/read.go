@@ -89,51 +89,34 @@ func (e *Env) ReadWhole(ctx context.Context, step string, info *fs.BlobInfo, inS
 	return &blob.Blob{ID: info.ID, Data: r.Data, Sums: r.Sums}, nil
 }
 
-// IsConfirmed reports whether at least want replicas, not counting those in except, prove that they
-// have the blob. The metadata is no proof: a listed node may have a new, empty disk.
+// IsConfirmed reports whether at least want replicas, not counting those in except, have just been read
+// whole and are sound. The metadata is no proof: a listed node may have an empty disk, or a rotten copy.
 func (e *Env) IsConfirmed(ctx context.Context, info *fs.BlobInfo, except []fs.NodeID, want int) bool {
-	return e.haveBlob(ctx, info, except, want, 1)
-}
-
-// MayRemain reports whether want replicas are good enough to delete all others. It checks what
-// IsConfirmed does. If want is 1, it verifies the whole blob, because no copy is left to repair it from.
-func (e *Env) MayRemain(ctx context.Context, info *fs.BlobInfo, except []fs.NodeID, want int) bool {
-	if want == 1 {
-		return e.haveBlob(ctx, info, except, want, info.Length)
-	}
-	return e.IsConfirmed(ctx, info, except, want)
-}
-
-func (e *Env) haveBlob(ctx context.Context, info *fs.BlobInfo, except []fs.NodeID, want int, length uint32) bool {
 	for _, n := range e.Pool.Members() {
-		if want > 0 && slices.Contains(info.Replicas, n.ID) && !slices.Contains(except, n.ID) && e.hasBlob(ctx, n, info, length) {
+		if want > 0 && slices.Contains(info.Replicas, n.ID) && !slices.Contains(except, n.ID) && e.hasSoundCopy(ctx, n, info) {
 			want--
 		}
 	}
 	return want <= 0
 }
 
-// hasBlob reads the first length bytes of a blob from a node, and reports whether they match their
-// checksums.
-func (e *Env) hasBlob(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo, length uint32) bool {
+// hasSoundCopy has a node verify its copy. A node that finds damage in this way heals it.
+func (e *Env) hasSoundCopy(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo) bool {
 	if n.State.IsGone() || !e.Pool.CheckHealth(n) { // without this probe, nothing may notice that the node works again
 		return false
 	}
-	if length > pace.PieceBytes {
-		_, err := e.ReadPaced(ctx, n, info, 0, length)
-		return err == nil
-	}
-	store, err := e.StoreOf(n)
+	store, err := e.Pool.Store(n)
 	if err != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(blob.WithOwnCopy(ctx), e.Pool.GetTimeout)
+	began := time.Now()
+	reading, cancel := context.WithTimeout(ctx, e.Pool.GetTimeout)
 	defer cancel()
-	got, err := store.Get(blob.InBackground(blob.WithTrim(ctx)), info, 0, length)
+	backoff, err := blob.Verify(reading, store, info)
 	if err != nil {
 		e.Pool.RecordFailure(n.ID, err) // or a hung node would delay each blob of a task
 		return false
 	}
-	_, err = got.Verify(info, 0, length)
-	return err == nil
+	backoff.Delay = 0 // that is the operator's limit, which is for the links
+	return pace.Rest(ctx, time.Since(began), backoff) == nil
 }

@@ -66,7 +66,7 @@ func confirm(ctx context.Context, env *task.Env, m blob.Move, staged bool) bool 
 	case m.Wanted == 0:
 		return false
 	case m.Target == "":
-		return env.MayRemain(ctx, &m.Blob, m.Remove, m.Wanted)
+		return env.IsConfirmed(ctx, &m.Blob, m.Remove, m.Wanted)
 	}
 	return staged && env.IsConfirmed(ctx, &m.Blob, m.Remove, m.Wanted-1)
 }
