@@ -74,6 +74,9 @@ func (c *call) receive(parent fs.Ino, in *idleReader) (*vfs.Handle, error) {
 }
 
 func (c *call) fill(h *vfs.Handle, in *idleReader, buf []byte) error {
+	if err := h.CheckRoom(c.ctx, c.r.ContentLength); err != nil {
+		return err
+	}
 	for off := uint64(0); ; {
 		n, end, err := in.fill(buf)
 		if err != nil {

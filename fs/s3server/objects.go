@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/versity/versitygw/backend"
@@ -79,8 +80,13 @@ func receive(body io.Reader, length *int64, given []checksum, wanted utils.HashT
 }
 
 // into returns a store for receive that writes to a new file.
-func (f *files) into(h *vfs.Handle) func(io.Reader) (uint64, error) {
-	return func(body io.Reader) (uint64, error) { return access.Receive(f.life, h, body) }
+func (f *files) into(h *vfs.Handle, length *int64) func(io.Reader) (uint64, error) {
+	return func(body io.Reader) (uint64, error) {
+		if err := h.CheckRoom(f.life, aws.ToInt64(length)); err != nil {
+			return 0, err
+		}
+		return access.Receive(f.life, h, body)
+	}
 }
 
 // condition returns the precondition in If-Match and If-None-Match, or nil.
@@ -142,7 +148,7 @@ func (f *files) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3
 			return none, f.failed(err)
 		}
 		defer h.Release()
-		store = f.into(h)
+		store = f.into(h, length)
 	}
 	m, err := receive(in.Body, length, checksumsIn(&in), "", store)
 	if err != nil {

@@ -35,6 +35,24 @@ func (g Guards) before(ops ...fs.Op) []fs.Op {
 	return append(all, ops...)
 }
 
+// CheckRoom returns ErrQuota if the quotas of h's file certainly leave less than size bytes. An upload can
+// then be refused before its content is sent. Writes still report all other shortages.
+func (h *Handle) CheckRoom(ctx context.Context, size int64) error {
+	c := h.f.client
+	if size <= 0 || !c.Nodes.Limited() || c.Nodes.Tight() { // on tight disks, the reply is only an estimate
+		return nil
+	}
+	// The first request reserves nothing. The second one makes the leader free the room of deleted files.
+	var left uint64
+	for _, bytes := range []uint64{0, uint64(size)} {
+		r, err := c.Reserve(c.Begin(ctx), &fs.Addition{Ino: h.Ino(), Usage: fs.Usage{Bytes: bytes}}, fs.Return{})
+		if left = r.Left; err != nil || left >= uint64(size) || left == 0 && !r.Full {
+			return nil
+		}
+	}
+	return fmt.Errorf("the file has %d bytes, and a quota leaves %d: %w", size, left, fs.ErrQuota)
+}
+
 // LinkNew flushes what was written through h, which Tmpfile returned, and gives the file a name.
 // Whoever finds the name finds all of the content. Errors: ErrExist if the name is taken,
 // ErrNotExist if parent is gone, and ErrStale if the file is gone because its session has ended. If
@@ -123,6 +141,8 @@ func (h *Handle) orLost(ctx context.Context, err error) error {
 // bits. It is one transaction, so others see the old content or the new one. Errors: ErrConflict if
 // g does not hold, ErrTooManyExtents if the two files have too many extents for one transaction,
 // and ErrStale and lost data as for LinkNew.
+//
+// If a quota has no room for the content twice, and h's file has no name, the content moves out of that file.
 func (h *Handle) Replace(ctx context.Context, g Guard) (fs.Attr, error) {
 	return h.ReplaceWith(ctx, g, Metadata{})
 }
@@ -164,7 +184,10 @@ func (h *Handle) ReplaceWith(ctx context.Context, g Guard, m Metadata) (fs.Attr,
 	if err != nil {
 		return fs.Attr{}, err
 	}
-	r, err := h.f.replace(ctx, g, h.Ino(), src.Size, m)
+	r, err := h.f.replace(ctx, g, h.Ino(), src.Size, m, false)
+	if errors.Is(err, fs.ErrQuota) && src.Nlink == 0 {
+		r, err = h.f.replace(ctx, g, h.Ino(), src.Size, m, true)
+	}
 	if err != nil {
 		return fs.Attr{}, fs.StaleIfGone(err) // if dst is gone that is a conflict, so this error is about the source
 	}
@@ -189,7 +212,7 @@ func (h *Handle) complete(ctx context.Context) error {
 // many extents.
 var replaceSteps = [...]uint64{1, 8, 64, 512}
 
-func (f *FS) replace(ctx context.Context, g Guard, src fs.Ino, size uint64, m Metadata) (fs.Result, error) {
+func (f *FS) replace(ctx context.Context, g Guard, src fs.Ino, size uint64, m Metadata, moves bool) (fs.Result, error) {
 	var err error
 	old := uint64(0)
 	for _, steps := range replaceSteps {
@@ -205,12 +228,18 @@ func (f *FS) replace(ctx context.Context, g Guard, src fs.Ino, size uint64, m Me
 		}
 		var results []fs.Result
 		now := f.now()
-		ops := append(replaceOps(g.Ino, old, src, size, steps, now), m.ops(g.Ino, now)...)
-		results, err = f.writer.DoAcquired(ctx, Guards{g}.before(ops...)...)
-		if err == nil {
-			return results[len(results)-1], nil
+		ops := replaceOps(g.Ino, old, src, size, steps, now)
+		if moves {
+			cuts := replaceOps(g.Ino, old, 0, 0, steps, now)
+			ops = append(cuts, moveOps(fs.Clone{Src: src, Dst: g.Ino, Len: size, Time: now}, steps)...)
 		}
-		if !errors.Is(err, fs.ErrTooManyExtents) {
+		results, err = f.writer.DoAcquired(ctx, Guards{g}.before(append(ops, m.ops(g.Ino, now)...)...)...)
+		for _, r := range slices.Backward(results) {
+			if err == nil && r.Attr.Ino == g.Ino {
+				return r, nil
+			}
+		}
+		if !errors.Is(err, fs.ErrTooManyExtents) && !(moves && errors.Is(err, fs.ErrQuota)) {
 			break
 		}
 	}

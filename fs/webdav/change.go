@@ -32,7 +32,7 @@ func (q *request) put() (int, error) {
 	if seconds, err := strconv.ParseUint(q.r.Header.Get("X-Oc-Mtime"), 10, 32); err == nil {
 		put.Mtime = time.Unix(int64(seconds), 0)
 	}
-	a, err := q.write(q.path, body, put)
+	a, err := q.write(q.path, body, q.r.ContentLength, put)
 	if err != nil {
 		return 0, err
 	}
@@ -43,8 +43,8 @@ func (q *request) put() (int, error) {
 	return http.StatusCreated, nil
 }
 
-// write publishes a file when all of its content has arrived.
-func (q *request) write(p access.Path, content io.Reader, put access.Put) (fs.Attr, error) {
+// write publishes a file when all of its content has arrived. length is -1 if it is unknown.
+func (q *request) write(p access.Path, content io.Reader, length int64, put access.Put) (fs.Attr, error) {
 	ctx := q.r.Context()
 	dir, err := q.tree.CheckPutWith(ctx, p, put)
 	if err != nil {
@@ -55,6 +55,9 @@ func (q *request) write(p access.Path, content io.Reader, put access.Put) (fs.At
 		return fs.Attr{}, noParent(err)
 	}
 	defer h.Release()
+	if err := h.CheckRoom(ctx, length); err != nil {
+		return fs.Attr{}, err
+	}
 	if _, err := access.Receive(ctx, h, content); err != nil {
 		return fs.Attr{}, err
 	}

@@ -82,7 +82,7 @@ func (q *request) newLock(l lock, body []byte, missing bool, tokens []string) (e
 
 // createEmpty creates the file of a lock. A file that has appeared meanwhile stays as it is.
 func (q *request) createEmpty() error {
-	_, err := q.write(q.path, http.NoBody, access.Put{If: func(a *fs.Attr) error {
+	_, err := q.write(q.path, http.NoBody, 0, access.Put{If: func(a *fs.Attr) error {
 		if a.Ino != 0 {
 			return fs.ErrExist
 		}

@@ -36,14 +36,20 @@ func (s *session) allocated(ino fs.Ino) bool {
 // which must exist.
 func (s *session) placeNameless(m *Model, op fs.Op) fs.Code {
 	o, ok := op.(*fs.Create)
-	if !ok || o.Parent != 0 || s.Root == fs.RootIno {
+	if !ok || o.Parent != 0 {
 		return fs.CodeOK
 	}
-	if m.inodes[s.Root] == nil {
+	home := s.Root
+	if o.Near != 0 && m.level >= 15 {
+		home = o.Near
+	} else if home == fs.RootIno {
+		return fs.CodeOK
+	}
+	if m.inodes[home] == nil {
 		return fs.CodeNotExist
 	}
-	m.inodes[o.Ino].parentDir = s.Root
-	m.inodes[o.Ino].tree = m.inodes[s.Root].tree
+	m.inodes[o.Ino].parentDir = home
+	m.inodes[o.Ino].tree = m.inodes[home].tree
 	return fs.CodeOK
 }
 

@@ -122,7 +122,8 @@ func (c *change) applyOp(s *record.SessionRecord, op fs.Op) (posix.OpResult, err
 	if s.Bound() {
 		home = s.Root
 	}
-	if o, is := op.(*fs.Create); is && o.Near != 0 && s.Squash.On() { // its directory protects it from other users
+	// The directory of a file without a name pays for it, and protects it from other users.
+	if o, is := op.(*fs.Create); is && o.Near != 0 && (s.Squash.On() || c.n.Level >= record.LevelNamelessCharges) {
 		home = o.Near
 	}
 	return c.Namespace.Apply(op, home)

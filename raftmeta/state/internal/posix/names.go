@@ -162,9 +162,8 @@ func (ns *Namespace) create(o *fs.Create, home fs.Ino) (OpResult, error) {
 	return OpResult{Inode: i, parent: p.dir}, ns.addEntry(p, i)
 }
 
-// createNameless creates an inode without a name, as open(2) does with O_TMPFILE. For a session
-// that is bound to a subtree, the inode belongs to the root of that subtree, home, because the
-// session could not access it otherwise.
+// createNameless creates an inode without a name, as open(2) does with O_TMPFILE. The inode belongs
+// to the directory home, unless that is 0. That decides which quota pays, and which sessions may access it.
 func (ns *Namespace) createNameless(o *fs.Create, i *record.Inode, home fs.Ino) (OpResult, error) {
 	if o.Name != "" || i.IsDir() {
 		return OpResult{}, record.Refuse(fs.ErrInvalid)

@@ -72,6 +72,8 @@ const (
 
 	// LevelVoidVotes adds command.VoidVotes and fs.Tx.StagedAfter.
 	LevelVoidVotes = 15
+	// LevelNamelessCharges charges a file without a name to the quota of the directory it was made in.
+	LevelNamelessCharges = 15
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelVoidVotes

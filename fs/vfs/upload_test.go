@@ -1,0 +1,48 @@
+package vfs
+
+import (
+	"syscall"
+	"testing"
+
+	"dfs/fs"
+	"dfs/raftmeta/memleader"
+	"dfs/test/must"
+)
+
+func TestFileWithoutAName_IsChargedToItsDirectoryOnce(t *testing.T) {
+	const limit = 100_000
+	for name, test := range map[string]func(t *testing.T, upload, old *Handle){
+		"an announced length": func(t *testing.T, upload, _ *Handle) {
+			must.Succeed(t, upload.CheckRoom(ctxT(t), limit))
+			mustBeErr(t, upload.CheckRoom(ctxT(t), limit+1), fs.ErrQuota)
+		},
+		"a write": func(t *testing.T, upload, _ *Handle) {
+			upload.mustWrite(t, pattern(1, limit), 0)
+			_, err := upload.Write(ctxT(t), []byte("x"), limit)
+			mustBeErr(t, err, fs.ErrQuota)
+		},
+		"a replacement": func(t *testing.T, upload, old *Handle) {
+			content := pattern(1, limit*9/10)
+			upload.mustWrite(t, content, 0)
+			before := must.Get(old.f.Getattr(ctxT(t), old.Ino()))
+			after, err := upload.Replace(ctxT(t), Guard{Ino: before.Ino, Version: before.Version})
+			if err != nil || after.Ino != before.Ino || after.Size != uint64(len(content)) {
+				t.Fatalf("the file is %+v, %v", after, err)
+			}
+			old.mustBe(t, content)
+		},
+	} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{})
+			m, ctx := w.leased(t, Config{}), ctxT(t)
+			dir, old := m.mkdir(fs.RootIno, "d"), m.create("f")
+			must.Succeed(t, m.Rename(ctx, fs.RootIno, "f", dir, "f", 0), m.Sync(ctx),
+				w.meta.SetQuota(fs.QuotaOf{Path: "/d"}, &fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: limit}}))
+			must.Happen(t, waitMax, "the mount knows of the quota", m.client.Nodes.ReserveInodes)
+			_, upload, err := m.Tmpfile(ctx, Caller{}, dir, 0o600, syscall.O_RDWR)
+			must.Succeed(t, err)
+			defer upload.Release()
+			test(t, upload, old)
+		})
+	}
+}
