@@ -41,7 +41,8 @@ func (n *Inode) flush(ctx context.Context) (lost, err error) {
 	if !n.IsUnflushed() {
 		return nil, w.CommitJournal(ctx, n.ino)
 	}
-	if err := w.waitWithProgress(ctx, n.Lock); err != nil {
+	// The holder may be a direct write that waits for a release, and this may be the flush for that release.
+	if err := w.waitWithProgress(ctx, n.op.LockUrgently); err != nil {
 		return nil, err
 	}
 	parts := w.launchFor(ctx, n)

@@ -1,7 +1,8 @@
 // Package oplock has the lock that orders a mount's changes of one file.
 //
 // The holder may wait for the leader, the leader for the release of a lease, and that release for
-// pages which the kernel writes back. These pages need the lock, too. So they can interrupt its holder.
+// a flush, or for pages which the kernel writes back. Both need the lock, too. So they can
+// interrupt its holder.
 package oplock
 
 import (
@@ -40,7 +41,7 @@ func (l *Lock) Lock(ctx context.Context) error {
 // Unlock releases the lock.
 func (l *Lock) Unlock() { <-l.held }
 
-var errInterrupted = errors.New("the kernel is writing back a mapping")
+var errInterrupted = errors.New("a flush or the write-back of a mapping needs the file")
 
 // LockUrgently is Lock that interrupts each holder which has allowed that.
 func (l *Lock) LockUrgently(ctx context.Context) error {
