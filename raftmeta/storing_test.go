@@ -95,3 +95,26 @@ func TestNewMember_CountsOnceItTakesBlobs(t *testing.T) {
 		c.leastStays(n, 2, "a member that is called dead")
 	})
 }
+
+func TestMemberThatDies_LosesItsVotes(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader, dead, s := c.leader(), c.follower().cfg.ID, c.session()
+		commit := func(stagedAfter uint64) *fs.TxResult {
+			tx := s.tx()
+			tx.Replicas, tx.StagedAfter = 3, stagedAfter
+			tx.Blobs = []fs.BlobInfo{{ID: fs.BlobID{Session: tx.ID.Session, Counter: tx.ID.Seq}, Length: 1, Replicas: c.ids()}}
+			return must.Get(leader.Commit(c.ctx(), tx))
+		}
+		before := commit(0).Index
+		c.mu.Lock()
+		c.gossip[dead] = fs.NodeInfo{ID: dead, State: fs.NodeDead}
+		c.mu.Unlock()
+		time.Sleep(time.Second)
+		refused := commit(before)
+		time.Sleep(time.Second)
+		if again := commit(refused.Index); refused.Err != fs.CodeConflict || again.Err != fs.CodeOK {
+			t.Errorf("the old vote gives %v, and a new one %v", fs.FromCode(refused.Err), fs.FromCode(again.Err))
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 
 	"dfs/blob"
@@ -11,6 +12,7 @@ import (
 	"dfs/blob/blobtest"
 	"dfs/blob/memstore"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // The node can compute one blob, and has another one.
@@ -59,5 +61,22 @@ func TestGet_ReturnsComputedBytesUnlessTheCallerWantsTheCopy(t *testing.T) {
 	}
 	if len(suspects) != 4 {
 		t.Errorf("the node checks its copies of %v, want those of each blob that it does not have", suspects)
+	}
+}
+
+func TestVerify_FindsDamageAtTheEndAndSendsNoData(t *testing.T) {
+	store, b := memstore.New(memstore.Config{Node: node}), sample(1, 300_000)
+	var suspects, sent atomic.Int64
+	c := blobrpc.NewClient(serve(t, blobrpc.NewServer(store, blobrpc.ServerConfig{Node: node,
+		Bad:    func(fs.BlobID) { suspects.Add(1) },
+		Served: func(bytes int, _ bool) blob.Backoff { sent.Add(int64(bytes)); return blob.Backoff{} },
+	})), node)
+	info := b.Info(must.Get(store.Stage(t.Context(), blobtest.Tx(1, 1), b)))
+	if _, err := blob.Verify(t.Context(), c, &info); err != nil || sent.Load() > 0 {
+		t.Errorf("a sound copy: %v, and %d bytes were sent", err, sent.Load())
+	}
+	store.Damage(b.ID, 299_999)
+	if _, err := blob.Verify(t.Context(), c, &info); !errors.Is(err, fs.ErrCorrupt) || suspects.Load() != 1 {
+		t.Errorf("a damaged copy: %v, and the node checks %d", err, suspects.Load())
 	}
 }

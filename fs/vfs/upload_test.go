@@ -33,7 +33,7 @@ func TestFileWithoutAName_IsChargedToItsDirectoryOnce(t *testing.T) {
 		},
 	} {
 		runInFakeTime(t, name, func(t *testing.T) {
-			w := newWorld(t, memleader.Config{})
+			w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}})
 			m, ctx := w.leased(t, Config{}), ctxT(t)
 			dir, old := m.mkdir(fs.RootIno, "d"), m.create("f")
 			must.Succeed(t, m.Rename(ctx, fs.RootIno, "f", dir, "f", 0), m.Sync(ctx),

@@ -101,6 +101,7 @@ func (n *Node) reportLostVotes(ctx context.Context) error {
 		for wait := (retry.Backoff{Min: joinPause, Max: joinPauseMax}); ctx.Err() == nil; _ = wait.Sleep(ctx) {
 			err := n.peers.AtLeader(n.ring.Cluster(), joinTimeout, void)
 			if err == nil {
+				n.log.Info("told the leader to have unfinished writes to this node repeated")
 				break
 			}
 			n.log.Debug("cannot tell the leader that staged blobs may be lost; retrying", "err", err)

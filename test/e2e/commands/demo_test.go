@@ -20,6 +20,7 @@ func demoIn(t *testing.T, fabric *harness.Fabric) func(script string, texts ...s
 		r := fabric.Shell("home", `cd "$DEMO"; `+script, "DEMO="+dir)
 		must.Succeed(t, r.Failure(), rig.Want(r.Out, texts...))
 	}
+	fabric.Address("home") // creates the host now, so that it is still there for the cleanup
 	t.Cleanup(func() { run(".ci/demo down; test ! -e mnt") })
 	return run
 }
