@@ -25,7 +25,7 @@ type Store interface {
 	// Staging the same bytes again succeeds; Tx.Supersedes says to which transaction the blob then
 	// belongs. Other bytes under the same id are ErrInvalid.
 	// ErrNoSpace: the disk is full or read-only. ErrFenced: the session of tx has ended.
-	// ErrUnavailable: too few nodes have voted yes.
+	// ErrUnavailable: too few nodes have voted yes, or a disk that may have space does not work.
 	Stage(ctx context.Context, tx Tx, b *Blob) ([]fs.NodeID, error)
 	// Commit makes staged blobs live. It ignores ids that are live already or unknown.
 	Commit(ctx context.Context, ids []fs.BlobID) error

@@ -25,7 +25,7 @@ type Create struct {
 	Parent Ino
 	// Near matters only without a Parent: it is the directory that O_TMPFILE was opened in. The new
 	// inode inherits the group of a set-gid directory and the default ACL from Parent, or else from
-	// Near, or else from nothing.
+	// Near, or else from nothing. From feature level 15 on, the quota of Near pays for it.
 	Near   Ino
 	Name   string
 	Ino    Ino // from a range that was allocated to the session

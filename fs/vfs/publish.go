@@ -49,6 +49,9 @@ func (h *Handle) CheckRoom(ctx context.Context, size int64) error {
 		if left = r.Left; err != nil || left >= uint64(size) || left == 0 && !r.Full {
 			return nil
 		}
+		if space, err := h.f.Statfs(ctx, h.Ino()); err == nil && space.TotalBytes > 0 && uint64(size) > space.TotalBytes {
+			break // nothing that the leader could take from others would help
+		}
 	}
 	return fmt.Errorf("the file has %d bytes, and a quota leaves %d: %w", size, left, fs.ErrQuota)
 }

@@ -73,6 +73,9 @@ func (p *Partial) run(ops []fs.Op, blobs []fs.BlobInfo, extentsMax int) ([]fs.Re
 	}
 	results := make([]fs.Result, 0, len(ops))
 	for _, op := range ops {
+		if o, is := op.(*fs.Create); is && o.Parent == 0 && o.Near != 0 { // the cluster chooses its directory
+			return nil, ErrUnknown
+		}
 		r, err := ns.Apply(op, 0)
 		if errors.Is(err, ErrUnknown) {
 			return nil, ErrUnknown
@@ -182,6 +185,9 @@ func (mountLedger) KeepName(_, _ *record.Inode, _ string, _ fs.Time) error { ret
 
 // JoinTreeForLink leaves links between directories of quota trees to the cluster.
 func (mountLedger) JoinTreeForLink(i, dir *record.Inode) error {
+	if i.Nameless && i.ParentDir != 0 { // no lease covers the count of orphans in that directory
+		return ErrUnknown
+	}
 	beside := i.Nlink == 1 && i.ParentDir == dir.Ino // the new name is next to the only one
 	if !beside && (i.Tree != 0 || dir.Tree != 0) {
 		return ErrUnknown

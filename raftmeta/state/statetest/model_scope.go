@@ -40,7 +40,7 @@ func (s *session) placeNameless(m *Model, op fs.Op) fs.Code {
 		return fs.CodeOK
 	}
 	home := s.Root
-	if o.Near != 0 && m.level >= 15 {
+	if o.Near != 0 && m.level >= 15 && m.inodes[o.Near].tree != 0 {
 		home = o.Near
 	} else if home == fs.RootIno {
 		return fs.CodeOK

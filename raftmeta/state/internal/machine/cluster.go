@@ -70,6 +70,11 @@ func (c *change) raiseLevel(m *command.RaiseLevel) error {
 			return err
 		}
 	}
+	if c.n.Level < record.LevelVoidVotes && m.Level >= record.LevelVoidVotes {
+		if err := c.nodes.voidAll(); err != nil {
+			return err
+		}
+	}
 	c.n.Level = max(c.n.Level, m.Level)
 	return nil
 }

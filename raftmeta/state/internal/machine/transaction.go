@@ -122,9 +122,15 @@ func (c *change) applyOp(s *record.SessionRecord, op fs.Op) (posix.OpResult, err
 	if s.Bound() {
 		home = s.Root
 	}
-	// The directory of a file without a name pays for it, and protects it from other users.
-	if o, is := op.(*fs.Create); is && o.Near != 0 && (s.Squash.On() || c.n.Level >= record.LevelNamelessCharges) {
-		home = o.Near
+	if o, is := op.(*fs.Create); is && o.Near != 0 {
+		near, err := c.Inode(o.Near)
+		if err != nil {
+			return posix.OpResult{}, err
+		}
+		// The directory of a file without a name protects it from other users, and its quota pays.
+		if s.Squash.On() || c.n.Level >= record.LevelNamelessCharges && near != nil && near.Tree != 0 {
+			home = o.Near
+		}
 	}
 	return c.Namespace.Apply(op, home)
 }

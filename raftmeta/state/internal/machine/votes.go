@@ -9,17 +9,34 @@ import (
 // A vote says that a node has stored a blob. Until the transaction is committed, no repair and no drain
 // knows of that blob, and a mount may sleep for hours in between. See blob/replica/DESIGN.md, "Void votes".
 
-// voidVotes ignores a node that is no member.
 func (c *nodeTable) voidVotes(m *command.VoidVotes) error {
 	if c.n.Level < record.LevelVoidVotes {
 		return record.Refuse(fs.ErrNotSupported)
 	}
+	return c.void(m.Node)
+}
+
+// voidAll is for the moment at which a cluster reaches LevelVoidVotes: earlier losses were not recorded.
+func (c *nodeTable) voidAll() error {
+	var ids []fs.NodeID
+	err := record.List(c.KV, record.KeyNode, nil, func(key []byte, _ *record.Node) bool {
+		ids = append(ids, fs.NodeID(key[1:]))
+		return true
+	})
+	for i := 0; i < len(ids) && err == nil; i++ {
+		err = c.void(ids[i])
+	}
+	return err
+}
+
+// void ignores a node that is no member.
+func (c *nodeTable) void(id fs.NodeID) error {
 	var n record.Node
-	if found, err := record.Get(c.KV, record.NodeKey(m.Node), &n); err != nil || !found || n.Removed {
+	if found, err := record.Get(c.KV, record.NodeKey(id), &n); err != nil || !found || n.Removed {
 		return err
 	}
 	n.VoidedAt = c.index
-	return c.KV.Set(record.NodeKey(m.Node), record.Encode(&n))
+	return c.KV.Set(record.NodeKey(id), record.Encode(&n))
 }
 
 // checkVotes refuses with ErrConflict if a vote may be void. It does so, too, if only draining nodes have

@@ -69,6 +69,7 @@ func (c *Cluster) Leader() *leader.Leader { return c.term.leader }
 
 // RaiseLevel proposes the newest feature level, as the last node of a rolling upgrade causes.
 func (c *Cluster) RaiseLevel() error {
+	c.Store.HasVoidVotes = c.Store.HasVoidVotes || c.cfg.Level < state.LevelVoidVotes
 	return c.term.Propose(c.life, command.Encode(&command.RaiseLevel{Level: state.NewestLevel}), nil).Err
 }
 

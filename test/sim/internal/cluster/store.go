@@ -24,6 +24,8 @@ type Store struct {
 	DownUntil, FullUntil, TightUntil time.Time
 	// Refusals is the share of blobs that the node refuses at other times.
 	Refusals float64
+	// HasVoidVotes says that a log entry has voided votes during the run.
+	HasVoidVotes bool
 
 	c       *Cluster
 	disk    *memstore.Store
@@ -106,6 +108,7 @@ func (s *Store) ReplaceDisk() error {
 }
 
 func (s *Store) loseUnlisted() {
+	s.HasVoidVotes = true
 	for _, e := range must.Get(s.disk.Staged(context.Background())) {
 		if _, listed, _ := s.c.View().Blob(e.ID); !listed {
 			must.Do(s.disk.Delete(context.Background(), []fs.BlobID{e.ID}))
