@@ -15,6 +15,7 @@ import (
 	"dfs/fs"
 	"dfs/test/dice"
 	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 func flipByte(t *testing.T, path string) {
@@ -224,6 +225,7 @@ func TestMove_KeepsTheLabelOfARepair(t *testing.T) {
 
 // Random calls must have the same results as on a single store, while blobs move between the disks.
 func TestRandomCalls_HaveTheSameResultsAsOnOneDisk(t *testing.T) {
+	tier.Slow.Test(t)
 	seed := dice.Rand().Uint64()
 	t.Logf("seed %d", seed)
 	chance := rand.New(rand.NewPCG(seed, 1))

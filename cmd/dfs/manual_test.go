@@ -4,6 +4,10 @@ import (
 	"testing"
 
 	"dfs/cmd/internal/cli/clitest"
+	"dfs/test/tier"
 )
 
-func TestManuals_KnowEveryCommandAndFlag(t *testing.T) { clitest.CheckFiles(t, command(nil), "1") }
+func TestManuals_KnowEveryCommandAndFlag(t *testing.T) {
+	tier.Slow.Test(t)
+	clitest.CheckFiles(t, command(nil), "1")
+}

@@ -16,6 +16,7 @@ import (
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
 	"dfs/test/dice"
+	"dfs/test/tier"
 )
 
 // all is everything that a transaction may change.
@@ -89,6 +90,7 @@ func TestTouch_OnlyMappedPagesCountIfNothingElseIsDoneToTheInode(t *testing.T) {
 
 // All else rests on this: no inode changes that its transaction did not wait for.
 func TestTouch_LeavesOutNothingThatTheStateMachineChanges(t *testing.T) {
+	tier.Slow.Test(t)
 	dice.Check(t, func(t *rapid.T) {
 		follow(t, statetest.NewGenerator(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "n") }), 60)
 	})

@@ -15,6 +15,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/tier"
 )
 
 // trashWorld applies random commands to two states, of which only one has a trash. The other one is
@@ -260,6 +261,7 @@ func (w *trashWorld) step(g *statetest.Generator) {
 }
 
 func TestTrash_AgreesWithItsModel(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	seen := map[string]int{}
 	for seed := range uint64(*trashRuns) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/test/tier"
 )
 
 func TestBootstrap_StartedInAnyOrderFormsExactlyOneCluster(t *testing.T) {
@@ -51,6 +52,7 @@ func simulateFailures(t *testing.T, seed uint64, alwaysAgree bool) *simNet {
 }
 
 func TestBootstrap_FormsOneClusterDespiteFailures(t *testing.T) {
+	tier.Slow.Test(t)
 	stuck, crashes, runs := 0, 0, 300
 	for seed := range runs {
 		s := simulateFailures(t, uint64(seed), false)
@@ -77,6 +79,7 @@ func TestBootstrap_FormsOneClusterDespiteFailures(t *testing.T) {
 }
 
 func TestBootstrap_NeverFormsTwoClustersEvenIfAllNodesAlwaysAgree(t *testing.T) {
+	tier.Slow.Test(t)
 	stuck, runs := 0, 300
 	for seed := range runs {
 		s := simulateFailures(t, uint64(seed), true)

@@ -26,6 +26,7 @@ import (
 	"dfs/cluster/rpcerr"
 	"dfs/fs"
 	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 const (
@@ -203,6 +204,7 @@ func TestIncompleteRequest_EndsItsConnection(t *testing.T) {
 // If a mount sends a thousand blobs at once to a node whose disk hangs, most of them stay in the
 // mount's memory.
 func TestThousandBlobsAtOnce_WaitInTheClient(t *testing.T) {
+	tier.Slow.Test(t)
 	h := newTestServer(t, nil)
 	bad := newBadClient(t, h.peer(t, pki.RoleMount, "bad"), h.tr.Addr())
 	blob := message(4<<20, append([]byte("\x0a\xfb\xff\xff\x01"), make([]byte, 4<<20-5)...))

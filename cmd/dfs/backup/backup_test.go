@@ -182,6 +182,7 @@ func (s *source) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*bl
 }
 
 func TestFileRemovedDuringABackup_IsLeftOut(t *testing.T) {
+	tier.Slow.Test(t)
 	onEachStorage(t, func(t *testing.T, d repository) {
 		w := newWorld(t)
 		w.write(w.fs.Root(), "stays", 0o644, 0, make([]byte, 100_000))
@@ -207,6 +208,7 @@ func TestFileRemovedDuringABackup_IsLeftOut(t *testing.T) {
 }
 
 func TestManyBlobsDeletedDuringABackup_AreLeftOut(t *testing.T) {
+	tier.Slow.Test(t)
 	onEachStorage(t, func(t *testing.T, d repository) {
 		w := newWorld(t)
 		w.write(w.fs.Root(), "stays", 0o644, 0, make([]byte, 100_000))

@@ -12,6 +12,7 @@ import (
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/test/tier"
 )
 
 func TestChain_SendsTheBlobOnceAndTakesAboutOneTransfer(t *testing.T) {
@@ -37,6 +38,7 @@ func TestChain_SendsTheBlobOnceAndTakesAboutOneTransfer(t *testing.T) {
 const moment = 3 * stageHedgeDelayMax
 
 func TestChain_SurvivesEachFailureOfEachNodeAtEachStep(t *testing.T) {
+	tier.Slow.Test(t)
 	isNode := func(id fs.NodeID) bool { return len(id) == 1 }
 	everybody := func(fs.NodeID) bool { return true }
 	failures := map[string]func(*network, fs.NodeID) error{

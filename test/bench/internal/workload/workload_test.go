@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"dfs/test/bench/internal/testbed"
+	"dfs/test/tier"
 )
 
 var tiny = Options{Files: 2, LargeMiB: 1, WriterMiB: 1, Shrink: 300}
@@ -122,6 +123,7 @@ func TestLinks_LimitTheMountsOrTheNodes(t *testing.T) {
 }
 
 func TestFio_NoticesAFlippedBit(t *testing.T) {
+	tier.Slow.Test(t)
 	if _, err := exec.LookPath("fio"); err != nil {
 		t.Skip("needs fio")
 	}
