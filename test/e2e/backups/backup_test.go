@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -120,7 +121,7 @@ done`
 		must.Eventually(t, time.Minute, func() error {
 			text, _ := os.ReadFile(count) // it is missing at first
 			if n, _ := strconv.Atoi(strings.TrimSpace(string(text))); n < 40*(round+1) {
-				return rig.Errorf("%d files were written", n)
+				return fmt.Errorf("%d files were written", n)
 			}
 			return nil
 		})

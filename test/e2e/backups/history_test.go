@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -90,7 +91,7 @@ func TestDrain_LeavesAutomaticSnapshots(t *testing.T) {
 		t.Helper()
 		must.Eventually(t, time.Minute, func() error {
 			if got := strings.Count(m.Sh(time.Minute, "ls .snapshots/*/report 2>/dev/null || true"), "hourly-"); got < n {
-				return rig.Errorf("%d hourly snapshots have the file, want %d", got, n)
+				return fmt.Errorf("%d hourly snapshots have the file, want %d", got, n)
 			}
 			return nil
 		})
@@ -110,7 +111,7 @@ func TestDrain_LeavesAutomaticSnapshots(t *testing.T) {
 	must.Eventually(t, time.Minute, func() error {
 		if out := rig.Operate(t, c, 0, "status"); !strings.Contains(out, "1 manual and 0 automatic") ||
 			!strings.Contains(out, "because the schedule keeps the last 0") {
-			return rig.Errorf("the status is\n%s", out)
+			return fmt.Errorf("the status is\n%s", out)
 		}
 		return nil
 	})

@@ -56,7 +56,7 @@ func TestTwoMountsAtOnce_NeverWaitInACircle(t *testing.T) {
 			sub := func(s agent.Side) agent.Side {
 				m := *s.Mount
 				m.Dir = s.Path(dir)
-				return agent.Side{&m, agent.Start(t)}
+				return agent.Side{Mount: &m, Agent: agent.Start(t)}
 			}
 			circle.run(t, sub(a), sub(b))
 		})
@@ -264,7 +264,7 @@ func TestReadThatHangs_HoldsUpOtherMountsForAMoment(t *testing.T) {
 	b.Opened("f", unix.O_RDWR)
 	b.Do(agent.Request{Do: "fsync", Handle: "f"})
 	const hang = 8 * time.Second
-	a := agent.Side{c.MountWith([]string{fmt.Sprintf("DFS_FAILPOINTS=get.before=sleep:%s@1", hang)}), agent.Start(t)}
+	a := agent.Side{Mount: c.MountWith([]string{fmt.Sprintf("DFS_FAILPOINTS=get.before=sleep:%s@1", hang)}), Agent: agent.Start(t)}
 	a.Opened("f", unix.O_RDONLY)
 	a.Mapped("f", 100_000, 0)
 	stuck := a.Begin(agent.Request{Do: "peek", Handle: "f", Len: 1})

@@ -99,7 +99,7 @@ func TestHTTP_TellsOfLifeAndLoad(t *testing.T) {
 	two.Nodes[0].Kill()
 	must.Eventually(t, 20*time.Second, func() error {
 		if code, body := rig.HTTPGet(t, two.Nodes[1].URL("/readyz")); code != http.StatusServiceUnavailable {
-			return rig.Errorf("/readyz without a quorum returns %d %s", code, body)
+			return fmt.Errorf("/readyz without a quorum returns %d %s", code, body)
 		}
 		return nil
 	})
@@ -145,7 +145,7 @@ func TestFourthNode_JoinsAndServes(t *testing.T) {
 		round++
 		m.Sh(time.Minute, fmt.Sprintf("for i in $(seq 20); do head -c 50K /dev/urandom > f%d-$i; sync f%[1]d-$i; done", round))
 		if used := rig.DiskUse(t, filepath.Join(fourth.Data, "blobs")); used < 100<<10 {
-			return rig.Errorf("the fourth node has only %d bytes, so it got no blobs", used)
+			return fmt.Errorf("the fourth node has only %d bytes, so it got no blobs", used)
 		}
 		return nil
 	})

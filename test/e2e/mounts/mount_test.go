@@ -70,7 +70,7 @@ func TestMountInTheBackground_WorksWhenTheCommandReturns(t *testing.T) {
 // gone returns nil when a process has deleted its pid file, which is the last thing it does.
 func gone(pidFile string) error {
 	if _, err := os.Stat(pidFile); err == nil {
-		return rig.Errorf("%s still exists", pidFile)
+		return fmt.Errorf("%s still exists", pidFile)
 	}
 	return nil
 }

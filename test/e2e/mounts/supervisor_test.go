@@ -94,7 +94,7 @@ func mountThatCannotExit(t *testing.T, moreFailpoints string, flags ...string) (
 	b.Does(agent.Request{Do: "write", Path: "f", Data: bytes.Repeat([]byte("o"), 100_000)})
 	b.Opened("f", syscall.O_RDWR)
 	b.Do(agent.Request{Do: "fsync", Handle: "f"})
-	a := agent.Side{c.MountWith([]string{"DFS_FAILPOINTS=get.before=sleep:1h@1" + moreFailpoints}, flags...), agent.Start(t)}
+	a := agent.Side{Mount: c.MountWith([]string{"DFS_FAILPOINTS=get.before=sleep:1h@1" + moreFailpoints}, flags...), Agent: agent.Start(t)}
 	a.Opened("f", syscall.O_RDONLY)
 	a.Mapped("f", 100_000, 0)
 	stuck := a.Begin(agent.Request{Do: "peek", Handle: "f", Len: 1})

@@ -52,7 +52,8 @@ func newScene(t *testing.T, c *harness.Cluster, env []string, flags ...string) *
 			}
 		}
 	})
-	root := &scene{t: t, cluster: c, a: place{Side: agent.Side{a, agent.Start(t)}}, b: place{Side: agent.Side{b, agent.Start(t)}}}
+	root := &scene{t: t, cluster: c, a: place{Side: agent.Side{Mount: a, Agent: agent.Start(t)}},
+		b: place{Side: agent.Side{Mount: b, Agent: agent.Start(t)}}}
 	return root.below(strings.ReplaceAll(t.Name(), "/", "-"))
 }
 

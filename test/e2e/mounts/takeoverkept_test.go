@@ -371,8 +371,10 @@ func holdCaches(s *scene) func() {
 	}
 	s.a.must(agent.Request{Do: "mmap", Handle: "mapped", To: "mapped", Len: len(old)})
 	all := append(agent.Changes(),
-		agent.Change{"mapped", pwriteOf("mapped", 0, "n"), []agent.Request{peekOf("mapped", 0, 1)}, agent.Is("o")},
-		agent.Change{"closed", pwriteOf("closed", 0, "n"), []agent.Request{{Do: "read", Path: "closed"}}, agent.Is(old)})
+		agent.Change{Name: "mapped", Make: pwriteOf("mapped", 0, "n"),
+			Looks: []agent.Request{peekOf("mapped", 0, 1)}, Stale: agent.Is("o")},
+		agent.Change{Name: "closed", Make: pwriteOf("closed", 0, "n"),
+			Looks: []agent.Request{{Do: "read", Path: "closed"}}, Stale: agent.Is(old)})
 	for range 2 { // the first calls may get no lease
 		for _, c := range all {
 			for _, look := range c.Looks {

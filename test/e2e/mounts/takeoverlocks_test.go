@@ -64,7 +64,7 @@ func (k lockKind) await(s *scene) func() {
 // block lets mount b lock the file f, and returns a request on mount a that waits for the lock. It comes
 // from a new process, so that it completes no deadlock.
 func (k lockKind) block(s *scene) agent.Pending {
-	p := place{agent.Side{s.a.Mount, agent.Start(s.t)}, s.a.dir}
+	p := place{agent.Side{Mount: s.a.Mount, Agent: agent.Start(s.t)}, s.a.dir}
 	s.b.open("f", "f", unix.O_RDWR|unix.O_CREAT)
 	s.b.must(k.try("f", unix.F_WRLCK))
 	p.open("f", "f", unix.O_RDWR)

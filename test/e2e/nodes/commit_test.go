@@ -79,7 +79,7 @@ func TestCoordinatorKilledAtEachArrow_AllOrNothing(t *testing.T) {
 			}
 			must.Eventually(t, 10*time.Second, func() error {
 				if m.Alive() {
-					return rig.Errorf("the mount is still running: the step %s was never reached", arrow.step)
+					return fmt.Errorf("the mount is still running: the step %s was never reached", arrow.step)
 				}
 				return nil
 			})
@@ -124,7 +124,7 @@ func TestParticipantKilledAtEachArrow_NothingAcknowledgedIsLost(t *testing.T) {
 					t.Fatalf("fsync with one node killed: %v", err)
 				}
 				current = next[current]
-				return rig.Errorf("%s is still running: the step %s was never reached", victim.Name, step)
+				return fmt.Errorf("%s is still running: the step %s was never reached", victim.Name, step)
 			})
 			if got := v.which(t, m.Path("f")); got != current {
 				t.Errorf("the file has the version %s, want %s", got, current)

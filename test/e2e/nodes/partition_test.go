@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -41,7 +42,7 @@ func TestPartitionedNode_CatchesUp(t *testing.T) {
 			return err
 		}
 		if mine.Applied < s.Applied {
-			return rig.Errorf("%s has applied only %d of %d entries", lost.Name, mine.Applied, s.Applied)
+			return fmt.Errorf("%s has applied only %d of %d entries", lost.Name, mine.Applied, s.Applied)
 		}
 		return nil
 	})

@@ -3,6 +3,7 @@ package sessions
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"slices"
 	"strings"
 	"syscall"
@@ -34,7 +35,7 @@ var thesis = bytes.Repeat([]byte("thesis "), 50_000)
 // startWork does the work of a laptop on a mount. other makes the files that both know.
 func startWork(t *testing.T, c *harness.Cluster, m *harness.Mount, other agent.Side) laptop {
 	t.Helper()
-	l := laptop{agent.Side{m, agent.Start(t)}, c}
+	l := laptop{agent.Side{Mount: m, Agent: agent.Start(t)}, c}
 	other.Sh(agent.WaitMax, "mkdir shared home && touch lock && sync . && sync lock")
 	l.Opened("lock", unix.O_RDWR)
 	l.Do(agent.Request{Do: "flock", Handle: "lock", Flags: unix.LOCK_EX})
@@ -61,7 +62,7 @@ func (l laptop) awaitAway(silence time.Duration) {
 		if err == nil && !slices.ContainsFunc(s.Sessions, func(m fs.SessionStatus) bool {
 			return m.Mount.Path == l.Dir && m.Away && m.IdleMillis >= silence.Milliseconds()
 		}) {
-			err = rig.Errorf("the mount is not away for %v: %+v", silence, s.Sessions)
+			err = fmt.Errorf("the mount is not away for %v: %+v", silence, s.Sessions)
 		}
 		return err
 	})
@@ -96,7 +97,7 @@ func (l laptop) awaitContact() {
 	l.Agent.T.Helper()
 	must.Eventually(l.Agent.T, agent.WaitMax, func() error {
 		if !l.cluster.Leader().Logged("session is back") {
-			return rig.Errorf("the leader does not log that the session is back")
+			return fmt.Errorf("the leader does not log that the session is back")
 		}
 		return harness.Command{Argv: []string{"stat", "home"}, Dir: l.Dir, Timeout: agent.WaitMax}.Exec().Failure()
 	})
@@ -219,7 +220,7 @@ func TestKilledMountOnAnotherHost_DoesNotKeepTheClusterFromSettling(t *testing.T
 		must.Eventually(t, time.Minute, func() error {
 			s, err := c.Status()
 			if err == nil && slices.ContainsFunc(s.Sessions, func(s fs.SessionStatus) bool { return s.Away }) != away {
-				err = rig.Errorf("the sessions are %+v", s.Sessions)
+				err = fmt.Errorf("the sessions are %+v", s.Sessions)
 			}
 			return err
 		})

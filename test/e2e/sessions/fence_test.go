@@ -47,7 +47,7 @@ func cached(aa *agent.Agent, a *harness.Mount) error {
 	for _, c := range agent.Changes() {
 		if look := c.Looks[0]; look.Do != "list" {
 			if _, ok := aa.Begin(agent.In(a, look)).Within(100 * time.Millisecond); !ok {
-				return rig.Errorf("the kernel cannot answer without the mount: %s %s%s", look.Do, look.Path, look.Handle)
+				return fmt.Errorf("the kernel cannot answer without the mount: %s %s%s", look.Do, look.Path, look.Handle)
 			}
 		}
 	}

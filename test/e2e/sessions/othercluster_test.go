@@ -2,6 +2,7 @@ package sessions
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"testing"
 
@@ -50,7 +51,7 @@ func TestMountOfALostCluster_StaysOutOfTheNextOne(t *testing.T) {
 
 			must.Eventually(t, agent.WaitMax, func() error {
 				if !old.Logged("mount it again") && !old.Logged("until it is mounted again") {
-					return rig.Errorf("the mount does not say what has happened")
+					return fmt.Errorf("the mount does not say what has happened")
 				}
 				return nil
 			})

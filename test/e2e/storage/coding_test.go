@@ -34,7 +34,7 @@ func codedBlobs(c *harness.Cluster) (all []fs.BlobOrigin, err error) {
 		}
 		for _, b := range e.Blobs {
 			if b.Stripe.IsZero() || len(b.Replicas) != 1 {
-				return nil, rig.Errorf("blob %s is on %v, in stripe %v", b.ID, b.Replicas, b.Stripe)
+				return nil, fmt.Errorf("blob %s is on %v, in stripe %v", b.ID, b.Replicas, b.Stripe)
 			}
 		}
 		all = append(all, e.Blobs...)
@@ -163,7 +163,7 @@ func TestErasureCoding_SavesSpaceAndSurvivesTwoNodes(t *testing.T) {
 	must.Eventually(t, time.Minute, func() error {
 		s, err := c.Status(home)
 		if err == nil && s.Upkeep.Healed == 0 {
-			err = rig.Errorf("node %s has not replaced the damaged blob", home.Name)
+			err = fmt.Errorf("node %s has not replaced the damaged blob", home.Name)
 		}
 		return err
 	})

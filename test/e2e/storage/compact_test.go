@@ -2,11 +2,11 @@ package storage
 
 import (
 	"encoding/json"
+	"fmt"
 	"testing"
 	"time"
 
 	"dfs/fs"
-	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
 	"dfs/test/must"
 )
@@ -35,7 +35,7 @@ func TestCompaction_FreesTheSpaceOfDeadBytes(t *testing.T) {
 				return err
 			}
 			if len(e.Extents) > extents {
-				return rig.Errorf("%s has %d extents", file, len(e.Extents))
+				return fmt.Errorf("%s has %d extents", file, len(e.Extents))
 			}
 			for _, b := range e.Blobs {
 				if !seen[b.ID] {
@@ -45,7 +45,7 @@ func TestCompaction_FreesTheSpaceOfDeadBytes(t *testing.T) {
 			}
 		}
 		if live := 40*4096 + 200*5000; stored > 2*live {
-			return rig.Errorf("%d bytes of files are in %d blobs of %d bytes", live, len(seen), stored)
+			return fmt.Errorf("%d bytes of files are in %d blobs of %d bytes", live, len(seen), stored)
 		}
 		return nil
 	})
@@ -76,7 +76,7 @@ func TestSmallSyncs_LeaveTheMetadataAlsoWhenTheLeaderIsStopped(t *testing.T) {
 				stored += int(b.Length)
 			}
 			if stored < 500_000 || len(e.Blobs) > 20 {
-				return rig.Errorf("%s: %d bytes are in %d blobs", file, stored, len(e.Blobs))
+				return fmt.Errorf("%s: %d bytes are in %d blobs", file, stored, len(e.Blobs))
 			}
 			return nil
 		})

@@ -36,7 +36,7 @@ func storedAs(c *harness.Cluster, path string, want stored) error {
 		return err
 	}
 	if len(e.Blobs) == 0 {
-		return rig.Errorf("%s has no blobs", path)
+		return fmt.Errorf("%s has no blobs", path)
 	}
 	coded, all := 0, 0
 	for _, b := range e.Blobs {
@@ -47,7 +47,7 @@ func storedAs(c *harness.Cluster, path string, want stored) error {
 	}
 	if want.coded {
 		if coded < all/4 {
-			return rig.Errorf("%d of %d bytes of %s are erasure-coded", coded, all, path)
+			return fmt.Errorf("%d of %d bytes of %s are erasure-coded", coded, all, path)
 		}
 		return nil
 	}
@@ -56,7 +56,7 @@ func storedAs(c *harness.Cluster, path string, want stored) error {
 			return want.zone != "" && n.Zone != want.zone && slices.Contains(b.Replicas, n.ID)
 		})
 		if len(b.Replicas) != want.replicas || elsewhere || !b.Stripe.IsZero() {
-			return rig.Errorf("a blob of %s is on %v, in stripe %v; want %+v", path, b.Replicas, b.Stripe, want)
+			return fmt.Errorf("a blob of %s is on %v, in stripe %v; want %+v", path, b.Replicas, b.Stripe, want)
 		}
 	}
 	return nil
@@ -185,7 +185,7 @@ func TestPolicy_CompressesNewAndOldFiles(t *testing.T) {
 					used += mib
 				}
 				if used < least || used > most {
-					return rig.Errorf("%s, %s takes %d MiB; want %d to %d", when, n.Name, used, least, most)
+					return fmt.Errorf("%s, %s takes %d MiB; want %d to %d", when, n.Name, used, least, most)
 				}
 				return nil
 			})

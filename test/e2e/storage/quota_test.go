@@ -73,14 +73,14 @@ func TestQuota_OfATreeIsExactAcrossMounts(t *testing.T) {
 	}
 	must.Eventually(t, 20*time.Second, func() error {
 		if q := quotas(t, c)["/tree"]; q.State != fs.QuotaCounted || q.Used != (fs.Usage{Bytes: 1 << 20, Inodes: 3}) {
-			return rig.Errorf("%+v", q)
+			return fmt.Errorf("%+v", q)
 		}
 		return nil
 	})
 	must.Eventually(t, 20*time.Second, func() error {
 		for _, m := range []*harness.Mount{a, b} {
 			if n := rig.ParseNumber(t, m, "df --output=size -B1 tree | tail -n 1"); n != limit {
-				return rig.Errorf("df shows %d", n)
+				return fmt.Errorf("df shows %d", n)
 			}
 		}
 		return nil
@@ -125,7 +125,7 @@ func TestQuota_OfATreeIsExactAcrossMounts(t *testing.T) {
 	// A deleted file counts until it has been reaped.
 	must.Eventually(t, 20*time.Second, func() error {
 		if got := rig.ParseNumber(t, a, "df --output=avail -B1 tree | tail -n 1"); got < 1<<20 {
-			return rig.Errorf("df shows %d available bytes", got)
+			return fmt.Errorf("df shows %d available bytes", got)
 		}
 		return nil
 	})
@@ -135,7 +135,7 @@ func TestQuota_OfATreeIsExactAcrossMounts(t *testing.T) {
 	}
 	must.Eventually(t, 20*time.Second, func() error {
 		if q, there := quotas(t, c)["/tree"]; there {
-			return rig.Errorf("%+v", q)
+			return fmt.Errorf("%+v", q)
 		}
 		return nil
 	})

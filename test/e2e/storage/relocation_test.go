@@ -24,7 +24,7 @@ func replicasOn(c *harness.Cluster, file string, node string) (n int, err error)
 	}
 	for _, b := range e.Blobs {
 		if len(b.Replicas) != 3 {
-			return 0, rig.Errorf("blob %s is on %v, want three nodes", b.ID, b.Replicas)
+			return 0, fmt.Errorf("blob %s is on %v, want three nodes", b.ID, b.Replicas)
 		}
 		for _, id := range b.Replicas {
 			if string(id) == node {

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -33,7 +34,7 @@ func TestSpaceComesBack_AfterRemoval(t *testing.T) {
 	must.Eventually(t, 5*time.Minute, func() error {
 		for _, n := range c.Nodes {
 			if used := rig.DiskUse(t, n.Data) - empty[n.Name]; used > written/4 {
-				return rig.Errorf("%s still uses %d MiB more than when it was empty", n.Name, used>>20)
+				return fmt.Errorf("%s still uses %d MiB more than when it was empty", n.Name, used>>20)
 			}
 		}
 		return nil

@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
-
-	"dfs/test/e2e/internal/rig"
 )
 
 // WaitsIn returns nil if so many threads of the agent wait in calls on files.
@@ -25,7 +23,7 @@ func (a *Agent) WaitsIn(calls int) error {
 		}
 	}
 	if err == nil && n < calls {
-		err = rig.Errorf("%d of %d calls wait in the kernel", n, calls)
+		err = fmt.Errorf("%d of %d calls wait in the kernel", n, calls)
 	}
 	return err
 }

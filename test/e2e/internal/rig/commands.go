@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -24,7 +25,7 @@ func Operate(t testing.TB, c *harness.Cluster, code int, args ...string) string 
 func Dfs(c *harness.Cluster, addr string, code int, wants []string, args ...string) error {
 	r := c.Dfs(addr, args...)
 	if r.Code != code {
-		return Errorf("dfs %s: exit code %d, want %d\n%s%s", strings.Join(args, " "), r.Code, code, r.Out, r.Err)
+		return fmt.Errorf("dfs %s: exit code %d, want %d\n%s%s", strings.Join(args, " "), r.Code, code, r.Out, r.Err)
 	}
 	return Want(r.Out+r.Err, wants...)
 }

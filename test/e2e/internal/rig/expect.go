@@ -13,7 +13,7 @@ import (
 func Want(text string, parts ...string) error {
 	for _, p := range parts {
 		if !strings.Contains(text, p) {
-			return Errorf("%q is missing in\n%s", p, text)
+			return fmt.Errorf("%q is missing in\n%s", p, text)
 		}
 	}
 	return nil
@@ -29,5 +29,3 @@ func ParseNumber(t testing.TB, m *harness.Mount, script string) int {
 	}
 	return n
 }
-
-func Errorf(format string, args ...any) error { return fmt.Errorf(format, args...) }

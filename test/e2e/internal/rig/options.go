@@ -13,4 +13,5 @@ const OldKernel = "DFS_FAILPOINTS=kernel.old=error"
 // ShortSession is the session timeout in tests that wait for the end of a session.
 const ShortSession = 2 * time.Second
 
+// StopAt returns the environment that makes a program stop itself when it first reaches a failpoint.
 func StopAt(step string) []string { return []string{"DFS_FAILPOINTS=" + step + "=stop@1"} }
