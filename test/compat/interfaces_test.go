@@ -46,6 +46,10 @@ func (c *cluster) interfaces(dfs, dfsmount string) (lines []string) {
 	for _, route := range routes {
 		lines = append(lines, c.fields(route, harness.Run(c.t, "curl", "-sS", node+route))...)
 	}
+	// Only the status of n1 has this field, and only /v1/status is sure to come from n1.
+	lines = slices.DeleteFunc(lines, func(line string) bool {
+		return strings.Contains(line, ".Encrypted,") && !strings.Contains(line, "/v1/status")
+	})
 	scrape := func(who, url string) {
 		for _, family := range metricFamily.FindAllStringSubmatch(harness.Run(c.t, "curl", "-fsS", url), -1) {
 			lines = append(lines, "metric of a "+who+": "+family[1])
