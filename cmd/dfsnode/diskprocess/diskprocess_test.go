@@ -39,7 +39,7 @@ func newDisk(t testing.TB) string {
 	}
 	for _, argv := range [][]string{{"mkfs.ext4", "-q", "-F", image}, {"mount", "-o", "loop", image, dir}} {
 		if out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("%v: %v: %s", argv, err, out)
+			t.Skipf("needs mkfs.ext4, and the right to mount a loop device\n%v: %v: %s", argv, err, out)
 		}
 	}
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
