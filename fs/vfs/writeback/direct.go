@@ -77,8 +77,13 @@ func (wr *write) writeThrough(ctx context.Context, p []byte, off uint64) (int, e
 			p = p[:r.Left]
 		case code == fs.CodeTooManyExtents && len(p) > spanMin:
 			p = p[:len(p)/2]
-		case !mayPass(err) || wait.Sleep(ctx) != nil:
+		case !mayPass(err):
 			return 0, fs.StaleIfGone(err)
+		case wait.Sleep(ctx) != nil:
+			if !fs.MayRetry(err) { // a refusal that would have passed is not why the write fails
+				err = fmt.Errorf("%v: %w", err, fs.Unavailable(ctx.Err()))
+			}
+			return 0, err
 		}
 	}
 }
