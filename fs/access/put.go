@@ -175,6 +175,7 @@ func fill(from io.Reader, p []byte) (n int, err error) {
 
 // Publish makes the content of h, which NewFile returned, visible under a path. It creates the file
 // or replaces the content of the existing one, in one transaction. made is true if the file is new.
+// Under a tight quota the content moves, so h must not be read afterwards.
 func (t *Tree) Publish(ctx context.Context, h *vfs.Handle, p Path, pre Condition) (a fs.Attr, made bool, err error) {
 	done, err := t.PublishWith(ctx, h, p, Put{If: pre})
 	return done.Attr, done.Made, err
@@ -191,7 +192,7 @@ func (t *Tree) PublishWith(ctx context.Context, h *vfs.Handle, p Path, o Put) (P
 		if done.Made = !d.Exists(); done.Made {
 			done.Attr, done.Dirs, err = h.LinkWith(ctx, t.newName(&d), m)
 		} else {
-			done.Attr, err = h.ReplaceWith(ctx, guard(&d.Attr), m)
+			done.Attr, err = h.MoveInto(ctx, guard(&d.Attr), m)
 		}
 		return done, overtaken(err)
 	})

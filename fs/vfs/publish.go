@@ -144,14 +144,22 @@ func (h *Handle) orLost(ctx context.Context, err error) error {
 // bits. It is one transaction, so others see the old content or the new one. Errors: ErrConflict if
 // g does not hold, ErrTooManyExtents if the two files have too many extents for one transaction,
 // and ErrStale and lost data as for LinkNew.
-//
-// If a quota has no room for the content twice, and h's file has no name, the content moves out of that file.
 func (h *Handle) Replace(ctx context.Context, g Guard) (fs.Attr, error) {
 	return h.ReplaceWith(ctx, g, Metadata{})
 }
 
 // ReplaceWith is Replace that also sets metadata, in the same transaction.
 func (h *Handle) ReplaceWith(ctx context.Context, g Guard, m Metadata) (fs.Attr, error) {
+	return h.replaceContent(ctx, g, m, false)
+}
+
+// MoveInto is ReplaceWith for a caller that needs h's file no more. If a quota has no room for the
+// content twice, and that file has no name, it is left with a hole.
+func (h *Handle) MoveInto(ctx context.Context, g Guard, m Metadata) (fs.Attr, error) {
+	return h.replaceContent(ctx, g, m, true)
+}
+
+func (h *Handle) replaceContent(ctx context.Context, g Guard, m Metadata, mayMove bool) (fs.Attr, error) {
 	if g.Ino == h.Ino() {
 		return fs.Attr{}, fmt.Errorf("replace inode %d by itself: %w", g.Ino, fs.ErrInvalid)
 	}
@@ -188,7 +196,7 @@ func (h *Handle) ReplaceWith(ctx context.Context, g Guard, m Metadata) (fs.Attr,
 		return fs.Attr{}, err
 	}
 	r, err := h.f.replace(ctx, g, h.Ino(), src.Size, m, false)
-	if errors.Is(err, fs.ErrQuota) && src.Nlink == 0 {
+	if mayMove && errors.Is(err, fs.ErrQuota) && src.Nlink == 0 {
 		r, err = h.f.replace(ctx, g, h.Ino(), src.Size, m, true)
 	}
 	if err != nil {

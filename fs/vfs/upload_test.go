@@ -25,7 +25,7 @@ func TestFileWithoutAName_IsChargedToItsDirectoryOnce(t *testing.T) {
 			content := pattern(1, limit*9/10)
 			upload.mustWrite(t, content, 0)
 			before := must.Get(old.f.Getattr(ctxT(t), old.Ino()))
-			after, err := upload.Replace(ctxT(t), Guard{Ino: before.Ino, Version: before.Version})
+			after, err := upload.MoveInto(ctxT(t), Guard{Ino: before.Ino, Version: before.Version}, Metadata{})
 			if err != nil || after.Ino != before.Ino || after.Size != uint64(len(content)) {
 				t.Fatalf("the file is %+v, %v", after, err)
 			}
