@@ -210,7 +210,7 @@ type Event struct {
 	// ReservesInodes, sent with Limits, says that the disks have enough space, and that the
 	// leader reserves inodes, too. Then mounts may go on applying operations themselves.
 	ReservesInodes bool
-	// Index, sent with Nodes, is that of a recent committed log entry; see Tx.StagedAfter.
+	// Index is the Raft index of a recently committed entry, for Tx.StagedAfter. It is sent with Nodes.
 	Index uint64
 	// Journal says that the leader supports LeaseCall.Journal. Every event has it.
 	Journal bool

@@ -82,7 +82,7 @@ func (n *Node) changeDisk(path string, change fs.DiskChange) error {
 	return n.disks.Change(path, change)
 }
 
-// diskLost has the copies of a failed disk replaced. It does not block.
+// diskLost tells the leader and the keeper that a disk has failed. It does not block.
 func (n *Node) diskLost() {
 	broadcast.Notify(n.member.votesLost)
 	n.keeper.tell((*replica.Keeper).Inspect)()
