@@ -27,6 +27,10 @@ func (l Limits) Exceeds(from, to Usage) bool {
 		l.Inodes > 0 && to.Inodes > from.Inodes && to.Inodes > l.Inodes
 }
 
+// XattrUploadParts marks a directory that collects the parts of an upload. A file that gets its first
+// name there still counts for the quotas of the directory that it was made for, until it leaves.
+const XattrUploadParts = "user.dfs.upload"
+
 // LimitChange sets one or both limits of a quota.
 type LimitChange struct {
 	SetBytes, SetInodes bool // which fields of Limits to apply; the other limit stays as it is
@@ -144,6 +148,10 @@ type Addition struct {
 	// GID is the group of what is added; nil: that of Ino.
 	GID *uint32
 	Usage
+	// Announced is the length of an upload that has not begun, in bytes. If it is set, Usage must be
+	// zero: nothing is reserved, and the request fails with ErrQuota or ErrNoSpace if the upload
+	// cannot fit. Leaders of older versions ignore it.
+	Announced uint64
 }
 
 // Reservation is the reply to a request for a reservation: how much data a mount may accept into
