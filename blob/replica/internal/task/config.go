@@ -49,6 +49,9 @@ type KeeperConfig struct {
 	Code               func(*state.BlobRecord) stripe.Code
 	CodeAfter          time.Duration // minimum age of a blob to be coded; default 1 h
 	CodeBytesPerSecond int64         // read rate for coding; default 32 MiB
+	// CodeBytesMin is the minimum length of a coded blob; default 1 MiB. Shorter ones save little,
+	// and each stripe costs a record.
+	CodeBytesMin int
 
 	// KeepUnlisted keeps copies of blobs that are not in the metadata, because older metadata, which
 	// was set aside, may list them.
@@ -77,6 +80,7 @@ func (c *KeeperConfig) Validate() error {
 	setDefault(&c.CodeAfter, time.Hour)
 	setDefault(&c.RepairParallel, 8)
 	setDefault(&c.CodeBytesPerSecond, 32<<20)
+	setDefault(&c.CodeBytesMin, 1<<20)
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil
 }
