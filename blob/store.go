@@ -83,6 +83,9 @@ type Entry struct {
 	Sum    uint32 // root checksum, as recorded when the blob was staged
 	Staged bool   // false: the blob is live
 	Tx     Tx     // under which the blob is staged; zero if it is live
+	// Damaged says that the node has found the copy damaged, and could not replace it. Only the
+	// reply of a node has it.
+	Damaged bool
 }
 
 // Usage is the disk space of a store and the number of its blobs.

@@ -46,6 +46,8 @@ type Relocation struct {
 	AtRiskBytes    [4]uint64
 	LeftBytes      uint64 // still to be copied
 	BytesPerSecond uint64 // in the last half minute
+	// Unmovable counts the blobs of draining nodes that no working node has intact.
+	Unmovable uint64 `json:",omitempty"`
 	// Obstacles says why some of the work waits, with a line for each reason.
 	Obstacles string `json:",omitempty"`
 }

@@ -169,7 +169,7 @@ func (a Activity) Since(before Activity) (d Activity, ok bool) {
 type Upkeep struct {
 	Repaired uint64 // copies that nodes made for this node, as the leader
 	Healed   uint64 // own copies that were missing or damaged, and were restored
-	Lost     uint64 // own copies that could not be restored, counted at each attempt
+	Lost     uint64 // own copies that are missing or damaged now, and could not be restored; also from before the start
 	Unknown  uint64 // own copies that the metadata does not list, at the last inspection
 	Missing  uint64 // own copies found missing or damaged, not restored yet; an estimate until the inspection ends
 	// Whole is the Raft index at the beginning of the last inspection that left no copy missing:
@@ -201,12 +201,14 @@ type DiskStatus struct {
 	Path       string // the value of --store, or the directory "blobs" in the data directory
 	State      DiskState
 	Draining   bool   // its blobs are moved to other disks
-	Error      string // why it has failed
+	Error      string // why it has failed, or why its drain is stuck
 	Failures   int    // since the node was started
 	TotalBytes uint64
 	FreeBytes  uint64 // space for further blobs
 	Blobs      uint64
 	ReadOnly   bool // it is full
+	// Unmovable counts the blobs that its drain has left, because they are damaged beyond repair.
+	Unmovable uint64 `json:",omitempty"`
 }
 
 // DiskChange is what an operator wants to change about a disk.

@@ -882,6 +882,7 @@ type Entry struct {
 	Sum           uint32                 `protobuf:"fixed32,3,opt,name=sum,proto3" json:"sum,omitempty"`
 	Staged        bool                   `protobuf:"varint,4,opt,name=staged,proto3" json:"staged,omitempty"`
 	Tx            *Tx                    `protobuf:"bytes,5,opt,name=tx,proto3" json:"tx,omitempty"`
+	Damaged       bool                   `protobuf:"varint,6,opt,name=damaged,proto3" json:"damaged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -949,6 +950,13 @@ func (x *Entry) GetTx() *Tx {
 		return x.Tx
 	}
 	return nil
+}
+
+func (x *Entry) GetDamaged() bool {
+	if x != nil {
+		return x.Damaged
+	}
+	return false
 }
 
 type ListReply struct {
@@ -1155,13 +1163,14 @@ const file_blob_blobpb_blob_proto_rawDesc = "" +
 	"\vListRequest\x12)\n" +
 	"\x05after\x18\x01 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x05after\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x16\n" +
-	"\x06staged\x18\x03 \x01(\bR\x06staged\"\x8f\x01\n" +
+	"\x06staged\x18\x03 \x01(\bR\x06staged\"\xa9\x01\n" +
 	"\x05Entry\x12#\n" +
 	"\x02id\x18\x01 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x02id\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\rR\x06length\x12\x10\n" +
 	"\x03sum\x18\x03 \x01(\aR\x03sum\x12\x16\n" +
 	"\x06staged\x18\x04 \x01(\bR\x06staged\x12\x1f\n" +
-	"\x02tx\x18\x05 \x01(\v2\x0f.dfs.blob.v1.TxR\x02tx\"9\n" +
+	"\x02tx\x18\x05 \x01(\v2\x0f.dfs.blob.v1.TxR\x02tx\x12\x18\n" +
+	"\adamaged\x18\x06 \x01(\bR\adamaged\"9\n" +
 	"\tListReply\x12,\n" +
 	"\aentries\x18\x01 \x03(\v2\x12.dfs.blob.v1.EntryR\aentries\"\xd0\x01\n" +
 	"\n" +

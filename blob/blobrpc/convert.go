@@ -82,7 +82,7 @@ func stagedFromPB(list []*blobpb.Staged) ([]blob.Staged, error) {
 
 // EntryToPB converts an entry of a store.
 func EntryToPB(e blob.Entry) *blobpb.Entry {
-	p := &blobpb.Entry{Id: IDToPB(e.ID), Length: e.Length, Sum: e.Sum, Staged: e.Staged}
+	p := &blobpb.Entry{Id: IDToPB(e.ID), Length: e.Length, Sum: e.Sum, Staged: e.Staged, Damaged: e.Damaged}
 	if e.Tx != (blob.Tx{}) {
 		p.Tx = TxToPB(e.Tx)
 	}
@@ -92,7 +92,7 @@ func EntryToPB(e blob.Entry) *blobpb.Entry {
 // EntryFromPB is the reverse of EntryToPB.
 func EntryFromPB(p *blobpb.Entry) blob.Entry {
 	return blob.Entry{ID: IDFromPB(p.GetId()), Length: p.GetLength(), Sum: p.GetSum(), Staged: p.GetStaged(),
-		Tx: TxFromPB(p.GetTx())}
+		Tx: TxFromPB(p.GetTx()), Damaged: p.GetDamaged()}
 }
 
 func nodesToPB(ids []fs.NodeID) []string {

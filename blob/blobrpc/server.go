@@ -32,6 +32,8 @@ type ServerConfig struct {
 	// Bad is called when the store does not have a blob that a caller wants to read, or has it
 	// damaged. It must not block. Nil: nobody wants to know.
 	Bad func(id fs.BlobID)
+	// IsDamaged gives blob.Entry.Damaged. It may be nil.
+	IsDamaged func(id fs.BlobID) bool
 	// Compute returns a range of a blob that the store does not have intact, from other blobs.
 	// ErrNotExist: that is not possible for this blob. Nil: for none.
 	Compute func(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error)
@@ -249,6 +251,7 @@ func (s *Server) List(ctx context.Context, req *blobpb.ListRequest) (*blobpb.Lis
 		}
 		reply := &blobpb.ListReply{Entries: make([]*blobpb.Entry, len(list))}
 		for i, e := range list {
+			e.Damaged = s.cfg.IsDamaged != nil && s.cfg.IsDamaged(e.ID)
 			reply.Entries[i] = EntryToPB(e)
 		}
 		return reply, nil

@@ -5368,12 +5368,13 @@ type DiskStatus struct {
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
 	Draining      bool                   `protobuf:"varint,3,opt,name=draining,proto3" json:"draining,omitempty"`
-	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"` // why the disk is not used
+	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"` // why the disk is not used, or its drain is stuck
 	Failures      uint32                 `protobuf:"varint,5,opt,name=failures,proto3" json:"failures,omitempty"`
 	TotalBytes    uint64                 `protobuf:"varint,6,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
 	FreeBytes     uint64                 `protobuf:"varint,7,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
 	Blobs         uint64                 `protobuf:"varint,8,opt,name=blobs,proto3" json:"blobs,omitempty"`
 	ReadOnly      bool                   `protobuf:"varint,9,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	Unmovable     uint64                 `protobuf:"varint,10,opt,name=unmovable,proto3" json:"unmovable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5471,6 +5472,13 @@ func (x *DiskStatus) GetReadOnly() bool {
 	return false
 }
 
+func (x *DiskStatus) GetUnmovable() uint64 {
+	if x != nil {
+		return x.Unmovable
+	}
+	return 0
+}
+
 type ChangeDiskRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -5537,6 +5545,7 @@ type Relocation struct {
 	BytesPerSecond uint64                 `protobuf:"varint,9,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	Obstacles      string                 `protobuf:"bytes,10,opt,name=obstacles,proto3" json:"obstacles,omitempty"`
 	Counted        bool                   `protobuf:"varint,11,opt,name=counted,proto3" json:"counted,omitempty"`
+	Unmovable      uint64                 `protobuf:"varint,12,opt,name=unmovable,proto3" json:"unmovable,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -5646,6 +5655,13 @@ func (x *Relocation) GetCounted() bool {
 		return x.Counted
 	}
 	return false
+}
+
+func (x *Relocation) GetUnmovable() uint64 {
+	if x != nil {
+		return x.Unmovable
+	}
+	return 0
 }
 
 type RepairSettings struct {
@@ -9309,7 +9325,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x10R\x04time\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x14\n" +
-	"\x05early\x18\x04 \x01(\bR\x05early\"\xf7\x01\n" +
+	"\x05early\x18\x04 \x01(\bR\x05early\"\x95\x02\n" +
 	"\n" +
 	"DiskStatus\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
@@ -9322,10 +9338,12 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"free_bytes\x18\a \x01(\x04R\tfreeBytes\x12\x14\n" +
 	"\x05blobs\x18\b \x01(\x04R\x05blobs\x12\x1b\n" +
-	"\tread_only\x18\t \x01(\bR\breadOnly\"?\n" +
+	"\tread_only\x18\t \x01(\bR\breadOnly\x12\x1c\n" +
+	"\tunmovable\x18\n" +
+	" \x01(\x04R\tunmovable\"?\n" +
 	"\x11ChangeDiskRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
-	"\x06change\x18\x02 \x01(\tR\x06change\"\xc6\x02\n" +
+	"\x06change\x18\x02 \x01(\tR\x06change\"\xe4\x02\n" +
 	"\n" +
 	"Relocation\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\bR\arunning\x12\x12\n" +
@@ -9340,7 +9358,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x10bytes_per_second\x18\t \x01(\x04R\x0ebytesPerSecond\x12\x1c\n" +
 	"\tobstacles\x18\n" +
 	" \x01(\tR\tobstacles\x12\x18\n" +
-	"\acounted\x18\v \x01(\bR\acounted\"]\n" +
+	"\acounted\x18\v \x01(\bR\acounted\x12\x1c\n" +
+	"\tunmovable\x18\f \x01(\x04R\tunmovable\"]\n" +
 	"\x0eRepairSettings\x12(\n" +
 	"\x10bytes_per_second\x18\x01 \x01(\x04R\x0ebytesPerSecond\x12!\n" +
 	"\fpaused_until\x18\x02 \x01(\x10R\vpausedUntil\"\xb7\x02\n" +

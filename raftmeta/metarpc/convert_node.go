@@ -104,25 +104,25 @@ func fromIncident(i *metapb.Incident) fs.Incident {
 func toDiskStatus(d fs.DiskStatus) *metapb.DiskStatus {
 	return &metapb.DiskStatus{Path: d.Path, State: string(d.State), Draining: d.Draining, Error: d.Error,
 		Failures: uint32(d.Failures), TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes, Blobs: d.Blobs,
-		ReadOnly: d.ReadOnly}
+		ReadOnly: d.ReadOnly, Unmovable: d.Unmovable}
 }
 
 func fromDiskStatus(d *metapb.DiskStatus) fs.DiskStatus {
 	return fs.DiskStatus{Path: d.GetPath(), State: fs.DiskState(d.GetState()), Draining: d.GetDraining(),
 		Error: d.GetError(), Failures: int(d.GetFailures()), TotalBytes: d.GetTotalBytes(), FreeBytes: d.GetFreeBytes(),
-		Blobs: d.GetBlobs(), ReadOnly: d.GetReadOnly()}
+		Blobs: d.GetBlobs(), ReadOnly: d.GetReadOnly(), Unmovable: d.GetUnmovable()}
 }
 
 func toRelocation(r fs.Relocation) *metapb.Relocation {
 	return &metapb.Relocation{Running: r.Running, Done: r.Done, Began: int64(r.Began), Copied: r.Copied,
 		CopiedBytes: r.CopiedBytes, Stuck: r.Stuck, AtRiskBytes: r.AtRiskBytes[:], LeftBytes: r.LeftBytes,
-		BytesPerSecond: r.BytesPerSecond, Obstacles: r.Obstacles, Counted: r.Counted}
+		BytesPerSecond: r.BytesPerSecond, Obstacles: r.Obstacles, Counted: r.Counted, Unmovable: r.Unmovable}
 }
 
 func fromRelocation(r *metapb.Relocation) fs.Relocation {
 	out := fs.Relocation{Running: r.GetRunning(), Done: r.GetDone(), Began: fs.Time(r.GetBegan()), Copied: r.GetCopied(),
 		CopiedBytes: r.GetCopiedBytes(), Stuck: r.GetStuck(), LeftBytes: r.GetLeftBytes(),
-		BytesPerSecond: r.GetBytesPerSecond(), Obstacles: r.GetObstacles(), Counted: r.GetCounted()}
+		BytesPerSecond: r.GetBytesPerSecond(), Obstacles: r.GetObstacles(), Counted: r.GetCounted(), Unmovable: r.GetUnmovable()}
 	copy(out.AtRiskBytes[:], r.GetAtRiskBytes())
 	return out
 }
