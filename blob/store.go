@@ -97,4 +97,6 @@ type Usage struct {
 	Blobs      uint64 // staged and live
 	Staged     uint64
 	ReadOnly   bool // the store refuses new blobs
+	// FreeingBytes is the space of deleted blobs that is not in FreeBytes yet.
+	FreeingBytes uint64
 }

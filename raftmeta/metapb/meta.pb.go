@@ -2825,8 +2825,9 @@ type RoomRequest struct {
 	Held          uint64                 `protobuf:"varint,5,opt,name=held,proto3" json:"held,omitempty"`
 	WantInodes    uint64                 `protobuf:"varint,6,opt,name=want_inodes,json=wantInodes,proto3" json:"want_inodes,omitempty"`
 	HeldInodes    uint64                 `protobuf:"varint,7,opt,name=held_inodes,json=heldInodes,proto3" json:"held_inodes,omitempty"`
-	Uid           *uint32                `protobuf:"varint,8,opt,name=uid,proto3,oneof" json:"uid,omitempty"` // absent: the owner of ino pays
-	Gid           *uint32                `protobuf:"varint,9,opt,name=gid,proto3,oneof" json:"gid,omitempty"` // absent: the group of ino pays
+	Uid           *uint32                `protobuf:"varint,8,opt,name=uid,proto3,oneof" json:"uid,omitempty"`        // absent: the owner of ino pays
+	Gid           *uint32                `protobuf:"varint,9,opt,name=gid,proto3,oneof" json:"gid,omitempty"`        // absent: the group of ino pays
+	Announced     uint64                 `protobuf:"varint,10,opt,name=announced,proto3" json:"announced,omitempty"` // see fs.Addition
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2920,6 +2921,13 @@ func (x *RoomRequest) GetUid() uint32 {
 func (x *RoomRequest) GetGid() uint32 {
 	if x != nil && x.Gid != nil {
 		return *x.Gid
+	}
+	return 0
+}
+
+func (x *RoomRequest) GetAnnounced() uint64 {
+	if x != nil {
+		return x.Announced
 	}
 	return 0
 }
@@ -9087,7 +9095,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04wish\x18\x03 \x01(\v2\x11.dfs.meta.v1.WishR\x04wish\"P\n" +
 	"\x10AllocInosRequest\x12.\n" +
 	"\asession\x18\x01 \x01(\v2\x14.dfs.meta.v1.SessionR\asession\x12\f\n" +
-	"\x01n\x18\x02 \x01(\rR\x01n\"\x96\x02\n" +
+	"\x01n\x18\x02 \x01(\rR\x01n\"\xb4\x02\n" +
 	"\vRoomRequest\x12.\n" +
 	"\asession\x18\x01 \x01(\v2\x14.dfs.meta.v1.SessionR\asession\x12\x10\n" +
 	"\x03ino\x18\x02 \x01(\x04R\x03ino\x12\x12\n" +
@@ -9100,7 +9108,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\vheld_inodes\x18\a \x01(\x04R\n" +
 	"heldInodes\x12\x15\n" +
 	"\x03uid\x18\b \x01(\rH\x00R\x03uid\x88\x01\x01\x12\x15\n" +
-	"\x03gid\x18\t \x01(\rH\x01R\x03gid\x88\x01\x01B\x06\n" +
+	"\x03gid\x18\t \x01(\rH\x01R\x03gid\x88\x01\x01\x12\x1c\n" +
+	"\tannounced\x18\n" +
+	" \x01(\x04R\tannouncedB\x06\n" +
 	"\x04_uidB\x06\n" +
 	"\x04_gid\"\xbd\x01\n" +
 	"\tRoomReply\x12\x14\n" +
