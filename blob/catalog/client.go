@@ -1,3 +1,7 @@
+// The simulation is built without gRPC, which takes long to compile.
+
+//go:build !seeded
+
 package catalog
 
 import (
