@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/blob"
+	"dfs/blob/replica/internal/damage"
 	"dfs/blob/replica/internal/reconcile"
 	"dfs/blob/replica/internal/repair"
 	"dfs/blob/replica/internal/task"
@@ -21,6 +22,8 @@ type (
 	LocalStore = task.LocalStore
 	// Metadata is the node's own replica of the metadata, and the way to change the metadata.
 	Metadata = task.Metadata
+	// DamageList has the copies of a node that are missing or damaged, and could not be healed.
+	DamageList = damage.List
 )
 
 // Keeper makes the store of its node match the metadata. On the leader it also deletes garbage,
@@ -52,6 +55,9 @@ func StartKeeper(cfg KeeperConfig) (*Keeper, error) {
 	k.stop = stop
 	k.loops.Go(func() { k.settler.Run(ctx) })
 	k.loops.Go(func() { k.inspector.Run(ctx) })
+	k.loops.Go(func() { k.inspector.CheckSuspects(ctx) })
+	k.loops.Go(func() { k.inspector.WatchSources(ctx) })
+	k.loops.Go(func() { k.inspector.SaveDamage(ctx) })
 	k.loops.Go(func() { k.scrubber.Run(ctx) })
 	k.loops.Go(func() { k.compressor.Run(ctx) })
 	k.loops.Go(func() { repair.Loop(ctx, k.env.LeadEvery, k.collector.Round) })
@@ -95,13 +101,20 @@ func (k *Keeper) Sweep() { k.settler.RequestSweep() }
 
 // Inspect makes the Keeper compare the store with the metadata at once, and then as often as after
 // a start, because the store may have lost blobs. It never blocks.
-func (k *Keeper) Inspect() { k.inspector.Request() }
+func (k *Keeper) Inspect() {
+	k.env.Unreadable.Reset()
+	k.inspector.Request()
+}
 
 // Scrub begins a new scrub at once, and runs it faster than usual. It never blocks.
 func (k *Keeper) Scrub() { k.scrubber.Request() }
 
 // Suspect reports that a reader found this node's copy of a blob missing or damaged. It never blocks.
-func (k *Keeper) Suspect(id fs.BlobID) { k.scrubber.Suspect(id) }
+func (k *Keeper) Suspect(id fs.BlobID) { k.inspector.Suspect(id) }
+
+// IsUnreadable reports whether this node has asked all working nodes for a blob in vain. That ends when
+// a node or a disk returns, or a scrub begins.
+func (k *Keeper) IsUnreadable(id fs.BlobID) bool { return k.env.Unreadable.Has(id) }
 
 // Moved reports that the store has rewritten copies, which may have lost the compression that their
 // policies ask for. It never blocks.
@@ -151,6 +164,8 @@ type Counts struct {
 	Coded     uint64 // blobs that were put into stripes, as the leader
 	Computed  uint64 // ranges that were reconstructed from a stripe for readers
 
+	Damaged uint64 // copies in KeeperConfig.Damage now
+
 	// Results of the last inspection:
 	Unknown uint64 // live copies that the metadata did not list here, and that could not be deleted yet
 	Missing uint64 // missing or damaged copies that have not been replaced yet
@@ -169,6 +184,8 @@ func (k *Keeper) Counts() Counts {
 	all := Counts{Committed: c.Committed.Load(), Dropped: c.Dropped.Load(), Collected: c.Collected.Load(),
 		Repaired: c.Repaired.Load(), Healed: c.Healed.Load(), Lost: c.Lost.Load(), Coded: c.Coded.Load(),
 		Computed: c.Computed.Load(), Unknown: c.Unknown.Load(), Missing: c.Missing.Load(), Whole: c.Whole.Load()}
+	all.Damaged = uint64(k.env.Damage.Len())
+	all.Missing = max(all.Missing, all.Damaged)
 	all.ScrubBegan, all.ScrubDone = k.scrubber.Progress()
 	all.ScrubOverdue = k.scrubber.IsOverdue()
 	return all

@@ -6,49 +6,78 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"dfs/blob"
 	"dfs/blob/catalog"
+	"dfs/blob/replica/internal/task"
 	"dfs/fs"
 )
 
-// healOrLog heals a copy and logs the result, a success at the given level. It returns false if the
-// copy is still needed and still missing or damaged.
-func (in *Inspector) healOrLog(ctx context.Context, id fs.BlobID, fault error, level slog.Level) bool {
-	healed, err := in.heal(ctx, id)
+// verifyAndHeal reads this node's copy of a blob whole, and heals it if it is missing or damaged. It
+// returns false if the copy is known to stay so.
+func (in *Inspector) verifyAndHeal(ctx context.Context, info *fs.BlobInfo) bool {
+	_, err := blob.Verify(ctx, in.Store, info)
 	switch {
-	case err != nil && ctx.Err() == nil && in.mayBeDeleted(ctx, id):
-		in.Log.Info("a blob is missing, but it may have been deleted, because this node's metadata is old; "+
-			"the next inspection tells", "blob", id.String(), "err", err)
-	case err != nil && ctx.Err() == nil:
-		in.Counters.Lost.Add(1)
-		in.Log.Error("this node's copy of a blob is missing or damaged and could not be replaced",
-			"blob", id.String(), "fault", fault, "err", err)
-	case healed:
+	case err == nil:
+		in.Damage.Remove(info.ID)
+	case task.IsBadCopy(err):
+		return in.healOrRecord(ctx, info.ID, err)
+	case in.Damage.Has(info.ID): // the store cannot tell now
+		in.again.Store(true)
+		return false
+	}
+	return true
+}
+
+// healOrRecord heals a copy, or adds it to the damage list. It returns false if the copy is still
+// needed and still missing or damaged.
+func (in *Inspector) healOrRecord(ctx context.Context, id fs.BlobID, fault error) bool {
+	if in.isBeyondRepair(id) {
+		return false
+	}
+	healed, err := in.heal(ctx, id, fault)
+	switch {
+	case err == nil && !healed:
+		// The metadata may be old, so only an inspection removes the copy from the list.
+	case err == nil:
+		in.Damage.Remove(id)
 		in.Counters.Healed.Add(1)
-		in.Log.Log(ctx, level, "replaced this node's missing or damaged copy of a blob", "blob", id.String(), "fault", fault)
+		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelWarn), "replaced this node's missing or damaged copy of a blob",
+			"blob", id.String(), "fault", fault, "replaced so far", in.Counters.Healed.Load())
+	case ctx.Err() != nil:
+	case errors.Is(fault, fs.ErrNotExist) && in.mayBeDeleted(ctx, id):
+		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelInfo), "a blob is missing, but it may have been deleted, "+
+			"because this node's metadata is old; the next inspection tells", "blob", id.String(), "err", err)
+	default:
+		in.Damage.Add(id)
+		in.Counters.Lost.Add(1)
+		in.Log.Log(ctx, levelWithin(in.failuresLogged, slog.LevelError),
+			`this node's copy of a blob is missing or damaged and could not be replaced; "dfs fsck" names the files`,
+			"blob", id.String(), "fault", fault, "err", err, "such copies", in.Damage.Len())
+	}
+	if err != nil && !in.isBeyondRepair(id) {
+		in.again.Store(true)
 	}
 	return err == nil
 }
 
-func (in *Inspector) rememberDamaged(id fs.BlobID) {
-	select {
-	case in.damaged <- id:
-	default: // a reader or the next scrub finds it
-	}
+// isBeyondRepair reports whether a copy is in the damage list, and another attempt would be useless.
+func (in *Inspector) isBeyondRepair(id fs.BlobID) bool {
+	return in.Damage.Has(id) && in.Unreadable.Has(id)
 }
 
-// healDamaged tries again to heal the damaged copies, each once. Only Inspect may call it.
-func (in *Inspector) healDamaged(ctx context.Context) {
-	ids := map[fs.BlobID]bool{}
-	for range len(in.damaged) {
-		ids[<-in.damaged] = true
+// newLogLimit limits the lines about single copies, of which a lost disk has millions.
+func newLogLimit() *rate.Limiter { return rate.NewLimiter(rate.Every(10*time.Second), 32) }
+
+// levelWithin counts a line against a limit. It returns level, or the debug level above the limit.
+func levelWithin(limit *rate.Limiter, level slog.Level) slog.Level {
+	if limit.Allow() {
+		return level
 	}
-	for id := range ids {
-		if !in.healOrLog(ctx, id, fs.ErrCorrupt, slog.LevelWarn) {
-			in.rememberDamaged(id)
-		}
-	}
+	return slog.LevelDebug
 }
 
 // mayBeDeleted reports whether the blob is not needed here any more, or the metadata is too old to
@@ -61,20 +90,18 @@ func (in *Inspector) mayBeDeleted(ctx context.Context, id fs.BlobID) bool {
 
 // heal reads a blob from another replica, or computes it, and stages it here. It returns false if
 // this node should not have the blob any more.
-func (in *Inspector) heal(ctx context.Context, id fs.BlobID) (bool, error) {
+func (in *Inspector) heal(ctx context.Context, id fs.BlobID, fault error) (bool, error) {
 	r, _, err := in.expectedHere(ctx, id)
 	if err != nil || r == nil {
 		return false, err
 	}
-	others := r.BlobInfo
-	others.Replicas = slices.DeleteFunc(slices.Clone(r.Replicas), func(n fs.NodeID) bool { return n == in.Node })
-	if len(others.Replicas) == 0 && r.Stripe == nil {
-		return false, errors.New("there is no other replica")
-	}
-	if u, err := in.Store.Usage(ctx); err == nil && u.ReadOnly {
+	// A full node need not read the blob, unless its copy has chunks that the others may lack, or is the
+	// last one that is listed.
+	dispensable := errors.Is(fault, fs.ErrNotExist) && (len(r.Replicas) > 1 || r.Stripe != nil)
+	if u, err := in.Store.Usage(ctx); err == nil && u.ReadOnly && dispensable {
 		return false, errors.Join(fs.ErrNoSpace, in.giveUpReplica(ctx, id))
 	}
-	b, err := in.ReadWhole(ctx, "heal.read", &others, r.Stripe != nil, "")
+	b, err := in.ReadToHeal(ctx, r, fault)
 	if err != nil {
 		return false, err
 	}

@@ -3,9 +3,7 @@ package reconcile
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -36,12 +34,17 @@ type Inspector struct {
 	settler   *Settler
 	labels    catalog.Labels // for healed copies
 	requested chan struct{}
-	// damaged has copies that could not be healed. An inspection reads no data, and would not find them.
-	damaged chan fs.BlobID
+	suspects  chan fs.BlobID
+	// again says that a copy was not healed for a reason that may pass, so an inspection is due.
+	again atomic.Bool
+
+	rechecks                    *rate.Limiter // of suspects that are in the damage list
+	healsLogged, failuresLogged *rate.Limiter
 }
 
 func NewInspector(s *Settler) *Inspector {
-	return &Inspector{Env: s.Env, settler: s, requested: make(chan struct{}, 1), damaged: make(chan fs.BlobID, suspectsMax)}
+	return &Inspector{Env: s.Env, settler: s, requested: make(chan struct{}, 1), suspects: make(chan fs.BlobID, suspectsMax),
+		rechecks: rate.NewLimiter(1, 8), healsLogged: newLogLimit(), failuresLogged: newLogLimit()}
 }
 
 // Run inspects soon after the start, and then, if the metadata has changed, at intervals that
@@ -71,7 +74,7 @@ func (in *Inspector) Run(ctx context.Context) {
 // hasChanged reports whether another inspection is due. If the metadata cannot be reached, none is.
 func (in *Inspector) hasChanged(ctx context.Context, last *catalog.Pass) bool {
 	o, err := in.Catalog.Overview(ctx, in.Node)
-	return err == nil && (last.IsDue(o.At) || len(in.damaged) > 0)
+	return err == nil && (last.IsDue(o.At) || in.again.Load())
 }
 
 // Inspect compares the store with the metadata, in both directions.
@@ -82,13 +85,13 @@ func (in *Inspector) Inspect(ctx context.Context) (p catalog.Pass, err error) {
 	}
 	p = catalog.BeginPass(o.At)
 	healed := in.Counters.Healed.Load()
-	in.healDamaged(ctx)
+	in.again.Store(false)
+	in.Unreadable.Refresh()
 	if err := in.InspectStore(ctx); err != nil {
 		return p, err
 	}
 	p.Records, err = in.inspectExpected(ctx)
-	p.Unfinished = err != nil || in.Counters.Missing.Load() > 0 || in.Counters.Unknown.Load() > 0 ||
-		in.Counters.Healed.Load() > healed
+	p.Unfinished = err != nil || in.Counters.Unknown.Load() > 0 || in.Counters.Healed.Load() > healed
 	return p, err
 }
 
@@ -96,10 +99,10 @@ func (in *Inspector) Inspect(ctx context.Context) (p catalog.Pass, err error) {
 func (in *Inspector) Request() { broadcast.Notify(in.requested) }
 
 // inspectExpected checks that the store has all blobs that the metadata lists on this node, and
-// heals missing ones. It reads no data. It returns how many records of the blob table were
-// examined.
+// heals missing ones. It returns how many records of the blob table were examined.
 func (in *Inspector) inspectExpected(ctx context.Context) (examined uint64, err error) {
 	missing, began := uint64(0), uint64(0)
+	unneeded := in.Damage.Snapshot()
 	for page := (&catalog.Page{}); !page.End; {
 		page, err = in.Catalog.Expected(ctx, in.Node, page.Last)
 		if err != nil {
@@ -107,66 +110,46 @@ func (in *Inspector) inspectExpected(ctx context.Context) (examined uint64, err 
 		}
 		examined += page.Examined
 		began = cmp.Or(began, page.At.Index)
+		for i := range page.Blobs {
+			unneeded.Remove(page.Blobs[i].ID)
+		}
 		if len(page.Blobs) > 0 {
-			left, err := in.inspectPage(ctx, page.Blobs, nil)
+			left, err := in.inspectPage(ctx, page.Blobs)
 			if err != nil {
 				return examined, err
 			}
 			missing += left
 		}
 	}
+	in.removeUnneeded(ctx, unneeded, began)
 	if in.Counters.Missing.Store(missing); missing == 0 {
 		in.Counters.Whole.Store(began)
 	}
 	return examined, nil
 }
 
-// inspectPage checks that the store has the given blobs, which are sorted by id, and heals missing
-// and damaged ones. It returns how many it could not heal. If deep is not nil, it also reads and
-// verifies all bytes, at that rate.
-func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, deep *rate.Limiter) (left uint64, err error) {
+// inspectPage checks that the store has the given blobs, which are sorted by id. It heals those that
+// are missing or in the damage list, and returns how many it could not heal. It reads no others.
+func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo) (left uint64, err error) {
 	held, err := in.listRange(ctx, mine[0].ID, mine[len(mine)-1].ID)
 	if err != nil {
 		return 0, err
 	}
-	type damage struct {
-		id    fs.BlobID
-		fault error
-	}
-	found := make([]damage, len(mine))
-	var checks errgroup.Group
-	checks.SetLimit(scrubReaders(deep))
-	for i, info := range mine {
-		checks.Go(func() error {
-			found[i] = damage{info.ID, in.checkCopy(ctx, &info, held, deep)}
-			return ctx.Err()
-		})
-	}
-	if err := checks.Wait(); err != nil {
-		return 0, err
-	}
-	found = slices.DeleteFunc(found, func(d damage) bool { return d.fault == nil })
-	if deep == nil && in.Counters.Missing.Load() == 0 { // refilling a disk may take hours; the end of the pass corrects it
-		in.Counters.Missing.Store(uint64(len(found)))
-	}
-	level := slog.LevelWarn
-	if len(found) > healsLogged {
-		in.Log.Warn("replacing many missing or damaged copies of this node", "count", len(found),
-			"first", found[0].id.String(), "fault", found[0].fault)
-		level = slog.LevelDebug
-	}
+	found := slices.DeleteFunc(slices.Clone(mine), func(b fs.BlobInfo) bool {
+		return held[b.ID].Length == b.Length && held[b.ID].Sum == b.Sum && !in.Damage.Has(b.ID)
+	})
+	// Refilling a disk may take hours. The end of the pass corrects the number.
+	in.Counters.Missing.CompareAndSwap(0, uint64(len(found)))
 	// Heal concurrently, so that the store can share syncs: after the loss of a disk there are
 	// millions.
 	var failed atomic.Uint64
 	var heals errgroup.Group
 	heals.SetLimit(in.RepairParallel)
-	for _, d := range found {
+	for _, info := range found {
 		heals.Go(func() error {
-			paused := deep == nil && in.Pacer.IsPaused() // damage that a scrub or a reader finds is healed anyway
-			if paused || ctx.Err() == nil && !in.healOrLog(ctx, d.id, d.fault, level) {
-				if failed.Add(1); deep != nil {
-					in.rememberDamaged(d.id)
-				}
+			_, exists := held[info.ID]
+			if healed := in.inspectCopy(ctx, &info, exists); !healed {
+				failed.Add(1)
 			}
 			return ctx.Err()
 		})
@@ -175,8 +158,18 @@ func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, deep *
 	return failed.Load(), err
 }
 
-// healsLogged is the largest number of heals in a page that are logged one by one.
-const healsLogged = 8
+func (in *Inspector) inspectCopy(ctx context.Context, info *fs.BlobInfo, exists bool) (healed bool) {
+	switch {
+	case ctx.Err() != nil || in.isBeyondRepair(info.ID):
+		return false
+	case exists:
+		return in.verifyAndHeal(ctx, info)
+	case in.Pacer.IsPaused(): // a pause stops only the refill of a disk
+		in.again.Store(true)
+		return false
+	}
+	return in.healOrRecord(ctx, info.ID, fs.ErrNotExist)
+}
 
 func (in *Inspector) listRange(ctx context.Context, from, to fs.BlobID) (map[fs.BlobID]blob.Entry, error) {
 	held := map[fs.BlobID]blob.Entry{}
@@ -196,32 +189,6 @@ func (in *Inspector) listRange(ctx context.Context, from, to fs.BlobID) (map[fs.
 		}
 		after = page[len(page)-1].ID
 	}
-}
-
-// checkCopy returns ErrNotExist or ErrCorrupt for a missing or damaged copy. It returns nil if the
-// copy is intact, or cannot be checked now.
-func (in *Inspector) checkCopy(ctx context.Context, info *fs.BlobInfo, held map[fs.BlobID]blob.Entry, deep *rate.Limiter) error {
-	e, ok := held[info.ID]
-	switch {
-	case !ok:
-		return fs.ErrNotExist
-	case e.Length != info.Length || e.Sum != info.Sum:
-		return fmt.Errorf("the store has a different blob with this id (%d bytes, checksum %08x): %w", e.Length,
-			e.Sum, fs.ErrCorrupt)
-	case deep == nil:
-		return nil
-	}
-	if deep.WaitN(ctx, int(info.Length)) != nil {
-		return nil // the keeper is being closed
-	}
-	r, err := in.Store.Get(ctx, info, 0, info.Length)
-	if err == nil {
-		_, err = r.Verify(info, 0, info.Length)
-	}
-	if errors.Is(err, fs.ErrCorrupt) || errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }
 
 // InspectStore settles all copies in the store, and counts the unlisted ones that it must keep.

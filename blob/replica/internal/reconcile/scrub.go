@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
 	"dfs/blob/replica/internal/task"
@@ -19,9 +21,8 @@ import (
 )
 
 const (
-	suspectsMax = 256              // capacity of the queue of suspect copies
-	scrubPause  = time.Minute      // how often Run checks whether a scrub is due; also the pause after an error
-	scrubSave   = 30 * time.Second // how often the position is saved
+	scrubPause = time.Minute      // how often Run checks whether a scrub is due; also the pause after an error
+	scrubSave  = 30 * time.Second // how often the position is saved
 	// scrubBytesMin is the minimum rate in bytes per second, so that small stores finish within a
 	// day.
 	scrubBytesMin = 1 << 20
@@ -32,20 +33,19 @@ const (
 	readersMax  = 64
 )
 
-// Scrubber reads and verifies all bytes in the local store, and copies that readers report as bad.
+// Scrubber reads and verifies all bytes in the local store.
 type Scrubber struct {
 	*task.Env
 	Rate *rate.Limiter // bytes per second
 
 	inspector *Inspector
-	suspects  chan fs.BlobID
 	requested chan struct{}
 	progress  atomic.Pointer[Scrub] // a copy
 }
 
 func NewScrubber(in *Inspector) *Scrubber {
 	return &Scrubber{Env: in.Env, Rate: rate.NewLimiter(hurryBytesMin, fs.BlobMax), inspector: in,
-		suspects: make(chan fs.BlobID, suspectsMax), requested: make(chan struct{}, 1)}
+		requested: make(chan struct{}, 1)}
 }
 
 // Scrub is the progress of one scrub. It is saved as JSON in KeeperConfig.ScrubFile, so that a node
@@ -57,14 +57,6 @@ type Scrub struct {
 	// Examined counts the records of the blob table examined so far, out of Total.
 	Examined, Total uint64
 	saved           time.Time
-}
-
-// Suspect queues a copy for an immediate check. It never blocks.
-func (sc *Scrubber) Suspect(id fs.BlobID) {
-	select {
-	case sc.suspects <- id:
-	default: // an inspection or the next scrub finds it
-	}
 }
 
 // Request makes Run begin a new scrub at once, at full speed. It never blocks.
@@ -82,35 +74,42 @@ func (sc *Scrubber) Progress() (began time.Time, done float64) {
 	return s.Began, min(float64(s.Examined)/float64(max(s.Total, 1)), 1)
 }
 
-// Run checks suspects at once, and all copies every ScrubEvery.
+// Run checks all copies every ScrubEvery. A request interrupts the present scrub, whose page may take
+// an hour.
 func (sc *Scrubber) Run(ctx context.Context) {
-	s := sc.loadScrub()
-	hurry := false
-	for {
-		pause := scrubPause
-		// The clock may have been ahead when the last one began.
-		if !s.Done || time.Since(s.Began).Abs() >= sc.ScrubEvery {
-			if s.Done {
-				s, hurry = Scrub{Began: time.Now()}, false
-			}
-			pause = 0
-		}
-		sc.progress.Store(new(s))
-		wait := time.NewTimer(pause)
+	for s, hurry := sc.loadScrub(), false; ; s, hurry = sc.begin(), true {
+		scrubbing, interrupt := context.WithCancel(ctx)
+		var running sync.WaitGroup
+		running.Go(func() { sc.scrubFrom(scrubbing, s, hurry) })
 		select {
 		case <-ctx.Done():
-		case id := <-sc.suspects:
-			sc.checkSuspect(ctx, id)
 		case <-sc.requested:
-			s, hurry = Scrub{Began: time.Now()}, true
-		case <-wait.C:
-			if pause == 0 {
-				sc.continueScrub(ctx, &s, hurry)
-			}
 		}
-		wait.Stop()
+		interrupt()
+		running.Wait()
 		if ctx.Err() != nil {
 			return
+		}
+	}
+}
+
+// begin returns a new scrub. Each scrub asks once more for the blobs that were unreadable.
+func (sc *Scrubber) begin() Scrub {
+	sc.Unreadable.Reset()
+	return Scrub{Began: time.Now()}
+}
+
+// scrubFrom finishes a scrub, and runs the following ones, until ctx ends.
+func (sc *Scrubber) scrubFrom(ctx context.Context, s Scrub, hurry bool) {
+	for ctx.Err() == nil {
+		sc.progress.Store(new(s))
+		switch {
+		case !s.Done:
+			sc.continueScrub(ctx, &s, hurry)
+		case time.Since(s.Began).Abs() >= sc.ScrubEvery: // the clock may have been ahead when it began
+			s, hurry = sc.begin(), false
+		default:
+			_ = retry.Sleep(ctx, scrubPause) // the loop checks ctx
 		}
 	}
 }
@@ -149,9 +148,6 @@ func (sc *Scrubber) speed(bytes uint64, hurry bool) rate.Limit {
 
 // scrubReaders returns how many copies are checked at once. One reader keeps only one disk busy.
 func scrubReaders(speed *rate.Limiter) int {
-	if speed == nil {
-		return 1
-	}
 	return int(min(1+speed.Limit()/readerBytes, readersMax))
 }
 
@@ -168,26 +164,29 @@ func (sc *Scrubber) ScrubPage(ctx context.Context, s *Scrub) error {
 	if err != nil {
 		return fmt.Errorf("read the list of blobs: %w", err)
 	}
-	if len(page.Blobs) > 0 {
-		if _, err := sc.inspector.inspectPage(ctx, page.Blobs, sc.Rate); err != nil {
+	if n := len(page.Blobs); n > 0 { // wait while a disk is being opened, instead of skipping its copies
+		if _, err := sc.inspector.listRange(ctx, page.Blobs[0].ID, page.Blobs[n-1].ID); err != nil {
 			return err
 		}
+	}
+	var checks errgroup.Group
+	checks.SetLimit(scrubReaders(sc.Rate))
+	for _, info := range page.Blobs {
+		checks.Go(func() error {
+			if err := sc.Rate.WaitN(ctx, int(info.Length)); err != nil {
+				return err
+			}
+			sc.inspector.verifyAndHeal(ctx, &info)
+			return ctx.Err()
+		})
+	}
+	if err := checks.Wait(); err != nil {
+		return err
 	}
 	s.After, s.Done = page.Last, page.End
 	s.Examined, s.Total = s.Examined+page.Examined, page.Total
 	sc.progress.Store(new(*s))
 	return nil
-}
-
-// checkSuspect checks one copy, and replaces it if it is missing or damaged.
-func (sc *Scrubber) checkSuspect(ctx context.Context, id fs.BlobID) {
-	r, _, err := sc.inspector.expectedHere(ctx, id)
-	if err == nil && r != nil {
-		_, err = sc.inspector.inspectPage(ctx, []fs.BlobInfo{r.BlobInfo}, sc.Rate)
-	}
-	if err != nil && ctx.Err() == nil {
-		sc.Log.Warn("a copy that a reader found missing or damaged cannot be checked now", "blob", id.String(), "err", err)
-	}
 }
 
 // loadScrub returns the position that the previous process saved.

@@ -48,6 +48,17 @@ func (r *Repairer) dispatch() (orders []*order, err error) {
 	return orders, err
 }
 
+// diagnose finds the jobs of an order that have failed because their blobs are unreadable. The passes
+// then skip these. The leader asks the nodes itself, because its own view of them decides when it
+// tries again.
+func (r *Repairer) diagnose(ctx context.Context, o *order) {
+	for i, j := range o.jobs {
+		if err := o.errs[i]; errors.Is(err, errRead) && !j.hasNextWorker(err) || errors.Is(err, errUnconfirmed) {
+			r.Diagnose(ctx, j.blob.ID)
+		}
+	}
+}
+
 // finish frees the nodes of an order that has ended, and counts, repeats or postpones its jobs.
 func (r *Repairer) finish(ctx context.Context, o *order) {
 	o.occupy(-1)
@@ -90,15 +101,27 @@ func (r *Repairer) succeed(j *job, worker fs.NodeID) {
 	}
 }
 
+// hasNextWorker reports whether another worker should try a job that has just failed.
+func (j *job) hasNextWorker(err error) bool {
+	mayHelp := errors.Is(err, errWorker) || errors.Is(err, errRead) && j.urgency != unreadable
+	return mayHelp && len(j.tried)+1 < min(workersMax, len(j.workers)) && !j.balances
+}
+
 // fail postpones a job, unless another worker should try it.
 func (r *Repairer) fail(j *job, worker *member, err error) {
 	if b, _, unknown := neededBlob(r.Meta, j.blob.ID); unknown == nil && b == nil {
 		return // it was deleted meanwhile
 	}
-	if errors.Is(err, errWorker) || errors.Is(err, errRead) && j.urgency != unreadable {
-		if j.tried = append(j.tried, worker); len(j.tried) < min(workersMax, len(j.workers)) && !j.balances {
-			return
-		}
+	if r.Unreadable.Has(j.blob.ID) {
+		r.warnings.Do(func() {
+			r.Log.Warn("a blob cannot be repaired or moved, because no working node has an intact copy",
+				"blob", j.blob.ID.String(), "err", err)
+		})
+		return
+	}
+	if j.hasNextWorker(err) {
+		j.tried = append(j.tried, worker)
+		return
 	}
 	r.postponed.add(&j.need, err)
 	r.progress.failure = fmt.Sprintf("blob %s: %v", j.blob.ID, err)

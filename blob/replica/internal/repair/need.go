@@ -31,12 +31,14 @@ type need struct {
 	copiesLeft int       // see fs.Relocation.AtRiskBytes
 	stuck      bool      // it lacks a replica, and no node can take one
 	postponed  bool      // its last step has failed
+	damaged    bool      // its step cannot succeed, because no working node has it intact
+	draining   bool      // it has a replica on a draining node
 	sources    []*member // can send a copy; empty: none is needed, or it is computed
 	workers    []*member // can take the step
 }
 
 // canGo reports whether a step is possible now.
-func (n *need) canGo() bool { return len(n.workers) > 0 && !n.postponed }
+func (n *need) canGo() bool { return len(n.workers) > 0 && !n.postponed && !n.damaged }
 
 // assess returns the need of a blob.
 func (t Topology) assess(v state.View, b *state.BlobRecord) (n need, err error) {
@@ -68,6 +70,7 @@ func (t Topology) assess(v state.View, b *state.BlobRecord) (n need, err error) 
 	default:
 		n.stuck = n.missing && !ending && !t.hasSuspectTarget(b, avoid)
 	}
+	n.draining = slices.ContainsFunc(b.Replicas, func(id fs.NodeID) bool { return t[id] != nil && t[id].Draining })
 	n.urgency = n.rank()
 	return n, nil
 }

@@ -197,6 +197,7 @@ func (r *Repairer) needIn(v state.View, p *pass, b *state.BlobRecord) (need, err
 		n.workers = nil
 	}
 	n.postponed = n.isStep() && r.postponed.has(&n)
+	n.damaged = n.isStep() && r.Unreadable.Has(b.ID)
 	return n, err
 }
 

@@ -23,6 +23,8 @@ type tally struct {
 	copyBytes        int64 // without balancing
 	ready            int64 // blobs whose step is possible, without balancing
 	stuck, postponed int64 // blobs
+	damaged          int64 // blobs, without balancing
+	unmovable        int64 // those of them on draining nodes
 }
 
 // add counts a need, or takes it back if sign is -1.
@@ -31,12 +33,18 @@ func (t *tally) add(n *need, sign int64) {
 	if n.atRisk {
 		t.atRiskBytes[min(n.copiesLeft, len(t.atRiskBytes)-1)] += bytes
 	}
-	if n.copyTo != nil && !n.balances {
+	if n.copyTo != nil && !n.balances && !n.damaged {
 		t.copyBytes += bytes * int64(max(n.blob.Wanted-n.good, 1))
 	}
 	switch {
 	case n.stuck:
 		t.stuck += sign
+	case n.damaged && n.balances: // other blobs move instead
+	case n.damaged:
+		t.damaged += sign
+		if n.draining {
+			t.unmovable += sign
+		}
 	case n.postponed:
 		t.postponed += sign
 	case n.canGo() && !n.balances:
@@ -86,7 +94,7 @@ func (p *progress) sample() uint64 {
 // publish updates what Relocation returns.
 func (r *Repairer) publish() {
 	s := &fs.Relocation{LeftBytes: uint64(r.nodes.deficit()), Done: 1}
-	postponed, counting := int64(0), false
+	postponed, damaged, counting := int64(0), int64(0), false
 	for _, p := range r.passes {
 		t := p.shown()
 		counting = counting || p.first != nil && p.list.kind != allBlobs
@@ -96,6 +104,8 @@ func (r *Repairer) publish() {
 		s.LeftBytes += uint64(max(t.copyBytes, 0))
 		s.Stuck += uint64(max(t.stuck, 0))
 		postponed += max(t.postponed, 0)
+		damaged += max(t.damaged, 0)
+		s.Unmovable += uint64(max(t.unmovable, 0))
 		s.Running = s.Running || p.hasWork() || t.ready > 0 && !r.paused
 	}
 	r.progress.counted = r.progress.counted || !counting
@@ -108,11 +118,11 @@ func (r *Repairer) publish() {
 	if s.LeftBytes > 0 {
 		s.Done = float64(s.CopiedBytes) / float64(s.CopiedBytes+s.LeftBytes)
 	}
-	s.Obstacles = strings.Join(r.obstacles(s, postponed), "\n")
+	s.Obstacles = strings.Join(r.obstacles(s, postponed, damaged), "\n")
 	r.shown.Store(s)
 }
 
-func (r *Repairer) obstacles(s *fs.Relocation, postponed int64) (lines []string) {
+func (r *Repairer) obstacles(s *fs.Relocation, postponed, damaged int64) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	blobs := func(n int) string { return english.Plural(n, "blob", "") }
 	if r.paused {
@@ -120,6 +130,9 @@ func (r *Repairer) obstacles(s *fs.Relocation, postponed int64) (lines []string)
 	}
 	if s.AtRiskBytes[0] > 0 {
 		add(`some data has no copy on a working node; start the nodes that are down; "dfs fsck" names the files`)
+	}
+	if damaged > 0 {
+		add(`no working node has an intact copy of %s; "dfs fsck" names the files`, blobs(int(damaged)))
 	}
 	if s.Stuck > 0 {
 		add("no other node can take a copy of %s; add or start a node, or free space", blobs(int(s.Stuck)))

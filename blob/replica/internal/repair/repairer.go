@@ -102,7 +102,11 @@ func (r *Repairer) run(ctx context.Context) error {
 		orders, err := r.dispatch()
 		for _, o := range orders {
 			inFlight++
-			go func() { r.carryOut(ctx, o); ended <- o }()
+			go func() {
+				r.carryOut(ctx, o)
+				r.diagnose(ctx, o)
+				ended <- o
+			}()
 		}
 		r.publish()
 		if err := cmp.Or(scanErr, err); err != nil || inFlight == 0 && !read && r.haveEnded() {
@@ -132,6 +136,7 @@ func (r *Repairer) refresh(ctx context.Context) error {
 	if err := r.readTopology(); err != nil {
 		return err
 	}
+	r.Unreadable.Refresh()
 	lists := r.nodes.lists()
 	r.paused = r.Pacer.IsPaused()
 	if key := fmt.Sprint(r.nodes.key(), r.nodes.down(), r.paused); key != r.key {

@@ -9,6 +9,7 @@ import (
 
 	"dfs/blob"
 	"dfs/blob/catalog"
+	"dfs/blob/replica/internal/damage"
 	"dfs/blob/replica/internal/nodeset"
 	"dfs/blob/stripe"
 	"dfs/fs"
@@ -61,6 +62,9 @@ type KeeperConfig struct {
 	Term uint64
 	// ScrubFile stores the position of the scrub. If it is empty, a restart begins a new scrub.
 	ScrubFile string
+	// Damage is the list of the copies that the Keeper cannot heal. The Keeper updates and saves
+	// it. If it is nil, a restart forgets them until the next scrub.
+	Damage *damage.List
 
 	Faults fs.Faults
 	Logger *slog.Logger // may be nil
@@ -81,6 +85,7 @@ func (c *KeeperConfig) Validate() error {
 	setDefault(&c.RepairParallel, 8)
 	setDefault(&c.CodeBytesPerSecond, 32<<20)
 	setDefault(&c.CodeBytesMin, 1<<20)
+	c.Damage = cmp.Or(c.Damage, &damage.List{})
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil
 }

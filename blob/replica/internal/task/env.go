@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"dfs/blob"
+	"dfs/blob/replica/internal/damage"
 	"dfs/blob/replica/internal/nodeset"
 	"dfs/blob/replica/internal/pace"
 	"dfs/fs"
@@ -20,6 +21,8 @@ type Env struct {
 	Pacer    *pace.Pacer
 	Log      *slog.Logger
 	Counters Counters
+	// Unreadable has the blobs that no task should ask for.
+	Unreadable damage.Unreadable
 
 	// Semaphores for computations. Repairs have their own, so that they do not delay readers.
 	computing, computingWhole chan struct{}
@@ -33,8 +36,9 @@ type Counters struct {
 
 func NewEnv(cfg KeeperConfig) *Env {
 	return &Env{KeeperConfig: cfg, Pool: nodeset.PoolOf(cfg.Set), Log: cfg.Logger.With("node", cfg.Node),
-		Pacer:     pace.New(uint64(max(cfg.RepairBytesPerSecond, 0))),
-		computing: make(chan struct{}, computeMax), computingWhole: make(chan struct{}, computeWholeMax)}
+		Unreadable: damage.Unreadable{Members: nodeset.PoolOf(cfg.Set).Members},
+		Pacer:      pace.New(uint64(max(cfg.RepairBytesPerSecond, 0))),
+		computing:  make(chan struct{}, computeMax), computingWhole: make(chan struct{}, computeWholeMax)}
 }
 
 // Step runs one step of a protocol, with a failpoint before and after it.

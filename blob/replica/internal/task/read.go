@@ -2,13 +2,12 @@ package task
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"dfs/blob"
-	"dfs/blob/replica/internal/nodeset"
+	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/pace"
 	"dfs/fs"
 )
@@ -26,7 +25,11 @@ func (e *Env) Compute(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*b
 	if err := blob.CheckRange(info, off, n); err != nil {
 		return nil, fmt.Errorf("compute: %w", err)
 	}
-	j, err := e.newComputation(ctx, info.ID)
+	s, err := e.stripeOf(ctx, info.ID)
+	if err != nil {
+		return nil, err
+	}
+	j, err := e.Pool.NewComputation(s, info.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -37,18 +40,7 @@ func (e *Env) Compute(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*b
 	return r, err
 }
 
-// computeWhole reconstructs a whole blob for a repair or a heal. It reads a further blob only
-// after a read has failed; each piece has its own time limit.
-func (e *Env) computeWhole(ctx context.Context, info *fs.BlobInfo) (*blob.Range, error) {
-	j, err := e.newComputation(ctx, info.ID)
-	if err != nil {
-		return nil, err
-	}
-	j.Read, j.HedgeDelay, j.Timeout = e.ReadPaced, time.Hour, time.Hour
-	return j.Run(ctx, e.computingWhole, 0, info.Length)
-}
-
-func (e *Env) newComputation(ctx context.Context, id fs.BlobID) (*nodeset.Computation, error) {
+func (e *Env) stripeOf(ctx context.Context, id fs.BlobID) (*catalog.Stripe, error) {
 	b, _, err := e.Catalog.Blob(ctx, id)
 	if err != nil {
 		return nil, err
@@ -56,58 +48,75 @@ func (e *Env) newComputation(ctx context.Context, id fs.BlobID) (*nodeset.Comput
 	if b == nil || b.Stripe == nil {
 		return nil, fmt.Errorf("blob %s is in no stripe: %w", id, fs.ErrNotExist)
 	}
-	return e.Pool.NewComputation(b.Stripe, id)
+	return b.Stripe, nil
 }
 
-// ReadWhole reads and verifies a whole blob, as the given step. If the blob is in a stripe, it
-// falls back to reconstructing it. If no listed node works, it reconstructs first, and falls back
-// to nodes that may still have an unlisted copy. first is the replica to try first, or empty.
+// ReadWhole reads and verifies a whole blob, as the given step. It uses any copy, listed or not, the
+// blob's stripe, and the intact chunks of damaged copies. first is the replica to try first, or empty.
+// For a blob in Unreadable it fails without asking a node.
 func (e *Env) ReadWhole(ctx context.Context, step string, info *fs.BlobInfo, inStripe bool, first fs.NodeID) (*blob.Blob, error) {
-	var r *blob.Range
-	get := func() (*blob.Range, error) { return e.readAnyCopy(ctx, info, first) }
-	ways := []func() (*blob.Range, error){get}
-	if inStripe {
-		ways = append(ways, func() (*blob.Range, error) { return e.computeWhole(ctx, info) })
-		if !e.Pool.HasWorkingReplica(info) {
-			slices.Reverse(ways)
+	s := e.newSearch()
+	s.first = first
+	return s.step(ctx, step, info, inStripe)
+}
+
+// ReadToHeal is ReadWhole for a blob whose copy on this node has a fault.
+func (e *Env) ReadToHeal(ctx context.Context, b *catalog.Blob, fault error) (*blob.Blob, error) {
+	s := e.newSearch()
+	s.note(fs.NodeInfo{ID: e.Node}, b.ID, fault)
+	return s.step(ctx, "heal.read", &b.BlobInfo, b.Stripe != nil)
+}
+
+// Diagnose finds out whether work on a blob has failed because the blob is unreadable, and then
+// adds it to Unreadable. It gives up if a listed node does not respond.
+func (e *Env) Diagnose(ctx context.Context, id fs.BlobID) {
+	if e.Unreadable.Has(id) {
+		return
+	}
+	b, _, err := e.Catalog.Blob(ctx, id)
+	if err != nil || b == nil {
+		return
+	}
+	for _, n := range e.Pool.Members() {
+		if slices.Contains(b.Replicas, n.ID) && !n.State.IsGone() && !IsBadCopy(e.verifyOn(ctx, n, &b.BlobInfo)) {
+			return
 		}
 	}
-	err := e.Step(step, func() error {
-		var failed error
-		for _, read := range ways {
-			var err error
-			if r, err = read(); err == nil {
-				return nil
-			}
-			failed = errors.Join(failed, err)
-		}
-		return failed
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &blob.Blob{ID: info.ID, Data: r.Data, Sums: r.Sums}, nil
+	s := e.newSearch()
+	s.onlyWorking = true
+	_, _ = s.run(ctx, &b.BlobInfo, b.Stripe != nil) // the result is in Unreadable
 }
 
 // IsConfirmed reports whether at least want replicas, not counting those in except, have just been read
 // whole and are sound. The metadata is no proof: a listed node may have an empty disk, or a rotten copy.
 func (e *Env) IsConfirmed(ctx context.Context, info *fs.BlobInfo, except []fs.NodeID, want int) bool {
+	if e.Unreadable.Has(info.ID) {
+		return want <= 0
+	}
+	sound, bad := 0, false
 	for _, n := range e.Pool.Members() {
-		if want > 0 && slices.Contains(info.Replicas, n.ID) && !slices.Contains(except, n.ID) && e.hasSoundCopy(ctx, n, info) {
-			want--
+		if sound < want && slices.Contains(info.Replicas, n.ID) && !slices.Contains(except, n.ID) {
+			err := e.verifyOn(ctx, n, info)
+			if err == nil {
+				sound++
+			}
+			bad = bad || IsBadCopy(err)
 		}
 	}
-	return want <= 0
+	if sound == 0 && bad {
+		e.Diagnose(ctx, info.ID) // or the caller would ask for ever
+	}
+	return sound >= want
 }
 
-// hasSoundCopy has a node verify its copy. A node that finds damage in this way heals it.
-func (e *Env) hasSoundCopy(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo) bool {
+// verifyOn has a node verify its copy. A node that finds damage in this way heals it.
+func (e *Env) verifyOn(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo) error {
 	if n.State.IsGone() || !e.Pool.CheckHealth(n) { // without this probe, nothing may notice that the node works again
-		return false
+		return fs.ErrUnavailable
 	}
 	store, err := e.Pool.Store(n)
 	if err != nil {
-		return false
+		return err
 	}
 	began := time.Now()
 	reading, cancel := context.WithTimeout(ctx, e.Pool.GetTimeout)
@@ -115,8 +124,8 @@ func (e *Env) hasSoundCopy(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo
 	backoff, err := blob.Verify(reading, store, info)
 	if err != nil {
 		e.Pool.RecordFailure(n.ID, err) // or a hung node would delay each blob of a task
-		return false
+		return err
 	}
 	backoff.Delay = 0 // that is the operator's limit, which is for the links
-	return pace.Rest(ctx, time.Since(began), backoff) == nil
+	return pace.Rest(ctx, time.Since(began), backoff)
 }

@@ -1,9 +1,7 @@
 package task
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -49,30 +47,6 @@ func (e *Env) ReadPaced(ctx context.Context, from fs.NodeInfo, info *fs.BlobInfo
 		}
 	}
 	return all, nil
-}
-
-// readAnyCopy tries the node first, then the other replicas, and then nodes that are not listed. It
-// sends no hedged requests, which would add load when all links are busy.
-func (e *Env) readAnyCopy(ctx context.Context, info *fs.BlobInfo, first fs.NodeID) (*blob.Range, error) {
-	nodes := slices.Concat(e.Pool.Candidates(info))
-	if i := slices.IndexFunc(nodes, func(n fs.NodeInfo) bool { return n.ID == first }); i > 0 && e.Pool.IsHealthy(first) {
-		nodes[0], nodes[i] = nodes[i], nodes[0]
-	}
-	var failed error
-	for _, n := range nodes {
-		listed := slices.Contains(info.Replicas, n.ID)
-		if !listed && (n.State.IsGone() || !e.Pool.IsHealthy(n.ID)) {
-			continue
-		}
-		r, err := e.ReadPaced(ctx, n, info, 0, info.Length)
-		if err == nil || ctx.Err() != nil {
-			return r, err
-		}
-		if listed {
-			failed = errors.Join(failed, err)
-		}
-	}
-	return nil, fmt.Errorf("no node has returned blob %s: %w", info.ID, cmp.Or[error](failed, fs.ErrUnavailable))
 }
 
 // StagePaced stages a copy on a member, and then rests. Success is that node's vote.

@@ -1,0 +1,239 @@
+package replica
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blob"
+	"dfs/blob/replica/internal/task"
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/test/must"
+)
+
+// served is a remote store that counts its reads, and reports bad copies as a node's server does.
+type served struct {
+	*remote
+	reads *atomic.Int64
+}
+
+func (s served) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
+	s.reads.Add(1)
+	r, err := s.remote.Get(ctx, info, off, n)
+	if task.IsBadCopy(err) {
+		s.n.keeper.Suspect(info.ID)
+	}
+	return r, err
+}
+
+// serve has all nodes check their suspects until the test ends. It returns the count of reads.
+func serve(t *testing.T, w *world) *atomic.Int64 {
+	reads := new(atomic.Int64)
+	for _, n := range w.nodes {
+		n.restart()
+		n.pool.Open = func(to fs.NodeInfo) (blob.Store, error) { return served{&remote{w.nodes[to.ID]}, reads}, nil }
+		go n.keeper.inspector.CheckSuspects(t.Context())
+	}
+	return reads
+}
+
+// upkeep runs some rounds of inspection and repair, a minute apart.
+func upkeep(t *testing.T, w *world) {
+	for range 4 {
+		for _, n := range w.nodes {
+			if !n.down {
+				must.Succeed(t, n.keeper.inspectOnce(t.Context()))
+			}
+		}
+		w.nodes[w.leader].keeper.repairer.Round(t.Context())
+		w.catchUp()
+		time.Sleep(time.Minute)
+	}
+}
+
+func wantSilence(t *testing.T, w *world, reads *atomic.Int64) {
+	t.Helper()
+	upkeep(t, w)
+	reads.Store(0)
+	upkeep(t, w)
+	if n := reads.Load(); n > 0 {
+		t.Errorf("the nodes have asked each other %d more times", n)
+	}
+}
+
+func wantDamaged(t *testing.T, k *Keeper, want uint64) {
+	t.Helper()
+	if c := k.Counts(); c.Damaged != want || c.Missing != want {
+		t.Errorf("node %s: %+v, want %d damaged and missing", k.env.Node, c, want)
+	}
+}
+
+func writtenLong(w *world, count int, on ...fs.NodeID) []*write {
+	m := w.newWriter()
+	m.blobs = longBlobs
+	return written(w, m, count, on...)
+}
+
+func TestLostBlob_IsCountedInSilenceUntilItIsDeleted(t *testing.T) {
+	for name, act := range map[string]func(*world, fs.BlobID){
+		"at rest":        func(*world, fs.BlobID) {},
+		"drain":          func(w *world, _ fs.BlobID) { w.nodes["c"].drains = true },
+		"dead node":      func(w *world, _ fs.BlobID) { w.nodes["c"].down = true },
+		"fewer replicas": func(w *world, _ fs.BlobID) { w.setPolicy(fs.Policy{Replicas: 2}) },
+		"unlisted copy": func(w *world, id fs.BlobID) {
+			w.decide(&command.SetReplicas{Blob: id, Remove: []fs.NodeID{"c"}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, six[:4]...)
+				defer w.close()
+				list := written(w, w.newWriter(), 1, six[:3]...)
+				w.settle()
+				id, a, b := list[0].id, w.nodes["a"], w.nodes["b"]
+				must.Succeed(t, a.disk.Delete(t.Context(), []fs.BlobID{id}))
+				b.disk.Damage(id, 3)
+				w.nodes["c"].disk.Damage(id, 3)
+				act(w, id)
+				wantSilence(t, w, serve(t, w))
+				wantDamaged(t, a.keeper, 1)
+				wantDamaged(t, b.keeper, 1)
+				discard(w, list)
+				upkeep(t, w)
+				wantDamaged(t, a.keeper, 0)
+				wantDamaged(t, b.keeper, 0)
+			})
+		})
+	}
+}
+
+func TestDrain_MovesTheRestAndCountsTheLostBlobs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, six[:4]...)
+		defer w.close()
+		list := written(w, w.newWriter(), 2, six[:3]...)
+		for _, n := range six[:3] {
+			w.nodes[n].disk.Damage(list[0].id, 3)
+		}
+		w.nodes["c"].drains = true
+		repairFor(t, w, 2*time.Second)
+		r := w.nodes["a"].keeper.Relocation()
+		if r.Running || r.Unmovable != 1 || !strings.Contains(r.Obstacles, "intact copy of 1 blob") {
+			t.Errorf("%+v", r)
+		}
+		if lost, sound := w.replicas(list[0].id), w.replicas(list[1].id); !slices.Contains(lost, "c") || slices.Contains(sound, "c") {
+			t.Errorf("the lost blob is on %v, and the sound one on %v", lost, sound)
+		}
+	})
+}
+
+func TestCopiesDamagedInDifferentChunks_AreHealed(t *testing.T) {
+	w := newWorld(t, six[:3]...)
+	defer w.close()
+	id := writtenLong(w, 1, w.ids...)[0].id
+	for i, n := range w.ids { // each of three chunks is intact on one node
+		w.nodes[n].disk.Damage(id, uint32(i)*blob.ChunkSize)
+		w.nodes[n].disk.Damage(id, uint32(i+1)%3*blob.ChunkSize)
+	}
+	w.settle()
+}
+
+func TestStripeDamagedInDifferentChunks_IsHealed(t *testing.T) {
+	for _, first := range []int{0, 3} { // data, parity
+		w := newWorld(t, six[:4]...)
+		ids := striped(w, writtenLong(w, 2, six[:3]...), w.ids...)
+		for i, n := range w.ids {
+			w.nodes[n].disk.Damage(ids[i], uint32(i)*blob.ChunkSize)
+		}
+		n := w.nodes[w.ids[first]]
+		must.Succeed(t, n.keeper.inspectAndScrub(t.Context()))
+		if !n.intact(ids[first]) {
+			t.Errorf("blob %d of the stripe is still damaged", first)
+		}
+		w.close()
+	}
+}
+
+func TestLostStripe_IsCountedInSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, six[:4]...)
+		defer w.close()
+		ids := striped(w, writtenLong(w, 2, six[:3]...), w.ids...)
+		for i, n := range six[:3] {
+			w.nodes[n].disk.Damage(ids[i], blob.ChunkSize)
+		}
+		reads := serve(t, w)
+		w.nodes["a"].keeper.Suspect(ids[0])
+		wantSilence(t, w, reads)
+		for _, n := range six[:3] {
+			wantDamaged(t, w.nodes[n].keeper, 1)
+		}
+	})
+}
+
+func TestDamage_SurvivesARestartAndEndsWhenAnUnlistedSourceReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, six[:3]...)
+		defer w.close()
+		id := written(w, w.newWriter(), 1, "b", "c")[0].id
+		w.decide(&command.SetReplicas{Blob: id, Remove: []fs.NodeID{"c"}})
+		w.catchUp()
+		n, dir := w.nodes["b"], t.TempDir()
+		n.disk.Damage(id, 3)
+		w.nodes["c"].down = true
+		start := func() *Keeper {
+			cfg := n.keeper.env.KeeperConfig
+			cfg.Damage, cfg.ScrubFile = &DamageList{}, filepath.Join(dir, "scrub")
+			must.Succeed(t, cfg.Damage.Open(filepath.Join(dir, "damaged")))
+			return must.Get(StartKeeper(cfg))
+		}
+		k := start()
+		synctest.Wait()
+		must.Succeed(t, k.Close())
+
+		n.apply(1) // it replays the log, and does not know the blob yet
+		k = start()
+		defer func() { must.Succeed(t, k.Close()) }()
+		wantDamaged(t, k, 1)
+		time.Sleep(time.Minute)
+		w.catchUp()
+		time.Sleep(5 * time.Minute)
+		wantDamaged(t, k, 1)
+
+		w.mu.Lock()
+		w.nodes["c"].down = false
+		w.mu.Unlock()
+		time.Sleep(2 * time.Second)
+		if wantDamaged(t, k, 0); !n.intact(id) {
+			t.Error("the copy is still damaged")
+		}
+	})
+}
+
+func TestSlowScrub_DelaysNeitherSuspectsNorARequestedScrub(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, six[:3]...)
+		defer w.close()
+		list, n := written(w, w.newWriter(), 60, w.ids...), w.nodes["b"]
+		cfg := n.keeper.env.KeeperConfig
+		cfg.Store = slowStore{n.disk}
+		k := must.Get(StartKeeper(cfg))
+		defer func() { must.Succeed(t, k.Close()) }()
+		time.Sleep(5 * time.Second)
+		id := list[0].id
+		for i, request := range []func(){func() { k.Suspect(id) }, k.Scrub} {
+			n.disk.Damage(id, 3)
+			request()
+			time.Sleep(5 * time.Second)
+			if !n.intact(id) {
+				t.Fatalf("request %d waits for the scrub", i)
+			}
+		}
+	})
+}
