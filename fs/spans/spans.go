@@ -11,7 +11,6 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
-	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
 	"dfs/fs"
@@ -22,9 +21,6 @@ type Tracer = trace.Tracer
 
 // Name is the name of our instrumentation library in spans.
 const Name = "dfs"
-
-// Header is the HTTP header that carries a trace to another machine (W3C Trace Context).
-const Header = "traceparent"
 
 // Span is one step of a request. All methods may be called on nil, which means that the step is not
 // traced.
@@ -82,20 +78,4 @@ func Under(ctx context.Context, parent trace.SpanContext) context.Context {
 		return ctx
 	}
 	return trace.ContextWithSpanContext(ctx, parent)
-}
-
-// Carry returns the value of Header for a request to another machine; empty if ctx has no trace.
-func Carry(ctx context.Context) string {
-	if !trace.SpanContextFromContext(ctx).IsValid() {
-		return ""
-	}
-	c := propagation.MapCarrier{}
-	propagation.TraceContext{}.Inject(ctx, c)
-	return c[Header]
-}
-
-// Take returns a context that belongs to the trace in the Header of a request. It ignores an
-// invalid header.
-func Take(ctx context.Context, header string) context.Context {
-	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{Header: header})
 }
