@@ -142,7 +142,7 @@ func (s *Server) takeOver(p *Predecessor) error {
 		}
 	}
 	s.handler.inheritRecords(p.state, places, losses)
-	s.fuse.Barred = inotify.EarlierHelpers(&p.ledger.Helpers)
+	s.fuse.Barred = inotify.EarlierHelpers(p.ledger.Helpers)
 	s.resume(p.state)
 	return nil
 }

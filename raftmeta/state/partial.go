@@ -31,7 +31,7 @@ type Partial struct {
 	// All other records are in tree.
 	inodes map[fs.Ino]*record.Inode
 	names  map[fs.Ino]*names // by directory; see partial_names.go
-	tree   *btree.BTreeG[packed]
+	tree   record.BTree[packed]
 	files  map[fs.Ino]*fileMap // has every file with extents here
 	bytes  int64               // of memory for the records, roughly
 

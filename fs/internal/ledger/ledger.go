@@ -30,12 +30,12 @@ type Ledger struct {
 	*Counters
 
 	Requests Table[Request]
-	Handles  Table[Handle]
-	Leases   Table[Lease]
-	Changes  Table[Change]
-	Places   Table[Place]
-	Helpers  Table[Helper]
-	Jobs     Table[Job]
+	Handles  Records[Handle]
+	Leases   Records[Lease]
+	Changes  Records[Change]
+	Places   Records[Place]
+	Helpers  Records[Helper]
+	Jobs     Records[Job]
 
 	Mount    Note[Mount]
 	Sessions Note[Sessions]
@@ -109,25 +109,27 @@ func Open(fd int) (*Ledger, error) {
 // format.
 func (l *Ledger) bind(h *header) {
 	l.Counters = &h.counters
+	l.Handles, l.Leases, l.Changes = new(Table[Handle]), new(Table[Lease]), new(Table[Change])
+	l.Places, l.Helpers, l.Jobs = new(Table[Place]), new(Table[Helper]), new(Table[Job])
 	for i, t := range l.tables() {
 		t.bind(&l.file, &h.tables[i])
 	}
-	for i, n := range []part{&l.Mount, &l.Sessions, &l.Nodes, &l.Root, &l.Losses, &l.Handover, &l.Rescues} {
-		n.bind(&l.file, &h.notes[i])
-	}
-}
-
-type part interface {
-	bind(*file, *atomic.Uint64)
+	l.Mount = &note[Mount]{&l.file, &h.notes[0]}
+	l.Sessions = &note[Sessions]{&l.file, &h.notes[1]}
+	l.Nodes = &note[[]fs.NodeInfo]{&l.file, &h.notes[2]}
+	l.Root = &note[Root]{&l.file, &h.notes[3]}
+	l.Losses = &note[Losses]{&l.file, &h.notes[4]}
+	l.Handover = &note[Handover]{&l.file, &h.notes[5]}
+	l.Rescues = &note[[]Rescue]{&l.file, &h.notes[6]}
 }
 
 type table interface {
-	part
+	bind(*file, *atomic.Uint64)
 	load() error
 }
 
 func (l *Ledger) tables() []table {
-	return []table{&l.Requests, &l.Handles, &l.Leases, &l.Changes, &l.Places, &l.Helpers, &l.Jobs}
+	return []table{&l.Requests, l.Handles, l.Leases, l.Changes, l.Places, l.Helpers, l.Jobs}
 }
 
 // Load reads the tables after the process before has left or died. From then on this process may

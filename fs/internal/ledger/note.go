@@ -11,17 +11,21 @@ import (
 
 // Note is a value that changes seldom, and only as a whole. It is encoded with gob, so a later release
 // can add fields. A private ledger keeps no notes.
-type Note[T any] struct {
+type Note[T any] interface {
+	// Set replaces the value, in one step. nil removes it.
+	Set(value *T)
+	// Get returns the value, or nil if there is none. Another process may set it at the same time.
+	Get() (*T, error)
+}
+
+type note[T any] struct {
 	file *file
 	at   *atomic.Uint64 // the number of its first chunk, and in the lower half its length; 0: no value
 }
 
-func (n *Note[T]) bind(f *file, at *atomic.Uint64) { n.file, n.at = f, at }
-
 func rangeOf(at uint64) (offset, length int64) { return int64(at>>32) * chunkBytes, int64(uint32(at)) }
 
-// Set replaces the value, in one step. nil removes it.
-func (n *Note[T]) Set(value *T) {
+func (n *note[T]) Set(value *T) {
 	n.file.mu.Lock()
 	defer n.file.mu.Unlock()
 	if n.file.fd < 0 {
@@ -47,8 +51,7 @@ func (n *Note[T]) Set(value *T) {
 	}
 }
 
-// Get returns the value, or nil if there is none. Another process may set it at the same time.
-func (n *Note[T]) Get() (*T, error) {
+func (n *note[T]) Get() (*T, error) {
 	n.file.mu.Lock()
 	defer n.file.mu.Unlock()
 	for {

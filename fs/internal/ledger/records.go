@@ -81,7 +81,7 @@ type Place struct {
 }
 
 // AddPlace adds a Place of which nothing is known yet.
-func AddPlace(t *Table[Place], node uint64) *Place {
+func AddPlace(t Records[Place], node uint64) *Place {
 	p := t.Reserve()
 	p.Lookups, p.Parent, p.Unsure = 0, 0, false
 	p.Name.Set(0, "", false)

@@ -12,6 +12,16 @@ type Record interface {
 	Request | Handle | Lease | Change | Place | Helper | Job
 }
 
+// Records is a *Table. Go compiles a generic struct again for each package that can reach it through
+// fields, and most packages reach the Ledger.
+type Records[T Record] interface {
+	Reserve() *T
+	Publish(record *T, key uint64)
+	Remove(record *T)
+	Inherited() []*T
+	table
+}
+
 // Table is a set of records. It has no index: the caller keeps the pointer to a record, and may change
 // its fields in place. The zero value is a private table.
 type Table[T Record] struct {

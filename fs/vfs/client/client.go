@@ -120,7 +120,7 @@ func newClient(cfg Config) *Client {
 	return &Client{Pins: session.NewPins(), Origins: session.NewOrigins(), cfg: cfg, meta: cfg.Meta, cache: cfg.Cache,
 		log: cfg.Logger, tidyDue: make(chan struct{}, 1), inoTurn: make(chan struct{}, 1), admission: make(chan error, 1),
 		layouts:    inodeLocks{locks: map[fs.Ino]*inodeLock{}},
-		unresolved: unresolvedTxs{added: make(chan struct{}, 1)}, Nodes: Nodes{note: &cfg.Ledger.Nodes}}
+		unresolved: unresolvedTxs{added: make(chan struct{}, 1)}, Nodes: Nodes{note: cfg.Ledger.Nodes}}
 }
 
 // Start starts the client's loops. They end when Config.Tasks is cancelled.

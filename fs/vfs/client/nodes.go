@@ -14,7 +14,7 @@ type Nodes struct {
 	journal  atomic.Bool
 	compacts atomic.Bool
 	barrier  atomic.Uint64
-	note     *ledger.Note[[]fs.NodeInfo] // the next process may have to find the cluster by them; may be nil
+	note     ledger.Note[[]fs.NodeInfo] // the next process may have to find the cluster by them; may be nil
 
 	mu       sync.Mutex
 	last     fs.Event // the last one with a list of nodes

@@ -8,7 +8,7 @@ import (
 
 // EarlierHelpers returns a function that recognizes the helpers of earlier processes of the mount, or nil
 // if they have all ended. Their calls must be refused: this process would take them for real changes.
-func EarlierHelpers(records *ledger.Table[ledger.Helper]) func(thread uint32) bool {
+func EarlierHelpers(records ledger.Records[ledger.Helper]) func(thread uint32) bool {
 	starts := map[uint32]uint64{}
 	for _, h := range records.Inherited() {
 		if procfs.StartOf(uint32(h.PID)) == h.Start {
@@ -28,7 +28,7 @@ func EarlierHelpers(records *ledger.Table[ledger.Helper]) func(thread uint32) bo
 
 // recordHelper is called before a helper makes its first call.
 func (p *Replayer) recordHelper() {
-	records := &p.conn.FS.Ledger().Helpers
+	records := p.conn.FS.Ledger().Helpers
 	p.record = records.Reserve()
 	p.record.Start = procfs.StartOf(p.helper.Pid())
 	records.Publish(p.record, uint64(p.helper.Pid()))

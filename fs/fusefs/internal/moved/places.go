@@ -19,7 +19,7 @@ const replyDelay = time.Second
 // "Moved directories".
 type places struct {
 	mu      sync.Mutex
-	records *ledger.Table[ledger.Place]
+	records ledger.Records[ledger.Place]
 	dirs    map[uint64]*place // by node id; only directories in the kernel's cache
 }
 

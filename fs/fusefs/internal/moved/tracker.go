@@ -31,7 +31,7 @@ type Tracker struct {
 }
 
 func New(conn *protocol.Conn, cache *kernelcache.Cache) *Tracker {
-	return &Tracker{conn: conn, cache: cache, places: places{records: &conn.FS.Ledger().Places, dirs: map[uint64]*place{}}}
+	return &Tracker{conn: conn, cache: cache, places: places{records: conn.FS.Ledger().Places, dirs: map[uint64]*place{}}}
 }
 
 // Found is called before the reply to a LOOKUP that gives the kernel an inode itself, not a stand-in.

@@ -17,7 +17,7 @@ import (
 
 // pastPlaces has the vfs.Place of each node in a snapshot that the kernel knows.
 type pastPlaces struct {
-	records *ledger.Table[ledger.Place]
+	records ledger.Records[ledger.Place]
 
 	mu    sync.Mutex
 	nodes map[uint64]*ledger.Place

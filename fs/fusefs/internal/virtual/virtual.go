@@ -44,7 +44,7 @@ func Wrap(conn *protocol.Conn, inner fuse.RawFileSystem, cfg *Config) fuse.RawFi
 		inner = status
 	}
 	past := &snapshotDirs{RawFileSystem: inner, Config: cfg, conn: conn,
-		places: pastPlaces{records: &l.Places, nodes: map[uint64]*ledger.Place{}}}
+		places: pastPlaces{records: l.Places, nodes: map[uint64]*ledger.Place{}}}
 	past.files.SetProcess(l.Process.Load())
 	for _, record := range cfg.Places {
 		past.places.nodes[record.Node] = record

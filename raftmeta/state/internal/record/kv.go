@@ -59,12 +59,12 @@ func (a Item) less(b Item) bool { return bytes.Compare(a.Key, b.Key) < 0 }
 const treeDegree = 32
 
 // Memory is a [KV] in memory, for tests, fuzzing and simulation. It is not safe for concurrent use.
-type Memory struct{ tree *btree.BTreeG[Item] }
+type Memory struct{ tree BTree[Item] }
 
 func NewMemory() *Memory { return &Memory{tree: btree.NewG(treeDegree, Item.less)} }
 
 // Clone returns an independent copy, in constant time.
-func (m *Memory) Clone() *Memory { return &Memory{tree: m.tree.Clone()} }
+func (m *Memory) Clone() *Memory { return &Memory{tree: m.tree.(*btree.BTreeG[Item]).Clone()} }
 
 func (m *Memory) Len() int { return m.tree.Len() }
 
@@ -93,7 +93,7 @@ func (m *Memory) Delete(key []byte) error {
 // Overlays may be stacked. Not safe for concurrent use.
 type Overlay struct {
 	base Reader
-	tree *btree.BTreeG[Item]
+	tree BTree[Item]
 }
 
 func NewOverlay(base Reader) *Overlay {
