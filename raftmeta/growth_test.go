@@ -74,6 +74,10 @@ func TestFullDisk_TakesDataThatWasAcceptedBefore(t *testing.T) {
 			t.Errorf("a new file: %+v, %v", got, err)
 		}
 		c.must(n, s.tx(write(file.Ino, "accepted")))
+		ofJournal := fs.WithLeases(c.ctx(), &fs.LeaseCall{Session: s.ID, Epoch: s.Epoch, Journal: true})
+		if got, err := n.Commit(ofJournal, s.tx(s.create("c"))); err != nil || got.Err != fs.CodeOK {
+			t.Errorf("a new file that a mount has acknowledged: %+v, %v", got, err)
+		}
 		if !n.probe().Event().Limits {
 			t.Error("mounts are not told that they have to ask for room")
 		}

@@ -109,7 +109,7 @@ func (d *DirHandle) Read(ctx context.Context, after fs.Cookie, emit func(fs.Dire
 
 func (d *DirHandle) list(ctx context.Context) error {
 	if d.until == 0 {
-		if err := d.f.writer.CommitJournal(ctx, d.Ino()); err != nil { // the commit changes the directory, so it must come first
+		if err := d.f.writer.CommitForRead(ctx, d.Ino()); err != nil { // the commit changes the directory, so it must come first
 			return err
 		}
 		d.began = d.f.cache.Now()
@@ -219,7 +219,7 @@ func (f *FS) NameOf(ctx context.Context, dir, ino fs.Ino) (string, error) {
 		}
 		return l, name, err
 	}
-	if err := f.writer.CommitJournal(ctx, dir, ino); err != nil {
+	if err := f.writer.CommitForRead(ctx, dir, ino); err != nil {
 		return "", err
 	}
 	l, name, err := page(0)

@@ -14,18 +14,21 @@ import (
 	"dfs/test/must"
 )
 
-func TestNoSpace_IsReportedOnceByEachHandle(t *testing.T) {
+// errFinal is a refusal after which a flush drops its data.
+var errFinal error = fs.ErrTooLarge
+
+func TestFinalRefusal_IsReportedOnceByEachHandle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
 		m := w.mount(t, Config{})
 		h := m.create("f")
 		h2 := m.open("f", rw)
 		h.mustWrite(t, pattern(1, 100_000), 0)
-		m.sw.set("stage", fs.ErrNoSpace)
-		mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
-		mustBeErr(t, h2.Fsync(ctxT(t), false), fs.ErrNoSpace)
+		m.sw.set("stage", errFinal)
+		mustBeErr(t, h.Fsync(ctxT(t), false), errFinal)
+		mustBeErr(t, h2.Fsync(ctxT(t), false), errFinal)
 		m.sw.set("stage", nil)
-		mustBeErr(t, m.open("f", rw).Fsync(ctxT(t), false), fs.ErrNoSpace) // the first one that is opened later
+		mustBeErr(t, m.open("f", rw).Fsync(ctxT(t), false), errFinal) // the first one that is opened later
 		for _, h := range []*Handle{h, h2, m.open("f", rw)} {
 			if err := h.Fsync(ctxT(t), false); err != nil {
 				t.Fatalf("reported twice: %v", err)
@@ -47,15 +50,15 @@ func TestLateErrorNobodySaw_IsReportedByTheNextOpener(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.sw.set("stage", fs.ErrNoSpace)
+		m.sw.set("stage", errFinal)
 		h.mustWrite(t, pattern(1, 100_000), 0)
 		h.Release()
-		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		mustBeErr(t, m.Sync(ctxT(t)), errFinal)
 		m.sw.set("stage", nil)
 		if err := m.Sync(ctxT(t)); err != nil {
 			t.Fatalf("reported again: %v", err)
 		}
-		mustBeErr(t, m.open("f", rw).Fsync(ctxT(t), false), fs.ErrNoSpace)
+		mustBeErr(t, m.open("f", rw).Fsync(ctxT(t), false), errFinal)
 		if err := m.open("f", rw).Fsync(ctxT(t), false); err != nil {
 			t.Fatal(err)
 		}

@@ -100,7 +100,7 @@ func assemble(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *led
 	f.writer = writeback.New(writeback.Config{Client: f.client, Cache: f.cache, Store: blobs, BlobCache: f.reader.Cache(),
 		Mappings: f.mappings, Tasks: f.tasks, DirtyMax: cfg.DirtyMax, FlushAge: cfg.FlushAge, BlobSize: cfg.BlobSize,
 		InlineMax: cfg.InlineMax, OpTimeout: cfg.OpTimeout, WriteThrough: cfg.WriteThrough, CloseSync: cfg.CloseSync,
-		Now:    cfg.Now,
+		Now: cfg.Now, IsGateway: cfg.WriteThrough && !cfg.Mount.Courteous,
 		Ledger: l, Tracer: cfg.Tracer, Faults: cfg.Faults, Logger: cfg.Logger, Rescue: f.rescuer.hook(),
 		LostStores: f.kept.loseStores})
 	f.locks = locks.New(locks.Config{Meta: meta, Table: f.lockTable, Client: f.client, Cache: f.cache, Writer: f.writer,
@@ -109,7 +109,7 @@ func assemble(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *led
 }
 
 func (f *FS) start(awaitDrops func()) {
-	f.client.Start(client.Hooks{CommitJournal: f.writer.CommitJournal, EndSession: f.endSession, Gone: f.writer.Gone,
+	f.client.Start(client.Hooks{CommitJournal: f.writer.CommitForRead, EndSession: f.endSession, Gone: f.writer.Gone,
 		Flushed: f.writer.Progress, Late: f.writer.IsLate, Recall: f.locks.ReturnDelegations, CheckLocks: f.locks.AnswerChecks,
 		Drain: f.queue.Drain, AwaitDrops: awaitDrops, AwaitLosses: f.writer.AwaitLosses,
 		ReleaseClean: f.writer.ReleaseClean, Bases: f.writer.Bases, DropReservations: f.writer.DropReservations,

@@ -262,7 +262,7 @@ func TestCrash_FailsARenameOnlyIfTheFileHasLostData(t *testing.T) {
 // Shells ignore the result of close, and so does a process that exits.
 func TestLostWrite_IsNotClearedByClose(t *testing.T) {
 	losses := map[string]func(a *lineage) (*Handle, error){
-		"full store": func(a *lineage) (*Handle, error) { return a.loseAWrite("f"), fs.ErrNoSpace },
+		"refusal": func(a *lineage) (*Handle, error) { return a.loseAWrite("f"), errFinal },
 		"crash": func(a *lineage) (*Handle, error) {
 			id := a.keep(a.stored("f", []byte("first")))
 			a.handles[id].mustWrite(a.t, []byte("second"), 5)

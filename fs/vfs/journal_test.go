@@ -365,11 +365,11 @@ func TestJournal_AFileWhoseDataIsLostReplacesNothing(t *testing.T) {
 		}
 		h := m.create("new")
 		h.mustWrite(t, pattern(2, 100_000), 0)
-		m.sw.set("stage", fs.ErrNoSpace)
+		m.sw.set("stage", errFinal)
 		if err := m.Rename(ctxT(t), fs.RootIno, "new", fs.RootIno, "f", 0); err != nil {
 			t.Fatal(err)
 		}
-		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		mustBeErr(t, m.Sync(ctxT(t)), errFinal)
 		m.sw.set("stage", nil)
 		if got, want := w.mount(t, Config{}).tree(), (tree{"f": string(pattern(1, 100_000)), "new": unsure}); !want.is(got) {
 			t.Errorf("got %s", got)
@@ -513,8 +513,8 @@ func TestJournal_ARenameNeedsItsOwnData(t *testing.T) {
 			NewName: "old", Time: m.FS.now()}); err != nil {
 			t.Fatal(err)
 		}
-		done(fs.ErrNoSpace)
-		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		done(errFinal)
+		mustBeErr(t, m.Sync(ctxT(t)), errFinal)
 		if got := w.mount(t, Config{}).tree(); got["old"] != "old content" {
 			t.Errorf("a file was replaced by one of %d bytes, whose data is lost", len(got["old"]))
 		}
@@ -553,7 +553,7 @@ func TestExchange_AfterACrashShowsWholeFiles(t *testing.T) {
 // The leader decides a rename if it has a precondition.
 func TestRename_AtTheLeaderWaitsForTheData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, outcome := range []error{nil, fs.ErrNoSpace} {
+		for _, outcome := range []error{nil, errFinal} {
 			w := newWorld(t, memleader.Config{})
 			m := w.leased(t, Config{})
 			done := m.createStoring("a")

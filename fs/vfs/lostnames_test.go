@@ -155,7 +155,7 @@ func TestSubtreeMount_KeepsWritesToAFileThatHasOtherNamesOutside(t *testing.T) {
 func (m *mount) loseAWrite(name string) *Handle {
 	h := m.createKnown(name)
 	h.mustWrite(m.t, pattern(1, 100_000), 0)
-	m.sw.set("stage", fs.ErrNoSpace)
+	m.sw.set("stage", errFinal)
 	m.writer.StartFlush()
 	must.Happen(m.t, waitMax, "the data is lost", func() bool { return !h.n.IsUnflushed() })
 	m.sw.set("stage", nil)
@@ -167,11 +167,11 @@ func TestLostWrite_FailsTheNextRenameOnce(t *testing.T) {
 		m := newWorld(t, memleader.Config{}).leased(t, Config{})
 		old := m.stored("f", []byte("synced"))
 		m.loseAWrite("new").Release()
-		mustBeErr(t, m.Rename(ctxT(t), fs.RootIno, "new", fs.RootIno, "f", 0), fs.ErrNoSpace)
+		mustBeErr(t, m.Rename(ctxT(t), fs.RootIno, "new", fs.RootIno, "f", 0), errFinal)
 		m.open("f", rw).mustBe(t, []byte("synced"))
 		old.Release()
 		m.mustRename("new", "f")
-		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		mustBeErr(t, m.Sync(ctxT(t)), errFinal)
 	})
 }
 
@@ -180,13 +180,13 @@ func TestLostWrite_IsReportedByFsyncAfterAClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newWorld(t, memleader.Config{}).leased(t, Config{})
 		h := m.loseAWrite("f")
-		mustBeErr(t, h.Flush(ctxT(t)), fs.ErrNoSpace)
+		mustBeErr(t, h.Flush(ctxT(t)), errFinal)
 		if err := h.Flush(ctxT(t)); err != nil {
 			t.Errorf("the second close: %v", err)
 		}
-		mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
+		mustBeErr(t, h.Fsync(ctxT(t), false), errFinal)
 		h.mustFlush(t)
-		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		mustBeErr(t, m.Sync(ctxT(t)), errFinal)
 	})
 }
 
@@ -200,7 +200,7 @@ func TestLostWrite_IsReportedAfterAnInterruptedSync(t *testing.T) {
 		go func() { <-g.reached; cancel() }()
 		mustBeErr(t, m.Sync(ctx), context.Canceled)
 		close(g.open)
-		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		mustBeErr(t, m.Sync(ctxT(t)), errFinal)
 	})
 }
 

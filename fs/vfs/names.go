@@ -145,7 +145,7 @@ func (ns namespace) flushIfLinked(ctx context.Context, name fs.Name) error {
 	if err != nil || a.IsDir() || a.Nlink < 2 {
 		return err
 	}
-	return ns.writer.FlushIfKnown(ctx, a.Ino)
+	return ns.writer.FlushIfKnown(writeback.Urgent(ctx), a.Ino)
 }
 
 func (ns namespace) nameRemoved(dir fs.Ino, a fs.Attr) {

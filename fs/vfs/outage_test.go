@@ -187,7 +187,7 @@ func TestHardMount_CallsEndWithTheirContext(t *testing.T) {
 }
 
 // The leader ends the session of a mount that neither releases a lease nor reports progress.
-func TestHardMount_AsksForTimeWhileItCannotFlushForAnotherMount(t *testing.T) {
+func TestMount_AsksForTimeWhileItCannotFlushForAnotherMount(t *testing.T) {
 	for _, hard := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
@@ -200,8 +200,8 @@ func TestHardMount_AsksForTimeWhileItCannotFlushForAnotherMount(t *testing.T) {
 			time.Sleep(time.Second)
 			before := m.writer.Progress()
 			time.Sleep(2 * time.Second)
-			if grows := m.writer.Progress() > before; grows != hard {
-				t.Errorf("hard %v: the progress grows: %v", hard, grows)
+			if m.writer.Progress() <= before {
+				t.Errorf("hard %v: the progress does not grow", hard)
 			}
 			m.sw.set("stage", nil)
 			time.Sleep(time.Second)
@@ -223,9 +223,9 @@ func TestHardMount_StillReturnsRealErrors(t *testing.T) {
 			m.sw.set("get", real)
 			mustBeErr(t, errorOf(h.Read(ctxT(t), p, 0)), real)
 		}
-		m.sw.set("stage", fs.ErrNoSpace)
+		m.sw.set("stage", errFinal)
 		h.mustWrite(t, p, 0)
-		mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
+		mustBeErr(t, h.Fsync(ctxT(t), false), errFinal)
 
 		m.sw.set("stage", fs.ErrUnavailable)
 		h.mustWrite(t, p, 0)

@@ -144,8 +144,8 @@ func TestWriteBehindUtimes_SetsMtimeAndLeavesAtime(t *testing.T) {
 // An mtime that says "up to date" must not be committed without its data.
 func TestTimesBehindLostData_AreLostWithIt(t *testing.T) {
 	for name, lose := range map[string]func(w *world, m *mount) error{
-		"no space": func(_ *world, m *mount) error { m.sw.set("stage", fs.ErrNoSpace); return fs.ErrNoSpace },
-		"fenced":   func(w *world, m *mount) error { expire(t, w, m); return fs.ErrFenced },
+		"refusal": func(_ *world, m *mount) error { m.sw.set("stage", errFinal); return errFinal },
+		"fenced":  func(w *world, m *mount) error { expire(t, w, m); return fs.ErrFenced },
 	} {
 		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
@@ -168,12 +168,12 @@ func TestModeBehindLostData_IsSetNevertheless(t *testing.T) {
 		m := w.mount(t, Config{WriteThrough: true})
 		h := m.create("f")
 		h.mustWrite(t, pattern(1, 100_000), 0)
-		m.sw.set("stage", fs.ErrNoSpace)
+		m.sw.set("stage", errFinal)
 		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
 		if a := w.mount(t, Config{WriteThrough: true}).attr(h.Ino()); a.Mode != 0o600 || a.Size != 0 {
 			t.Fatalf("mode %o, size %d", a.Mode, a.Size)
 		}
-		mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
+		mustBeErr(t, h.Fsync(ctxT(t), false), errFinal)
 	})
 }
 
@@ -295,9 +295,9 @@ func TestModeBehindLostData_DoesNotUndoALaterMode(t *testing.T) {
 		m.writer.StartFlush()
 		<-g.reached
 		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
-		m.sw.set("stage", fs.ErrNoSpace)
+		m.sw.set("stage", errFinal)
 		close(g.open)
-		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		mustBeErr(t, m.Sync(ctxT(t)), errFinal)
 		if err := m.Sync(ctxT(t)); err != nil || m.attr(h.Ino()).Mode != 0o600 {
 			t.Errorf("mode %o, %v", m.attr(h.Ino()).Mode, err)
 		}

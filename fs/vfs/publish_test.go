@@ -64,14 +64,14 @@ func TestLinkNew_AfterALossNamesNothing(t *testing.T) {
 		w := newWorld(t, memleader.Config{TimeoutMillis: 60})
 		m := w.mount(t, Config{})
 		h := m.nameless(pattern(1, 100))
-		m.sw.set("stage", fs.ErrNoSpace)
+		m.sw.set("stage", errFinal)
 		h.mustWrite(t, pattern(1, 1<<20), 0)
-		if err := m.Sync(ctxT(t)); !errors.Is(err, fs.ErrNoSpace) { // so that nothing is left to flush
+		if err := m.Sync(ctxT(t)); !errors.Is(err, errFinal) { // so that nothing is left to flush
 			t.Fatalf("sync: %v", err)
 		}
 		m.sw.set("stage", nil)
 		_, err := h.LinkNew(ctxT(t), fs.RootIno, "f")
-		mustBeErr(t, err, fs.ErrNoSpace)
+		mustBeErr(t, err, errFinal)
 
 		h = m.nameless([]byte("x"))
 		h.mustFlush(t)

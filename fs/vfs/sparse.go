@@ -25,6 +25,9 @@ func (h *Handle) Allocate(ctx context.Context, op fs.Allocate) error {
 	if op.Mode == fs.AllocatePlain && op.KeepSize && !op.KillPriv {
 		return nil // space is not reserved for single files
 	}
+	if op.Mode == fs.AllocatePunch {
+		ctx = writeback.Urgent(ctx)
+	}
 	n := h.n
 	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
 	defer cancel()

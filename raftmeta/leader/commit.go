@@ -88,6 +88,9 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.T
 	}
 	var result *fs.TxResult
 	if kind := growthOf(tx); kind != fs.AddsNothing {
+		if c := fs.LeasesOf(ctx); c != nil && c.Journal { // programs were told that these operations have succeeded
+			kind = fs.AddsAcceptedData
+		}
 		err = m.l.logSpace.reserve(ctx, kind, len(encoded))
 	}
 	switch {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/fs/vfs/client"
 )
 
@@ -18,9 +19,11 @@ type committer struct {
 	*shared
 	inodes *inodeTable
 	stages chan struct{} // a token for each blob that is being stored
+	// rescueJob is called before a job gives up for lack of space.
+	rescueJob func(j *job, cause error)
 
 	retrying   atomic.Int32  // how many unfinished jobs have failed and were tried again
-	retryTicks atomic.Uint64 // Writer.Progress raises it while a hard mount has such jobs
+	retryTicks atomic.Uint64 // Writer.Progress raises it while there are such jobs
 }
 
 // commitAll sends attempts until every part and operation of a job is committed or refused. An
@@ -34,13 +37,10 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 	ctx, stop := j.session.During(ctx)
 	defer stop()
 	wait := client.Backoff()
-	for aborts := 0; len(j.parts)+len(c.journal.opsOf(j)) > 0; {
+	for len(j.parts)+len(c.journal.opsOf(j)) > 0 {
 		a := c.build(j)
 		o, staged := c.send(ctx, j, a)
 		switch {
-		case errors.Is(o.Err, fs.ErrAborted) && aborts < abortsMax:
-			aborts++
-			c.log.Warn("a flush was aborted by somebody else; flushing under a new id", "err", o.Err)
 		case errors.Is(o.Err, fs.ErrFenced), o.Err != nil && j.session.Ended():
 			c.client.Fenced(j.session)
 			return fs.ErrFenced
@@ -49,8 +49,13 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 			// operation's own EPERM is in o.Result.
 			c.client.Fenced(j.session)
 			return fmt.Errorf("%w: %v", fs.ErrFenced, o.Err)
-		case !staged && len(c.journal.opsOf(j)) > 0 && ctx.Err() == nil:
-			c.failBlob(j, a, o.Err)
+		case o.Err != nil && ctx.Err() != nil:
+			return o.Err
+		case errors.Is(o.Err, fs.ErrAborted):
+			c.noteRetry(j, o.Err)
+			_ = wait.Sleep(ctx)
+		case !staged:
+			err = c.failBlob(j, a, o.Err)
 		case o.Err != nil:
 			return o.Err
 		case o.Result.Err == fs.CodeOK:
@@ -66,8 +71,40 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 			// Another client has removed the capabilities first. The leader will not add their
 			// removal to the next attempt.
 		default:
-			return fmt.Errorf("the flush was refused: %w", fs.FromCode(o.Result.Err))
+			err = c.refusedAsWhole(ctx, j, o.Result.Err, &wait)
 		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isFinal reports whether an error is about the request or its session, so that every later attempt
+// would get it, too. Any other error may be the fault of one node, or may pass.
+func isFinal(err error) bool {
+	switch fs.CodeOf(err) {
+	case fs.CodeFenced, fs.CodePermission, fs.CodeAccess, fs.CodeReadOnly, fs.CodeQuota, fs.CodeCrossDevice,
+		fs.CodeNotExist, fs.CodeStale, fs.CodeInvalid, fs.CodeTooLarge, fs.CodeTooManyExtents, fs.CodeNotSupported:
+		return true
+	}
+	return false
+}
+
+// refusedAsWhole handles a refusal that names no operation. It returns nil when the job should try
+// again.
+func (c *committer) refusedAsWhole(ctx context.Context, j *job, code fs.Code, wait *retry.Backoff) error {
+	err := fmt.Errorf("the flush was refused: %w", fs.FromCode(code))
+	switch {
+	case isFinal(err):
+		return err
+	case code == fs.CodeNoSpace:
+		if again := c.awaitSpace(ctx, j, err); !again {
+			return c.giveUp(j, err)
+		}
+	default:
+		c.noteRetry(j, err)
+		_ = wait.Sleep(ctx)
 	}
 	return nil
 }
@@ -76,6 +113,9 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 // and removes the part from its inode in one step. A partly committed part stays in flight, and
 // reads use all of its segments; the leader has the same bytes.
 func (c *committer) committed(j *job, a *attempt, result *fs.TxResult) {
+	if j.lackedSpace {
+		c.shortage.end()
+	}
 	if a.applied > 0 {
 		c.journal.mu.Lock()
 		j.batch.Ops = nil
@@ -127,15 +167,22 @@ func (c *committer) refused(j *job, a *attempt, result *fs.TxResult) {
 	c.dropNamesOfLostData(j)
 }
 
-// failBlob handles a journal job whose blob cannot be stored. It drops the data of the blob, and
-// the renames and links that depend on that data. The other operations stay.
-func (c *committer) failBlob(j *job, a *attempt, err error) {
+// failBlob handles a blob that cannot be stored. A journal job drops the data of the blob, and the
+// renames and links that depend on that data. Its other operations stay. Another job fails.
+func (c *committer) failBlob(j *job, a *attempt, err error) error {
+	if fs.CodeOf(err) == fs.CodeNoSpace {
+		err = c.giveUp(j, err)
+	}
+	if err == nil || len(c.journal.opsOf(j)) == 0 {
+		return err
+	}
 	for _, p := range a.parts {
 		if !p.inline {
 			j.failPart(p.part, err)
 		}
 	}
 	c.dropNamesOfLostData(j)
+	return nil
 }
 
 // finish ends a job. Its remaining parts and operations fail with err.

@@ -38,6 +38,9 @@ func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Re
 	if err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(ops, freesSpace) {
+		ctx = Urgent(ctx)
+	}
 	if results, done, err := w.apply(ctx, needs, ops); done || err != nil {
 		return results, err
 	}

@@ -79,7 +79,7 @@ func (n *Inode) DrainAll(ctx context.Context) error {
 // yet, or that some was lost since the last Sync.
 func (f *flusher) Sync(ctx context.Context) error {
 	err := f.flushAll(ctx)
-	if err != nil && (ctx.Err() != nil || errors.Is(err, fs.ErrUnavailable)) {
+	if err != nil && (ctx.Err() != nil || errors.Is(err, fs.ErrUnavailable) || errors.Is(err, errFull)) {
 		return err // the caller may try again, and must learn of a loss then
 	}
 	return cmp.Or(err, f.losses.ForSync())
@@ -156,8 +156,8 @@ func (p *part) lossCause() error {
 }
 
 // waitWithProgress calls wait with a time-out of OpTimeout, and calls it again as long as flushes
-// make progress, because a slow link is no error. It gives up after WaitsMax times OpTimeout in any
-// case.
+// make progress or wait for space, because a slow link is no error. It gives up after WaitsMax
+// times OpTimeout in any case.
 func (f *flusher) waitWithProgress(ctx context.Context, wait func(context.Context) error) error {
 	began := time.Now()
 	for left := f.cfg.OpTimeout; ; {
@@ -168,7 +168,7 @@ func (f *flusher) waitWithProgress(ctx context.Context, wait func(context.Contex
 		if !over {
 			return err
 		}
-		silence := f.uplink.Silence()
+		silence := min(f.uplink.Silence(), f.shortage.sinceRefusal())
 		if errors.Is(err, fs.ErrStillFlushing) { // the flush of another mount makes progress
 			silence = 0
 		}

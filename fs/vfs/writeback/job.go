@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/fs/spans"
 	"dfs/fs/vfs/dirty"
 	"dfs/fs/vfs/internal/losses"
@@ -20,9 +22,6 @@ import (
 )
 
 var errClosing = fmt.Errorf("the mount was closed before the data could be flushed: %w", fs.ErrClosed)
-
-// abortsMax bounds how often a job is retried after an operator has aborted its transaction.
-const abortsMax = 8
 
 // job is the unit of a flush: data and operations of several inodes, committed in one transaction
 // with at most one blob. A job that touches too many extents takes several transactions in
@@ -55,6 +54,15 @@ type job struct {
 	needs    Data                 // must be durable before the operations
 	lost     error                // why operations were lost; read it only when done is closed
 
+	// These fields are for shortage.go.
+	waitsFor    atomic.Pointer[job]       // the earlier job for which this one is waiting
+	foundFullAt atomic.Pointer[time.Time] // of the last attempt that has found the cluster full
+	urged       atomic.Bool               // an urgent call has waited since the last attempt
+	wake        chan struct{}             // a token ends spacePause
+	spacePause  retry.Backoff
+	lackedSpace bool
+	rescued     bool // Config.Rescue has got its changes; always guarded by packMu
+
 	mu       sync.Mutex
 	retryErr error // the last failure after which the job tried again
 }
@@ -79,7 +87,10 @@ type part struct {
 	refused    bool // by the leader
 }
 
-func newJob(s *session.Session) *job { return &job{session: s, done: make(chan struct{})} }
+func newJob(s *session.Session) *job {
+	return &job{session: s, done: make(chan struct{}), wake: make(chan struct{}, 1),
+		spacePause: retry.Backoff{Min: 10 * time.Millisecond, Max: spacePauseMax}}
+}
 
 // start starts a job, unless it is started already. The job joins the trace of ctx.
 func (f *flusher) start(ctx context.Context, j *job) {
@@ -129,7 +140,19 @@ func (j *job) awaitEarlier(ctx context.Context) error {
 			earlier = append(earlier, p.job)
 		}
 	}
-	return awaitJobs(ctx, earlier)
+	return j.waitFor(ctx, earlier)
+}
+
+// waitFor is awaitJobs for the goroutine that runs j.
+func (j *job) waitFor(ctx context.Context, earlier []*job) error {
+	defer j.waitsFor.Store(nil)
+	for _, e := range earlier {
+		j.waitsFor.Store(e)
+		if err := awaitJobs(ctx, []*job{e}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func awaitJobs(ctx context.Context, jobs []*job) error {
@@ -143,9 +166,12 @@ func awaitJobs(ctx context.Context, jobs []*job) error {
 	return nil
 }
 
-// awaitDone waits until j is finished. If ctx times out first, the error says why j was retried.
+// awaitDone is awaitUnlessFull. If ctx times out first, the error says why j was retried.
 func (j *job) awaitDone(ctx context.Context) error {
-	err := awaitJobs(ctx, []*job{j})
+	err := j.awaitUnlessFull(ctx)
+	if err == errFull {
+		return err
+	}
 	if err != nil && !errors.Is(err, context.Canceled) {
 		j.mu.Lock()
 		defer j.mu.Unlock()

@@ -168,7 +168,7 @@ func (f *flusher) sealAfterEarlier(j *job) {
 	f.packMu.Lock()
 	earlier := slices.Clone(j.after)
 	f.packMu.Unlock()
-	_ = awaitJobs(f.life, earlier) // if life has ended, the job fails later
+	_ = j.waitFor(f.life, earlier) // if life has ended, the job fails later
 
 	f.packMu.Lock()
 	defer f.packMu.Unlock()

@@ -110,7 +110,7 @@ func (w *Writer) writeBack(ctx context.Context, ino fs.Ino) error {
 func (w *Writer) flushStores(ino fs.Ino) {
 	w.ifInUse(ino, func(n *Inode) {
 		for wait := client.Backoff(); n.IsUnflushed() && w.life.Err() == nil; _ = wait.Sleep(w.life) {
-			err := n.flushAfterOthers(w.life)
+			err := n.flushAfterOthers(Urgent(w.life))
 			if err == nil {
 				return
 			}

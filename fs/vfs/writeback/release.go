@@ -15,7 +15,7 @@ func (w *Writer) releaseSoon(inos []fs.Ino) {
 			w.ifInUse(ino, (*Inode).MarkKnown)
 		}
 		left := w.releaseClean(inos)
-		if len(left) > 0 && w.CommitJournal(w.life, left...) == nil { // one transaction for all
+		if len(left) > 0 && w.CommitJournal(Urgent(w.life), left...) == nil { // one transaction for all
 			left = w.releaseClean(left)
 		}
 		for _, ino := range left {
@@ -52,7 +52,7 @@ func (w *Writer) flushAndRelease(ino fs.Ino) {
 			}
 			continue
 		}
-		if _, err := n.flush(w.life); err != nil {
+		if _, err := n.flush(Urgent(w.life)); err != nil {
 			w.log.Warn("what another mount waits for cannot be flushed yet", "ino", ino, "err", err)
 			_ = wait.Sleep(w.life)
 		} else if w.cache.TryClose(ino, w.isClean) {
@@ -66,13 +66,13 @@ func (w *Writer) isClean(ino fs.Ino) bool { return !w.IsUnflushed(ino) }
 
 // Progress implements client.Hooks.Flushed. The number grows while data is flushed for other
 // mounts, and is 0 if no lease is being released. It counts all flushes, because older data uses
-// the same link and goes first. On a hard mount it also grows while flushes are tried again, so that
-// the leader does not end the session while storage nodes restart.
+// the same link and goes first. It also grows while flushes are tried again, so that the leader
+// does not end the session while storage nodes stall, restart or free space.
 func (w *Writer) Progress() uint64 {
 	if !w.cache.AnyReleasing() {
 		return 0
 	}
-	if w.cfg.OpTimeout == client.Forever && w.IsRetrying() {
+	if w.IsRetrying() {
 		w.retryTicks.Add(1)
 	}
 	return w.uplink.Progress() + w.retryTicks.Load()

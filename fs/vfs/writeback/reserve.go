@@ -153,7 +153,10 @@ func (rs *reserver) requestReservation(ctx context.Context, add *fs.Addition) (r
 func (rs *reserver) requestOnce(ctx context.Context, add, ask *fs.Addition,
 	back fs.Return) (r fs.Reservation, granted bool, err error) {
 	asked, barrier := time.Now(), rs.client.Nodes.Barrier()
-	r, err = rs.client.Reserve(ctx, ask, back)
+	err = rs.flusher.CommitJournal(ctx, ask.Ino) // Reserve would do that urgently
+	if err == nil {
+		r, err = rs.client.Reserve(ctx, ask, back)
+	}
 	if errors.Is(err, fs.ErrNoSpace) {
 		return fs.Reservation{}, false, err
 	}

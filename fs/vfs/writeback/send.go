@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -42,10 +43,22 @@ func (c *committer) send(ctx context.Context, j *job, a *attempt) (o client.Outc
 	}
 
 	ctx, span = spans.Start(ctx, "decide", trace.SpanKindInternal)
-	o = c.client.Commit(ctx, &client.Tx{Tx: j.session.Tx(id, a.ops, blobs), Session: j.session, Leases: c.leasesFor(j, a),
+	o = c.decide(ctx, &client.Tx{Tx: j.session.Tx(id, a.ops, blobs), Session: j.session, Leases: c.leasesFor(j, a),
 		Applied: a.applied, Failpoint: "flush.decide", Delayed: func(err error) { c.noteRetry(j, err) }})
 	span.End(o.Err)
 	return o, true
+}
+
+// decide commits a transaction. After an error that is not final, such as a failure of the leader's
+// disk, the transaction may be in the log. So decide repeats it with the same id.
+func (c *committer) decide(ctx context.Context, tx *client.Tx) client.Outcome {
+	for wait := client.Backoff(); ; _ = wait.Sleep(ctx) {
+		o := c.client.Commit(ctx, tx)
+		if o.Err == nil || isFinal(o.Err) || errors.Is(o.Err, fs.ErrAborted) || tx.Session.Ended() || ctx.Err() != nil {
+			return o
+		}
+		tx.Delayed(o.Err)
+	}
 }
 
 // leasesFor describes to the leader the leases under which an attempt is sent.
@@ -81,15 +94,20 @@ func (c *committer) prepare(ctx context.Context, j *job, id fs.TxID, b *blob.Blo
 		switch {
 		case err == nil:
 			return []fs.BlobInfo{b.Info(nodes)}, nil
-		case !fs.MayRetry(err):
+		case isFinal(err), errors.Is(err, fs.ErrCorrupt) && b.Check() != nil:
 			return nil, err
 		case j.session.Ended():
 			return nil, fs.ErrFenced
 		case ctx.Err() != nil:
 			return nil, err
+		case fs.CodeOf(err) == fs.CodeNoSpace:
+			if again := c.awaitSpace(ctx, j, err); !again {
+				return nil, err
+			}
+		default:
+			c.noteRetry(j, err)
+			_ = wait.SleepOr(ctx, j.session.Over())
 		}
-		c.noteRetry(j, err)
-		_ = wait.SleepOr(ctx, j.session.Over())
 	}
 }
 

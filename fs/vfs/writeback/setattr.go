@@ -15,8 +15,12 @@ import (
 // client.Acquire, and held is its result. Only if held is true may the change wait in memory for
 // the data. A truncation that removes very many extents takes several transactions.
 func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr, error) {
-	n, unlimited := w.Use(s.Ino), ctx
+	n := w.Use(s.Ino)
 	defer n.Release()
+	if a := n.Attr(); s.Set&fs.SetSize != 0 && (a.Ino == 0 || s.Size < a.Size) {
+		ctx = Urgent(ctx)
+	}
+	unlimited := ctx
 	ctx, cancel := lazycontext.WithTimeout(ctx, w.cfg.OpTimeout)
 	defer cancel()
 	if err := n.Lock(ctx); err != nil {

@@ -42,6 +42,21 @@ func (w *Writer) Rescue(cause error) {
 	w.rescue(cause)
 }
 
+// rescueOnce is Rescue, unless an earlier call has covered the changes of j.
+func (w *Writer) rescueOnce(j *job, cause error) {
+	w.packMu.Lock()
+	defer w.packMu.Unlock()
+	if j.rescued {
+		return
+	}
+	w.rescue(cause)
+	for _, n := range w.dirty.all() {
+		for _, other := range n.jobs() {
+			other.rescued = other.batch == nil // a journal job may take more
+		}
+	}
+}
+
 // rescue calls Config.Rescue, if there is anything to save; packMu is held.
 func (w *Writer) rescue(cause error) {
 	if w.cfg.Rescue == nil {

@@ -189,8 +189,8 @@ func (wr *write) takeMemory(ctx context.Context, bytes int64) error {
 		return nil
 	}
 	if wr.yielded {
-		err := w.budget.Take(ctx, bytes, w.flushForMemory)
-		if err != nil && wr.session == nil { // the kernel offers the pages of a mapping only once
+		err := w.awaitMemory(ctx, bytes)
+		if err != nil && err != errFull && wr.session == nil { // the kernel offers the pages of a mapping only once
 			w.budget.Give(-bytes)
 			return nil
 		}
@@ -198,12 +198,9 @@ func (wr *write) takeMemory(ctx context.Context, bytes int64) error {
 	}
 	waiting, stop := w.cache.UntilWanted(ctx, n.ino)
 	defer stop()
-	if w.budget.Take(waiting, bytes, w.flushForMemory) == nil {
-		return nil
-	}
-	why := context.Cause(waiting) // perhaps only this step of waitWithProgress is over
-	wr.yielded = errors.Is(why, cache.ErrWanted)
-	return why
+	err := w.awaitMemory(waiting, bytes) // perhaps only this step of waitWithProgress ends
+	wr.yielded = errors.Is(err, cache.ErrWanted)
+	return err
 }
 
 // addDirty adds p to the dirty data, unless the session has ended. It never waits. It checks the

@@ -53,6 +53,9 @@ type Config struct {
 	Tracer       spans.Tracer
 	Faults       fs.Faults
 	Logger       *slog.Logger
+	// IsGateway says that no user is told of success before the data is durable. So a lack of
+	// space fails a flush at once, and with it the user's request.
+	IsGateway bool
 	// Rescue gets a copy of the unsynced files before the mount drops them, and the reason. It must
 	// not block or call the Writer. It may be nil.
 	Rescue func(files []Unsynced, cause error)
@@ -88,6 +91,8 @@ type shared struct {
 	journal journalJobs
 	budget  *dirty.Budget
 	uplink  *uplink.Meter
+
+	shortage shortage
 }
 
 // New returns a Writer, and sets the hooks of the cache. The caller must run FlushLoop.
@@ -101,7 +106,7 @@ func New(cfg Config) *Writer {
 	w := &Writer{shared: s}
 	w.inodeTable = &inodeTable{w: w, inUse: map[fs.Ino]*Inode{}, dirty: dirtySet{inodes: map[*Inode]struct{}{}}}
 	w.losses, w.dropped.ledger = losses.New(cfg.Ledger), cfg.Ledger
-	w.committer = &committer{shared: s, inodes: w.inodeTable, stages: make(chan struct{}, stagesMax)}
+	w.committer = &committer{shared: s, inodes: w.inodeTable, stages: make(chan struct{}, stagesMax), rescueJob: w.rescueOnce}
 	w.flusher = &flusher{shared: s, inodes: w.inodeTable, committer: w.committer}
 	w.space = &reserver{shared: s, flusher: w.flusher, table: reservation.New(), slots: semaphore.NewWeighted(reserveSlotsMax)}
 	w.cache.SetHooks(cache.Hooks{Release: w.releaseSoon, IsOpen: w.isOpen, IsClean: w.isClean, FlushStores: w.flushStores})

@@ -1,0 +1,147 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/fs"
+	"dfs/raftmeta/memleader"
+	"dfs/test/must"
+)
+
+// cramped is a connection to a leader that may refuse transactions which take space.
+type cramped struct {
+	fs.Meta
+	refusal   atomic.Uint32 // an fs.Code
+	freeBytes atomic.Uint64 // what df shows
+}
+
+func (c *cramped) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
+	for _, op := range tx.Ops {
+		if code := fs.Code(c.refusal.Load()); code != fs.CodeOK && op.Effects().Adds != fs.AddsNothing {
+			return &fs.TxResult{Err: code, Failed: len(tx.Ops)}, nil
+		}
+	}
+	return c.Meta.Commit(ctx, tx)
+}
+
+func (c *cramped) Statfs(context.Context, fs.Ino) (fs.Statfs, error) {
+	return fs.Statfs{FreeBytes: c.freeBytes.Load()}, nil
+}
+
+// crampedMount has written "f" and not flushed it. It also has the synced file "old".
+type crampedMount struct {
+	*mount
+	line  *cramped
+	other *mount
+	f     *Handle
+	data  []byte
+}
+
+func newCrampedMount(t *testing.T, cfg Config) *crampedMount {
+	w := newWorld(t, memleader.Config{})
+	m := &crampedMount{line: &cramped{}, other: w.mount(t, Config{OpTimeout: 30 * time.Second}), data: pattern(1, 70_000)}
+	w.wrap = func(meta fs.Meta) fs.Meta { m.line.Meta = meta; return m.line }
+	cfg.OpTimeout, cfg.RescueDirs = 30*time.Second, []string{t.TempDir()}
+	m.mount = w.start(t, cfg)
+	m.awaitLeases()
+	m.SetPaths(func(ino fs.Ino) string { return fmt.Sprint(ino) })
+	m.create("old").Release()
+	m.f = m.createKnown("f")
+	m.f.mustWrite(t, m.data, 0)
+	return m
+}
+
+// refuse makes a step fail with a code. The step "result" is the leader's decision.
+func (m *crampedMount) refuse(step string, code fs.Code) {
+	if step == "result" {
+		m.line.refusal.Store(uint32(code))
+	} else {
+		m.sw.set(step, fs.FromCode(code))
+	}
+}
+
+func TestPassingFault_DropsNothingAlthoughAnotherMountWaits(t *testing.T) {
+	for step, codes := range map[string][]fs.Code{
+		"stage":  {fs.CodeNoSpace, fs.CodeUnavailable, fs.CodeCorrupt},
+		"commit": {fs.CodeNoSpace, fs.CodeCorrupt, fs.CodeRemoved},
+		"result": {fs.CodeNoSpace, fs.CodeAborted, fs.CodeConflict, fs.CodeUnavailable},
+	} {
+		for _, code := range codes {
+			runInFakeTime(t, fmt.Sprint(step, " ", code), func(t *testing.T) {
+				m := newCrampedMount(t, Config{})
+				m.line.freeBytes.Store(1 << 30) // garbage
+				m.refuse(step, code)
+				time.AfterFunc(25*time.Second, func() { m.refuse(step, fs.CodeOK) })
+				m.other.open("f", rw).mustBe(t, m.data)
+				must.Do(m.Sync(ctxT(t)))
+			})
+		}
+	}
+}
+
+func TestFullCluster_FailsCallsAndKeepsTheData(t *testing.T) {
+	for _, step := range []string{"stage", "result"} {
+		runInFakeTime(t, step, func(t *testing.T) {
+			m := newCrampedMount(t, Config{Hard: true, DirtyMax: 100_000})
+			m.refuse(step, fs.CodeNoSpace)
+			mustBeErr(t, m.f.Fsync(ctxT(t), false), fs.ErrNoSpace)
+			mustBeErr(t, errorOf(m.f.Write(ctxT(t), pattern(2, 70_000), 0)), fs.ErrNoSpace)
+			must.Do(m.Unlink(ctxT(t), fs.RootIno, "old"))
+			mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+			mustBeErr(t, errorOf(m.other.Lookup(ctxT(t), fs.RootIno, "old")), fs.ErrNotExist)
+			m.refuse(step, fs.CodeOK)
+			must.Do(m.Sync(ctxT(t)))
+			m.other.open("f", rw).mustBe(t, m.data)
+		})
+	}
+}
+
+func TestFullCluster_SavesAndDropsDataThatBlocksARemoval(t *testing.T) {
+	for name, remove := range map[string]func(context.Context, *crampedMount) error{
+		"by another mount": func(ctx context.Context, m *crampedMount) error { return m.other.Unlink(ctx, fs.RootIno, "f") },
+		"truncation": func(ctx context.Context, m *crampedMount) error {
+			return errorOf(m.Setattr(ctx, m.f.Ino(), fs.Setattr{Set: fs.SetSize}))
+		},
+		"behind a rename": func(ctx context.Context, m *crampedMount) error {
+			defer m.writer.StartCommit()
+			return errors.Join(m.Rename(ctx, fs.RootIno, "f", fs.RootIno, "g", 0), m.Unlink(ctx, fs.RootIno, "old"))
+		},
+	} {
+		for _, step := range []string{"stage", "result"} {
+			runInFakeTime(t, name+" "+step, func(t *testing.T) {
+				m := newCrampedMount(t, Config{})
+				session := m.Session()
+				m.refuse(step, fs.CodeNoSpace)
+				mustBeErr(t, m.f.Fsync(ctxT(t), false), fs.ErrNoSpace)
+				must.Do(remove(ctxT(t), m))
+				must.Happen(t, time.Minute, "the file is saved", func() bool { r := m.Rescues(); return len(r) == 1 && r[0].Done })
+				wantSaved(t, m.Rescues()[0], "files", m.f, m.data)
+				mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+				must.Do(m.Sync(ctxT(t)))
+				if m.Session() != session {
+					t.Error("the session has ended")
+				}
+			})
+		}
+	}
+}
+
+func TestFullCluster_DropsOnlyTheDeletedFileOfAFlush(t *testing.T) {
+	runInFakeTime(t, "stage", func(t *testing.T) {
+		m := newCrampedMount(t, Config{})
+		old := m.open("old", rw)
+		old.mustWrite(t, m.data, 0)
+		old.Release()
+		m.refuse("stage", fs.CodeNoSpace)
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		must.Do(m.Unlink(ctxT(t), fs.RootIno, "old"))
+		must.Happen(t, time.Minute, "the file is not pinned", func() bool { return !m.client.Pins.IsHeld(old.Ino()) })
+		m.refuse("stage", fs.CodeOK)
+		m.other.open("f", rw).mustBe(t, m.data)
+	})
+}

@@ -1,0 +1,219 @@
+package writeback
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/broadcast"
+	"dfs/fs/lazycontext"
+	"dfs/fs/vfs/client"
+)
+
+// A job that is refused for lack of space keeps its data and tries again. It gives up only if the
+// cluster is full, and the job keeps programs from freeing space. See DESIGN.md, "No space".
+
+const (
+	// fullAfter is how long a shortage lasts before the cluster counts as full. It is below the
+	// default OpTimeout, so that a removal which waits for a job does not time out.
+	fullAfter = 20 * time.Second
+	// reclaimWait is added when df begins to show more than usableMin bytes, because df counts
+	// garbage as free. A store that was full may refuse blobs as long as it has less.
+	reclaimWait = 3 * time.Minute
+	usableMin   = 6 * fs.BlobMax
+	// A refused job tries again after spacePauseMax at most, or after spacePoll if a call waits.
+	spacePauseMax = 10 * time.Second
+	spacePoll     = 250 * time.Millisecond
+)
+
+var errFull = fmt.Errorf("the mount keeps the unsynced changes until there is space: %w", fs.ErrNoSpace)
+
+// shortage is a time in which flushes are refused for lack of space.
+type shortage struct {
+	mu        sync.Mutex
+	refusedAt time.Time // of the last refusal; zero once a refused job has been committed
+	fullAt    time.Time // from when on the cluster counts as full
+	showsFree bool      // df did so when the mount last asked
+}
+
+// noteRefusal reports whether the shortage has lasted long enough to call confirm.
+func (s *shortage) noteRefusal() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	if now.Sub(s.refusedAt) > fullAfter {
+		s.fullAt, s.showsFree = now.Add(fullAfter), false
+	}
+	s.refusedAt = now
+	return now.After(s.fullAt)
+}
+
+// confirm reports whether the cluster is full, given what df shows.
+func (s *shortage) confirm(freeBytes uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if freeBytes > usableMin && !s.showsFree {
+		s.fullAt = time.Now().Add(reclaimWait)
+	}
+	s.showsFree = freeBytes > usableMin
+	return !s.refusedAt.IsZero() && time.Now().After(s.fullAt)
+}
+
+func (s *shortage) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refusedAt = time.Time{}
+}
+
+func (s *shortage) sinceRefusal() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.refusedAt)
+}
+
+// judgeRefusal records a refusal for lack of space, and reports whether the cluster is full.
+func (c *committer) judgeRefusal(ctx context.Context) (full bool) {
+	if !c.shortage.noteRefusal() {
+		return false
+	}
+	df, err := client.Read(ctx, c.client, func(ctx context.Context, m fs.Meta) (fs.Statfs, error) {
+		return m.Statfs(ctx, c.client.Root())
+	})
+	return (err == nil || isFinal(err)) && c.shortage.confirm(df.FreeBytes)
+}
+
+// awaitSpace waits until a job that was refused for lack of space should try again. It returns
+// false if the job must give up instead.
+func (c *committer) awaitSpace(ctx context.Context, j *job, refusal error) (again bool) {
+	if c.cfg.IsGateway {
+		return false
+	}
+	c.noteRetry(j, refusal)
+	j.lackedSpace = true
+	full, urged := c.judgeRefusal(ctx), j.urged.Swap(false)
+	if full && (urged || slices.ContainsFunc(j.parts, (*part).isDeleted) || c.journal.hasRemovalBehind(j)) {
+		return false
+	}
+	if full {
+		j.foundFullAt.Store(new(time.Now()))
+		c.budget.Give(0) // wakes the writers that wait for memory
+	}
+	_ = j.spacePause.SleepOr(ctx, j.wake) // if ctx has ended, the next attempt fails
+	return true
+}
+
+// giveUp is called when awaitSpace has returned false. It drops the data of deleted files, and the
+// job goes on without it. If there is none, giveUp has the unsynced files saved on the local disk,
+// and returns the refusal.
+func (c *committer) giveUp(j *job, refusal error) error {
+	j.lackedSpace = false // a commit of the rest does not show that there is space
+	deleted := slices.DeleteFunc(slices.Clone(j.parts), func(p *part) bool { return !p.isDeleted() })
+	if len(deleted) == 0 {
+		c.rescueJob(j, refusal)
+		return refusal
+	}
+	for _, p := range deleted {
+		j.failPart(p, refusal)
+	}
+	c.dropNamesOfLostData(j)
+	return nil
+}
+
+// isDeleted reports whether the part's file has neither names nor handles. The part pins that file,
+// so the leader cannot free its space.
+func (p *part) isDeleted() bool {
+	p.n.mu.Lock()
+	defer p.n.mu.Unlock()
+	return p.n.handles == 0 && p.n.attr.Nlink == 0
+}
+
+// hasRemovalBehind reports whether an operation that frees space waits for j.
+func (q *journalJobs) hasRemovalBehind(j *job) bool {
+	return slices.ContainsFunc(q.all(), func(later *job) bool {
+		return later.blocker() == j && slices.ContainsFunc(q.opsOf(later), freesSpace)
+	})
+}
+
+func freesSpace(op fs.Op) bool {
+	// partial: programs do not use the other operations to free space
+	switch op := op.(type) {
+	case *fs.Unlink, *fs.Rmdir, *fs.RemoveTree:
+		return true
+	case *fs.Setattr:
+		return op.Set&fs.SetSize != 0
+	case *fs.Setxattr:
+		return op.Name == fs.XattrEmptyTrash
+	}
+	return false
+}
+
+const urgentKey lazycontext.Key = "urgent"
+
+// Urgent returns the context for a call without which programs cannot free space. If the call waits
+// for a flush on a full cluster, the flush gives up. Other calls fail with ErrNoSpace then.
+func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx, urgentKey, true) }
+
+// CommitForRead is CommitJournal before a request that reads. It is urgent, because programs must
+// find files before they can remove them.
+func (f *flusher) CommitForRead(ctx context.Context, inos ...fs.Ino) error {
+	return f.CommitJournal(Urgent(ctx), inos...)
+}
+
+// blocker returns the job that j waits for, directly or through others, or else j.
+func (j *job) blocker() *job {
+	for next := j; next != nil; next = j.waitsFor.Load() {
+		j = next
+	}
+	return j
+}
+
+// hasFoundFull reports whether j has found the cluster full after some time.
+func (j *job) hasFoundFull(after time.Time) bool {
+	at := j.foundFullAt.Load()
+	return at != nil && at.After(after)
+}
+
+// awaitUnlessFull waits until j is finished. It returns errFull if an attempt during the call finds
+// the cluster full, unless the call is urgent.
+func (j *job) awaitUnlessFull(ctx context.Context) error {
+	for began := time.Now(); ; {
+		select {
+		case <-j.done:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(spacePoll):
+		}
+		blocker := j.blocker()
+		if ctx.Value(urgentKey) != nil {
+			blocker.urged.Store(true)
+		} else if blocker.hasFoundFull(began) {
+			return errFull
+		}
+		broadcast.Notify(blocker.wake)
+	}
+}
+
+// awaitMemory takes memory for dirty data. It returns errFull if a flush finds the cluster full
+// meanwhile.
+func (f *flusher) awaitMemory(ctx context.Context, bytes int64) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	began := time.Now()
+	isStuck := func(n *Inode) bool {
+		return slices.ContainsFunc(n.jobs(), func(j *job) bool { return j.blocker().hasFoundFull(began) })
+	}
+	err := f.budget.Take(ctx, bytes, func() {
+		f.flushForMemory()
+		if f.committer.IsRetrying() && slices.ContainsFunc(f.inodes.dirty.all(), isStuck) {
+			cancel(errFull)
+		}
+	})
+	if err != nil {
+		return context.Cause(ctx)
+	}
+	return nil
+}
