@@ -58,6 +58,8 @@ type Blob struct {
 	ID   fs.BlobID
 	Data []byte
 	Sums Sums // of Data
+	// Copies asks a store that spans several nodes for more replicas than it makes by default.
+	Copies int
 }
 
 // New returns a Blob with the checksums of data. The Blob refers to data: the caller must not
