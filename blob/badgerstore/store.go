@@ -226,7 +226,8 @@ func (s *Store) Cluster() string {
 
 // Close ends the goroutines, waits for them and for readers, and closes the files. Waiting callers
 // get ErrClosed. After a failure that left one of Badger's locks held, Close cannot close Badger:
-// it returns the failure, and the directory stays locked until the process ends.
+// it returns the failure, and the directory stays locked until the process ends. So it does on a
+// full disk, which is no error: all changes are synced, and the next Open replays their log.
 func (s *Store) Close() (err error) {
 	s.closeOnce.Do(func() {
 		s.cancel()
@@ -239,6 +240,11 @@ func (s *Store) Close() (err error) {
 		s.closeMu.Lock()
 		defer s.closeMu.Unlock()
 		s.closed = true
+		// Badger would write its memtables into mapped files, and the process would die of SIGBUS.
+		if _, free, err := statfs(s.space.dir); err == nil && free < 2*memTableBytes {
+			s.cfg.Logger.Warn("the disk is full, so the blob store leaves its index to the next start", "dir", s.cfg.Dir)
+			return
+		}
 		err = errors.Join(s.db.Close(), durable.Unlock(s.lock))
 	})
 	return err
