@@ -33,6 +33,7 @@ type disk struct {
 	failedAt time.Time
 	listed   bool // in Config.Record
 	draining bool
+	left     leftover // of the last attempt to drain it
 
 	ids idBound
 }
@@ -52,6 +53,9 @@ func (d *disk) status() fs.DiskStatus {
 		st.State = fs.DiskOpening
 	case working:
 		st.State = fs.DiskWorks
+		if d.draining {
+			st.Unmovable, st.Error = d.left.damaged, d.left.reason()
+		}
 	case failed:
 		st.State, st.Error = fs.DiskFailed, d.err.Error()
 	}
@@ -202,6 +206,7 @@ func (s *Set) drain(d *disk, drain bool) error {
 	if err := s.setDraining(d, drain); err != nil {
 		return err
 	}
+	d.left = leftover{}
 	s.wakeMover()
 	return nil
 }

@@ -1,11 +1,11 @@
 package disks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -57,52 +57,58 @@ func (s *Set) drainDisks(ctx context.Context) {
 		if !m.draining {
 			continue
 		}
-		if left, err := s.drainDisk(ctx, m); err != nil && ctx.Err() == nil {
-			s.log.Warn("not all blobs can be moved from a disk now", "disk", m.path, "err", err, "left", left)
+		left := s.drainDisk(ctx, m)
+		if left.err != nil && ctx.Err() == nil {
+			s.log.Warn("not all blobs can be moved from a disk now", "disk", m.path, "err", left.err)
 		}
+		s.mu.Lock()
+		m.disk.left = left
+		s.mu.Unlock()
 	}
 }
 
-// drainDisk moves the blobs of a disk to others. It returns how many it could not move, and one of
-// the reasons. It ends early if there is no space for them, or the disk is not to be drained any
-// more.
-func (s *Set) drainDisk(ctx context.Context, from member) (left int64, err error) {
+// leftover says why an attempt to drain a disk has left blobs on it.
+type leftover struct {
+	damaged uint64 // blobs; see Config.IsDamaged
+	err     error  // for one of the other blobs
+}
+
+func (l leftover) reason() string {
+	switch {
+	case l.err != nil:
+		return l.err.Error()
+	case l.damaged > 0:
+		return `some blobs are damaged, and could not be replaced; "dfs fsck" names the files`
+	}
+	return ""
+}
+
+// drainDisk moves the blobs of a disk to others. It ends early if there is no space for them, or the
+// disk is not to be drained any more.
+func (s *Set) drainDisk(ctx context.Context, from member) (left leftover) {
 	var after fs.BlobID
-	for s.isDraining(from) {
-		if !from.ids.hasAfter(after) {
-			return left, err
+	for s.isDraining(from) && from.ids.hasAfter(after) && !errors.Is(left.err, fs.ErrNoSpace) && ctx.Err() == nil {
+		page, err := from.store.List(ctx, after, movePage)
+		if err != nil {
+			return leftover{err: err}
 		}
-		page, listErr := from.store.List(ctx, after, movePage)
-		if listErr != nil {
-			return left, listErr
-		}
-		var stuck atomic.Int64
 		var moves errgroup.Group
 		moves.SetLimit(moveParallel)
 		for _, e := range page {
-			moves.Go(func() error {
-				err := s.move(ctx, from, e.ID)
-				if err != nil {
-					stuck.Add(1)
-				}
-				return err
-			})
+			after = e.ID
+			if s.cfg.IsDamaged != nil && s.cfg.IsDamaged(e.ID) {
+				left.damaged++
+			} else {
+				moves.Go(func() error { return s.move(ctx, from, e.ID) })
+			}
 		}
-		if moveErr := moves.Wait(); moveErr != nil {
-			left, err = left+stuck.Load(), moveErr
-		}
-		if len(page) > 0 {
-			after = page[len(page)-1].ID
-		}
+		left.err = cmp.Or(moves.Wait(), left.err)
 		if len(page) < movePage {
 			from.ids.ended(after)
-			return left, err
-		}
-		if errors.Is(err, fs.ErrNoSpace) || ctx.Err() != nil {
-			return left, err
+			break
 		}
 	}
-	return left, err
+	return left
 }
 
 func (s *Set) isDraining(m member) bool {

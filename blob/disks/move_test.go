@@ -348,3 +348,16 @@ func TestDrain_ReportsADamagedBlob(t *testing.T) {
 		t.Error("the blob is missing")
 	}
 }
+
+func TestDrain_MovesTheRestAndSaysWhatItLeaves(t *testing.T) {
+	m := newMachine(t, 2, 0)
+	s := m.open()
+	fill(t, s, 40)
+	lost := mustList(t, m.disk(m.paths[0]))[0].ID
+	s.cfg.IsDamaged = func(id fs.BlobID) bool { return id == lost }
+	must.Succeed(t, s.Change(m.paths[0], fs.DiskDrain))
+	must.Happen(t, waitMax, "only the damaged blob is left", func() bool {
+		d := stateOf(t, s, m.paths[0])
+		return d.Blobs == 1 && d.Unmovable == 1 && d.Error != ""
+	})
+}

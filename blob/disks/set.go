@@ -51,6 +51,9 @@ type Config struct {
 	// Bad is called with a blob that cannot be moved because it is damaged. It must not block. It may
 	// be nil.
 	Bad func(fs.BlobID)
+	// IsDamaged reports whether a copy is damaged and could not be replaced. A drain leaves it. It
+	// may be nil.
+	IsDamaged func(fs.BlobID) bool
 	// Moved is called when a live blob was moved to another disk, which has stored it like a new one. It
 	// must not block. It may be nil.
 	Moved func()

@@ -131,6 +131,7 @@ func awaitDrained(ctx context.Context, c *metarpc.Client, addr, path string, w i
 	p.Units = output.Count
 	defer p.End()
 	most := uint64(0)
+	var stall stall
 	for {
 		d, err := diskAt(ctx, c, addr, path)
 		switch {
@@ -142,6 +143,11 @@ func awaitDrained(ctx context.Context, c *metarpc.Client, addr, path string, w i
 			return fmt.Errorf("disk %s is not to be drained any more", path)
 		case d.Blobs == 0 && d.State == fs.DiskWorks:
 			return output.Printf(w, "disk %s has no file data any more\n", path)
+		case d.Blobs <= d.Unmovable && d.State == fs.DiskWorks:
+			return fmt.Errorf("disk %s still has %s: %w", path, output.Plural(int(d.Blobs), "blob"), errDamaged)
+		}
+		if err := stall.explain(w, d.Blobs, d.Error); err != nil {
+			return err
 		}
 		most = max(most, d.Blobs)
 		p.Update(most-d.Blobs, most)

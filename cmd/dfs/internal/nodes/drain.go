@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -67,9 +68,32 @@ func nodeReplaceCommand(a *admin.Options) *cobra.Command {
 			if err := drainNode(ctx, c, id, cmd.OutOrStdout()); err != nil {
 				return err
 			}
-			return removeNode(ctx, c, id, true, cmd.OutOrStdout()) // it has no data any more
+			return removeNode(ctx, drainedRemoval{c}, id, true, cmd.OutOrStdout()) // it has no data any more
 		}),
 	}
+}
+
+// drainedRemoval removes a node only if it is still draining. Counting its blobs may have taken a while.
+type drainedRemoval struct{ *metarpc.Client }
+
+// RemoveNode implements fs.Membership.
+func (c drainedRemoval) RemoveNode(ctx context.Context, id fs.NodeID, force bool) error {
+	s, err := diagnosis.CurrentStatus(ctx, c.Client)
+	if err != nil {
+		return err
+	}
+	if err := checkDraining(diagnosis.FromLeader(ctx, c.Client, s), id); err != nil {
+		return err
+	}
+	return c.Client.RemoveNode(ctx, id, force)
+}
+
+// checkDraining returns an error if the drain of a node was cancelled.
+func checkDraining(s *fs.Status, id fs.NodeID) error {
+	if slices.ContainsFunc(s.Nodes, func(n fs.NodeStatus) bool { return n.ID == id && n.Member && !n.Draining }) {
+		return fmt.Errorf(`cancelled by "dfs node undrain": node %s stays a member, and stores file data again`, id)
+	}
+	return nil
 }
 
 // drainNode has a node drained, and shows the progress until no blob has a replica on it.
@@ -88,6 +112,7 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 		}
 	}
 	progress := func(text string) { line("\r\x1b[Kmoving the data of " + printable.Line(string(id)+"  "+text)) }
+	var stall stall
 	for polls := 1; ; polls++ {
 		if err := retry.Sleep(ctx, drainPoll); err != nil {
 			return fmt.Errorf("%w; the cluster continues to move the data, see \"dfs status\"", err)
@@ -96,7 +121,12 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 		if err != nil {
 			return err
 		}
-		r := diagnosis.FromLeader(ctx, c, s).Relocation
+		s = diagnosis.FromLeader(ctx, c, s)
+		if err := checkDraining(s, id); err != nil && s.Leader == s.Node && s.Quorum { // others may be behind
+			line("\n")
+			return err
+		}
+		r := s.Relocation
 		if r.Running && polls%recountPolls != 0 {
 			progress(relocationLine(&r))
 			continue
@@ -112,21 +142,57 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 		if r.Running {
 			continue
 		}
-		if err := unmovable(plan); err != nil {
+		// Began stays if the node was being drained already.
+		if err := checkStuck(plan, s, r.Began != began || polls > recountPolls); err != nil {
 			line("\n")
 			return err
 		}
-		// The leader must have noticed the drain. Began stays if the node was being drained already.
-		if r.Stuck > 0 && (r.Began != began || polls > recountPolls) {
-			line("\n")
-			return fmt.Errorf("%d blobs are still on node %s: %w", plan.Blobs, id, errNoPlace)
-		}
-		if s.Repair.IsPaused(s.Time) {
-			line("\n")
-			return fmt.Errorf("%d blobs are still on node %s: %w", plan.Blobs, id, errPaused)
+		if err := stall.explain(w, plan.Blobs, blobsLeft(plan, s)+"\n"+r.Obstacles); err != nil {
+			return err
 		}
 		progress(blobsLeft(plan, s))
 	}
+}
+
+// checkStuck returns an error if a drain cannot end without the operator. noticed says that the
+// leader's counts in s include the drain.
+func checkStuck(plan *fs.Removal, s *fs.Status, noticed bool) error {
+	if err := unmovable(plan); err != nil {
+		return err
+	}
+	var why error
+	switch r := &s.Relocation; {
+	case noticed && r.Stuck > 0:
+		why = errNoPlace
+	case noticed && r.Unmovable >= plan.Blobs:
+		why = errDamaged
+	case s.Repair.IsPaused(s.Time):
+		why = errPaused
+	default:
+		return nil
+	}
+	return fmt.Errorf("%d blobs are still on node %s: %w", plan.Blobs, plan.Node, why)
+}
+
+// A drain that makes no progress says why after stallAfter, and then at intervals of stallRepeat.
+const stallAfter, stallRepeat = 20 * time.Second, 5 * time.Minute
+
+// stall notices that a drain makes no progress.
+type stall struct {
+	left uint64 // blobs
+	next time.Time
+}
+
+// explain prints the reasons, which are lines, if the number of blobs has not changed for a while.
+func (s *stall) explain(w io.Writer, left uint64, reasons string) error {
+	if left != s.left {
+		*s = stall{left, time.Now().Add(stallAfter)}
+	}
+	if reasons == "" || time.Now().Before(s.next) {
+		return nil
+	}
+	s.next = time.Now().Add(stallRepeat)
+	return output.Printf(w, "\nthe drain waits: %s\n", strings.ReplaceAll(strings.TrimSpace(reasons), "\n", "; "))
 }
 
 // blobsLeft says how many blobs are still on a node that is drained, and which nodes may be the
@@ -158,6 +224,10 @@ func unmovable(plan *fs.Removal) error {
 		"If its disk is lost, their data is lost, too: \"dfs fsck\" names the files, "+
 		"and \"dfs node remove --force %[1]s\" removes the node", plan.Node, plan.Last)
 }
+
+var errDamaged = errors.New(`the data is damaged or missing, and no working node has an intact copy. ` +
+	`Start the nodes that are down, or delete the files that "dfs fsck" names, also from the trash and from snapshots. ` +
+	`The drain then continues by itself`)
 
 var errPaused = errors.New(`the repair is paused. The drain continues when the pause ends; ` +
 	`"dfs repair set --pause 0" ends it now`)
