@@ -64,7 +64,7 @@ func Check(ctx context.Context, cfg Config) (*Report, error) {
 	return c.finish(ctx)
 }
 
-// checker is one comparison. Its memory does not grow with the number of blobs.
+// checker is one comparison. Its memory does not grow with the number of intact blobs.
 type checker struct {
 	Config
 	giveUp   bool // ask the leader to replace missing and damaged copies, if there is an intact one
@@ -73,10 +73,12 @@ type checker struct {
 	unread   []fs.BlobID // blobs that cannot be read now; at most fs.LostBlobsMax
 	awaited  []fs.BlobID // blobs with too few copies; see await
 	awaiting time.Time   // when the last of them was found
+	// damagedStripes has the blobs with unhealed copies, by their stripe.
+	damagedStripes map[fs.BlobID][]fs.BlobID
 }
 
 func newChecker(cfg Config) *checker {
-	c := &checker{Config: cfg, report: &Report{}}
+	c := &checker{Config: cfg, report: &Report{}, damagedStripes: map[fs.BlobID][]fs.BlobID{}}
 	for _, n := range cfg.Nodes {
 		c.report.Nodes = append(c.report.Nodes, NodeReport{ID: n.ID})
 		if n.Storing {
@@ -91,7 +93,10 @@ func (c *checker) finish(ctx context.Context) (*Report, error) {
 	if err := c.awaitCopies(ctx); err != nil {
 		return nil, err
 	}
-	var err error
+	err := c.readDamagedStripes(ctx)
+	if err != nil {
+		return nil, err
+	}
 	c.report.Metadata, err = c.Metadata.CheckMetadata(ctx, c.unread, func(share float64) {
 		c.Progress("check the metadata", uint64(100*share), 100)
 	})
@@ -146,6 +151,7 @@ type copyState uint8
 const (
 	absent copyState = iota
 	damaged
+	unhealed // its node has found damaged bytes, and could not replace the copy
 	intact
 )
 
@@ -200,6 +206,8 @@ func (c *checker) takeInventory(ctx context.Context, n *Node, p *page) inventory
 			switch {
 			case found && (e.Length != p.blobs[next].Length || e.Sum != p.blobs[next].Sum):
 				inv.copies[next] = damaged
+			case found && e.Damaged:
+				inv.copies[next] = unhealed
 			case found:
 				inv.copies[next] = intact
 			}
@@ -310,6 +318,7 @@ func (c *checker) judge(ctx context.Context, p *page, now map[fs.BlobID]*fs.Blob
 // node may delete it at any moment. The same holds if the nodes can compute the blob.
 func (c *checker) judgeBlob(ctx context.Context, p *page, i int, now *fs.BlobOrigin) (replace []int) {
 	b, good, listed, silent := &p.blobs[i], 0, 0, 0
+	rotten := false
 	for _, id := range b.Replicas {
 		if !slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.ID == id }) {
 			silent++ // the node was removed, or has joined since the check began
@@ -336,6 +345,9 @@ func (c *checker) judgeBlob(ctx context.Context, p *page, i int, now *fs.BlobOri
 			continue
 		case !expected:
 			continue
+		case p.held[n].copies[i] == unhealed:
+			r.Damaged++
+			rotten = true
 		case p.held[n].copies[i] == damaged:
 			r.Damaged++
 		default:
@@ -345,38 +357,21 @@ func (c *checker) judgeBlob(ctx context.Context, p *page, i int, now *fs.BlobOri
 	}
 	// If the leader has listed another copy meanwhile, it has made that from an intact one.
 	moved := now != nil && slices.ContainsFunc(now.Replicas, func(id fs.NodeID) bool { return !slices.Contains(b.Replicas, id) })
+	if rotten && !b.Stripe.IsZero() {
+		c.damagedStripes[b.Stripe] = append(c.damagedStripes[b.Stripe], b.ID)
+	}
 	switch {
+	case rotten && !moved: // the other copies are in doubt, too, and each may have the only intact chunk
+		if b.LiveBytes == 0 || c.isWhole(ctx, b) {
+			return nil
+		}
 	case listed > 0 || moved:
 		return replace
 	case good > 0:
 		return nil
-	case !b.Stripe.IsZero() && (b.LiveBytes == 0 || c.isReadable(ctx, p, b)):
+	case !b.Stripe.IsZero() && (b.LiveBytes == 0 || c.isReadable(ctx, b, 0, 1)):
 		return replace
-	case silent > 0:
-		c.report.OnlyOnSilentNodes++
-	default:
-		c.report.Lost++
 	}
-	if len(c.unread) < fs.LostBlobsMax {
-		c.unread = append(c.unread, b.ID)
-	}
+	c.countUnreadable(b.ID, silent > 0)
 	return nil
-}
-
-// isReadable reports whether a node returns the first byte of a blob. No node has a copy, so it
-// must have computed that from other blobs.
-func (c *checker) isReadable(ctx context.Context, p *page, b *fs.BlobOrigin) bool {
-	for n := range p.held {
-		if p.held[n].copies == nil {
-			continue
-		}
-		r, err := c.Nodes[n].Blobs.Get(ctx, &b.BlobInfo, 0, 1)
-		if err == nil {
-			_, err = r.Verify(&b.BlobInfo, 0, 1)
-		}
-		if err == nil {
-			return true
-		}
-	}
-	return false
 }

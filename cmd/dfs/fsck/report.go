@@ -26,7 +26,7 @@ type NodeReport struct {
 	Error   string // why its blobs could not be checked; empty if they were
 	Copies  uint64 // that the node has and should have
 	Missing uint64
-	Damaged uint64 // with another length or checksum than the metadata says
+	Damaged uint64 // with another length or checksum than the metadata says, or with damaged bytes
 	// Unlisted counts copies that are not needed on the node any more. That is no problem: the node
 	// deletes them within some minutes.
 	Unlisted uint64

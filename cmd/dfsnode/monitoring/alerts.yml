@@ -82,11 +82,11 @@ groups:
           description: "Its disk or memory damages data: replace it before more data is damaged."
 
       - alert: DfsReplicaLost
-        expr: increase(dfs_replicas_corrupt_total[1h]) > 0
+        expr: dfs_replicas_damaged > 0 or increase(dfs_replicas_corrupt_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has damaged replicas that it could not repair"
-          description: "Start the nodes with the other replicas; the node's log names the blobs."
+          description: "Start the nodes with the other replicas; dfs fsck names the files."
 
       - alert: DfsDiskNearlyFull
         expr: dfs_disk_free_bytes / dfs_disk_total_bytes < 0.1

@@ -40,7 +40,7 @@ func (a nodeAdmin) Status(ctx context.Context) (*fs.Status, error) {
 		s.Relocation = keeper.Relocation()
 	}
 	s.Activity, s.Disks = a.n.metrics.RPC.Activity(), a.n.diskStatus(ctx)
-	s.Upkeep = fs.Upkeep{Repaired: k.Repaired, Healed: k.Healed, Lost: k.Lost, Unknown: k.Unknown,
+	s.Upkeep = fs.Upkeep{Repaired: k.Repaired, Healed: k.Healed, Lost: k.Damaged, Unknown: k.Unknown,
 		Missing: k.Missing, Whole: k.Whole, ScrubBegan: fs.TimeOf(k.ScrubBegan), ScrubDone: k.ScrubDone,
 		Collected: k.Collected, Dropped: k.Dropped, ScrubOverdue: k.ScrubOverdue}
 	s.Certificates = nil

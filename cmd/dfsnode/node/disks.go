@@ -40,7 +40,7 @@ func (n *Node) openDisks(ctx context.Context) (err error) {
 	}
 	cfg := disks.Config{Paths: n.cfg.Stores, HomePath: n.dir.Sub(datadir.Blobs),
 		Record: n.dir.Sub(datadir.Disks), Open: n.openDisk, Fence: n.fenced,
-		Lost: n.diskLost, Bad: n.keeper.suspect,
+		Lost: n.diskLost, Bad: n.keeper.suspect, IsDamaged: n.keeper.damage.Has,
 		Moved: n.keeper.tell((*replica.Keeper).Moved), Faults: n.deps.Faults, Logger: n.log}
 	if n.home != nil {
 		cfg.Home = homeStore{n.home}

@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/internal/balance"
 	"dfs/cmd/internal/config"
 	"dfs/fs"
+	"dfs/fs/broadcast"
 	"dfs/fs/retry"
 	"dfs/raftmeta"
 	"dfs/raftmeta/metarpc"
@@ -41,10 +42,12 @@ type keeperHost struct {
 	members atomic.Pointer[balance.Balancer] // has the list of nodes; nil before the node is a member
 	// suspects wait here for the keeper. A node serves reads before that runs.
 	suspects chan fs.BlobID
+	scrubs   chan struct{} // so does a request for a scrub
+	damage   replica.DamageList
 }
 
 func newKeeperHost(n *Node) *keeperHost {
-	return &keeperHost{n: n, suspects: make(chan fs.BlobID, suspectsMax)}
+	return &keeperHost{n: n, suspects: make(chan fs.BlobID, suspectsMax), scrubs: make(chan struct{}, 1)}
 }
 
 // run runs the keeper, which commits, repairs and deletes blobs, and compaction, until ctx ends.
@@ -85,8 +88,8 @@ func (kh *keeperHost) run(ctx context.Context) (err error) {
 		Node: n.dir.ID, Store: n.store, Set: set, Catalog: n.catalog, Meta: keeperMeta{n.meta, n},
 		ScrubFile: n.dir.Sub(datadir.Scrub), KeepUnlisted: aside, Term: term, Grace: n.cfg.GarbageGrace,
 		ReplaceAfter: n.cfg.ReplaceAfter, SweepEvery: n.cfg.SweepInterval, ScrubEvery: n.cfg.ScrubInterval,
-		Repack: compaction{n, set}.Repack,
-		Code:   kh.codeOf(config.Replicas), CodeAfter: n.cfg.CodeAfter, Faults: n.deps.Faults, Logger: n.log,
+		Repack: compaction{n, set}.Repack, Damage: &kh.damage,
+		Code: kh.codeOf(config.Replicas), CodeAfter: n.cfg.CodeAfter, Faults: n.deps.Faults, Logger: n.log,
 	})
 	if err != nil {
 		return err
@@ -139,6 +142,8 @@ func (kh *keeperHost) feed(ctx context.Context, keeper *replica.Keeper, b *balan
 			keeper.Decided(blob.Tx{ID: d.Tx, Epoch: d.Epoch}, d.Blobs)
 		case id := <-kh.suspects:
 			keeper.Suspect(id)
+		case <-kh.scrubs:
+			keeper.Scrub()
 		case <-tick.C:
 			served = kh.countHTTP(served)
 			settings, err := kh.updateNodes(ctx, b)
@@ -156,13 +161,17 @@ func (kh *keeperHost) feed(ctx context.Context, keeper *replica.Keeper, b *balan
 	}
 }
 
-// counts returns what the keeper has done. All counts are zero before the node is a member.
+// counts returns what the keeper has done. Before it runs, only the damage is known.
 func (kh *keeperHost) counts() replica.Counts {
 	if k := kh.running.Load(); k != nil {
 		return k.Counts()
 	}
-	return replica.Counts{}
+	damaged := uint64(kh.damage.Len())
+	return replica.Counts{Damaged: damaged, Missing: damaged}
 }
+
+// scrub has the keeper begin a scrub as soon as it runs.
+func (kh *keeperHost) scrub() { broadcast.Notify(kh.scrubs) }
 
 // suspect has a copy checked that a reader has found missing or damaged.
 func (kh *keeperHost) suspect(id fs.BlobID) {
@@ -255,7 +264,7 @@ func (kh *keeperHost) member(id fs.NodeID) (*blobrpc.Client, error) {
 // openPeer returns the blob store of a node. It reaches its own store without the network.
 func (n *Node) openPeer(peer fs.NodeInfo) (blob.Store, error) {
 	if peer.ID == n.dir.ID {
-		return n.store, nil
+		return ownStore{n.store, n.keeper}, nil
 	}
 	return n.dialPeer(peer)
 }

@@ -124,7 +124,7 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 	n.peers = &peers.Peers{Self: n.dir.ID, Zone: cfg.Zone, Log: n.log}
 	for _, step := range []func(context.Context) error{
 		n.openKeys, n.certs.obtain, n.certs.open, n.openTransport, n.http.open,
-		n.openSpace, n.openHome, n.openDisks, n.openMeta, n.bindKnown, n.openIncidents, n.openCatalog,
+		n.openSpace, n.keeper.openDamage, n.openHome, n.openDisks, n.openMeta, n.bindKnown, n.openIncidents, n.openCatalog,
 		n.openRing, n.member.openBootstrap, n.certs.followRevoked,
 		n.serve, n.files.enable, n.certs.keepRenewed, n.http.recordHistory,
 	} {

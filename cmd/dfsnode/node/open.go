@@ -18,7 +18,6 @@ import (
 	"dfs/blob/badgerstore"
 	"dfs/blob/blobrpc"
 	"dfs/blob/catalog"
-	"dfs/blob/replica"
 	"dfs/cluster"
 	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/cmd/dfsnode/node/internal/incidents"
@@ -134,12 +133,13 @@ func (n *Node) serve(context.Context) error {
 		Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta, SetRepair: n.meta.SetRepair,
 		VoidVotes: n.meta.VoidVotes,
 		Admin:     n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
-		Scrub: n.keeper.tell((*replica.Keeper).Scrub), ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
+		Scrub: n.keeper.scrub, ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
 		Mirrors: nodeAuditor{keeperMeta{n.meta, n}},
 	})
 	metarpc.RegisterDiskUsage(n.grpc, nodeAuditor{keeperMeta{n.meta, n}})
 	blobs := blobrpc.NewServer(n.store, blobrpc.ServerConfig{Node: n.dir.ID, MayStage: n.certs.authorizeStage,
-		MayGet: n.certs.authorizeGet, Bad: n.keeper.suspect, Compute: n.keeper.compute, Served: n.keeper.served})
+		MayGet: n.certs.authorizeGet, Bad: n.keeper.suspect, Compute: n.keeper.compute, Served: n.keeper.served,
+		IsDamaged: n.keeper.damage.Has})
 	blobs.Register(n.grpc)
 	blobs.RegisterWork(n.grpc, n.keeper)
 	blobs.RegisterChain(n.grpc, blobrpc.ChainConfig{Member: n.keeper.member, Staged: n.metrics.RPC.Written,

@@ -123,13 +123,12 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, add func(name, cause, remedy stri
 	}
 	if u.Lost > 0 {
 		add("replica-lost",
-			fmt.Sprintf("node %s has missing or damaged replicas that it could not repair, %d times", n.ID, u.Lost),
-			"start the nodes with the other replicas; the node's log names the blobs, "+
-				"and dfs explain shows which nodes a file needs")
+			fmt.Sprintf("node %s has %s that it could not repair", n.ID, english.Plural(int(u.Lost), "missing or damaged replica", "")),
+			`start the nodes that are down; "dfs fsck" names the files that cannot be read: restore or delete them`)
 	}
-	if u.Missing > 0 {
+	if u.Missing > u.Lost {
 		add("replicas-missing", fmt.Sprintf("node %s lacks %s that it should have: until it has them, "+
-			"files have fewer copies than the status shows", n.ID, english.Plural(int(u.Missing), "replica", "")),
+			"files have fewer copies than the status shows", n.ID, english.Plural(int(u.Missing-u.Lost), "replica", "")),
 			"nothing if this passes: the node copies them from other nodes; do not stop or remove these meanwhile")
 	}
 	if u.Healed > 0 {

@@ -129,7 +129,7 @@ func TestDoctor_FindsEachProblemAndNothingElse(t *testing.T) {
 		"lost replicas": {func(x *examination) {
 			x.Nodes[0].Status.Upkeep.Lost = 2
 			x.Nodes = x.Nodes[:1]
-		}, []string{"replica-lost"}, "2 times"},
+		}, []string{"replica-lost"}, "2 missing or damaged replicas"},
 		"mended replicas": {func(x *examination) {
 			x.Nodes[0].Status.Upkeep.Healed = 2
 			x.Nodes = x.Nodes[:1]

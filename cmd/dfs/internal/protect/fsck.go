@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -35,7 +36,7 @@ within some minutes.
 The command changes nothing. With --repair it asks the cluster to replace missing and damaged
 copies, waits for that, and checks again. It never deletes anything itself. The nodes also repair
 their data without this command, but may need some minutes to notice the damage. They read all of
-their data regularly to find damaged bytes; this command does not.
+their data regularly to find damaged bytes; this command reports what they have found.
 
 The exit code is 0 if there are no problems, or none are left after the repair. It is 1 if there are
 problems, and 2 if the command was used wrongly.`
@@ -167,8 +168,9 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 				n.ID, output.Count(n.Unlisted))
 		}
 		if n.Missing+n.Damaged > 0 {
-			line("node %s: %s copies are missing and %s are damaged; \"dfs fsck --repair\" replaces them at once, "+
-				"the node itself within some minutes", n.ID, output.Count(n.Missing), output.Count(n.Damaged))
+			line("node %s: %s copies are missing and %s are damaged; if there are intact ones, "+
+				"\"dfs fsck --repair\" replaces them at once, the node itself within some minutes",
+				n.ID, output.Count(n.Missing), output.Count(n.Damaged))
 		}
 	}
 	if r.TooFewCopies > 0 {
@@ -205,6 +207,9 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 		for _, name := range r.Metadata.Snapshots {
 			line("    %q", name)
 		}
+	}
+	if len(r.Metadata.Files) > 1 && slices.ContainsFunc(r.Nodes, func(n fsck.NodeReport) bool { return n.Damaged > 0 }) {
+		line("Files share blobs, so some of these may still be readable. Try to copy each file before you delete it.")
 	}
 	if r.Lost+r.OnlyOnSilentNodes > fs.LostBlobsMax ||
 		max(len(r.Metadata.Files), len(r.Metadata.SnapshotFiles)) == fs.LostFilesMax {

@@ -71,6 +71,9 @@ func writeScrubs(w io.Writer, nodes []diagnosis.NodeAnswer) error {
 			line = fmt.Sprintf("%3.0f%% checked since %s; "+
 				"%d damaged or missing copies were replaced since the node was started, %d could not be",
 				100*u.ScrubDone, u.ScrubBegan.Std().Local().Format(time.DateTime), u.Healed, u.Missing)
+			if u.Lost > 0 {
+				line += `; "dfs fsck" names the files`
+			}
 		}
 		if err := output.Printf(w, "%s  %s\n", n.ID, line); err != nil {
 			return err

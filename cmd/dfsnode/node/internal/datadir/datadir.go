@@ -32,6 +32,7 @@ const (
 const (
 	Blobs     = "blobs"     // directory of the blob store
 	Meta      = "meta"      // directory of the metadata
+	Damaged   = "DAMAGED"   // file that lists the copies that could not be healed
 	Disks     = "DISKS"     // file that lists the disks of --store
 	Incidents = "INCIDENTS" // file of package incidents
 	Scrub     = "scrub"     // file with the position of the check of all blobs

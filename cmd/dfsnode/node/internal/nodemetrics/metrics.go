@@ -108,6 +108,8 @@ func nodeValues(s *State, gauge, counter emitter) {
 		"This node's replicas that were missing or damaged and have been repaired.")
 	counter("dfs_replicas_corrupt_total", float64(s.Keeper.Lost),
 		"Failed attempts to repair missing or damaged replicas of this node.")
+	gauge("dfs_replicas_damaged", float64(s.Keeper.Damaged),
+		"This node's replicas that are missing or damaged now, and could not be repaired.")
 	gauge("dfs_replicas_unknown", float64(s.Keeper.Unknown),
 		"This node's live replicas that the metadata did not list at the last inspection.")
 	gauge("dfs_relocation_running", flag(s.Status.Relocation.Running),
