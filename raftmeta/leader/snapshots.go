@@ -26,12 +26,36 @@ func (l *Leader) FlushMounts(ctx context.Context) error {
 	return l.log.ProveLeader(ctx, called) // a newer leader may have granted other leases
 }
 
+// writersPauseMax bounds how long one slow mount can keep the writers of all others waiting for a snapshot.
+const writersPauseMax = time.Second
+
+// pauseWriters is FlushMounts for a snapshot. Until resume is called, mounts buffer no changes, so the
+// committed state is one moment of all programs. The first flush leaves little to do during the pause.
+func (l *Leader) pauseWriters(ctx context.Context) (resume func(), err error) {
+	if err := l.FlushMounts(ctx); err != nil {
+		return nil, err
+	}
+	limited, cancel := context.WithTimeout(ctx, writersPauseMax)
+	defer cancel()
+	resume, err = l.sessions.leases.Pause(limited)
+	if err != nil && (limited.Err() == nil || ctx.Err() != nil) {
+		resume()
+		return nil, err
+	}
+	if err != nil {
+		l.logger.Warn("a mount is slow to flush, so a snapshot may have only a part of what was written there " +
+			"after the command began")
+	}
+	return resume, nil
+}
+
 // CreateSnapshot implements fs.Snapshots.
 func (l *Leader) CreateSnapshot(ctx context.Context, name string, now fs.Time) error {
-	err := l.FlushMounts(ctx)
+	resume, err := l.pauseWriters(ctx)
 	if err == nil {
 		err = l.makeSnapshot(ctx, &command.MakeSnapshot{Name: name, Time: now, Origin: fs.OriginManual,
 			By: fs.CallerOf(ctx).Owner.Name})
+		resume()
 	}
 	if errors.Is(err, fs.ErrExist) {
 		list, _, readErr := l.Snapshots(ctx)

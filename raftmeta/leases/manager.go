@@ -35,6 +35,7 @@ type Manager struct {
 	silent   map[fs.SessionID]bool // see SetSilent; no false values
 	names    map[fs.Name]*nameLock
 	fresh    fresh
+	pauses   int           // calls of Pause that have not ended
 	outage   time.Duration // of the last NoteOutage, by clock
 }
 

@@ -156,7 +156,7 @@ func (m *Manager) within(ctx context.Context, moment time.Duration, list []pendi
 // already.
 func (m *Manager) reading(s fs.SessionID, want fs.LeaseMode, ino fs.Ino) *lease.Request {
 	r := &lease.Request{Session: s, Ino: ino}
-	if s != 0 && want > fs.LeaseNone && m.sessions[s].mayGet(want) &&
+	if s != 0 && want > fs.LeaseNone && m.mayGet(m.sessions[s], want) &&
 		(m.table.Count(s) < fs.LeasesMax || m.table.Holds(s, ino) >= want) {
 		r.Kind, r.Mode = lease.Hold, want
 	}
@@ -164,9 +164,9 @@ func (m *Manager) reading(s fs.SessionID, want fs.LeaseMode, ino fs.Ino) *lease.
 }
 
 // mayGet is false without a stream to which a recall could be sent, and for exclusive leases during
-// a Drain.
-func (s *session) mayGet(mode fs.LeaseMode) bool {
-	return s.push != nil && (mode < fs.LeaseExclusive || s.drains == 0)
+// a Drain or a Pause.
+func (m *Manager) mayGet(s *session, mode fs.LeaseMode) bool {
+	return s.push != nil && (mode < fs.LeaseExclusive || s.drains+m.pauses == 0)
 }
 
 func grants(list []pending) (leases []fs.Lease) {

@@ -16,8 +16,8 @@ import (
 const settleSize = 4096
 
 // Settle makes all sessions commit what they have changed before the call, by recalling their exclusive
-// leases. The error is that of ctx or Close. It leaves out sessions that are silent (SetSilent): to end
-// them would not commit their changes either.
+// leases. It leaves out sessions that are silent (SetSilent): to end them would not commit their changes
+// either. It returns fs.ErrUnavailable while a new leader does not know the leases of another session.
 //
 // A session tells of new inodes only when it commits them. That happens when the leases on their
 // directories are recalled. Then it has leases on the new inodes, too, and what it has changed there may
@@ -35,15 +35,25 @@ func (m *Manager) Settle(ctx context.Context) error {
 	return all.Wait()
 }
 
+// Pause is Drain for all sessions. From its success until the call of end, the committed state has each
+// change that a mount has acknowledged. The caller must call end, also after an error.
+func (m *Manager) Pause(ctx context.Context) (end func(), err error) {
+	_ = m.do(func() error { // an error: the term has ended, and Settle says so
+		m.pauses++
+		for s := range m.sessions {
+			m.table.Withhold(s)
+		}
+		return nil
+	})
+	return func() { _ = m.do(func() error { m.pauses--; return nil }) }, m.Settle(ctx)
+}
+
 // Drain is Settle for one session. That gets no exclusive lease until end is called, so its mount
 // acknowledges nothing that the leader has not decided. The caller must call end, also after an
 // error.
 func (m *Manager) Drain(ctx context.Context, s fs.SessionID) (end func(), err error) {
 	end = func() {}
 	err = m.do(func() error {
-		if m.table.Owes(s) && !m.silent[s] {
-			return fmt.Errorf("session %d has yet to reclaim its leases: %w", s, fs.ErrUnavailable)
-		}
 		if one := m.sessions[s]; one != nil {
 			one.drains++
 			end = func() { _ = m.do(func() error { one.drains--; return nil }) } // an error: the term has ended
@@ -63,7 +73,14 @@ func (m *Manager) settleSession(ctx context.Context, s fs.SessionID) error {
 	recalled := map[fs.Ino]bool{}
 	for range fs.JournalMax + 2 {
 		var held []fs.Ino
-		if err := m.do(func() error { held = m.table.Exclusive(s); return nil }); err != nil {
+		err := m.do(func() error {
+			if m.table.Owes(s) && !m.silent[s] {
+				return fmt.Errorf("session %d has yet to reclaim its leases: %w", s, fs.ErrUnavailable)
+			}
+			held = m.table.Exclusive(s)
+			return nil
+		})
+		if err != nil {
 			return err
 		}
 		if held = slices.DeleteFunc(held, func(ino fs.Ino) bool { return recalled[ino] }); len(held) == 0 {

@@ -1,9 +1,11 @@
 package leases
 
 import (
+	"errors"
 	"testing"
 
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 func TestSettle_WaitsForAllSessionsAtOnceAndForEachLeaseOnce(t *testing.T) {
@@ -25,5 +27,40 @@ func TestSettle_WaitsForAllSessionsAtOnceAndForEachLeaseOnce(t *testing.T) {
 		if settle.waits() || settle.err != nil {
 			t.Errorf("Settle has not ended well: %v", settle.err)
 		}
+	})
+}
+
+// Otherwise a snapshot right after an election would lack what the mounts have buffered.
+func TestSettle_FailsUntilEachSessionHasReclaimedItsLeases(t *testing.T) {
+	at(t, []fs.SessionID{9}, func(t *testing.T, o *office) {
+		if err := o.Settle(t.Context()); !errors.Is(err, fs.ErrUnavailable) {
+			t.Errorf("before the session has attached: %v", err)
+		}
+		o.attach(9)
+		must.Succeed(t, o.Settle(t.Context()))
+	})
+}
+
+func TestPause_GrantsNoExclusiveLeaseUntilItsEnd(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		held := o.hold(1, fs.LeaseExclusive, 5)
+		var end func()
+		pause := o.later(func(l *later) { end, l.err = o.Pause(t.Context()) })
+		if !pause.waits() {
+			t.Fatal("Pause does not wait for the flush")
+		}
+		o.giveBack(1, held, fs.LeaseNone)
+		if pause.waits() || pause.err != nil {
+			t.Fatalf("Pause has not ended well: %v", pause.err)
+		}
+		o.Open(9)
+		o.attach(9)
+		for _, s := range []fs.SessionID{1, 9} {
+			if o.read(t.Context(), s, fs.LeaseExclusive, 5).waits() || o.table.Holds(s, 5) == fs.LeaseExclusive {
+				t.Errorf("session %d waits, or has got the lease", s)
+			}
+		}
+		end()
+		o.hold(1, fs.LeaseExclusive, 5)
 	})
 }

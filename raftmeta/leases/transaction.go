@@ -119,8 +119,8 @@ func (w *Transaction) lock(ctx context.Context, names []fs.Name) error {
 func (w *Transaction) grantCreated(inos []fs.Ino, used bool) {
 	_ = w.manager.do(func() error {
 		for _, ino := range inos {
-			if one := w.manager.sessions[w.session]; one == nil || one.push == nil || one.drains > 0 && !used ||
-				w.manager.table.Count(w.session) >= fs.LeasesMax {
+			if one := w.manager.sessions[w.session]; one == nil || one.push == nil ||
+				!used && !w.manager.mayGet(one, fs.LeaseExclusive) || w.manager.table.Count(w.session) >= fs.LeasesMax {
 				break
 			}
 			held := w.manager.table.Holds(w.session, ino)
