@@ -16,7 +16,7 @@ const (
 	Commit                // make a staged copy live
 	Drop                  // delete the copy if nobody has staged it again since
 	Surplus               // Drop, if another node has the blob
-	Unknown               // the copy is live but not listed, and the metadata may be old: leave it, and count it
+	Unknown               // the copy is not listed, but the metadata may be old or the blob lacks copies: leave and count it
 )
 
 // moment is what the metadata says at one moment.
@@ -30,13 +30,15 @@ type moment struct {
 
 // actionFor implements the table in blob/replica/DESIGN.md, section "Settle", for one copy on a node.
 func actionFor(node fs.NodeID, m *moment, e *blob.Entry) (Action, error) {
-	info, known, err := m.Blob(e.ID)
-	listed := known && slices.Contains(info.Replicas, node)
+	r, known, err := m.BlobRecord(e.ID)
+	listed := known && slices.Contains(r.Replicas, node)
 	switch {
 	case err != nil:
 		return Keep, err
 	case !e.Staged && listed:
 		return Keep, nil
+	case !listed && r.UnderReplicated:
+		return Unknown, nil
 	case !e.Staged && m.complete && known:
 		return Surplus, nil
 	case !e.Staged && m.complete:
@@ -48,34 +50,45 @@ func actionFor(node fs.NodeID, m *moment, e *blob.Entry) (Action, error) {
 	case listed:
 		return Commit, nil
 	case known:
-		return actionForSurplus(m, e), nil
+		return actionForSurplus(node, m, e)
 	}
-	return actionForUnregistered(m, e)
+	return actionForUnregistered(node, m, e)
 }
 
 // actionForSurplus handles a staged copy of a blob that the metadata lists, but not on this node.
-func actionForSurplus(m *moment, e *blob.Entry) Action {
-	switch term := labelTerm(e.Tx); {
-	case !IsReserved(e.Tx.ID.Session):
-		return Drop
-	case e.Tx.ID.Session == fs.ParitySession: // the stripe was made, and the replica has been moved since
-		return Drop
-	case e.Tx.ID.Session == blob.HealSession && labelIndex(e.Tx) <= m.at.Index:
-		return Drop
-	case e.Tx.ID.Session == blob.RepairSession && term != 0 && term < shortTerm(m.at.Term) && m.complete:
-		return Drop
+func actionForSurplus(node fs.NodeID, m *moment, e *blob.Entry) (Action, error) {
+	over := true // the transaction was decided, or the stripe was made
+	switch e.Tx.ID.Session {
+	case blob.HealSession:
+		over = labelIndex(e.Tx) <= m.at.Index
+	case blob.RepairSession:
+		var err error
+		if over, err = isAbandoned(node, m, e.Tx); err != nil {
+			return Keep, err
+		}
 	}
-	return Keep
+	if over {
+		return Drop, nil
+	}
+	return Keep, nil
+}
+
+// isAbandoned reports whether the log can no longer list a copy that a leader has had staged: the
+// leader's term is over, or the node's vote is void.
+func isAbandoned(node fs.NodeID, m *moment, label blob.Tx) (bool, error) {
+	voidedAt, err := m.VoidedAt(node)
+	term := labelTerm(label)
+	return m.complete && term != 0 && (term < shortTerm(m.at.Term) || uint64(label.Epoch) < voidedAt), err
 }
 
 // actionForUnregistered handles a staged copy of a blob that is not in the metadata: not yet, or
 // not any more.
-func actionForUnregistered(m *moment, e *blob.Entry) (Action, error) {
+func actionForUnregistered(node fs.NodeID, m *moment, e *blob.Entry) (Action, error) {
 	var over bool
 	var err error
 	switch session := e.Tx.ID.Session; {
-	case session == fs.ParitySession: // its stripe is proposed in the label's term or never
-		over = labelTerm(e.Tx) < shortTerm(m.at.Term) && m.complete
+	case session == fs.ParitySession:
+		over, err = isAbandoned(node, m, e.Tx)
 	case IsReserved(session):
 		over = labelIndex(e.Tx) <= m.at.Index
 	case session == e.ID.Session:

@@ -168,7 +168,7 @@ func TestEncode_LeavesOutWhatItShould(t *testing.T) {
 	for name, change := range map[string]func(w *world, k *Keeper){
 		"coding is off":       func(w *world, k *Keeper) { k.env.Code = nil },
 		"no blob wants it":    func(w *world, k *Keeper) { w.code = stripe.Code{} },
-		"short blobs":         func(w *world, k *Keeper) { k.encoder.MinLength = blobLength + 1 },
+		"short blobs":         func(w *world, k *Keeper) { k.env.CodeBytesMin = blobLength + 1 },
 		"a node is down":      func(w *world, k *Keeper) { w.nodes["f"].down = true },
 		"a node is drained":   func(w *world, k *Keeper) { w.nodes["f"].drains = true },
 		"a node is full":      func(w *world, k *Keeper) { w.nodes["f"].load.ReadOnly = true },

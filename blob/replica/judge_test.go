@@ -33,11 +33,12 @@ func (w *world) judge(at catalog.Position, committed uint64, e blob.Entry) catal
 
 // TestJudge_IsTheTableInDESIGN checks each row of the table.
 func TestJudge_IsTheTableInDESIGN(t *testing.T) {
-	w := newWorld(t, "x", "y", "z")
+	w := newWorld(t, "x", "y", "z", "v")
 	defer w.close()
 	m, gone := w.newWriter(), w.newWriter()
-	here, elsewhere := m.prepare(0, []fs.NodeID{"x", "y"}), m.prepare(1, []fs.NodeID{"y", "z"})
-	for _, p := range []*write{here, elsewhere} {
+	here, elsewhere := m.prepare(0, []fs.NodeID{"x", "y"}), m.prepare(1, []fs.NodeID{"y", "z", "v"})
+	short := m.prepare(2, []fs.NodeID{"y", "z"})
+	for _, p := range []*write{here, elsewhere, short} {
 		if a := p.decide(); a.Tx.Err != fs.CodeOK {
 			t.Fatalf("%+v", a)
 		}
@@ -72,6 +73,8 @@ func TestJudge_IsTheTableInDESIGN(t *testing.T) {
 		{"listed elsewhere, repair of an older term", elsewhere.id, new(label(blob.RepairSession, 6, at.Index)), catalog.Drop},
 		{"listed elsewhere, repair of this term", elsewhere.id, new(label(blob.RepairSession, 7, 1)), catalog.Keep},
 		{"listed elsewhere, repair of an unknown term", elsewhere.id, new(label(blob.RepairSession, 0, 1)), catalog.Keep},
+		{"too few elsewhere, owner", short.id, new(owner(short)), catalog.Unknown},
+		{"too few elsewhere, live", short.id, nil, catalog.Unknown},
 		{"unregistered, undecided", open.id, new(owner(open)), catalog.Keep},
 		{"unregistered, aborted", aborted.id, new(owner(aborted)), catalog.Drop},
 		{"unregistered, session over", orphan.id, new(owner(orphan)), catalog.Drop},
@@ -102,9 +105,9 @@ func TestJudge_IsTheTableInDESIGN(t *testing.T) {
 // A recovery of the cluster raises the term far beyond what a label can hold. If a repair were taken for one
 // of an older term, its copy would be dropped, and then be listed in the metadata.
 func TestJudge_KnowsTheTermOfRepairsAfterARecovery(t *testing.T) {
-	w := newWorld(t, "x", "y", "z")
+	w := newWorld(t, "x", "y", "z", "v")
 	defer w.close()
-	p := w.newWriter().prepare(0, []fs.NodeID{"y", "z"})
+	p := w.newWriter().prepare(0, []fs.NodeID{"y", "z", "v"})
 	if a := p.decide(); a.Tx.Err != fs.CodeOK {
 		t.Fatalf("%+v", a)
 	}
@@ -118,5 +121,24 @@ func TestJudge_KnowsTheTermOfRepairsAfterARecovery(t *testing.T) {
 		if got := w.judge(catalog.Position{Index: uint64(w.end()), Term: term}, 1, e); got != c.want {
 			t.Errorf("a repair of term %d in term %d: %v, want %v", c.proposed, uint64(term), got, c.want)
 		}
+	}
+}
+
+func TestJudge_GivesUpTheCopyOfARepairWhenItsVoteIsVoid(t *testing.T) {
+	w := newWorld(t, "x", "y", "z", "v")
+	defer w.close()
+	w.decide(&command.RaiseLevel{Level: state.NewestLevel})
+	p := written(w, w.newWriter(), 1, "y", "z", "v")[0]
+	var l catalog.Labels
+	e := blob.Entry{ID: p.id, Staged: true, Tx: l.Next(blob.RepairSession, catalog.Position{Index: uint64(w.end())}, 1)}
+	add := &command.SetReplicas{Blob: p.id, Add: []fs.NodeID{"x"}, CheckedAfter: uint64(w.end())}
+	for _, want := range []catalog.Action{catalog.Keep, catalog.Drop} {
+		if got := w.judge(catalog.Position{Index: uint64(w.end()), Term: 1}, 1, e); got != want {
+			t.Errorf("%v, want %v", got, want)
+		}
+		w.decide(&command.VoidVotes{Node: "x"})
+	}
+	if got := w.decide(add).Err; got != fs.CodeConflict {
+		t.Errorf("the repair's command gives %v, want a conflict", got)
 	}
 }

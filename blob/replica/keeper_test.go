@@ -300,7 +300,7 @@ func TestInspect_OnAFullLeaderGivesUpTheReplica(t *testing.T) {
 }
 
 func TestInspect_DeletesUnlistedLiveBlobsOnlyWhenItHasCaughtUp(t *testing.T) {
-	w := newWorld(t, "a", "b", "c")
+	w := newWorld(t, "a", "b", "c", "d")
 	defer w.close()
 	n := w.nodes["c"]
 	gone := written(w, w.newWriter(), 2, w.ids...)

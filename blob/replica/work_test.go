@@ -24,6 +24,11 @@ func (s noData) Get(context.Context, *fs.BlobInfo, uint32, uint32) (*blob.Range,
 	return nil, errLost
 }
 
+// Verify sends no bytes, as in package blobrpc.
+func (s noData) Verify(ctx context.Context, info *fs.BlobInfo) (blob.Backoff, error) {
+	return blob.Verify(ctx, s.remote, info)
+}
+
 func (s noData) Stage(context.Context, blob.Tx, *blob.Blob) ([]fs.NodeID, error) {
 	s.t.Errorf("the leader writes to node %s", s.n.id)
 	return nil, errLost
@@ -50,6 +55,7 @@ func TestLeaderThatStoresNothing_MovesNoFileData(t *testing.T) {
 	}
 
 	stored := &state.BlobRecord{BlobInfo: w.table()[0].BlobInfo, Stripe: w.table()[0].Stripe}
+	stored.Policy.Replicas = 3 // the task lacks that; the node derives it from the code
 	parts := []state.MappedExtent{{Ino: 7, Extent: fs.Extent{Off: 1, Len: 2, Blob: p.id, BlobOff: 3}, Stored: stored},
 		{Ino: 8, Extent: fs.Extent{Len: 1, Data: []byte{9}}}}
 	holder.keeper.env.Repack = func(_ context.Context, got []state.MappedExtent) (uint64, error) {

@@ -119,7 +119,7 @@ func (n *node) restart() {
 	n.keeper.settler.Delay = 0
 	n.keeper.env.Grace, n.keeper.env.ReplaceAfter = 0, 0
 	n.keeper.env.Code = func(*state.BlobRecord) stripe.Code { return n.w.code }
-	n.keeper.env.CodeAfter, n.keeper.env.LeadEvery, n.keeper.encoder.MinLength = 0, 0, 1
+	n.keeper.env.CodeAfter, n.keeper.env.LeadEvery, n.keeper.env.CodeBytesMin = 0, 0, 1
 }
 
 func (w *world) close() {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"sync"
 
 	"dfs/blob"
@@ -46,16 +45,17 @@ func (f *FS) repack(ctx context.Context, list []state.MappedExtent) (used uint64
 		return 0, err
 	}
 	b := blob.New(s.NextBlob(), data)
+	b.Copies = mostReplicas(list, s.Replicas)
 	id := s.Begin()
 	nodes, err := f.writer.Stage(ctx, s, id, b, 1)
 	if err != nil {
 		s.End(id)
 		return 0, err
 	}
-	if want := min(mostReplicas(list), s.Replicas); len(nodes) < want {
+	if len(nodes) < b.Copies {
 		s.End(id)
 		return 0, fmt.Errorf("only %d nodes have stored the copy of data that %d nodes have; is a storage node down or full? %w",
-			len(nodes), want, fs.ErrUnavailable)
+			len(nodes), b.Copies, fs.ErrUnavailable)
 	}
 	o := f.client.CommitOrAbort(ctx, s, s.Tx(id, remaps(list, b.ID), []fs.BlobInfo{b.Info(nodes)}))
 	if o.Err != nil {
@@ -68,13 +68,13 @@ func (f *FS) repack(ctx context.Context, list []state.MappedExtent) (used uint64
 }
 
 // mostReplicas returns how many replicas the best replicated blob of the list has. A blob in a
-// stripe has one, but is as safe as if it had all.
-func mostReplicas(list []state.MappedExtent) (most int) {
+// stripe has one, but is as safe as if it had those of its policy, or the usual number.
+func mostReplicas(list []state.MappedExtent, usual int) (most int) {
 	for _, e := range list {
 		if !e.Inline() {
 			most = max(most, len(e.Stored.Replicas))
 			if e.Stored.InStripe() {
-				most = math.MaxInt
+				most = max(most, usual, e.Stored.Policy.Replicas)
 			}
 		}
 	}

@@ -181,13 +181,16 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		wire.Slice(c, &m.Blobs, WireBlobID)
 	case *SetReplicas:
 		wireSetReplicas(c, m)
+		wireCheckedAfter(c, &m.CheckedAfter)
 	case *MakeStripe:
 		wire.Slice(c, &m.Data, wireSetReplicas)
 		wire.Slice(c, &m.Sums, (*wire.Coder).Blob)
 		wire.Slice(c, &m.Parity, WireBlobInfo)
+		wireCheckedAfter(c, &m.CheckedAfter)
 	case *DissolveStripe:
 		WireBlobID(c, &m.Stripe)
 		c.Bool(&m.End)
+		wireCheckedAfter(c, &m.CheckedAfter)
 	case *PutNode:
 		wireNode(c, &m.Node)
 		c.Bool(&m.Storing)
@@ -295,6 +298,16 @@ func wireSetReplicas(c *wire.Coder, m *SetReplicas) {
 	WireBlobID(c, &m.Blob)
 	wire.Slice(c, &m.Add, WireNodeID)
 	wire.Slice(c, &m.Remove, WireNodeID)
+}
+
+// wireCheckedAfter handles a last field that older versions lack. It is left out if it is 0.
+func wireCheckedAfter(c *wire.Coder, index *uint64) {
+	if *index != 0 || c.Decoding() && c.Left() > 0 {
+		c.Uint64(index)
+		if *index == 0 {
+			c.Fail(wire.ErrMalformed)
+		}
+	}
 }
 
 func wireNode(c *wire.Coder, n *fs.NodeInfo) {

@@ -80,6 +80,9 @@ func filled(t *testing.T, v reflect.Value, path string) {
 		"*command.PutNode.Node.Draining":       true,
 		"*command.OpenSession.Mount.Courteous": true,
 		// TestCommand_OptionalFieldsOnlyExtendTheEncoding has these five.
+		"*command.SetReplicas.CheckedAfter":       true,
+		"*command.MakeStripe.CheckedAfter":        true,
+		"*command.DissolveStripe.CheckedAfter":    true,
 		"*command.Tx.Tx.StagedAfter":              true,
 		"*command.Tx.Acknowledged":                true,
 		"*command.OpenSession.Owner.Scope.Squash": true, "*command.SetQuota.Of.Group": true, "*command.SetQuota.Of.GID": true,
@@ -100,6 +103,9 @@ func TestCommand_OptionalFieldsOnlyExtendTheEncoding(t *testing.T) {
 	for _, c := range []struct{ plain, extended Command }{
 		{&SetQuota{Remove: true}, &SetQuota{Remove: true, Of: fs.QuotaOf{Group: true}}},
 		{&Tx{}, &Tx{Acknowledged: true}},
+		{&SetReplicas{}, &SetReplicas{CheckedAfter: 7}},
+		{&MakeStripe{}, &MakeStripe{CheckedAfter: 7}},
+		{&DissolveStripe{}, &DissolveStripe{CheckedAfter: 7}},
 		{&Tx{}, &Tx{Tx: fs.Tx{StagedAfter: 7}}},
 		{&Tx{Acknowledged: true}, &Tx{Tx: fs.Tx{StagedAfter: 7}, Acknowledged: true}},
 		{&SetQuota{}, &SetQuota{Of: fs.QuotaOf{Group: true, GID: 700}}},

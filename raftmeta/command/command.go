@@ -109,6 +109,10 @@ type SetReplicas struct {
 	Blob   fs.BlobID
 	Add    []fs.NodeID
 	Remove []fs.NodeID
+	// CheckedAfter is the index of a log entry that was committed before the new copies were staged, and
+	// before those that stay were verified; see fs.Tx.StagedAfter. It is 0 below feature level 15, and
+	// within a MakeStripe.
+	CheckedAfter uint64
 }
 
 // MakeStripe codes blobs: it registers parity blobs, which are staged already, and leaves one
@@ -117,6 +121,8 @@ type MakeStripe struct {
 	Data   []SetReplicas // for each data blob; exactly one replica must be left
 	Sums   [][]byte      // the checksums of the chunks of each data blob; the state does not interpret them
 	Parity []fs.BlobInfo // each with one replica; the id of the first one is that of the stripe
+
+	CheckedAfter uint64 // see SetReplicas
 }
 
 // DissolveStripe makes the live blobs of a stripe want all their replicas again. With End it ends
@@ -124,6 +130,8 @@ type MakeStripe struct {
 type DissolveStripe struct {
 	Stripe fs.BlobID
 	End    bool
+
+	CheckedAfter uint64 // see SetReplicas
 }
 
 // PutNode adds a node, or updates its address and zone. A removed node cannot be added again.

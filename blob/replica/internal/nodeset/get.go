@@ -105,7 +105,9 @@ func (p *Pool) Read(ctx context.Context, node fs.NodeInfo, info *fs.BlobInfo, of
 	}
 	damaged := errors.Is(err, fs.ErrCorrupt)
 	if damaged || errors.Is(err, fs.ErrNotExist) && slices.Contains(info.Replicas, node.ID) {
-		p.Logger.Warn("a replica is missing or damaged", "node", node.ID, "blob", info.ID.String(), "err", err)
+		if !blob.IsBackground(ctx) { // the keepers log within a limit; a lost disk has millions
+			p.Logger.Warn("a replica is missing or damaged", "node", node.ID, "blob", info.ID.String(), "err", err)
+		}
 		p.Bad(node.ID, info.ID, err)
 	}
 	return nil, err

@@ -30,7 +30,7 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 	}
 	queue, reserve := p.splitByHealth(p.Members(), p.WriteOrder, func(n *fs.NodeInfo) bool { return !n.Load.ReadOnly })
 	call := hedgedCall[fs.NodeID]{
-		want: p.Replicas, min: min(max(p.MinReplicas(), 1), p.Replicas),
+		want: max(p.Replicas, b.Copies), min: min(max(p.MinReplicas(), 1), p.Replicas),
 		hedgeDelay:   max(stageHedgeDelay(p.stages.of(len(b.Data)).p95(stageHedgeDelayMax/3)), p.HedgeDelayMin),
 		lastDelay:    stageLastDelay,
 		stallTimeout: p.StageTimeout,
@@ -38,7 +38,7 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 		try:   func(ctx context.Context, n fs.NodeInfo) (fs.NodeID, error) { return p.vote(ctx, n, tx, b) },
 		fatal: isRequestError, isLocal: p.IsLocal,
 	}
-	if p.isWorthAChain(b, queue) {
+	if call.want == p.Replicas && p.isWorthAChain(b, queue) {
 		slot, err := p.awaitSlot(ctx, len(b.Data))
 		if err != nil {
 			return nil, fmt.Errorf("stage blob %s: %w", b.ID, err)

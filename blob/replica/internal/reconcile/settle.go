@@ -145,7 +145,7 @@ func (s *Settler) Sweep(ctx context.Context) error {
 type settlePlan struct {
 	commit  []fs.BlobID
 	drop    []blob.Staged
-	surplus []fs.BlobInfo // live copies that the metadata lists on other nodes only
+	surplus []blob.Entry // copies that the metadata lists on other nodes only
 	unknown int
 	recode  Recoding // copies that become live
 }
@@ -164,10 +164,14 @@ func (s *Settler) settle(ctx context.Context, entries []blob.Entry, unconfirmed 
 	// The listed nodes may have lost these blobs, so each of them must confirm its copy first.
 	elsewhere := map[fs.BlobID]bool{}
 	var again []blob.Entry
-	for i := range plan.surplus {
-		if info := &plan.surplus[i]; s.IsConfirmed(ctx, info, nil, max(1, len(info.Replicas))) {
-			elsewhere[info.ID] = true
-			again = append(again, blob.Entry{ID: info.ID})
+	for _, e := range plan.surplus {
+		b, _, err := s.Catalog.Blob(ctx, e.ID)
+		if err != nil {
+			return 0, fmt.Errorf("read the metadata: %w", err)
+		}
+		if b == nil || s.MayDropUnlisted(ctx, &b.BlobInfo) { // nil: it is garbage
+			elsewhere[e.ID] = true
+			again = append(again, e)
 		}
 	}
 	kept := len(plan.surplus) - len(again)
@@ -175,7 +179,7 @@ func (s *Settler) settle(ctx context.Context, entries []blob.Entry, unconfirmed 
 	return plan.unknown + kept + rest.unknown, err
 }
 
-// settleOnce makes one call of Judge. It drops a surplus live copy only if elsewhere confirms
+// settleOnce makes one call of Judge. It drops a surplus copy only if elsewhere confirms
 // the listed copies, and returns the other surplus copies in the plan.
 func (s *Settler) settleOnce(ctx context.Context, entries []blob.Entry, unconfirmed bool,
 	elsewhere map[fs.BlobID]bool) (plan settlePlan, err error) {
@@ -247,19 +251,15 @@ func (p *settlePlan) add(e *blob.Entry, v *catalog.Verdict, unconfirmed, keepUnl
 	case catalog.Commit:
 		p.commit = append(p.commit, e.ID)
 		p.recode.add(e.ID, v.Compress)
-	case catalog.Drop:
+	case catalog.Drop, catalog.Surplus:
 		switch {
 		case unconfirmed && e.Staged && v.Registered:
 		case !v.Registered && keepUnlisted:
 			p.unknown++
+		case v.Registered && !elsewhere[e.ID]:
+			p.surplus = append(p.surplus, *e)
 		default:
 			p.drop = append(p.drop, blob.Staged{ID: e.ID, Tx: e.Tx.ID})
-		}
-	case catalog.Surplus:
-		if elsewhere[e.ID] {
-			p.drop = append(p.drop, blob.Staged{ID: e.ID})
-		} else {
-			p.surplus = append(p.surplus, v.Blob)
 		}
 	case catalog.Unknown:
 		p.unknown++

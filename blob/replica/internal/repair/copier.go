@@ -100,7 +100,7 @@ func (c *Copier) abandonRemoved() {
 	c.Abandon(removed...)
 }
 
-// DropAbandoned drops the abandoned copies, and returns how many are left. It makes one call per
+// DropAbandoned drops the abandoned copies, and returns how many are left. It makes one Drop per
 // node, and none to failed nodes. So a node that hangs delays it only once, by DeleteTimeout.
 func (c *Copier) DropAbandoned(ctx context.Context) (left int) {
 	c.abandonRemoved()
@@ -113,13 +113,38 @@ func (c *Copier) DropAbandoned(ctx context.Context) (left int) {
 	c.mu.Unlock()
 	for _, node := range c.Pool.Members() { // copies on a removed node need no dropping
 		copies := byNode[node.ID]
-		if len(copies) > 0 && (node.State.IsGone() || !c.Pool.CheckHealth(node) || c.dropUnlisted(ctx, node, copies) != nil) {
+		if len(copies) == 0 || node.State.IsGone() || !c.Pool.CheckHealth(node) {
+			c.Abandon(copies...)
+			continue
+		}
+		copies = c.withoutNeeded(ctx, copies)
+		if len(copies) > 0 && c.dropUnlisted(ctx, node, copies) != nil {
 			c.Abandon(copies...)
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.abandoned)
+}
+
+// withoutNeeded keeps those copies for a later call whose blobs cannot show all their replicas now. So that
+// the repair goes on, it also keeps those that it has not reached within refreshEvery.
+func (c *Copier) withoutNeeded(ctx context.Context, copies []Copy) (spare []Copy) {
+	term, _ := c.Meta.Leader()
+	began := time.Now()
+	for _, a := range copies {
+		r, _, err := neededBlob(c.Meta, a.Staged.ID)
+		switch {
+		case err != nil || time.Since(began) > refreshEvery:
+			c.Abandon(a)
+		case r != nil && slices.Contains(r.Replicas, a.Node): // it has become a replica after all
+		case r == nil || !r.UnderReplicated && c.hasAllReplicas(ctx, term, r.BlobInfo):
+			spare = append(spare, a)
+		default:
+			c.Abandon(a)
+		}
+	}
+	return spare
 }
 
 // dropUnlisted spares the copies that have become replicas after all: by another leader, or by an

@@ -7,9 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"dfs/blob"
 	"dfs/blob/catalog"
-	"dfs/blob/replica/internal/work"
 	"dfs/blob/stripe"
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -30,7 +28,9 @@ func (e *Encoder) dissolveRound(ctx context.Context, term uint64) (did Result, e
 		return Idle, nil
 	}
 	var found []dissolution
+	var planned uint64
 	err = e.Meta.View(func(v state.View, at catalog.Position) error {
+		planned = at.Index
 		if e.afterStripe.IsZero() {
 			if !e.StripePass.IsDue(at) {
 				return nil
@@ -68,6 +68,7 @@ func (e *Encoder) dissolveRound(ctx context.Context, term uint64) (did Result, e
 		if d.End && slices.ContainsFunc(d.live, unconfirmed) {
 			continue // a listed node may still be refilling a new disk
 		}
+		d.CheckedAfter = e.checkedAfter(planned)
 		failed := propose(ctx, e.Env, "encode.propose", term, &d.DissolveStripe)
 		if failed == nil {
 			did = Progressed
@@ -75,17 +76,6 @@ func (e *Encoder) dissolveRound(ctx context.Context, term uint64) (did Result, e
 		err = errors.Join(err, failed)
 	}
 	return did, err
-}
-
-// hasAllReplicas has one of a blob's nodes confirm that all of them have it.
-func (e *Encoder) hasAllReplicas(ctx context.Context, term uint64, b fs.BlobInfo) bool {
-	if len(b.Replicas) == 0 {
-		return false
-	}
-	label := blob.Tx{ID: fs.TxID{Session: blob.RepairSession}} // nothing is staged
-	result, err := work.Send(ctx, e.Env, b.Replicas[0], &blob.Task{Term: term, Label: label,
-		Moves: []blob.Move{{Blob: b, Wanted: len(b.Replicas)}}})
-	return err == nil && result.Moves[0].Confirmed
 }
 
 // dissolve returns the next command for a stripe, or nil if there is none.

@@ -16,9 +16,6 @@ import (
 )
 
 const (
-	// encodeMin is the minimum length of a coded blob. Smaller ones save little space, and each
-	// stripe costs a record.
-	encodeMin = 1 << 20
 	// WaitingMax is how many blobs may wait for others to form a stripe.
 	WaitingMax  = 1024
 	encodePage  = 1024 // blobs or stripes read at a time
@@ -35,9 +32,8 @@ const (
 // Encoder makes stripes of blobs that should be erasure-coded, and dissolves stripes.
 type Encoder struct {
 	*Copier
-	MinLength uint32 // encodeMin, except in tests
-	rate      *rate.Limiter
-	parities  catalog.Labels
+	rate     *rate.Limiter
+	parities catalog.Labels
 	encoderTerm
 }
 
@@ -57,7 +53,7 @@ type encoderTerm struct {
 }
 
 func NewEncoder(c *Copier) *Encoder {
-	return &Encoder{Copier: c, MinLength: encodeMin, rate: rate.NewLimiter(rate.Limit(c.CodeBytesPerSecond), fs.BlobMax)}
+	return &Encoder{Copier: c, rate: rate.NewLimiter(rate.Limit(c.CodeBytesPerSecond), fs.BlobMax)}
 }
 
 // Round makes stripes of blobs that want a code, and dissolves stripes that are
@@ -174,8 +170,8 @@ func (e *Encoder) findBlobs() (more bool, err error) {
 // wantsCode reports whether a blob is to be coded: it is large, old, replicated as it should be,
 // and at least three quarters of it are in use.
 func (e *Encoder) wantsCode(r *state.BlobRecord) bool {
-	return !r.InStripe() && r.Length >= e.MinLength && r.LiveBytes >= uint64(r.Length)/4*3 && len(r.Replicas) >= r.Wanted &&
-		e.isOlder(r.Index, e.CodeAfter) && !e.codeOf(r).IsZero()
+	return !r.InStripe() && int(r.Length) >= e.CodeBytesMin && r.LiveBytes >= uint64(r.Length)/4*3 && len(r.Replicas) >= r.Wanted &&
+		e.isOlder(r.Index, e.CodeAfter) && !e.codeOf(r).IsZero() && !e.Unreadable.Has(r.ID)
 }
 
 // codeOf returns the erasure code that a blob should have, or the zero Code to keep it replicated.

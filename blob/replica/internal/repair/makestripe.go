@@ -44,9 +44,12 @@ func (e *Encoder) makeStripe(ctx context.Context, term uint64, p *stripePlan) er
 	result, err := work.Send(ctx, e.Env, p.data[rand.IntN(len(p.data))].node.ID, t)
 	if err != nil {
 		e.Abandon(staged...)
+		for _, id := range ids {
+			e.Diagnose(ctx, id)
+		}
 		return err
 	}
-	m.Sums, m.Parity = result.Sums, result.Parity
+	m.Sums, m.Parity, m.CheckedAfter = result.Sums, result.Parity, e.checkedAfter(at.Index)
 	if err = propose(ctx, e.Env, "encode.propose", term, m); err != nil {
 		if errors.Is(err, errRefused) { // otherwise the stripe may still be made
 			e.Abandon(staged...)

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"dfs/blob"
+	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/work"
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -62,7 +63,7 @@ func (c *Copier) carryOut(ctx context.Context, o *order) {
 			if err != nil {
 				o.errs[i] = fmt.Errorf("%w: %w", errWorker, err)
 			} else {
-				o.errs[i] = c.record(ctx, o.task.Term, &j.need, o.to, result.Moves[i])
+				o.errs[i] = c.record(ctx, o, &j.need, result.Moves[i])
 			}
 			switch err := o.errs[i]; {
 			case j.copyTo == nil:
@@ -76,8 +77,8 @@ func (c *Copier) carryOut(ctx context.Context, o *order) {
 }
 
 // record adds the new replica of a blob and removes the old ones, in one command.
-func (c *Copier) record(ctx context.Context, term uint64, n *need, worker fs.NodeID, result blob.MoveResult) error {
-	cmd := &command.SetReplicas{Blob: n.blob.ID}
+func (c *Copier) record(ctx context.Context, o *order, n *need, result blob.MoveResult) error {
+	cmd := &command.SetReplicas{Blob: n.blob.ID, CheckedAfter: c.checkedAfter(uint64(o.task.Label.Epoch))}
 	switch {
 	case n.copyTo == nil:
 	case result.ReadError != "":
@@ -85,7 +86,7 @@ func (c *Copier) record(ctx context.Context, term uint64, n *need, worker fs.Nod
 	case !result.Staged:
 		return fmt.Errorf("%w: %s", errWorker, result.StageError)
 	default:
-		cmd.Add = []fs.NodeID{worker}
+		cmd.Add = []fs.NodeID{o.to}
 	}
 	if result.Confirmed && c.isUnchanged(&n.blob) {
 		cmd.Remove = n.remove
@@ -93,7 +94,34 @@ func (c *Copier) record(ctx context.Context, term uint64, n *need, worker fs.Nod
 	if cmd.Add == nil && cmd.Remove == nil {
 		return errUnconfirmed
 	}
-	return propose(ctx, c.Env, "repair.propose", term, cmd)
+	return propose(ctx, c.Env, "repair.propose", o.task.Term, cmd)
+}
+
+// hasAllReplicas has one of a blob's nodes confirm that all of them have it.
+func (c *Copier) hasAllReplicas(ctx context.Context, term uint64, b fs.BlobInfo) bool {
+	if len(b.Replicas) == 0 || c.Unreadable.Has(b.ID) || !c.ReachesAll(&b) {
+		return false
+	}
+	label := blob.Tx{ID: fs.TxID{Session: blob.RepairSession}} // nothing is staged
+	result, err := work.Send(ctx, c.Env, b.Replicas[0], &blob.Task{Term: term, Label: label,
+		Moves: []blob.Move{{Blob: b, Wanted: len(b.Replicas)}}})
+	if err == nil && !result.Moves[0].Confirmed {
+		c.Diagnose(ctx, b.ID)
+	}
+	return err == nil && result.Moves[0].Confirmed
+}
+
+// checkedAfter returns the index at which an act was planned, or 0 while some member is too old for
+// command.SetReplicas.CheckedAfter.
+func (c *Copier) checkedAfter(planned uint64) (index uint64) {
+	_ = c.Meta.View(func(v state.View, _ catalog.Position) error { // a node that cannot read its state stops
+		level, err := v.Level()
+		if level >= state.LevelVoidVotes {
+			index = planned
+		}
+		return err
+	})
+	return index
 }
 
 // isUnchanged reports whether a blob still has and wants the replicas with which its step was planned.

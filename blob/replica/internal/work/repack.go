@@ -25,11 +25,17 @@ func Repack(ctx context.Context, env *task.Env, list []state.MappedExtent) (used
 	}
 	t := &blob.Task{Term: term}
 	for _, e := range list {
+		if env.Unreadable.Has(e.Blob) {
+			continue
+		}
 		part := blob.FilePart{Ino: e.Ino, Extent: e.Extent}
 		if !e.Inline() {
 			part.Stored, part.Stripe = e.Stored.BlobInfo, e.Stored.Stripe
 		}
 		t.Repack = append(t.Repack, part)
+	}
+	if len(t.Repack) == 0 {
+		return 0, nil
 	}
 	result, err := Send(ctx, env, largestHolder(env, list), t)
 	if err != nil {
@@ -37,8 +43,20 @@ func Repack(ctx context.Context, env *task.Env, list []state.MappedExtent) (used
 	}
 	if result.RepackError != "" {
 		err = errors.New(result.RepackError)
+		diagnose(ctx, env, list)
 	}
 	return result.Repacked, err
+}
+
+// diagnose finds the unreadable blobs of a list, so that later rounds leave them out.
+func diagnose(ctx context.Context, env *task.Env, list []state.MappedExtent) {
+	seen := map[fs.BlobID]bool{}
+	for _, e := range list {
+		if !e.Inline() && !seen[e.Blob] {
+			seen[e.Blob] = true
+			env.Diagnose(ctx, e.Blob)
+		}
+	}
 }
 
 // largestHolder returns a working node that has most of the bytes, or this node if none has any.
@@ -76,8 +94,32 @@ func repack(ctx context.Context, env *task.Env, parts []blob.FilePart) (*blob.Ta
 		}
 		bytes += int(p.Len)
 	}
+	if err := matchCodes(ctx, env, list); err != nil {
+		return nil, err
+	}
 	began := time.Now()
 	used, err := env.Repack(ctx, list)
 	_ = pace.Rest(ctx, time.Since(began), env.Pacer.Sent(min(bytes, fs.BlobMax))) // the work is done, even if ctx has ended
 	return &blob.TaskResult{Repacked: used, RepackError: errorText(err)}, nil
+}
+
+// matchCodes asks for so many replicas of coded data that they survive as many losses as its stripe.
+func matchCodes(ctx context.Context, env *task.Env, list []state.MappedExtent) error {
+	replicas := map[fs.BlobID]int{} // by stripe
+	for _, e := range list {
+		if e.Inline() || !e.Stored.InStripe() {
+			continue
+		}
+		if replicas[e.Stored.Stripe] == 0 {
+			b, _, err := env.Catalog.Blob(ctx, e.Blob)
+			if err != nil {
+				return err
+			}
+			if b != nil && b.Stripe != nil {
+				replicas[e.Stored.Stripe] = len(b.Stripe.Blobs) - b.Stripe.Data + 1
+			}
+		}
+		e.Stored.Policy.Replicas = replicas[e.Stored.Stripe]
+	}
+	return nil
 }

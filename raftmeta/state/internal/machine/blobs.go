@@ -294,6 +294,16 @@ func (c *blobTable) setReplicas(m *command.SetReplicas) error {
 	if err != nil {
 		return err
 	}
+	var kept []fs.NodeID
+	if len(m.Remove) > 0 {
+		kept = b.Replicas
+	}
+	if err := c.nodes.checkCopies(m.Add, kept, m.CheckedAfter); err != nil {
+		return err
+	}
+	if m.CheckedAfter != 0 && len(m.Remove) > 0 && count < b.Wanted { // another command has come in between
+		return record.Refuse(fs.ErrConflict)
+	}
 	if b.InStripe() {
 		return c.checkStriped(b, m.Add, count)
 	}

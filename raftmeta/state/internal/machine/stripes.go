@@ -53,6 +53,9 @@ func (c *blobTable) makeStripe(m *command.MakeStripe) error {
 		} else if count != 1 || len(b.Replicas) != 1 || used[b.Replicas[0]] {
 			return record.Refuse(fs.ErrConflict)
 		}
+		if err := c.nodes.checkCopies(b.Replicas, nil, m.CheckedAfter); err != nil {
+			return err
+		}
 		used[b.Replicas[0]] = true
 		b.Stripe, b.Wanted, b.dirty = m.Parity[0].ID, 1, true
 		s.Blobs = append(s.Blobs, b.ID)
@@ -92,6 +95,9 @@ func (c *blobTable) dissolveStripe(m *command.DissolveStripe) error {
 		b.dirty = true
 		if b.LiveBytes == 0 {
 			continue
+		}
+		if err := c.nodes.checkCopies(nil, b.Replicas, m.CheckedAfter); err != nil {
+			return err
 		}
 		b.Wanted = c.replicasOf(b)
 		if count, err := c.countReplicas(b); err != nil {

@@ -1,6 +1,8 @@
 package machine
 
 import (
+	"slices"
+
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state/internal/record"
@@ -47,12 +49,9 @@ func (c *nodeTable) checkVotes(voters []fs.NodeID, stagedAfter uint64) error {
 	}
 	allDraining := true
 	for _, id := range voters {
-		var n record.Node
-		if _, err := record.Get(c.KV, record.NodeKey(id), &n); err != nil {
+		n, err := c.voter(id, stagedAfter)
+		if err != nil {
 			return err
-		}
-		if stagedAfter < n.VoidedAt {
-			return record.Refuse(fs.ErrConflict)
 		}
 		allDraining = allDraining && n.Draining
 	}
@@ -68,4 +67,31 @@ func (c *nodeTable) checkVotes(voters []fs.NodeID, stagedAfter uint64) error {
 		return record.Refuse(fs.ErrConflict)
 	}
 	return err
+}
+
+// checkCopies is checkVotes for the upkeep, which has staged the added copies and verified the kept ones.
+// It adds none to a draining node.
+func (c *nodeTable) checkCopies(added, kept []fs.NodeID, checkedAfter uint64) error {
+	if checkedAfter == 0 {
+		return nil
+	}
+	for i, id := range slices.Concat(added, kept) {
+		n, err := c.voter(id, checkedAfter)
+		if err != nil {
+			return err
+		}
+		if i < len(added) && n.Draining {
+			return record.Refuse(fs.ErrConflict)
+		}
+	}
+	return nil
+}
+
+// voter returns the record of a node, or refuses if the node's votes were voided after an index.
+func (c *nodeTable) voter(id fs.NodeID, stagedAfter uint64) (n record.Node, err error) {
+	_, err = record.Get(c.KV, record.NodeKey(id), &n)
+	if err == nil && stagedAfter < n.VoidedAt {
+		err = record.Refuse(fs.ErrConflict)
+	}
+	return n, err
 }
