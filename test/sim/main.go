@@ -25,6 +25,7 @@ var (
 	seed     = flag.Uint64("seed", 0, "run only this seed")
 	planFile = flag.String("plan", "", "run only the plan in this `file`")
 	first    = flag.Uint64("from", 0, "the first seed of a search; 0: a random one")
+	with     = flag.String("with", "", "search only the seeds that have this `feature`, such as many-nodes")
 	ops      = flag.Int("ops", longRun, "end a search after so many operations")
 	limit    = flag.Duration("time", 0, "end a search after this time instead")
 	failures = flag.Int("failures", 1, "end a search after so many failures")
@@ -49,6 +50,9 @@ func main() {
 func run(ctx context.Context) error {
 	if flag.NArg() > 0 {
 		return fmt.Errorf("%q is no flag; -help lists them", flag.Arg(0))
+	}
+	if *with != "" && !slices.Contains(world.Expected(), "feature "+*with) {
+		return fmt.Errorf("there is no feature %q; test/sim/internal/world/draw.go lists them", *with)
 	}
 	dir, err := os.MkdirTemp("", "sim-")
 	if err != nil {
@@ -93,7 +97,7 @@ func search(ctx context.Context, program *runner.Program) error {
 	fmt.Println("running the seeds from", *first)
 	began := time.Now()
 	var failed []uint64
-	s := program.Search(*first, func(s *runner.Summary) bool {
+	s := program.Search(*first, plan.Feature(*with), func(s *runner.Summary) bool {
 		for seed, failure := range s.Failures {
 			if ctx.Err() == nil && !slices.Contains(failed, seed) {
 				failed = append(failed, seed)
@@ -114,7 +118,7 @@ func search(ctx context.Context, program *runner.Program) error {
 	if len(failed) > 0 {
 		return explain(ctx, program, world.Draw(failed[0]))
 	}
-	if missed := s.Unreached(); s.Calls >= longRun && len(missed) > 0 {
+	if missed := s.Unreached(); s.Calls >= longRun && *with == "" && len(missed) > 0 {
 		return fmt.Errorf("never reached: %s", strings.Join(missed, ", "))
 	}
 	return nil

@@ -32,7 +32,7 @@ func TestSimulation(t *testing.T) {
 }
 
 func runSeeds(t *testing.T, program *runner.Program, seeds int) *runner.Summary {
-	s := program.Search(1, func(s *runner.Summary) bool { return s.Seeds < seeds })
+	s := program.Search(1, "", func(s *runner.Summary) bool { return s.Seeds < seeds })
 	t.Log(s)
 	for seed, failure := range s.Failures {
 		t.Errorf("make sim SEED=%d: %s", seed, failure)

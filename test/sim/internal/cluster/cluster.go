@@ -25,7 +25,29 @@ type Config struct {
 	SessionTimeout time.Duration
 	// Applied is called after each command that has succeeded, and once for each transaction.
 	Applied func(command.Command, *state.Reply)
+	// Nodes takes the place of Store; it may be nil.
+	Nodes Nodes
 }
+
+// Nodes are storage nodes that follow the log. Their methods must not block.
+type Nodes interface {
+	// Announce returns the members and their health, for the mounts.
+	Announce() fs.Event
+	Follow(Entry)
+	Elect(*Term)
+}
+
+// Entry is a committed entry of the log.
+type Entry struct {
+	state.View  // after the entry
+	Index, Term uint64
+	Time        time.Time
+	Command     command.Command
+	Succeeded   bool // and is no repetition
+}
+
+// With Config.Nodes, a blob wants Replicas copies, and a commit needs MinReplicas.
+const Replicas, MinReplicas = 3, 2
 
 // Cluster is the committed state, its leader, and one storage node.
 type Cluster struct {
@@ -38,7 +60,7 @@ type Cluster struct {
 	life  context.Context
 	kv    *state.Memory
 	index uint64
-	term  *term // the latest one
+	term  *Term // the latest one
 
 	denied map[fs.TxID]int // the index of the operation that deny has replaced, or -1
 }
@@ -47,8 +69,12 @@ type Cluster struct {
 func New(ctx context.Context, env *Env, cfg Config) *Cluster {
 	c := &Cluster{Env: env, cfg: cfg, life: ctx, kv: state.NewMemory(), denied: map[fs.TxID]int{}}
 	c.Store = newStore(c)
-	c.apply(&command.Init{Cluster: "sim", Time: 1, Replicas: 1, MinReplicas: 1, InlineMax: fs.InlineMax,
-		SessionTimeout: cfg.SessionTimeout.Milliseconds(), Founders: []fs.NodeInfo{c.Store.node()}})
+	first := &command.Init{Cluster: "sim", Time: 1, Replicas: Replicas, MinReplicas: MinReplicas, InlineMax: fs.InlineMax,
+		SessionTimeout: cfg.SessionTimeout.Milliseconds()}
+	if cfg.Nodes == nil {
+		first.Replicas, first.MinReplicas, first.Founders = 1, 1, []fs.NodeInfo{c.Store.node()}
+	}
+	c.apply(first)
 	c.apply(&command.EnableQuotas{})
 	c.apply(&command.RaiseLevel{Level: cfg.Level})
 	if cfg.Level >= state.LevelSnapshots {
@@ -67,10 +93,16 @@ func (c *Cluster) Check() error { return state.Check(c.kv) }
 // Leader returns the latest leader, which may be deposed.
 func (c *Cluster) Leader() *leader.Leader { return c.term.leader }
 
+// Propose makes one attempt to commit a command. A refusal is an error.
+func (c *Cluster) Propose(ctx context.Context, cmd command.Command) error {
+	o := c.term.Propose(ctx, command.Encode(cmd), nil)
+	return cmp.Or(o.Err, fs.FromCode(o.Answer.Err))
+}
+
 // RaiseLevel proposes the newest feature level, as the last node of a rolling upgrade causes.
 func (c *Cluster) RaiseLevel() error {
 	c.Store.HasVoidVotes = c.Store.HasVoidVotes || c.cfg.Level < state.LevelVoidVotes
-	return c.term.Propose(c.life, command.Encode(&command.RaiseLevel{Level: state.NewestLevel}), nil).Err
+	return c.Propose(c.life, &command.RaiseLevel{Level: state.NewestLevel})
 }
 
 func (c *Cluster) apply(cmd command.Command) leader.Outcome {
@@ -89,6 +121,13 @@ func (c *Cluster) apply(cmd command.Command) leader.Outcome {
 		if code == fs.CodeOK {
 			c.cfg.Applied(cmd, &reply)
 		}
+	}
+	if c.cfg.Nodes != nil {
+		e := Entry{state.NewView(c.kv.Clone()), c.index, 1, time.Now(), cmd, code == fs.CodeOK && !repeated}
+		if c.term != nil {
+			e.Term = c.term.number
+		}
+		c.cfg.Nodes.Follow(e)
 	}
 	return leader.Outcome{Answer: reply, Index: c.index}
 }
@@ -116,12 +155,15 @@ func describe(cmd command.Command) Lazy {
 }
 
 func (c *Cluster) elect(number uint64) {
-	t := &term{c: c, number: number, kv: c.kv, index: &c.index, proposed: make(chan struct{}, 1)}
+	t := &Term{c: c, number: number, kv: c.kv, index: &c.index, proposed: make(chan struct{}, 1)}
 	t.ctx, t.end = context.WithCancel(c.life)
 	t.leader = must.Get(leader.New(t.ctx, number, t, leader.Config{Operation: operationTimeout, Retry: 600 * time.Millisecond,
 		NodesInterval: time.Second, Reap: 2 * time.Second, Steps: 400 * time.Millisecond, Trash: c.cfg.Trash,
 		Backlog: backlog{}, Logger: c.Logger("led")}))
 	c.term = t
+	if c.cfg.Nodes != nil {
+		c.cfg.Nodes.Elect(t)
+	}
 	go t.leader.Run()
 	go t.replicate()
 }

@@ -53,8 +53,8 @@ func (n *Conn) drops(d *rand.Rand) bool {
 	return true
 }
 
-// exchange sends one request, and waits for its reply. The request may also be served after an error.
-func exchange[T any](ctx context.Context, n *Conn, name string, serve func(context.Context) (T, error)) (none T, _ error) {
+// Exchange sends one request, and waits for its reply. The request may also be served after an error.
+func Exchange[T any](ctx context.Context, n *Conn, name string, serve func(context.Context) (T, error)) (none T, _ error) {
 	if n.Dead || ctx.Err() != nil {
 		return none, errors.Join(ctx.Err(), errBroken)
 	}
@@ -63,7 +63,7 @@ func exchange[T any](ctx context.Context, n *Conn, name string, serve func(conte
 		err   error
 	}
 	replies, d := make(chan reply, 2), n.c.Dice(n.link.Name+name)
-	there, back := n.c.latency(d), n.c.latency(d)
+	there, back := n.c.Latency(d), n.c.Latency(d)
 	if d.Float64() < n.c.Late {
 		back += Between(d, 5*time.Millisecond, 200*time.Millisecond)
 	}
@@ -145,7 +145,7 @@ func attempt[T any](ctx context.Context, n *Conn, name string, timeout time.Dura
 	}
 	var who fs.Caller
 	who.Session, who.Epoch = fs.SessionOf(ctx)
-	value, err := exchange(ctx, n, name, func(ctx context.Context) (none T, _ error) {
+	value, err := Exchange(ctx, n, name, func(ctx context.Context) (none T, _ error) {
 		if t.ctx.Err() != nil {
 			return none, t.NotLeader()
 		}

@@ -73,8 +73,8 @@ func Between(d *rand.Rand, least, most time.Duration) time.Duration {
 	return time.Duration(float64(least) * math.Pow(float64(most)/float64(least), d.Float64()))
 }
 
-// latency returns how long a message travels.
-func (e *Env) latency(d *rand.Rand) time.Duration {
+// Latency returns how long a message travels.
+func (e *Env) Latency(d *rand.Rand) time.Duration {
 	switch x := d.Float64(); {
 	case x < e.VerySlow:
 		return Between(d, 200*time.Millisecond, 4*time.Second)

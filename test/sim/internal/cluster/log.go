@@ -14,8 +14,8 @@ import (
 	"dfs/test/must"
 )
 
-// term implements leader.Log for one leader.
-type term struct {
+// Term implements leader.Log for one leader.
+type Term struct {
 	c      *Cluster
 	number uint64
 	leader *leader.Leader
@@ -30,6 +30,12 @@ type term struct {
 	proposed chan struct{}
 }
 
+// Number returns the Raft term.
+func (t *Term) Number() uint64 { return t.number }
+
+// HasEnded reports whether the leader knows that it is deposed.
+func (t *Term) HasEnded() bool { return t.ctx.Err() != nil }
+
 type proposal struct {
 	cmd    command.Command
 	due    time.Time
@@ -39,7 +45,7 @@ type proposal struct {
 var errDeposed = fmt.Errorf("the leader was deposed before the outcome was known: %w", fs.ErrUnavailable)
 
 // replicate commits the proposals in order until the term ends.
-func (t *term) replicate() {
+func (t *Term) replicate() {
 	for t.ctx.Err() == nil {
 		if len(t.pending) == 0 || t.deposed {
 			select {
@@ -56,9 +62,9 @@ func (t *term) replicate() {
 	}
 }
 
-func (t *term) Propose(ctx context.Context, cmd []byte, settled func(leader.Outcome)) leader.Outcome {
+func (t *Term) Propose(ctx context.Context, cmd []byte, settled func(leader.Outcome)) leader.Outcome {
 	outcome := make(chan leader.Outcome, 1)
-	p := proposal{must.Get(command.Decode(cmd)), time.Now().Add(t.c.latency(t.c.Dice("log"))), func(o leader.Outcome) {
+	p := proposal{must.Get(command.Decode(cmd)), time.Now().Add(t.c.Latency(t.c.Dice("log"))), func(o leader.Outcome) {
 		if settled != nil {
 			settled(o)
 		}
@@ -78,11 +84,11 @@ func (t *term) Propose(ctx context.Context, cmd []byte, settled func(leader.Outc
 	}
 }
 
-func (t *term) Local(fn func(state.View, uint64) error) error {
+func (t *Term) Local(fn func(state.View, uint64) error) error {
 	return fn(state.NewView(t.kv.Clone()), *t.index)
 }
 
-func (t *term) Read(ctx context.Context, fn func(state.View, uint64) error) error {
+func (t *Term) Read(ctx context.Context, fn func(state.View, uint64) error) error {
 	result := t.Local(fn)
 	if err := t.ProveLeader(ctx, time.Time{}); err != nil {
 		return err
@@ -91,9 +97,9 @@ func (t *term) Read(ctx context.Context, fn func(state.View, uint64) error) erro
 }
 
 // ProveLeader usually returns at once, as under a read lease.
-func (t *term) ProveLeader(ctx context.Context, _ time.Time) error {
+func (t *Term) ProveLeader(ctx context.Context, _ time.Time) error {
 	if d := t.c.Dice("proof"); d.IntN(4) == 0 {
-		time.Sleep(t.c.latency(d))
+		time.Sleep(t.c.Latency(d))
 	}
 	if !t.deposed {
 		return nil
@@ -106,13 +112,16 @@ func (t *term) ProveLeader(ctx context.Context, _ time.Time) error {
 	}
 }
 
-func (t *term) AwaitProof(ctx context.Context, since time.Time) error {
+func (t *Term) AwaitProof(ctx context.Context, since time.Time) error {
 	return t.ProveLeader(ctx, since)
 }
-func (t *term) NotLeader() error                            { return &fs.NotLeaderError{} }
-func (t *term) NextTick(period time.Duration) time.Duration { return period }
-func (t *term) LogSpace() []leader.LogSpace                 { return nil }
+func (t *Term) NotLeader() error                            { return &fs.NotLeaderError{} }
+func (t *Term) NextTick(period time.Duration) time.Duration { return period }
+func (t *Term) LogSpace() []leader.LogSpace                 { return nil }
 
-func (t *term) Nodes() fs.Event {
+func (t *Term) Nodes() fs.Event {
+	if nodes := t.c.cfg.Nodes; nodes != nil {
+		return nodes.Announce()
+	}
 	return fs.Event{Nodes: []fs.NodeInfo{t.c.Store.node()}, MinReplicas: 1}
 }

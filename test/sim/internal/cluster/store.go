@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"dfs/blob"
@@ -48,7 +47,7 @@ func (s *Store) node() fs.NodeInfo {
 func atStore[T any](ctx context.Context, n *Conn, name string, id fs.BlobID, serve func(*Store) (T, error)) (T, error) {
 	limited, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	value, err := exchange(limited, n, name, func(context.Context) (none T, _ error) {
+	value, err := Exchange(limited, n, name, func(context.Context) (none T, _ error) {
 		if time.Now().Before(n.c.Store.DownUntil) {
 			return none, errBroken
 		}
@@ -79,32 +78,19 @@ func (n *Conn) Get(ctx context.Context, info *fs.BlobInfo, off, length uint32) (
 	return atStore(ctx, n, "Get", info.ID, func(s *Store) (*blob.Range, error) { return s.disk.Get(s.c.life, &sent, off, length) })
 }
 
-// Content returns the committed bytes of a file, without a mount and without delay.
-func (s *Store) Content(l *fs.Layout) []byte {
-	content := make([]byte, l.Attr.Size)
-	for _, e := range l.Extents {
-		if !e.Inline() {
-			info := &l.Blobs[slices.IndexFunc(l.Blobs, func(b fs.BlobInfo) bool { return b.ID == e.Blob })]
-			r := must.Get(s.disk.Get(s.c.life, info, uint32(e.BlobOff), uint32(e.Len)))
-			e.Data = r.Data[uint32(e.BlobOff)-r.Off:][:e.Len]
-		}
-		copy(content[e.Off:], e.Data)
+// Bytes returns a blob without delay, or nil if it has been deleted.
+func (s *Store) Bytes(info *fs.BlobInfo) []byte {
+	r, err := s.disk.Get(context.Background(), info, 0, info.Length)
+	if err != nil {
+		return nil
 	}
-	return content
-}
-
-// HasAll reports whether no blob of a layout has been deleted.
-func (s *Store) HasAll(l *fs.Layout) bool {
-	return !slices.ContainsFunc(l.Blobs, func(b fs.BlobInfo) bool {
-		_, err := s.disk.Get(s.c.life, &b, 0, 1)
-		return err != nil
-	})
+	return r.Data
 }
 
 // ReplaceDisk makes the node lose its staged blobs at the moment when the log records that. The other
 // blobs stay, as if repair had brought them back.
 func (s *Store) ReplaceDisk() error {
-	return s.c.term.Propose(s.c.life, command.Encode(&command.VoidVotes{Node: s.node().ID}), nil).Err
+	return s.c.Propose(s.c.life, &command.VoidVotes{Node: s.node().ID})
 }
 
 func (s *Store) loseUnlisted() {

@@ -52,7 +52,7 @@ func post[T fs.Keepalive | fs.Event](s *stream, to chan<- parcel[T], message *T,
 	}
 	if s.ctx.Err() == nil {
 		select {
-		case to <- parcel[T]{message, err, time.Now().Add(s.n.c.latency(d))}:
+		case to <- parcel[T]{message, err, time.Now().Add(s.n.c.Latency(d))}:
 		case <-s.ctx.Done():
 		}
 	}

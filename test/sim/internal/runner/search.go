@@ -18,8 +18,9 @@ type Summary struct {
 	Failures     map[uint64]string // by seed
 }
 
-// Search runs the seeds from first on, on all processors, for as long as more returns true.
-func (p *Program) Search(first uint64, more func(*Summary) bool) *Summary {
+// Search runs the seeds from first on, on all processors, for as long as more returns true. Unless with
+// is empty, it runs only the seeds that have this feature.
+func (p *Program) Search(first uint64, with plan.Feature, more func(*Summary) bool) *Summary {
 	s := &Summary{Reached: map[string]int{}, Failures: map[uint64]string{}}
 	var mu sync.Mutex
 	var workers sync.WaitGroup
@@ -29,7 +30,11 @@ func (p *Program) Search(first uint64, more func(*Summary) bool) *Summary {
 			mu.Lock()
 			defer mu.Unlock()
 			for more(s) {
-				seed := first + uint64(s.Seeds)
+				for with != "" && !world.Draw(first).Has(with) {
+					first++
+				}
+				seed := first
+				first++
 				s.Seeds++
 				mu.Unlock()
 				result := w.Run(plan.Request{Seed: seed})

@@ -23,7 +23,7 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 	// partial: the other commands change nothing that programs see
 	switch cmd := cmd.(type) {
 	case *command.Tx:
-		if !w.Store.HasAll(&fs.Layout{Blobs: cmd.Blobs}) && w.life.Err() == nil {
+		if !w.hasBlobs(&fs.Layout{Blobs: cmd.Blobs}) && w.life.Err() == nil {
 			w.failf("copies: transaction %v has committed a blob that no node has", cmd.ID)
 		}
 		for i, op := range cmd.Ops {
@@ -56,9 +56,9 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 	case *command.QuotaScan:
 		w.limits.update(w.View())
 	case *command.MakeSnapshot:
-		w.snapshots[cmd.Name] = w.image(fs.RootIno)
+		w.noteSnapshot(cmd.Name, cmd.Time)
 	case *command.CreateSnapshot:
-		w.snapshots[cmd.Name] = w.image(fs.RootIno)
+		w.noteSnapshot(cmd.Name, cmd.Time)
 	case *command.PruneTree:
 		for _, n := range cmd.Names {
 			w.unproven[n.Dir] = true

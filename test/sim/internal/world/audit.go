@@ -103,10 +103,10 @@ func (w *world) contentDifference(got, want *fs.Layout) string {
 	same := func(a, b fs.Extent) bool {
 		return a.Off == b.Off && a.Len == b.Len && a.Blob == b.Blob && a.BlobOff == b.BlobOff && bytes.Equal(a.Data, b.Data)
 	}
-	if slices.EqualFunc(got.Extents, want.Extents, same) || !w.Store.HasAll(got) { // compaction keeps the Version
+	if slices.EqualFunc(got.Extents, want.Extents, same) || !w.hasBlobs(got) { // compaction keeps the Version
 		return ""
 	}
-	if a, b := w.Store.Content(got), w.Store.Content(want); !bytes.Equal(a, b) {
+	if a, b := w.content(got), w.content(want); !bytes.Equal(a, b) {
 		return fmt.Sprintf("the content %v instead of %v", w.blocks.decode(a), w.blocks.decode(b))
 	}
 	return ""

@@ -8,6 +8,7 @@ import (
 
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/plan"
+	"dfs/test/sim/internal/storage"
 )
 
 const (
@@ -52,20 +53,35 @@ const (
 	audited       plan.Feature = "audited"      // see mount.audit
 	forgetful     plan.Feature = "forgetful"    // caches often lack extents, as they do for large files
 	fileByFile    plan.Feature = "file-by-file" // every few steps, a caller creates and writes a file
+
+	manyNodes plan.Feature = "many-nodes" // the product's storage nodes; the features below need it
+	twoDisks  plan.Feature = "two-disks"
+	zones     plan.Feature = "zones"
+	coding    plan.Feature = "coding"
+	scrubbing plan.Feature = "scrubbing"
+	balancing plan.Feature = "balancing"
 )
 
-// features has the share of the runs with each feature, in per cent.
-var features = []struct {
+// chance is the share of the runs with a feature, in per cent.
+type chance struct {
 	plan.Feature
 	share int
-}{
+}
+
+var features = []chance{
 	{trash, 60}, {trashOffHere, 20}, {oldLevel, 10}, {subtree, 20}, {writeThrough, 25}, {hard, 20}, {courteous, 70},
 	{shortSessions, 60}, {rescue, 90}, {smallCaches, 25}, {smallBlobs, 40}, {littleMemory, 20}, {noInline, 20},
 	{tinyBlocks, 25}, {largeBlocks, 5}, {earlyFlush, 35}, {fastClock, 30}, {uncached, 40}, {fewFiles, 50}, {ownDirs, 30},
 	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 40}, {eager, 30},
 	{watchful, 40}, {flakyStore, 15}, {lateReplies, 45}, {roaming, 40}, {jobs, 50}, {closeSync, 10},
 	{stormy, 25}, {unreachable, 50}, {briefOpens, 25}, {longStalls, 40}, {flakyLog, 20}, {audited, 80},
-	{forgetful, 25}, {fileByFile, 35},
+	{forgetful, 25}, {fileByFile, 35}, {manyNodes, 20},
+}
+
+// nodeFeatures are drawn in addition for runs with manyNodes, which need blobs, and some of several chunks.
+var nodeFeatures = []chance{
+	{twoDisks, 40}, {zones, 30}, {coding, 30}, {scrubbing, 20}, {balancing, 40}, {noInline, 80}, {largeBlocks, 25},
+	{fileByFile, 50},
 }
 
 // kind is a kind of step. weight says how frequent it is in the runs that have it.
@@ -112,11 +128,18 @@ var families = [][]kind{
 var calls = slices.Concat(families...)
 
 // faults run in the background, while their caller goes on.
-var faults = []kind{
+var faults = slices.Concat(commonFaults, storeFaults, nodeFaults)
+
+var commonFaults = []kind{
 	{"failover", 3, (*caller).failover}, {"absence", 3, (*caller).absence}, {"crash", 3, (*caller).crash},
-	{"upgrade", 3, (*caller).upgrade}, {"store-down", 2, (*caller).storeDown}, {"store-full", 3, (*caller).storeFull},
-	{"store-tight", 1, (*caller).storeTight}, {"quota", 3, (*caller).quota}, {"policy", 2, (*caller).policy},
-	{"raise-level", 1, (*caller).raiseLevel}, {"disk-replaced", 3, (*caller).diskReplaced},
+	{"upgrade", 3, (*caller).upgrade}, {"quota", 3, (*caller).quota}, {"policy", 2, (*caller).policy},
+	{"raise-level", 1, (*caller).raiseLevel},
+}
+
+// storeFaults are those of the single store.
+var storeFaults = []kind{
+	{"store-down", 2, (*caller).storeDown}, {"store-full", 3, (*caller).storeFull},
+	{"store-tight", 1, (*caller).storeTight}, {"disk-replaced", 3, (*caller).diskReplaced},
 }
 
 func find(kinds []kind, name string) *kind {
@@ -145,8 +168,9 @@ func Validate(p *plan.Plan) error {
 // Expected lists what a long run must reach.
 func Expected() []string {
 	list := []string{cluster.InDoubt, cluster.Dropped, cluster.Repeated, cluster.Collected, expiry, away, lossReported,
-		cluster.Denied, jobTold, suspendedSession, resumedWork, rescued, auditedRecord, auditedPin}
-	for _, f := range features {
+		cluster.Denied, jobTold, suspendedSession, resumedWork, rescued, auditedRecord, auditedPin, oneMoment}
+	list = append(list, storage.Expected...)
+	for _, f := range slices.Concat(features, nodeFeatures) {
 		list = append(list, "feature "+string(f.Feature))
 	}
 	for _, k := range calls {
@@ -167,10 +191,12 @@ func Expected() []string {
 // hardly does (Groce and others, "Swarm Testing", 2012).
 func Draw(seed uint64) *plan.Plan {
 	d, p := rand.New(rand.NewPCG(seed, 0)), &plan.Plan{Seed: seed}
-	for _, f := range features {
-		if d.IntN(100) < f.share {
-			p.Features = append(p.Features, f.Feature)
-		}
+	drawFeatures(d, p, features)
+	faults := slices.Concat(commonFaults, storeFaults)
+	if p.Has(manyNodes) {
+		drawFeatures(d, p, nodeFeatures)
+		p.Features = slices.DeleteFunc(p.Features, func(f plan.Feature) bool { return f == oldLevel }) // it has no void votes
+		faults = commonFaults
 	}
 	var urn []string
 	for len(urn) < 100 {
@@ -182,6 +208,9 @@ func Draw(seed uint64) *plan.Plan {
 		}
 	}
 	urn = append(urn, drawKinds(d, faults, 20*d.IntN(4))...)
+	if p.Has(manyNodes) {
+		urn = append(urn, drawKinds(d, nodeFaults, 30+d.IntN(60))...)
+	}
 	if p.Has(stormy) {
 		urn = append(urn, slices.Repeat(drawKinds(d, faults, 30), 3)...)
 	}
@@ -212,6 +241,14 @@ func Draw(seed uint64) *plan.Plan {
 		p.Steps = append(p.Steps, s)
 	}
 	return p
+}
+
+func drawFeatures(d *rand.Rand, p *plan.Plan, chances []chance) {
+	for _, f := range chances {
+		if d.IntN(100) < f.share && !p.Has(f.Feature) {
+			p.Features = append(p.Features, f.Feature)
+		}
+	}
 }
 
 // argsMax has many divisors, so that remainders are evenly distributed.

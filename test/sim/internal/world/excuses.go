@@ -76,7 +76,7 @@ func later(t time.Time, d time.Duration) time.Time { return time.Now().Add(max(t
 
 // isDisturbed reports whether faults may have kept messages from arriving since some time.
 func (w *world) isDisturbed(since time.Time) bool {
-	return since.Before(w.disturbed) || w.Lossy+w.VerySlow > 0
+	return since.Before(w.disturbed) || w.outages > 0 || w.Lossy+w.VerySlow > 0
 }
 
 // hasLostSession reports whether the session has ended under which a call began or its file was opened.

@@ -33,7 +33,7 @@ func (w *world) image(ino fs.Ino) *image {
 		im.capability = int(value[0])
 	}
 	if a.Type == fs.TypeRegular {
-		im.content = w.blocks.decode(w.Store.Content(must.Get(v.Layout(ino, 0, fs.SizeMax))))
+		im.content = w.blocks.decode(w.content(must.Get(v.Layout(ino, 0, fs.SizeMax))))
 	}
 	if a.IsDir() {
 		list, _ := v.Readdir(ino, 0, fs.ReaddirMax) // a removed directory has no entries
@@ -44,6 +44,31 @@ func (w *world) image(ino fs.Ino) *image {
 		}
 	}
 	return im
+}
+
+// bytesOf returns a blob without delay, or nil if it has been deleted.
+func (w *world) bytesOf(b fs.BlobInfo) []byte {
+	if w.nodes != nil {
+		return w.nodes.Bytes(&b)
+	}
+	return w.Store.Bytes(&b)
+}
+
+func (w *world) hasBlobs(l *fs.Layout) bool {
+	return !slices.ContainsFunc(l.Blobs, func(b fs.BlobInfo) bool { return w.bytesOf(b) == nil })
+}
+
+// content returns the committed bytes of a file, without a mount.
+func (w *world) content(l *fs.Layout) []byte {
+	content := make([]byte, l.Attr.Size)
+	for _, e := range l.Extents {
+		if !e.Inline() {
+			i := slices.IndexFunc(l.Blobs, func(b fs.BlobInfo) bool { return b.ID == e.Blob })
+			e.Data = w.bytesOf(l.Blobs[i])[e.BlobOff:][:e.Len]
+		}
+		copy(content[e.Off:], e.Data)
+	}
+	return content
 }
 
 // all returns the image and everything below it.

@@ -85,10 +85,16 @@ func (m *mount) config() vfs.Config {
 	return cfg
 }
 
-func (m *mount) spawn(open func(*cluster.Conn) (*vfs.FS, error)) *process {
+func (m *mount) spawn(open func(fs.Meta, vfs.Blobs) (*vfs.FS, error)) *process {
 	p := &process{conn: m.Connect(&m.link)}
 	p.ctx, p.kill = context.WithCancel(m.life)
-	p.FS = must.Get(open(p.conn))
+	if m.nodes == nil {
+		p.FS = must.Get(open(p.conn, p.conn))
+	} else {
+		blobs := m.nodes.Dial(p.ctx, p.conn, &m.link)
+		p.FS = must.Get(open(p.conn, blobs))
+		p.OnNodes(blobs.Update)
+	}
 	p.pages = pageCache{ctx: p.ctx, locked: make(chan struct{}, 1)}
 	p.SetKernel(&p.pages)
 	p.OnLoss(func(ino fs.Ino, err error) {
@@ -101,14 +107,14 @@ func (m *mount) spawn(open func(*cluster.Conn) (*vfs.FS, error)) *process {
 }
 
 func (m *mount) start() {
-	m.proc = m.spawn(func(c *cluster.Conn) (*vfs.FS, error) { return vfs.NewInheritable(m.life, m.config(), c, c) })
+	m.proc = m.spawn(func(c fs.Meta, b vfs.Blobs) (*vfs.FS, error) { return vfs.NewInheritable(m.life, m.config(), c, b) })
 	m.ledger, m.home = must.Get(syscall.Dup(m.proc.Ledger().Descriptor())), m.proc.Root()
 }
 
 // takeOver starts the next process; gate is held.
 func (m *mount) takeOver() {
 	before := must.Get(vfstest.Predecessor(must.Get(syscall.Dup(m.ledger))))
-	p := m.spawn(func(c *cluster.Conn) (*vfs.FS, error) { return vfs.Continue(m.life, m.config(), c, c, before) })
+	p := m.spawn(func(c fs.Meta, b vfs.Blobs) (*vfs.FS, error) { return vfs.Continue(m.life, m.config(), c, b, before) })
 	for i, kept := range p.Resume(before, 1) {
 		if h := m.handles[before.Handles[i].ID]; h != nil {
 			h.Handle = kept.File

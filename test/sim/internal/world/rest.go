@@ -30,7 +30,11 @@ func (w *world) rest() {
 		m.checkRescues()
 	}
 	w.must("fsck", w.Check())
-	w.must("blob left over", w.Store.Collect())
+	if w.nodes != nil {
+		w.nodes.Rest()
+	} else {
+		w.must("blob left over", w.Store.Collect())
+	}
 	for _, s := range must.Get(w.View().Sessions()) {
 		if held, _, _ := w.Leader().Probe().Leases().Counts(s.ID); held > 0 {
 			w.failf("lease left over: session %d holds %d after its mount is gone", s.ID, held)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/treecopy"
@@ -38,6 +39,29 @@ func (c *caller) snapshot() {
 		for _, im := range top.all() {
 			c.sawCommitted(&k.Call, im)
 		}
+	}
+}
+
+// noteSnapshot is called when the log makes a snapshot.
+func (w *world) noteSnapshot(name string, at fs.Time) {
+	w.snapshots[name] = w.image(fs.RootIno)
+	w.checkMoment(w.stamps[at])
+}
+
+// writersPauseMax is how long a snapshot waits for the last changes of a mount; see docs/snapshots.md.
+const writersPauseMax = time.Second
+
+const oneMoment = "route snapshot of one moment"
+
+// checkMoment demands that the snapshot of a call has each change that has been acknowledged until now.
+func (w *world) checkMoment(k *call) {
+	if k == nil || w.isDisturbed(k.began) || time.Since(k.began) >= writersPauseMax {
+		return
+	}
+	w.Reached[oneMoment]++
+	now := w.observer("is a snapshot")
+	for _, im := range w.image(fs.RootIno).all() {
+		w.sawCommitted(now, im)
 	}
 }
 

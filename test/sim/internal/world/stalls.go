@@ -35,7 +35,9 @@ type site struct {
 	route    string // see routes
 }
 
-// sites has nil for places outside of the mount and the leader. It outlives a run, to save time.
+var stalling = []string{"dfs/fs/vfs", "dfs/raftmeta/", "dfs/blob/replica", "dfs/blob/disks"}
+
+// sites has nil for places outside of the stalling packages. It outlives a run, to save time.
 var sites = map[uintptr]*site{}
 
 // routes names the ways that a change can take, each by a function that locks a mutex.
@@ -57,7 +59,7 @@ func siteAt(pc uintptr) *site {
 	s, known := sites[pc]
 	if !known {
 		name := runtime.FuncForPC(pc - 1).Name()
-		if strings.HasPrefix(name, "dfs/fs/vfs") || strings.HasPrefix(name, "dfs/raftmeta/") {
+		if slices.ContainsFunc(stalling, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
 			s = &site{len(sites), path.Base(name), routes[path.Base(name)]}
 		}
 		sites[pc] = s

@@ -19,6 +19,7 @@ import (
 	"dfs/test/sim/internal/model"
 	"dfs/test/sim/internal/plan"
 	"dfs/test/sim/internal/seeded"
+	"dfs/test/sim/internal/storage"
 )
 
 // Config is the surroundings of a run.
@@ -40,6 +41,7 @@ type world struct {
 	stalls   *staller
 	mounts   []*mount
 	operator *cluster.Conn
+	nodes    *storage.Nodes // nil: Store is the only one
 
 	moment  model.Moment
 	calls   []*call           // by their ids, from 1
@@ -54,6 +56,7 @@ type world struct {
 
 	faults      sync.WaitGroup
 	disturbed   time.Time // until when faults may make calls time out
+	outages     int       // faults of nodes that have not ended
 	stalled     time.Time // the end of the last long stall
 	limits      limitWatch
 	movedOut    bool                          // a file or directory may have left the subtree, or was deleted
@@ -99,16 +102,28 @@ func (w *world) form(env *cluster.Env) {
 		}
 	}
 	w.timed.Features = append(w.timed.Features, plan.Timed)
-	w.Cluster = cluster.New(w.life, env, cluster.Config{Trash: w.plan.Has(trash), SessionTimeout: w.sessionTimeout(),
-		Level: either(w, oldLevel, 1+w.plan.Seed%(state.NewestLevel-1), state.NewestLevel), Applied: w.applied})
+	w.formCluster(env)
 	w.operator = w.Connect(&cluster.Link{Name: "op"})
-	go retry.Every(w.life, 10*time.Second, func() { _ = w.Store.Collect() }) // transactions may be running
 	for i := range plan.Mounts {
 		m := newMount(w, i)
 		w.mounts = append(w.mounts, m)
 		m.start()
 		(&caller{mount: m, name: m.link.Name}).prepare()
 	}
+}
+
+func (w *world) formCluster(env *cluster.Env) {
+	cfg := cluster.Config{Trash: w.plan.Has(trash), SessionTimeout: w.sessionTimeout(),
+		Level: either(w, oldLevel, 1+w.plan.Seed%(state.NewestLevel-1), state.NewestLevel), Applied: w.applied}
+	if !w.plan.Has(manyNodes) {
+		w.Cluster = cluster.New(w.life, env, cfg)
+		go retry.Every(w.life, 10*time.Second, func() { _ = w.Store.Collect() }) // transactions may be running
+		return
+	}
+	w.nodes = w.newNodes()
+	cfg.Nodes = w.nodes
+	w.Cluster = cluster.New(w.life, env, cfg)
+	w.nodes.Start(w.Cluster)
 }
 
 // either returns on if the run has a feature, and off otherwise.
