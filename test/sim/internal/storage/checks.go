@@ -113,6 +113,9 @@ func (s *Nodes) checkChange(c *command.SetReplicas) {
 		return
 	}
 	s.checkVotes(&r.BlobInfo, c.Add)
+	if c.CheckedAfter == 0 { // a full node gives up its copy. If it has healed it since, checkDrop guards the bytes
+		return
+	}
 	staying := slices.DeleteFunc(s.holders(&r.BlobInfo), func(n *node) bool { return !n.standsBehind(&r.BlobInfo) })
 	for _, id := range c.Remove {
 		if n := s.node(id); n != nil && n.isSound(&r.BlobInfo) && !s.haveEnough(staying, r, allChunks(&r.BlobInfo)) {
