@@ -123,7 +123,8 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, add func(name, cause, remedy stri
 	}
 	if u.Lost > 0 {
 		add("replica-lost",
-			fmt.Sprintf("node %s has %s that it could not repair", n.ID, english.Plural(int(u.Lost), "missing or damaged replica", "")),
+			fmt.Sprintf("node %s has %s that it could not repair", n.ID,
+				english.Plural(int(u.Lost), "missing or damaged replica", "")),
 			`start the nodes that are down; "dfs fsck" names the files that cannot be read: restore or delete them`)
 	}
 	if u.Missing > u.Lost {

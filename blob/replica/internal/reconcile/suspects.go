@@ -28,7 +28,8 @@ func (in *Inspector) CheckSuspects(ctx context.Context) {
 			return
 		case id := <-in.suspects:
 			if err := in.checkSuspect(ctx, id); err != nil && ctx.Err() == nil {
-				in.Log.Warn("a copy that a reader found missing or damaged cannot be checked now", "blob", id.String(), "err", err)
+				in.Log.Warn("a copy that a reader found missing or damaged cannot be checked now",
+					"blob", id.String(), "err", err)
 			}
 		}
 	}
