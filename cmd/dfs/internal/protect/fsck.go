@@ -213,7 +213,8 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 	}
 	if r.Lost+r.OnlyOnSilentNodes > fs.LostBlobsMax ||
 		max(len(r.Metadata.Files), len(r.Metadata.SnapshotFiles)) == fs.LostFilesMax {
-		line("These are only the first such files. After you have restored or removed them, this command names the next ones.")
+		line("These are only the first such files. After you have restored or removed them, also from the trash, " +
+			"this command names the next ones.")
 	}
 	if r.Clean() {
 		line("no problems")

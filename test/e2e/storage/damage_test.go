@@ -1,0 +1,65 @@
+package storage
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"dfs/test/e2e/internal/rig"
+	"dfs/test/harness"
+	"dfs/test/must"
+)
+
+// rot changes a byte of the data that begins with mark, and reports whether the node has that data.
+func rot(t *testing.T, n *harness.Node, mark []byte) (found bool) {
+	for _, path := range must.Get(filepath.Glob(filepath.Join(n.Data, "blobs/badger/*.vlog"))) {
+		f, head := must.Get(os.OpenFile(path, os.O_RDWR, 0)), make([]byte, 8<<20)
+		if at := bytes.Index(head[:must.Get(f.Read(head))], mark); at >= 0 {
+			must.Get(f.WriteAt([]byte{^mark[0]}, int64(at)))
+			found = true
+		}
+		must.Succeed(t, f.Close())
+	}
+	return found
+}
+
+func TestLostData_IsToldByAllCommandsAlsoAfterARestart(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 4)
+	m := c.Mount()
+	m.Sh(time.Minute, "dd if=/dev/urandom of=precious bs=1M count=1 conv=fsync")
+	mark := must.Get(os.ReadFile(filepath.Join(m.Dir, "precious")))[100_000:][:24]
+	rig.Operate(t, c, 0, "fsck") // waits for all copies
+	var holder *harness.Node
+	for _, n := range c.Nodes {
+		if found := rot(t, n, mark); found {
+			holder = n
+		}
+	}
+	says := func(code int, want string, args ...string) error {
+		return rig.Dfs(c, c.Addrs(), code, []string{want}, args...)
+	}
+	must.Succeed(t, says(1, "no working node has an intact copy", "node", "replace", holder.Name))
+	told := "node " + holder.Name + " has 1 missing or damaged replica"
+	must.Eventually(t, time.Minute, func() error { return says(1, told, "doctor") })
+	must.Eventually(t, time.Minute, func() error { _, err := os.Stat(filepath.Join(holder.Data, "DAMAGED")); return err })
+	mustDfs(t, c, "node", "undrain", holder.Name)
+	holder.Kill()
+	holder.Start()
+	c.WaitFormed(4)
+	must.Succeed(t, says(1, told, "doctor"), says(0, "1 could not be", "scrub"), says(1, `"/precious"`, "fsck"))
+}
+
+func TestUndrain_CancelsAReplace(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 4)
+	c.Mount("--write-policy", "round-robin").Sh(time.Minute, "dd if=/dev/urandom of=f bs=1M count=48 conv=fsync")
+	mustDfs(t, c, "repair", "set", "--limit", "1MiB")
+	name := c.Nodes[3].Name
+	ended := rig.InBackground(func() error { return rig.Dfs(c, c.Addrs(), 1, []string{"cancelled"}, "node", "replace", name) })
+	must.Eventually(t, time.Minute, func() error { return rig.Dfs(c, c.Addrs(), 0, []string{"drain"}, "node", "ls") })
+	mustDfs(t, c, "node", "undrain", name)
+	rig.MustEnd(t, "dfs node replace", ended, time.Minute)
+}
