@@ -112,10 +112,6 @@ func (k *Keeper) Scrub() { k.scrubber.Request() }
 // Suspect reports that a reader found this node's copy of a blob missing or damaged. It never blocks.
 func (k *Keeper) Suspect(id fs.BlobID) { k.inspector.Suspect(id) }
 
-// IsUnreadable reports whether this node has asked all working nodes for a blob in vain. That ends when
-// a node or a disk returns, or a scrub begins.
-func (k *Keeper) IsUnreadable(id fs.BlobID) bool { return k.env.Unreadable.Has(id) }
-
 // Moved reports that the store has rewritten copies, which may have lost the compression that their
 // policies ask for. It never blocks.
 func (k *Keeper) Moved() { k.compressor.RequestPass() }

@@ -206,7 +206,7 @@ func (in *Inspector) InspectStore(ctx context.Context) error {
 	in.Counters.Unknown.Store(uint64(unknown))
 	if unknown > 0 {
 		in.Log.Info("this node has blobs that the metadata does not list here; "+
-			"they are deleted when this node has caught up", "count", unknown)
+			"they are deleted when it has caught up, and the listed copies are complete and sound", "count", unknown)
 	}
 	return nil
 }

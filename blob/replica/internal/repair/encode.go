@@ -170,8 +170,9 @@ func (e *Encoder) findBlobs() (more bool, err error) {
 // wantsCode reports whether a blob is to be coded: it is large, old, replicated as it should be,
 // and at least three quarters of it are in use.
 func (e *Encoder) wantsCode(r *state.BlobRecord) bool {
-	return !r.InStripe() && int(r.Length) >= e.CodeBytesMin && r.LiveBytes >= uint64(r.Length)/4*3 && len(r.Replicas) >= r.Wanted &&
-		e.isOlder(r.Index, e.CodeAfter) && !e.codeOf(r).IsZero() && !e.Unreadable.Has(r.ID)
+	return !r.InStripe() && int(r.Length) >= e.CodeBytesMin && r.LiveBytes >= uint64(r.Length)/4*3 &&
+		len(r.Replicas) >= r.Wanted && e.isOlder(r.Index, e.CodeAfter) && !e.codeOf(r).IsZero() &&
+		!e.Unreadable.Has(r.ID)
 }
 
 // codeOf returns the erasure code that a blob should have, or the zero Code to keep it replicated.
