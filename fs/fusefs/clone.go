@@ -19,6 +19,7 @@ import (
 	"dfs/fs/fusefs/internal/kernelcache"
 	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/vfs"
 
 	"golang.org/x/sys/unix"
 )
@@ -233,7 +234,7 @@ func (c *cloner) setDestination(r *protocol.Request, token, name string) error {
 }
 
 func (c *cloner) run(r *protocol.Request, token string, reply *cloneMessage) error {
-	ctx, stop := context.WithCancel(context.Background())
+	ctx, stop := context.WithCancel(vfs.WithJob(context.Background(), r.Job))
 	defer stop()
 	var job *cloneJob
 	err := c.with(token, func(j *cloneJob) error {

@@ -42,13 +42,13 @@ type Config struct {
 	// returns. It is for front ends whose users expect that a decided request is durable.
 	WriteThrough bool
 	// CloseSync makes Handle.Flush wait until a written file and its name are durable. Calls that add a
-	// name without opening a file wait, too.
+	// name without opening a file wait, too, and so do changes of attributes of other types than files.
 	CloseSync  bool
 	NoAtime    bool             // reads do not change access times; otherwise they do by the rule of relatime, see mount(8)
 	NoDirAtime bool             // nor do listings of directories
 	Now        func() time.Time // time.Now
-	// Boottime is a clock that goes on while the machine sleeps. Its start does not matter.
-	// CLOCK_BOOTTIME.
+	// Boottime is a clock that goes on while the machine sleeps. All processes of a mount need the
+	// same one. CLOCK_BOOTTIME.
 	Boottime    func() time.Duration
 	MetadataMax int64 // bytes of metadata to keep in memory, about; 256 MiB
 	LeasesMax   int   // how many leases to hold, about; 64 Ki; at most fs.LeasesMax/2

@@ -4,12 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/vfs/mapped"
+	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
-func TestLoss_IsToldOnceToItsJobAndToNoOther(t *testing.T) {
+func TestLoss_IsToldToItsJobAndToNoOther(t *testing.T) {
 	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
 		const synced, wrote, named, ended = 1, 2, 3, 4
 		made := 0
@@ -27,9 +30,39 @@ func TestLoss_IsToldOnceToItsJobAndToNoOther(t *testing.T) {
 		a.crash(nil)
 		a.ForgetJobs(func(job Job) bool { return job == ended })
 		mustBeErr(t, errors.Join(mkdir(synced), mkdir(ended)), nil)
-		mustBeErr(t, a.create("done").Fsync(WithJob(ctxT(t), wrote), false), ErrJobLost)
+		a.create("done").mustFlush(t)
+		fsync := func(job Job) error { return a.open("done", rw).Fsync(WithJob(ctxT(t), job), false) }
+		time.Sleep(time.Minute) // the time counts from the first report
+		mustBeErr(t, fsync(wrote), ErrJobLost)
 		mustBeErr(t, mkdir(named), ErrJobLost)
-		mustBeErr(t, errors.Join(mkdir(wrote), mkdir(named)), nil)
+		told := time.Now()
+		time.Sleep(2 * time.Second)
+		a.upgrade()
+		a.crash(nil)
+		time.Sleep(10*time.Second - time.Since(told))
+		mustBeErr(t, mkdir(wrote), ErrJobLost)
+		mustBeErr(t, mkdir(named), ErrJobLost)
+		time.Sleep(100 * time.Millisecond)
+		mustBeErr(t, errors.Join(mkdir(wrote), mkdir(named), fsync(wrote)), nil)
+		a.upgrade()
+		mustBeErr(t, fsync(named), ErrJobLost)
+		mustBeErr(t, errors.Join(fsync(named), mkdir(named)), nil)
+	})
+}
+
+func TestCloseSync_CommitsTheAttributesOfADirectory(t *testing.T) {
+	runInFakeTime(t, "", func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{CloseSync: true})
+		dir := must.Get(m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o700)).Ino
+		mustBeCommitted := func(err error) {
+			t.Helper()
+			if err != nil || !m.writer.IsIdle() {
+				t.Fatalf("the change is not committed: %v", err)
+			}
+		}
+		mustBeCommitted(errorOf(m.Setattr(ctxT(t), dir, fs.Setattr{Set: fs.SetMode, Mode: 0o750})))
+		mustBeCommitted(m.Setxattr(ctxT(t), dir, "user.a", []byte("b"), 0))
+		mustBeCommitted(m.Removexattr(ctxT(t), dir, "user.a"))
 	})
 }
 

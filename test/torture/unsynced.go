@@ -5,15 +5,15 @@ import (
 	"syscall"
 )
 
-// mayTellJob reports whether r can be the one call that tells the workers of a lost change. They
-// all belong to one process group, which is told by its first change after the crash.
+// mayTellJob reports whether r can be the one call that tells a worker of a lost change. That is
+// its first change after the crash, because it then begins a new job.
 func (round *Round) mayTellJob(r *Record) bool {
 	f := round.Fault
 	isTold := round.has(func(o *Record) bool {
 		changesName := o.changes() && !o.onContent()
 		// An open may change nothing, and its close may report the loss of a file.
 		isAnswered := o.Errno == 0 && o.Kind != Open || o.Errno == syscall.EIO && !round.closeMayReportLoss(o)
-		return o.Mount == f.Ends && o.Call > f.To && o.Return < r.Call && changesName && isAnswered
+		return o.Worker == r.Worker && o.Call > f.To && o.Return < r.Call && changesName && isAnswered
 	})
 	return r.changes() && !r.onContent() && r.Call < f.Reopened && !isTold && round.has(f.mayUndo)
 }

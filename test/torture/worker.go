@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"syscall"
 	"time"
 
@@ -172,7 +173,7 @@ func (w *worker) recover(dir string) error {
 	for _, fd := range w.dirs {
 		_ = unix.Fsync(fd) // may fail
 	}
-	return nil
+	return beginJob()
 }
 
 // leave closes all files and directories. An error about lost data must be reported only once, so
@@ -183,7 +184,9 @@ func (w *worker) leave() error {
 		if f == nil {
 			continue
 		}
-		_ = f.sync() // ignored here; the records are checked later
+		if err := f.sync(); err != nil { // the records are checked later
+			errs = append(errs, beginJob())
+		}
 		if err := f.sync(); err != nil {
 			errs = append(errs, fmt.Errorf("second fsync of f%d: %w", i, err))
 		}
@@ -221,8 +224,24 @@ func (w *worker) record(op Op, do func(*Record) error) Record {
 		r.Wrong = "interrupted"
 	case syscall.ENOTCONN, syscall.ECONNABORTED:
 		w.crashed = true
+	case syscall.EIO:
+		if err := beginJob(); err != nil {
+			r.Wrong = err.Error()
+		}
 	}
 	return r
+}
+
+// beginJob moves the worker to a new process group, like a script that is started again. After a
+// loss, all changes of the old group would fail for ten seconds. A process can found only one
+// group, so a child does that.
+func beginJob() error {
+	founder := exec.Command("true")
+	founder.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := founder.Start(); err != nil {
+		return err
+	}
+	return errors.Join(unix.Setpgid(0, founder.Process.Pid), founder.Wait())
 }
 
 // now returns the time of the machine's monotonic clock, in nanoseconds. It is the same for all

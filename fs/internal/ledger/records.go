@@ -68,7 +68,7 @@ type Change struct {
 type Job struct {
 	ID       uint64
 	Unsynced atomic.Bool
-	Lost     atomic.Bool // and the job has not been told
+	Lost     atomic.Uint32 // which calls must still fail; see package losses. Older versions use it as a bool
 }
 
 // Place says where the kernel has a directory, or where the path of an inode in a snapshot leads today.

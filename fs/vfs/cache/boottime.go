@@ -42,6 +42,9 @@ func (c *bootClock) now() time.Duration {
 	return boot
 }
 
+// Boottime reads Config.Boottime.
+func (c *Cache) Boottime() time.Duration { return c.cfg.Boottime() }
+
 // readBoottime reads CLOCK_BOOTTIME, which every supported system has.
 func readBoottime() time.Duration {
 	var now unix.Timespec

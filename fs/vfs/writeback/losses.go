@@ -58,7 +58,7 @@ func (n *Inode) LoseStores(ctx context.Context, err error) {
 	n.reportLoss(err, true, losses.Authors{losses.JobOf(ctx)})
 }
 
-// BeginChange is client.BeginChange that also fails, once, if the request's job has lost changes.
+// BeginChange is client.BeginChange that also returns the error of JobError.
 func (sh *shared) BeginChange(ctx context.Context) (context.Context, error) {
 	ctx, err := sh.client.BeginChange(ctx)
 	if err != nil {
@@ -67,8 +67,15 @@ func (sh *shared) BeginChange(ctx context.Context) (context.Context, error) {
 	return ctx, sh.JobError(ctx)
 }
 
-// JobError returns an error, once, if the job of a request has lost changes.
-func (sh *shared) JobError(ctx context.Context) error {
+// JobError returns an error if the job of a request may change nothing, because it has lost changes.
+func (sh *shared) JobError(ctx context.Context) error { return sh.askForJob(ctx, sh.losses.ForChange) }
+
+// JobFsyncError returns an error for the first fsync of a job that has lost changes.
+func (sh *shared) JobFsyncError(ctx context.Context) error {
+	return sh.askForJob(ctx, sh.losses.ForJobFsync)
+}
+
+func (sh *shared) askForJob(ctx context.Context, report func(losses.Job) error) error {
 	if losses.JobOf(ctx) == 0 {
 		return nil
 	}
@@ -77,7 +84,7 @@ func (sh *shared) JobError(ctx context.Context) error {
 			return err
 		}
 	}
-	return sh.losses.ForRequest(ctx)
+	return report(losses.JobOf(ctx))
 }
 
 // pruneMin is the number of inodes with losses from which on the mount looks for deleted ones.

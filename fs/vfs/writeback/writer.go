@@ -105,7 +105,7 @@ func New(cfg Config) *Writer {
 	s.uplink = uplink.New(cfg.DirtyMax, s.budget.SetMax)
 	w := &Writer{shared: s}
 	w.inodeTable = &inodeTable{w: w, inUse: map[fs.Ino]*Inode{}, dirty: dirtySet{inodes: map[*Inode]struct{}{}}}
-	w.losses, w.dropped.ledger = losses.New(cfg.Ledger), cfg.Ledger
+	w.losses, w.dropped.ledger = losses.New(cfg.Ledger, cfg.Cache.Boottime), cfg.Ledger
 	w.committer = &committer{shared: s, inodes: w.inodeTable, stages: make(chan struct{}, stagesMax), rescueJob: w.rescueOnce}
 	w.flusher = &flusher{shared: s, inodes: w.inodeTable, committer: w.committer}
 	w.space = &reserver{shared: s, flusher: w.flusher, table: reservation.New(), slots: semaphore.NewWeighted(reserveSlotsMax)}
@@ -173,13 +173,19 @@ func (s *shared) inlineSyncMax() int64 {
 func (s *shared) mayJournal(ops ...fs.Op) bool {
 	nodes := &s.client.Nodes
 	return !s.cfg.WriteThrough && nodes.AcceptJournal() && !(slices.ContainsFunc(ops, takesSpace) && nodes.Tight()) &&
-		!(s.cfg.CloseSync && slices.ContainsFunc(ops, addsNameWithoutClose))
+		!(s.cfg.CloseSync && slices.ContainsFunc(ops, s.hasNoClose))
 }
 
-// addsNameWithoutClose reports whether an operation adds a name that no close(2) will make durable.
-func addsNameWithoutClose(op fs.Op) bool {
-	if create, ok := op.(*fs.Create); ok {
-		return create.Type != fs.TypeRegular
+// hasNoClose reports whether an operation adds a name, or sets attributes, that no close(2) of a
+// regular file can make durable.
+func (s *shared) hasNoClose(op fs.Op) bool {
+	// partial: Effects describes the others well enough
+	switch op := op.(type) {
+	case *fs.Create:
+		return op.Type != fs.TypeRegular
+	case *fs.Setattr, *fs.Setxattr, *fs.Removexattr:
+		a, _ := s.cache.Cached(op.Effects().Changes[0])
+		return a.Type != fs.TypeRegular
 	}
 	return op.Effects().NewNames || isRename(op)
 }

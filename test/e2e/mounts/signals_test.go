@@ -37,10 +37,8 @@ func TestCrash_IsToldToTheScriptThatHasLostFiles(t *testing.T) {
 	const crash = `old=$(process .); kill -9 $old; while [ "$(process .)" = $old ]; do sleep 0.05; done`
 	c.Mount("--flush-age=1m").Sh(time.Minute, rig.ProcessFunc+`mkdir d; sync .; cp /etc/passwd d/lost; `+crash+`
 		setsid -w mkdir by-another-job
-		if chmod 755 d; then exit 1; fi
-		chmod 755 d
-		if mkdir done; then exit 1; fi
-		mkdir done; test ! -e d/lost`)
+		if chmod 755 d || cp -f /etc/passwd d/again || mkdir done || sync by-another-job; then exit 1; fi
+		test ! -e done; test ! -e d/lost`)
 	c.Mount("--flush-age=1m", "-oclose_sync").Sh(time.Minute, rig.ProcessFunc+`ln -s f d/link; cp /etc/passwd d/f; `+crash+`
 		cmp /etc/passwd d/link; mkdir nothing-is-lost`)
 }

@@ -58,9 +58,6 @@ func (c *Conn) Do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(r
 		r.Job = jobOf(in)
 		r.Context = vfs.WithJob(r.Context, r.Job)
 	}
-	if op == OpSetattr || op == OpSetxattr || op == OpRemovexattr || op == OpFallocate {
-		r.Context = vfs.AsMinor(r.Context)
-	}
 	if in.Uid == 0 && c.FS.Squash().On() && !c.IsHelper(in.Pid) { // helpers work for all users
 		r.Context = vfs.FromRoot(r.Context)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"dfs/fs/internal/ledger"
 	"dfs/fs/lazycontext"
@@ -33,11 +34,10 @@ func JobOf(ctx context.Context) Job {
 // While a job is in any list, a crash counts as a loss for it.
 type Authors []Job
 
-// author is a job that has unsynced changes, or has lost some and was not told.
+// author is a job that has unsynced changes, or must still get errors for a loss.
 type author struct {
 	*ledger.Job
-	lists  int  // how many Authors contain it
-	warned bool // ForRequest has failed a minor change since the last loss
+	lists int // how many Authors contain it
 }
 
 // author finds or adds the entry of a job; mu is held.
@@ -46,7 +46,7 @@ func (t *Table) author(job Job) *author {
 	if a == nil {
 		a = &author{Job: t.ledger.Jobs.Reserve()}
 		a.Unsynced.Store(false)
-		a.Lost.Store(false)
+		a.Lost.Store(0)
 		t.ledger.Jobs.Publish(a.Job, uint64(job))
 		t.authors[job] = a
 	}
@@ -57,7 +57,7 @@ func (t *Table) author(job Job) *author {
 func (t *Table) count(job Job, change int) {
 	a := t.author(job)
 	a.lists += change
-	if a.Unsynced.Store(a.lists > 0); a.lists == 0 && !a.Lost.Load() {
+	if a.Unsynced.Store(a.lists > 0); a.lists == 0 && a.Lost.Load() == 0 {
 		delete(t.authors, job)
 		t.ledger.Jobs.Remove(a.Job)
 	}
@@ -85,54 +85,74 @@ func (t *Table) ClearAuthors(list *Authors) {
 	*list = nil
 }
 
-// ForJob returns ErrJob, once, if changes of a job are lost.
-func (t *Table) ForJob(job Job) error {
+// FailFor is for how long all changes of a job fail, from the first report of its loss. One error is
+// not enough: cp -f tries again, and Python ignores that it cannot cache a module. But a server
+// must be able to go on without a restart.
+const FailFor = 10 * time.Second
+
+// The bits of ledger.Job.Lost. Those from tickShift on have the time of the first report.
+const (
+	untold       = 1 << iota // no call has reported the loss; no other bit is set
+	failsFsync               // the next fsync fails
+	failsChanges             // changes fail, unless FailFor has passed
+	tickShift    = iota
+
+	tick = 10 * time.Millisecond
+)
+
+// ForChange returns ErrJob if a job has lost changes, until FailFor after the first report.
+func (t *Table) ForChange(job Job) error { return t.report(job, failsChanges, 0) }
+
+// ForJobFsync returns ErrJob for the first fsync of a job after its loss, however late that comes.
+func (t *Table) ForJobFsync(job Job) error { return t.report(job, failsFsync, failsFsync) }
+
+// report returns ErrJob if a job has the bit fails. It then removes the bit clears.
+func (t *Table) report(job Job, fails, clears uint32) (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if a := t.authors[job]; a == nil || !a.Lost.Swap(false) {
+	a := t.authors[job]
+	if a == nil || a.Lost.Load() == 0 {
 		return nil
 	}
+	state, now := a.Lost.Load(), uint32(t.clock()/tick)<<tickShift
+	if state == untold {
+		state = now | failsFsync | failsChanges
+	}
+	toldAt := state >> tickShift << tickShift
+	if time.Duration((now-toldAt)>>tickShift)*tick > FailFor { // also right if the ticks have wrapped
+		state &^= failsChanges
+	}
+	if state&fails != 0 {
+		state, err = state&^clears, ErrJob
+	}
+	if state == toldAt {
+		state = 0
+	}
+	a.Lost.Store(state)
 	t.count(job, 0)
-	return ErrJob
+	return err
 }
 
-const minorKey lazycontext.Key = "minor change"
-
-// AsMinor marks a request whose error many programs only warn of, as mv does if it cannot set a
-// file's times.
-func AsMinor(ctx context.Context) context.Context { return context.WithValue(ctx, minorKey, true) }
-
-// ForRequest is ForJob for the job of a request. Programs often ignore the error of a minor change,
-// such as chmod. So the first minor change after a loss fails, but does not clear the error.
-func (t *Table) ForRequest(ctx context.Context) error {
-	if ctx.Value(minorKey) == nil {
-		return t.ForJob(JobOf(ctx))
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if a := t.authors[JobOf(ctx)]; a != nil && a.Lost.Load() && !a.warned {
-		a.warned = true
-		return ErrJob
-	}
-	return nil
-}
-
-// UntoldJobs returns the jobs for which ForJob would fail.
-func (t *Table) UntoldJobs() (jobs []Job) {
+// ForgetJobs drops the errors of the jobs that have ended. hasEnded must not use the table.
+func (t *Table) ForgetJobs(hasEnded func(Job) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for job, a := range t.authors {
-		if a.Lost.Load() {
-			jobs = append(jobs, job)
+		if a.Lost.Load() != 0 && hasEnded(job) {
+			a.Lost.Store(0)
+			t.count(job, 0)
 		}
 	}
-	return jobs
 }
 
 func (t *Table) inheritAuthors() {
 	for _, old := range t.ledger.Jobs.Inherited() {
-		if old.Unsynced.Load() || old.Lost.Load() {
-			t.author(Job(old.ID)).Lost.Store(true)
+		state := old.Lost.Load()
+		if old.Unsynced.Load() {
+			state = untold
+		}
+		if state != 0 {
+			t.author(Job(old.ID)).Lost.Store(state)
 		}
 		t.ledger.Jobs.Remove(old)
 	}

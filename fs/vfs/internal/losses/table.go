@@ -14,6 +14,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
@@ -31,6 +32,7 @@ const (
 // Table has the losses of one mount. Its methods may be called from any goroutine.
 type Table struct {
 	ledger     *ledger.Ledger
+	clock      func() time.Duration
 	incomplete atomic.Int64 // how many entries have Content
 
 	mu      sync.Mutex
@@ -50,9 +52,9 @@ type entry struct {
 // countMax is the count of losses from which on each fsync fails, until the inode is closed.
 const countMax = math.MaxUint16
 
-// New returns an empty table.
-func New(l *ledger.Ledger) *Table {
-	return &Table{ledger: l, entries: map[fs.Ino]*entry{}, authors: map[Job]*author{}}
+// New returns an empty table. All processes of a mount must use the same clock.
+func New(l *ledger.Ledger, clock func() time.Duration) *Table {
+	return &Table{ledger: l, clock: clock, entries: map[fs.Ino]*entry{}, authors: map[Job]*author{}}
 }
 
 // OnLoss has fn called by Record. fn must neither block nor use the table. It may be nil.
@@ -68,9 +70,7 @@ func (t *Table) Record(ino fs.Ino, kind Kind, cause error, by Authors) {
 	defer t.mu.Unlock()
 	for _, job := range by {
 		if job != 0 {
-			a := t.author(job)
-			a.Lost.Store(true)
-			a.warned = false
+			t.author(job).Lost.Store(untold)
 		}
 	}
 	e := t.add(ino, kind, cause)

@@ -3,6 +3,7 @@ package losses
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
@@ -10,7 +11,7 @@ import (
 
 func TestReaders_ClearNothingForEachOther(t *testing.T) {
 	for first := range 5 {
-		table := New(ledger.Private())
+		table := New(ledger.Private(), func() time.Duration { return 0 })
 		before := table.Open(7)
 		table.Record(7, OfData, fs.ErrFenced, Authors{1})
 		if table.ForClose(7, &before) == nil || table.ForClose(7, new(table.Open(7))) == nil {
@@ -19,7 +20,7 @@ func TestReaders_ClearNothingForEachOther(t *testing.T) {
 		if first == 4 && table.ForRename(7) == nil {
 			t.Fatal("the file can be renamed")
 		}
-		readers := []func() error{table.ForSync, func() error { return table.ForJob(1) },
+		readers := []func() error{table.ForSync, func() error { return table.ForJobFsync(1) },
 			func() error { return table.ForFsync(7, &before) }, func() error { return table.ForFsync(7, new(table.Open(7))) }}
 		for i := range readers {
 			i = (first + i) % len(readers)
@@ -34,7 +35,7 @@ func TestReaders_ClearNothingForEachOther(t *testing.T) {
 }
 
 func TestCountThatOverflows_FailsEachFsync(t *testing.T) {
-	table := New(ledger.Private())
+	table := New(ledger.Private(), func() time.Duration { return 0 })
 	c := table.Open(7)
 	for range countMax + 1 {
 		table.Record(7, OfData, fs.ErrNoSpace, nil)
