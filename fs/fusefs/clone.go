@@ -125,7 +125,7 @@ func awaitClone(ctx context.Context, src *os.File, begun cloneMessage, progress 
 }
 
 // ioctl sends a message to the mount of a file, and replaces it with the reply.
-func ioctl[T cloneMessage | warmMessage](f *os.File, cmd uint32, m *T) error {
+func ioctl[T cloneMessage | warmMessage | replaceMessage](f *os.File, cmd uint32, m *T) error {
 	if _, _, e := unix.Syscall(unix.SYS_IOCTL, f.Fd(), uintptr(cmd), uintptr(unsafe.Pointer(m))); e != 0 {
 		return e
 	}

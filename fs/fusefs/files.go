@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/kernelcache"
@@ -155,6 +156,8 @@ type file struct {
 
 	opener vfs.Job // counts as the author of stores to mappings; 0 under a later process
 	random randomreads.History
+
+	replaceToken atomic.Pointer[[16]byte] // see replace.go
 
 	mu     sync.Mutex
 	second *vfs.Handle

@@ -55,6 +55,8 @@ func (f *handler) Ioctl(cancel <-chan struct{}, in *fuse.IoctlIn, arg []byte, _ 
 			return nil
 		case in.Cmd == cloneIoctl:
 			return f.cloner.ioctl(r, arg, reply)
+		case in.Cmd == replaceIoctl:
+			return f.replace(r, in.Fh, arg, reply)
 		case in.Cmd == warmIoctl:
 			return warm(r, arg, reply)
 		case in.Cmd == restoreIoctl && len(arg) >= 8 && len(reply) >= 8:

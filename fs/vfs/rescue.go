@@ -80,6 +80,8 @@ type (
 	SavedFiles = rescuedir.Index
 	// SavedFile is one of SavedFiles.
 	SavedFile = rescuedir.Saved
+	// SavedDirectory is the state of a directory on which SavedFiles build.
+	SavedDirectory = rescuedir.Directory
 	// Identity is one version of an inode.
 	Identity = rescuedir.Identity
 )
@@ -185,7 +187,7 @@ func (r *rescuer) addTo(job *rescuedir.Job, u *writeback.Unsynced) {
 		return
 	}
 	job.Files = append(job.Files, rescuedir.File{Path: path, Attr: u.Attr, Data: u.Data, Committed: u.Committed,
-		IsNew: u.IsNew, HasGaps: u.HasGaps,
+		IsNew: u.IsNew, HasGaps: u.HasGaps, ACL: u.ACL, KnowsACL: u.KnowsACL, OwnCtimes: u.OwnCtimes, Dir: u.Dir,
 		Fetch: func(ctx context.Context, missing []fs.Range, write rescuedir.WriteAt) error {
 			return r.fetch(ctx, u, missing, write)
 		}})
@@ -220,7 +222,7 @@ func (r *rescuer) save(job *rescuedir.Job, record *Rescue) {
 
 // fetch gets ranges of a file's committed content, as it was when the mount changed the file. Blobs
 // never change, so the extents that the mount knew are right as long as their blobs exist. The
-// leader's extents are right only if nobody has changed the file.
+// leader's extents are right only if nobody else has changed the file.
 func (r *rescuer) fetch(ctx context.Context, u *writeback.Unsynced, missing []fs.Range, write rescuedir.WriteAt) error {
 	var known error
 	if u.Layouts != nil {
@@ -235,7 +237,7 @@ func (r *rescuer) fetch(ctx context.Context, u *writeback.Unsynced, missing []fs
 		switch {
 		case err != nil:
 			return errors.Join(known, err)
-		case l.Attr.Version != u.Attr.Version:
+		case l.Attr.Version != u.Attr.Version && !slices.Contains(u.OwnCtimes, l.Attr.Ctime):
 			return errors.New("the file has changed in the cluster since")
 		}
 		if err := r.fetchBy(ctx, []*fs.Layout{l}, missing, write); err != nil || l.More <= from {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -154,6 +155,23 @@ func TestFencedSession_DoesNotCallAFileWithLostWritesComplete(t *testing.T) {
 		wantNote(t, r, "offset 10 length 3")
 		if index, err := ReadSavedFiles(filepath.Join(r.Dir, "0")); err != nil || len(index.Files) > 0 || index.Others != 1 {
 			t.Errorf("dfs rescue would see %+v, %v", index, err)
+		}
+	})
+}
+
+func TestFencedSession_RecordsItsOwnCommitWhoseReplyIsLost(t *testing.T) {
+	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+		h := m.stored("f", []byte("old"))
+		m.sw.set("commit.answer", fs.ErrUnavailable)
+		h.mustWrite(t, []byte("er"), 3)
+		m.writer.StartFlush()
+		synctest.Wait()
+		h.mustWrite(t, []byte(" one"), 5)
+		r := m.fence()
+		wantSaved(t, r, "files", h, []byte("older one"))
+		saved := must.Get(ReadSavedFiles(filepath.Join(r.Dir, "0"))).Files[0]
+		if now := must.Get(m.Getattr(ctxT(t), h.Ino())); now.Version == saved.Base.Version || !slices.Contains(saved.OwnCtimes, now.Ctime) {
+			t.Errorf("the cluster has %+v, and the index %+v", now, saved)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"errors"
 	"maps"
 	"slices"
 
@@ -27,6 +28,17 @@ func (rd *reader) LastKnown(ino fs.Ino) (a fs.Attr, layouts []*fs.Layout, ok boo
 			return a, layouts, true
 		}
 	}
+}
+
+// LastACL is LastKnown for the access ACL of an inode. It returns nil if there is none.
+func (rd *reader) LastACL(ino fs.Ino) (acl []byte, ok bool) {
+	rd.mu.Lock()
+	defer rd.mu.Unlock()
+	if e := rd.entries[ino]; e == nil || e.stale || !rd.records.Has(ino) {
+		return nil, false
+	}
+	acl, err := rd.xattr(ino, fs.XattrACLAccess)
+	return slices.Clone(acl), err == nil || errors.Is(err, fs.ErrNoXattr)
 }
 
 // LastVersion returns the Version in the records of an inode, even if its lease has expired; 0 if

@@ -87,6 +87,7 @@ type Client struct {
 	turnover    sync.Mutex                 // held while a session ends
 	latest      atomic.Pointer[fs.Session] // the session that was opened last, even if it has ended
 	lastContact atomic.Pointer[time.Time]
+	lastCommit  atomic.Int64   // see LastCommit
 	keeping     sync.WaitGroup // the keeper
 	abandoned   []fs.Session   // of processes that have died; only the keeper uses them
 

@@ -53,10 +53,14 @@ type Outcome struct {
 func (c *Client) Commit(ctx context.Context, tx *Tx) Outcome {
 	defer c.Pins.Requested(tx.pins()...)
 	var o Outcome
+	began := time.Now()
 	for wait := Backoff(); ; _ = wait.SleepOr(ctx, tx.Session.Over()) {
 		result, sent, err := c.commitOnce(ctx, tx)
 		if err == nil {
 			tx.Session.NoteCommitted(result.Index)
+			if result.Err == fs.CodeOK {
+				c.noteCommit(began)
+			}
 			return outcomeOf(result, o.InDoubt)
 		}
 		o.InDoubt = o.InDoubt || sent && (fs.MayRetry(err) || errors.Is(err, fs.ErrUnavailable))
@@ -76,6 +80,16 @@ func (c *Client) Commit(ctx context.Context, tx *Tx) Outcome {
 		case tx.Delayed != nil:
 			tx.Delayed(o.Err)
 		}
+	}
+}
+
+// LastCommit returns when the newest transaction that is known to be committed was first sent. No
+// change in such a transaction has a later ctime.
+func (c *Client) LastCommit() fs.Time { return fs.Time(c.lastCommit.Load()) }
+
+func (c *Client) noteCommit(sent time.Time) {
+	for last := c.lastCommit.Load(); last < sent.UnixNano(); last = c.lastCommit.Load() {
+		c.lastCommit.CompareAndSwap(last, sent.UnixNano())
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/internal/rescuedir"
 )
 
 // Unsynced is a copy of an inode whose changes the mount is about to drop.
@@ -20,6 +21,11 @@ type Unsynced struct {
 	Layouts   []*fs.Layout // all extents of the committed content, or none if they are not known
 	IsNew     bool         // the journal has its creation
 	HasGaps   bool         // earlier writes are lost, and no program was told
+
+	ACL       []byte // the value of fs.XattrACLAccess; empty: none
+	KnowsACL  bool
+	OwnCtimes []fs.Time // that the transactions in flight give to the file
+	Dir       rescuedir.Directory
 
 	// OnlyName says that there is no content to save. The inode is a new symlink to Target, or it
 	// has got a name by a link, or by a rename from OldName.
@@ -96,6 +102,7 @@ func (w *Writer) copyUnsynced() []Unsynced {
 			files = append(files, u)
 		}
 	}
+	w.addBaselines(files, changes)
 	return files
 }
 
@@ -112,6 +119,8 @@ func (n *Inode) copyUnsynced() Unsynced {
 		layouts = nil
 	}
 	u := Unsynced{Attr: c.mergedAttr(), Committed: c.attr.Size, Layouts: layouts, HasGaps: n.w.losses.IsIncomplete(n.ino)}
+	u.ACL, u.KnowsACL = n.w.cache.LastACL(n.ino)
+	n.startBaseline(&u)
 	if !c.hasData() {
 		u.Attr.Size = u.Committed // without the bytes of a write that has not returned
 		return u

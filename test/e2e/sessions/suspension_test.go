@@ -26,10 +26,10 @@ func TestAwayMount_KeepsItsWorkUnlessAnotherChangesIt(t *testing.T) {
 	b.Sh(time.Minute, "echo theirs >contested")
 	a.Signal(syscall.SIGCONT)
 	a.Sh(time.Minute, fmt.Sprintf(`until grep -q 'files are saved in' .dfs/status; do sleep 0.05; done
-		states() { %s rescue $1 %q | awk 'NR > 1 { print $1 }' | sort | xargs; }
+		states() { %s rescue $1 %q | awk '/ bytes: / { print $1 }' | sort | xargs; }
 		test "$(states ls)" = "conflict new newer"; test ! -e d/new
 		test "$(states apply)" = "conflict new newer"; test -z "$(states apply)"
-		rm %[2]q/*/*/APPLIED; test "$(states apply)" = "conflict same same"`,
+		rm %[2]q/*/*/APPLIED; test "$(states apply)" = "conflict newer same"`,
 		harness.Program(t, "dfs"), a.RescueDir))
-	b.Sh(time.Minute, `test "$(cat d/* updated contested contested.rescued-* | xargs)" = "new 2 theirs old mine"`)
+	b.Sh(time.Minute, `test "$(cat d/* updated updated.rescued-* contested contested.rescued-* | xargs)" = "new old 1 2 theirs old mine"`)
 }

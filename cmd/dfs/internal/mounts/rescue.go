@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
@@ -26,10 +27,14 @@ const rescueLong = `List or put back the unsynced files that mounts have saved o
 DIRECTORY is a --rescue-dir, one rescue in it, or the directory of one user in that. The default is
 where dfsmount saves files. Root handles the files of each user with that user's permissions.
 
-  new       the file never reached the cluster; "apply" creates it
-  newer     nobody has changed the file since; "apply" writes the saved changes into it
-  conflict  somebody has; "apply" puts the copy beside it, as NAME.rescued-TIME
+  new       the file never reached the cluster
+  newer     nobody has changed the cluster's file since
+  conflict  somebody has
   same      the cluster has the saved content
+
+The files of one directory belong together, like a database and its journal. "apply" gives them
+their names only if all are whole, and nobody has changed anything in that directory since.
+Otherwise it puts each beside its name, as NAME.rescued-TIME.
 
 The commands remove nothing. Remove a rescue when you no longer need it.`
 
@@ -38,6 +43,7 @@ type rescueRun struct {
 	cmd     *cobra.Command
 	mount   string
 	applies bool
+	inPlace string // a directory of the mount
 }
 
 // RescueCommand returns the command "dfs rescue".
@@ -53,6 +59,10 @@ func rescueSubcommand(name, short string) *cobra.Command {
 	r.cmd = &cobra.Command{Use: name + " [DIRECTORY...]", Short: short, Long: rescueLong, Example: "  dfs rescue " + name,
 		RunE: func(_ *cobra.Command, args []string) error { return r.run(args) }}
 	r.cmd.Flags().StringVar(&r.mount, "mount", "", "where the filesystem is mounted now (default: where it was)")
+	if r.applies {
+		r.cmd.Flags().StringVar(&r.inPlace, "in-place", "",
+			"apply only the files of this directory of the mount, and overwrite what others have changed")
+	}
 	return r.cmd
 }
 
@@ -71,6 +81,9 @@ func (r *rescueRun) run(args []string) (failed error) {
 	}
 	if len(dirs) == 0 {
 		return output.Printf(r.cmd.OutOrStdout(), "no files are saved for you in %s\n", strings.Join(args, ", "))
+	}
+	if r.inPlace != "" && len(dirs) > 1 {
+		return fmt.Errorf("--in-place needs one DIRECTORY; choose from %s", strings.Join(dirs, ", "))
 	}
 	for _, dir := range slices.Backward(dirs) { // the newest copy of a file gets its name
 		if err := r.asOwner(dir); err != nil {
@@ -99,7 +112,7 @@ func savedDirs(dir string, depth int) (found []string) {
 }
 
 // asOwner handles the directory of a user with the permissions of that user, who may have changed
-// its index.
+// its index. It adds CAP_CHOWN, because the user may not be in the group of a file.
 func (r *rescueRun) asOwner(dir string) error {
 	var st syscall.Stat_t
 	if err := syscall.Stat(dir, &st); err != nil {
@@ -108,9 +121,13 @@ func (r *rescueRun) asOwner(dir string) error {
 	if int(st.Uid) == os.Geteuid() {
 		return r.handle(dir)
 	}
-	cmd := exec.CommandContext(r.cmd.Context(), "/proc/self/exe", "rescue", r.cmd.Name(), "--mount="+r.mount, "--", dir)
+	cmd := exec.CommandContext(r.cmd.Context(), "/proc/self/exe", "rescue", r.cmd.Name(), "--mount="+r.mount)
+	if r.inPlace != "" {
+		cmd.Args = append(cmd.Args, "--in-place="+r.inPlace)
+	}
+	cmd.Args = append(cmd.Args, "--", dir)
 	cmd.Env, cmd.Stdout, cmd.Stderr = []string{}, r.cmd.OutOrStdout(), r.cmd.ErrOrStderr()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: credentialOf(st.Uid), Setsid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: credentialOf(st.Uid), Setsid: true, AmbientCaps: []uintptr{unix.CAP_CHOWN}}
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("as user %d: %w", st.Uid, err)
 	}
@@ -133,7 +150,7 @@ func credentialOf(uid uint32) *syscall.Credential {
 
 func (r *rescueRun) handle(dir string) (failed error) {
 	applied := filepath.Join(dir, "APPLIED")
-	if paths.Exists(applied) { // its files may have been removed on purpose since
+	if r.inPlace == "" && paths.Exists(applied) { // its files may have been removed on purpose since
 		return output.Printf(r.cmd.OutOrStdout(),
 			"%s has been applied; remove it, or remove APPLIED there to apply it again\n", dir)
 	}
@@ -142,27 +159,59 @@ func (r *rescueRun) handle(dir string) (failed error) {
 		return err
 	}
 	defer set.Close() // all files are synced
+	plans := set.Plans()
+	if r.inPlace != "" {
+		plans = slices.DeleteFunc(plans, func(p *rescue.Plan) bool { return p.Dir != filepath.Join(".", r.inPlace) })
+		if len(plans) == 0 {
+			return fmt.Errorf("no file of the directory %q is saved; name it from the root of the mount", r.inPlace)
+		}
+	}
 	w := r.cmd.OutOrStdout()
 	failed = output.Printf(w, "%s, for %q:\n", dir, set.Mount)
-	for i := 0; i < len(set.Files) && r.cmd.Context().Err() == nil; i++ {
-		f := &set.Files[i]
-		state, detail, err := set.Compare(f)
-		if err == nil && r.applies && state != rescue.Same {
-			detail, err = set.Apply(f, state)
-			detail = fmt.Sprintf("written to %q", detail)
-		}
-		if err == nil {
-			err = output.Printf(w, "  %-8s  %q, %d bytes: %s\n", state, f.Path, f.Size, detail)
-		}
-		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("%q: %w", f.Path, err))
+	for i := 0; i < len(plans) && r.cmd.Context().Err() == nil; i++ {
+		if err := r.handlePlan(dir, set, plans[i]); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("directory %q: %w", plans[i].Dir, err))
 		}
 	}
 	if set.Others > 0 {
 		err = output.Printf(w, "  README.txt there lists %d more lost names or files, which you must mend yourself\n", set.Others)
 	}
-	if err = errors.Join(failed, err, r.cmd.Context().Err()); err != nil || !r.applies {
+	if err = errors.Join(failed, err, r.cmd.Context().Err()); err != nil || !r.applies || r.inPlace != "" {
 		return err
 	}
 	return os.WriteFile(applied, nil, 0o600)
+}
+
+// handlePlan lists or applies the files of one directory of the mount.
+func (r *rescueRun) handlePlan(dir string, set *rescue.Set, p *rescue.Plan) (failed error) {
+	if err := set.Examine(p); err != nil {
+		return err
+	}
+	p.Forced = r.inPlace != ""
+	if r.applies {
+		failed = set.Apply(r.cmd.Context(), p)
+	}
+	w := r.cmd.OutOrStdout()
+	for _, f := range p.Files {
+		if err := output.Printf(w, "  %-8s  %q, %d bytes: %s\n", f.State, f.Path, f.Size, f.Detail); err != nil {
+			return errors.Join(failed, err)
+		}
+	}
+	if p.InPlace() {
+		return failed
+	}
+	return errors.Join(failed, output.Printf(w, "    The files of %q go beside their names, because %s.\n"+
+		"    To apply them all the same, stop the programs that use them, and run:\n"+
+		"      dfs rescue apply --mount %s --in-place %s %s\n",
+		p.Dir, p.Obstacle, shellWord(set.Mount), shellWord(p.Dir), shellWord(dir)))
+}
+
+// shellWord quotes a path for bash, without control characters that a terminal would obey.
+func shellWord(path string) string {
+	quoted := strconv.Quote(path)
+	inner := strings.ReplaceAll(quoted[1:len(quoted)-1], "'", `\x27`)
+	if inner == path {
+		return "'" + path + "'"
+	}
+	return "$'" + inner + "'"
 }

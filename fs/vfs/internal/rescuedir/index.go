@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"dfs/fs"
@@ -22,6 +23,27 @@ type Index struct {
 	Time   time.Time
 	Files  []Saved
 	Others int // lost names, and files that are not saved or have gaps; only the notes have them
+	// Dirs has the directories of Files, by their paths. Older versions wrote none.
+	Dirs map[string]Directory
+}
+
+// Directory is the state of a directory on which its saved files build.
+type Directory struct {
+	Ino       fs.Ino    // 0: not known
+	Version   uint64    // the committed one; 0: not known
+	IsNew     bool      // its creation is not known to be committed
+	OwnCtimes []fs.Time // see Saved
+	// Since is the time of the mount's last commit, or of the oldest saved change if that is later.
+	// A file with a later ctime was changed after the saved work.
+	Since fs.Time
+	// IsPartial says that the Index lacks some of the lost work in the directory.
+	IsPartial bool
+}
+
+// Matches reports whether a directory in the cluster is as the mount has left it.
+func (d *Directory) Matches(id Identity, ctime fs.Time) bool {
+	unchanged := ctime <= d.Since && (d.Version == 0 || d.Version == id.Version)
+	return id.Ino == d.Ino && (unchanged || slices.Contains(d.OwnCtimes, ctime))
 }
 
 // Identity is one version of an inode.
@@ -41,6 +63,14 @@ type Saved struct {
 	Mtime     fs.Time
 	Complete  bool
 	Ranges    []fs.Range // of the copy that are real
+
+	Ino fs.Ino
+	// OwnCtimes are the ctimes that the mount's transactions in flight give to the inode. With one
+	// of these, the last change is the mount's own, although the Version is not that of Base.
+	OwnCtimes      []fs.Time
+	HasPermissions bool // UID and ACL are known
+	UID            uint32
+	ACL            []byte // the value of fs.XattrACLAccess; empty: none
 }
 
 // ReadIndex reads the Index in the directory of a user.
@@ -52,15 +82,41 @@ func ReadIndex(dir string) (index Index, err error) {
 	return index, err
 }
 
+// directories returns Index.Dirs.
+func (u *userDir) directories() map[string]Directory {
+	dirOf := func(file string) string { return path.Dir(localName(file)) }
+	partial := map[string]bool{}
+	for _, n := range u.job.Names {
+		partial[dirOf(n.Path)] = true
+	}
+	for i := range u.job.Files {
+		if f := &u.job.Files[i]; f.Attr.UID != u.uid { // each user's files are applied separately
+			partial[dirOf(f.Path)] = true
+		}
+	}
+	dirs := map[string]Directory{}
+	for _, e := range u.entries {
+		name := dirOf(e.Path)
+		d, found := dirs[name]
+		if !found {
+			d = e.Dir
+		}
+		d.Since = min(d.Since, e.Dir.Since)
+		d.IsPartial = d.IsPartial || e.Dir.IsPartial || partial[name] || e.tree == "" || e.HasGaps
+		dirs[name] = d
+	}
+	return dirs
+}
+
 func (u *userDir) writeIndex() error {
-	index := Index{Mount: u.job.Mount, Root: u.job.Root, Time: u.job.Time, Others: len(u.names)}
+	index := Index{Mount: u.job.Mount, Root: u.job.Root, Time: u.job.Time, Others: len(u.names), Dirs: u.directories()}
 	for _, e := range u.entries {
 		if e.tree == "" || e.HasGaps {
 			index.Others++
 			continue
 		}
 		s := Saved{Path: localName(e.Path), Copy: path.Join(e.tree, e.name), Size: e.Attr.Size, Mode: e.Attr.Mode,
-			GID:   e.Attr.GID,
+			GID: e.Attr.GID, UID: e.Attr.UID, ACL: e.ACL, HasPermissions: e.KnowsACL, Ino: e.Attr.Ino, OwnCtimes: e.OwnCtimes,
 			Mtime: e.Attr.Mtime, Complete: len(e.missing) == 0, Ranges: e.realRanges()}
 		if !e.IsNew {
 			s.Base = Identity{index.Root.Cluster, e.Attr.Ino, e.Attr.Version}

@@ -56,6 +56,12 @@ type File struct {
 	Committed uint64
 	// Fetch calls write for all bytes in some sorted ranges, except for holes.
 	Fetch func(ctx context.Context, missing []fs.Range, write WriteAt) error
+
+	// These go into the Index.
+	ACL       []byte
+	KnowsACL  bool
+	OwnCtimes []fs.Time
+	Dir       Directory
 }
 
 // WriteAt writes bytes at an offset of a file.

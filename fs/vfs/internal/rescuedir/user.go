@@ -212,7 +212,7 @@ func (u *userDir) firstFailure() error {
 }
 
 // handOver removes empty directories, and gives the rest to the user if the process is root's. The
-// top directory comes last.
+// top directory comes last. A file gets its group, too, which proves that group to "dfs rescue".
 func (u *userDir) handOver() error {
 	var paths []string
 	for _, e := range u.entries {
@@ -232,6 +232,11 @@ func (u *userDir) handOver() error {
 	}
 	if os.Geteuid() != 0 || u.uid == 0 {
 		return nil
+	}
+	for _, e := range u.entries {
+		if e.tree != "" {
+			_ = u.root.Lchown(e.path(), -1, int(e.Attr.GID)) // without it, only a member can restore the group
+		}
 	}
 	for _, p := range paths {
 		if err := u.root.Lchown(p, int(u.uid), -1); err != nil {

@@ -1,0 +1,110 @@
+package rescue
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"syscall"
+
+	"dfs/fs/vfs"
+)
+
+// Plan says what Apply does with the saved files of one directory. They may belong together, like a
+// database and its journal. So either all get their names, or none does.
+type Plan struct {
+	Dir   string // from the root of the mount
+	Files []File
+	// Obstacle says why the files go beside their names. If it is empty, they go in place.
+	Obstacle string
+	// Forced makes them go in place in spite of an obstacle. The caller may set it.
+	Forced bool
+}
+
+// InPlace reports whether the files get their own names.
+func (p *Plan) InPlace() bool { return p.Obstacle == "" || p.Forced }
+
+// Plans returns an empty plan for each directory, parents first. Examine completes them.
+func (s *Set) Plans() (plans []*Plan) {
+	byDir := map[string][]File{}
+	for i := range s.Files {
+		dir := path.Dir("/" + s.Files[i].Path)
+		byDir[dir] = append(byDir[dir], File{SavedFile: &s.Files[i]})
+	}
+	for _, dir := range slices.Sorted(maps.Keys(byDir)) {
+		plans = append(plans, &Plan{Dir: path.Clean("." + dir), Files: byDir[dir]})
+	}
+	return plans
+}
+
+// Examine compares the files of a plan and their directory with the cluster.
+func (s *Set) Examine(p *Plan) (err error) {
+	for i := range p.Files {
+		if err := s.compare(&p.Files[i]); err != nil {
+			return fmt.Errorf("%q: %w", p.Files[i].Path, err)
+		}
+	}
+	if slices.ContainsFunc(p.Files, func(f File) bool { return f.State != Same }) {
+		p.Obstacle, err = s.findObstacle(p)
+	}
+	return err
+}
+
+func (s *Set) findObstacle(p *Plan) (string, error) {
+	base := s.Dirs[p.Dir]
+	switch {
+	case base.Ino == 0:
+		return "the mount has not recorded the state of the directory", nil
+	case base.IsPartial:
+		return "only a part of the work in the directory is saved here", nil
+	}
+	for _, f := range p.Files {
+		switch now, err := s.inspect(f.Path); {
+		case err != nil:
+			return "", err
+		case !now.isBaseOf(f.SavedFile):
+			return fmt.Sprintf("%q has changed since", f.Path), nil
+		}
+	}
+	return s.findChange(p, &base)
+}
+
+// findChange describes a change of the directory, or of a file in it that is not saved. Each
+// subdirectory is judged by itself.
+func (s *Set) findChange(p *Plan, base *vfs.SavedDirectory) (string, error) {
+	now, err := s.inspect(p.Dir)
+	switch {
+	case err != nil, now.info == nil && base.IsNew:
+		return "", err
+	case now.info == nil || !now.info.IsDir():
+		return "the directory was moved or removed", nil
+	case !base.IsNew && !base.Matches(now.id, ctimeOf(now.info)):
+		return "the directory has changed since", nil
+	}
+	dir, err := s.mount.OpenFile(p.Dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return "", err
+	}
+	defer dir.Close()
+	saved := map[string]bool{}
+	for _, f := range p.Files {
+		saved[path.Base(f.Path)] = true
+	}
+	for {
+		list, err := dir.Readdir(1024)
+		for _, info := range list {
+			if !info.IsDir() && !saved[info.Name()] && (base.IsNew || ctimeOf(info) > base.Since) {
+				return fmt.Sprintf("%q has changed since", path.Join(p.Dir, info.Name())), nil
+			}
+		}
+		if errors.Is(err, io.EOF) {
+			return "", nil
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+}

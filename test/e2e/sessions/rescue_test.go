@@ -1,0 +1,80 @@
+package sessions
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"dfs/test/harness"
+)
+
+// loseWork runs three scripts: synced and then unsynced on one mount, and meanwhile on another one
+// while the first is stopped. The result runs a script on the first mount, after its rescue.
+func loseWork(t *testing.T, synced, unsynced, meanwhile string) (run func(script string)) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 1, "--session-timeout", "2s")
+	flags := []string{"--flush-age=1m"}
+	if os.Geteuid() == 0 {
+		flags = append(flags, "-oallow_other")
+		harness.Run(t, "chmod", "a+x", c.Dir, filepath.Dir(c.Dir))
+	}
+	a, b := c.Mount(flags...), c.Mount()
+	run = func(script string) {
+		t.Helper()
+		a.Sh(time.Minute, fmt.Sprintf("dfs() { DFS_ADDR=%s %q \"$@\"; }; saved=%q; set -x\n%s",
+			c.Addrs(), harness.Program(t, "dfs"), a.RescueDir, script))
+	}
+	run("mkdir contested; " + synced + "; dfs sync .")
+	run(unsynced + "; mkdir contested/mine")
+	a.Signal(syscall.SIGSTOP)
+	b.Sh(time.Minute, "mkdir contested/theirs; sync contested; "+meanwhile)
+	a.Signal(syscall.SIGCONT)
+	run("until grep -q 'files are saved in' .dfs/status; do sleep 0.05; done")
+	return run
+}
+
+func TestRescue_AppliesADirectoryOnlyIfItIsWholeAndUnchanged(t *testing.T) {
+	run := loseWork(t,
+		`for d in calm written unlinked partial; do mkdir $d; echo older | tee $d/db $d/log; done; ln calm/log link`,
+		`for d in calm written unlinked partial; do echo new | tee $d/log $d/journal; done; rm partial/db`,
+		`echo theirs >>written/db; rm unlinked/db`)
+	run(`exec 3<calm/log; cat calm/log; said=$(dfs rescue apply $saved)
+		test "$(cat calm/journal link - <&3 | xargs)" = "new new new"
+		for d in written unlinked partial; do
+			test ! -e $d/journal; test "$(cat $d/log $d/*.rescued-* | xargs)" = "older new new"
+		done
+		eval "$(echo "$said" | grep "in-place 'written'")"
+		test "$(cat written/log written/journal partial/log | xargs)" = "new new older"`)
+}
+
+func TestRescue_ChangesNothingUnlessAllFilesFit(t *testing.T) {
+	run := loseWork(t, `mkdir d; echo old | tee d/a d/b`, `echo new | tee d/a d/c; seq 100000 >d/b`, `true`)
+	run(`dfs quota set /d --bytes 100KiB
+		if dfs rescue apply $saved; then exit 1; fi
+		test "$(ls -A d | xargs) $(cat d/* | xargs)" = "a b old old"
+		dfs quota rm /d; dfs rescue apply $saved
+		test "$(cat d/a d/c | xargs)" = "new new"; seq 100000 | cmp - d/b`)
+}
+
+func TestRescue_RestoresOwnerModeAndACL(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root to give files away")
+	}
+	harness.NeedProgram(t, "setfacl")
+	const write = `write() {
+		echo new | tee $1/old $1/plain $1/acl; chown 4001:4002 $1/plain $1/acl; chmod 440 $1/old
+		setfacl -b $1/plain; chmod 4750 $1/plain; setfacl -m u:4004:- $1/acl; }; `
+	run := loseWork(t,
+		write+`for d in want calm changed; do
+			mkdir $d; echo old >$d/old; chown -R 4001:4002 $d; setfacl -dm u:4003:r $d
+		done; write want`,
+		write+`write calm; write changed`, `touch changed/other`)
+	run(`dfs rescue apply $saved
+		show() { getfacl -n $1 | tail -n +2; cat $1; }
+		for f in old plain acl; do
+			test "$(show calm/$f)" = "$(show want/$f)"; test "$(show changed/$f.rescued-*)" = "$(show want/$f)"
+		done`)
+}
