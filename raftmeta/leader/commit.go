@@ -75,9 +75,11 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.T
 		return nil, fmt.Errorf("commit: %w", err)
 	}
 	if holdsSnapshot(tx) && !e.ReadOnly {
-		if err := m.l.FlushMounts(ctx); err != nil {
+		resume, err := m.l.pauseWriters(ctx)
+		if err != nil {
 			return nil, fmt.Errorf("commit: flush the mounts for a snapshot: %w", err)
 		}
+		defer resume()
 	}
 	fresh, err := m.pinCreated(ctx, e.Session, createdPinned(tx))
 	if c := fs.LeasesOf(ctx); err == nil && c != nil { // these stay pinned, whatever the outcome is
