@@ -65,8 +65,9 @@ func TestRescue_RestoresOwnerModeAndACL(t *testing.T) {
 	}
 	harness.NeedProgram(t, "setfacl")
 	const write = `write() {
-		echo new | tee $1/old $1/plain $1/acl; chown 4001:4002 $1/plain $1/acl; chmod 440 $1/old
-		setfacl -b $1/plain; chmod 4750 $1/plain; setfacl -m u:4004:- $1/acl; }; `
+		touch $1/plain $1/acl; chown 4001:4002 $1/plain $1/acl
+		setfacl -b $1/plain; chmod 4750 $1/plain; setfacl -m u:4004:- $1/acl
+		echo new | tee -a $1/old $1/plain $1/acl; chmod 440 $1/old; }; `
 	run := loseWork(t,
 		write+`for d in want calm changed; do
 			mkdir $d; echo old >$d/old; chown -R 4001:4002 $d; setfacl -dm u:4003:r $d

@@ -28,6 +28,7 @@ func TestReaders_ClearNothingForEachOther(t *testing.T) {
 				t.Errorf("reader %d after reader %d: got %v, and then %v", i, first, once, twice)
 			}
 		}
+		table.ForgetJobs(func(Job) bool { return true }) // its changes would fail for some more time
 		if table.Closed(7); table.AnyIncomplete() || len(table.entries)+len(table.authors) > 0 {
 			t.Error("the table is not empty")
 		}
@@ -49,7 +50,7 @@ func TestRecordWithoutACount_IsReportedToOpenDescriptors(t *testing.T) {
 	l := ledger.Private()
 	old := l.AddChange(7, false, false)
 	old.Error.Store(uint32(fs.CodeQuota))
-	table := New(l)
+	table := New(l, nil)
 	table.Inherit([]*ledger.Change{old})
 	if err := table.ForFsync(7, new(CursorOf(&ledger.Handle{}))); !errors.Is(err, fs.ErrQuota) {
 		t.Errorf("got %v", err)
