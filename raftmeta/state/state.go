@@ -117,6 +117,7 @@ const (
 	LevelTrash           = record.LevelTrash
 	LevelGroupQuotas     = record.LevelGroupQuotas
 	LevelSquash          = record.LevelSquash
+	LevelExtraCharges    = record.LevelExtraCharges
 	NewestLevel          = record.NewestLevel
 )
 

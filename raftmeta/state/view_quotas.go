@@ -41,6 +41,9 @@ func (v View) PayersMayChange(ino fs.Ino) (bool, error) {
 // because a quota was set between its hard links. The next link or rename may then change its tree.
 func (v View) HasNameElsewhere(ino fs.Ino) (bool, error) {
 	const dirsMax = 16 // that are looked at
+	if extra, err := record.Has(v.r, record.ExtraChargeKey(ino)); extra || err != nil {
+		return extra, err
+	}
 	i, err := v.inode(ino)
 	if err != nil || i.IsDir() || i.Nlink == 0 || !i.Counted {
 		return false, err
@@ -173,7 +176,7 @@ type Payer struct {
 func (p *Payer) Left() uint64 { return p.Limits.Bytes - min(p.Used.Bytes, p.Limits.Bytes) }
 
 // Payers returns the accounts with limits that an inode is charged to: its user's, its group's, its
-// tree's, and those of the enclosing trees.
+// tree's, those of the enclosing trees, and those of its extra charge.
 func (v View) Payers(ino fs.Ino) ([]Payer, error) {
 	_, list, err := v.PayersFor(ino, nil)
 	return list, err
@@ -212,7 +215,24 @@ func (v View) PayersOfAddition(of *fs.Addition) (tree fs.Ino, list []Payer, err 
 			return 0, nil, err
 		}
 	}
-	return i.Tree, list, nil
+	var extra record.ExtraCharge
+	_, err = record.Get(v.r, record.ExtraChargeKey(of.Ino), &extra)
+	for n := 0; n < len(extra.Trees) && err == nil; n++ {
+		_, err = add(fs.QuotaID{Number: uint64(extra.Trees[n])})
+	}
+	return i.Tree, list, err
+}
+
+// treesAround returns a tree and all trees that enclose it.
+func (v View) treesAround(tree fs.Ino) (list []fs.Ino, _ error) {
+	for tree != 0 {
+		a, err := record.ReadAccount(v.r, record.TreeKey(tree))
+		if err != nil {
+			return nil, err
+		}
+		list, tree = append(list, tree), a.Outer
+	}
+	return list, nil
 }
 
 // FilePolicy returns the policy that a new blob gets from a file: the zero Policy if the file is gone.

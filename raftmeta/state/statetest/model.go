@@ -49,8 +49,9 @@ type file struct {
 	parentDir fs.Ino // of an orphan: the directory that held its last name
 	data      []cell // one element per byte
 	xattrs    map[string]string
-	tree      fs.Ino // quota tree that it is charged to; 0: none
-	outer     fs.Ino // of the root of a tree: the enclosing tree
+	tree      fs.Ino   // quota tree that it is charged to; 0: none
+	outer     fs.Ino   // of the root of a tree: the enclosing tree
+	extra     []fs.Ino // other trees that pay for it
 }
 
 // cell is one byte of a file: part of a hole, of inline data or of a blob.

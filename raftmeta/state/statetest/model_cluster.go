@@ -76,6 +76,9 @@ func (m *Model) applyOps(s *session, t *fs.Tx) *fs.TxResult {
 		if code == fs.CodeOK {
 			code = s.placeNameless(m, op)
 		}
+		if code == fs.CodeOK {
+			m.updateExtras()
+		}
 		if code == fs.CodeOK && !m.withinLimits(m.usageBefore) {
 			code = fs.CodeQuota
 		}

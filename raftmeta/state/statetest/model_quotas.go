@@ -45,11 +45,53 @@ func (m *Model) used() usages {
 		if m.quotas.groupsOn {
 			add(fs.QuotaID{Group: true, Number: uint64(a.GID)})
 		}
-		for tree := f.tree; tree != 0; tree = m.inodes[tree].outer {
+		for _, tree := range m.payingTrees(f) {
 			add(fs.QuotaID{Number: uint64(tree)})
 		}
 	}
 	return all
+}
+
+// treesAround returns a tree and those that enclose it, or nothing if it is no tree any more.
+func (m *Model) treesAround(tree fs.Ino) (list []fs.Ino) {
+	for ; m.inodes[tree] != nil && m.inodes[tree].tree == tree; tree = m.inodes[tree].outer {
+		list = append(list, tree)
+	}
+	return list
+}
+
+// payingTrees returns the trees around a file, and then its extra ones in order.
+func (m *Model) payingTrees(f *file) []fs.Ino {
+	return append(m.treesAround(f.tree), m.treesBeyond(f, f.extra)...)
+}
+
+// treesBeyond returns the trees around the given ones that do not enclose the file's own.
+func (m *Model) treesBeyond(f *file, trees []fs.Ino) (list []fs.Ino) {
+	for _, tree := range trees {
+		list = append(list, m.treesAround(tree)...)
+	}
+	slices.Sort(list)
+	return slices.DeleteFunc(slices.Compact(list), func(t fs.Ino) bool { return slices.Contains(m.treesAround(f.tree), t) })
+}
+
+// chargeAllNames makes the trees of all names of a file pay for it. An orphan keeps its trees.
+func (m *Model) chargeAllNames(f *file) {
+	trees := f.extra
+	if m.names(f.attr.Ino) > 0 {
+		trees = nil
+		for _, parent := range m.parents(f.attr.Ino) {
+			trees = append(trees, m.inodes[parent].tree)
+		}
+	}
+	m.ignoringLimits(func() { f.extra = m.treesBeyond(f, trees) })
+}
+
+func (m *Model) updateExtras() {
+	for _, f := range m.inodes {
+		if len(f.extra) > 0 {
+			m.chargeAllNames(f)
+		}
+	}
 }
 
 // withinLimits reports whether the current operation raised no usage above a limit.
@@ -80,6 +122,9 @@ func (m *Model) joinTree(f, dir *file) {
 	}
 	for _, parent := range m.parents(f.attr.Ino) {
 		if m.inodes[parent].tree != dir.tree {
+			if m.level >= state.LevelExtraCharges && dir.tree != 0 {
+				m.chargeAllNames(f)
+			}
 			return
 		}
 	}
@@ -211,6 +256,7 @@ func (m *Model) quotaScan() {
 		found[ino] = d.tree != was
 	}
 	m.joinFiles(found)
+	m.updateExtras()
 }
 
 func (m *Model) removeTree(root fs.Ino) {
@@ -294,7 +340,7 @@ func (m *Model) comparePayers(v state.View) error {
 		}
 		add(fs.QuotaID{User: true, Number: uint64(f.attr.UID)})
 		add(fs.QuotaID{Group: true, Number: uint64(f.attr.GID)})
-		for tree := f.tree; tree != 0; tree = m.inodes[tree].outer {
+		for _, tree := range m.payingTrees(f) {
 			add(fs.QuotaID{Number: uint64(tree)})
 		}
 		if got, err := v.Payers(ino); err != nil || !slices.Equal(got, want) {

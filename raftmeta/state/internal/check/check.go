@@ -122,7 +122,7 @@ func (a *audit) checkSmallTables() error {
 }
 
 // knownKinds are the kinds of all keys, in order.
-const knownKinds = "!abcdefghijklmnopqrstuvwxy"
+const knownKinds = "!abcdefghijklmnopqrstuvwxyz"
 
 func (a *audit) checkUnknownKeys() error {
 	from := []byte(record.KeysFrom)

@@ -117,6 +117,9 @@ func (a *audit) liesIn(tree, in fs.Ino) bool {
 }
 
 func (a *audit) checkAccounts() error {
+	if err := a.checkExtraCharges(); err != nil {
+		return err
+	}
 	if a.accounting == nil {
 		if len(a.accounts)+a.walks > 0 {
 			a.fault("quotas are not in use, but there are %d accounts and %d directories to scan", len(a.accounts), a.walks)
@@ -126,6 +129,43 @@ func (a *audit) checkAccounts() error {
 	a.checkUsage()
 	a.checkPolicies()
 	return a.checkTrees()
+}
+
+// checkExtraCharges adds the extra charges to the recount. No tree may pay twice for a file, or lack a
+// file that a tree inside it pays for, unless the quota scan is at work there.
+func (a *audit) checkExtraCharges() error {
+	now, extra, count := cmp.Or(a.accounting, &record.Accounting{}), map[string]fs.Usage{}, uint64(0)
+	err := a.scanAll(record.KeyExtraCharge, decoded(func(key []byte, r *record.ExtraCharge) error {
+		count++
+		ino, err1 := record.KeyNumber(key, 1)
+		i, err2 := record.ReadInode(a.r, fs.Ino(ino))
+		if i == nil || i.IsDir() || i.CurrentCharge().Usage != r.Usage {
+			a.fault("inode %d has the extra charge %+v, but is %+v", ino, r, i)
+			return cmp.Or(err1, err2)
+		}
+		for _, tree := range r.Trees {
+			account := a.accounts[string(record.TreeKey(tree))]
+			if account == nil {
+				continue
+			}
+			plus(a.used, account.Key, r.Usage)
+			plus(extra, account.Key, r.Usage)
+			outerPays := a.liesIn(i.Tree, account.Outer) || slices.Contains(r.Trees, account.Outer)
+			if now.Walking == 0 && (a.liesIn(i.Tree, tree) || !outerPays) {
+				a.fault("inode %d of tree %d has extra charges for the wrong trees %v", ino, i.Tree, r.Trees)
+			}
+		}
+		return nil
+	}))
+	if count != now.ExtraCharges {
+		a.fault("%d inodes have extra charges, but the record says %+v", count, now)
+	}
+	for key, account := range a.accounts {
+		if account.Extra != extra[key] {
+			a.fault("account %q should have the extra usage %+v, but is %+v", key, extra[key], account)
+		}
+	}
+	return err
 }
 
 // checkUsage compares the usage in the accounts with the recount.

@@ -180,6 +180,9 @@ func (c *quotaAccounts) chargeTouched() error {
 		if err := c.updateCharge(i, chargeMode{}); err != nil {
 			return err
 		}
+		if err := c.updateExtra(i); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -53,11 +53,11 @@ func (c *quotaTrees) quotaScanStep(left *int) (more bool, err error) {
 	l := c.quotas
 	switch {
 	case l.NextUncounted != 0:
-		l.NextUncounted, err = c.eachInode(l.NextUncounted, left, c.quotas.chargeExisting)
+		l.NextUncounted, err = c.eachInode(record.KeyInode, l.NextUncounted, left, c.quotas.chargeExisting)
 		l.dirty = true
 		return true, err
 	case l.NextUngrouped != 0:
-		l.NextUngrouped, err = c.eachInode(l.NextUngrouped, left, c.quotas.chargeGroup)
+		l.NextUngrouped, err = c.eachInode(record.KeyInode, l.NextUngrouped, left, c.quotas.chargeGroup)
 		l.dirty = true
 		return true, err
 	case l.Walking == 0:
@@ -75,11 +75,11 @@ func (c *quotaTrees) quotaScanStep(left *int) (more bool, err error) {
 	return true, c.walkDir(dir, left)
 }
 
-// eachInode calls fn for at most left inodes, starting at from. It returns the number to continue
-// with, or 0 after the last inode.
-func (c *quotaTrees) eachInode(from fs.Ino, left *int, fn func(*record.Inode) error) (fs.Ino, error) {
+// eachInode calls fn for at most left inodes that have a key of the given kind, starting at from. It
+// returns the number to continue with, or 0 after the last inode.
+func (c *quotaTrees) eachInode(kind byte, from fs.Ino, left *int, fn func(*record.Inode) error) (fs.Ino, error) {
 	var list []fs.Ino
-	err := record.Scan(c.KV, record.InodeKey(from), record.PrefixEnd([]byte{record.KeyInode}), func(key, _ []byte) (bool, error) {
+	err := record.Scan(c.KV, record.Key1(kind, uint64(from)), record.PrefixEnd([]byte{kind}), func(key, _ []byte) (bool, error) {
 		ino, err := record.KeyNumber(key, 1)
 		list = append(list, fs.Ino(ino))
 		return len(list) < *left, err
@@ -236,12 +236,10 @@ func (c *quotaTrees) endWalk(left *int) error {
 		return err
 	case !a.Exists: // the directory of the tree was removed
 		l.Walking = 0
+	case a.Phase == record.TreeCounting && l.ExtraCharges > 0: // the walk has not entered inner trees
+		l.Sweep = fs.RootIno
 	case a.Phase == record.TreeCounting:
-		a.Phase, a.Dirty = record.TreeCounted, true
-		l.Walking = 0
-		if a.RemovePending {
-			l.Waiting++
-		}
+		c.endCount(a)
 	case a.Used == fs.Usage{}:
 		a.Exists, a.Dirty = false, true
 		l.Walking = 0
@@ -254,7 +252,16 @@ func (c *quotaTrees) endWalk(left *int) error {
 	return nil
 }
 
-// sweepInodes does the final pass: it moves inodes from the dissolved tree to the enclosing one.
+func (c *quotaTrees) endCount(a *record.Account) {
+	a.Phase, a.Dirty = record.TreeCounted, true
+	c.quotas.Walking = 0
+	if a.RemovePending {
+		c.quotas.Waiting++
+	}
+}
+
+// sweepInodes does the final pass. It moves inodes from a dissolved tree to the enclosing one, and
+// updates the extra charges.
 func (c *quotaTrees) sweepInodes(left *int) error {
 	l := c.quotas
 	l.dirty = true
@@ -264,12 +271,22 @@ func (c *quotaTrees) sweepInodes(left *int) error {
 		*left--
 		return err
 	}
-	l.Sweep, err = c.eachInode(l.Sweep, left, func(i *record.Inode) error {
+	if a.Phase == record.TreeCounting {
+		l.Sweep, err = c.eachInode(record.KeyExtraCharge, l.Sweep, left, c.quotas.updateExtra)
+		if l.Sweep == 0 {
+			c.endCount(a)
+		}
+		return err
+	}
+	l.Sweep, err = c.eachInode(record.KeyInode, l.Sweep, left, func(i *record.Inode) error {
 		enclosing, err := c.enclosingTree(i)
-		if err != nil || enclosing != l.Walking {
+		if err == nil && enclosing == l.Walking {
+			err = c.moveToTree(i, a.Outer)
+		}
+		if err != nil {
 			return err
 		}
-		return c.moveToTree(i, a.Outer)
+		return c.quotas.updateExtra(i)
 	})
 	if err == nil && l.Sweep == 0 && a.Used != (fs.Usage{}) {
 		err = record.Corrupt("tree %d is dissolved, but still has the usage %+v", l.Walking, a.Used)
@@ -404,8 +421,8 @@ func (c *quotaTrees) setOwnerQuota(key []byte, m *command.SetQuota) error {
 	return nil
 }
 
-// deleteTreeAccount deletes the account of a directory that is being reaped. Nothing can be charged
-// to it any more.
+// deleteTreeAccount deletes the account of a directory that is being reaped. No inode can belong
+// to its tree any more.
 func (c *quotaTrees) deleteTreeAccount(d *record.Inode) error {
 	if !d.IsDir() {
 		return nil
@@ -414,7 +431,7 @@ func (c *quotaTrees) deleteTreeAccount(d *record.Inode) error {
 	if err != nil || !a.Exists {
 		return err
 	}
-	if a.Used != (fs.Usage{}) {
+	if a.Own() != (fs.Usage{}) {
 		return record.Corrupt("directory %d is being reaped, but its quota tree still has the usage %+v", d.Ino, a.Used)
 	}
 	if a.Phase == record.TreeWaiting || a.Phase == record.TreeCounted && a.RemovePending {

@@ -53,20 +53,29 @@ func (c *quotaTrees) moveToTree(i *record.Inode, to fs.Ino) error {
 	if err != nil {
 		return err
 	}
-	if err := c.quotas.addTreeUsage(a.Outer, a.Used, chargeMode{refund: true, ignoreLimits: true}); err != nil {
+	if err := c.quotas.addTreeUsage(a.Outer, a.Own(), chargeMode{refund: true, ignoreLimits: true}); err != nil {
 		return err
 	}
 	a.Outer, a.Dirty = to, true
-	return c.quotas.addTreeUsage(to, a.Used, chargeMode{ignoreLimits: true})
+	return c.quotas.addTreeUsage(to, a.Own(), chargeMode{ignoreLimits: true})
 }
 
 // joinTree makes sure that an inode with a name in dir is charged to dir's tree. The two can differ
 // while a quota scan has visited dir but not yet the entry, and for a file that had names in other
-// trees. While it still has such names, it stays in the tree that encloses all of them.
+// trees. While it still has such names, it stays in the tree that encloses all of them, and
+// gets an extra charge.
 func (c *quotaTrees) joinTree(i, dir *record.Inode) error {
 	if !c.quotas.on {
 		return nil
 	}
+	if err := c.followDir(i, dir); err != nil {
+		return err
+	}
+	return c.quotas.chargeExtra(i, dir.Tree, 0)
+}
+
+// followDir is the part of joinTree that changes the inode's own tree.
+func (c *quotaTrees) followDir(i, dir *record.Inode) error {
 	enclosing, err := c.enclosingTree(i)
 	if err != nil || enclosing == dir.Tree {
 		return err
@@ -128,9 +137,7 @@ func (c *quotaTrees) JoinTreeForLink(i, dir *record.Inode) error {
 		return nil
 	}
 	if i.Nlink == 0 {
-		err := c.movePolicy(i, i.Tree, dir.Tree)
-		i.Tree = dir.Tree
-		return err
+		return c.joinFirstTree(i, dir)
 	}
 	if i.Nlink == 1 {
 		parent, err := c.MustInode(i.ParentDir)

@@ -96,5 +96,8 @@ func (c *change) deleteOrphan(i *record.Inode) error {
 	if err := c.quotas.updateCharge(i, chargeMode{}); err != nil {
 		return err
 	}
+	if err := c.quotas.updateExtra(i); err != nil {
+		return err
+	}
 	return c.trees.deleteTreeAccount(i)
 }

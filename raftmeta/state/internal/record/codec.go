@@ -30,7 +30,7 @@ func newestVersion(r Value) byte {
 	switch r.(type) {
 	case *Counters, *SessionRecord:
 		return 4
-	case *BlobRecord, *Node:
+	case *BlobRecord, *Node, *Account, *Accounting:
 		return 3
 	case versioned:
 		return 2

@@ -40,6 +40,7 @@ const (
 	KeyWalk            = 'w' // w<dir>
 	KeyExtent          = 'x' // x<ino><end>
 	KeyReplica         = 'y' // y<length of node><node><session><counter>
+	KeyExtraCharge     = 'z' // z<ino>
 	KeysFrom           = "!"
 	KeysTo             = "{" // after 'z'
 	KeyConfig          = "!config"

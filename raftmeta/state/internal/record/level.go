@@ -74,6 +74,8 @@ const (
 	LevelVoidVotes = 15
 	// LevelNamelessCharges charges a file without a name to the quota of the directory it was made in.
 	LevelNamelessCharges = 15
+	// LevelExtraCharges charges a file to all quota trees in which it has names; see ExtraCharge.
+	LevelExtraCharges = 15
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelVoidVotes

@@ -16,6 +16,7 @@ type Account struct {
 	RemovePending bool
 	Policy        fs.Policy // of a tree
 	NoQuota       bool      // of a tree: it exists only for its policy
+	Extra         fs.Usage  // of a tree: the part of Used that comes from ExtraCharge records
 
 	Key     []byte
 	Exists  bool
@@ -32,10 +33,14 @@ func (a *Account) wire(c *wire.Coder) {
 	wire.Uint(c, &a.Outer)
 	wire.Uint(c, &a.Phase)
 	c.Bool(&a.RemovePending)
-	// Only records of version 2 have a policy.
-	if c.Decoding() && c.Left() > 0 || !a.Policy.IsZero() {
+	// Records of version 2 also have a policy, and those of version 3 the extra usage.
+	hasExtra := a.Extra != fs.Usage{}
+	if c.Decoding() && c.Left() > 0 || !a.Policy.IsZero() || hasExtra {
 		command.WirePolicy(c, &a.Policy)
-		if c.Bool(&a.NoQuota); a.Policy.IsZero() {
+		c.Bool(&a.NoQuota)
+		if c.Decoding() && c.Left() > 0 || hasExtra {
+			wireCharged(c, &a.Extra)
+		} else if a.Policy.IsZero() {
 			c.Fail(wire.ErrMalformed)
 		}
 	}
@@ -43,7 +48,17 @@ func (a *Account) wire(c *wire.Coder) {
 
 // version returns the record version that a needs. Versions of dfs that have no policies know only
 // version 1.
-func (a *Account) version() byte { return version2If(!a.Policy.IsZero()) }
+func (a *Account) version() byte {
+	if a.Extra != (fs.Usage{}) {
+		return 3
+	}
+	return version2If(!a.Policy.IsZero())
+}
+
+// Own returns the usage of the inodes that belong to a tree, or to one inside it.
+func (a *Account) Own() fs.Usage {
+	return fs.Usage{Bytes: a.Used.Bytes - a.Extra.Bytes, Inodes: a.Used.Inodes - a.Extra.Inodes}
+}
 
 // State returns the state of a tree's quota, as shown to operators.
 func (a *Account) State() string {
@@ -108,7 +123,8 @@ type Accounting struct {
 	// the next inode that may not be charged to its user yet; 0: all are charged
 	NextUncounted fs.Ino
 	Walking       fs.Ino // the tree that is being counted or dissolved; 0: none
-	// the next inode to look at in the final pass over all inodes, when a tree is dissolved
+	// the next inode to look at in the final pass: over all inodes when a tree is dissolved, and over
+	// those with an ExtraCharge when it is counted
 	Sweep   fs.Ino
 	Waiting uint64 // trees that wait to be counted or dissolved
 	Limited uint64 // accounts that have a limit
@@ -117,6 +133,8 @@ type Accounting struct {
 	Groups bool
 	// the first inode that is not charged to its group yet, like all later ones; 0: all are charged
 	NextUngrouped fs.Ino
+
+	ExtraCharges uint64 // the number of these records
 }
 
 // ChargesGroup reports whether the account of an inode's group contains that inode, if it is counted.
@@ -127,7 +145,12 @@ func (r *Accounting) ChargesGroup(ino fs.Ino) bool {
 // CountsOwners reports whether the quota scan has yet to charge inodes to their users or groups.
 func (r *Accounting) CountsOwners() bool { return r.NextUncounted != 0 || r.NextUngrouped != 0 }
 
-func (r *Accounting) version() byte { return version2If(r.Groups) }
+func (r *Accounting) version() byte {
+	if r.ExtraCharges > 0 {
+		return 3
+	}
+	return version2If(r.Groups)
+}
 
 func (r *Accounting) wire(c *wire.Coder) {
 	wire.Uint(c, &r.NextUncounted)
@@ -135,8 +158,44 @@ func (r *Accounting) wire(c *wire.Coder) {
 	wire.Uint(c, &r.Sweep)
 	c.Uint64(&r.Waiting)
 	c.Uint64(&r.Limited)
-	if r.Groups = r.Groups || c.Decoding() && c.Left() > 0; r.Groups { // only in records of version 2
+	if c.Decoding() {
+		r.Groups = c.Left() > 0
+	}
+	if r.Groups || r.ExtraCharges > 0 { // from version 2 on
 		wire.Uint(c, &r.NextUngrouped)
+	}
+	if c.Decoding() && c.Left() > 0 || r.ExtraCharges > 0 { // only in version 3
+		c.Bool(&r.Groups)
+		c.Uint64(&r.ExtraCharges)
+		if r.ExtraCharges == 0 {
+			c.Fail(wire.ErrMalformed)
+		}
+	}
+}
+
+// ExtraCharge lists the quota trees that pay for a file besides Inode.Tree and the trees around that.
+// A file has one if a quota was set between its hard links, or if it is a part of an upload.
+type ExtraCharge struct {
+	Trees []fs.Ino // sorted, and with those around them. The directories of some may be gone
+	Usage fs.Usage // what each of their accounts has for the file
+	// Upload is the directory with fs.XattrUploadParts in which the file got its first name, or 0.
+	Upload fs.Ino
+}
+
+func ExtraChargeKey(ino fs.Ino) []byte { return Key1(KeyExtraCharge, uint64(ino)) }
+
+func (r *ExtraCharge) wire(c *wire.Coder) {
+	wire.Slice(c, &r.Trees, wire.Uint[fs.Ino])
+	wireCharged(c, &r.Usage)
+	wire.Uint(c, &r.Upload)
+}
+
+// wireCharged encodes or decodes the usage of at least one inode.
+func wireCharged(c *wire.Coder, u *fs.Usage) {
+	c.Uint64(&u.Bytes)
+	c.Uint64(&u.Inodes)
+	if u.Inodes == 0 {
+		c.Fail(wire.ErrMalformed)
 	}
 }
 
