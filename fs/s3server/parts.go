@@ -82,12 +82,16 @@ func (u *upload) parts() ([]part, error) {
 	return list, nil
 }
 
-// newPart creates a file without a name for a part.
-func (u *upload) newPart() (*vfs.Handle, error) {
+// newPart creates a file without a name for a part. It counts for the quotas of the object's directory.
+func (u *upload) newPart(bucket string) (*vfs.Handle, error) {
 	if err := u.MayAdd(u.life, &u.dir); err != nil {
 		return nil, err
 	}
-	return u.NewFile(u.life, u.dir.Ino)
+	p, err := pathOf(bucket, u.object.Key)
+	if err != nil {
+		return nil, err
+	}
+	return u.newObject(p, nil)
 }
 
 func (u *upload) publishPart(h *vfs.Handle, number int32, m metadata) (fs.Attr, error) {
@@ -100,7 +104,7 @@ func (f *files) UploadPart(ctx context.Context, in *s3.UploadPartInput) (*s3.Upl
 	if err != nil {
 		return nil, err
 	}
-	h, err := u.newPart()
+	h, err := u.newPart(*in.Bucket)
 	if err != nil {
 		return nil, f.failed(u.failed(err))
 	}
@@ -121,7 +125,7 @@ func (f *files) UploadPartCopy(ctx context.Context, in *s3.UploadPartCopyInput) 
 	if err != nil {
 		return out, err
 	}
-	h, err := u.newPart()
+	h, err := u.newPart(*in.Bucket)
 	if err != nil {
 		return out, f.failed(u.failed(err))
 	}

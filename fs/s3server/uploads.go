@@ -107,7 +107,9 @@ func (f *files) CreateMultipartUpload(ctx context.Context,
 	// The object's directory may admit fewer users than the bucket, so nobody else may read the
 	// parts.
 	_, err = all.keeper.MkdirWith(f.life, pathTo(out.UploadId), nil, 0o700, vfs.Metadata{
-		Xattrs: func(fs.Time) []vfs.Xattr { return []vfs.Xattr{{Name: metadataXattr, Value: text}} },
+		Xattrs: func(fs.Time) []vfs.Xattr {
+			return []vfs.Xattr{{Name: metadataXattr, Value: text}, {Name: fs.XattrUploadParts}}
+		},
 	})
 	return out, f.failed(err)
 }

@@ -96,16 +96,32 @@ func TestMultipartUpload_NeedsItsSizeInQuotaOnce(t *testing.T) {
 	}
 }
 
-// The object's directory has a quota, so the request fails after it has moved all parts.
-func TestRefusedCompletion_KeepsTheParts(t *testing.T) {
+func TestParts_CountForTheDirectoryOfTheirKey(t *testing.T) {
 	b := newBucket(t)
 	b.put("small/", "")
 	of := fs.QuotaOf{Path: "/" + *b.name + "/small"}
 	limitBytes(t, of, 1<<20)
 	defer removeQuota(t, of)
+	part := fullPart[:700<<10]
+	first, second := b.start("small/new/f"), b.start("small/g")
+	first.add(b, part)
+	_, err := b.UploadPart(t.Context(), &s3.UploadPartInput{Bucket: b.name, Key: second.Key, UploadId: second.UploadId,
+		PartNumber: new(int32(1)), Body: strings.NewReader(part)})
+	refused(t, "a part of another upload", err, "QuotaExceeded")
+	first.complete(b)
+	b.holds("small/new/f", part)
+}
+
+// The object's directory has got a quota, so the request fails after it has moved all parts.
+func TestRefusedCompletion_KeepsTheParts(t *testing.T) {
+	b := newBucket(t)
+	b.put("small/", "")
+	of := fs.QuotaOf{Path: "/" + *b.name + "/small"}
 	u := b.start("small/f")
 	u.add(b, fullPart)
 	u.add(b, "end")
+	limitBytes(t, of, 1<<20)
+	defer removeQuota(t, of)
 	list := func() string { return b.expect(200, b.signed("GET", "/small/f?uploadId="+*u.UploadId, "")) }
 	before := list()
 	_, err := b.CompleteMultipartUpload(t.Context(), u.CompleteMultipartUploadInput)

@@ -70,7 +70,7 @@ func serveWhile(run func() int) (code int, err error) {
 		}
 		return list, nil
 	})
-	if world.meta, err = memleader.New(memleader.Config{}); err != nil {
+	if world.meta, err = memleader.New(memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}}); err != nil {
 		return 0, err
 	}
 	defer world.meta.Close()
