@@ -95,7 +95,7 @@ func (c *Config) Validate() error {
 // withDefaults returns c with defaults for all unset fields. Some depend on the size of the disk.
 func (c Config) withDefaults(diskBytes uint64) Config {
 	c.Logger = cmp.Or(c.Logger, slog.Default())
-	c.ValueLogFileBytes = cmp.Or(c.ValueLogFileBytes, defaultValueLogFileBytes(diskBytes))
+	c.ValueLogFileBytes = cmp.Or(c.ValueLogFileBytes, defaultValueLogFileBytes(min(diskBytes, cmp.Or(c.MaxBytes, diskBytes))))
 	c.ReserveBytes = cmp.Or(c.ReserveBytes, min(max(1<<30, diskBytes/20), diskBytes/2))
 	c.ReclaimEvery = cmp.Or(c.ReclaimEvery, 10*time.Second)
 	c.ReclaimBytes = cmp.Or(c.ReclaimBytes, uint64(c.ValueLogFileBytes))

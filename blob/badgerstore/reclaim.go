@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/dgraph-io/badger/v4"
@@ -19,14 +20,24 @@ const (
 	// copy.
 	garbageShare     = 0.2
 	garbageShareBusy = 0.5
+	// garbageShareLow holds while the store is low on space: it has room for fewer than lowFiles
+	// value-log files, and is three quarters full.
+	garbageShareLow = 0.01
+	lowFiles        = 8
+	// lowSpeedup is how many times more often the reclaimer looks for work then.
+	lowSpeedup = 10
+	// freeingMin is the least garbage that is reported as being freed, bytes.
+	freeingMin = 2 << 20
 )
 
 // reclaimer frees the disk space of deleted blobs. It changes the database only through the writer, and
 // through Badger's rewriting of value-log files.
 type reclaimer struct {
-	store   *Store
-	running chan struct{} // a semaphore: one round runs at a time
-	done    chan struct{} // closed when run has ended
+	store     *Store
+	running   chan struct{} // a semaphore: one round runs at a time
+	done      chan struct{} // closed when run has ended
+	stuck     atomic.Int64  // bytes of garbage that a round has left although space was low
+	flushTime atomic.Int64  // how long the last flush took, as a time.Duration
 }
 
 // run is the loop of the reclaimer.
@@ -35,19 +46,39 @@ func (c *reclaimer) run() {
 	ctx := c.store.ctx
 	c.countOldGarbage()
 	var p reclaimPace
-	retry.Every(ctx, c.store.cfg.ReclaimEvery, func() {
-		if c.store.failure.get() != nil {
+	ticks := 0
+	retry.Every(ctx, c.store.cfg.ReclaimEvery/lowSpeedup, func() {
+		ticks++
+		urgent := c.isUrgent(time.Since(p.last))
+		if c.store.failure.get() != nil || !urgent && ticks%lowSpeedup != 0 {
 			return
 		}
+		p.left = p.left || urgent
 		share := p.next(time.Now(), c.store.counts.freed.Load(), int64(c.store.cfg.ReclaimBytes), c.lowOnSpace)
 		if share == 0 {
 			return
 		}
 		if err := c.reclaimFrom(ctx, share); err != nil && ctx.Err() == nil {
 			c.store.cfg.Logger.Warn("freeing the space of deleted blobs failed; the next round tries again", "err", err)
+			_ = retry.Sleep(ctx, c.store.cfg.ReclaimEvery)
 		}
 		p.last = time.Now()
 	})
+}
+
+// isUrgent reports whether writers need the space of the garbage. A flush stops the writer, so the
+// pause since the last round must be much longer than that took.
+func (c *reclaimer) isUrgent(pause time.Duration) bool {
+	r, err := c.store.space.state()
+	return err == nil && c.isLow(r) && c.freeing(r) > 0 && pause >= lowSpeedup*time.Duration(c.flushTime.Load())
+}
+
+// freeing returns how much space the reclaimer is going to free, at the latest when it is needed.
+func (c *reclaimer) freeing(r spaceState) uint64 {
+	if bytes := int64(r.vlog) - c.store.counts.bytes.Load() - c.stuck.Load(); bytes >= freeingMin {
+		return uint64(bytes)
+	}
+	return 0
 }
 
 // reclaimPace decides when the reclaimer works.
@@ -91,10 +122,13 @@ func (c *reclaimer) garbage() int64 {
 	return int64(u.vlog) - c.store.counts.bytes.Load()
 }
 
-// lowOnSpace reports whether the store refuses new blobs because of the disk space.
 func (c *reclaimer) lowOnSpace() bool {
 	r, err := c.store.space.state()
-	return err == nil && r.readOnly
+	return err == nil && c.isLow(r)
+}
+
+func (c *reclaimer) isLow(r spaceState) bool {
+	return r.readOnly || r.free < min(r.total/4, lowFiles*uint64(c.store.cfg.ValueLogFileBytes))
 }
 
 // Reclaim frees the disk space of deleted blobs, but for what is left in files with little garbage.
@@ -114,14 +148,19 @@ func (c *reclaimer) reclaimFrom(ctx context.Context, share float64) error {
 		return context.Cause(ctx)
 	}
 	freed := c.store.counts.freed.Swap(0)
-	start, before := time.Now(), c.garbage()
+	start, before, wasLow := time.Now(), c.garbage(), c.lowOnSpace()
 	if err := c.reclaim(ctx, share); err != nil {
 		c.store.counts.freed.Add(freed) // they are still to be reclaimed
 		return fmt.Errorf("reclaim the space of %d deleted bytes: %w", freed, err)
 	}
 	c.store.space.expire()
+	after := c.garbage()
+	left := max(after-c.store.counts.freed.Load(), 0) // the next round sees what was deleted meanwhile
+	if wasLow && c.lowOnSpace() || left < c.stuck.Load() {
+		c.stuck.Store(left)
+	}
 	c.store.cfg.Logger.Debug("freed the space of deleted blobs", "deletedBytes", freed, "garbageBefore", before,
-		"garbageAfter", c.garbage(), "took", time.Since(start))
+		"garbageAfter", after, "took", time.Since(start))
 	return nil
 }
 
@@ -129,39 +168,67 @@ func (c *reclaimer) reclaim(ctx context.Context, share float64) error {
 	if err := c.sweep(ctx); err != nil {
 		return err
 	}
-	if err := c.gc(ctx, share); err != nil {
+	if err := c.findGarbage(ctx); err != nil {
 		return err
 	}
-	if !c.gcBlocked() {
-		return nil
+	if err := c.gc(ctx, share); err != nil || !c.gcBlocked() {
+		return err
 	}
-	if err := c.rotate(ctx); err != nil {
+	if err := c.store.space.borrow(func() error { return c.replaceActive(ctx, share) }); err != nil {
 		return err
 	}
 	return c.gc(ctx, share)
 }
 
-// gc makes Badger find the garbage, and rewrites the value-log files that contain much of it.
-func (c *reclaimer) gc(ctx context.Context, share float64) error {
+// findGarbage has the writer run flush.
+func (c *reclaimer) findGarbage(ctx context.Context) error {
+	start := time.Now()
 	if err := c.store.submit(ctx, &job{exclusive: c.flush}); err != nil {
 		return fmt.Errorf("flush: %w", err)
 	}
-	for {
+	c.flushTime.Store(int64(time.Since(start)))
+	return nil
+}
+
+// replaceActive starts a new value-log file, and frees the garbage with which it has filled the last.
+func (c *reclaimer) replaceActive(ctx context.Context, share float64) error {
+	if err := c.rotate(ctx); err != nil {
+		return err
+	}
+	if err := c.findGarbage(ctx); err != nil {
+		return err
+	}
+	if err := c.rewriteNext(ctx, share); !errors.Is(err, badger.ErrNoRewrite) {
+		return err
+	}
+	return nil
+}
+
+// gc rewrites the value-log files that contain much garbage. It leaves the disk to others for half of
+// the time, unless space is low.
+func (c *reclaimer) gc(ctx context.Context, share float64) error {
+	for ctx.Err() == nil {
 		start := time.Now()
-		if err := c.rescueDamaged(ctx); err != nil {
-			return err
-		}
-		err := c.gcOneFile(share)
-		if errors.Is(err, badger.ErrNoRewrite) {
+		switch err := c.store.space.borrow(func() error { return c.rewriteNext(ctx, share) }); {
+		case errors.Is(err, badger.ErrNoRewrite):
 			return nil
-		}
-		if err != nil {
+		case err != nil:
 			return fmt.Errorf("rewrite a value-log file: %w", err)
-		}
-		if err := retry.Sleep(ctx, time.Since(start)); err != nil {
-			return err
+		case !c.lowOnSpace():
+			_ = retry.Sleep(ctx, time.Since(start))
 		}
 	}
+	return context.Cause(ctx)
+}
+
+func (c *reclaimer) rewriteNext(ctx context.Context, share float64) error {
+	if err := c.rescueDamaged(ctx); err != nil {
+		return err
+	}
+	if c.lowOnSpace() {
+		share = garbageShareLow
+	}
+	return c.gcOneFile(share)
 }
 
 // gcOneFile rewrites one value-log file, the one with the most garbage.

@@ -103,11 +103,11 @@ func (c *reclaimer) nextGCFile() (string, error) {
 		if file == 0 {
 			break
 		}
-		path := filepath.Join(c.store.space.dir, fmt.Sprintf("%06d.vlog", file))
-		if _, err := os.Lstat(path); errors.Is(err, iofs.ErrNotExist) {
-			continue // deleted already
+		if garbage <= most { // the list has every file that ever had garbage
+			continue
 		}
-		if garbage > most {
+		path := filepath.Join(c.store.space.dir, fmt.Sprintf("%06d.vlog", file))
+		if _, err := os.Lstat(path); !errors.Is(err, iofs.ErrNotExist) {
 			most, next = garbage, path
 		}
 	}

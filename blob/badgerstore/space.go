@@ -40,6 +40,10 @@ type space struct {
 	files    uint64 // and their number
 	written  uint64 // written since then
 	at       time.Time
+	vlog     uint64 // the part of used that is in value-log files
+	// floor is what was free when the reclaimer began to borrow from the reserve, less the blobs since.
+	floor     int64
+	borrowing bool
 }
 
 // spaceState describes the disk space at one moment.
@@ -48,6 +52,7 @@ type spaceState struct {
 	free     uint64 // available for new blobs
 	used     uint64 // by the store's files
 	readOnly bool   // new blobs are refused
+	vlog     uint64 // taken by value-log files, apart from what lies in the reserve
 }
 
 // admit reserves n bytes for a new blob, or returns ErrNoSpace. The caller must call release.
@@ -73,7 +78,43 @@ func (s *space) release(n int, wrote bool) {
 	s.inFlight -= uint64(n)
 	if wrote {
 		s.written += uint64(n)
+		s.floor -= int64(n)
 	}
+}
+
+// borrow calls rewrite, which needs the space of up to one value-log file until it returns. That comes
+// from the reserve. Otherwise a store would refuse blobs because it is freeing space. Calls must not
+// overlap.
+func (s *space) borrow(rewrite func() error) error {
+	s.mu.Lock()
+	_, free, err := s.measureLocked()
+	s.floor, s.borrowing = free, err == nil
+	s.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	err = rewrite()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.borrowing, s.at = false, time.Time{}
+	return err
+}
+
+// measureLocked returns the store's size and its free space, which is negative within the reserve.
+func (s *space) measureLocked() (total uint64, free int64, _ error) {
+	total, onDisk, err := statfs(s.dir)
+	if err == nil {
+		err = s.remeasure(time.Now())
+	}
+	free = int64(onDisk) - int64(s.reserveNow())
+	if s.max > 0 && s.max < total {
+		total, free = s.max, min(free, int64(s.max)-int64(s.used+s.written))
+	}
+	if s.filesMax > 0 { // with the total of the disk, even an empty store could look nearly full
+		total = min(total, s.filesMax*s.fileBytes)
+		free = min(free, int64(subtract(s.filesMax, s.files)*s.fileBytes)-int64(s.written))
+	}
+	return total, free, err
 }
 
 // reserveNow returns how many bytes must stay free.
@@ -89,23 +130,15 @@ func (s *space) state() (spaceState, error) {
 // accepts blobs again when there is space for many. Without this gap an almost full node would
 // accept and refuse blobs in turns.
 func (s *space) stateLocked() (spaceState, error) {
-	total, free, err := statfs(s.dir)
+	total, free, err := s.measureLocked()
 	if err != nil {
 		return spaceState{}, err
 	}
-	if err := s.remeasure(time.Now()); err != nil {
-		return spaceState{}, err
+	if s.borrowing {
+		free = min(s.floor, free+int64(s.fileBytes)+fs.BlobMax)
 	}
-	r := spaceState{total: total, free: subtract(free, s.reserveNow()), used: s.used + s.written}
-	if s.max > 0 {
-		r.total = min(total, s.max)
-		r.free = min(r.free, subtract(s.max, r.used))
-	}
-	if s.filesMax > 0 { // with the total of the disk, even an empty store could look nearly full
-		r.total = min(r.total, s.filesMax*s.fileBytes)
-		r.free = min(r.free, subtract(subtract(s.filesMax, s.files)*s.fileBytes, s.written))
-	}
-	r.free = subtract(r.free, s.inFlight)
+	r := spaceState{total: total, free: subtract(uint64(max(free, 0)), s.inFlight), used: s.used + s.written,
+		vlog: subtract(s.vlog+s.written, uint64(max(-free, 0)))}
 	stop := min(2*fs.BlobMax, r.total/16)
 	if s.readOnly {
 		s.readOnly = r.free < 3*stop
@@ -119,14 +152,14 @@ func (s *space) stateLocked() (spaceState, error) {
 // remeasure measures the store's files if the last measurement is older than measureEvery. It is
 // called with mu held.
 func (s *space) remeasure(now time.Time) error {
-	if now.Sub(s.at) < measureEvery {
+	if now.Sub(s.at) < measureEvery || s.borrowing { // a rewrite would count twice
 		return nil
 	}
 	u, err := measureDir(s.dir)
 	if err != nil {
 		return err
 	}
-	s.used, s.files, s.written, s.at = u.all, u.files, 0, now
+	s.used, s.vlog, s.files, s.written, s.at = u.all, u.vlog, u.files, 0, now
 	return nil
 }
 

@@ -223,11 +223,12 @@ func (s *Set) Usage(ctx context.Context) (all blob.Usage, err error) {
 		all.Blobs, all.Staged = all.Blobs+u.Blobs, all.Staged+u.Staged
 		if !m.draining {
 			all.TotalBytes, all.FreeBytes = all.TotalBytes+u.TotalBytes, all.FreeBytes+u.FreeBytes
+			all.FreeingBytes += u.FreeingBytes
 			all.ReadOnly = all.ReadOnly && u.ReadOnly
 		}
 	}
 	if !complete && all.FreeBytes < all.TotalBytes/2 {
-		all.TotalBytes, all.FreeBytes = 0, 0
+		all.TotalBytes, all.FreeBytes, all.FreeingBytes = 0, 0, 0
 	}
 	return all, nil
 }

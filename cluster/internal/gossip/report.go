@@ -1,9 +1,12 @@
 package gossip
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+
+	"github.com/hashicorp/memberlist"
 
 	"dfs/cluster/internal/endpoint"
 	"dfs/fs"
@@ -97,6 +100,7 @@ func (r *report) wire(c *wire.Coder) {
 	c.String(&r.directory)
 	if wireMetaFree(c, &r.load) {
 		r.wireRecovered(c)
+		wireFreeing(c, &r.load)
 	}
 }
 
@@ -105,12 +109,21 @@ func (r *report) wire(c *wire.Coder) {
 const recoveredMax = 1<<35 - 1
 
 func (r *report) wireRecovered(c *wire.Coder) {
-	if c.Decoding() && c.Left() == 0 || !c.Decoding() && r.recovered == 0 {
+	if c.Decoding() && c.Left() == 0 || !c.Decoding() && r.recovered == 0 && r.load.DiskFreeingBytes == 0 {
 		return
 	}
 	n := min(r.recovered, recoveredMax)
 	c.Uint64(&n)
 	r.recovered = n
+}
+
+// wireFreeing encodes or decodes the space that is being freed. The field is missing if that is 0, and
+// if the strings of the report are so long that memberlist's limit leaves no room.
+func wireFreeing(c *wire.Coder, l *fs.Load) {
+	fits := len(c.Bytes())+binary.MaxVarintLen64 <= memberlist.MetaMaxSize
+	if c.Decoding() && c.Left() > 0 || !c.Decoding() && l.DiskFreeingBytes > 0 && fits {
+		c.Uint64(&l.DiskFreeingBytes)
+	}
 }
 
 // metaFreeMaxMiB is the largest free space for metadata that is reported. Together with MetaFull it

@@ -25,6 +25,7 @@ func largestReport() report {
 
 func TestReport_LargestFitsMemberlistsLimit(t *testing.T) {
 	r := largestReport()
+	r.load.DiskFreeingBytes = 1 << 44
 	if n := len(r.encode()); n > memberlist.MetaMaxSize {
 		t.Errorf("%d bytes, the limit is %d", n, memberlist.MetaMaxSize)
 	}
@@ -33,6 +34,7 @@ func TestReport_LargestFitsMemberlistsLimit(t *testing.T) {
 func TestReport_IsDecodedAndNewFieldsAreIgnored(t *testing.T) {
 	r := largestReport()
 	r.load.CPU, r.load.Memory = 0.123, 0.999
+	r.zone, r.load.DiskFreeingBytes = "short", 1<<44
 	got, err := decodeReport(append(r.encode(), "fields of a later version"...))
 	if err != nil || got != r {
 		t.Errorf("got %+v, %v", got, err)
