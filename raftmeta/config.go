@@ -71,6 +71,11 @@ type Config struct {
 	Trash bool
 	// Backlog gets the data of small fsyncs while this node leads. It may be nil.
 	Backlog leader.Backlog
+	// Compacts says that the node frees the dead bytes in blobs when CompactionNeed asks for that.
+	Compacts bool
+	// RepairStuck reports whether blobs lack a copy that no node can take. It may be nil, and must not
+	// block.
+	RepairStuck func() bool
 
 	Observer Observer
 	Faults   fs.Faults

@@ -98,8 +98,16 @@ func (r *leaderTerm) beginLeader() (err error) {
 	r.members = membership.NewManager(r.ctx, r.n.roster, r, r.term, r.began)
 	r.leader, err = leader.New(r.ctx, r.term, r, leader.Config{Operation: t.Operation, Retry: t.Heartbeat, Expiry: t.Expiry,
 		NodesInterval: t.NodesInterval, Reap: t.Reap, Steps: t.Steps, Trash: r.n.cfg.Trash, Backlog: r.n.cfg.Backlog,
-		Faults: r.n.cfg.Faults, Logger: r.n.logger})
+		Compacts: r.n.cfg.Compacts, RepairStuck: r.n.cfg.RepairStuck, Faults: r.n.cfg.Faults, Logger: r.n.logger})
 	return err
+}
+
+// CompactionNeed is that of leader.Leader. Nothing is needed of a node that does not lead.
+func (n *Node) CompactionNeed() (needed, hasRoom bool) {
+	if r, _ := n.leader.get(); r != nil {
+		return r.leader.CompactionNeed()
+	}
+	return false, false
 }
 
 func (r *leaderTerm) barrier() error {

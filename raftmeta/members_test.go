@@ -15,6 +15,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/simnet"
+	"dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
 )
@@ -160,7 +161,7 @@ func TestJoin_AgainUpdatesAddressAndZone(t *testing.T) {
 	})
 }
 
-func TestStatfs_AddsUpLiveNodesOverReplicas(t *testing.T) {
+func TestStatfs_ShowsWhatFitsOnTheLiveMembers(t *testing.T) {
 	simnet.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.mu.Lock()
@@ -170,7 +171,7 @@ func TestStatfs_AddsUpLiveNodesOverReplicas(t *testing.T) {
 		c.gossip["stranger"] = fs.NodeInfo{ID: "stranger", State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 9999}}
 		c.mu.Unlock()
 		f, err := c.leader().Statfs(c.ctx(), fs.RootIno)
-		if err != nil || f.TotalBytes != 200 || f.FreeBytes != 100 || f.Inodes != 1 {
+		if err != nil || f.TotalBytes != 300 || f.FreeBytes != 150-space.Shown.Bytes(300) || f.Inodes != 1 {
 			t.Errorf("%+v %v", f, err)
 		}
 	})
@@ -194,7 +195,7 @@ func TestStatfs_DividesByTheCopiesThatAreMade(t *testing.T) {
 				c.mu.Lock()
 				for i := range tc.nodes {
 					c.gossip[nodeID(i)] = fs.NodeInfo{ID: nodeID(i), State: fs.NodeAlive,
-						Load: fs.Load{DiskTotalBytes: 600, DiskFreeBytes: 300}}
+						Load: fs.Load{DiskTotalBytes: 600, DiskFreeBytes: 300 + space.Shown.Bytes(600)}}
 				}
 				c.mu.Unlock()
 				if tc.policy != 0 {

@@ -35,25 +35,21 @@ func (g Guards) before(ops ...fs.Op) []fs.Op {
 	return append(all, ops...)
 }
 
-// CheckRoom returns ErrQuota if the quotas of h's file certainly leave less than size bytes. An upload can
-// then be refused before its content is sent. Writes still report all other shortages.
+// uncheckedMax is the length of an upload that fits for certain unless space is limited, bytes.
+const uncheckedMax = 64 << 20
+
+// CheckRoom returns ErrQuota or ErrNoSpace if h's file certainly cannot take size bytes. An upload can
+// then be refused before its content is sent. Writes still report all other errors.
 func (h *Handle) CheckRoom(ctx context.Context, size int64) error {
 	c := h.f.client
-	if size <= 0 || !c.Nodes.Limited() || c.Nodes.Tight() { // on tight disks, the reply is only an estimate
+	if size <= 0 || size <= uncheckedMax && !c.Nodes.Limited() {
 		return nil
 	}
-	// The first request reserves nothing. The second one makes the leader free the room of deleted files.
-	var left uint64
-	for _, bytes := range []uint64{0, uint64(size)} {
-		r, err := c.Reserve(c.Begin(ctx), &fs.Addition{Ino: h.Ino(), Usage: fs.Usage{Bytes: bytes}}, fs.Return{})
-		if left = r.Left; err != nil || left >= uint64(size) || left == 0 && !r.Full {
-			return nil
-		}
-		if space, err := h.f.Statfs(ctx, h.Ino()); err == nil && space.TotalBytes > 0 && uint64(size) > space.TotalBytes {
-			break // nothing that the leader could take from others would help
-		}
+	_, err := c.Reserve(c.Begin(ctx), &fs.Addition{Ino: h.Ino(), Announced: uint64(size)}, fs.Return{})
+	if errors.Is(err, fs.ErrQuota) || errors.Is(err, fs.ErrNoSpace) {
+		return err
 	}
-	return fmt.Errorf("the file has %d bytes, and a quota leaves %d: %w", size, left, fs.ErrQuota)
+	return nil
 }
 
 // LinkNew flushes what was written through h, which Tmpfile returned, and gives the file a name.

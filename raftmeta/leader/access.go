@@ -23,7 +23,7 @@ type reading interface {
 	Layout(ino fs.Ino, off, length uint64) (*fs.Layout, error)
 	Getxattr(ino fs.Ino, name string) ([]byte, error)
 	Listxattr(ino fs.Ino) ([]string, error)
-	Statfs(ino fs.Ino, whole fs.Statfs) (fs.Statfs, error)
+	StatfsReaped(ino fs.Ino, whole fs.Statfs, isOpen func(fs.Ino) bool) (fs.Statfs, error)
 	InodeRecords(ino fs.Ino) ([]fs.Record, error)
 	ExtentRecords(ino fs.Ino, withData bool) ([]fs.Record, error)
 	NameRecord(dir fs.Ino, name string) ([]fs.Record, error)

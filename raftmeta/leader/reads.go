@@ -3,10 +3,8 @@ package leader
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"dfs/fs"
-	"dfs/raftmeta/leader/internal/freeing"
 )
 
 // leasedRead is the context of one read.
@@ -236,55 +234,6 @@ func look[T any](ctx context.Context, l *Leader, fn func(reading) (T, error)) (T
 // Readlink implements fs.Reader.
 func (l *Leader) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
 	return look(ctx, l, func(s reading) (string, error) { return s.Readlink(ino) })
-}
-
-// Statfs implements fs.Reader. The space of the cluster is what the live nodes report, divided by
-// the number of replicas. Deleted files count as free space. A quota can lower the figures.
-func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (f fs.Statfs, err error) {
-	err = l.read(ctx, func(s *readView) error {
-		seen, err := s.seenBy(fs.CallerOf(ctx))
-		if err != nil {
-			return err
-		}
-		whole, err := l.space(s)
-		if err == nil {
-			f, err = seen.Statfs(ino, whole)
-		}
-		return err
-	})
-	return f, err
-}
-
-// space returns the size of the whole cluster. What it can reclaim counts as free.
-func (l *Leader) space(s *readView) (fs.Statfs, error) {
-	f, _, err1 := l.physicalSpace(s)
-	deleted, err2 := l.reclaimable(s, estimateAge)
-	f.FreeBytes = max(f.FreeBytes, min(f.FreeBytes+deleted, f.TotalBytes))
-	return f, cmp.Or(err1, err2)
-}
-
-// physicalSpace returns the size that the nodes report, divided by the number of copies that the root
-// directory's data gets. A node never has two copies, so a small cluster makes fewer than it wants.
-func (l *Leader) physicalSpace(s *readView) (fs.Statfs, freeing.Sample, error) {
-	config, _, err1 := s.Config()
-	stats, err2 := s.Stats()
-	policy, err3 := s.FilePolicy(fs.RootIno)
-	if err := cmp.Or(err1, err2, err3); err != nil {
-		return fs.Statfs{}, freeing.Sample{}, err
-	}
-	f := fs.Statfs{Inodes: stats.Inodes}
-	members := l.log.Nodes().Nodes
-	for _, node := range members {
-		if node.State.Works() {
-			f.TotalBytes += node.Load.DiskTotalBytes
-			f.FreeBytes += node.Load.DiskFreeBytes
-		}
-	}
-	if copies := uint64(min(cmp.Or(policy.Replicas, config.Replicas), len(members))); copies > 0 {
-		f.TotalBytes /= copies
-		f.FreeBytes /= copies
-	}
-	return f, freeing.Sample{At: time.Now(), Blobs: int64(stats.BlobBytes), Free: int64(f.FreeBytes)}, nil
 }
 
 // neighbourRecords returns the extents of a small file on which the caller has a lease, or nothing. The

@@ -16,15 +16,8 @@ import (
 // has moved it to the trash, and its blobs are collected. Users should notice none of that. See
 // DESIGN.md, "Space of deleted files".
 
-const (
-	// tidyWait bounds the wait for the mounts' answers to fs.Event.Tidy.
-	tidyWait = time.Second
-	// reclaimWait is how long a write waits for the space of deleted files: for their garbage grace
-	// time, and until the nodes have freed it.
-	reclaimWait = 3 * time.Minute
-	// estimateAge is for how long the leader uses one estimate of the reclaimable space.
-	estimateAge = 250 * time.Millisecond
-)
+// tidyWait bounds the wait for the mounts' answers to fs.Event.Tidy.
+const tidyWait = time.Second
 
 // reclaimer is the state of this work during one term.
 type reclaimer struct {
@@ -32,11 +25,7 @@ type reclaimer struct {
 	reaping  chan struct{} // held by reapPiece
 	estimate atomic.Pointer[estimate]
 	freeing  freeing.History
-}
-
-type estimate struct {
-	bytes uint64
-	at    time.Time
+	full     freeing.Full
 }
 
 // tidyNumber returns fs.Event.Tidy.
@@ -87,32 +76,6 @@ func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account
 	return false, nil
 }
 
-// reclaimable estimates the bytes that the cluster frees by itself when they are needed, not
-// multiplied by replicas.
-func (l *Leader) reclaimable(s *readView, ageMax time.Duration) (uint64, error) {
-	if e := l.reclaimer.estimate.Load(); e != nil && time.Since(e.at) < ageMax {
-		return e.bytes, nil
-	}
-	bytes, err1 := s.Reclaimable(l.sessions.isPinned)
-	_, now, err2 := l.physicalSpace(s)
-	if err := cmp.Or(err1, err2); err != nil {
-		return 0, err
-	}
-	bytes += l.reclaimer.freeing.Pending(now)
-	l.reclaimer.estimate.Store(&estimate{bytes, now.At})
-	return bytes, nil
-}
-
-// sampleSpace records the used and free space, so that later estimates can see what was deleted
-// since.
-func (l *Leader) sampleSpace(s *readView) error {
-	_, now, err := l.physicalSpace(s)
-	if err == nil {
-		l.reclaimer.freeing.Add(now)
-	}
-	return err
-}
-
 func (t *sessionTable) isPinned(ino fs.Ino) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -131,35 +94,17 @@ func (rs reserver) grantWithDeleted(ctx context.Context, s fs.SessionID, add *fs
 		}
 	}
 	r, list, err := rs.grant(s, add, want, back)
-	if short := exhausted(list, want); err == nil && len(short) == 1 && !isQuota(short[0]) && rs.mustAwaitSpace(ctx) {
-		return waitFor(want, reclaimWait), nil, nil
+	if short := exhausted(list, want); err == nil && len(short) == 1 && !isQuota(short[0]) {
+		switch wait, err := rs.admit(ctx, s, add, back.All); {
+		case err != nil:
+			return fs.Reservation{}, nil, cmp.Or(rs.takeFromAway(s, list, want, false), err)
+		case wait:
+			return waitFor(want, reclaimWait), nil, nil
+		}
 	}
 	return r, list, err
 }
 
 func waitFor(want fs.Usage, limit time.Duration) fs.Reservation {
 	return fs.Reservation{Wait: true, Left: want.Bytes, Millis: limit.Milliseconds()}
-}
-
-// mustAwaitSpace reports whether a write should wait for the space of deleted files. While half of the
-// margin is left, it can be committed without a reservation.
-func (rs reserver) mustAwaitSpace(ctx context.Context) bool {
-	if event := rs.l.log.Nodes(); lacksStorage(&event) || rs.spaceAbove(event, spaceMargin/2) > 0 {
-		return false
-	}
-	if rs.isSpaceComing(estimateAge) {
-		return true
-	}
-	rs.l.tidy(ctx) // a mount may have deleted files a moment ago
-	return rs.isSpaceComing(0)
-}
-
-// isSpaceComing reports whether writes will work again when the space of deleted files is free.
-func (rs reserver) isSpaceComing(ageMax time.Duration) bool {
-	var bytes uint64
-	err := rs.l.local(func(s *readView) (err error) {
-		bytes, err = rs.l.reclaimable(s, ageMax)
-		return err
-	})
-	return err == nil && bytes > spaceMargin
 }

@@ -13,12 +13,12 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/reservations"
+	"dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
 const (
-	// spaceMargin is what each node is assumed to keep free for itself, bytes: before that is
-	// reached a node may refuse blobs.
+	// spaceMargin is the least space that reservations leave free on each node, bytes.
 	spaceMargin = 64 << 20
 	// spaceShort is the free space of the cluster, bytes for each session, below which mounts have
 	// to ask.
@@ -52,6 +52,9 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 	p, err := rs.payers(ctx, e.Session, add)
 	if err != nil {
 		return fs.Reservation{}, err
+	}
+	if add.Announced > 0 {
+		return fs.Reservation{}, rs.checkAnnounced(ctx, s.ID, add)
 	}
 	want := add.Usage
 	counting := p.counting || barrier
@@ -91,16 +94,27 @@ func (rs reserver) grant(s fs.SessionID, add *fs.Addition, want fs.Usage,
 		list = append(list, reservations.Account{ID: clusterSpace, Left: fs.Usage{Bytes: left, Inodes: reservations.Unlimited}})
 	}
 	r, err = rs.l.reservations.GrantFrom(s, func() ([]reservations.Account, error) {
-		err := rs.l.local(func(snap *readView) error {
-			_, quotas, err := snap.PayersOfAddition(add)
-			for i := range quotas {
-				list = append(list, accountOf(&quotas[i]))
-			}
-			return err
-		})
+		quotas, err := rs.quotasOf(add)
+		list = append(list, accountsOf(quotas)...)
 		return list, err
 	}, want, back)
 	return r, list, err
+}
+
+// quotasOf returns the quotas that pay for an addition.
+func (rs reserver) quotasOf(add *fs.Addition) (quotas []state.Payer, err error) {
+	err = rs.l.local(func(s *readView) (err error) {
+		_, quotas, err = s.PayersOfAddition(add)
+		return err
+	})
+	return quotas, err
+}
+
+func accountsOf(quotas []state.Payer) (list []reservations.Account) {
+	for i := range quotas {
+		list = append(list, accountOf(&quotas[i]))
+	}
+	return list
 }
 
 // exhausted returns the accounts that leave too little, whatever is reserved.
@@ -171,9 +185,7 @@ func accountOf(p *state.Payer) reservations.Account {
 // spaceLeft estimates how many bytes can still be written: the free space on the min-replicas-th
 // emptiest node that takes blobs, less a margin. It is unlimited while gossip does not know any
 // node.
-func (rs reserver) spaceLeft(event fs.Event) uint64 { return rs.spaceAbove(event, spaceMargin) }
-
-func (rs reserver) spaceAbove(event fs.Event, margin uint64) uint64 {
+func (rs reserver) spaceLeft(event fs.Event) uint64 {
 	var free []uint64
 	known := false
 	for i := range event.Nodes {
@@ -184,7 +196,8 @@ func (rs reserver) spaceAbove(event fs.Event, margin uint64) uint64 {
 		case load.DiskTotalBytes == 0 && load.DiskFreeBytes == 0: // it takes blobs, and is opening a disk
 			free = append(free, math.MaxUint64)
 		default:
-			free = append(free, load.DiskFreeBytes)
+			margin := max(spaceMargin, space.Tight.Bytes(load.DiskTotalBytes))
+			free = append(free, load.DiskFreeBytes-min(load.DiskFreeBytes, margin))
 		}
 	}
 	switch {
@@ -195,7 +208,7 @@ func (rs reserver) spaceAbove(event fs.Event, margin uint64) uint64 {
 	}
 	slices.SortFunc(free, func(a, b uint64) int { return cmp.Compare(b, a) })
 	left := free[max(event.MinReplicas, 1)-1]
-	return left - min(left, margin+rs.l.recent.bytes())
+	return left - min(left, rs.l.recent.bytes())
 }
 
 // limits says in an event whether mounts have to reserve space before they accept data, and whether

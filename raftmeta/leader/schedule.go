@@ -10,11 +10,18 @@ import (
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
-// scheduleEvery is how often the leader looks whether a snapshot is due.
-const scheduleEvery = time.Minute
+const (
+	// scheduleEvery is how often the leader looks whether a snapshot is due, or must give way.
+	scheduleEvery = time.Minute
+	// When writers are about to wait for space, it looks every scheduleTick. A look may read the whole
+	// history, so it also pauses schedulePause times as long as the last one took.
+	scheduleTick  = time.Second / 2
+	schedulePause = 10
+)
 
 // scheduler makes automatic snapshots and removes old ones.
 type scheduler struct {
@@ -32,15 +39,27 @@ type scheduler struct {
 
 func (l *Leader) followSchedule() {
 	s := scheduler{l: l}
-	every := scheduleEvery
-	if l.cfg.Faults.At("schedule.hurry") != nil {
-		every, s.hurried = time.Second/2, true
-	}
-	retry.Every(l.ctx, every, func() {
-		if err := s.step(time.Now()); err != nil && l.ctx.Err() == nil {
+	s.hurried = l.cfg.Faults.At("schedule.hurry") != nil
+	last, took := time.Now(), time.Duration(0)
+	retry.Every(l.ctx, scheduleTick, func() {
+		pause := time.Since(last)
+		if due := s.hurried || pause >= scheduleEvery || pause >= schedulePause*took && s.isUrgent(); !due {
+			return
+		}
+		last = time.Now()
+		err := s.step(last)
+		took = time.Since(last)
+		if err != nil && l.ctx.Err() == nil {
 			l.logger.Warn("cannot make or remove an automatic snapshot; trying again", "err", err)
+			took = scheduleEvery // so the next attempt is a regular one
 		}
 	})
+}
+
+// isUrgent reports whether writers are about to wait for space.
+func (s *scheduler) isUrgent() bool {
+	event := s.l.log.Nodes()
+	return space.Cluster{Nodes: event.Nodes, MinReplicas: event.MinReplicas}.FreeSoon(space.Tight) < 0
 }
 
 // step does what is due. It makes snapshots before it looks for old ones, so a snapshot goes only
@@ -53,7 +72,11 @@ func (s *scheduler) step(now time.Time) error {
 	if formed := p.config.Created.Std(); s.hurried {
 		now = formed.Add(720 * now.Sub(formed))
 	}
-	short := findShortage(s.l.logSpace.full.Load(), s.l.log.Nodes().Nodes, p.config.Replicas)
+	nodes, err := s.l.disks()
+	if err != nil {
+		return err
+	}
+	short := s.findShortage(nodes)
 	s.setPaused(short)
 	var failed error
 	if !s.paused {
@@ -124,10 +147,7 @@ func (s *scheduler) toFreeSpace(short shortage) (old []fs.ExpiredSnapshot, err e
 			s.shortSince = 0
 			return err
 		}
-		if s.shortSince == 0 {
-			s.shortSince = v.index
-		}
-		if garbage, err := v.HasGarbageUpTo(s.shortSince); err != nil || garbage {
+		if coming, err := s.isSpaceComing(v, short); err != nil || coming {
 			return err
 		}
 		name, err := v.OldestToFreeSpace(short.metadata)
@@ -137,6 +157,20 @@ func (s *scheduler) toFreeSpace(short shortage) (old []fs.ExpiredSnapshot, err e
 		return err
 	})
 	return old, err
+}
+
+// isSpaceComing reports whether the next removal should wait for space that is being freed.
+func (s *scheduler) isSpaceComing(v *readView, short shortage) (bool, error) {
+	if !short.metadata {
+		c, err := s.l.measure(v)
+		if enough := c.coming()+c.Deleted >= s.findShortage(c.Cluster).bytes; err != nil || enough || s.isUrgent() {
+			return enough, err
+		}
+	}
+	if s.shortSince == 0 {
+		s.shortSince = v.index
+	}
+	return v.HasGarbageUpTo(s.shortSince)
 }
 
 // isTrashFirst reports whether the trash has yet to give way. Files that were deleted after the shortage
@@ -156,41 +190,32 @@ func (s *scheduler) isTrashFirst(v *readView, short shortage) (bool, error) {
 // shortage describes why the cluster is nearly full. It is zero if there is enough space.
 type shortage struct {
 	reason   string
-	metadata bool // space for metadata is short; otherwise that for file data
+	metadata bool   // space for metadata is short; otherwise that for file data
+	bytes    uint64 // of file data that should go
 }
 
 // findShortage needs measured evidence: a node that takes no blobs may also be drained, or have a
-// disk that hangs or has failed. metaFull is a member without space for metadata, or nil.
-func findShortage(metaFull *fs.NodeID, nodes []fs.NodeInfo, replicas int) shortage {
-	var full []string
-	others := 0
-	for _, n := range nodes {
-		alive := n.State == fs.NodeAlive
-		switch {
-		case metaFull != nil && *metaFull == n.ID && alive && n.Load.MetaFull:
-			return shortage{fmt.Sprintf("node %s has no space for metadata", n.ID), true}
-		case n.Draining:
-		case alive && isNearlyFull(&n.Load):
-			full = append(full, string(n.ID))
-		default:
-			others++
+// disk that hangs or has failed.
+func (s *scheduler) findShortage(nodes space.Cluster) shortage {
+	metaFull := s.l.logSpace.full.Load()
+	for _, n := range nodes.Nodes {
+		if metaFull != nil && *metaFull == n.ID && n.State == fs.NodeAlive && n.Load.MetaFull {
+			return shortage{reason: fmt.Sprintf("node %s has no space for metadata", n.ID), metadata: true}
 		}
 	}
-	if len(full) == 0 || others >= replicas {
+	lack := nodes.Shortage(space.LeftBySnapshots, s.l.isRepairStuck())
+	if lack.Bytes == 0 {
 		return shortage{}
+	}
+	var full []string
+	for _, id := range lack.Nodes {
+		full = append(full, string(id))
 	}
 	const named = 5
 	if more := len(full) - named; more > 0 {
 		full = append(full[:named], fmt.Sprintf("and %d more nodes", more))
 	}
-	return shortage{reason: "the disks are nearly full on " + strings.Join(full, ", ")}
-}
-
-// isNearlyFull reports whether less than 5 % of a node's space is free. A very small store refuses
-// blobs earlier, when only a few would fit.
-func isNearlyFull(l *fs.Load) bool {
-	const fewBlobs = 6 * fs.BlobMax
-	return l.DiskFreeBytes < l.DiskTotalBytes/20 || l.ReadOnly && l.DiskTotalBytes > 0 && l.DiskFreeBytes < fewBlobs
+	return shortage{reason: "the disks are nearly full on " + strings.Join(full, ", "), bytes: lack.Bytes}
 }
 
 // plan is the schedule, and the snapshots that exist.

@@ -10,23 +10,16 @@ import (
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/leader/internal/trash"
+	"dfs/raftmeta/space"
 )
 
 // keepTrash purges the trash until the term ends.
 func (l *Leader) keepTrash() {
-	k := trash.Keeper{Local: l.log.Local, Logger: l.logger, NamesMax: trash.NamesMax,
+	k := trash.Keeper{Local: l.log.Local, Logger: l.logger, NamesMax: trash.NamesMax, Shortage: l.trashShortage,
 		Start: l.cfg.Trash && l.cfg.Faults.At("trash.start") == nil}
 	k.Change = func(ctx context.Context, m command.Command) error {
 		_, err := l.change(ctx, m)
 		return err
-	}
-	k.Members = func() (nodes []fs.NodeInfo, lowOnMetadata []fs.NodeID) {
-		for _, member := range l.log.LogSpace() {
-			if member.Full || member.Bytes < trash.MetadataLow {
-				lowOnMetadata = append(lowOnMetadata, member.Node)
-			}
-		}
-		return l.log.Nodes().Nodes, lowOnMetadata
 	}
 	for l.ctx.Err() == nil {
 		did, err := k.Step(l.ctx)
@@ -37,6 +30,36 @@ func (l *Leader) keepTrash() {
 			_ = retry.Sleep(l.ctx, l.cfg.Steps)
 		}
 	}
+}
+
+// metadataLow is the space for log entries below which the trash gives way, in bytes. A member refuses
+// new files only when it has a third of that.
+const metadataLow = 3 * space.Accepted
+
+// trashShortage implements trash.Keeper.Shortage.
+func (l *Leader) trashShortage() (short trash.Shortage, _ error) {
+	nodes, err := l.disks()
+	for _, member := range l.log.LogSpace() {
+		isAlive := func(n fs.NodeInfo) bool { return n.ID == member.Node && n.State == fs.NodeAlive }
+		if (member.Full || member.Bytes < metadataLow) && slices.ContainsFunc(nodes.Nodes, isAlive) {
+			return trash.Shortage{Reason: fmt.Sprintf("node %s has little space for metadata", member.Node), Metadata: true}, err
+		}
+	}
+	stuck := l.isRepairStuck()
+	if err != nil || nodes.Shortage(space.LeftByTrash, stuck).Bytes == 0 {
+		return short, err
+	}
+	short.Reason = "the disks are filling up"
+	if nodes.Shortage(space.LeftByTrash, false).Bytes == 0 {
+		short.Reason = "a repair needs the space"
+	}
+	err = l.local(func(s *readView) error {
+		c, err := l.measure(s) // an earlier estimate would lack the garbage of the last purge
+		lack := c.Shortage(space.LeftByTrash, stuck).Bytes
+		short.Bytes = lack - min(lack, c.coming())
+		return err
+	})
+	return short, err
 }
 
 // pruneTrees takes removed trees apart until the term ends.

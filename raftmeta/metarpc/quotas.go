@@ -65,7 +65,8 @@ func (o operatorCalls) Quotas(ctx context.Context, after fs.QuotaID, limit int, 
 // Reserve implements fs.Space.
 func (c *Client) Reserve(ctx context.Context, s fs.Session, add fs.Addition, back fs.Return) (fs.Reservation, error) {
 	req := &metapb.RoomRequest{Session: toSession(s), Ino: uint64(add.Ino), Uid: add.UID, Gid: add.GID, Want: add.Bytes,
-		WantInodes: add.Inodes, ReturnAll: back.All, Held: back.Held.Bytes, HeldInodes: back.Held.Inodes}
+		WantInodes: add.Inodes, ReturnAll: back.All, Held: back.Held.Bytes, HeldInodes: back.Held.Inodes,
+		Announced: add.Announced}
 	rep, err := unary(ctx, c, "room", req, checkRoom, metapb.MetaClient.Room)
 	return fromRoom(rep), err
 }
@@ -106,7 +107,7 @@ func (s *clusterServer) Quotas(ctx context.Context, r *metapb.QuotasRequest) (*m
 // Room implements metapb.MetaServer.
 func (s *Server) Room(ctx context.Context, r *metapb.RoomRequest) (*metapb.RoomReply, error) {
 	return serve(ctx, s.limit, r, checkRoom, func(ctx context.Context) (fs.Reservation, error) {
-		add := fs.Addition{Ino: fs.Ino(r.GetIno()), UID: r.Uid, GID: r.Gid,
+		add := fs.Addition{Ino: fs.Ino(r.GetIno()), UID: r.Uid, GID: r.Gid, Announced: r.GetAnnounced(),
 			Usage: fs.Usage{Bytes: r.GetWant(), Inodes: r.GetWantInodes()}}
 		back := fs.Return{All: r.GetReturnAll(), Held: fs.Usage{Bytes: r.GetHeld(), Inodes: r.GetHeldInodes()}}
 		return s.meta.Reserve(ctx, fromSession(r.GetSession()), add, back)

@@ -1,5 +1,5 @@
 // Package space reserves disk space for a node's metadata, which shares the disk with blobs and
-// perhaps with other programs.
+// perhaps with other programs. [Cluster] computes the space for file data on all nodes.
 //
 // Deleting files needs disk space too: a removal is written to the log and to the state, and space
 // is freed only after the next snapshot. A completely full disk could therefore never recover. In

@@ -272,6 +272,16 @@ func (b ScopedView) Statfs(ino fs.Ino, whole fs.Statfs) (fs.Statfs, error) {
 	return readInScope(b, ino, func(v View, ino fs.Ino) (fs.Statfs, error) { return v.Statfs(ino, whole) })
 }
 
+// StatfsReaped is View.StatfsReaped for an inode that the session may see.
+func (b ScopedView) StatfsReaped(ino fs.Ino, whole fs.Statfs, isOpen func(fs.Ino) bool) (fs.Statfs, error) {
+	return readInScope(b, ino, func(v View, ino fs.Ino) (fs.Statfs, error) {
+		if v.snapshot != 0 {
+			return v.Statfs(ino, whole)
+		}
+		return v.StatfsReaped(ino, whole, isOpen)
+	})
+}
+
 // Maps reports whether the bytes [off, off+n) of a file are the bytes of a blob from blobOff on, in
 // one or more extents.
 func (v View) Maps(ino fs.Ino, off uint64, id fs.BlobID, blobOff, n uint32) (bool, error) {

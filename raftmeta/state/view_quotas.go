@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/record"
@@ -258,16 +259,25 @@ func (v View) FilePolicy(ino fs.Ino) (fs.Policy, error) {
 // Statfs returns the free and total space as seen from an inode: those of the cluster, or of the
 // enclosing quota tree with the least space left. Bytes and inodes are looked at separately.
 func (v View) Statfs(ino fs.Ino, whole fs.Statfs) (fs.Statfs, error) {
+	return v.StatfsReaped(ino, whole, func(fs.Ino) bool { return true })
+}
+
+// StatfsReaped is Statfs for the time when the orphans that are not open have been reaped.
+func (v View) StatfsReaped(ino fs.Ino, whole fs.Statfs, isOpen func(fs.Ino) bool) (fs.Statfs, error) {
 	list, err := v.Payers(ino)
+	list = slices.DeleteFunc(list, func(p Payer) bool { return !p.ID.IsTree() })
+	if err != nil || len(list) == 0 {
+		return whole, err
+	}
+	closed, err := v.closedUsage(isOpen)
 	if err != nil {
 		return whole, err
 	}
 	s := whole
 	for n := range list {
 		p := &list[n]
-		if !p.ID.IsTree() {
-			continue
-		}
+		gone := closed[fs.Ino(p.ID.Number)]
+		p.Used = fs.Usage{Bytes: subtract(p.Used.Bytes, gone.Bytes), Inodes: subtract(p.Used.Inodes, gone.Inodes)}
 		if p.Limits.Bytes > 0 && (p.Left() < s.FreeBytes || s.TotalBytes == whole.TotalBytes) {
 			s.FreeBytes = min(p.Left(), whole.FreeBytes)
 			s.TotalBytes = min(p.Limits.Bytes, p.Used.Bytes+s.FreeBytes)

@@ -32,7 +32,14 @@ func (n *Node) load() fs.Load {
 		return l
 	}
 	l.DiskTotalBytes, l.DiskFreeBytes, l.ReadOnly = usage.TotalBytes, usage.FreeBytes, usage.ReadOnly
+	l.DiskFreeingBytes = usage.FreeingBytes
 	return l
+}
+
+// isRepairStuck implements raftmeta.Config.RepairStuck.
+func (n *Node) isRepairStuck() bool {
+	keeper := n.keeper.running.Load()
+	return keeper != nil && keeper.Relocation().Stuck > 0
 }
 
 func (n *Node) applied() uint64 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -12,6 +13,7 @@ import (
 	"dfs/blob/replica/internal/task"
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	diskspace "dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
@@ -19,6 +21,8 @@ const (
 	garbagePage   = 1024 // blobs in one page
 	garbagePages  = 64   // pages in one round
 	DeleteTimeout = 10 * time.Second
+	// graceDivisor shortens the grace time while the disks are so full that writers are about to wait.
+	graceDivisor = 10
 )
 
 // Collector deletes garbage blobs on all nodes, and then in the metadata.
@@ -88,26 +92,37 @@ func (c *Collector) collectRound(ctx context.Context, term uint64) (Result, erro
 	return did, nil
 }
 
-// dueGarbage returns a page of garbage, and the blobs in it that are older than Grace.
+// dueGarbage returns a page of garbage, and the blobs in it whose grace time is over.
 func (c *Collector) dueGarbage(after fs.BlobID) (page []state.GarbageRecord, due []fs.BlobID, err error) {
+	var config state.Config
 	err = c.Meta.View(func(v state.View, at catalog.Position) error {
-		page, err = v.Garbage(after, garbagePage)
 		c.ages.add(at.Index, c.Grace)
+		if page, err = v.Garbage(after, garbagePage); len(page) > 0 && err == nil {
+			config, _, err = v.Config()
+		}
 		return err
 	})
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the list of garbage: %w", err)
 	}
+	grace := c.Grace
+	if len(page) > 0 && c.isSpaceTight(config.MinReplicas) {
+		grace /= graceDivisor
+	}
 	for _, g := range page {
-		if c.ages.isOlder(g.Index, c.Grace) {
+		if c.ages.isOlder(g.Index, grace) {
 			due = append(due, g.ID)
 		}
 	}
 	return page, due, nil
 }
 
-// add records that the leader has applied the entry at index. age is the argument of later isOlder
-// calls, and determines which samples are kept.
+func (c *Collector) isSpaceTight(minReplicas int) bool {
+	return diskspace.Cluster{Nodes: c.Pool.Members(), MinReplicas: minReplicas}.Free(diskspace.Tight) < 0
+}
+
+// add records that the leader has applied the entry at index. age is the largest argument of later
+// isOlder calls, and determines which samples are kept.
 func (a *ages) add(index uint64, age time.Duration) {
 	s := sample{time.Now(), index}
 	if n := len(a.samples); n == 0 || s.index > a.samples[n-1].index && s.at.Sub(a.samples[n-1].at) >= age/64 {
@@ -123,8 +138,10 @@ func (a *ages) isOlder(index uint64, age time.Duration) bool { return index <= a
 
 // oldest returns the newest entry that is known to be older than age; 0: none is.
 func (a *ages) oldest(age time.Duration) uint64 {
-	if len(a.samples) > 0 && time.Since(a.samples[0].at) >= age {
-		return a.samples[0].index
+	for _, s := range slices.Backward(a.samples) {
+		if time.Since(s.at) >= age {
+			return s.index
+		}
 	}
 	return 0
 }

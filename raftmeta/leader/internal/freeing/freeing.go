@@ -1,5 +1,5 @@
-// Package freeing estimates how much disk space is about to become free. After a blob is deleted,
-// its nodes need some seconds to rewrite their files and to report the free space.
+// Package freeing covers the time until the space of deleted data is free. A [History] estimates what
+// the nodes have deleted and not reported yet. [Full] keeps track of the writers meanwhile.
 package freeing
 
 import (
@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// lag is how long the nodes may take. After that, the space counts as used until they report it.
+// lag is how long a node's report may take. It need not have freed the space by then, unless its
+// version is too old to report fs.Load.DiskFreeingBytes.
 const lag = 30 * time.Second
 
 // Sample is the cluster's used and free space at one moment, in bytes. All copies of a blob count
@@ -16,7 +17,7 @@ const lag = 30 * time.Second
 type Sample struct {
 	At    time.Time
 	Blobs int64 // in the metadata
-	Free  int64 // as the nodes report it
+	Free  int64 // or being freed, as the nodes report it
 }
 
 // History has the recent samples. Its methods may be called from any goroutine.
@@ -32,7 +33,7 @@ func (h *History) Add(s Sample) {
 	h.samples = append(slices.DeleteFunc(h.samples, func(old Sample) bool { return s.At.Sub(old.At) > lag }), s)
 }
 
-// Pending returns the bytes that the nodes are about to free. Blobs and free space add up to a constant,
+// Pending returns the bytes that the nodes are about to report. Blobs and free space add up to a constant,
 // so it is what that sum has lost, but no more than was deleted.
 func (h *History) Pending(now Sample) uint64 {
 	h.mu.Lock()

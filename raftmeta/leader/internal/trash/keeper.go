@@ -8,12 +8,9 @@ package trash
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"time"
 
-	"dfs/fs"
 	"dfs/raftmeta/command"
-	"dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
@@ -26,8 +23,6 @@ const (
 	batch = 1024
 	// NamesMax bounds the names in the trash, unless the cluster has more inodes than that.
 	NamesMax = 4 << 20
-	// reportLag is how long it may take until the nodes report space that was freed.
-	reportLag = 30 * time.Second
 )
 
 // Keeper purges names that have expired, that somebody wants gone, or whose space is needed. Only one
@@ -35,26 +30,19 @@ const (
 type Keeper struct {
 	Local  Local
 	Change func(context.Context, command.Command) error
-	// Members returns the nodes, and those that have less than MetadataLow for metadata.
-	Members  func() (nodes []fs.NodeInfo, lowOnMetadata []fs.NodeID)
+	// Shortage returns what must give way, beyond the space that is being freed already.
+	Shortage func() (Shortage, error)
 	Logger   *slog.Logger
 	Start    bool   // start the trash if the cluster has none
 	NamesMax uint64 // see the constant
 
 	ticked time.Time // up to when the clock of the trash has counted; monotonic
 
-	nodes         []fs.NodeInfo
-	lowOnMetadata []fs.NodeID
+	short Shortage // of this step
 
 	shares   shares
 	emptying command.Emptying
 	scanned  state.TrashedName // the names up to this one are not covered by emptying, or purged
-
-	// The bytes that were purged for lack of space and that the nodes may not have freed yet, the index
-	// after which these became garbage, and when the leader last saw some of that garbage.
-	freeing      uint64
-	freeingIndex uint64
-	freeingSeen  time.Time
 
 	purged   map[string]int // names since the last report, by reason
 	reported time.Time
@@ -77,8 +65,11 @@ func (k *Keeper) Step(ctx context.Context) (did bool, err error) {
 	}); err != nil {
 		return false, err
 	}
-	if k.nodes, k.lowOnMetadata = nil, nil; t != nil && t.Names > 0 { // an idle cluster should cost nothing
-		k.nodes, k.lowOnMetadata = k.Members() // not within Local, because it may read the state itself
+	k.short = Shortage{}
+	if t != nil && t.Names > 0 { // an idle cluster should cost nothing
+		if k.short, err = k.Shortage(); err != nil { // not within Local, because it reads the state itself
+			return false, err
+		}
 	}
 	var r *round
 	if err = k.Local(func(v state.View, _ uint64) (err error) {
@@ -96,7 +87,7 @@ func (k *Keeper) Step(ctx context.Context) (did bool, err error) {
 	if r.Clock != 0 {
 		k.ticked = k.ticked.Add(tick)
 	}
-	return true, k.Local(func(v state.View, index uint64) error { return k.count(v, index, r) })
+	return true, k.Local(func(v state.View, _ uint64) error { return k.count(v, r) })
 }
 
 func (k *Keeper) plan(v state.View) (*round, error) {
@@ -135,10 +126,7 @@ func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
 	if err != nil {
 		return nil, err
 	}
-	short, err := k.shortage(v)
-	if err != nil {
-		return nil, err
-	}
+	short := k.short
 	switch most := max(k.NamesMax, stats.Inodes); {
 	case first[0].Due <= t.Clock:
 		return planExpired(v, t)
@@ -147,8 +135,8 @@ func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
 			func(r *round) bool { return t.Names-uint64(len(r.Purge)) > most })
 	case short.Metadata:
 		return k.planEarly(v, short.Reason, byNames, func(*round) bool { return true })
-	case short.Bytes > k.freeing && t.Bytes > 0:
-		return k.planEarly(v, short.Reason, byBytes, func(r *round) bool { return k.freeing+r.bytes < short.Bytes })
+	case short.Bytes > 0 && t.Bytes > 0:
+		return k.planEarly(v, short.Reason, byBytes, func(r *round) bool { return r.bytes < short.Bytes })
 	}
 	if time.Now().After(k.shares.until) {
 		k.shares = shares{}
@@ -187,23 +175,6 @@ func (k *Keeper) planEarly(v state.View, reason string, compare func(a, b *share
 	return r, nil
 }
 
-// shortage also forgets the bytes of earlier purges when the nodes have had the time to free them.
-func (k *Keeper) shortage(v state.View) (shortage, error) {
-	if k.freeing > 0 {
-		garbage, err := v.HasGarbageUpTo(k.freeingIndex)
-		switch {
-		case err != nil:
-			return shortage{}, err
-		case garbage:
-			k.freeingSeen = time.Now()
-		case time.Since(k.freeingSeen) > reportLag:
-			k.freeing = 0
-		}
-	}
-	config, _, err := v.Config()
-	return findShortage(k.nodes, k.lowOnMetadata, &config), err
-}
-
 // planEmptying reads the next names for a request to empty the trash.
 func (k *Keeper) planEmptying(v state.View) (*round, error) {
 	e, err := v.NextEmptying()
@@ -231,7 +202,7 @@ func (k *Keeper) planEmptying(v state.View) (*round, error) {
 }
 
 // count notes what a command has purged. It may have stopped at a large file.
-func (k *Keeper) count(v state.View, index uint64, r *round) error {
+func (k *Keeper) count(v state.View, r *round) error {
 	if len(r.Purge) == 0 {
 		return nil
 	}
@@ -245,14 +216,11 @@ func (k *Keeper) count(v state.View, index uint64, r *round) error {
 			return err
 		}
 		if left > 0 {
-			done, r.bytes = done-1, r.bytes-min(left, r.bytes)
+			done--
 			k.shares = shares{} // they lack this name
 		}
 	}
 	k.purged[r.reason] += done
-	if r.bytes > 0 {
-		k.freeing, k.freeingIndex, k.freeingSeen = k.freeing+r.bytes, index, time.Now()
-	}
 	return nil
 }
 
@@ -267,43 +235,9 @@ func (k *Keeper) report() {
 	k.purged, k.reported = nil, time.Now()
 }
 
-// shortage says that the trash must give way. It is zero if there is enough space.
-type shortage struct {
+// Shortage says that the trash must give way. It is zero if there is enough space.
+type Shortage struct {
 	Reason   string
 	Metadata bool   // space for metadata is short
 	Bytes    uint64 // of file data that should go, not multiplied by replicas
 }
-
-// MetadataLow is the space for log entries below which the trash gives way, in bytes. A member refuses
-// new files only when it has a third of that.
-const MetadataLow = 3 * space.Accepted
-
-// findShortage needs a node that reports little space. The trash stays if the other nodes can take all
-// replicas. Nodes that are down count among these, so that a restart purges nothing, unless writes
-// would fail without the full ones.
-func findShortage(nodes []fs.NodeInfo, lowOnMetadata []fs.NodeID, config *state.Config) (s shortage) {
-	others, writable := 0, 0
-	for _, n := range nodes {
-		alive, wanted := n.State == fs.NodeAlive, wantedFree(n.Load.DiskTotalBytes)
-		switch {
-		case alive && slices.Contains(lowOnMetadata, n.ID):
-			return shortage{Reason: "node " + string(n.ID) + " has little space for metadata", Metadata: true}
-		case n.Draining:
-		case alive && n.Load.DiskFreeBytes < wanted:
-			s.Reason, s.Bytes = "the disks are filling up", s.Bytes+wanted-n.Load.DiskFreeBytes
-		case alive && !n.Load.ReadOnly:
-			others, writable = others+1, writable+1
-		default:
-			others++
-		}
-	}
-	if s.Bytes == 0 || others >= config.Replicas && writable >= config.MinReplicas {
-		return shortage{}
-	}
-	s.Bytes = max(s.Bytes/uint64(max(config.Replicas, 1)), fs.BlobMax)
-	return s
-}
-
-// wantedFree is the space that the trash leaves free on a node: a tenth, which is twice what automatic
-// snapshots leave. Small nodes need more, because writers go on until the garbage is deleted.
-func wantedFree(total uint64) uint64 { return max(total/10, min(total/4, 8<<30)) }

@@ -26,16 +26,12 @@ type world struct {
 	index   uint64
 	session fs.Session
 	lastIno fs.Ino
-	members []fs.NodeInfo
 	logged  bytes.Buffer
 }
 
-const gib = 1 << 30
-
 func newWorld(t *testing.T) *world {
-	w := &world{t: t, kv: state.NewMemory(), lastIno: fs.RootIno,
-		members: []fs.NodeInfo{{ID: "a", State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 100 * gib, DiskFreeBytes: 50 * gib}}}}
-	w.do(&command.Init{Cluster: "c", Replicas: 1, MinReplicas: 1, SessionTimeout: 1, Founders: w.members})
+	w := &world{t: t, kv: state.NewMemory(), lastIno: fs.RootIno}
+	w.do(&command.Init{Cluster: "c", Replicas: 1, MinReplicas: 1, SessionTimeout: 1, Founders: []fs.NodeInfo{{ID: "a"}}})
 	w.do(&command.RaiseLevel{Level: state.LevelTrash})
 	w.session = w.do(&command.OpenSession{}).Session
 	w.do(&command.AllocInos{Session: w.session.ID, Epoch: w.session.Epoch, N: 10_000})
@@ -48,9 +44,9 @@ func newWorld(t *testing.T) *world {
 // elect begins a leader term.
 func (w *world) elect() {
 	w.Keeper = Keeper{Start: true, NamesMax: NamesMax, Logger: slog.New(slog.NewTextHandler(&w.logged, nil)),
-		Local:   func(fn func(state.View, uint64) error) error { return fn(state.NewView(w.kv), w.index) },
-		Change:  func(_ context.Context, m command.Command) error { w.do(m); return nil },
-		Members: func() ([]fs.NodeInfo, []fs.NodeID) { return w.members, nil }}
+		Local:    func(fn func(state.View, uint64) error) error { return fn(state.NewView(w.kv), w.index) },
+		Change:   func(_ context.Context, m command.Command) error { w.do(m); return nil },
+		Shortage: func() (Shortage, error) { return Shortage{}, nil }}
 }
 
 func (w *world) do(cmd command.Command) state.Reply {
@@ -145,33 +141,6 @@ func TestKeeper_KeepsFilesForTheTimeOfTheirDirectory(t *testing.T) {
 		if w.run(time.Hour); w.index != idle {
 			t.Error("an empty trash makes the log grow")
 		}
-	})
-}
-
-func TestKeeper_FreesTheOldestFilesAndNoMoreThanNeeded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		blobs := []fs.BlobID{w.deleteFile(fs.RootIno, "a"), w.deleteFile(fs.RootIno, "b")}
-		for _, name := range []string{"c", "d", "e"} {
-			w.deleteFile(fs.RootIno, name)
-		}
-		node := &w.members[0]
-		node.Load.DiskFreeBytes, node.State = 10*gib-2*fs.BlobMax, fs.NodeDead
-		w.run(time.Minute)
-		w.want(fs.RootIno, "a", "b", "c", "d", "e")
-		node.State = fs.NodeAlive
-		w.run(time.Minute) // it waits for the garbage
-		w.want(fs.RootIno, "c", "d", "e")
-		w.do(&command.DeleteBlobs{Blobs: blobs})
-		node.Load.DiskFreeBytes += fs.BlobMax
-		w.run(time.Minute)
-		w.want(fs.RootIno, "d", "e")
-		node.Load.MetaFull = true // but it holds no metadata
-		w.work()
-		w.want(fs.RootIno, "d", "e")
-		w.Members = func() ([]fs.NodeInfo, []fs.NodeID) { return w.members, []fs.NodeID{node.ID} }
-		w.work()
-		w.want(fs.RootIno)
 	})
 }
 
@@ -319,29 +288,6 @@ func TestGate_RefusesWhatRmCouldNotRemove(t *testing.T) {
 					t.Errorf("%s, root %v, during the check %v: %v, proposed %v; want %v", name, root, during, err, proposed, want)
 				}
 			}
-		}
-	}
-}
-
-func TestShortage_BeginsWhenWritersDependOnTheFullNodes(t *testing.T) {
-	node := func(s fs.NodeState, free uint64, readOnly bool) fs.NodeInfo {
-		return fs.NodeInfo{State: s, Load: fs.Load{DiskTotalBytes: 100 * gib, DiskFreeBytes: free * gib, ReadOnly: readOnly}}
-	}
-	good, full := node(fs.NodeAlive, 50, false), node(fs.NodeAlive, 1, false)
-	dead, failing := node(fs.NodeDead, 50, false), node(fs.NodeAlive, 50, true)
-	for name, c := range map[string]struct {
-		nodes []fs.NodeInfo
-		short bool
-	}{
-		"one of three is full":               {[]fs.NodeInfo{good, good, full}, true},
-		"one of four is full":                {[]fs.NodeInfo{good, good, good, full}, false},
-		"another one restarts":               {[]fs.NodeInfo{good, good, dead, full}, false},
-		"too few are left for writes":        {[]fs.NodeInfo{good, dead, dead, full, full}, true},
-		"the disks of the others are broken": {[]fs.NodeInfo{good, failing, failing, full}, true},
-		"none is full":                       {[]fs.NodeInfo{good, dead, dead}, false},
-	} {
-		if got := findShortage(c.nodes, nil, &state.Config{Replicas: 3, MinReplicas: 2}); got.Bytes > 0 != c.short {
-			t.Errorf("%s: %+v", name, got)
 		}
 	}
 }

@@ -1,0 +1,258 @@
+package leader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/freeing"
+	"dfs/raftmeta/leader/internal/trash"
+	"dfs/raftmeta/space"
+	"dfs/raftmeta/state"
+	"dfs/test/must"
+)
+
+const (
+	mib       = 1 << 20
+	diskBytes = 1000 * mib
+)
+
+// filled is a leader with a trash, and with the files 2 … 21 of one blob each.
+type filled struct {
+	*scheduled
+	logSpace []LogSpace
+}
+
+func testFilled(t *testing.T, test func(*testing.T, *filled)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &filled{scheduled: newScheduled(t, state.NewestLevel, fs.DefaultSnapshotSchedule)}
+		f.l.log, f.l.cfg.Compacts = f, true
+		f.l.sessions, f.l.announcer.l = newSessionTable(f.l), f.l
+		f.do(&command.TendTrash{})
+		for ino := fs.Ino(2); ino <= 21; ino++ {
+			id := fs.BlobID{Session: f.session.ID, Counter: uint64(ino)}
+			f.commit([]fs.BlobInfo{{ID: id, Length: fs.BlobMax, Replicas: []fs.NodeID{"a", "b", "c"}}},
+				&fs.Create{Parent: fs.RootIno, Name: fmt.Sprint(ino), Ino: ino, Type: fs.TypeRegular},
+				&fs.Write{Ino: ino, Extents: []fs.Extent{{Len: fs.BlobMax, Blob: id}}})
+		}
+		f.report(space.Shown.Bytes(diskBytes), 0)
+		test(t, f)
+	})
+}
+
+func (f *filled) LogSpace() []LogSpace { return f.logSpace }
+
+func (f *filled) Read(_ context.Context, fn func(state.View, uint64) error) error { return f.Local(fn) }
+
+func (f *filled) report(free, beingFreed uint64) {
+	for i := range f.nodes {
+		f.nodes[i].Load = fs.Load{DiskTotalBytes: diskBytes, DiskFreeBytes: free, DiskFreeingBytes: beingFreed}
+	}
+	must.Succeed(f.t, f.l.local(f.l.sampleSpace))
+}
+
+func (f *filled) remove(inos ...fs.Ino) {
+	for _, ino := range inos {
+		f.commit(nil, &fs.Unlink{Parent: fs.RootIno, Name: fmt.Sprint(ino)})
+	}
+	f.do(&command.Reap{Inos: inos})
+}
+
+func (f *filled) collect() {
+	for _, g := range must.Get(state.NewView(f.kv).Garbage(fs.BlobID{}, 100)) {
+		f.do(&command.DeleteBlobs{Blobs: []fs.BlobID{g.ID}})
+	}
+}
+
+// keeps lets the trash give way, and checks which files are left in it.
+func (f *filled) keeps(names ...string) {
+	f.t.Helper()
+	k := trash.Keeper{Local: f.Local, Logger: f.l.logger, NamesMax: trash.NamesMax, Shortage: f.l.trashShortage,
+		Change: func(_ context.Context, m command.Command) error { f.do(m); return nil }}
+	for did := true; did; {
+		did = must.Get(k.Step(f.t.Context()))
+	}
+	var got []string
+	for _, e := range must.Get(state.NewView(f.kv).Whole().Readdir(fs.RootIno.In(fs.Trash), 0, fs.ReaddirMax)).Entries {
+		got = append(got, e.Name)
+	}
+	if !slices.Equal(got, names) {
+		f.t.Fatalf("the trash has %q, want %q", got, names)
+	}
+}
+
+func (f *filled) shows(freeMiB uint64) {
+	f.t.Helper()
+	if got := must.Get(f.l.Statfs(f.t.Context(), fs.RootIno)).FreeBytes; got/mib != freeMiB {
+		f.t.Fatalf("statfs shows %d MiB, want %d", got/mib, freeMiB)
+	}
+}
+
+func (f *filled) admit(uid uint32, bytes uint64) (wait bool, _ error) {
+	return reserver{f.l}.admit(f.t.Context(), f.session.ID, &fs.Addition{UID: &uid, Usage: fs.Usage{Bytes: bytes}}, true)
+}
+
+func TestStatfs_ShowsDeletedDataAtEachStepOfItsWay(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		f.do(&command.MakeSnapshot{Name: "s", Time: fs.TimeOf(f.now), Origin: fs.OriginHourly})
+		f.shows(0)
+		for _, step := range []func(){
+			func() { f.remove(2, 3) },
+			func() { f.keeps() },
+			func() { f.pass(time.Minute); f.want() },
+			f.collect,
+			func() { time.Sleep(time.Hour); f.report(space.Shown.Bytes(diskBytes), 8*mib) },
+		} {
+			step()
+			f.shows(8)
+		}
+	})
+}
+
+func TestStatfs_ShowsWhatCompactionFrees(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		for ino := fs.Ino(2); ino <= 21; ino++ {
+			f.commit(nil, &fs.Setattr{Ino: ino, Set: fs.SetSize, Size: 3 * mib})
+		}
+		f.shows(18) // up to 2 MiB might be spread too thinly
+		if needed, hasRoom := f.l.CompactionNeed(); !needed || !hasRoom {
+			t.Errorf("compaction is needed: %v, and has room: %v", needed, hasRoom)
+		}
+		f.l.cfg.Compacts = false
+		f.shows(0)
+	})
+}
+
+func TestStatfs_ShowsDeletedFilesUnlessACloneHasTheirData(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		f.commit(nil, &fs.Clone{Src: 2, Dst: 21, DstOff: fs.BlobMax, Len: fs.BlobMax},
+			&fs.Clone{Src: 3, Dst: 21, DstOff: 2 * fs.BlobMax, Len: fs.BlobMax})
+		f.remove(2)
+		f.shows(0)
+		f.remove(4)
+		f.shows(4)
+	})
+}
+
+func TestStatfs_ShowsTheQuotaOfADeletedFileBeforeItIsReaped(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		f.do(&command.EnableQuotas{})
+		f.do(&command.SetQuota{Change: fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 80 * mib}}})
+		f.do(&command.QuotaScan{Inodes: 100})
+		f.report(diskBytes/2, 0)
+		f.shows(0)
+		f.commit(nil, &fs.Unlink{Parent: fs.RootIno, Name: "2"})
+		f.shows(4)
+	})
+}
+
+func TestTrash_LosesNoMoreThanNeededHoweverSlowlySpaceReturns(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		f.remove(2, 3, 4, 5, 6)
+		free := space.LeftByTrash(diskBytes) - 8*mib
+		f.report(free, 0)
+		f.keeps("4", "5", "6")
+		f.collect()
+		f.keeps("4", "5", "6")
+		time.Sleep(time.Hour)
+		f.report(free, 8*mib)
+		f.keeps("4", "5", "6")
+		f.report(free+4*mib, 0) // a writer has taken the rest
+		f.keeps("5", "6")
+		f.nodes[0].Load.MetaFull = true // but it holds no metadata
+		f.nodes[1].State, f.nodes[1].Load.DiskFreeBytes = fs.NodeDead, 0
+		f.keeps("5", "6")
+		f.logSpace = []LogSpace{{Node: "a", Full: true}}
+		f.keeps()
+	})
+}
+
+func TestTrash_GivesWayToARepair(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		f.remove(2)
+		f.report(diskBytes/2, 0)
+		f.nodes = append(f.nodes, fs.NodeInfo{ID: "d", State: fs.NodeDead})
+		stuck := true
+		f.l.cfg.RepairStuck = func() bool { return stuck }
+		f.keeps("2") // not for lack of space
+		stuck, f.nodes[0].Load.DiskFreeBytes = false, 0
+		f.keeps("2")
+		stuck = true
+		f.keeps()
+	})
+}
+
+func TestSnapshots_GiveWayAtOnceAndNoFurtherThanWritersNeed(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		for ino := fs.Ino(2); ino <= 4; ino++ {
+			f.do(&command.MakeSnapshot{Name: fmt.Sprint(ino), Time: fs.TimeOf(f.now), Origin: fs.OriginHourly})
+			f.truncate(ino)
+		}
+		free := space.Tight.Bytes(diskBytes) - 8*mib
+		f.report(free, 0)
+		f.pass(5 * time.Minute)
+		f.want("4")
+		f.collect()
+		time.Sleep(time.Hour)
+		f.report(free, 8*mib)
+		f.pass(5 * time.Minute)
+		f.want("4")
+	})
+}
+
+func TestSmallWrite_DoesNotWaitForTheGarbageOfAnotherUser(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		const busy, other, small = 1, 2, 64 << 10
+		f.report(space.Writes.Bytes(diskBytes), 100*mib)
+		if !must.Get(f.admit(busy, mib)) {
+			t.Error("a large write takes the headroom")
+		}
+		for taken := uint64(0); !must.Get(f.admit(busy, small)); taken += small {
+			if taken > space.SmallWrites.Bytes(diskBytes) {
+				t.Fatal("one user's small writes take the headroom")
+			}
+		}
+		if must.Get(f.admit(other, small)) {
+			t.Error("another user's small write waits")
+		}
+	})
+}
+
+func TestSpaceThatDoesNotReturn_IsNotPromisedForEver(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		f.report(space.Writes.Bytes(diskBytes), 100*mib)
+		began := time.Now()
+		wait, err := f.admit(1, mib)
+		for ; wait && time.Since(began) < reclaimWait; wait, err = f.admit(1, mib) {
+			time.Sleep(10 * time.Second)
+		}
+		if !errors.Is(err, fs.ErrNoSpace) || time.Since(began) < freeing.StallMax {
+			t.Fatalf("after %v: %v", time.Since(began), err)
+		}
+		f.shows(0)
+		f.report(space.Shown.Bytes(diskBytes)+92*mib, 0)
+		f.shows(92)
+	})
+}
+
+func TestAnnouncedLength_IsRefusedIfTheDisksCannotTakeIt(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		check := func(bytes uint64) error {
+			return reserver{f.l}.checkAnnounced(t.Context(), f.session.ID, &fs.Addition{Ino: 21, Announced: bytes})
+		}
+		f.report(space.Writes.Bytes(diskBytes), 0)
+		f.remove(2, 3)
+		must.Succeed(t, check(8*mib))
+		if err := check(9 * mib); !errors.Is(err, fs.ErrNoSpace) {
+			t.Errorf("got %v", err)
+		}
+		f.nodes[0].Load = fs.Load{} // it is opening a disk
+		must.Succeed(t, check(9*mib))
+	})
+}
