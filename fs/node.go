@@ -100,9 +100,9 @@ type Load struct {
 	// MetaFull says that the remaining space is kept for data that mounts have accepted already.
 	// The leader then refuses everything else that would make the metadata grow.
 	MetaFull bool
-	// DiskFreeingBytes is the space of deleted blobs that the node has yet to free. Only nodes know
-	// it, and older versions do not report it.
-	DiskFreeingBytes uint64 `json:"-"`
+	// DiskFreeingBytes is the space of deleted blobs that the node has yet to free. Older versions
+	// do not report it.
+	DiskFreeingBytes uint64 `json:",omitempty"`
 }
 
 // Membership changes the members of a running cluster. Its methods run on the leader.

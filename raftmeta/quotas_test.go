@@ -216,7 +216,7 @@ func TestRoom_IsGrantedAgainstTheQuotaAndToSessionsOfTheirOwners(t *testing.T) {
 			fs.Return{}); err != nil || r.Bytes != 0 {
 			t.Errorf("no node takes blobs: %+v, %v", r, err)
 		}
-		space(64<<20+4000, false) // the leader counts 64 MiB on each node as used
+		space(1<<30+4000, false) // the leader counts twice the headroom of each node as used
 		if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1000}},
 			fs.Return{}); err != nil || r.Bytes != 2000 || r.Left != 4000 {
 			t.Errorf("little space: %+v, %v", r, err)

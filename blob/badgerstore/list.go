@@ -118,6 +118,6 @@ func (s *Store) Usage(ctx context.Context) (blob.Usage, error) {
 	return blob.Usage{
 		TotalBytes: r.total, FreeBytes: r.free, UsedBytes: r.used, Content: uint64(s.counts.content.Load()),
 		Blobs: uint64(s.counts.blobs.Load()), Staged: uint64(s.staged.len()),
-		ReadOnly: r.readOnly || s.failure.get() != nil,
+		ReadOnly: r.readOnly || s.failure.get() != nil, FreeingBytes: s.reclaimer.freeing(r),
 	}, nil
 }

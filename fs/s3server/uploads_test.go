@@ -419,7 +419,6 @@ func TestOvertakenCompletion_BeginsAgain(t *testing.T) {
 	b := newBucket(t)
 	b.put("small/", "")
 	of := fs.QuotaOf{Path: "/" + *b.name + "/small"}
-	limitBytes(t, of, 1<<20) // so that the first request publishes nothing
 	u := b.start("small/f")
 	u.add(b, fullPart)
 	var armed atomic.Bool
@@ -438,6 +437,7 @@ func TestOvertakenCompletion_BeginsAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	limitBytes(t, of, 1<<20) // so that the first request publishes nothing
 	armed.Store(true)
 	if _, _, err := f.CompleteMultipartUpload(ctx, u.CompleteMultipartUploadInput); err != nil || armed.Load() {
 		t.Fatalf("overtaken: %t; %v", !armed.Load(), err)

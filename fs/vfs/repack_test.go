@@ -95,17 +95,17 @@ func TestCompaction_FreesBlobsThatAreMostlyInUseWhenTheDisksAreFull(t *testing.T
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
 		m := w.leased(t, Config{})
-		h, content := m.create("f"), pattern(1, 100_000)
+		h, content := m.create("f"), pattern(1, 1_000_000)
 		h.mustWrite(t, content, 0)
 		h.mustFlush(t)
-		h.mustWrite(t, content[:10_000], 0)
+		h.mustWrite(t, content[:100_000], 0)
 		h.mustFlush(t)
 		c := compact.New(compact.Config{Meta: localMeta{w.meta}, Logger: slog.New(slog.DiscardHandler),
 			Files: func(context.Context) (compact.Files, error) { return m.FS, nil }})
 		for _, step := range []struct {
 			needed, hasRoom bool
 			stored          uint64
-		}{{false, true, 110_000}, {true, false, 110_000}, {true, true, 100_000}} {
+		}{{false, true, 1_100_000}, {true, false, 1_100_000}, {true, true, 1_000_000}} {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			c.Relieve(ctx, func() (bool, bool) { return step.needed, step.hasRoom })
 			cancel()

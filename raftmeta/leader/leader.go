@@ -10,6 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/internal/refusal"
+	"dfs/raftmeta/leader/internal/freeing"
 	"dfs/raftmeta/leader/internal/trash"
 	"dfs/raftmeta/reservations"
 	"dfs/raftmeta/state"
@@ -63,6 +64,7 @@ type Leader struct {
 	logSpace     logSpace
 	barrier      barrier
 	reclaimer    reclaimer
+	space        *freeing.Estimator
 	recent       recentBlobs
 	removals     trash.Gate
 	treeRemoved  chan struct{} // wakes pruneTrees
@@ -74,6 +76,7 @@ type Leader struct {
 func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error) {
 	l := &Leader{cfg: cfg, logger: cfg.Logger, log: log, term: term, ctx: ctx, reservations: reservations.NewTable()}
 	l.sessions, l.treeRemoved = newSessionTable(l), make(chan struct{}, 1)
+	l.space = &freeing.Estimator{Nodes: log.Nodes, IsOpen: l.sessions.isPinned, Compacts: cfg.Compacts}
 	if err := l.sessions.takeOver(); err != nil {
 		return nil, err
 	}
@@ -107,6 +110,15 @@ type readView struct {
 // local calls fn with the state as this node has applied it.
 func (l *Leader) local(fn func(*readView) error) error {
 	return l.log.Local(func(v state.View, index uint64) error { return fn(&readView{v, index}) })
+}
+
+// localValue is local for a function with a result.
+func localValue[T any](l *Leader, fn func(state.View) (T, error)) (result T, err error) {
+	err = l.local(func(s *readView) (err error) {
+		result, err = fn(s.View)
+		return err
+	})
+	return result, err
 }
 
 // read calls fn with a state that holds every change that was acknowledged before the call.

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"dfs/fs"
+	"dfs/raftmeta/space"
 )
 
 // leasedRead is the context of one read.
@@ -234,6 +235,25 @@ func look[T any](ctx context.Context, l *Leader, fn func(reading) (T, error)) (T
 // Readlink implements fs.Reader.
 func (l *Leader) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
 	return look(ctx, l, func(s reading) (string, error) { return s.Readlink(ino) })
+}
+
+// Statfs implements fs.Reader. It shows what can be written, so deleted files count as free space.
+// A quota can lower the figures.
+func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
+	return readValue(ctx, l, func(s *readView) (fs.Statfs, error) {
+		seen, err := s.seenBy(fs.CallerOf(ctx))
+		if err != nil {
+			return fs.Statfs{}, err
+		}
+		c, err1 := l.space.Recent(s.View)
+		stats, err2 := s.Stats()
+		if err := cmp.Or(err1, err2); err != nil {
+			return fs.Statfs{}, err
+		}
+		free := min(max(c.Available(space.Shown), 0), c.Total())
+		whole := fs.Statfs{TotalBytes: uint64(c.Total()), FreeBytes: uint64(free), Inodes: stats.Inodes}
+		return seen.StatfsReaped(ino, whole, l.sessions.isPinned)
+	})
 }
 
 // neighbourRecords returns the extents of a small file on which the caller has a lease, or nothing. The

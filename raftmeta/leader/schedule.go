@@ -162,8 +162,8 @@ func (s *scheduler) toFreeSpace(short shortage) (old []fs.ExpiredSnapshot, err e
 // isSpaceComing reports whether the next removal should wait for space that is being freed.
 func (s *scheduler) isSpaceComing(v *readView, short shortage) (bool, error) {
 	if !short.metadata {
-		c, err := s.l.measure(v)
-		if enough := c.coming()+c.Deleted >= s.findShortage(c.Cluster).bytes; err != nil || enough || s.isUrgent() {
+		c, err := s.l.space.Measure(v.View)
+		if enough := c.Coming()+c.Deleted >= s.findShortage(c.Cluster).bytes; err != nil || enough || s.isUrgent() {
 			return enough, err
 		}
 	}

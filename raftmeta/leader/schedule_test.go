@@ -11,6 +11,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/freeing"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
 )
@@ -41,7 +42,7 @@ func newScheduled(t *testing.T, level uint64, schedule fs.SnapshotSchedule) *sch
 	}
 	s.l = &Leader{log: s, ctx: t.Context(), cfg: Config{Operation: time.Minute},
 		logger: slog.New(slog.NewTextHandler(&s.logged, nil))}
-	s.l.sessions = &sessionTable{}
+	s.l.space = &freeing.Estimator{Nodes: s.Nodes, IsOpen: func(fs.Ino) bool { return false }}
 	s.do(&command.Init{Cluster: "c", Time: fs.TimeOf(s.now), Replicas: 3, MinReplicas: 1, SessionTimeout: 1, Founders: s.nodes})
 	s.do(&command.RaiseLevel{Level: level})
 	s.do(&command.ScheduleSnapshots{SnapshotSchedule: schedule})

@@ -54,9 +54,9 @@ func (l *Leader) trashShortage() (short trash.Shortage, _ error) {
 		short.Reason = "a repair needs the space"
 	}
 	err = l.local(func(s *readView) error {
-		c, err := l.measure(s) // an earlier estimate would lack the garbage of the last purge
+		c, err := l.space.Measure(s.View) // an earlier estimate would lack the garbage of the last purge
 		lack := c.Shortage(space.LeftByTrash, stuck).Bytes
-		short.Bytes = lack - min(lack, c.coming())
+		short.Bytes = lack - min(lack, c.Coming())
 		return err
 	})
 	return short, err

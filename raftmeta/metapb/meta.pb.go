@@ -4327,17 +4327,18 @@ func (x *NodeInfo) GetMetadata() uint32 {
 }
 
 type Load struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	DiskTotalBytes uint64                 `protobuf:"varint,1,opt,name=disk_total_bytes,json=diskTotalBytes,proto3" json:"disk_total_bytes,omitempty"`
-	DiskFreeBytes  uint64                 `protobuf:"varint,2,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`
-	Cpu            float64                `protobuf:"fixed64,3,opt,name=cpu,proto3" json:"cpu,omitempty"`
-	Memory         float64                `protobuf:"fixed64,4,opt,name=memory,proto3" json:"memory,omitempty"`
-	InFlight       uint32                 `protobuf:"varint,5,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
-	ReadOnly       bool                   `protobuf:"varint,6,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	MetaRoomBytes  uint64                 `protobuf:"varint,7,opt,name=meta_room_bytes,json=metaRoomBytes,proto3" json:"meta_room_bytes,omitempty"`
-	MetaFull       bool                   `protobuf:"varint,8,opt,name=meta_full,json=metaFull,proto3" json:"meta_full,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	DiskTotalBytes   uint64                 `protobuf:"varint,1,opt,name=disk_total_bytes,json=diskTotalBytes,proto3" json:"disk_total_bytes,omitempty"`
+	DiskFreeBytes    uint64                 `protobuf:"varint,2,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`
+	Cpu              float64                `protobuf:"fixed64,3,opt,name=cpu,proto3" json:"cpu,omitempty"`
+	Memory           float64                `protobuf:"fixed64,4,opt,name=memory,proto3" json:"memory,omitempty"`
+	InFlight         uint32                 `protobuf:"varint,5,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	ReadOnly         bool                   `protobuf:"varint,6,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	MetaRoomBytes    uint64                 `protobuf:"varint,7,opt,name=meta_room_bytes,json=metaRoomBytes,proto3" json:"meta_room_bytes,omitempty"`
+	MetaFull         bool                   `protobuf:"varint,8,opt,name=meta_full,json=metaFull,proto3" json:"meta_full,omitempty"`
+	DiskFreeingBytes uint64                 `protobuf:"varint,9,opt,name=disk_freeing_bytes,json=diskFreeingBytes,proto3" json:"disk_freeing_bytes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Load) Reset() {
@@ -4424,6 +4425,13 @@ func (x *Load) GetMetaFull() bool {
 		return x.MetaFull
 	}
 	return false
+}
+
+func (x *Load) GetDiskFreeingBytes() uint64 {
+	if x != nil {
+		return x.DiskFreeingBytes
+	}
+	return 0
 }
 
 // JoinRequest is what a node sends to become a member. If its metadata directory has an identity,
@@ -9242,7 +9250,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\bdraining\x18\b \x01(\bR\bdraining\x12\x12\n" +
 	"\x04term\x18\t \x01(\x04R\x04term\x12\x1a\n" +
 	"\bmetadata\x18\n" +
-	" \x01(\rR\bmetadata\"\x81\x02\n" +
+	" \x01(\rR\bmetadata\"\xaf\x02\n" +
 	"\x04Load\x12(\n" +
 	"\x10disk_total_bytes\x18\x01 \x01(\x04R\x0ediskTotalBytes\x12&\n" +
 	"\x0fdisk_free_bytes\x18\x02 \x01(\x04R\rdiskFreeBytes\x12\x10\n" +
@@ -9251,7 +9259,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tin_flight\x18\x05 \x01(\rR\binFlight\x12\x1b\n" +
 	"\tread_only\x18\x06 \x01(\bR\breadOnly\x12&\n" +
 	"\x0fmeta_room_bytes\x18\a \x01(\x04R\rmetaRoomBytes\x12\x1b\n" +
-	"\tmeta_full\x18\b \x01(\bR\bmetaFull\"f\n" +
+	"\tmeta_full\x18\b \x01(\bR\bmetaFull\x12,\n" +
+	"\x12disk_freeing_bytes\x18\t \x01(\x04R\x10diskFreeingBytes\"f\n" +
 	"\vJoinRequest\x12)\n" +
 	"\x04node\x18\x01 \x01(\v2\x15.dfs.meta.v1.NodeInfoR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +

@@ -118,6 +118,7 @@ const (
 	LevelGroupQuotas     = record.LevelGroupQuotas
 	LevelSquash          = record.LevelSquash
 	LevelExtraCharges    = record.LevelExtraCharges
+	LevelFreeingReports  = record.LevelFreeingReports
 	NewestLevel          = record.NewestLevel
 )
 

@@ -13,7 +13,7 @@ const (
 	// unusedSample is how many records of each kind the estimates in this file read.
 	unusedSample = 4096
 	// DeadShareMin says that compaction leaves a blob alone if less than one part in so many is dead.
-	DeadShareMin = 32
+	DeadShareMin = 128
 )
 
 // Unused estimates the bytes of blobs that no present file needs. The fields do not overlap.

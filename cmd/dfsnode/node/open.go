@@ -84,7 +84,7 @@ func (n *Node) openMeta(ctx context.Context) (err error) {
 	uid, gid := rootOwner()
 	n.meta, err = raftmeta.Open(raftmeta.Config{
 		ID: n.dir.ID, Dir: n.dir.Sub(datadir.Meta), Addr: n.transport.Addr(), Zone: n.cfg.Zone, Version: n.deps.Version,
-		Transport: n.raft, Trash: true, Backlog: n.backlog,
+		Transport: n.raft, Trash: true, Backlog: n.backlog, Compacts: n.cfg.CompactEvery > 0, RepairStuck: n.isRepairStuck,
 		Gossip: n.peers.Members, Details: n.details, Staged: n.staged,
 		Observer: raftmeta.Observer{
 			Synced:    func(d time.Duration) { n.metrics.Sync.Observe(d.Seconds()) },

@@ -115,7 +115,7 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.DurationVar(&n.ReplaceAfter, "replace-after", 10*time.Minute,
 		"copy the data of a node to others when it has not worked for this time")
 	flags.DurationVar(&n.GarbageGrace, "garbage-grace", 30*time.Second,
-		"keep the data of removed files for this time, for reads that are still running")
+		"keep the data of removed files for this time, for reads that are still running; a tenth of it on full disks")
 	flags.DurationVar(&n.SweepInterval, "sweep-interval", 30*time.Second,
 		"how often this node looks for staged data whose transaction has ended")
 	flags.DurationVar(&n.CompactEvery, "compact-every", 10*time.Minute, "how often the leader looks for disk space "+

@@ -1,5 +1,5 @@
-// Package freeing covers the time until the space of deleted data is free. A [History] estimates what
-// the nodes have deleted and not reported yet. [Full] keeps track of the writers meanwhile.
+// Package freeing covers the time until the space of deleted data is free. An [Estimator] adds up that
+// space, and [Full] keeps track of the writers meanwhile. See ../../DESIGN.md, "Space of deleted files".
 package freeing
 
 import (
@@ -7,10 +7,6 @@ import (
 	"sync"
 	"time"
 )
-
-// lag is how long a node's report may take. It need not have freed the space by then, unless its
-// version is too old to report fs.Load.DiskFreeingBytes.
-const lag = 30 * time.Second
 
 // Sample is the cluster's used and free space at one moment, in bytes. All copies of a blob count
 // as one.
@@ -26,8 +22,8 @@ type History struct {
 	samples []Sample // the oldest first
 }
 
-// Add must be called every few seconds.
-func (h *History) Add(s Sample) {
+// Add must be called every few seconds. Space that the nodes have not reported after lag counts as used.
+func (h *History) Add(s Sample, lag time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.samples = append(slices.DeleteFunc(h.samples, func(old Sample) bool { return s.At.Sub(old.At) > lag }), s)

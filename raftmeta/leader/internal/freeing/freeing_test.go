@@ -6,6 +6,7 @@ import (
 )
 
 func TestPending_IsWhatWasDeletedAndIsNotFreeYet(t *testing.T) {
+	const lag = 30 * time.Second
 	var h History
 	var at time.Time
 	for _, step := range []struct {
@@ -24,7 +25,7 @@ func TestPending_IsWhatWasDeletedAndIsNotFreeYet(t *testing.T) {
 	} {
 		at = at.Add(step.after)
 		s := Sample{at, step.blobs, step.free}
-		if h.Add(s); h.Pending(s) != step.want {
+		if h.Add(s, lag); h.Pending(s) != step.want {
 			t.Errorf("%s: %d bytes are pending, want %d", step.what, h.Pending(s), step.want)
 		}
 	}

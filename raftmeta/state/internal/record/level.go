@@ -76,6 +76,8 @@ const (
 	LevelNamelessCharges = 15
 	// LevelExtraCharges charges a file to all quota trees in which it has names; see ExtraCharge.
 	LevelExtraCharges = 15
+	// LevelFreeingReports changes no rule. From it on, all nodes report fs.Load.DiskFreeingBytes.
+	LevelFreeingReports = 15
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelVoidVotes

@@ -32,7 +32,7 @@ type filled struct {
 func testFilled(t *testing.T, test func(*testing.T, *filled)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &filled{scheduled: newScheduled(t, state.NewestLevel, fs.DefaultSnapshotSchedule)}
-		f.l.log, f.l.cfg.Compacts = f, true
+		f.l.log, f.l.space.Compacts = f, true
 		f.l.sessions, f.l.announcer.l = newSessionTable(f.l), f.l
 		f.do(&command.TendTrash{})
 		for ino := fs.Ino(2); ino <= 21; ino++ {
@@ -120,11 +120,11 @@ func TestStatfs_ShowsWhatCompactionFrees(t *testing.T) {
 		for ino := fs.Ino(2); ino <= 21; ino++ {
 			f.commit(nil, &fs.Setattr{Ino: ino, Set: fs.SetSize, Size: 3 * mib})
 		}
-		f.shows(18) // up to 2 MiB might be spread too thinly
+		f.shows(19) // half a MiB might be spread too thinly
 		if needed, hasRoom := f.l.CompactionNeed(); !needed || !hasRoom {
 			t.Errorf("compaction is needed: %v, and has room: %v", needed, hasRoom)
 		}
-		f.l.cfg.Compacts = false
+		f.l.space.Compacts = false
 		f.shows(0)
 	})
 }

@@ -1,0 +1,122 @@
+package freeing
+
+import (
+	"cmp"
+	"sync/atomic"
+	"time"
+
+	"dfs/fs"
+	"dfs/raftmeta/space"
+	"dfs/raftmeta/state"
+)
+
+// An estimate that took longer than estimateCheap is used for estimateReuse times as long.
+const (
+	estimateCheap = 20 * time.Millisecond
+	estimateReuse = 10
+)
+
+// Capacity is the space of the nodes, and what the cluster can free. All copies of a blob count as
+// one.
+type Capacity struct {
+	space.Cluster
+	state.Unused
+	unreported uint64 // deleted from the metadata, and not in the reports of the nodes yet
+	overdue    int64  // see Full.Overdue
+}
+
+// Coming returns what the nodes are going to report as freed, even if nothing more gives way.
+func (c *Capacity) Coming() uint64 { return c.Garbage + c.unreported }
+
+// Owed returns the space that is not free yet, but will be when all unused data has given way.
+func (c *Capacity) Owed() int64 {
+	return c.FreeSoon(space.Writes) - c.Free(space.Writes) + int64(c.Sum()+c.unreported)
+}
+
+// Available returns what fits above a level when all unused data has given way.
+func (c *Capacity) Available(above space.Level) int64 {
+	return c.FreeSoon(above) + int64(c.Sum()+c.unreported) - c.overdue
+}
+
+// Estimator computes the Capacity during one leader term. Its methods may be called from any goroutine.
+type Estimator struct {
+	Nodes    func() fs.Event
+	IsOpen   func(fs.Ino) bool
+	Compacts bool // dead bytes in blobs are freed when they are needed
+	Full     Full
+
+	history History
+	last    atomic.Pointer[estimate]
+}
+
+type estimate struct {
+	Capacity
+	until time.Time
+}
+
+// Disks returns the space of the nodes for data with the policy of an inode. It is cheap.
+func (e *Estimator) Disks(v state.View, ino fs.Ino) (space.Cluster, error) {
+	config, _, err1 := v.Config()
+	policy, err2 := v.FilePolicy(ino)
+	event := e.Nodes()
+	c := space.Cluster{Nodes: event.Nodes, Replicas: cmp.Or(policy.Replicas, config.Replicas), MinReplicas: event.MinReplicas}
+	return c, cmp.Or(err1, err2)
+}
+
+// Recent is Measure, but it uses an expensive result for up to a second.
+func (e *Estimator) Recent(v state.View) (Capacity, error) {
+	if last := e.last.Load(); last != nil && time.Now().Before(last.until) {
+		return last.Capacity, nil
+	}
+	return e.Measure(v)
+}
+
+// Measure returns the present Capacity. It reads a bounded number of records.
+func (e *Estimator) Measure(v state.View) (Capacity, error) {
+	began := time.Now()
+	nodes, now, err1 := e.sample(v)
+	unused, err2 := v.Unused(e.IsOpen)
+	if err := cmp.Or(err1, err2); err != nil {
+		return Capacity{}, err
+	}
+	if !e.Compacts {
+		unused.Dead = 0
+	}
+	c := Capacity{Cluster: nodes, Unused: unused, unreported: e.history.Pending(now)}
+	c.overdue = e.Full.Overdue(c.Owed())
+	until := began
+	if took := time.Since(began); took > estimateCheap {
+		until = began.Add(min(estimateReuse*took, time.Second))
+	}
+	e.last.Store(&estimate{c, until})
+	return c, nil
+}
+
+// Observe must be called every few seconds, so that later estimates can see what was deleted since.
+func (e *Estimator) Observe(v state.View) error {
+	nodes, now, err1 := e.sample(v)
+	level, err2 := v.Level()
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	e.history.Add(now, reportLag(level, len(nodes.Nodes)))
+	if nodes.Free(space.Tight) > 0 {
+		e.Full.Reset()
+	}
+	return nil
+}
+
+func (e *Estimator) sample(v state.View) (space.Cluster, Sample, error) {
+	nodes, err1 := e.Disks(v, fs.RootIno)
+	stats, err2 := v.Stats()
+	return nodes, Sample{At: time.Now(), Blobs: int64(stats.BlobBytes), Free: nodes.FreeSoon(space.Empty)}, cmp.Or(err1, err2)
+}
+
+// reportLag returns how long it may take until the nodes report a deletion. Gossip is slower in a large
+// cluster. Older versions report space only when they have freed it.
+func reportLag(level uint64, nodes int) time.Duration {
+	if level < state.LevelFreeingReports {
+		return 30 * time.Second
+	}
+	return 8*time.Second + time.Duration(nodes)*100*time.Millisecond
+}
