@@ -75,7 +75,7 @@ var pastFaults = []pastFault{
 		{"raftmeta/state/partial_apply.go", "p.files[i.Ino] = &fileMap{}", ""},
 	}},
 	{"48a34536", "a job is not told of what a crash has lost", []edit{
-		{"fs/vfs/internal/losses/jobs.go", "old.Unsynced.Load() || old.Lost.Load()", "old.Lost.Load()"},
+		{"fs/vfs/internal/losses/jobs.go", "if old.Unsynced.Load() {", "if false {"},
 	}},
 	{"f1515799", "a suspended session resumes although its files have changed", []edit{
 		{"raftmeta/state/view_suspension.go", "now.Version == max(", "now.Version >= max("},

@@ -24,7 +24,6 @@ type caller struct {
 	used  int       // how many of its arguments
 	slots [2]*handle
 	last  *call
-	told  model.Moment // the beginning of the last call that has failed for its job
 }
 
 // call is one call of vfs.FS.

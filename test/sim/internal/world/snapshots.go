@@ -99,6 +99,7 @@ func (c *caller) cloneTree() {
 	k.contested, k.applied = true, func(op fs.Op) {
 		if _, ok := op.(*fs.HoldSnapshot); ok {
 			frozen = c.image(src)
+			c.checkMoment(k)
 		} else if _, ok := op.(*fs.Rename); ok {
 			k.Committed, made = c.tick(), c.image(must.Get(c.View().Child(to.Dir, to.Name)))
 			c.adopt(k, made, frozen)
