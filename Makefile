@@ -3,8 +3,8 @@
 STATICCHECK := go run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 PROGRAMS    := ./cmd/dfsnode ./cmd/dfsmount ./cmd/dfs
 
-# With these two settings, all builds and tests share the build cache.
-export GOFLAGS     := $(GOFLAGS) -trimpath
+# With these two settings, all builds and tests share the build cache. The linker strips DWARF anyway.
+export GOFLAGS     := $(GOFLAGS) -trimpath -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
 
 .PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' Makefile)
@@ -54,7 +54,7 @@ HARNESS = HARNESS_PROGRAMS='$(CURDIR)/bin'
 # The tests are sorted into tiers; see test/tier. A target that runs one depends on build.
 # With STRICT=1, a skipped test fails its tier.
 TEST_FLAGS = $(ISOLATE) -count=1 -vet=off -ldflags '-s -w' -timeout 25m
-TIER       = @$(SCRATCH) $(HARNESS) GOGC=400 go run ./test/run $(1) $(TEST_FLAGS)
+TIER       = @$(SCRATCH) $(HARNESS) GOGC=off GOMEMLIMIT=768MiB go run ./test/run $(1) $(TEST_FLAGS)
 GO_TEST    = $(SCRATCH) $(HARNESS) go test $(TEST_FLAGS)
 
 # Many tests wait for most of the time, so more of them run than there are processors.

@@ -36,7 +36,7 @@ func Build(dir, planted string) (*Program, error) {
 	p := &Program{dir}
 	cmd := exec.Command(filepath.Join(goroot, "bin", "go"), "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w",
 		"-gcflags=all=-dwarf=false", "-tags", seeded.Tag, "-overlay", overlay, "-o", p.path(), "dfs/test/sim/internal/worker")
-	cmd.Env = append(os.Environ(), "GOROOT="+goroot, "GOTOOLCHAIN=local", "CGO_ENABLED=0", "GOGC=400")
+	cmd.Env = append(os.Environ(), "GOROOT="+goroot, "GOTOOLCHAIN=local", "CGO_ENABLED=0", "GOGC=off", "GOMEMLIMIT=768MiB")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build the simulation: %w\n%s", err, out)
 	}
