@@ -38,14 +38,16 @@ func loseWork(t *testing.T, synced, unsynced, meanwhile string) (run func(script
 
 func TestRescue_AppliesADirectoryOnlyIfItIsWholeAndUnchanged(t *testing.T) {
 	run := loseWork(t,
-		`for d in calm written unlinked partial; do mkdir $d; echo older | tee $d/db $d/log; done; ln calm/log link`,
-		`for d in calm written unlinked partial; do echo new | tee $d/log $d/journal; done; rm partial/db`,
+		`for d in calm written unlinked partial; do mkdir $d; echo older | tee $d/db $d/log; done; ln calm/log calm/link
+		mkdir linked; echo older >linked/log; ln linked/log link`,
+		`for d in calm written unlinked partial linked; do echo new | tee $d/log $d/journal; done; rm partial/db`,
 		`echo theirs >>written/db; rm unlinked/db`)
 	run(`exec 3<calm/log; cat calm/log; said=$(dfs rescue apply $saved)
-		test "$(cat calm/journal link - <&3 | xargs)" = "new new new"
+		test "$(cat calm/journal calm/link - <&3 | xargs)" = "new new new"
 		for d in written unlinked partial; do
 			test ! -e $d/journal; test "$(cat $d/log $d/*.rescued-* | xargs)" = "older new new"
 		done
+		test ! -e linked/journal; test "$(cat link)" = older
 		eval "$(echo "$said" | grep "in-place 'written'")"
 		test "$(cat written/log written/journal partial/log | xargs)" = "new new older"`)
 }

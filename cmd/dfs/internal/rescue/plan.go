@@ -1,6 +1,7 @@
 package rescue
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"syscall"
 
+	"dfs/fs"
 	"dfs/fs/vfs"
 )
 
@@ -84,27 +86,37 @@ func (s *Set) findChange(p *Plan, base *vfs.SavedDirectory) (string, error) {
 	case !base.IsNew && !base.Matches(now.id, ctimeOf(now.info)):
 		return "the directory has changed since", nil
 	}
+	return s.findChangedFile(p, base)
+}
+
+// findChangedFile also reports a saved file with names both here and elsewhere. The mount does not
+// know to which directory's work that file belongs.
+func (s *Set) findChangedFile(p *Plan, base *vfs.SavedDirectory) (string, error) {
 	dir, err := s.mount.OpenFile(p.Dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
 	if err != nil {
 		return "", err
 	}
 	defer dir.Close()
-	saved := map[string]bool{}
-	for _, f := range p.Files {
-		saved[path.Base(f.Path)] = true
-	}
-	for {
-		list, err := dir.Readdir(1024)
+	unseen := map[uint64]uint64{} // how many names of a saved file were not listed yet
+	for err == nil {
+		var list []os.FileInfo
+		list, err = dir.Readdir(1024)
 		for _, info := range list {
-			if !info.IsDir() && !saved[info.Name()] && (base.IsNew || ctimeOf(info) > base.Since) {
+			switch st := info.Sys().(*syscall.Stat_t); {
+			case s.inos[fs.Ino(st.Ino)]:
+				unseen[st.Ino] = cmp.Or(unseen[st.Ino], uint64(st.Nlink)) - 1
+			case !info.IsDir() && (base.IsNew || ctimeOf(info) > base.Since):
 				return fmt.Sprintf("%q has changed since", path.Join(p.Dir, info.Name())), nil
 			}
 		}
-		if errors.Is(err, io.EOF) {
-			return "", nil
-		}
-		if err != nil {
-			return "", err
+	}
+	if !errors.Is(err, io.EOF) {
+		return "", err
+	}
+	for _, names := range unseen {
+		if names > 0 {
+			return "a saved file has hard links in several directories", nil
 		}
 	}
+	return "", nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/fs"
 	"dfs/fs/vfs"
 )
 
@@ -22,14 +23,18 @@ import (
 type Set struct {
 	vfs.SavedFiles
 	saved, mount *os.Root
+	inos         map[fs.Ino]bool // of the saved files
 }
 
 // Open opens the directory of a user. If mountPoint is empty, it is that of the mount which has
 // saved the files.
 func Open(dir, mountPoint string) (s *Set, err error) {
-	s = new(Set)
+	s = &Set{inos: map[fs.Ino]bool{}}
 	if s.SavedFiles, err = vfs.ReadSavedFiles(dir); err != nil {
 		return nil, fmt.Errorf("%w; README.txt there says how to copy the files back", err)
+	}
+	for i := range s.Files {
+		s.inos[s.Files[i].Ino] = true
 	}
 	s.Mount = cmp.Or(mountPoint, s.Mount)
 	if s.mount, err = os.OpenRoot(s.Mount); err != nil {
