@@ -7,11 +7,12 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/internal/job"
 )
 
 // WorkerEnv is an environment variable that makes the process a worker. It holds a workerConfig as
@@ -173,7 +174,7 @@ func (w *worker) recover(dir string) error {
 	for _, fd := range w.dirs {
 		_ = unix.Fsync(fd) // may fail
 	}
-	return beginJob()
+	return job.Begin()
 }
 
 // leave closes all files and directories. An error about lost data must be reported only once, so
@@ -185,7 +186,7 @@ func (w *worker) leave() error {
 			continue
 		}
 		if err := f.sync(); err != nil { // the records are checked later
-			errs = append(errs, beginJob())
+			errs = append(errs, job.Begin())
 		}
 		if err := f.sync(); err != nil {
 			errs = append(errs, fmt.Errorf("second fsync of f%d: %w", i, err))
@@ -225,23 +226,11 @@ func (w *worker) record(op Op, do func(*Record) error) Record {
 	case syscall.ENOTCONN, syscall.ECONNABORTED:
 		w.crashed = true
 	case syscall.EIO:
-		if err := beginJob(); err != nil {
+		if err := job.Begin(); err != nil {
 			r.Wrong = err.Error()
 		}
 	}
 	return r
-}
-
-// beginJob moves the worker to a new process group, like a script that is started again. After a
-// loss, all changes of the old group would fail for ten seconds. A process can found only one
-// group, so a child does that.
-func beginJob() error {
-	founder := exec.Command("true")
-	founder.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := founder.Start(); err != nil {
-		return err
-	}
-	return errors.Join(unix.Setpgid(0, founder.Process.Pid), founder.Wait())
 }
 
 // now returns the time of the machine's monotonic clock, in nanoseconds. It is the same for all

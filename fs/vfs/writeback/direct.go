@@ -88,7 +88,8 @@ func (wr *write) writeThrough(ctx context.Context, p []byte, off uint64) (int, e
 	}
 }
 
-// mayPass reports whether a flush would try again after an error; see commitAll.
+// mayPass reports whether a direct write tries again after an error. It has acknowledged nothing,
+// so it may fail where a flush would wait.
 func mayPass(err error) bool {
 	code := fs.CodeOf(err)
 	return fs.MayRetry(err) || code == fs.CodeAborted || code == fs.CodeConflict || code == fs.CodeNoXattr

@@ -80,6 +80,7 @@ func (s *torment) cutMount(mount int) (begin, end func()) { return s.cut(mountHo
 func missed(silence func(*torment, int) (begin, end func())) func(*torment, int) (begin, end func()) {
 	return func(s *torment, mount int) (begin, end func()) {
 		file, writer := fmt.Sprint("held", s.rounds), agent.Start(s.t)
+		writer.Do(agent.Request{Do: "new job"}) // its loss is not that of the workers
 		s.mounts[mount].Sh(time.Minute, "echo first >"+file+" && sync "+file)
 		leave, comeBack := silence(s, mount)
 		begin = func() {

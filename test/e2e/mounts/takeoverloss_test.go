@@ -72,6 +72,8 @@ func loseWork(s *scene) (check func()) {
 		s.b.has("open", "synced")
 		s.b.has("closed", "synced")
 
+		s.a.fails(unix.EIO, pwriteOf("clean", 0, "bad"))
+		s.a.must(agent.Request{Do: "new job"})
 		for _, r := range []agent.Request{pwriteOf("writer", 0, "bad"), preadOf("writer"), fsyncOf("writer"), fsyncOf("writer"),
 			pwriteOf("idle writer", 0, "bad"), closeOf("writer"), closeOf("idle writer")} {
 			s.a.fails(unix.EIO, r)

@@ -215,6 +215,11 @@ func (p *proof) drive(r *runner, a activity) error {
 			return err
 		}
 		p.t.Logf("%s, after %d kills: %.200q", r.name, p.kills.Load(), err)
+		c, _ := p.callers(r)
+		c.call(agent.Request{Do: "new job"})
+		if c.err != nil {
+			return c.err
+		}
 	}
 	return a.finish()
 }

@@ -18,6 +18,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/test/internal/job"
 )
 
 // world holds the files and mappings that an agent has opened.
@@ -84,6 +86,7 @@ func calls(name string) func(*world, *Request) ([]byte, error) {
 		"link":      linkHandle,
 		"chmod":     func(_ *world, r *Request) ([]byte, error) { return nil, unix.Chmod(r.Path, uint32(r.Flags)) },
 		"chdir":     func(_ *world, r *Request) ([]byte, error) { return nil, unix.Chdir(r.Path) },
+		"new job":   func(*world, *Request) ([]byte, error) { return nil, job.Begin() },
 		"private":   func(w *world, r *Request) ([]byte, error) { return nil, w.mmap(r, unix.MAP_PRIVATE) },
 		"munmap":    func(w *world, r *Request) ([]byte, error) { return nil, unix.Munmap(w.mapping(r)) },
 	}[name]
