@@ -207,6 +207,7 @@ func (f *FS) OnNodes(fn func(nodes []fs.NodeInfo, minReplicas int)) { f.client.N
 
 // Statfs returns the space of the cluster or, in a tree with a quota, what is left of the quota.
 func (f *FS) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
+	f.writer.ShowDeletions(ctx)
 	return client.Read(ctx, f.client, func(ctx context.Context, m fs.Meta) (fs.Statfs, error) { return m.Statfs(ctx, ino) }, ino)
 }
 
