@@ -12,7 +12,7 @@ import (
 
 const rescued = "route rescue to the local disk"
 
-// rescuedFile is a file that a mount has begun to save when its session ended.
+// rescuedFile is a file that a mount has begun to save when its session ended, or space ran out.
 type rescuedFile struct {
 	*model.Call
 	ino fs.Ino
@@ -27,6 +27,11 @@ func (m *mount) noteRescue(p *process, ino fs.Ino) string {
 	for s, owner := range m.sessions {
 		if end := m.hiddenSince(s); owner == m && m.ended[s] > m.synced {
 			k.Begin = min(k.Begin, end)
+		}
+	}
+	for _, refusal := range m.history.Causes[m.id] { // programs go on writing while a refused flush is saved
+		if refusal > m.synced && !m.link.NoSpaceAt.IsZero() {
+			k.Begin = min(k.Begin, refusal)
 		}
 	}
 	k.Mount, m.unsaved = m.id, append(m.unsaved, rescuedFile{k, ino})
