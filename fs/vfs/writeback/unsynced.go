@@ -6,8 +6,10 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/dirty"
 	"dfs/fs/vfs/internal/rescuedir"
+	"dfs/fs/vfs/journal"
 )
 
 // Unsynced is a copy of an inode whose changes the mount is about to drop.
@@ -135,6 +137,67 @@ func (n *Inode) copyUnsynced() Unsynced {
 	}
 	add(c.dirty)
 	return u
+}
+
+// directoryOf returns the directory through which programs have reached an inode, or 0.
+func (w *Writer) directoryOf(ino fs.Ino) fs.Ino {
+	var name ledger.Name
+	w.cfg.Ledger.Name(ino, &name)
+	return name.Dir
+}
+
+// addBaselines records what the copies of files build on. With that, "dfs rescue" can tell the
+// changes of others from those of this mount, even if the reply to a commit is lost.
+//
+// No saved file repeats a removal or a bare truncation, so their directories count as partial.
+// SQLite would roll back a rescued database whose journal has lost its removal.
+func (w *Writer) addBaselines(files []Unsynced, changes map[fs.Ino]journalChange) {
+	ctimes, partial := w.journal.summary()
+	saved := map[fs.Ino]bool{}
+	for i := range files {
+		saved[files[i].Attr.Ino] = !files[i].OnlyName
+	}
+	for ino, c := range changes {
+		if c.truncated && !c.created && !saved[ino] {
+			partial[w.directoryOf(ino)] = true
+		}
+	}
+	for i := range files {
+		u := &files[i]
+		u.OwnCtimes = append(u.OwnCtimes, ctimes[u.Attr.Ino]...)
+		dir := w.directoryOf(u.Attr.Ino)
+		u.Dir = rescuedir.Directory{Ino: dir, IsNew: changes[dir].created, OwnCtimes: ctimes[dir],
+			Since: max(u.Dir.Since, w.client.LastCommit()), IsPartial: u.Dir.IsPartial || partial[dir]}
+		if a, _, known := w.cache.LastKnown(dir); known && !u.Dir.IsNew {
+			u.Dir.Version = a.Version
+		}
+	}
+}
+
+// startBaseline sets what only the inode knows; mu is held.
+func (n *Inode) startBaseline(u *Unsynced) {
+	u.Dir.IsPartial = n.hadStores && n.writers > 0 // the kernel may have further stores
+	u.Dir.Since = u.Attr.Ctime
+	if n.isDirty() {
+		u.Dir.Since = fs.TimeOf(n.dirtiedAt)
+	}
+	for _, p := range n.inFlight {
+		u.Dir.Since = min(u.Dir.Since, fs.TimeOf(p.dirtiedAt))
+		u.OwnCtimes = append(u.OwnCtimes, p.mtime)
+		if p.set != nil {
+			u.OwnCtimes = append(u.OwnCtimes, p.set.Time)
+		}
+	}
+}
+
+func (q *journalJobs) summary() (ctimes map[fs.Ino][]fs.Time, losingNames map[fs.Ino]bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	var batches []*journal.Batch
+	for _, j := range q.jobs {
+		batches = append(batches, j.batch)
+	}
+	return journal.Ctimes(batches), journal.DirsLosingNames(batches)
 }
 
 // changes returns the inodes that uncommitted operations create, name or truncate.

@@ -84,7 +84,8 @@ func (s *Set) compare(f *File) (err error) {
 	case !info.Mode().IsRegular():
 		f.State, f.Detail = Conflict, "no regular file has that name now"
 	default:
-		f.State, f.Detail = Conflict, fmt.Sprintf("the cluster has %d bytes of %s", info.Size(), info.ModTime().Format(time.DateTime))
+		f.State = Conflict
+		f.Detail = fmt.Sprintf("the cluster has %d bytes of %s", info.Size(), info.ModTime().Format(time.DateTime))
 		if isBase {
 			f.State = Newer
 		}

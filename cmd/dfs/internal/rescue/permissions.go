@@ -45,7 +45,8 @@ func (s *Set) restorePermissions(d *draft) error {
 		return err
 	}
 	if err := s.chown(d, have, want); err != nil {
-		return fmt.Errorf("give it the owner %d:%d: %w; run the command as root, or copy it back yourself", want.uid, want.gid, err)
+		return fmt.Errorf("give it the owner %d:%d: %w; run the command as root, or copy it back yourself",
+			want.uid, want.gid, err)
 	}
 	fd := int(d.file.Fd())
 	if want.acl != "" {

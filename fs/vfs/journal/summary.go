@@ -1,0 +1,64 @@
+package journal
+
+import (
+	"cmp"
+	"slices"
+
+	"dfs/fs"
+)
+
+// Ctimes returns the ctimes that inodes have after each of some batches.
+func Ctimes(batches []*Batch) map[fs.Ino][]fs.Time {
+	all := map[fs.Ino][]fs.Time{}
+	for _, b := range batches {
+		last := map[fs.Ino]fs.Time{}
+		for _, op := range b.Ops {
+			e, named := op.Effects(), b.Named(op)
+			for _, ino := range slices.Concat(e.Changes, named[:], []fs.Ino{e.Creates}) {
+				last[ino] = cmp.Or(e.Time, timeOf(op))
+			}
+		}
+		for ino, ctime := range last {
+			all[ino] = append(all[ino], ctime)
+		}
+	}
+	return all
+}
+
+func timeOf(op fs.Op) fs.Time {
+	// partial: Effects has the time of the other operations of a journal
+	switch op := op.(type) {
+	case *fs.Create:
+		return op.Time
+	case *fs.Link:
+		return op.Time
+	case *fs.Rename:
+		return op.Time
+	case *fs.Unlink:
+		return op.Time
+	case *fs.Rmdir:
+		return op.Time
+	case *fs.Setxattr:
+		return op.Time
+	case *fs.Removexattr:
+		return op.Time
+	}
+	return 0
+}
+
+// DirsLosingNames returns the directories in which consecutive batches remove or rename a name that
+// they have not created.
+func DirsLosingNames(batches []*Batch) map[fs.Ino]bool {
+	dirs, created := map[fs.Ino]bool{}, map[fs.Name]bool{}
+	for _, b := range batches {
+		for _, op := range b.Ops {
+			e := op.Effects()
+			isOwn := e.NewNames || len(e.Names) > 0 && created[e.Names[0]]
+			for _, name := range e.Names {
+				created[name] = isOwn
+				dirs[name.Dir] = dirs[name.Dir] || !isOwn
+			}
+		}
+	}
+	return dirs
+}
