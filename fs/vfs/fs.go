@@ -208,7 +208,17 @@ func (f *FS) OnNodes(fn func(nodes []fs.NodeInfo, minReplicas int)) { f.client.N
 // Statfs returns the space of the cluster or, in a tree with a quota, what is left of the quota.
 func (f *FS) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
 	f.writer.ShowDeletions(ctx)
-	return client.Read(ctx, f.client, func(ctx context.Context, m fs.Meta) (fs.Statfs, error) { return m.Statfs(ctx, ino) }, ino)
+	committed, err := f.writer.CommitUnlessShort(ctx, ino)
+	if err != nil {
+		return fs.Statfs{}, err
+	}
+	return client.Read(ctx, f.client, func(ctx context.Context, m fs.Meta) (fs.Statfs, error) {
+		space, err := m.Statfs(ctx, ino)
+		if err != nil && !committed { // the leader may not know the inode
+			return m.Statfs(ctx, f.Root())
+		}
+		return space, err
+	})
 }
 
 // OnLoss has fn called for each file or directory with changes that are lost, although their calls

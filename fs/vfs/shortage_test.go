@@ -101,6 +101,27 @@ func TestFullCluster_FailsCallsAndKeepsTheData(t *testing.T) {
 	}
 }
 
+func TestFullCluster_KeepsTheJournalForCallsThatFreeNothing(t *testing.T) {
+	runInFakeTime(t, "result", func(t *testing.T) {
+		m := newCrampedMount(t, Config{})
+		grown := m.create("grown")
+		must.Get(m.Setattr(ctxT(t), grown.Ino(), fs.Setattr{Set: fs.SetSize, Size: 100}))
+		m.refuse("result", fs.CodeNoSpace)
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		must.Get(m.Statfs(ctxT(t), fs.RootIno))
+		mustBeErr(t, errorOf(m.Setattr(ctxT(t), m.f.Ino(), fs.Setattr{Set: fs.SetSize, Size: 1 << 20})), fs.ErrNoSpace)
+
+		m.refuse("result", fs.CodeUnavailable) // so the truncation has left before the next refusal
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		mustBeErr(t, errorOf(m.Setattr(ctx, m.f.Ino(), fs.Setattr{Set: fs.SetSize})), fs.ErrUnavailable)
+		m.refuse("result", fs.CodeNoSpace)
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		m.refuse("result", fs.CodeOK)
+		must.Do(m.Sync(ctxT(t)))
+	})
+}
+
 func TestFullCluster_SavesAndDropsDataThatBlocksARemoval(t *testing.T) {
 	for name, remove := range map[string]func(context.Context, *crampedMount) error{
 		"by another mount": func(ctx context.Context, m *crampedMount) error { return m.other.Unlink(ctx, fs.RootIno, "f") },

@@ -72,7 +72,7 @@ var sameLayer = []struct{ from, to, why string }{
 	{"blob/diskcache", "blob", "it wraps the interface"},
 	{"fs/vfs/blobcache", "blob", "it stores parts of blobs"},
 	{"fs/vfs/mapped", "fs/vfs/dirty", "a twin costs memory as dirty data does"},
-	{"fs/vfs/internal/rescuedir", "fs/vfs/dirty", "it saves dirty data"},
+	{"fs/vfs", "fs/vfs/dirty", "internal/rescuedir saves dirty data"},
 	{"fs/vfs/uplink", "blob", "the store reports its progress"},
 	{"fs/vfs/locktable", "fs/lock", "it keeps ranges of locks"},
 	{"fs/vfs/locktable", "fs/vfs/session", "locks belong to the session under which they were granted"},

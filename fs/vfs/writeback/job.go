@@ -57,7 +57,7 @@ type job struct {
 	// These fields are for shortage.go.
 	waitsFor    atomic.Pointer[job]       // the earlier job for which this one is waiting
 	foundFullAt atomic.Pointer[time.Time] // of the last attempt that has found the cluster full
-	urged       atomic.Bool               // an urgent call has waited since the last attempt
+	urgentCalls atomic.Int32              // how many wait for the job, or for one behind it
 	wake        chan struct{}             // a token ends spacePause
 	spacePause  retry.Backoff
 	lackedSpace bool

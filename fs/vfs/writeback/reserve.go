@@ -129,7 +129,10 @@ func (rs *reserver) returnAndReserve(ctx context.Context, add *fs.Addition) (r f
 	if add.Bytes == 0 {
 		flush = rs.flusher.commitWholeJournal
 	}
-	if err := flush(ctx); err != nil {
+	switch err := flush(ctx); {
+	case errors.Is(err, errFull): // the mount accepts no more while it cannot store what it has
+		return fs.Reservation{}, false, err
+	case err != nil:
 		rs.log.Debug("not all could be flushed to make room", "err", err)
 	}
 	held := fs.Usage{Bytes: uint64(rs.flusher.MemoryInUse()), Inodes: rs.journal.uncommittedInodes()}

@@ -17,7 +17,7 @@ import (
 func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr, error) {
 	n := w.Use(s.Ino)
 	defer n.Release()
-	if a := n.Attr(); s.Set&fs.SetSize != 0 && (a.Ino == 0 || s.Size < a.Size) {
+	if n.isShortenedBy(&s) {
 		ctx = Urgent(ctx)
 	}
 	unlimited := ctx
@@ -51,6 +51,14 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 		return fs.Attr{}, err
 	}
 	return n.Observe(a), nil
+}
+
+func (n *Inode) isShortenedBy(s *fs.Setattr) bool {
+	if s.Set&fs.SetSize == 0 {
+		return false
+	}
+	cached, _ := n.w.cache.Cached(n.ino)
+	return s.Size < max(cached.Size, n.Attr().Size)
 }
 
 // setattrInMemory changes attributes without a flush before the change; the operation lock is held.

@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -93,8 +94,8 @@ func (c *committer) awaitSpace(ctx context.Context, j *job, refusal error) (agai
 	}
 	c.noteRetry(j, refusal)
 	j.lackedSpace = true
-	full, urged := c.judgeRefusal(ctx), j.urged.Swap(false)
-	if full && (urged || slices.ContainsFunc(j.parts, (*part).isDeleted) || c.journal.hasRemovalBehind(j)) {
+	full := c.judgeRefusal(ctx)
+	if full && (j.urgentCalls.Load() > 0 || slices.ContainsFunc(j.parts, (*part).isDeleted) || c.journal.hasRemovalBehind(j)) {
 		return false
 	}
 	if full {
@@ -143,7 +144,7 @@ func freesSpace(op fs.Op) bool {
 	case *fs.Unlink, *fs.Rmdir, *fs.RemoveTree:
 		return true
 	case *fs.Setattr:
-		return op.Set&fs.SetSize != 0
+		return op.Set&fs.SetSize != 0 && op.Size == 0 // another size may make the file longer
 	case *fs.Setxattr:
 		return op.Name == fs.XattrEmptyTrash
 	}
@@ -160,6 +161,19 @@ func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx,
 // find files before they can remove them.
 func (f *flusher) CommitForRead(ctx context.Context, inos ...fs.Ino) error {
 	return f.CommitJournal(Urgent(ctx), inos...)
+}
+
+// CommitUnlessShort is CommitJournal for a request that can do without it. It reports false if the
+// journal stays uncommitted because of a shortage.
+func (f *flusher) CommitUnlessShort(ctx context.Context, ino fs.Ino) (committed bool, err error) {
+	if f.shortage.sinceRefusal() <= fullAfter {
+		return f.pendingJob(ino) == nil, nil
+	}
+	err = f.CommitJournal(ctx, ino)
+	if errors.Is(err, errFull) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // blocker returns the job that j waits for, directly or through others, or else j.
@@ -179,6 +193,17 @@ func (j *job) hasFoundFull(after time.Time) bool {
 // awaitUnlessFull waits until j is finished. It returns errFull if an attempt during the call finds
 // the cluster full, unless the call is urgent.
 func (j *job) awaitUnlessFull(ctx context.Context) error {
+	var urged *job
+	urge := func(next *job) {
+		if next != nil {
+			next.urgentCalls.Add(1)
+		}
+		if urged != nil {
+			urged.urgentCalls.Add(-1)
+		}
+		urged = next
+	}
+	defer urge(nil)
 	for began := time.Now(); ; {
 		select {
 		case <-j.done:
@@ -189,7 +214,7 @@ func (j *job) awaitUnlessFull(ctx context.Context) error {
 		}
 		blocker := j.blocker()
 		if ctx.Value(urgentKey) != nil {
-			blocker.urged.Store(true)
+			urge(blocker)
 		} else if blocker.hasFoundFull(began) {
 			return errFull
 		}
