@@ -13,6 +13,7 @@ import (
 	"dfs/fs/retry"
 	"dfs/fs/vfs/blobreader"
 	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/internal/baseline"
 	"dfs/fs/vfs/internal/rescuedir"
 	"dfs/fs/vfs/writeback"
 )
@@ -81,7 +82,7 @@ type (
 	// SavedFile is one of SavedFiles.
 	SavedFile = rescuedir.Saved
 	// SavedDirectory is the state of a directory on which SavedFiles build.
-	SavedDirectory = rescuedir.Directory
+	SavedDirectory = baseline.Directory
 	// Identity is one version of an inode.
 	Identity = rescuedir.Identity
 )

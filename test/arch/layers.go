@@ -22,7 +22,7 @@ var layers = map[string]int{
 	"blob/disks": 1, "blob/stripe": 1,
 
 	"fs/vfs/blobcache": 1, "fs/vfs/dirty": 1, "fs/vfs/session": 1, "fs/vfs/mapped": 1, "fs/vfs/locktable": 1,
-	"fs/vfs/internal/losses": 1, "fs/vfs/internal/oplock": 1, "fs/vfs/internal/rescuedir": 1,
+	"fs/vfs/internal/losses": 1, "fs/vfs/internal/oplock": 1, "fs/vfs/internal/baseline": 1,
 	"fs/vfs/atime": 1, "fs/vfs/uplink": 1,
 	"fs/vfs/tasks": 1, "fs/vfs/journal": 1, "fs/vfs/reservation": 1,
 
@@ -72,7 +72,6 @@ var sameLayer = []struct{ from, to, why string }{
 	{"blob/diskcache", "blob", "it wraps the interface"},
 	{"fs/vfs/blobcache", "blob", "it stores parts of blobs"},
 	{"fs/vfs/mapped", "fs/vfs/dirty", "a twin costs memory as dirty data does"},
-	{"fs/vfs", "fs/vfs/dirty", "internal/rescuedir saves dirty data"},
 	{"fs/vfs/uplink", "blob", "the store reports its progress"},
 	{"fs/vfs/locktable", "fs/lock", "it keeps ranges of locks"},
 	{"fs/vfs/locktable", "fs/vfs/session", "locks belong to the session under which they were granted"},

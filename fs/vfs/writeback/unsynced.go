@@ -8,7 +8,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/dirty"
-	"dfs/fs/vfs/internal/rescuedir"
+	"dfs/fs/vfs/internal/baseline"
 	"dfs/fs/vfs/journal"
 )
 
@@ -27,7 +27,7 @@ type Unsynced struct {
 	ACL       []byte // the value of fs.XattrACLAccess; empty: none
 	KnowsACL  bool
 	OwnCtimes []fs.Time // that the transactions in flight give to the file
-	Dir       rescuedir.Directory
+	Dir       baseline.Directory
 
 	// OnlyName says that there is no content to save. The inode is a new symlink to Target, or it
 	// has got a name by a link, or by a rename from OldName.
@@ -166,7 +166,7 @@ func (w *Writer) addBaselines(files []Unsynced, changes map[fs.Ino]journalChange
 		u := &files[i]
 		u.OwnCtimes = append(u.OwnCtimes, ctimes[u.Attr.Ino]...)
 		dir := w.directoryOf(u.Attr.Ino)
-		u.Dir = rescuedir.Directory{Ino: dir, IsNew: changes[dir].created, OwnCtimes: ctimes[dir],
+		u.Dir = baseline.Directory{Ino: dir, IsNew: changes[dir].created, OwnCtimes: ctimes[dir],
 			Since: max(u.Dir.Since, w.client.LastCommit()), IsPartial: u.Dir.IsPartial || partial[dir]}
 		if a, _, known := w.cache.LastKnown(dir); known && !u.Dir.IsNew {
 			u.Dir.Version = a.Version

@@ -83,7 +83,7 @@ func (s *Set) findChange(p *Plan, base *vfs.SavedDirectory) (string, error) {
 		return "", err
 	case now.info == nil || !now.info.IsDir():
 		return "the directory was moved or removed", nil
-	case !base.IsNew && !base.Matches(now.id, ctimeOf(now.info)):
+	case !base.IsNew && !base.Matches(now.id.Ino, now.id.Version, ctimeOf(now.info)):
 		return "the directory has changed since", nil
 	}
 	return s.findChangedFile(p, base)

@@ -6,10 +6,10 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/internal/baseline"
 )
 
 // indexName is the file with the Index in the directory of a user. It is gob, because paths may
@@ -24,26 +24,7 @@ type Index struct {
 	Files  []Saved
 	Others int // lost names, and files that are not saved or have gaps; only the notes have them
 	// Dirs has the directories of Files, by their paths. Older versions wrote none.
-	Dirs map[string]Directory
-}
-
-// Directory is the state of a directory on which its saved files build.
-type Directory struct {
-	Ino       fs.Ino    // 0: not known
-	Version   uint64    // the committed one; 0: not known
-	IsNew     bool      // its creation is not known to be committed
-	OwnCtimes []fs.Time // see Saved
-	// Since is the time of the mount's last commit, or of the oldest saved change if that is later.
-	// A file with a later ctime was changed after the saved work.
-	Since fs.Time
-	// IsPartial says that the Index lacks some of the lost work in the directory.
-	IsPartial bool
-}
-
-// Matches reports whether a directory in the cluster is as the mount has left it.
-func (d *Directory) Matches(id Identity, ctime fs.Time) bool {
-	unchanged := ctime <= d.Since && (d.Version == 0 || d.Version == id.Version)
-	return id.Ino == d.Ino && (unchanged || slices.Contains(d.OwnCtimes, ctime))
+	Dirs map[string]baseline.Directory
 }
 
 // Identity is one version of an inode.
@@ -83,7 +64,7 @@ func ReadIndex(dir string) (index Index, err error) {
 }
 
 // directories returns Index.Dirs.
-func (u *userDir) directories() map[string]Directory {
+func (u *userDir) directories() map[string]baseline.Directory {
 	dirOf := func(file string) string { return path.Dir(localName(file)) }
 	partial := map[string]bool{}
 	for _, n := range u.job.Names {
@@ -94,7 +75,7 @@ func (u *userDir) directories() map[string]Directory {
 			partial[dirOf(f.Path)] = true
 		}
 	}
-	dirs := map[string]Directory{}
+	dirs := map[string]baseline.Directory{}
 	for _, e := range u.entries {
 		name := dirOf(e.Path)
 		d, found := dirs[name]

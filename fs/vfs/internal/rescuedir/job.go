@@ -26,6 +26,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/internal/baseline"
 )
 
 // fetchBytesMax bounds what one Job copies from the cluster.
@@ -61,7 +62,7 @@ type File struct {
 	ACL       []byte
 	KnowsACL  bool
 	OwnCtimes []fs.Time
-	Dir       Directory
+	Dir       baseline.Directory
 }
 
 // WriteAt writes bytes at an offset of a file.
