@@ -20,24 +20,26 @@ type Need func() (needed, hasRoom bool)
 // Relieve frees dead bytes whenever the disks are nearly full, until ctx ends. Unlike Run, it joins no
 // extents, and also copies blobs that are mostly in use.
 func (c *Compactor) Relieve(ctx context.Context, need Need) {
+	share := uint64(2) // the cheapest blobs first
 	for pause := reliefPoll; retry.Sleep(ctx, pause) == nil; {
 		pause = reliefPoll
 		if needed, _ := need(); !needed {
 			continue
 		}
-		var moved uint64
-		var err error
-		for share := uint64(2); share <= state.DeadShareMin && moved == 0 && err == nil; share *= 2 { // the cheapest first
-			moved, err = c.relieveRound(ctx, need, share)
-		}
-		switch {
-		case err != nil && ctx.Err() == nil:
+		moved, err := c.relieveRound(ctx, need, share)
+		if err != nil && ctx.Err() == nil {
 			c.cfg.Logger.Warn("could not compact file data on the nearly full disks; trying again", "err", err)
 			pause = reliefRetry
+		}
+		switch {
+		case c.last.Ino != 0: // the next round does the rest
 		case moved > 0:
 			c.cfg.Logger.Info("compacted file data, because the disks are nearly full", "bytes", moved)
+			share = 2
+		case share < state.DeadShareMin:
+			share *= 2
 		default:
-			pause = reliefRetry
+			share, pause = 2, reliefRetry
 		}
 	}
 }

@@ -141,11 +141,13 @@ func (rs reserver) admit(ctx context.Context, s fs.SessionID, add *fs.Addition, 
 	case free >= bytes: // the next reports show whether the recent blobs have taken that
 		return true, nil
 	}
-	if wait, err = rs.awaitsSpace(rs.l.space.Recent); err == nil && !wait {
-		rs.l.tidy(ctx) // a mount may have deleted files a moment ago
-		wait, err = rs.awaitsSpace(rs.l.space.Measure)
+	wait, err = rs.awaitsSpace(rs.l.space.Recent)
+	if wait || err != nil || bytes <= fs.InlineMax { // such a write may fit into the metadata
+		return wait, err
 	}
-	if wait || err != nil || !nodes.IsKnown() || bytes <= fs.InlineMax {
+	rs.l.tidy(ctx) // a mount may have deleted files a moment ago
+	wait, err = rs.awaitsSpace(rs.l.space.Measure)
+	if wait || err != nil || !nodes.IsKnown() {
 		return wait, err
 	}
 	return false, fmt.Errorf("the disks of the storage nodes are full: %w", fs.ErrNoSpace)

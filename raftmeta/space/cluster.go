@@ -44,6 +44,9 @@ func IsFull(l *fs.Load) bool {
 	return l.DiskTotalBytes > 0 && (l.DiskFreeBytes < fs.BlobMax || l.ReadOnly && l.DiskFreeBytes < fewBlobs)
 }
 
+// HasOnlyHeadroom reports whether a node is too full for ordinary writes.
+func HasOnlyHeadroom(l *fs.Load) bool { return l.DiskFreeBytes < Worthwhile.Bytes(l.DiskTotalBytes) }
+
 // loads returns the reports of the nodes that take blobs, or would if they had space.
 func (c Cluster) loads() (list []*fs.Load) {
 	for i := range c.Nodes {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/space"
 )
 
 const (
@@ -234,6 +235,8 @@ func nodeAlarms(s *fs.Status, add func(name, remedy, cause string, args ...any))
 		case n.Draining: // it gets no new blobs in any case
 		case l.ReadOnly:
 			add("disk-full", "free space on its disk or add nodes", "DISK FULL on node %s: it accepts no new blobs", n.ID)
+		case space.HasOnlyHeadroom(&n.Load):
+			add("disk-full", "free space on its disk or add nodes", "DISK FULL on node %s: only small writes still fit", n.ID)
 		case l.DiskTotalBytes > 0 && float64(l.DiskFreeBytes) < freeShareMin*float64(l.DiskTotalBytes):
 			add("disk-nearly-full", "free space on its disk or add nodes",
 				"DISK NEARLY FULL on node %s: %.0f%% left for blobs", n.ID,

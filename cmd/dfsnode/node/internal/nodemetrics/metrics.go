@@ -10,6 +10,7 @@ import (
 	"dfs/blob/replica"
 	"dfs/cmd/internal/metrics"
 	"dfs/fs"
+	"dfs/raftmeta/space"
 )
 
 // Metrics holds the metrics that are recorded as events happen.
@@ -128,7 +129,8 @@ func nodeValues(s *State, gauge, counter emitter) {
 	gauge("dfs_disk_total_bytes", float64(s.Load.DiskTotalBytes), "Size of the disks with the blobs.")
 	gauge("dfs_metadata_full", flag(s.Load.MetaFull),
 		"1 while the disk has no space for more metadata. Then no file can be created or written on any node.")
-	gauge("dfs_disk_read_only", flag(s.Load.ReadOnly), "1 while this node accepts no new blobs.")
+	gauge("dfs_disk_read_only", flag(s.Load.ReadOnly || space.HasOnlyHeadroom(&s.Load)),
+		"1 while this node accepts no new blobs, or has room only for small writes.")
 }
 
 func repairValues(s *fs.Status, gauge emitter) {
