@@ -9,6 +9,8 @@ import (
 )
 
 const (
+	// cheapShare says that a search begins with the blobs that are half dead.
+	cheapShare  = 2
 	reliefPoll  = time.Second / 2
 	reliefRetry = 15 * time.Second // after a failure, or a search that has found nothing
 )
@@ -20,51 +22,84 @@ type Need func() (needed, hasRoom bool)
 // Relieve frees dead bytes whenever the disks are nearly full, until ctx ends. Unlike Run, it joins no
 // extents, and also copies blobs that are mostly in use.
 func (c *Compactor) Relieve(ctx context.Context, need Need) {
-	share := uint64(2) // the cheapest blobs first
+	r := relief{Compactor: c, need: need, share: cheapShare}
 	for pause := reliefPoll; retry.Sleep(ctx, pause) == nil; {
 		pause = reliefPoll
-		if needed, _ := need(); !needed {
-			continue
-		}
-		moved, err := c.relieveRound(ctx, need, share)
-		if err != nil && ctx.Err() == nil {
-			c.cfg.Logger.Warn("could not compact file data on the nearly full disks; trying again", "err", err)
-			pause = reliefRetry
-		}
-		switch {
-		case c.last.Ino != 0: // the next round does the rest
-		case moved > 0:
-			c.cfg.Logger.Info("compacted file data, because the disks are nearly full", "bytes", moved)
-			share = 2
-		case share < state.DeadShareMin:
-			share *= 2
-		default:
-			share, pause = 2, reliefRetry
+		if needed, _ := need(); needed {
+			pause = r.step(ctx)
 		}
 	}
 }
 
-// relieveRound moves the rest of the blobs of which at least one part in share is dead. It pauses while
-// that is not needed, or has no room. After an error, the next round begins behind the failed batch.
-func (c *Compactor) relieveRound(ctx context.Context, need Need, share uint64) (moved uint64, err error) {
+// relief is the state of Relieve between its rounds.
+type relief struct {
+	*Compactor
+	need      Need
+	share     uint64 // a round moves the rest of the blobs of which at least one part in so many is dead
+	next      uint64 // the lowest share that takes a blob which this round has left; 0: there is none
+	exhausted bool   // the last round has found nothing, so the next waits for changes
+}
+
+// step runs a round, and returns the pause before the next.
+func (r *relief) step(ctx context.Context) time.Duration {
+	changed := r.isDue()
+	if r.exhausted && !changed {
+		return reliefRetry
+	}
+	moved, err := r.round(ctx)
+	r.exhausted = err == nil && moved == 0 && r.next == 0
+	switch {
+	case r.last.Ino != 0: // the next round begins behind the batch that has failed
+	case moved > 0:
+		r.cfg.Logger.Info("compacted file data, because the disks are nearly full", "bytes", moved)
+		r.share, r.next = cheapShare, 0
+	default:
+		r.share, r.next = max(r.next, cheapShare), 0
+	}
+	if err != nil && ctx.Err() == nil {
+		r.cfg.Logger.Warn("could not compact file data on the nearly full disks; trying again", "err", err)
+	}
+	if err != nil || r.exhausted {
+		return reliefRetry
+	}
+	return reliefPoll
+}
+
+// round goes through the extents. It pauses while it is not needed, or has no room.
+func (r *relief) round(ctx context.Context) (moved uint64, err error) {
 	p := plan{full: func(batch []state.MappedExtent) error {
-		for needed, hasRoom := need(); !needed || !hasRoom; needed, hasRoom = need() {
+		for needed, hasRoom := r.need(); !needed || !hasRoom; needed, hasRoom = r.need() {
 			if err := retry.Sleep(ctx, reliefPoll); err != nil {
 				return err
 			}
 		}
-		used, err := c.repack(ctx, batch)
+		used, err := r.repack(ctx, batch)
 		moved += used
 		return err
 	}}
-	err = c.eachExtent(ctx, func(e state.MappedExtent) error {
-		if e.Inline() || e.Stored.LiveBytes*share > uint64(e.Stored.Length)*(share-1) {
-			return nil
+	err = r.eachExtent(ctx, func(e state.MappedExtent) error {
+		switch share := deadShare(&e); {
+		case share == 0:
+		case share <= r.share:
+			return p.move([]state.MappedExtent{e})
+		case r.next == 0 || share < r.next:
+			r.next = share
 		}
-		return p.move([]state.MappedExtent{e})
+		return nil
 	})
 	if err == nil {
 		err = p.endBatch()
 	}
 	return moved, err
+}
+
+// deadShare returns the lowest power of two such that one part in so many of an extent's blob is
+// dead. It returns 0 if too little is.
+func deadShare(e *state.MappedExtent) uint64 {
+	for share := uint64(cheapShare); share <= state.DeadShareMin && !e.Inline(); share *= 2 {
+		if e.Stored.LiveBytes*share <= uint64(e.Stored.Length)*(share-1) {
+			return share
+		}
+	}
+	return 0
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -279,15 +278,15 @@ func TestCompaction_DoesNotLowerTheNumberOfReplicas(t *testing.T) {
 
 // An erasure-coded blob has one replica, but the loss of two nodes does not harm it. So its copy
 // needs as many replicas as any other blob.
-func TestMostReplicas_OfACodedBlobIsAll(t *testing.T) {
+func TestMostReplicas_OfACodedBlobIsTheUsualNumber(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for want, b := range map[int]*state.BlobRecord{
 			2: {BlobInfo: fs.BlobInfo{Replicas: []fs.NodeID{"a", "b"}}},
-			math.MaxInt: {BlobInfo: fs.BlobInfo{Replicas: []fs.NodeID{"a"}},
+			3: {BlobInfo: fs.BlobInfo{Replicas: []fs.NodeID{"a"}},
 				Stripe: fs.BlobID{Session: fs.ParitySession, Counter: 1}},
 		} {
 			e := state.MappedExtent{Extent: fs.Extent{Len: 1, Blob: fs.BlobID{Session: 1, Counter: 1}}, Stored: b}
-			if got := mostReplicas([]state.MappedExtent{e}); got != want {
+			if got := mostReplicas([]state.MappedExtent{e}, 3); got != want {
 				t.Errorf("%+v counts as %d replicas, want %d", b, got, want)
 			}
 		}

@@ -235,7 +235,12 @@ func (l *Leader) CompactionNeed() (needed, hasRoom bool) {
 	if err != nil || lack <= 0 {
 		return false, false
 	}
-	c, err := localValue(l, l.space.Recent)
-	return err == nil && c.Dead > 0 && uint64(lack) > c.Coming()+c.Deleted,
+	c, err1 := localValue(l, l.space.Recent)
+	snapshots, err2 := localValue(l, func(v state.View) ([]fs.Snapshot, error) { return v.Snapshots(false) })
+	if len(snapshots) > 0 { // they keep the old blobs, and may all have to go: so this is the last resort
+		lack = -nodes.FreeSoon(space.Tight)
+	}
+	nodes.MinReplicas = nodes.Replicas
+	return cmp.Or(err1, err2) == nil && c.Dead > 0 && lack > int64(c.Coming()+c.Deleted+c.History),
 		nodes.Free(space.Compaction) >= int64(l.recent.bytes()+fs.BlobMax)
 }

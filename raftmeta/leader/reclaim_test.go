@@ -124,7 +124,9 @@ func TestStatfs_ShowsWhatCompactionFrees(t *testing.T) {
 		if needed, hasRoom := f.l.CompactionNeed(); !needed || !hasRoom {
 			t.Errorf("compaction is needed: %v, and has room: %v", needed, hasRoom)
 		}
-		f.l.space.Compacts = false
+		f.nodes[0].State = fs.NodeDead
+		f.shows(0)
+		f.nodes[0].State, f.l.space.Compacts = fs.NodeAlive, false
 		f.shows(0)
 	})
 }
@@ -170,6 +172,38 @@ func TestTrash_LosesNoMoreThanNeededHoweverSlowlySpaceReturns(t *testing.T) {
 		f.keeps("5", "6")
 		f.logSpace = []LogSpace{{Node: "a", Full: true}}
 		f.keeps()
+	})
+}
+
+func TestTrash_IsNotEmptiedByPurgesThatFreeNothing(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		f.do(&command.MakeSnapshot{Name: "s", Time: fs.TimeOf(f.now), Origin: fs.OriginHourly})
+		f.remove(2, 3, 4)
+		f.report(space.LeftByTrash(diskBytes)-mib, 0)
+		f.keeps("3", "4")
+	})
+}
+
+func TestSnapshots_AreNotGivenUpForDeadBytesUntilWritersNeedThem(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		const total = 100 * diskBytes
+		for ino := fs.Ino(2); ino <= 4; ino++ {
+			f.do(&command.MakeSnapshot{Name: fmt.Sprint(ino), Time: fs.TimeOf(f.now), Origin: fs.OriginHourly})
+			f.commit(nil, &fs.Setattr{Ino: ino, Set: fs.SetSize, Size: mib})
+		}
+		neededAt := func(free uint64) bool {
+			for i := range f.nodes {
+				f.nodes[i].Load = fs.Load{DiskTotalBytes: total, DiskFreeBytes: free}
+			}
+			needed, _ := f.l.CompactionNeed()
+			return needed
+		}
+		neededAt(space.LeftBySnapshots(total) - 1)
+		f.pass(5 * time.Minute)
+		f.want("3", "4")
+		if neededAt(total/50) || !neededAt(space.Writes.Bytes(total)) {
+			t.Error("beside snapshots, compaction is not the last resort")
+		}
 	})
 }
 

@@ -163,7 +163,11 @@ func (s *scheduler) toFreeSpace(short shortage) (old []fs.ExpiredSnapshot, err e
 func (s *scheduler) isSpaceComing(v *readView, short shortage) (bool, error) {
 	if !short.metadata {
 		c, err := s.l.space.Measure(v.View)
-		if enough := c.Coming()+c.Deleted >= s.findShortage(c.Cluster).bytes; err != nil || enough || s.isUrgent() {
+		coming, urgent := c.Coming()+c.Deleted, s.isUrgent()
+		if !urgent { // the removal of a snapshot of small files yields only dead bytes
+			coming += c.Dead
+		}
+		if enough := coming >= s.findShortage(c.Cluster).bytes; err != nil || enough || urgent {
 			return enough, err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/retry"
@@ -36,6 +37,12 @@ func (l *Leader) keepTrash() {
 // new files only when it has a third of that.
 const metadataLow = 3 * space.Accepted
 
+// The values of trash.Shortage.Pause: the usual one, and that for when writers are about to wait.
+const (
+	purgePause      = 30 * time.Second
+	purgePauseTight = time.Second
+)
+
 // trashShortage implements trash.Keeper.Shortage.
 func (l *Leader) trashShortage() (short trash.Shortage, _ error) {
 	nodes, err := l.disks()
@@ -49,7 +56,10 @@ func (l *Leader) trashShortage() (short trash.Shortage, _ error) {
 	if err != nil || nodes.Shortage(space.LeftByTrash, stuck).Bytes == 0 {
 		return short, err
 	}
-	short.Reason = "the disks are filling up"
+	short.Reason, short.Pause = "the disks are filling up", purgePause
+	if nodes.FreeSoon(space.Tight) < 0 {
+		short.Pause = purgePauseTight
+	}
 	if nodes.Shortage(space.LeftByTrash, false).Bytes == 0 {
 		short.Reason = "a repair needs the space"
 	}

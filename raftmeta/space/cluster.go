@@ -65,6 +65,12 @@ func (c Cluster) IsKnown() bool {
 	return len(c.loads()) >= max(c.MinReplicas, 1) && !slices.ContainsFunc(c.Nodes, unmeasured)
 }
 
+// CanCompact reports whether enough nodes take blobs for compaction, which makes all replicas at once.
+func (c Cluster) CanCompact() bool {
+	staysFull := func(l *fs.Load) bool { return IsFull(l) && l.DiskFreeingBytes == 0 }
+	return len(slices.DeleteFunc(c.loads(), staysFull)) >= min(c.Replicas, len(c.Nodes))
+}
+
 // Total returns how much would fit on empty disks.
 func (c Cluster) Total() int64 {
 	return c.fit(func(l *fs.Load) int64 { return int64(l.DiskTotalBytes) })

@@ -10,9 +10,10 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// An estimate that took longer than estimateCheap is used for estimateReuse times as long.
+// An estimate that took longer than estimateCheap is used for estimateReuse times as long. So
+// frequent calls of statfs spend a tenth of the time on a large one.
 const (
-	estimateCheap = 20 * time.Millisecond
+	estimateCheap = 2 * time.Millisecond
 	estimateReuse = 10
 )
 
@@ -79,7 +80,7 @@ func (e *Estimator) Measure(v state.View) (Capacity, error) {
 	if err := cmp.Or(err1, err2); err != nil {
 		return Capacity{}, err
 	}
-	if !e.Compacts {
+	if !e.Compacts || !nodes.CanCompact() {
 		unused.Dead = 0
 	}
 	c := Capacity{Cluster: nodes, Unused: unused, unreported: e.history.Pending(now)}

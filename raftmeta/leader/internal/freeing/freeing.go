@@ -1,5 +1,6 @@
 // Package freeing covers the time until the space of deleted data is free. An [Estimator] adds up that
-// space, and [Full] keeps track of the writers meanwhile. See ../../DESIGN.md, "Space of deleted files".
+// space, and [Full] keeps track of the writers meanwhile.
+// See ../../DESIGN.md, "Space of deleted files".
 package freeing
 
 import (
@@ -22,15 +23,16 @@ type History struct {
 	samples []Sample // the oldest first
 }
 
-// Add must be called every few seconds. Space that the nodes have not reported after lag counts as used.
+// Add must be called every few seconds. Space that the nodes have not reported after lag counts
+// as used.
 func (h *History) Add(s Sample, lag time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.samples = append(slices.DeleteFunc(h.samples, func(old Sample) bool { return s.At.Sub(old.At) > lag }), s)
 }
 
-// Pending returns the bytes that the nodes are about to report. Blobs and free space add up to a constant,
-// so it is what that sum has lost, but no more than was deleted.
+// Pending returns the bytes that the nodes are about to report. Blobs and free space add up to a
+// constant, so it is what that sum has lost, but no more than was deleted.
 func (h *History) Pending(now Sample) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

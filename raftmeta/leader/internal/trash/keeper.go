@@ -39,6 +39,10 @@ type Keeper struct {
 	ticked time.Time // up to when the clock of the trash has counted; monotonic
 
 	short Shortage // of this step
+	// budget is how many bytes may still be purged for lack of space, and budgetAt when it was set. A
+	// purge frees nothing if a snapshot or another file has the blobs, so the shortage is no bound.
+	budget   uint64
+	budgetAt time.Time
 
 	shares   shares
 	emptying command.Emptying
@@ -127,6 +131,10 @@ func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
 		return nil, err
 	}
 	short := k.short
+	if short.Bytes > 0 && time.Since(k.budgetAt) >= short.Pause {
+		k.budget, k.budgetAt = short.Bytes, time.Now()
+	}
+	short.Bytes = min(short.Bytes, k.budget)
 	switch most := max(k.NamesMax, stats.Inodes); {
 	case first[0].Due <= t.Clock:
 		return planExpired(v, t)
@@ -216,11 +224,12 @@ func (k *Keeper) count(v state.View, r *round) error {
 			return err
 		}
 		if left > 0 {
-			done--
+			done, r.bytes = done-1, r.bytes-min(left, r.bytes)
 			k.shares = shares{} // they lack this name
 		}
 	}
 	k.purged[r.reason] += done
+	k.budget -= min(k.budget, r.bytes)
 	return nil
 }
 
@@ -238,6 +247,7 @@ func (k *Keeper) report() {
 // Shortage says that the trash must give way. It is zero if there is enough space.
 type Shortage struct {
 	Reason   string
-	Metadata bool   // space for metadata is short
-	Bytes    uint64 // of file data that should go, not multiplied by replicas
+	Metadata bool          // space for metadata is short
+	Bytes    uint64        // of file data that should go, not multiplied by replicas
+	Pause    time.Duration // before more goes, if that was not enough
 }
