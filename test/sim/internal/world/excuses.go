@@ -189,7 +189,9 @@ func (m *mount) mayLose(ino fs.Ino, why fs.Code, oldest *call) bool {
 	case fs.CodeFenced:
 		return m.hasLostSession(oldest)
 	case fs.CodeNoSpace:
-		return oldest.began.Before(m.link.NoSpaceAt)
+		// Disks are full only for a while, so only a gateway may give up. A refusal by the log is final.
+		isGateway := m.isWriteThrough() && !m.plan.Has(courteous)
+		return (isGateway || m.plan.Has(flakyLog)) && oldest.began.Before(m.link.NoSpaceAt)
 	case fs.CodeQuota, fs.CodeCrossDevice:
 		mayRefuse := why == fs.CodeCrossDevice || m.plan.Has(oldLevel)
 		return mayRefuse && oldest.began.Before(m.limited) && m.isDisturbed(oldest.began) // the mount may have been away
