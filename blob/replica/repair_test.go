@@ -143,13 +143,14 @@ func TestRepair_KeepsACopyOnANodeThatIsBehind(t *testing.T) {
 }
 
 // c has been removed from the replicas of a blob, and has not deleted its copy yet. Now the leader
-// needs a copy there again.
+// needs a copy there again, because d is drained.
 func TestRepair_KeepsACopyThatItsNodeIsAboutToDelete(t *testing.T) {
-	w := newWorld(t, "a", "b", "c")
+	w := newWorld(t, "a", "b", "c", "d")
 	defer w.close()
 	p := written(w, w.newWriter(), 1, w.ids...)[0]
 	w.decide(&command.SetReplicas{Blob: p.id, Remove: []fs.NodeID{"c"}})
 	w.catchUp()
+	w.nodes["d"].drains = true
 	inspected := false
 	w.at = func(step string) error {
 		if step == "keeper.repair.propose.before" {
@@ -159,7 +160,7 @@ func TestRepair_KeepsACopyThatItsNodeIsAboutToDelete(t *testing.T) {
 		return nil
 	}
 	w.nodes["a"].keeper.repairer.Round(t.Context())
-	if got := w.replicas(p.id); !inspected || !slices.Equal(got, w.ids) || !w.nodes["c"].intact(p.id) {
+	if got := w.replicas(p.id); !inspected || !slices.Equal(got, w.ids[:3]) || !w.nodes["c"].intact(p.id) {
 		t.Errorf("the blob is on %v; c has it: %v; c was inspected in between: %v", got, w.nodes["c"].intact(p.id), inspected)
 	}
 }

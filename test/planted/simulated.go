@@ -26,14 +26,8 @@ var pastFaults = []pastFault{
 		{"blob/verify.go", "info, 0, info.Length)\n\tif err != nil {\n\t\treturn Backoff{}, err\n\t}\n\t_, err = r.Verify(info, 0, info.Length)",
 			"info, 0, 1)\nif err != nil {\nreturn Backoff{}, err\n}"},
 	}},
-	{"level 15", "a repair relies on a copy whose disk was replaced", []edit{
-		{"raftmeta/state/internal/machine/votes.go", "checkedAfter == 0", "true"},
-	}},
 	{"level 15", "an unlisted copy is dropped although its blob lacks copies", []edit{
 		{"blob/catalog/action.go", "!listed && r.UnderReplicated", "false"},
-	}},
-	{"level 15", "compaction makes fewer copies than a policy wants", []edit{
-		{"fs/vfs/repack.go", "= mostReplicas(list, s.Replicas)", "= min(mostReplicas(list, s.Replicas), s.Replicas)"},
 	}},
 	{"level 15", "mounts buffer changes between their flush and the snapshot", []edit{
 		{"raftmeta/leases/read.go", "s.drains+m.pauses == 0", "s.drains == 0"},

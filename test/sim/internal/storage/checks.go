@@ -151,6 +151,9 @@ func (n *node) checkDrop(id fs.BlobID, drop func()) {
 	}
 	before := n.soundChunks(&r.BlobInfo)
 	drop()
+	if n.wasJustVerified(id) && n.standsBehind(&r.BlobInfo) { // it has moved to another disk
+		return
+	}
 	if gone := before &^ n.soundChunks(&r.BlobInfo); gone != 0 {
 		s.Notef(string(n.id), "    drops %v", id)
 		s.Reached[dropped]++

@@ -95,8 +95,9 @@ func (o *openDrive) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.N
 	if time.Now().Before(o.d.fullUntil) {
 		return nil, fs.ErrNoSpace
 	}
+	isUpkeep := catalog.IsReserved(tx.ID.Session) || len(o.p.drives) > 1 && o.p.isSound(new(b.Info(nil))) // or a move
 	voters, err := o.Store.Stage(ctx, tx, b)
-	if err == nil && catalog.IsReserved(tx.ID.Session) {
+	if err == nil && isUpkeep {
 		o.p.s.Notef(string(o.p.id), "    stages %v on %s under %v", b.ID, o.d.path, tx.ID)
 		o.p.noteVerified(b.ID)
 	}
