@@ -52,7 +52,8 @@ type Estimator struct {
 
 type estimate struct {
 	Capacity
-	until time.Time
+	until   time.Time
+	orphans uint64 // their number at that time
 }
 
 // Disks returns the space of the nodes for data with the policy of an inode. It is cheap.
@@ -64,10 +65,12 @@ func (e *Estimator) Disks(v state.View, ino fs.Ino) (space.Cluster, error) {
 	return c, cmp.Or(err1, err2)
 }
 
-// Recent is Measure, but it uses an expensive result for up to a second.
+// Recent is Measure, but it uses an expensive result for up to a second, unless a file was deleted
+// since.
 func (e *Estimator) Recent(v state.View) (Capacity, error) {
-	if last := e.last.Load(); last != nil && time.Now().Before(last.until) {
-		return last.Capacity, nil
+	stats, err := v.Stats()
+	if last := e.last.Load(); last != nil && time.Now().Before(last.until) && stats.Orphans == last.orphans {
+		return last.Capacity, err
 	}
 	return e.Measure(v)
 }
@@ -77,7 +80,8 @@ func (e *Estimator) Measure(v state.View) (Capacity, error) {
 	began := time.Now()
 	nodes, now, err1 := e.sample(v)
 	unused, err2 := v.Unused(e.IsOpen)
-	if err := cmp.Or(err1, err2); err != nil {
+	stats, err3 := v.Stats()
+	if err := cmp.Or(err1, err2, err3); err != nil {
 		return Capacity{}, err
 	}
 	if !e.Compacts || !nodes.CanCompact() {
@@ -89,7 +93,7 @@ func (e *Estimator) Measure(v state.View) (Capacity, error) {
 	if took := time.Since(began); took > estimateCheap {
 		until = began.Add(min(estimateReuse*took, time.Second))
 	}
-	e.last.Store(&estimate{c, until})
+	e.last.Store(&estimate{c, until, stats.Orphans})
 	return c, nil
 }
 
