@@ -18,10 +18,14 @@ type Link struct {
 	CutUntil  time.Time                   // all messages are lost before this time
 	Rejects   bool                        // the sender of a request learns at once that the link is cut
 	NoSpaceAt time.Time                   // when the machine has last been told that the store or the log is full
+	FullSince time.Time                   // when the nodes began to refuse its blobs, without a pause of FullAfter
 	Refused   func()                      // is called when the cluster has refused a transaction or a blob
 	Attaches  func(fs.SessionID, fs.Held) // is called when an Attach reaches the leader
 	Opens     func(*Conn)                 // is called when a process asks for a new session
 }
+
+// FullAfter is for how long all nodes must be full before a mount may give up work; see docs/guarantees.md.
+const FullAfter = 20 * time.Second
 
 // Conn connects one process to the cluster. It implements fs.Meta and vfs.Blobs.
 type Conn struct {

@@ -11,6 +11,7 @@ import (
 	"dfs/fs/vfs"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
+	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/model"
 )
 
@@ -189,9 +190,9 @@ func (m *mount) mayLose(ino fs.Ino, why fs.Code, oldest *call) bool {
 	case fs.CodeFenced:
 		return m.hasLostSession(oldest)
 	case fs.CodeNoSpace:
-		// Disks are full only for a while, so only a gateway may give up. A refusal by the log is final.
+		isFull := !m.link.FullSince.IsZero() && time.Since(m.link.FullSince) >= cluster.FullAfter
 		isGateway := m.isWriteThrough() && !m.plan.Has(courteous)
-		return (isGateway || m.plan.Has(flakyLog)) && oldest.began.Before(m.link.NoSpaceAt)
+		return (isFull || isGateway || m.plan.Has(flakyLog)) && oldest.began.Before(m.link.NoSpaceAt)
 	case fs.CodeQuota, fs.CodeCrossDevice:
 		mayRefuse := why == fs.CodeCrossDevice || m.plan.Has(oldLevel)
 		return mayRefuse && oldest.began.Before(m.limited) && m.isDisturbed(oldest.began) // the mount may have been away
