@@ -157,7 +157,7 @@ func (n *node) checkDrop(id fs.BlobID, drop func()) {
 	if gone := before &^ n.soundChunks(&r.BlobInfo); gone != 0 {
 		s.Notef(string(n.id), "    drops %v", id)
 		s.Reached[dropped]++
-		others := slices.DeleteFunc(slices.Clone(s.members), func(o *node) bool { return o == n })
+		others := slices.DeleteFunc(slices.Clone(s.joined), func(o *node) bool { return o == n })
 		if slices.Contains(r.Replicas, n.id) || !s.haveEnough(others, r, gone) {
 			s.cfg.Failf("drop: node %s has deleted sound bytes of blob %v, which wants %d copies and lists %v", n.id, id, r.Wanted, r.Replicas)
 		}

@@ -40,7 +40,7 @@ type Nodes struct {
 	cfg     Config
 	life    context.Context
 	members []*node
-	joined  int // how many nodes there have been
+	joined  []*node // also those that were removed
 	log     []cluster.Entry
 	term    *cluster.Term
 	leader  *process // nil: none works
@@ -58,14 +58,14 @@ func New(ctx context.Context, cfg Config) *Nodes {
 func (s *Nodes) Start(c *cluster.Cluster) {
 	s.Cluster = c
 	for range s.cfg.Count {
-		s.add(fmt.Sprint("z", s.joined%s.cfg.Zones))
+		s.add(fmt.Sprint("z", len(s.joined)%s.cfg.Zones))
 	}
 	go retry.Every(s.life, gossipEvery, s.gossip)
 }
 
 func (s *Nodes) add(zone string) {
-	s.joined++
-	n := newNode(s, fs.NodeID(fmt.Sprint("n", s.joined)), zone)
+	n := newNode(s, fs.NodeID(fmt.Sprint("n", len(s.joined)+1)), zone)
+	s.joined = append(s.joined, n)
 	s.commit(&command.PutNode{Node: n.heard, Storing: true})
 	n.start()
 	s.members = append(s.members, n)
