@@ -51,15 +51,20 @@ ISOLATE = -exec "'$(CURDIR)/.ci/isolate'"
 # The tests use the programs in ./bin.
 HARNESS = HARNESS_PROGRAMS='$(CURDIR)/bin'
 
+# The environment of the compiler and the linker. .ci/isolate hides it from the tests.
+TOOLS = GOGC=off GOMEMLIMIT=768MiB
+
 # The tests are sorted into tiers; see test/tier. A target that runs one depends on build.
 # With STRICT=1, a skipped test fails its tier.
 TEST_FLAGS = $(ISOLATE) -count=1 -vet=off -ldflags '-s -w' -timeout 25m
-TIER       = @$(SCRATCH) $(HARNESS) GOGC=off GOMEMLIMIT=768MiB go run ./test/run $(1) $(TEST_FLAGS)
+TIER       = @$(SCRATCH) $(HARNESS) $(TOOLS) go run ./test/run $(1) $(TEST_FLAGS)
 GO_TEST    = $(SCRATCH) $(HARNESS) go test $(TEST_FLAGS)
 
 # Many tests wait for most of the time, so more of them run than there are processors.
 JOBS = $(shell expr $$(nproc) + 2)
 
+# One compiler for each job fills the processors already, and is cheaper without threads of its own.
+test: TOOLS += GOMAXPROCS=1
 test: build ## unit tests, the simulation and one real cluster; for each change
 	$(call TIER,short) -p $(JOBS) -parallel 8
 
