@@ -39,7 +39,7 @@ func (d *drive) list() []blob.Entry {
 func (d *drive) erase() {
 	d.node.s.Notef(string(d.node.id), "loses disk %s", d.path)
 	for _, e := range d.list() {
-		d.node.unreported[e.ID] = true
+		d.node.unreported[e.ID], d.node.spoilt[e.ID] = true, time.Now()
 	}
 	d.blobs = nil
 }

@@ -94,10 +94,14 @@ func (f Fault) Rot() {
 		if r, dice := needed(f.View(), e.ID), f.Dice("rot"); r != nil && dice.IntN(2) == 0 && f.maySpoil(d.node, r) {
 			f.Notef(string(d.node.id), "blob %v rots", e.ID)
 			f.Reached[rotted]++
+			d.node.spoilt[e.ID] = time.Now()
 			d.blobs.Damage(e.ID, []uint32{dice.Uint32N(e.Length), e.Length - 1}[dice.IntN(2)])
 		}
 	}
 }
+
+// readMax is how long a read tries the nodes. It asks each once, so it misses a copy that is healed meanwhile.
+const readMax = 10 * time.Second
 
 // maySpoil reports whether a blob survives the loss of a node's copy, also after the acts that are
 // under way. These may rely on other copies that have been spoilt since they were verified.
@@ -107,7 +111,8 @@ func (s *Nodes) maySpoil(victim *node, r *state.BlobRecord) bool {
 		misleads := func(n *node) bool {
 			return n != victim && n.wasJustVerified(b.ID) && n.standsBehind(&b.BlobInfo) && !n.isSound(&b.BlobInfo)
 		}
-		if slices.ContainsFunc(s.members, misleads) || !s.isReadable(b, func(n *node) bool { return n != victim && !n.isDraining() }) {
+		survives := func(n *node) bool { return n != victim && !n.isDraining() && time.Since(n.spoilt[b.ID]) > readMax }
+		if slices.ContainsFunc(s.members, misleads) || !s.isReadable(b, survives) {
 			return false
 		}
 	}

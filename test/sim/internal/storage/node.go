@@ -38,6 +38,7 @@ type node struct {
 
 	// verified is when each copy was last written or read whole for the upkeep.
 	verified map[fs.BlobID]time.Time
+	spoilt   map[fs.BlobID]time.Time // when a fault last hit each copy
 	// unreported has the copies that the node has lost since the log last voided its votes.
 	unreported map[fs.BlobID]bool
 }
@@ -45,7 +46,7 @@ type node struct {
 func newNode(s *Nodes, id fs.NodeID, zone string) *node {
 	n := &node{s: s, id: id, dir: filepath.Join(s.cfg.Dir, string(id)), link: cluster.Link{Name: string(id)},
 		heard:    fs.NodeInfo{ID: id, Addr: string(id), Zone: zone},
-		verified: map[fs.BlobID]time.Time{}, unreported: map[fs.BlobID]bool{}}
+		verified: map[fs.BlobID]time.Time{}, spoilt: map[fs.BlobID]time.Time{}, unreported: map[fs.BlobID]bool{}}
 	for i := range s.cfg.Disks {
 		n.drives = append(n.drives, &drive{node: n, path: fmt.Sprint(id, "/", i)})
 	}
