@@ -125,22 +125,26 @@ func TestCompute_UsesNoDamagedBytes(t *testing.T) {
 func TestConfirmation_NeedsTheCopyItself(t *testing.T) {
 	w, ids := newStripe(t)
 	_ = w.nodes["a"].disk.Delete(t.Context(), ids[:1])
-	asked := false
-	w.nodes["b"].pool.Open = func(n fs.NodeInfo) (blob.Store, error) { return ownCopies{&remote{w.nodes[n.ID]}, &asked}, nil }
+	var asked atomic.Bool
+	w.nodes["b"].pool.Open = func(n fs.NodeInfo) (blob.Store, error) { return ownCopies{&remote{w.nodes[n.ID]}, t, &asked}, nil }
 	info := blobOf(ids[0]).Info([]fs.NodeID{"a"})
-	if w.nodes["b"].keeper.env.IsConfirmed(t.Context(), &info, nil, 1) || !asked {
-		t.Errorf("a node without the blob has confirmed it; asked for the copy itself: %v", asked)
+	if w.nodes["b"].keeper.env.IsConfirmed(t.Context(), &info, nil, 1) || !asked.Load() {
+		t.Errorf("a node without the blob has confirmed it; asked for the copy itself: %v", asked.Load())
 	}
 }
 
-// ownCopies notes whether Get asks for the copy on the disk.
+// ownCopies demands that each Get asks for the copy on the disk.
 type ownCopies struct {
 	*remote
-	asked *bool
+	t     *testing.T
+	asked *atomic.Bool
 }
 
 func (o ownCopies) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
-	*o.asked = blob.WantsOwnCopy(ctx)
+	if !blob.WantsOwnCopy(ctx) {
+		o.t.Errorf("node %s may compute blob %v", o.n.id, info.ID)
+	}
+	o.asked.Store(true)
 	return o.remote.Get(ctx, info, off, n)
 }
 
