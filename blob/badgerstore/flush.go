@@ -85,7 +85,8 @@ func (c *reclaimer) syncDiscards() error {
 // gcBlocked reports whether the value log has more garbage than files with a share just below
 // garbageShareBusy can have. Badger looks only at the file with the most garbage. If that is the active
 // file, which it cannot rewrite, it never rewrites the others.
-// With little space, the same holds for garbageShareLow, and the active file's own garbage matters.
+// On a nearly full disk, gcBlocked uses the smaller garbageShareLow, and allows less garbage in
+// the active file.
 func (c *reclaimer) gcBlocked() bool {
 	if c.lowOnSpace() {
 		return c.garbage() > int64(garbageShareLow*float64(c.store.counts.bytes.Load()))+c.store.cfg.ValueLogFileBytes/8

@@ -190,7 +190,8 @@ func (c *reclaimer) findGarbage(ctx context.Context) error {
 	return nil
 }
 
-// replaceActive starts a new value-log file, and frees the garbage with which it has filled the last.
+// replaceActive makes Badger start a new value-log file. That fills the old file with garbage,
+// which replaceActive then frees.
 func (c *reclaimer) replaceActive(ctx context.Context, share float64) error {
 	if err := c.rotate(ctx); err != nil {
 		return err

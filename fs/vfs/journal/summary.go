@@ -7,7 +7,7 @@ import (
 	"dfs/fs"
 )
 
-// Ctimes returns the ctimes that inodes have after each of some batches.
+// Ctimes returns, for each inode, the ctime that it has after each batch that changes it.
 func Ctimes(batches []*Batch) map[fs.Ino][]fs.Time {
 	all := map[fs.Ino][]fs.Time{}
 	for _, b := range batches {

@@ -127,8 +127,9 @@ func (c *Copier) DropAbandoned(ctx context.Context) (left int) {
 	return len(c.abandoned)
 }
 
-// withoutNeeded keeps those copies for a later call whose blobs cannot show all their replicas now. So that
-// the repair goes on, it also keeps those that it has not reached within refreshEvery.
+// withoutNeeded returns the copies that may be dropped: the blob is deleted, or all its replicas are
+// confirmed. The others wait for a later call. It stops checking after refreshEvery, so that the
+// repair goes on.
 func (c *Copier) withoutNeeded(ctx context.Context, copies []Copy) (spare []Copy) {
 	term, _ := c.Meta.Leader()
 	began := time.Now()

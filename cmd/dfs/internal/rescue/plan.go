@@ -20,9 +20,9 @@ import (
 type Plan struct {
 	Dir   string // from the root of the mount
 	Files []File
-	// Obstacle says why the files go beside their names. If it is empty, they go in place.
+	// Obstacle says why the saved files get new names. If it is empty, they replace the originals.
 	Obstacle string
-	// Forced makes them go in place in spite of an obstacle. The caller may set it.
+	// Forced replaces the originals in spite of an obstacle. The caller may set it.
 	Forced bool
 }
 

@@ -9,7 +9,7 @@ import (
 
 const (
 	// StallMax is how long writers wait without any of them getting space. The space that they have
-	// waited for is then overdue: the estimate was wrong, or its return is blocked.
+	// waited for is then overdue: the estimate was too high, or the nodes cannot free that space.
 	StallMax = 150 * time.Second
 	// askAgainMax is the longest pause between two requests of a writer that waits.
 	askAgainMax = 30 * time.Second

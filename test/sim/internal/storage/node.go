@@ -132,7 +132,7 @@ func (n *node) endTerm() {
 	}
 }
 
-// refresh catches up with the log and with gossip.
+// refresh applies the whole log, updates the list of nodes, and reports the load of this node.
 func (p *process) refresh() {
 	p.applyUpTo(uint64(len(p.s.log)))
 	p.learnNodes()

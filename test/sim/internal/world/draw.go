@@ -136,7 +136,7 @@ var commonFaults = []kind{
 	{"raise-level", 1, (*caller).raiseLevel},
 }
 
-// storeFaults are those of the single store.
+// storeFaults are the storage faults of runs without manyNodes, which have a single store.
 var storeFaults = []kind{
 	{"store-down", 2, (*caller).storeDown}, {"store-full", 3, (*caller).storeFull},
 	{"store-tight", 1, (*caller).storeTight}, {"disk-replaced", 3, (*caller).diskReplaced},
