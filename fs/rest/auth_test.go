@@ -123,7 +123,7 @@ func TestHostNameOnLoopback_NeedsAToken(t *testing.T) {
 			t.Fatal(err)
 		}
 		req.Host = host
-		resp, err := http.DefaultTransport.RoundTrip(req)
+		resp, err := w.client.Transport.RoundTrip(req)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -290,7 +289,7 @@ func TestReader_SeesOneVersionOfALargeFile(t *testing.T) {
 	w := newWorld(t, Config{})
 	size := 24 << 20
 	w.put("/f", strings.Repeat("a", size)).is(t, 201, "")
-	resp, err := http.Get(w.url + Prefix + "/f")
+	resp, err := w.client.Get(w.url + Prefix + "/f")
 	if err != nil {
 		t.Fatal(err)
 	}

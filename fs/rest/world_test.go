@@ -27,13 +27,14 @@ const waitMax = 20 * time.Second
 // world is a cluster of one node in memory, with an HTTP server and a mount, each with a session of
 // its own.
 type world struct {
-	t     *testing.T
-	meta  *memleader.Cluster
-	store *memstore.Store
-	front *vfs.FS // the engine under the front
-	mount *vfs.FS // somebody else's
-	url   string
-	token string
+	t      *testing.T
+	meta   *memleader.Cluster
+	store  *memstore.Store
+	front  *vfs.FS // the engine under the front
+	mount  *vfs.FS // somebody else's
+	url    string
+	client *http.Client
+	token  string
 }
 
 func newWorld(t *testing.T, cfg Config) *world {
@@ -60,7 +61,7 @@ func newWorldWith(t *testing.T, sessions memleader.Config, cfg Config, disk mems
 	srv.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	srv.Start()
 	t.Cleanup(srv.Close)
-	w.url = srv.URL
+	w.url, w.client = srv.URL, srv.Client()
 	return w
 }
 
@@ -107,7 +108,7 @@ func (w *world) try(method, path string, body io.Reader, headers ...string) (*an
 	if w.token != "" {
 		req.Header.Set("Authorization", "Bearer "+w.token)
 	}
-	resp, err := http.DefaultTransport.RoundTrip(req) // which follows no redirect
+	resp, err := w.client.Transport.RoundTrip(req) // which follows no redirect
 	if err != nil {
 		return nil, err
 	}

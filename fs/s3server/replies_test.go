@@ -110,7 +110,7 @@ func TestReplies_HaveTheCodesAndHeadersOfS3(t *testing.T) {
 	b.expect(200, b.signed("PUT", "/h", "new", "X-Amz-Storage-Class: STANDARD_IA")) // backup programs send it
 	b.expect(200, b.signed("PUT", "-acl", "", "X-Amz-Object-Ownership: ObjectWriter"))
 	for path, header := range map[string][2]string{"/f": {"ETag", tag}, "/missing": {"X-Amz-Delete-Marker", "false"}} {
-		resp, err := http.DefaultTransport.RoundTrip(b.signed("HEAD", path, "", "If-None-Match: "+tag))
+		resp, err := web.Transport.RoundTrip(b.signed("HEAD", path, "", "If-None-Match: "+tag))
 		if err != nil || resp.Body.Close() != nil {
 			t.Fatal(err)
 		}

@@ -56,7 +56,7 @@ func (b *bucket) signedURL(method, url, body string, headers ...string) *http.Re
 // expect fails the test unless a request gets a status. It returns the body of the reply.
 func (b *bucket) expect(status int, r *http.Request) string {
 	b.t.Helper()
-	resp, err := http.DefaultTransport.RoundTrip(r)
+	resp, err := web.Transport.RoundTrip(r)
 	if err != nil {
 		b.t.Fatal(err)
 	}

@@ -116,7 +116,7 @@ func serveWhile(run func() int) (code int, err error) {
 	return code, <-ended
 }
 
-// web has the connections of all SDK clients.
+// web has the connections of all clients.
 var web = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 16}}
 
 // client returns a client for an account, whose secret is as in secretOf.

@@ -62,7 +62,7 @@ func TestListing_IsCompleteOrAnError(t *testing.T) {
 		req.Header.Set("Depth", "1")
 		left.Store(step)
 		var text []byte
-		resp, err := http.DefaultTransport.RoundTrip(req)
+		resp, err := w.client.Transport.RoundTrip(req)
 		if err == nil {
 			text, err = io.ReadAll(resp.Body)
 			resp.Body.Close()

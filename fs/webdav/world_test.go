@@ -22,10 +22,11 @@ import (
 // world is a cluster of one node in memory, with a WebDAV server and a mount, each with a session of
 // its own.
 type world struct {
-	t     *testing.T
-	meta  *memleader.Cluster
-	mount *vfs.FS
-	url   string
+	t      *testing.T
+	meta   *memleader.Cluster
+	mount  *vfs.FS
+	url    string
+	client *http.Client
 }
 
 // accounts are those of the cluster. The secret of each is as in secretOf.
@@ -73,7 +74,7 @@ func newWorld(t *testing.T, faults fs.Faults) *world {
 	srv.Config = cluster.HTTPServer(New(Config{FS: engine(faults, true), Login: login}), nil)
 	srv.Start()
 	t.Cleanup(srv.Close)
-	w.url = srv.URL
+	w.url, w.client = srv.URL, srv.Client()
 	for _, dir := range []string{"users", "users/alice"} {
 		w.ask("root", "MKCOL", "/"+dir, nil).is(t, 201)
 	}
@@ -100,7 +101,7 @@ func (w *world) ask(user, method, path string, body io.Reader, headers ...string
 		name, value, _ := strings.Cut(h, ": ")
 		req.Header.Set(name, value)
 	}
-	resp, err := http.DefaultTransport.RoundTrip(req)
+	resp, err := w.client.Transport.RoundTrip(req)
 	if err != nil {
 		w.t.Fatalf("%s %s: %v", method, path, err)
 	}

@@ -24,6 +24,13 @@ func TestTests_DrawNoNewSeeds(t *testing.T) {
 		})
 }
 
+// Closing any httptest.Server closes the idle connections of the default transport. That can break
+// a request of a parallel test.
+func TestSources_DoNotShareTheDefaultHTTPTransport(t *testing.T) {
+	shared := regexp.MustCompile(`http\.(Default(Client|Transport)|(Get|Head|Post)\(|Client\{(Timeout: [^,}]*)?\})`)
+	forbid(t, shared, "use httptest.Server.Client, or a transport of your own", func(string) bool { return true })
+}
+
 // forbid fails the test for each chosen Go file that matches a pattern.
 func forbid(t *testing.T, pattern *regexp.Regexp, advice string, isChosen func(name string) bool) {
 	tree := os.DirFS(root)

@@ -168,7 +168,8 @@ func mirror(t *testing.T) (url, suite string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reply, err := http.DefaultClient.Do(request)
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	reply, err := client.Do(request)
 	if err != nil {
 		t.Skipf("the Debian mirror does not answer: %v", err)
 	}

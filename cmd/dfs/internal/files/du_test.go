@@ -59,7 +59,7 @@ func (a askedUsage) DiskUsage(_ context.Context, r fs.DiskUsageRequest) (*fs.Dis
 
 func TestDu_PassesItsOptionsOverHTTP(t *testing.T) {
 	asked := make(askedUsage, 1)
-	c := &remote.Client{HTTP: http.DefaultClient, Base: "http://" + startNode(t, rest.Config{Usage: asked}).addr}
+	c := &remote.Client{HTTP: &http.Client{Transport: &http.Transport{}}, Base: "http://" + startNode(t, rest.Config{Usage: asked}).addr}
 	r := fs.DiskUsageRequest{Path: "/", Depth: 2, Limit: 3, Order: fs.OrderTrash, ByUser: true, Retained: true}
 	if report, err := usageOverHTTP(t.Context(), c, &r); err != nil || report.Top.Bytes != 512 {
 		t.Fatalf("%+v, %v", report, err)

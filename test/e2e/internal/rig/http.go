@@ -11,7 +11,7 @@ import (
 
 func HTTPGet(t *testing.T, url string) (int, string) {
 	t.Helper()
-	client := http.Client{Timeout: 10 * time.Second}
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 10 * time.Second}
 	resp, err := client.Get(url)
 	if err != nil {
 		t.Fatal(err)
