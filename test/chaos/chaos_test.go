@@ -30,9 +30,12 @@ func mountHost(mount int) string { return fmt.Sprintf("mount%d", mount) }
 
 // TestChaos_LosesNothingSynced injects random faults, often two at a time.
 func TestChaos_LosesNothingSynced(t *testing.T) {
-	t.Parallel()
 	mustRun(t)
-	if !slices.ContainsFunc(everyFault(), func(f fault) bool { return strings.Contains(f.name, *only) }) {
+	if slices.ContainsFunc(chosenFaults(), func(f fault) bool { return f.name == clockJumps }) {
+		harness.BuildJumpingPrograms(t)
+	}
+	t.Parallel()
+	if len(chosenFaults()) == 0 {
 		return // it may be the name of an operator's task
 	}
 	c, fabric := harness.StartNetnsClusterOnDisks(t, 3, diskBytes, "--garbage-grace", "1s", "--session-timeout", "3s",
@@ -54,11 +57,16 @@ func TestChaos_LosesNothingSynced(t *testing.T) {
 	}
 }
 
+// chosenFaults returns the faults that the flag -fault selects.
+func chosenFaults() []fault {
+	return slices.DeleteFunc(everyFault(), func(f fault) bool { return !strings.Contains(f.name, *only) })
+}
+
 // draw returns the faults of the next round. They are shuffled like cards, so that each occurs equally
 // often.
 func (x *chaos) draw() []fault {
 	for len(x.deck) < 2 {
-		more := slices.DeleteFunc(everyFault(), func(f fault) bool { return !strings.Contains(f.name, *only) })
+		more := chosenFaults()
 		x.chance.Shuffle(len(more), func(i, j int) { more[i], more[j] = more[j], more[i] })
 		x.deck = append(x.deck, more...)
 	}

@@ -38,7 +38,7 @@ func everyFault() []fault {
 		{name: "node removed, another added", begin: (*chaos).replaceNode, alone: true},
 	}
 	if *cycles > 0 { // building the program for this takes too long for a short run
-		faults = append(faults, fault{name: "node's clock jumps", begin: (*chaos).jumpClock})
+		faults = append(faults, fault{name: clockJumps, begin: (*chaos).jumpClock})
 	}
 	return faults
 }
@@ -91,6 +91,8 @@ func (x *chaos) slowDisk() func() {
 		n.Restart()
 	}
 }
+
+const clockJumps = "node's clock jumps"
 
 // jumpClock makes the clock of a node jump by up to a day, forwards or backwards.
 func (x *chaos) jumpClock() func() {

@@ -78,7 +78,7 @@ func TestChaos_OperatorLosesNothing(t *testing.T) {
 	if *only != "" && !slices.ContainsFunc(slices.Concat(chores, risks), func(k task) bool {
 		return strings.Contains(k.name, *only)
 	}) {
-		if !slices.ContainsFunc(everyFault(), func(f fault) bool { return strings.Contains(f.name, *only) }) {
+		if len(chosenFaults()) == 0 {
 			t.Fatalf("no fault or task has %q in its name", *only)
 		}
 		return

@@ -106,14 +106,21 @@ var jumpingPrograms = sync.OnceValues(func() (string, error) {
 	return bin, nil
 })
 
+// BuildJumpingPrograms returns the directory of the programs whose clocks can jump. Call it before
+// clusters run: the first call compiles for minutes, and much longer on a busy machine.
+func BuildJumpingPrograms(t testing.TB) string {
+	t.Helper()
+	bin, err := jumpingPrograms()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return bin
+}
+
 // RestartWithJump starts a node whose process has ended. Some time after that, its clock jumps.
 func (n *Node) RestartWithJump(after, by time.Duration) {
 	n.cluster.t.Helper()
-	bin, err := jumpingPrograms()
-	if err != nil {
-		n.cluster.t.Fatal(err)
-	}
-	n.program = filepath.Join(bin, "dfsnode")
+	n.program = filepath.Join(BuildJumpingPrograms(n.cluster.t), "dfsnode")
 	n.Restart(fmt.Sprintf("%s=%d,%d", clockEnv, after, by))
 	n.program = ""
 }
@@ -128,10 +135,7 @@ type Clock struct {
 // NewClock returns a clock that shows the right time.
 func NewClock(t testing.TB) *Clock {
 	t.Helper()
-	bin, err := jumpingPrograms()
-	if err != nil {
-		t.Fatal(err)
-	}
+	bin := BuildJumpingPrograms(t)
 	file, err := os.Create(filepath.Join(t.TempDir(), "clock"))
 	if err != nil {
 		t.Fatal(err)
