@@ -36,14 +36,8 @@ func TestFlippedByteOnDisk_IsCorruptAfterReopening(t *testing.T) {
 	if _, err := s.Get(t.Context(), &info, 0, info.Length); !errors.Is(err, fs.ErrCorrupt) {
 		t.Fatalf("get the damaged blob: %v", err)
 	}
-	// When Badger opens, it truncates its last value-log file at the first damaged record. So the
-	// other blob may be lost, too. Get must then return an error, never wrong bytes.
 	info = other.Info(nil)
-	if r, err := s.Get(t.Context(), &info, 0, info.Length); err == nil {
-		if _, err := r.Verify(&info, 0, info.Length); err != nil {
-			t.Fatal(err)
-		}
-	} else if !errors.Is(err, fs.ErrCorrupt) {
+	if _, err := s.Get(t.Context(), &info, 0, info.Length); err != nil {
 		t.Fatalf("get the blob after the damaged one: %v", err)
 	}
 	if list, err := s.List(t.Context(), fs.BlobID{}, 10); err != nil || len(list) != 2 {
@@ -76,6 +70,9 @@ func testFlippedByteAnywhere(t *testing.T, config configFunc) {
 					opened, missing := readAllBlobs(t, trial, 20, 40_000)
 					if !opened {
 						openFailed++
+					}
+					if suffix == ".vlog" && missing > 1 {
+						t.Errorf("a flipped bit at %d has cost %d blobs", at, missing)
 					}
 					lost += missing
 				}

@@ -3,9 +3,7 @@ package badgerstore
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/dgraph-io/badger/v4"
 
@@ -101,7 +99,7 @@ func (c *reclaimer) rotate(ctx context.Context) error {
 		if err := c.store.cfg.Shared.Admit(int(c.store.cfg.ValueLogFileBytes)); err != nil {
 			return err
 		}
-		active, err := c.activeFile()
+		active, err := newestLog(c.store.space.dir)
 		if err != nil {
 			return err
 		}
@@ -112,26 +110,10 @@ func (c *reclaimer) rotate(ctx context.Context) error {
 				c.store.failure.set(err)
 				return fmt.Errorf("fill the active value-log file: %w", err)
 			}
-			if now, err := c.activeFile(); err != nil || now != active {
+			if now, err := newestLog(c.store.space.dir); err != nil || now != active {
 				return err
 			}
 		}
 		return nil
 	}})
-}
-
-// activeFile returns the name of the newest value-log file. Names are numbers with at least six
-// digits, so a longer name is newer.
-func (c *reclaimer) activeFile() (string, error) {
-	list, err := os.ReadDir(c.store.space.dir)
-	if err != nil {
-		return "", fmt.Errorf("find the active value-log file: %w", err)
-	}
-	newest := ""
-	for _, e := range list {
-		if n := e.Name(); strings.HasSuffix(n, ".vlog") && (len(n) > len(newest) || len(n) == len(newest) && n > newest) {
-			newest = n
-		}
-	}
-	return newest, nil
 }

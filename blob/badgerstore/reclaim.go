@@ -222,12 +222,24 @@ func (c *reclaimer) gc(ctx context.Context, share float64) error {
 	return context.Cause(ctx)
 }
 
+// rewriteNext verifies the tables first, because Badger drops every value that it does not find in
+// them. It returns badger.ErrNoRewrite if no file has enough garbage.
 func (c *reclaimer) rewriteNext(ctx context.Context, share float64) error {
-	if err := c.rescueDamaged(ctx); err != nil {
+	if err := c.store.verifyTables(); err != nil {
 		return err
 	}
 	if c.lowOnSpace() {
 		share = garbageShareLow
+	}
+	path, err := c.nextGCFile(share)
+	if err != nil {
+		return err
+	}
+	if path == "" {
+		return badger.ErrNoRewrite
+	}
+	if err := c.rescueDamaged(ctx, path); err != nil {
+		return err
 	}
 	return c.gcOneFile(share)
 }

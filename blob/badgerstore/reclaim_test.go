@@ -296,15 +296,15 @@ func TestGet_FindsAValueThatMovesWhileItIsRead(t *testing.T) {
 func TestRotate_BeginsANewFile(t *testing.T) {
 	s := openStore(t, testConfig(t, t.TempDir()))
 	fill(t, s, 1, 4, mib)
-	before, err := s.reclaimer.activeFile()
+	before, err := newestLog(s.space.dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := s.reclaimer.rotate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if after, err := s.reclaimer.activeFile(); err != nil || after == before {
-		t.Fatalf("the active file is %s, before it was %s, %v", after, before, err)
+	if after, err := newestLog(s.space.dir); err != nil || after == before {
+		t.Fatalf("the active file is %d, before it was %d, %v", after, before, err)
 	}
 }
 

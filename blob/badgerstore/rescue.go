@@ -23,17 +23,7 @@ import (
 // writes all of its intact blobs again, to the active file. Then only damaged blobs are lost with
 // the old file. They remain in the index, and Get returns ErrCorrupt for them until they are staged
 // again.
-//
-// Badger also drops every value that it does not find in the LSM tree. So the tables are verified
-// first.
-func (c *reclaimer) rescueDamaged(ctx context.Context) error {
-	if err := c.store.verifyTables(); err != nil {
-		return err
-	}
-	path, err := c.nextGCFile()
-	if err != nil || path == "" {
-		return err
-	}
+func (c *reclaimer) rescueDamaged(ctx context.Context, path string) error {
 	at, err := firstDamaged(path)
 	if err != nil || at < 0 {
 		return err
@@ -43,8 +33,8 @@ func (c *reclaimer) rescueDamaged(ctx context.Context) error {
 		return fmt.Errorf("read the damaged value-log file: %w", err)
 	}
 	ids := findBlobs(data)
-	c.store.cfg.Logger.Error("a value-log file is damaged; copying its intact blobs to another file", "file",
-		filepath.Base(path), "at", at, "blobs", len(ids))
+	c.store.cfg.Logger.Warn("a value-log file is damaged, or a crash has torn its end; copying its intact blobs to another file",
+		"file", filepath.Base(path), "at", at, "blobs", len(ids))
 	for _, id := range ids {
 		if err := c.rewriteValue(ctx, id); err != nil {
 			return fmt.Errorf("copy blob %s out of the damaged file: %w", id, err)
@@ -90,14 +80,14 @@ func (s *Store) verifiedValue(txn *badger.Txn, id fs.BlobID, r record) (value []
 
 // nextGCFile returns the file that Badger will rewrite next: the one with the most garbage. Badger
 // keeps the amounts in the file DISCARD, as pairs of big-endian 64-bit numbers: file number, bytes.
-// It returns "" if there is no file to rewrite.
-func (c *reclaimer) nextGCFile() (string, error) {
+// It returns "" if that file is active, or less than a share of it is garbage.
+func (c *reclaimer) nextGCFile(share float64) (string, error) {
 	counts, err := os.ReadFile(filepath.Join(c.store.space.dir, discardFile))
 	if err != nil {
 		return "", fmt.Errorf("read the discard counts: %w", err)
 	}
-	var most uint64
-	var next string
+	var most, next uint64
+	var size int64
 	for ; len(counts) >= 16; counts = counts[16:] {
 		file, garbage := binary.BigEndian.Uint64(counts), binary.BigEndian.Uint64(counts[8:])
 		if file == 0 {
@@ -106,15 +96,18 @@ func (c *reclaimer) nextGCFile() (string, error) {
 		if garbage <= most { // the list has every file that ever had garbage
 			continue
 		}
-		path := filepath.Join(c.store.space.dir, fmt.Sprintf("%06d.vlog", file))
-		if _, err := os.Lstat(path); !errors.Is(err, iofs.ErrNotExist) {
-			most, next = garbage, path
+		switch info, err := os.Stat(filepath.Join(c.store.space.dir, logName(file))); {
+		case err == nil:
+			most, next, size = garbage, file, info.Size()
+		case !errors.Is(err, iofs.ErrNotExist):
+			return "", err
 		}
 	}
-	if active, err := c.activeFile(); err != nil || filepath.Base(next) == active {
+	active, err := newestLog(c.store.space.dir)
+	if err != nil || next == 0 || next == active || float64(most) < share*float64(size) {
 		return "", err
 	}
-	return next, nil
+	return filepath.Join(c.store.space.dir, logName(next)), nil
 }
 
 // repairDiscards corrects flipped bits in the file DISCARD of a closed database. It has no checksum. The

@@ -197,7 +197,10 @@ func TestNextGCFile_IsTheFileThatBadgerTakes(t *testing.T) {
 	if err := s.submit(t.Context(), &job{exclusive: s.reclaimer.flush}); err != nil {
 		t.Fatal(err)
 	}
-	next, err := s.reclaimer.nextGCFile()
+	if next, err := s.reclaimer.nextGCFile(0.99); err != nil || next != "" {
+		t.Fatalf("with too little garbage, nextGCFile returned %q, %v", next, err)
+	}
+	next, err := s.reclaimer.nextGCFile(0.5)
 	if err != nil || next == "" {
 		t.Fatalf("nextGCFile returned %q, %v", next, err)
 	}

@@ -81,6 +81,9 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 	}
 	err = errors.Join(removeEmptyLogs(s.space.dir), repairDiscards(s.space.dir), tables.Check(s.space.dir, nil))
 	if err == nil {
+		err = sealDamagedLog(s.space.dir)
+	}
+	if err == nil {
 		s.db, err = badger.Open(s.options())
 	}
 	if err != nil {

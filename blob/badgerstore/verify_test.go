@@ -63,7 +63,7 @@ func TestFlippedBitInTheIndex_StopsTheStoreBeforeItDeletesAnything(t *testing.T)
 		"reclaim": func(s *Store) error { return s.Reclaim(t.Context()) },
 		"sweep":   func(s *Store) error { return s.reclaimer.sweep(t.Context()) },
 		"flush":   func(s *Store) error { return s.submit(t.Context(), &job{exclusive: s.reclaimer.flush}) },
-		"guard":   func(s *Store) error { return s.reclaimer.rescueDamaged(t.Context()) },
+		"guard":   func(s *Store) error { return s.reclaimer.rewriteNext(t.Context(), garbageShare) },
 		"compaction": func(s *Store) error {
 			fillLevelZero(t, s, levelZeroMax+1)
 			var err error

@@ -10,6 +10,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 
 	"dfs/fs"
 )
@@ -27,6 +29,24 @@ const (
 	recordHeadMin = 2 + 3
 	recordHeadMax = 2 + 3*binary.MaxVarintLen64
 )
+
+func logName(number uint64) string { return fmt.Sprintf("%06d.vlog", number) }
+
+// newestLog returns the number of the newest value-log file, or 0 if there is none. In an open
+// store, that file is the active one.
+func newestLog(dir string) (newest uint64, err error) {
+	list, err := os.ReadDir(dir)
+	if err != nil {
+		return 0, fmt.Errorf("find the newest value-log file: %w", err)
+	}
+	for _, e := range list {
+		digits, isLog := strings.CutSuffix(e.Name(), ".vlog")
+		if number, err := strconv.ParseUint(digits, 10, 32); isLog && err == nil {
+			newest = max(newest, number)
+		}
+	}
+	return newest, nil
+}
 
 // firstDamaged reads a value-log file that is not active, and returns the position of the first
 // record that does not match its checksum, or -1. An error means that the disk cannot be read.

@@ -1,0 +1,68 @@
+package badgerstore
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"dfs/fs/durable"
+)
+
+// sealDamagedLog runs before Badger opens. Badger truncates its newest value-log file at the first
+// damaged record, even one that is garbage, and so would lose the sound blobs behind it. It leaves
+// older files alone. So sealDamagedLog adds an empty file after a damaged one.
+//
+// A write that a crash has torn looks like damage. Its bytes stay until the file is rewritten.
+func sealDamagedLog(dir string) error {
+	number, err := newestLog(dir)
+	if err != nil || number == 0 {
+		return err
+	}
+	path := filepath.Join(dir, logName(number))
+	at, err := firstDamaged(path)
+	if err != nil || at < vlogHeader {
+		return err
+	}
+	end, size, err := endOfContent(path, at)
+	if err != nil || end == at {
+		return err
+	}
+	// After a crash the file is much longer than its content, and would never seem to have enough
+	// garbage. The last record may end in zeros.
+	err = os.Truncate(path, min(size, end+valueMax))
+	if err == nil {
+		err = durable.SyncFile(path)
+	}
+	if err == nil {
+		err = durable.WriteFile(filepath.Join(dir, logName(number+1)), make([]byte, vlogHeader), 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("seal the damaged value-log file %s: %w", logName(number), err)
+	}
+	return nil
+}
+
+// endOfContent returns the first position, not before from, after which a file has only zeros.
+func endOfContent(path string, from int64) (end, size int64, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer f.Close() // it is only read
+	chunk, zeros := make([]byte, 64<<10), make([]byte, 64<<10)
+	for end, size = from, from; err == nil; {
+		var n int
+		n, err = f.ReadAt(chunk, size)
+		if !bytes.Equal(chunk[:n], zeros[:n]) {
+			end = size + int64(len(bytes.TrimRight(chunk[:n], "\x00")))
+		}
+		size += int64(n)
+	}
+	if errors.Is(err, io.EOF) {
+		return end, size, nil
+	}
+	return 0, 0, err
+}
