@@ -32,9 +32,13 @@ type cloneWorld struct {
 }
 
 func withCloneWorld(t *testing.T, test func(*cloneWorld)) {
+	withWorldOf(t, memleader.Config{Trash: true, ReapDelay: time.Second}, test)
+}
+
+func withWorldOf(t *testing.T, cfg memleader.Config, test func(*cloneWorld)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		meta, err := memleader.New(memleader.Config{Trash: true, ReapDelay: time.Second})
+		meta, err := memleader.New(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

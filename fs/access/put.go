@@ -45,6 +45,8 @@ type Put struct {
 	// Xattrs returns extended attributes in the namespace "user." that change together with the
 	// content. It gets the times that the file will have. It may be nil.
 	Xattrs func(mtime, ctime fs.Time) []vfs.Xattr
+
+	ownerIfNew fs.Setattr // undoes ChargeReplaced
 }
 
 // Published is the result of PublishWith.
@@ -131,6 +133,30 @@ func (t *Tree) NewFile(ctx context.Context, dir fs.Ino) (*vfs.Handle, error) {
 func (t *Tree) newFile(ctx context.Context, dir fs.Ino, mode uint32) (*vfs.Handle, error) {
 	_, h, err := t.FS.Tmpfile(ctx, t.Maker(), dir, mode, syscall.O_RDWR)
 	return h, err
+}
+
+// ChargeReplaced gives a NewFile the owner and group of the file whose content it will replace, so
+// that their quotas limit an upload as it arrives. The caller must pass o to PublishWith, which
+// undoes the change if that file is gone by then.
+func (t *Tree) ChargeReplaced(ctx context.Context, h *vfs.Handle, p Path, o *Put) error {
+	d, err := t.destination(ctx, p, o)
+	if err != nil || !d.Exists() {
+		return err
+	}
+	own, err := t.FS.Getattr(ctx, h.Ino())
+	if err != nil || own.UID == d.Attr.UID && own.GID == d.Attr.GID {
+		return err
+	}
+	_, err = t.FS.Setattr(ctx, h.Ino(), chownLike(&d.Attr))
+	if errors.Is(err, fs.ErrPermission) { // a squashed certificate cannot give files away, so the user pays
+		return nil
+	}
+	o.ownerIfNew = chownLike(&own)
+	return err
+}
+
+func chownLike(a *fs.Attr) fs.Setattr {
+	return fs.Setattr{Set: fs.SetUID | fs.SetGID, UID: a.UID, GID: a.GID}
 }
 
 // bufferSize is how much of a body is written at a time, bytes. Writing each packet as it arrives
@@ -264,13 +290,17 @@ func publishing(ctx context.Context, try func() (Published, error)) (Published, 
 
 // metadata returns what is set together with the content of the file old, which may not exist.
 func (t *Tree) metadata(old *fs.Attr, o *Put) (m vfs.Metadata) {
+	if old.Ino == 0 {
+		m.Attr = o.ownerIfNew
+	}
 	mtime := fs.TimeOf(time.Now())
 	if !o.Mtime.IsZero() && (old.Ino == 0 || t.owns(old)) {
 		mtime = fs.TimeOf(o.Mtime)
 	} else if o.Xattrs == nil {
 		return m
 	}
-	m.Attr = fs.Setattr{Set: fs.SetMtime, Mtime: mtime}
+	m.Attr.Set |= fs.SetMtime
+	m.Attr.Mtime = mtime
 	if o.Xattrs != nil {
 		m.Xattrs = func(now fs.Time) []vfs.Xattr { return o.Xattrs(mtime, now) }
 	}

@@ -30,22 +30,23 @@ func (c *call) put() error {
 	if c.path.Dir {
 		return newError(http.StatusConflict, "is_a_directory", "a path that ends in a slash names a directory")
 	}
+	put := access.Put{If: c.pre.Condition()}
 	// Checked again later, but an error should come before the client has sent the body.
-	dir, err := c.tree.CheckPut(c.ctx, c.path, c.pre.Condition())
+	dir, err := c.tree.CheckPutWith(c.ctx, c.path, put)
 	if err != nil {
 		return err
 	}
-	h, err := c.receive(dir, in)
+	h, err := c.receive(dir, in, &put)
 	if err != nil {
 		return err
 	}
 	defer h.Release()
-	a, made, err := c.tree.Publish(c.ctx, h, c.path, c.pre.Condition())
+	done, err := c.tree.PublishWith(c.ctx, h, c.path, put)
 	if err != nil {
 		return err
 	}
-	c.w.Header().Set("Etag", access.ETag(&a))
-	c.w.WriteHeader(map[bool]int{true: http.StatusCreated, false: http.StatusNoContent}[made])
+	c.w.Header().Set("Etag", access.ETag(&done.Attr))
+	c.w.WriteHeader(map[bool]int{true: http.StatusCreated, false: http.StatusNoContent}[done.Made])
 	return nil
 }
 
@@ -56,7 +57,7 @@ func tooLarge(limit int64) error {
 // receive writes the body to a new file without a name. The file inherits its group from parent.
 // receive creates it only when it has a transfer slot, so waiting uploads use no resources of the
 // cluster.
-func (c *call) receive(parent fs.Ino, in *idleReader) (*vfs.Handle, error) {
+func (c *call) receive(parent fs.Ino, in *idleReader, put *access.Put) (*vfs.Handle, error) {
 	buf, done, err := c.transfer(c.r.ContentLength)
 	if err != nil {
 		return nil, err
@@ -66,7 +67,11 @@ func (c *call) receive(parent fs.Ino, in *idleReader) (*vfs.Handle, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.fill(h, in, buf); err != nil {
+	err = c.tree.ChargeReplaced(c.ctx, h, c.path, put)
+	if err == nil {
+		err = c.fill(h, in, buf)
+	}
+	if err != nil {
 		h.Release()
 		return nil, err
 	}

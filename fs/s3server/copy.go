@@ -100,7 +100,7 @@ func (f *files) CopyObject(ctx context.Context, in s3response.CopyObjectInput) (
 		m.ETag, m.Parts = fmt.Sprintf("%x", md5.Sum(m.Content)), nil
 		a, err = t.putDirectory(p, m, pre)
 	} else {
-		a, err = t.publish(h, p, m, pre)
+		a, err = t.publish(h, p, m, access.Put{If: pre, Base: 1})
 	}
 	result := &s3response.CopyObjectResult{ETag: quoted(m.ETag), LastModified: new(a.Ctime.Std()),
 		ChecksumType: m.Checksum.kind()}

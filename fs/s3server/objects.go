@@ -116,9 +116,9 @@ func (t *tree) condition(match, noneMatch *string) access.Condition {
 
 // publish makes a new file of m.Size bytes visible as an object. One transaction sets its content
 // and its metadata, and creates missing directories.
-func (t *tree) publish(h *vfs.Handle, p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
-	put := m.put()
-	put.If, put.Base = pre, 1
+func (t *tree) publish(h *vfs.Handle, p access.Path, m metadata, put access.Put) (fs.Attr, error) {
+	stored := m.put()
+	put.Mtime, put.Xattrs = stored.Mtime, stored.Xattrs
 	done, err := t.PublishWith(t.life, h, p, put)
 	if err == nil {
 		t.markImplicit(done.Dirs)
@@ -142,12 +142,15 @@ func (f *files) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3
 	}
 	var h *vfs.Handle
 	var marker markerContent
-	store := marker.receive
+	store, put := marker.receive, access.Put{If: pre, Base: 1}
 	if !p.Dir {
 		if h, err = t.newObject(p, pre); err != nil { // an error should come before the client has sent the body
 			return none, f.failed(err)
 		}
 		defer h.Release()
+		if err := t.ChargeReplaced(t.life, h, p, &put); err != nil {
+			return none, f.failed(err)
+		}
 		store = f.into(h, length)
 	}
 	m, err := receive(in.Body, length, checksumsIn(&in), "", store)
@@ -160,7 +163,7 @@ func (f *files) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3
 	if p.Dir {
 		_, err = t.putDirectory(p, m, pre)
 	} else {
-		_, err = t.publish(h, p, m, pre)
+		_, err = t.publish(h, p, m, put)
 	}
 	if err != nil {
 		return none, f.failed(err)

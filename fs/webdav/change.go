@@ -55,6 +55,9 @@ func (q *request) write(p access.Path, content io.Reader, length int64, put acce
 		return fs.Attr{}, noParent(err)
 	}
 	defer h.Release()
+	if err := q.tree.ChargeReplaced(ctx, h, p, &put); err != nil {
+		return fs.Attr{}, noParent(err)
+	}
 	if err := h.CheckRoom(ctx, length); err != nil {
 		return fs.Attr{}, err
 	}
