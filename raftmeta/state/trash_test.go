@@ -197,3 +197,23 @@ func TestTrash_ItsInodeNumbersCannotBeUsedAgain(t *testing.T) {
 	c.reapAll(10)
 	c.refused(fs.CodeInvalid, &fs.Create{Parent: 1, Name: "g", Ino: 10, Type: fs.TypeRegular})
 }
+
+func TestFilesUsing_NamesFilesInTheTrash(t *testing.T) {
+	c := withTrash(t)
+	c.make(fs.TypeDir, 3, 10, "d")
+	c.make(fs.TypeRegular, 10, 11, "f")
+	b := c.info(20)
+	c.store(11, 0, b)
+	for step, change := range []func(){
+		func() { c.ok(&fs.Unlink{Parent: 10, Name: "f"}) },
+		func() { c.reapAll(11) },
+		func() { c.ok(&fs.Rmdir{Parent: 3, Name: "d"}) },
+		func() { c.reapAll(10) },
+	} {
+		change()
+		got, err := c.view().FilesUsing([]fs.BlobID{b.ID}, 9)
+		if err != nil || !slices.Equal(got, []string{"/five/d/f, in the trash"}) {
+			t.Errorf("step %d: %q, %v", step, got, err)
+		}
+	}
+}

@@ -387,7 +387,7 @@ func (v View) FilesUsing(blobs []fs.BlobID, limit int) ([]string, error) {
 	for _, ino := range found {
 		path, err := v.Path(ino)
 		if errors.Is(err, fs.ErrNotExist) {
-			path, err = fmt.Sprintf("inode %d, which is deleted but still open, or in the trash", ino), nil
+			path, err = v.describeDeleted(ino)
 		}
 		if err != nil {
 			return nil, err

@@ -287,3 +287,22 @@ func (v View) policyOfExtents(ino fs.Ino) (filePolicy, error) {
 	}
 	return filePolicy{Policy: p, found: true}, err
 }
+
+// describeDeleted tells an operator where to find a file that has no path.
+func (v View) describeDeleted(ino fs.Ino) (string, error) {
+	below := ""
+	for at, depth := ino, 0; depth < record.AncestorsMax; depth++ {
+		name, dir, _, err := record.LastName(v.r, at)
+		if err != nil {
+			return "", err
+		}
+		if name == nil {
+			break
+		}
+		at, below = dir, "/"+name.Name+below
+		if above, err := v.Path(dir); !errors.Is(err, fs.ErrNotExist) {
+			return strings.TrimSuffix(above, "/") + below + ", in the trash", err
+		}
+	}
+	return fmt.Sprintf("inode %d, which is deleted but still open, or in the trash", ino), nil
+}
