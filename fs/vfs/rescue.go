@@ -83,6 +83,8 @@ type (
 	SavedFile = rescuedir.Saved
 	// SavedDirectory is the state of a directory on which SavedFiles build.
 	SavedDirectory = baseline.Directory
+	// SavedPermissions are those of a SavedDirectory, or of a directory above it.
+	SavedPermissions = baseline.Permissions
 	// Identity is one version of an inode.
 	Identity = rescuedir.Identity
 )

@@ -61,6 +61,29 @@ func TestRescue_ChangesNothingUnlessAllFilesFit(t *testing.T) {
 		test "$(cat d/a d/c | xargs)" = "new new"; seq 100000 | cmp - d/b`)
 }
 
+func TestRescue_DoesNotExposeFilesAfterALostChmod(t *testing.T) {
+	run := loseWork(t, `umask 022; mkdir -p private/sub; echo old >private/sub/key`,
+		`umask 022; chmod 700 private; echo secret | tee private/new private/sub/key`, `true`)
+	run(`dfs rescue apply $saved | grep '"private" may admit more users'
+		test "$(cat private/sub/key)" = old
+		test "$(grep -rl secret private | xargs stat -c %a | xargs)" = "600 600"`)
+}
+
+func TestRescue_RestoresLostDirectoriesOfSeveralUsers(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root to give files away")
+	}
+	run := loseWork(t, `mkdir -m 1777 tmp`,
+		`umask 022; mkdir -m 777 tmp/job tmp/bare; echo new >tmp/job/log
+		for id in 4001 4002; do for d in tmp/job/$id tmp/bare/$id; do
+			mkdir -m 750 $d; echo new >$d/f; chown $id:65534 $d $d/f
+		done; done`, `true`)
+	run(`said=$(dfs rescue apply $saved)
+		test "$(stat -c '%u %a' tmp/job tmp/job/400? | xargs)" = "0 777 4001 750 4002 750"
+		test "$(cat tmp/*/400?/f | xargs)" = "new new new new"
+		echo "$said" | grep '"tmp/bare" had the owner 0:0'`)
+}
+
 func TestRescue_RestoresOwnerModeAndACL(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to give files away")

@@ -85,7 +85,11 @@ func (r *rescueRun) run(args []string) (failed error) {
 	if r.inPlace != "" && len(dirs) > 1 {
 		return fmt.Errorf("--in-place needs one DIRECTORY; choose from %s", strings.Join(dirs, ", "))
 	}
-	for _, dir := range slices.Backward(dirs) { // the newest copy of a file gets its name
+	// The newest copy of a file gets its name. Within a rescue root stays first, because it can give
+	// lost directories their owners.
+	rescueOf := func(dir string) string { return filepath.Base(filepath.Dir(filepath.Clean(dir))) }
+	slices.SortStableFunc(dirs, func(a, b string) int { return strings.Compare(rescueOf(b), rescueOf(a)) })
+	for _, dir := range dirs {
 		if err := r.asOwner(dir); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", dir, err))
 		}
@@ -196,6 +200,9 @@ func (r *rescueRun) handlePlan(dir string, set *rescue.Set, p *rescue.Plan) (fai
 		if err := output.Printf(w, "  %-8s  %q, %d bytes: %s\n", f.State, f.Path, f.Size, f.Detail); err != nil {
 			return errors.Join(failed, err)
 		}
+	}
+	for _, note := range p.Notes {
+		failed = errors.Join(failed, output.Printf(w, "    %s\n", note))
 	}
 	if p.InPlace() {
 		return failed

@@ -31,12 +31,13 @@ type draft struct {
 	to        string // its future path
 	replaces  bool   // a file has that path now
 	renames   bool   // and cannot keep its inode
+	isPrivate bool   // see Plan.isPrivate
 }
 
 // Apply writes the files of an examined plan to the mount, and syncs them. It first writes all of
 // them without names. So a lack of space or an interruption leaves the directory as it is.
 func (s *Set) Apply(ctx context.Context, p *Plan) (failed error) {
-	if err := s.mount.MkdirAll(p.Dir, 0o700); err != nil { // the modes of directories are not saved
+	if err := s.createParents(p); err != nil {
 		return err
 	}
 	dir, err := s.mount.Open(p.Dir)
@@ -46,7 +47,7 @@ func (s *Set) Apply(ctx context.Context, p *Plan) (failed error) {
 	defer dir.Close()
 	var drafts []*draft
 	for i := range p.Files {
-		d, err := s.prepare(ctx, dir, &p.Files[i], p.InPlace())
+		d, err := s.prepare(ctx, dir, p, &p.Files[i])
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%q: %w", p.Files[i].Path, err))
 		} else if d != nil {
@@ -66,20 +67,20 @@ func (s *Set) Apply(ctx context.Context, p *Plan) (failed error) {
 }
 
 // prepare returns the draft of a file, or nil if the cluster has its content already.
-func (s *Set) prepare(ctx context.Context, dir *os.File, f *File, inPlace bool) (*draft, error) {
+func (s *Set) prepare(ctx context.Context, dir *os.File, p *Plan, f *File) (*draft, error) {
 	if f.State == Same {
 		return nil, nil
 	}
 	if info, err := s.saved.Stat(f.Copy); err != nil || uint64(info.Size()) != f.Size {
 		return nil, cmp.Or(err, errors.New("the saved copy was changed; copy it back yourself"))
 	}
-	d := &draft{File: f, dir: dir, to: f.Path, replaces: inPlace && f.now.info != nil}
+	d := &draft{File: f, dir: dir, to: f.Path, replaces: p.InPlace() && f.now.info != nil, isPrivate: p.isPrivate()}
 	switch {
 	case !f.Complete && f.State != Newer:
 		return nil, errors.New("only the changed parts are saved, and the rest has changed since; see README.txt")
 	case d.replaces && !f.now.info.Mode().IsRegular():
 		return nil, errors.New(f.Detail)
-	case !inPlace:
+	case !p.InPlace():
 		d.to = conflictName(f.Path, s.Time)
 		if same, err := s.hasContent(d.to, f.SavedFile); err != nil {
 			return nil, err
@@ -90,7 +91,8 @@ func (s *Set) prepare(ctx context.Context, dir *os.File, f *File, inPlace bool) 
 	}
 	fd, err := unix.Openat(int(dir.Fd()), ".", unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("create a file in its directory: %w", err)
+		return nil, fmt.Errorf("create a file in its directory as user %d: %w; allow that, or copy it back yourself",
+			os.Geteuid(), err)
 	}
 	d.file = os.NewFile(uintptr(fd), d.to)
 	if err := s.fill(ctx, d); err != nil {
@@ -178,7 +180,9 @@ func (s *Set) publishAll(drafts []*draft) error {
 			}
 			done++
 			d.Detail = fmt.Sprintf("written to %q", d.to)
-			if !d.HasPermissions && !d.replaces {
+			if d.isPrivate {
+				d.Detail += ", for its owner alone"
+			} else if !d.HasPermissions && !d.replaces {
 				d.Detail += ", for its owner alone, because its ACL is not saved"
 			}
 		}

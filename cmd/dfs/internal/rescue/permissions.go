@@ -35,7 +35,7 @@ func (s *Set) restorePermissions(d *draft) error {
 	have, err := permissionsOf(d.file)
 	want := permissions{d.UID, d.GID, d.Mode, string(d.ACL)}
 	switch {
-	case err != nil, d.HasPermissions:
+	case err != nil, d.HasPermissions && !d.isPrivate:
 	case d.replaces:
 		want, err = s.permissionsAt(d.Path)
 	default:
@@ -48,7 +48,11 @@ func (s *Set) restorePermissions(d *draft) error {
 		return fmt.Errorf("give it the owner %d:%d: %w; run the command as root, or copy it back yourself",
 			want.uid, want.gid, err)
 	}
-	fd := int(d.file.Fd())
+	return setModeAndACL(d.file, have, want)
+}
+
+func setModeAndACL(f *os.File, have, want permissions) (err error) {
+	fd := int(f.Fd())
 	if want.acl != "" {
 		err = unix.Fsetxattr(fd, fs.XattrACLAccess, []byte(want.acl), 0)
 	} else if have.acl != "" { // from the default ACL of the directory
@@ -61,7 +65,7 @@ func (s *Set) restorePermissions(d *draft) error {
 }
 
 func (s *Set) permissionsAt(path string) (permissions, error) {
-	f, err := s.mount.Open(path)
+	f, err := s.mount.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a FIFO by now
 	if err != nil {
 		return permissions{}, err
 	}
@@ -87,10 +91,13 @@ func (s *Set) mayUseGroup(d *draft, gid uint32) bool {
 		st := info.Sys().(*syscall.Stat_t)
 		return int(st.Uid) == os.Geteuid() && st.Gid == gid
 	}
-	groups, _ := os.Getgroups() // without them, fewer groups are allowed
 	saved, err := s.saved.Lstat(d.Copy)
-	return slices.Contains(append(groups, os.Getegid()), int(gid)) || err == nil && hasGroup(saved) ||
-		d.replaces && hasGroup(d.now.info)
+	return isInGroup(gid) || err == nil && hasGroup(saved) || d.replaces && hasGroup(d.now.info)
+}
+
+func isInGroup(gid uint32) bool {
+	groups, _ := os.Getgroups() // without them, fewer groups are allowed
+	return slices.Contains(append(groups, os.Getegid()), int(gid))
 }
 
 // getxattr returns nil if the file lacks the attribute, or the mount does not support it.

@@ -24,7 +24,15 @@ type Plan struct {
 	Obstacle string
 	// Forced replaces the originals in spite of an obstacle. The caller may set it.
 	Forced bool
+	// Notes say what Apply has left to the user.
+	Notes []string
+
+	openParent string // see findOpenParent
 }
+
+// isPrivate reports whether the copies are for their owner alone, because their own permissions may
+// not protect them.
+func (p *Plan) isPrivate() bool { return p.openParent != "" && !p.Forced }
 
 // InPlace reports whether the files get their own names.
 func (p *Plan) InPlace() bool { return p.Obstacle == "" || p.Forced }
@@ -49,7 +57,11 @@ func (s *Set) Examine(p *Plan) (err error) {
 			return fmt.Errorf("%q: %w", p.Files[i].Path, err)
 		}
 	}
-	if slices.ContainsFunc(p.Files, func(f File) bool { return f.State != Same }) {
+	if !slices.ContainsFunc(p.Files, func(f File) bool { return f.State != Same }) {
+		return nil
+	}
+	p.openParent, err = s.findOpenParent(p)
+	if err == nil {
 		p.Obstacle, err = s.findObstacle(p)
 	}
 	return err
@@ -58,6 +70,8 @@ func (s *Set) Examine(p *Plan) (err error) {
 func (s *Set) findObstacle(p *Plan) (string, error) {
 	base := s.Dirs[p.Dir]
 	switch {
+	case p.openParent != "":
+		return fmt.Sprintf("%q may admit more users than when they were written", p.openParent), nil
 	case base.Ino == 0:
 		return "the mount has not recorded the state of the directory", nil
 	case base.IsPartial:
@@ -67,7 +81,10 @@ func (s *Set) findObstacle(p *Plan) (string, error) {
 		switch now, err := s.inspect(f.Path); {
 		case err != nil:
 			return "", err
-		case !now.isBaseOf(f.SavedFile):
+		case now.isBaseOf(f.SavedFile):
+		case now.info != nil && now.id.Ino != f.Ino:
+			return fmt.Sprintf("another file has the name %q: a rename is lost, or somebody has created it", f.Path), nil
+		default:
 			return fmt.Sprintf("%q has changed since", f.Path), nil
 		}
 	}

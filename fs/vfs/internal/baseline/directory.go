@@ -19,6 +19,16 @@ type Directory struct {
 	Since fs.Time
 	// IsPartial says that the saved files lack some of the lost work in the directory.
 	IsPartial bool
+	// Permissions are those of the directory and then of each one above it, as programs saw them.
+	Permissions []Permissions
+}
+
+// Permissions say who may enter a directory.
+type Permissions struct {
+	IsKnown        bool
+	UID, GID, Mode uint32
+	KnowsACL       bool
+	ACL            []byte // the value of fs.XattrACLAccess; empty: none
 }
 
 // Matches reports whether a directory in the cluster is as the mount has left it.
