@@ -168,7 +168,7 @@ func mirror(t *testing.T) (url, suite string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	client := http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}
 	reply, err := client.Do(request)
 	if err != nil {
 		t.Skipf("the Debian mirror does not answer: %v", err)
