@@ -65,9 +65,12 @@ func dataKeys(dir string, key []byte) (map[uint64]*pb.DataKey, error) {
 		return nil, fmt.Errorf("check the tables: %w", err)
 	}
 	defer func() { _ = manifest.Close() }() // it was only read
-	m, _, err := badger.ReplayManifestFile(manifest, 0, badger.DefaultOptions(dir))
+	m, end, err := badger.ReplayManifestFile(manifest, 0, badger.DefaultOptions(dir))
 	if err != nil {
 		return nil, fmt.Errorf("check the tables: %w", fs.Unreadable(err))
+	}
+	if err := checkManifestEnd(manifest, end); err != nil {
+		return nil, fmt.Errorf("check the tables: %w", err)
 	}
 	registry := &badger.KeyRegistry{} // has no keys
 	if len(key) > 0 {
