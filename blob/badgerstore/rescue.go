@@ -20,9 +20,9 @@ import (
 // and then deletes the file. So one flipped bit would delete all blobs behind it.
 //
 // Before Badger collects a file, rescueDamaged reads it. If the file is damaged, rescueDamaged
-// writes all of its intact blobs again, to the active file. Then only damaged blobs are lost with
-// the old file. They remain in the index, and Get returns ErrCorrupt for them until they are staged
-// again.
+// writes the intact blobs from the damage on again, to the active file. Then only damaged blobs are
+// lost with the old file. They remain in the index, and Get returns ErrCorrupt for them until they
+// are staged again.
 func (c *reclaimer) rescueDamaged(ctx context.Context, path string) error {
 	at, err := firstDamaged(path)
 	if err != nil || at < 0 {
@@ -32,7 +32,7 @@ func (c *reclaimer) rescueDamaged(ctx context.Context, path string) error {
 	if err != nil {
 		return fmt.Errorf("read the damaged value-log file: %w", err)
 	}
-	ids := findBlobs(data)
+	ids := findBlobs(data[at:])
 	c.store.cfg.Logger.Warn("a value-log file is damaged, or a crash has torn its end; copying its intact blobs to another file",
 		"file", filepath.Base(path), "at", at, "blobs", len(ids))
 	for _, id := range ids {

@@ -15,7 +15,8 @@ import (
 // damaged record, even one that is garbage, and so would lose the sound blobs behind it. It leaves
 // older files alone. So sealDamagedLog adds an empty file after a damaged one.
 //
-// A write that a crash has torn looks like damage. Its bytes stay until the file is rewritten.
+// A write that a crash has torn looks like damage. Badger does not count its bytes as garbage, so
+// they stay unless other deletions have the file rewritten.
 func sealDamagedLog(dir string) error {
 	number, err := newestLog(dir)
 	if err != nil || number == 0 {
