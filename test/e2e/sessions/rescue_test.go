@@ -75,12 +75,13 @@ func TestRescue_RestoresLostDirectoriesOfSeveralUsers(t *testing.T) {
 	}
 	run := loseWork(t, `mkdir -m 1777 tmp`,
 		`umask 022; mkdir -m 777 tmp/job tmp/bare; echo new >tmp/job/log
-		for id in 4001 4002; do for d in tmp/job/$id tmp/bare/$id; do
+		mkdir -m 770 tmp/team; chgrp 65534 tmp/team
+		for id in 4001 4002; do for d in tmp/job/$id tmp/bare/$id tmp/team/$id; do
 			mkdir -m 750 $d; echo new >$d/f; chown $id:65534 $d $d/f
 		done; done`, `true`)
 	run(`said=$(dfs rescue apply $saved)
 		test "$(stat -c '%u %a' tmp/job tmp/job/400? | xargs)" = "0 777 4001 750 4002 750"
-		test "$(cat tmp/*/400?/f | xargs)" = "new new new new"
+		test "$(cat tmp/job/*/f tmp/bare/*/f tmp/team/400?/f* | xargs)" = "new new new new new new"
 		echo "$said" | grep '"tmp/bare" had the owner 0:0'`)
 }
 

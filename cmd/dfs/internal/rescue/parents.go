@@ -1,11 +1,14 @@
 package rescue
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path"
 	"slices"
+	"syscall"
 
 	"dfs/fs/vfs"
 )
@@ -14,6 +17,15 @@ import (
 type parent struct {
 	path  string
 	saved vfs.SavedPermissions
+}
+
+// describe says which permissions a user should restore.
+func (dir *parent) describe() string {
+	text := fmt.Sprintf("%q had the owner %d:%d and the mode %04o", dir.path, dir.saved.UID, dir.saved.GID, dir.saved.Mode)
+	if len(dir.saved.ACL) > 0 {
+		text += ", with an ACL"
+	}
+	return text
 }
 
 // parents begins with the root of the mount.
@@ -33,19 +45,19 @@ func (s *Set) parents(p *Plan) []parent {
 }
 
 // findOpenParent returns a parent that may admit users whom it kept out when the files were
-// written, for example because a chmod is lost. It returns "" if there is none.
-func (s *Set) findOpenParent(p *Plan) (string, error) {
+// written, for example because a chmod is lost. It returns nil if there is none.
+func (s *Set) findOpenParent(p *Plan) (*parent, error) {
 	for _, dir := range s.parents(p) {
 		switch now, err := s.permissionsAt(dir.path); {
 		case errors.Is(err, os.ErrNotExist):
-			return "", nil
+			return nil, nil
 		case err != nil:
-			return "", err
+			return nil, err
 		case dir.saved.IsKnown && now.admitsMore(&dir.saved):
-			return dir.path, nil
+			return &dir, nil
 		}
 	}
-	return "", nil
+	return nil, nil
 }
 
 // admitsMore returns true unless it is certain that no new user can enter a directory.
@@ -68,44 +80,65 @@ func (s *Set) createParents(p *Plan) error {
 		if _, err := s.mount.Stat(dir.path); err == nil {
 			continue
 		}
-		if err := s.createParent(p, &dir); err != nil {
+		err := s.mount.Mkdir(dir.path, 0o700)
+		isRestored := false
+		if err == nil && dir.saved.IsKnown && dir.saved.KnowsACL && !p.isPrivate() {
+			isRestored, err = s.restoreParent(&dir)
+		}
+		if err != nil {
 			return fmt.Errorf("create the lost directory %q: %w; create it yourself, and run the command again", dir.path, err)
+		}
+		if dir.saved.IsKnown && !isRestored {
+			p.Notes = append(p.Notes, "The lost directory "+dir.describe()+"; restore that yourself.")
 		}
 	}
 	return nil
 }
 
-// createParent gives a new directory its saved permissions, as far as the user may set them and
+// restoreParent gives a new directory its saved permissions, as far as the user may set them and
 // they admit nobody new. The user can always write in it.
-func (s *Set) createParent(p *Plan, dir *parent) error {
-	if err := s.mount.Mkdir(dir.path, 0o700); err != nil {
-		return err
-	}
-	saved := &dir.saved
-	if !saved.IsKnown || !saved.KnowsACL || p.isPrivate() {
-		return nil
-	}
-	f, err := s.mount.Open(dir.path)
+func (s *Set) restoreParent(dir *parent) (isRestored bool, err error) {
+	f, err := s.openCreated(dir.path)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer f.Close()
 	have, err := permissionsOf(f)
 	if err != nil {
-		return err
+		return false, err
+	}
+	saved, user := &dir.saved, os.Geteuid()
+	switch {
+	case int(have.uid) != user: // squashed, or not the user's: see Set.chown
+	case user == 0:
+		have.uid, have.gid = saved.UID, saved.GID
+		err = f.Chown(int(have.uid), int(have.gid))
+	case isInGroup(saved.GID):
+		have.gid = saved.GID
+		err = f.Chown(-1, int(have.gid))
 	}
 	want := permissions{have.uid, have.gid, saved.Mode | 0o700, string(saved.ACL)}
-	mayChown := os.Geteuid() == 0 || have.uid == saved.UID && (have.gid == saved.GID || isInGroup(saved.GID))
-	if mayChown && f.Chown(int(saved.UID), int(saved.GID)) == nil { // root may be squashed
-		return setModeAndACL(f, have, want)
-	}
-	p.Notes = append(p.Notes, fmt.Sprintf("The lost directory %q had the owner %d:%d and the mode %04o; restore them as root.",
-		dir.path, saved.UID, saved.GID, saved.Mode))
 	if have.gid != saved.GID { // that group gets no more than others
 		want.mode &^= 0o070 &^ (want.mode << 3)
 	}
-	if want.admitsMore(saved) {
-		return nil
+	if err != nil || want.admitsMore(saved) {
+		return false, err
 	}
-	return setModeAndACL(f, have, want)
+	return want == permissions{saved.UID, saved.GID, saved.Mode, want.acl}, setModeAndACL(f, have, want)
+}
+
+// openCreated opens a directory that was just created. Another user may have replaced it with a
+// symlink, or with a directory that has files. Those must not get its permissions.
+func (s *Set) openCreated(dir string) (*os.File, error) {
+	f, err := s.mount.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, err
+	}
+	opened, err1 := f.Stat()
+	named, err2 := s.mount.Lstat(dir)
+	_, end := f.Readdirnames(1)
+	if err := cmp.Or(err1, err2); err != nil || !os.SameFile(opened, named) || end != io.EOF {
+		return nil, errors.Join(cmp.Or(err, errors.New("somebody else has just changed it")), f.Close())
+	}
+	return f, nil
 }

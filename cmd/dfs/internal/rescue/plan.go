@@ -24,15 +24,15 @@ type Plan struct {
 	Obstacle string
 	// Forced replaces the originals in spite of an obstacle. The caller may set it.
 	Forced bool
-	// Notes say what Apply has left to the user.
+	// Notes say what is left to the user.
 	Notes []string
 
-	openParent string // see findOpenParent
+	openParent *parent // see findOpenParent
 }
 
 // isPrivate reports whether the copies are for their owner alone, because their own permissions may
 // not protect them.
-func (p *Plan) isPrivate() bool { return p.openParent != "" && !p.Forced }
+func (p *Plan) isPrivate() bool { return p.openParent != nil && !p.Forced }
 
 // InPlace reports whether the files get their own names.
 func (p *Plan) InPlace() bool { return p.Obstacle == "" || p.Forced }
@@ -61,6 +61,9 @@ func (s *Set) Examine(p *Plan) (err error) {
 		return nil
 	}
 	p.openParent, err = s.findOpenParent(p)
+	if p.openParent != nil {
+		p.Notes = append(p.Notes, p.openParent.describe()+". Restore that, or --in-place exposes the files.")
+	}
 	if err == nil {
 		p.Obstacle, err = s.findObstacle(p)
 	}
@@ -70,8 +73,8 @@ func (s *Set) Examine(p *Plan) (err error) {
 func (s *Set) findObstacle(p *Plan) (string, error) {
 	base := s.Dirs[p.Dir]
 	switch {
-	case p.openParent != "":
-		return fmt.Sprintf("%q may admit more users than when they were written", p.openParent), nil
+	case p.openParent != nil:
+		return fmt.Sprintf("%q may admit more users than when they were written", p.openParent.path), nil
 	case base.Ino == 0:
 		return "the mount has not recorded the state of the directory", nil
 	case base.IsPartial:
