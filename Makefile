@@ -164,8 +164,10 @@ sim: toolchain ## simulate mounts under faults, for OPS operations on new seeds;
 powercut: toolchain ## cut the power of all nodes CYCLES times, and check that nothing synced is lost; needs root
 	$(CHAOS) -run TestPowerCut
 
+# The two tests run one after the other. The nodes of the first scrub without a pause, and after some rounds they would
+# leave those of the second too little processor time to replay their logs.
 chaos: toolchain ## CYCLES rounds with random faults, as many with operators' tasks, and the same check; needs root; SEED repeats the faults of a run, FAULT=killed selects some
-	$(CHAOS) -run TestChaos
+	$(CHAOS) -parallel 1 -run TestChaos
 
 bitrot: toolchain ## flip CYCLES single bits in each kind of file that a node stores, one after the other; needs root; FAULT=log selects a kind
 	$(CHAOS) -run TestBitrot
