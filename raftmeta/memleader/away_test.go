@@ -581,3 +581,20 @@ func TestSessions_ShowTheProcessThatContinuesThem(t *testing.T) {
 		}
 	})
 }
+
+func TestSnapshotUnderANewLeader_WaitsUntilTheMountsAreBack(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.laptop.sleep()
+		s.restart()
+		done := make(chan error, 1)
+		go func() { done <- s.CreateSnapshot(t.Context(), "s", 1) }()
+		time.Sleep(100 * time.Millisecond)
+		if len(done) > 0 {
+			t.Fatalf("the call has not waited: %v", <-done)
+		}
+		s.laptop.wake()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
+}

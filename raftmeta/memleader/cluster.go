@@ -277,7 +277,7 @@ func (c *Cluster) countQuotas() (err error) {
 
 // CreateSnapshot makes a snapshot.
 func (c *Cluster) CreateSnapshot(ctx context.Context, name string, now fs.Time) error {
-	return c.present().CreateSnapshot(ctx, name, now)
+	return c.operate(ctx, func(l *leader.Leader) error { return l.CreateSnapshot(ctx, name, now) })
 }
 
 // RemoveSnapshot removes a snapshot.

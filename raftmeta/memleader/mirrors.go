@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"dfs/fs"
+	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
 )
 
@@ -13,7 +14,7 @@ func (c *Cluster) Mirror(ctx context.Context) (fs.Mirror, error) { return c.pres
 
 // SetMirror implements fs.Mirrors.
 func (c *Cluster) SetMirror(ctx context.Context, m fs.Mirror) error {
-	return c.present().SetMirror(ctx, m)
+	return c.operate(ctx, func(l *leader.Leader) error { return l.SetMirror(ctx, m) })
 }
 
 // WriteDelta implements fs.Mirrors.
