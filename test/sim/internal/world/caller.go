@@ -46,6 +46,7 @@ type call struct {
 	changes     bool
 	reports     bool        // its error may be about an earlier loss
 	guards      vfs.Guards  // its preconditions
+	allCopies   bool        // it refuses to go on with only the minimum of copies
 	contested   bool        // it may fail with EBUSY or a conflict when other calls interfere
 	linked      fs.Ino      // the file to which it adds a name
 	effect      effect      // of its committed operations

@@ -99,6 +99,10 @@ func (m *mount) isAboutLoss(k *call) bool {
 	})
 }
 
+// avoidedMax is for how long after a fault a mount may avoid a storage node that works: a lost
+// request times out, and then the node's longest cool-down passes.
+const avoidedMax = 10*time.Second + 15*time.Second
+
 func (m *mount) isRefusedByFeature(k *call) bool {
 	switch fs.CodeOf(k.err) {
 	case fs.CodeQuota:
@@ -113,6 +117,8 @@ func (m *mount) isRefusedByFeature(k *call) bool {
 		return (m.isSubtree() || k.source != nil) && m.hasLostSession(k) || k.source != nil && m.isLostFile(k.source.Ino())
 	case fs.CodeAborted: // the leader has refused an earlier attempt, whose reply is lost
 		return k.contested && m.isSlow(k.began)
+	case fs.CodeUnavailable:
+		return k.allCopies && m.nodes != nil && m.isSlow(k.began.Add(-avoidedMax))
 	case fs.CodeNotSupported:
 		return m.plan.Has(oldLevel)
 	case fs.CodeConflict, fs.CodeBusy:

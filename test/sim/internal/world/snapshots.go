@@ -166,6 +166,7 @@ func (c *caller) compact() {
 	list := must.Get(c.View().MappedExtents(c.pickFile(), 0, 12))
 	if list = slices.DeleteFunc(list, func(state.MappedExtent) bool { return c.pick(4) == 3 }); len(list) > 0 {
 		k := c.begin(0, "compact %d extents, from inode %d on", len(list), list[0].Ino)
+		k.allCopies = true
 		_, err := c.proc.Repack(k.ctx, list)
 		k.contested = fs.CodeOf(err) == fs.CodeConflict && c.Store.HasVoidVotes // the next round of compaction stages again
 		c.end(k, err)
