@@ -15,11 +15,12 @@ import (
 
 // Commit implements fs.Committer.
 func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
-	cmd := l.commandFor(ctx, tx)
+	level := l.sessions.level.Load()
+	cmd := commandFor(ctx, tx, level)
 	if err := state.CheckKnown(cmd, l.level); err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
-	result, err := committer{l}.commit(ctx, tx, command.Encode(cmd))
+	result, err := committer{l}.commit(ctx, tx, encodedTx{command.Encode(cmd), level})
 	if c := fs.LeasesOf(ctx); err == nil && result.Err == fs.CodeOK && c != nil && l.cfg.Backlog != nil {
 		for _, op := range tx.Ops {
 			if w, ok := op.(*fs.Write); ok && slices.Contains(c.Compact, w.Ino) {
@@ -30,9 +31,15 @@ func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	return result, err
 }
 
-// commandFor returns the command for a transaction, in a form that all nodes know.
-func (l *Leader) commandFor(ctx context.Context, tx *fs.Tx) *command.Tx {
-	c, level := fs.LeasesOf(ctx), l.sessions.level.Load()
+// encodedTx is a transaction in the form for a feature level. The cluster may have a higher one by now.
+type encodedTx struct {
+	data  []byte
+	level uint64
+}
+
+// commandFor returns the command for a transaction, in the form that nodes of a feature level know.
+func commandFor(ctx context.Context, tx *fs.Tx, level uint64) *command.Tx {
+	c := fs.LeasesOf(ctx)
 	cmd := &command.Tx{Tx: *tx, Acknowledged: c != nil && c.Acknowledged && level >= state.LevelOverdraft}
 	if level < state.LevelVoidVotes {
 		cmd.StagedAfter = 0
@@ -68,7 +75,7 @@ type committer struct{ l *Leader }
 
 // commit decides a transaction. It first pins the inodes that the transaction creates with Pin,
 // even if it may be a repetition: an earlier leader may have decided it, whose reply was lost.
-func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.TxResult, error) {
+func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded encodedTx) (*fs.TxResult, error) {
 	session := fs.Session{ID: tx.ID.Session, Epoch: tx.Epoch}
 	e, err := m.l.ownSession(ctx, session)
 	if err = cmp.Or(err, m.l.sessions.checkActive(session.ID)); err != nil {
@@ -93,7 +100,7 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.T
 		if c := fs.LeasesOf(ctx); c != nil && c.Journal { // programs were told that these operations have succeeded
 			kind = fs.AddsAcceptedData
 		}
-		err = m.l.logSpace.reserve(ctx, kind, len(encoded))
+		err = m.l.logSpace.reserve(ctx, kind, len(encoded.data))
 	}
 	switch {
 	case err == nil:
@@ -178,12 +185,13 @@ func (t *sessionTable) unpinRefused(s fs.Session, inos []fs.Ino) {
 // changes. The transaction is applied in this term or not at all, because a later leader may grant
 // these leases again. It keeps them from being granted until its outcome is known, even if the
 // caller has given up.
-func (m committer) decide(ctx context.Context, tx *fs.Tx, encoded []byte, squash fs.Squash) (*fs.TxResult, error) {
+func (m committer) decide(ctx context.Context, tx *fs.Tx, draft encodedTx, squash fs.Squash) (*fs.TxResult, error) {
 	work, err := m.beginDrained(ctx, tx, nil)
 	if err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
-	if encoded, err = m.withoutCapabilities(ctx, tx, encoded, changedFiles(ctx, tx, squash)); err != nil {
+	encoded, err := m.encodeForLog(ctx, tx, draft, changedFiles(ctx, tx, squash))
+	if err != nil {
 		work.End(false)
 		return nil, fmt.Errorf("commit: %w", err)
 	}
@@ -228,16 +236,24 @@ func changedFiles(ctx context.Context, tx *fs.Tx, squash fs.Squash) (list []fs.I
 	return list
 }
 
-// withoutCapabilities returns the encoded transaction. It adds the removal of the file capabilities
-// of the changed files.
-func (m committer) withoutCapabilities(ctx context.Context, tx *fs.Tx, encoded []byte, changed []fs.Ino) ([]byte, error) {
-	if len(changed) == 0 {
+// encodeForLog returns the bytes to propose. It adds the removal of the file capabilities of the
+// changed files. It also adds the check of the votes if the cluster has just reached that level.
+func (m committer) encodeForLog(ctx context.Context, tx *fs.Tx, draft encodedTx, changed []fs.Ino) ([]byte, error) {
+	encoded := draft.data
+	if len(changed) == 0 && (tx.StagedAfter == 0 || draft.level >= state.LevelVoidVotes) {
 		return encoded, nil
 	}
-	err := m.l.local(func(s *readView) error {
+	err := m.l.local(func(s *readView) (err error) {
+		level := draft.level
+		if level < state.LevelVoidVotes {
+			level, err = s.Level()
+		}
+		if err != nil {
+			return err
+		}
 		more, err := leases.WithoutCapabilities(tx, changed, s)
-		if err == nil && more != tx {
-			encoded = command.Encode(m.l.commandFor(ctx, more))
+		if err == nil && (more != tx || level != draft.level) {
+			encoded = command.Encode(commandFor(ctx, more, level))
 		}
 		return err
 	})

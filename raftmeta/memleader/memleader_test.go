@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // client is a mount with an open session.
@@ -275,4 +277,28 @@ func TestAttach_EndsTheEarlierStream(t *testing.T) {
 	if err := second.Send(fs.Keepalive{Seq: 1}); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestVoidVotes_AreRefusedRightAfterTheLevelRises(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := must.Get(New(Config{Level: state.LevelVoidVotes - 1, Nodes: []fs.NodeInfo{{ID: "n1"}}}))
+		defer c.Close()
+		a := newClient(t, c, nil)
+		ino := a.create("f")
+		write := func(stagedAfter uint64) fs.Code {
+			id := fs.BlobID{Session: a.s.ID, Counter: a.seq}
+			tx := a.tx(&fs.Write{Ino: ino, Extents: []fs.Extent{{Len: 1, Blob: id}}})
+			tx.Blobs, tx.StagedAfter = []fs.BlobInfo{{ID: id, Length: 1, Replicas: []fs.NodeID{"n1"}}}, stagedAfter
+			return must.Get(a.Commit(t.Context(), tx)).Err
+		}
+		before := write(1)
+		synctest.Wait()
+		c.mu.Lock()
+		must.Get(c.apply(&command.RaiseLevel{Level: state.LevelVoidVotes}))
+		raised := c.index
+		c.mu.Unlock()
+		if void, fresh := write(1), write(raised); before != fs.CodeOK || void != fs.CodeConflict || fresh != fs.CodeOK {
+			t.Errorf("at the old level: %v; then with an old vote: %v; with a new one: %v", before, void, fresh)
+		}
+	})
 }
