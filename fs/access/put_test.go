@@ -16,7 +16,8 @@ import (
 // oneNode is needed because mounts learn of quotas together with the list of nodes.
 var oneNode = memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}}
 
-// uploadOverForeignFile begins an upload of user 1000 over "d/f", whose owner 4000 may have 1 MiB.
+// uploadOverForeignFile begins an upload by user 1000 that replaces "d/f". That file belongs to
+// user 4000, who has a quota of 1 MiB.
 func uploadOverForeignFile(w *cloneWorld) (tree *Tree, h *vfs.Handle, put Put) {
 	dir := w.dir("d", 0o777, 0, 0)
 	w.file("d/f", 0o666, 4000, 4000, "old")

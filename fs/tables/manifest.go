@@ -11,8 +11,8 @@ import (
 	"dfs/fs"
 )
 
-// manifestHead is the size of what precedes each record of the manifest: its length and its CRC32C,
-// both big-endian.
+// manifestHead is the size of a record's header in the manifest, in bytes. The header has the
+// record's length and its CRC32C, both big-endian.
 const manifestHead = 8
 
 // checkManifestEnd examines the bytes that Badger takes for a torn record, from the offset end on.

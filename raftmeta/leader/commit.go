@@ -31,13 +31,13 @@ func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	return result, err
 }
 
-// encodedTx is a transaction in the form for a feature level. The cluster may have a higher one by now.
+// encodedTx is a transaction, encoded for one feature level. The level may have risen since.
 type encodedTx struct {
 	data  []byte
 	level uint64
 }
 
-// commandFor returns the command for a transaction, in the form that nodes of a feature level know.
+// commandFor returns a transaction's command, without the fields that need a higher feature level.
 func commandFor(ctx context.Context, tx *fs.Tx, level uint64) *command.Tx {
 	c := fs.LeasesOf(ctx)
 	cmd := &command.Tx{Tx: *tx, Acknowledged: c != nil && c.Acknowledged && level >= state.LevelOverdraft}

@@ -28,7 +28,7 @@ func (dir *parent) describe() string {
 	return text
 }
 
-// parents begins with the root of the mount.
+// parents returns the directories from the root of the mount down to the directory of a plan.
 func (s *Set) parents(p *Plan) []parent {
 	list := []parent{{path: p.Dir}}
 	for dir := p.Dir; dir != "."; {
@@ -60,7 +60,8 @@ func (s *Set) findOpenParent(p *Plan) (*parent, error) {
 	return nil, nil
 }
 
-// admitsMore returns true unless it is certain that no new user can enter a directory.
+// admitsMore reports whether a directory may now let in a user whom its saved permissions kept
+// out. In doubt it returns true.
 func (now permissions) admitsMore(saved *vfs.SavedPermissions) bool {
 	const enter = 0o011 // for the group and for others
 	switch {

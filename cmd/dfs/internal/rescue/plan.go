@@ -30,8 +30,8 @@ type Plan struct {
 	openParent *parent // see findOpenParent
 }
 
-// isPrivate reports whether the copies are for their owner alone, because their own permissions may
-// not protect them.
+// isPrivate reports whether only their owner may access the restored files. That is needed when a
+// parent directory no longer keeps other users out.
 func (p *Plan) isPrivate() bool { return p.openParent != nil && !p.Forced }
 
 // InPlace reports whether the files get their own names.
