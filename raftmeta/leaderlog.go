@@ -71,6 +71,11 @@ func (r *leaderTerm) Change(ctx context.Context, cmd command.Command) (state.Rep
 	return r.n.change(ctx, cmd)
 }
 
+// RaiseLevel implements membership.Log.
+func (r *leaderTerm) RaiseLevel(ctx context.Context, level uint64) error {
+	return r.leader.RaiseLevel(ctx, level)
+}
+
 // TransferLeadership implements membership.Log.
 func (r *leaderTerm) TransferLeadership() { r.n.transferLeadership() }
 

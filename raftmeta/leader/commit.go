@@ -37,6 +37,11 @@ type encodedTx struct {
 	level uint64
 }
 
+// lacksVotes reports whether the check of the transaction's votes was left out.
+func (e encodedTx) lacksVotes(tx *fs.Tx) bool {
+	return tx.StagedAfter != 0 && e.level < state.LevelVoidVotes
+}
+
 // commandFor returns a transaction's command, without the fields that need a higher feature level.
 func commandFor(ctx context.Context, tx *fs.Tx, level uint64) *command.Tx {
 	c := fs.LeasesOf(ctx)
@@ -190,6 +195,13 @@ func (m committer) decide(ctx context.Context, tx *fs.Tx, draft encodedTx, squas
 	if err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
+	if draft.lacksVotes(tx) {
+		if err := m.l.levelHolds.Acquire(ctx, 1); err != nil {
+			work.End(false)
+			return nil, fmt.Errorf("commit: wait for the new feature level: %w", context.Cause(ctx))
+		}
+		defer m.l.levelHolds.Release(1)
+	}
 	encoded, err := m.encodeForLog(ctx, tx, draft, changedFiles(ctx, tx, squash))
 	if err != nil {
 		work.End(false)
@@ -240,7 +252,7 @@ func changedFiles(ctx context.Context, tx *fs.Tx, squash fs.Squash) (list []fs.I
 // changed files. It also adds the check of the votes if the cluster has just reached that level.
 func (m committer) encodeForLog(ctx context.Context, tx *fs.Tx, draft encodedTx, changed []fs.Ino) ([]byte, error) {
 	encoded := draft.data
-	if len(changed) == 0 && (tx.StagedAfter == 0 || draft.level >= state.LevelVoidVotes) {
+	if len(changed) == 0 && !draft.lacksVotes(tx) {
 		return encoded, nil
 	}
 	err := m.l.local(func(s *readView) (err error) {

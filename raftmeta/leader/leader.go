@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -67,7 +70,8 @@ type Leader struct {
 	space        *freeing.Estimator
 	recent       recentBlobs
 	removals     trash.Gate
-	treeRemoved  chan struct{} // wakes pruneTrees
+	levelHolds   *semaphore.Weighted // see RaiseLevel
+	treeRemoved  chan struct{}       // wakes pruneTrees
 	loops        sync.WaitGroup
 }
 
@@ -76,6 +80,7 @@ type Leader struct {
 func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error) {
 	l := &Leader{cfg: cfg, logger: cfg.Logger, log: log, term: term, ctx: ctx, reservations: reservations.NewTable()}
 	l.sessions, l.treeRemoved = newSessionTable(l), make(chan struct{}, 1)
+	l.levelHolds = semaphore.NewWeighted(math.MaxInt32)
 	l.space = &freeing.Estimator{Nodes: log.Nodes, IsOpen: l.sessions.isPinned, Compacts: cfg.Compacts}
 	if err := l.sessions.takeOver(); err != nil {
 		return nil, err
@@ -143,6 +148,21 @@ func (l *Leader) level() (level uint64, err error) {
 		return err
 	})
 	return level, err
+}
+
+// RaiseLevel raises the feature level, which all members must know. A transaction that lacks a check of
+// the new level must not enter the log behind this command. So each such transaction takes one of
+// levelHolds before it reads the level, and RaiseLevel takes all until its outcome is known.
+func (l *Leader) RaiseLevel(ctx context.Context, level uint64) error {
+	if err := l.levelHolds.Acquire(ctx, math.MaxInt32); err != nil {
+		return context.Cause(ctx)
+	}
+	cmd := &command.RaiseLevel{Level: level}
+	o := l.log.Propose(ctx, command.Encode(cmd), func(Outcome) { l.levelHolds.Release(math.MaxInt32) })
+	if o.Err != nil {
+		return o.Err
+	}
+	return refusal.Of(cmd, o.Answer.Err)
 }
 
 // change proposes a command that is not a transaction, and waits until it is applied. A refusal by

@@ -3,12 +3,14 @@ package memleader
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
 )
@@ -299,6 +301,32 @@ func TestVoidVotes_AreRefusedRightAfterTheLevelRises(t *testing.T) {
 		c.mu.Unlock()
 		if void, fresh := write(1), write(raised); before != fs.CodeOK || void != fs.CodeConflict || fresh != fs.CodeOK {
 			t.Errorf("at the old level: %v; then with an old vote: %v; with a new one: %v", before, void, fresh)
+		}
+	})
+}
+
+// slowLog applies each command a second after its proposal.
+type slowLog struct{ memLog }
+
+func (l slowLog) Propose(ctx context.Context, cmd []byte, settled func(leader.Outcome)) leader.Outcome {
+	time.Sleep(time.Second)
+	return l.memLog.Propose(ctx, cmd, settled)
+}
+
+func TestVoidVotes_AreRefusedWhileTheLevelRises(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := must.Get(New(Config{Level: state.LevelVoidVotes - 1, Nodes: []fs.NodeInfo{{ID: "n1"}}}))
+		defer c.Close()
+		c.leader = must.Get(leader.New(t.Context(), c.term, slowLog{memLog{c, c.term}},
+			leader.Config{Operation: time.Minute, Logger: slog.New(slog.DiscardHandler)}))
+		a := newClient(t, c, nil)
+		id := fs.BlobID{Session: a.s.ID, Counter: 1}
+		tx := a.tx(&fs.Write{Ino: a.create("f"), Extents: []fs.Extent{{Len: 1, Blob: id}}})
+		tx.Blobs, tx.StagedAfter = []fs.BlobInfo{{ID: id, Length: 1, Replicas: []fs.NodeID{"n1"}}}, 1
+		go func() { must.Do(c.leader.RaiseLevel(t.Context(), state.LevelVoidVotes)) }()
+		time.Sleep(time.Second / 2)
+		if got := must.Get(a.Commit(t.Context(), tx)).Err; got != fs.CodeConflict {
+			t.Errorf("an old vote behind the rise: %v", got)
 		}
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"dfs/fs"
-	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/machine"
 )
@@ -28,7 +27,7 @@ func (r *Manager) RaiseLevel(ctx context.Context) error {
 		return nil
 	}
 	r.proposed = common // first, because the command may be committed although there is no reply
-	if _, err := r.log.Change(ctx, &command.RaiseLevel{Level: common}); err != nil {
+	if err := r.log.RaiseLevel(ctx, common); err != nil {
 		return err
 	}
 	r.Logger.Info("all members know a newer feature level, and the cluster uses it from now on; "+

@@ -23,6 +23,8 @@ import (
 type Log interface {
 	// Change proposes a command and waits until it is applied. A refusal is an error.
 	Change(ctx context.Context, cmd command.Command) (state.Reply, error)
+	// RaiseLevel is that of leader.Leader.
+	RaiseLevel(ctx context.Context, level uint64) error
 	// ProveLeader returns nil if this node was the leader of the term at some moment after since.
 	ProveLeader(ctx context.Context, since time.Time) error
 	// TransferLeadership makes another voter the leader, if that works within a limited time.

@@ -102,7 +102,7 @@ func (c *Cluster) Propose(ctx context.Context, cmd command.Command) error {
 // RaiseLevel proposes the newest feature level, as the last node of a rolling upgrade causes.
 func (c *Cluster) RaiseLevel() error {
 	c.Store.HasVoidVotes = c.Store.HasVoidVotes || c.cfg.Level < state.LevelVoidVotes
-	return c.Propose(c.life, &command.RaiseLevel{Level: state.NewestLevel})
+	return c.Leader().RaiseLevel(c.life, state.NewestLevel)
 }
 
 func (c *Cluster) apply(cmd command.Command) leader.Outcome {
