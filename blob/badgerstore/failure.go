@@ -53,7 +53,7 @@ func unavailable(err error) error {
 type badgerLogger struct {
 	log  *slog.Logger
 	fail func(error)
-	leak func(error) // like fail; also: Badger will not release one of its locks (see withValue)
+	leak func() // Badger will not release one of its locks; withValue then fails the store
 }
 
 // invalidRead starts the message that Badger logs for a record with damaged lengths. Badger then
@@ -74,7 +74,7 @@ func (w *badgerLogger) Errorf(format string, args ...any) {
 	}
 	w.log.Error("badger", "msg", text)
 	if strings.HasPrefix(format, invalidRead) {
-		w.leak(fmt.Errorf("badger: %s: %w", text, fs.ErrCorrupt))
+		w.leak()
 		return
 	}
 	w.fail(fmt.Errorf("badger: %s: %w", text, fs.ErrUnavailable))

@@ -87,7 +87,7 @@ func TestBadgerLogger_ReportsEveryErrorAsAFailureExceptThoseOfReads(t *testing.T
 		failed := false
 		w := &badgerLogger{log: slog.New(slog.DiscardHandler), fail: func(error) {
 			failed = true
-		}, leak: func(error) { failed = true }}
+		}, leak: func() { failed = true }}
 		w.Errorf(text, "x")
 		if failed != fatal {
 			t.Errorf("%q: reported as a failure: %v", text, failed)

@@ -1,6 +1,7 @@
 package badgerstore
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"runtime"
@@ -58,6 +59,9 @@ func faultError(p any) error {
 // file. If that causes a fault or a panic, Badger never releases the lock. Then the store fails,
 // and Close does not close Badger, because it would wait for the lock forever.
 func (s *Store) withValue(item *badger.Item, use func([]byte) error) error {
+	if s.suspects.has(item) {
+		return fmt.Errorf("reading the record has stopped the store before: %w", fs.ErrCorrupt)
+	}
 	reached := false
 	return catchFaults(func() (err error) {
 		defer func() {
@@ -66,11 +70,14 @@ func (s *Store) withValue(item *badger.Item, use func([]byte) error) error {
 			}
 			if p := recover(); p != nil {
 				err = panicError(p)
-				s.leak(err)
+				s.leak(item, err)
 			}
 		}()
 		return item.Value(func(v []byte) error {
 			reached = true
+			if len(v) == 0 && s.leaked.Load() { // Badger has only logged it
+				s.leak(item, fmt.Errorf("a record has damaged lengths: %w", fs.ErrCorrupt))
+			}
 			return use(v)
 		})
 	})
@@ -87,8 +94,9 @@ func panicError(p any) error {
 	panic(p)
 }
 
-// leak fails the store and records that Badger will not release one of its locks.
-func (s *Store) leak(err error) {
+// leak fails the store, because Badger has kept a lock when it read item. It lists the item first,
+// since the process ends after the failure.
+func (s *Store) leak(item *badger.Item, cause error) {
 	s.leaked.Store(true)
-	s.failure.set(err)
+	s.failure.set(errors.Join(cause, s.suspects.add(item)))
 }

@@ -38,12 +38,13 @@ type Store struct {
 	format   format // guarded by formatMu
 	formatMu sync.Mutex
 
-	space   space
-	counts  counts
-	staged  stagedSet
-	failure *failure
-	dirSync dirSyncer
-	staging *semaphore.Weighted
+	space    space
+	counts   counts
+	staged   stagedSet
+	failure  *failure
+	suspects *suspects
+	dirSync  dirSyncer
+	staging  *semaphore.Weighted
 
 	queue      chan *job
 	ctx        context.Context // cancelled by Close
@@ -81,7 +82,10 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 	}
 	err = errors.Join(removeEmptyLogs(s.space.dir), repairDiscards(s.space.dir), tables.Check(s.space.dir, nil))
 	if err == nil {
-		err = sealDamagedLog(s.space.dir)
+		err = errors.Join(sealDamagedLog(s.space.dir), salvageMemtables(s.space.dir, s.cfg.Logger))
+	}
+	if err == nil {
+		s.suspects, err = takeSuspects(s.space.dir)
 	}
 	if err == nil {
 		s.db, err = badger.Open(s.options())
@@ -162,7 +166,7 @@ func newStore(cfg Config, lock *os.File) (*Store, error) {
 //   - no lock of its own: a child process that is starting could keep that one after Close
 func (s *Store) options() badger.Options {
 	return badger.DefaultOptions(s.space.dir).
-		WithLogger(&badgerLogger{log: s.cfg.Logger, fail: s.failure.set, leak: s.leak}).
+		WithLogger(&badgerLogger{log: s.cfg.Logger, fail: s.failure.set, leak: func() { s.leaked.Store(true) }}).
 		WithSyncWrites(true).
 		WithMemTableSize(memTableBytes).WithNumMemtables(2).
 		WithValueThreshold(valueThreshold).WithValueLogFileSize(s.cfg.ValueLogFileBytes).

@@ -84,12 +84,12 @@ func checkRecord(r *bufio.Reader) (int64, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return 0, err
 	}
-	n, body, ok := recordHead(head)
+	h, ok := parseRecordHead(head)
 	if !ok {
 		return 0, fs.ErrCorrupt
 	}
 	sum := crc32.New(castagnoli())
-	if _, err := io.CopyN(sum, r, int64(n)+body); err != nil {
+	if _, err := io.CopyN(sum, r, int64(h.length()-crc32.Size)); err != nil {
 		return 0, truncatedError(err)
 	}
 	var want [crc32.Size]byte
@@ -99,7 +99,7 @@ func checkRecord(r *bufio.Reader) (int64, error) {
 	if sum.Sum32() != binary.BigEndian.Uint32(want[:]) {
 		return 0, fs.ErrCorrupt
 	}
-	return int64(n) + body + crc32.Size, nil
+	return int64(h.length()), nil
 }
 
 // truncatedError converts io.EOF in the middle of a record to ErrCorrupt, because the file was
@@ -111,25 +111,27 @@ func truncatedError(err error) error {
 	return err
 }
 
-// recordHead decodes the start of a record. It returns the length of that start, and the length of
-// key and value together.
-func recordHead(b []byte) (n int, body int64, ok bool) {
+// recordHead has the lengths of the parts of a record.
+type recordHead struct{ head, key, value int }
+
+func (h recordHead) length() int { return h.head + h.key + h.value + crc32.Size }
+
+// parseRecordHead decodes the start of a record. It refuses lengths that the store never writes.
+func parseRecordHead(b []byte) (_ recordHead, ok bool) {
 	if len(b) < recordHeadMin {
-		return 0, 0, false
+		return recordHead{}, false
 	}
-	n = 2
+	n := 2
 	var field [3]uint64 // key length, value length, expiry
 	for i := range field {
 		v, k := binary.Uvarint(b[n:])
 		if k <= 0 {
-			return 0, 0, false
+			return recordHead{}, false
 		}
 		field[i], n = v, n+k
 	}
-	if field[0] <= versionLen || field[0] > keyLen+versionLen || field[1] > valueMax {
-		return 0, 0, false
-	}
-	return n, int64(field[0] + field[1]), true
+	ok = field[0] > versionLen && field[0] <= keyLen+versionLen && field[1] <= valueMax
+	return recordHead{n, int(field[0]), int(field[1])}, ok
 }
 
 // findBlobs returns the ids of all blobs that have a value in data, intact or not. It searches for

@@ -1,0 +1,87 @@
+package badgerstore
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"testing"
+	"time"
+
+	"dfs/blob/blobtest"
+	"dfs/fs"
+	"dfs/test/must"
+)
+
+// crashedCopy returns a store with the files that a crash of the open store in dir would leave. The
+// logs must have less than 1 MiB.
+func crashedCopy(t *testing.T, dir string) Config {
+	for _, path := range append(files(t, dir, ".mem"), files(t, dir, ".vlog")...) {
+		must.Do(os.Truncate(path, mib))
+	}
+	return testConfig(t, copyOf(t, dir))
+}
+
+func TestDamagedMemtableLog_CostsOneBlob(t *testing.T) {
+	const blobs, size = 12, 2000
+	cfg := testConfig(t, t.TempDir())
+	s := openStore(t, cfg)
+	for i := range uint64(blobs) {
+		must.Get(s.Stage(t.Context(), blobtest.Tx(1, 1), seeded(1, i+1, size)))
+	}
+	damaged := func(change func(log []byte)) (Config, int) {
+		trial := crashedCopy(t, cfg.Dir)
+		path := files(t, trial.Dir, ".mem")[0]
+		log := must.Get(os.ReadFile(path))
+		change(bytes.TrimRight(log, "\x00"))
+		must.Do(os.WriteFile(path, log, 0o600))
+		opened, missing := readAllBlobs(t, trial, blobs, size)
+		if !opened {
+			t.FailNow()
+		}
+		return trial, missing
+	}
+	for at := vlogHeader + 2; at < 200; at += 33 { // each kind of record
+		if _, missing := damaged(func(log []byte) { log[at] ^= 4 }); missing > 1 {
+			t.Errorf("a flipped bit at %d has cost %d blobs", at, missing)
+		}
+	}
+	for _, back := range []int{40, 130} { // either key of the last blob
+		torn, missing := damaged(func(log []byte) { log[len(log)-back] ^= 4 })
+		if listed := must.Get(openStore(t, torn).List(t.Context(), fs.BlobID{}, 100)); missing != 1 || len(listed) != blobs-1 {
+			t.Errorf("after a torn transaction, %d blobs are missing and %d listed", missing, len(listed))
+		}
+	}
+}
+
+func TestDamagedLengths_AreHealedAfterOneRestartEach(t *testing.T) {
+	const size = 100_000
+	cfg := testConfig(t, t.TempDir())
+	s := must.Get(Open(t.Context(), cfg))
+	blobs := fillBy(t, s, 1, 3, size, 1)
+	read := func(i int) {
+		info := seeded(1, blobs[i].ID.Counter, size).Info(nil)
+		if _, err := s.Get(t.Context(), &info, 0, 1); !errors.Is(err, fs.ErrCorrupt) {
+			t.Fatalf("get a damaged blob: %v", err)
+		}
+	}
+	for i := range 2 {
+		path := files(t, cfg.Dir, ".vlog")[0]
+		keyAt := bytes.Index(must.Get(os.ReadFile(path)), keyOf(valuePrefix, blobs[i].ID))
+		f := must.Get(os.OpenFile(path, os.O_WRONLY, 0))
+		must.Get(f.WriteAt([]byte{0x7f}, int64(keyAt-2))) // the end of the value's length
+		must.Do(f.Close())
+		must.Happen(t, time.Minute, "the replayed log is flushed", func() bool { return len(files(t, cfg.Dir, ".mem")) == 1 })
+		read(i)
+		if err := s.Close(); !errors.Is(err, fs.ErrCorrupt) {
+			t.Fatalf("close: %v", err)
+		}
+		cfg = crashedCopy(t, cfg.Dir)
+		s = must.Get(Open(t.Context(), cfg))
+	}
+	defer closeStore(t, s)
+	for i := range 2 {
+		read(i)
+		must.Get(s.Stage(t.Context(), blobtest.Tx(1, 2), seeded(1, blobs[i].ID.Counter, size)))
+	}
+	checkAll(t, s, blobs, size, func(int) bool { return true })
+}
