@@ -379,6 +379,24 @@ func TestStoreThatDoesNotVerify_IsNotTrusted(t *testing.T) {
 	})
 }
 
+// Only a new layout tells the store that the blob is part of a stripe by now.
+func TestDamagedCopy_MakesTheReaderAskForTheLayoutAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).mount(t, Config{})
+		h := m.create("f")
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		h.mustFlush(t)
+		m.sw.hook("get", func() error {
+			m.sw.hook("get", nil)
+			return fs.ErrCorrupt
+		})
+		h.mustBe(t, pattern(1, 100_000))
+		if gets := m.sw.count("get"); gets < 2 {
+			t.Errorf("the store was asked %d times", gets)
+		}
+	})
+}
+
 func TestVanishedBlob_MakesTheReaderAskForTheLayoutAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})

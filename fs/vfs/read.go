@@ -100,9 +100,11 @@ func (a *readAttempts) end() {
 }
 
 // vanished reports whether the data may have moved since the mount learned the extents. A storage
-// node that checks permissions refuses data that the file does not map any more.
+// node that checks permissions refuses data that the file does not map any more. A damaged copy may
+// have become part of a stripe, from which its bytes can be rebuilt.
 func vanished(err error) bool {
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrUnavailable) || errors.Is(err, fs.ErrAccess)
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrUnavailable) || errors.Is(err, fs.ErrAccess) ||
+		errors.Is(err, fs.ErrCorrupt)
 }
 
 func (h *Handle) readOnce(ctx context.Context, p []byte, off uint64, l *blobreader.Lender) (done int, err error) {
