@@ -63,7 +63,7 @@ func intactRuns(log []byte) (runs [][]memRecord) {
 	end := len(bytes.TrimRight(log, "\x00"))
 	for at := vlogHeader; at < end; at++ {
 		run, n := intactRun(log[at:])
-		// A short run may be the content of a small blob inside the damaged record.
+		// Skip short runs: the damaged record may hold a small blob whose bytes look like records.
 		if at == vlogHeader || n > valueThreshold || at+n >= end {
 			runs = append(runs, run)
 			at += n
@@ -89,8 +89,9 @@ func intactRun(log []byte) (run []memRecord, length int) {
 	}
 }
 
-// appendCommitted appends the records of the committed transactions, each as a write of its own. A
-// transaction was committed if a later one has begun. The last one may be torn, so it must be whole.
+// appendCommitted appends the records of the committed transactions, without their transaction
+// flags. A transaction was committed if a later one has begun. A crash may have interrupted the
+// last transaction, so it is kept only if all its records are intact.
 func appendCommitted(log []byte, runs [][]memRecord) []byte {
 	var newest uint64
 	isWhole := false

@@ -42,7 +42,8 @@ func takeSuspects(dir string) (*suspects, error) {
 	return s, os.Remove(s.path)
 }
 
-// recordName includes the version, so a healed blob is no suspect.
+// recordName identifies a record by its key and version. Healing writes a new version of the blob,
+// so the healed blob does not match the list.
 func recordName(item *badger.Item) string { return fmt.Sprintf("%x@%d", item.Key(), item.Version()) }
 
 func (s *suspects) has(item *badger.Item) bool {

@@ -37,7 +37,8 @@ type encodedTx struct {
 	level uint64
 }
 
-// lacksVotes reports whether the check of the transaction's votes was left out.
+// lacksVotes reports whether the encoding has dropped tx.StagedAfter. Without that field, the state
+// machine cannot detect that a node has lost the transaction's blobs.
 func (e encodedTx) lacksVotes(tx *fs.Tx) bool {
 	return tx.StagedAfter != 0 && e.level < state.LevelVoidVotes
 }

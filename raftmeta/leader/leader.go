@@ -150,9 +150,11 @@ func (l *Leader) level() (level uint64, err error) {
 	return level, err
 }
 
-// RaiseLevel raises the feature level, which all members must know. A transaction that lacks a check of
-// the new level must not enter the log behind this command. So each such transaction takes one of
-// levelHolds before it reads the level, and RaiseLevel takes all until its outcome is known.
+// RaiseLevel raises the feature level. All members must support the new level.
+//
+// A transaction that was encoded without StagedAfter must not follow this command in the log.
+// levelHolds is the read-write lock that ensures this. Such a transaction holds it shared while it
+// is encoded and proposed. RaiseLevel holds it exclusively until the command's outcome is known.
 func (l *Leader) RaiseLevel(ctx context.Context, level uint64) error {
 	if err := l.levelHolds.Acquire(ctx, math.MaxInt32); err != nil {
 		return context.Cause(ctx)
