@@ -1,5 +1,5 @@
 # Alert rules for Prometheus; add this file to `rule_files:`. The rules expect that one job named dfs scrapes the metrics
-# ports of the nodes (default 7490). For each alert, "dfs doctor" says what to do.
+# ports of one cluster's nodes (default 7490). For each alert, "dfs doctor" says what to do.
 groups:
   - name: dfs
     rules:
@@ -150,8 +150,9 @@ groups:
           summary: "the mirror of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind its source"
           description: "Start dfs-mirror.service, or read its log."
 
+      # A node that is cut off does not learn of new backups.
       - alert: DfsBackupOverdue
-        expr: max by (job) (dfs_backups_overdue) > 0
+        expr: max by (job) (dfs_backups_overdue and dfs_raft_quorum == 1) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -1,0 +1,59 @@
+# Cases for "promtool test rules".
+rule_files: [../../../cmd/dfsnode/monitoring/alerts.yml]
+tests:
+  - name: scheduled backups have stopped
+    interval: 1m
+    input_series:
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x10}
+      - {series: 'dfs_backups_overdue{job="dfs",instance="a"}', values: 1+0x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="DfsBackupOverdue"}', value: 1}
+
+  - name: a node is cut off
+    interval: 1m
+    input_series:
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x10}
+      - {series: 'dfs_backups_overdue{job="dfs",instance="a"}', values: 0+0x10}
+      - {series: 'dfs_raft_quorum{job="dfs",instance="b"}', values: 0+0x10}
+      - {series: 'dfs_backups_overdue{job="dfs",instance="b"}', values: 1+0x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+
+  - name: backups from cron have stopped
+    interval: 1m
+    input_series:
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x2900}
+      - {series: 'dfs_backups_scheduled{job="dfs",instance="a"}', values: 0+0x2900}
+      - {series: 'dfs_backup_last_success_timestamp_seconds{job="dfs",instance="a"}', values: 1+0x2900}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 47h
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 48h10m
+        exp_samples:
+          - {labels: '{alertname="DfsBackupOld"}', value: 1}
+
+  - name: a mirror has stopped
+    interval: 1m
+    input_series:
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x10}
+      - {series: 'dfs_mirror_stopped{job="dfs",instance="a"}', values: 1+0x10}
+      - {series: 'dfs_mirror_damaged_files{job="dfs",instance="a"}', values: 2+0x10}
+      - {series: 'dfs_mirror_lag_seconds{job="dfs",instance="a"}', values: 900+0x10}
+      - {series: 'dfs_mirror_lag_limit_seconds{job="dfs",instance="a"}', values: 600+0x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="DfsMirrorStopped"}', value: 1}
+          - {labels: '{alertname="DfsMirrorLacksData"}', value: 1}
+          - {labels: '{alertname="DfsMirrorBehind"}', value: 1}
