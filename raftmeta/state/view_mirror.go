@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"io"
 	"math"
 	"slices"
@@ -66,25 +65,31 @@ func (v View) WriteDeltaAgain(before View, path string, again []fs.Ino, to io.Wr
 	return delta.Write(to, before.r, v.r, path, delta.Changes{Inodes: changed, Again: again})
 }
 
-// BackupMark identifies the state of a backup, for DescendsFrom. It is 0 below feature level 15.
-func (v View) BackupMark() (fs.Time, error) {
+// BackupMark returns the mark that a later state lists if it has all changes of this backup, which is
+// named after the time at. It is 0 below feature level 15.
+func (v View) BackupMark(at fs.Time) (fs.Time, error) {
 	marks, err := record.ReadBackupMarks(v.r)
-	if len(marks) == 0 {
-		return 0, err
+	switch {
+	case slices.Contains(marks, at):
+		return MarkAfterDump(at), nil
+	case len(marks) > 0: // an older dfs backup leaves only the mark of its own session
+		return marks[len(marks)-1], nil
 	}
-	return marks[len(marks)-1], nil
+	return 0, err
 }
 
+// MarkAfterDump returns the mark that a backup must leave after its dump, if it has left the mark at
+// before the dump.
+func MarkAfterDump(at fs.Time) fs.Time { return at + 1 }
+
 // DescendsFrom reports whether the cluster has reached this state from that of an earlier backup, and has
-// not gone back in time. If that backup is lost, before is the zero View, and mark is its BackupMark.
-// Without a mark, or after more than 1,024 backups, only a contradiction between the states counts.
+// not gone back in time. mark is that backup's BackupMark. If the backup is lost, before is the zero View.
+// Without a mark, only a contradiction between the states counts.
 func (v View) DescendsFrom(before View, mark fs.Time) (bool, error) {
 	marks, err := record.ReadBackupMarks(v.r)
 	if err != nil || before.r == nil {
 		return mark != 0 && slices.Contains(marks, mark), err
 	}
-	mark, err1 := before.BackupMark()
-	contradicts, err2 := delta.Contradicts(before.r, v.r)
-	displaced := len(marks) == record.BackupMarksMax && mark < marks[0]
-	return !contradicts && (mark == 0 || displaced || slices.Contains(marks, mark)), cmp.Or(err1, err2)
+	contradicts, err := delta.Contradicts(before.r, v.r)
+	return !contradicts && (mark == 0 || slices.Contains(marks, mark)), err
 }

@@ -80,6 +80,8 @@ type CreateConfig struct {
 	Retention Retention
 	// With Snapshots the backup is made from a snapshot, which stays until the next one. It may be nil.
 	Snapshots Snapshots
+	// Sessions gets the marks by which a mirror notices that the cluster has gone back in time. It may be nil.
+	Sessions Sessions
 	// CheckPercent is the share of the stored blobs that is checked. 0: DefaultCheckPercent;
 	// negative: only those that are known to be damaged.
 	CheckPercent int
@@ -237,7 +239,7 @@ func (c *creation) writeDump(ctx context.Context) (err error) {
 		}
 		trim = c.trimToSnapshot
 	}
-	if err := c.From.DumpMetadata(ctx, io.NewOffsetWriter(whole, 0)); err != nil {
+	if err := c.dumpBetweenMarks(ctx, io.NewOffsetWriter(whole, 0)); err != nil {
 		return err
 	}
 	level, err := trim(io.NewOffsetWriter(c.dump, 0), whole)

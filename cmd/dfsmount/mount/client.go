@@ -274,6 +274,9 @@ func (c *Client) openStore(n fs.NodeInfo) (blob.Store, error) {
 	return blobrpc.NewClient(conn, n.ID), nil
 }
 
+// Sessions returns the cluster's sessions, for a caller that needs one besides that of FS.
+func (c *Client) Sessions() fs.Sessions { return c.meta }
+
 // DumpMetadata implements that method of fs.Auditor.
 func (c *Client) DumpMetadata(ctx context.Context, to io.Writer) error {
 	return c.meta.DumpMetadata(ctx, to)

@@ -51,12 +51,16 @@ func differences(run func(*treediff.Comparison) error) (found []string) {
 }
 
 func (s *site) backUp(place string, snapshots backup.Snapshots) Source {
+	return s.backUpFrom(s, place, snapshots)
+}
+
+func (s *site) backUpFrom(from backup.Source, place string, snapshots backup.Snapshots) Source {
 	r := must.Get(backup.Open(s.t.Context(), place))
 	time.Sleep(time.Millisecond)
 	must.Do(s.user.Sync(s.t.Context()))
 	must.Do(s.link.Mount(s.t.Context(), fs.BackupPath, func(*vfs.FS) error {
-		_, err := r.Create(s.t.Context(), backup.CreateConfig{Cluster: s.link.ID, From: s, Keep: 2, CheckPercent: -1,
-			Snapshots: snapshots, Progress: func(_, _ uint64) {}})
+		_, err := r.Create(s.t.Context(), backup.CreateConfig{Cluster: s.link.ID, From: from, Keep: 2, CheckPercent: -1,
+			Snapshots: snapshots, Sessions: s.Mount(nil), Progress: func(_, _ uint64) {}})
 		return err
 	}))
 	return Backups{must.Get(r.NewReader(s.t.Context(), ""))}

@@ -17,7 +17,7 @@ func isBorder(q fs.Quota) bool { return q.ID.IsTree() && q.Path != "/" && q.Path
 
 // checkQuotas refuses a cluster with a border.
 func (c *Cluster) checkQuotas(ctx context.Context) error {
-	all, err := c.Quotas(ctx, fs.QuotaID{}, fs.QuotasMax, true)
+	all, err := c.listQuotas(ctx)
 	if n := slices.IndexFunc(all, isBorder); n >= 0 {
 		return fmt.Errorf(`%q has a quota or a policy, and in a mirror only the root may have one; `+
 			`note them, and remove them with "dfs quota rm" and "dfs policy rm"`, all[n].Path)

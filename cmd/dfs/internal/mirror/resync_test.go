@@ -2,9 +2,11 @@ package mirror
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"testing"
 	"time"
 
@@ -60,6 +62,29 @@ func TestSourceThatWentBack_StopsTheMirrorUntilResync(t *testing.T) {
 			b.want(before, better)
 		})
 	}
+}
+
+// lateDump calls first before each dump.
+type lateDump struct {
+	*site
+	first func()
+}
+
+func (d lateDump) DumpMetadata(ctx context.Context, to io.Writer) error {
+	d.first()
+	return d.site.DumpMetadata(ctx, to)
+}
+
+func TestDiskImageFromJustBeforeADump_StopsTheMirror(t *testing.T) {
+	place := t.TempDir()
+	withSites(t, func(t *testing.T, a, b *site) {
+		var restore func() error
+		must.Get(b.round(a.backUpFrom(lateDump{a, func() { restore = a.Image() }}, place, nil)))
+		must.Do(restore())
+		if _, err := b.round(a.backUp(place, nil)); !errors.Is(err, errWentBack) {
+			t.Errorf("the round ends with %v", err)
+		}
+	})
 }
 
 // Backups of clusters below feature level 15 have no marks.

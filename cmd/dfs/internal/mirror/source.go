@@ -151,21 +151,27 @@ func (Backups) sendsAgain() bool                       { return true }
 
 func (b Backups) writeDelta(ctx context.Context, q request, w io.Writer) (mark fs.Time, err error) {
 	err = b.WithMetadata(ctx, backup.NameAt(q.to.Std()), func(after state.View) (err error) {
-		if mark, err = after.BackupMark(); err != nil {
+		if mark, err = after.BackupMark(q.to); err != nil {
 			return err
 		}
-		write := func(before state.View) error {
+		write := func(before state.View, mark fs.Time) error {
 			if q.from != 0 || q.replaces {
-				if newer, err := after.DescendsFrom(before, q.mark); err != nil || !newer {
+				if newer, err := after.DescendsFrom(before, mark); err != nil || !newer {
 					return cmp.Or(err, errWentBack)
 				}
 			}
 			return after.WriteDeltaAgain(before, q.path, q.again, w)
 		}
 		if q.from == 0 {
-			return write(state.View{})
+			return write(state.View{}, q.mark)
 		}
-		err = b.WithMetadata(ctx, backup.NameAt(q.from.Std()), write)
+		err = b.WithMetadata(ctx, backup.NameAt(q.from.Std()), func(before state.View) error {
+			mark, err := before.BackupMark(q.from)
+			if err != nil {
+				return err
+			}
+			return write(before, mark)
+		})
 		if errors.Is(err, fs.ErrCorrupt) { // as good as deleted
 			err = fmt.Errorf("%v: %w", err, errNoBase)
 		}

@@ -112,7 +112,7 @@ func warnOfPlainBackup(ctx context.Context, c *mount.Client, log *slog.Logger) {
 
 func (j *backupJob) create(ctx context.Context, c *mount.Client, to *backup.Repository) error {
 	cfg, p := j.cfg, output.NewProgress(j.cmd.ErrOrStderr(), "backup", -1)
-	cfg.Cluster, cfg.From, cfg.Progress = c.Cluster, c, p.Update
+	cfg.Cluster, cfg.From, cfg.Sessions, cfg.Progress = c.Cluster, c, c.Sessions(), p.Update
 	r, err := to.Create(ctx, cfg)
 	p.End()
 	if r == nil {

@@ -34,8 +34,8 @@ func MirrorRefuses(m *fs.Mirror, who *fs.Mount) bool {
 // it, because they catch up.
 type BackupMarks struct{ Opened []fs.Time }
 
-// BackupMarksMax bounds BackupMarks.
-const BackupMarksMax = 1024
+// BackupMarksMax bounds BackupMarks. A backup leaves three.
+const BackupMarksMax = 1 << 14
 
 func (r *BackupMarks) wire(c *wire.Coder) { wire.Slice(c, &r.Opened, wire.Int[fs.Time]) }
 
