@@ -70,6 +70,19 @@ func (t *Tree) appendRange(ctx context.Context, h *vfs.Handle, size uint64, src 
 // permissions of their originals, less the umask, and an existing file keeps its own. made is true
 // if the destination did not exist. See ErrLeftover.
 func (t *Tree) Copy(ctx context.Context, from, to Path, o Transfer) (made bool, err error) {
+	for range changeTries {
+		made, err = t.copyOnce(ctx, from, to, o)
+		if !errors.Is(err, errSourceGone) {
+			break
+		}
+	}
+	return made, err
+}
+
+// errSourceGone says that the inode of a file is gone. Its name may have another one.
+var errSourceGone = fmt.Errorf("the file was removed or replaced while it was copied: %w", fs.ErrConflict)
+
+func (t *Tree) copyOnce(ctx context.Context, from, to Path, o Transfer) (made bool, err error) {
 	src, err := t.Resolve(ctx, from, true)
 	if err == nil {
 		err = o.Source.check(&src.Attr)
@@ -131,40 +144,6 @@ func (t *Tree) copyAll(ctx context.Context, from Path, src *fs.Attr, to Path, o 
 	return t.copyEntries(ctx, from, src, to, &Transfer{Xattrs: o.Xattrs})
 }
 
-// copyEntries fills the copy of a directory. The listing lasts as long as the copying, and misses a name
-// that is removed and created again meanwhile, as editors do. A second listing finds such names.
-func (t *Tree) copyEntries(ctx context.Context, from Path, src *fs.Attr, to Path, o *Transfer) error {
-	var last fs.Cookie
-	copyEntry := func(e fs.Dirent) error {
-		last = e.Cookie
-		err := t.copyAll(ctx, from.Join(e.Name), &e.Attr, to.Join(e.Name), o)
-		if errors.Is(err, fs.ErrNotExist) {
-			err = fmt.Errorf("it was removed while it was copied: %w", fs.ErrConflict)
-		}
-		if err != nil {
-			return fmt.Errorf("copy %q: %w", e.Name, err)
-		}
-		return nil
-	}
-	if err := t.EachFile(ctx, from, src, copyEntry); err != nil || IsPast(src.Ino) {
-		return err
-	}
-	now, err := t.FS.Getattr(ctx, src.Ino)
-	if err != nil || now.Version == src.Version && now.Ctime == src.Ctime {
-		return err
-	}
-	return t.EachFile(ctx, from, &now, func(e fs.Dirent) error {
-		if e.Cookie <= last {
-			return nil
-		}
-		copied, err := t.Resolve(ctx, to.Join(e.Name), false)
-		if err != nil || copied.Exists() {
-			return err
-		}
-		return copyEntry(e)
-	})
-}
-
 // copyFile copies one Version of a regular file.
 func (t *Tree) copyFile(ctx context.Context, src *fs.Attr, to Path, o *Transfer) (made bool, err error) {
 	dir, err := t.CheckPut(ctx, to, o.Destination)
@@ -201,8 +180,8 @@ func (t *Tree) fillCopy(ctx context.Context, h *vfs.Handle, ino fs.Ino, o *Trans
 	if err == nil {
 		xattrs, err = t.copiedXattrs(ctx, &src, o.Xattrs)
 	}
-	if errors.Is(err, fs.ErrNotExist) { // its name may still exist
-		err = fmt.Errorf("the file was removed or replaced while it was copied: %w", fs.ErrConflict)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = errSourceGone
 	}
 	if err != nil {
 		return nil, err

@@ -84,3 +84,60 @@ func TestCopy_HasFilesThatAreRecreatedMeanwhile(t *testing.T) {
 		}
 	})
 }
+
+func TestCopy_HasAFileThatIsRecreatedBeforeEachPage(t *testing.T) {
+	withCloneWorld(t, func(w *cloneWorld) {
+		dir, pages := w.dir("d", 0o755, 0, 0), 0
+		create := func() {
+			for n := range 130 {
+				must.Get(w.writer.Mknod(w.Context(), vfs.Caller{}, dir, fmt.Sprint(pages, n), fs.TypeFIFO, 0o644, 0))
+			}
+			w.file("d/last", 0o644, 0, 0, "x")
+		}
+		create()
+		leader := pagingMeta{w.meta.Mount(nil), func() {
+			if pages++; pages <= 3 {
+				w.ok((&Tree{FS: w.writer}).Delete(w.Context(), pathOf("d/last"), nil))
+				create()
+			}
+		}}
+		tree := &Tree{FS: must.Get(vfs.New(w.Context(), vfs.Config{}, leader, w.store))}
+		must.Get(tree.Copy(w.Context(), pathOf("d"), pathOf("copy"), Transfer{}))
+		w.ok(tree.FS.Close(w.Context()))
+		if got := w.at("copy/last").Attr; got.Size != 1 {
+			w.Errorf("the copy of the file is %+v", got)
+		}
+	})
+}
+
+func TestCopy_TakesWhatHasReplacedAListedEntry(t *testing.T) {
+	withCloneWorld(t, func(w *cloneWorld) {
+		dir, tree := w.dir("d", 0o755, 0, 0), &Tree{FS: w.writer}
+		w.dir("copy", 0o755, 0, 0)
+		w.dir("d/sub", 0o755, 0, 0)
+		w.file("d/sub/f", 0o644, 0, 0, "new")
+		w.file("d/f", 0o644, 0, 0, "new")
+		c := &dirCopy{t: tree, src: dir, from: pathOf("d"), to: pathOf("copy"), o: &Transfer{}}
+		for _, name := range []string{"f", "sub"} {
+			listed := fs.Dirent{Name: name, Attr: w.at("d/" + name).Attr}
+			listed.Attr.Ino += 1 << 20 // no such inode exists
+			w.ok(c.add(w.Context(), listed))
+		}
+		if w.at("copy/f").Attr.Size != 3 || w.at("copy/sub/f").Attr.Size != 3 {
+			w.Error("a file is missing")
+		}
+	})
+}
+
+func TestCopy_TakesWhatHasReplacedItsSource(t *testing.T) {
+	withCloneWorld(t, func(w *cloneWorld) {
+		w.file("f", 0o644, 0, 0, "old")
+		w.file("next", 0o644, 0, 0, "newer")
+		tree := &Tree{FS: w.writer}
+		replace := sync.OnceFunc(func() { must.Get(tree.Move(w.Context(), pathOf("next"), pathOf("f"), Transfer{})) })
+		must.Get(tree.Copy(w.Context(), pathOf("f"), pathOf("copy"), Transfer{Source: func(*fs.Attr) error { replace(); return nil }}))
+		if got := w.at("copy").Attr; got.Size == 0 { // either Version is right
+			w.Errorf("the copy is %+v", got)
+		}
+	})
+}
