@@ -73,9 +73,9 @@ func cpCommand(a *admin.Options) *cobra.Command {
 				if t, ok := c.HTTP.Transport.(*http.Transport); ok {
 					t.MaxIdleConnsPerHost = 2 * cp.parallel
 				}
-				node = remoteSide{c, extraUmask()}
-				if !slices.Contains(args, stdio) && node.ignoresPerms(cmd.Context()) {
-					cmd.PrintErr(oldNodeWarning)
+				node = remoteSide{Client: c, umask: extraUmask()}
+				if !slices.Contains(args, stdio) {
+					node.old = &oldNodeCheck{stderr: cmd.ErrOrStderr()}
 				}
 			}
 			pick := func(arg string) (side, string) {

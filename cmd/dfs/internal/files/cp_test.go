@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"runtime"
 	"strings"
@@ -210,4 +212,27 @@ func TestCp_CanBeRepeatedIfTheNodeStopsDuringTheLastDownload(t *testing.T) {
 	restarted.Store(true)
 	n.mustDfs("cp", "-r", "dfs:/d", back)
 	wantContent(t, back+"/f", "whole")
+}
+
+func TestCp_WarnsOnceOfAnOldNode(t *testing.T) {
+	for warnings := range 2 {
+		n, dir := startNode(t, rest.Config{}), t.TempDir()
+		admintest.WriteFile(t, dir+"/d/f", "x")
+		n.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+			reply := httptest.NewRecorder()
+			n.handler.ServeHTTP(reply, r)
+			maps.Copy(w.Header(), reply.Header())
+			if warnings > 0 {
+				w.Header().Del(rest.HeaderMode)
+			}
+			w.WriteHeader(reply.Code)
+			_, _ = reply.Body.WriteTo(w)
+			return true
+		}
+		for _, c := range [][2]string{{dir + "/d", "dfs:/d"}, {dir + "/d/f", "dfs:/f"}, {"dfs:/f", dir}, {"dfs:/d", dir}} {
+			if code, _, errs := n.dfs("", "cp", "-r", c[0], c[1]); code != 0 || errs != strings.Repeat(oldNodeWarning, warnings) {
+				t.Errorf("%q: exit code %d, %q, want %d warnings", c, code, errs, warnings)
+			}
+		}
+	}
 }

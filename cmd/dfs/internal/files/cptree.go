@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -68,32 +69,49 @@ func (c *copier) copyToNewDir(ctx context.Context, src, abs, dst string) error {
 
 // copyTree copies what is in the directory src to dst, which it creates if necessary. With exact, it
 // removes other files from dst. Errors of single entries are only in c.failures.
+//
+// It lists the whole source first. dst may lie in src, also through a mount or a symlink, and a walk
+// during the copy would then never end.
 func (c *copier) copyTree(ctx context.Context, src, dst string, exact bool) error {
 	perm, err := c.from.dirPerm(ctx, src)
 	if err != nil {
 		return err
 	}
 	levels, err := c.scan(ctx, c.from, src, dst, &c.failures)
+	defer levels.close()
 	if err == nil {
 		err = c.to.mkdir(ctx, dst, perm|ownerPerm)
 	}
 	if err == nil && exact {
-		err = c.prune(ctx, dst, levels)
+		err = c.prune(ctx, dst, levels, pruneBatch)
 	}
 	if err != nil {
 		return err
 	}
-	files, err := c.makeDirs(ctx, src, dst, levels)
+	var unmade dirSet
+	if err := c.makeDirs(ctx, src, dst, levels, &unmade); err != nil {
+		return err
+	}
+	files, total := uint64(0), int64(0)
+	err = levels.each(ctx, func(e dirEntry) error {
+		switch {
+		case unmade.covers(e.name): // that failure is reported
+		case e.kind == kindFile:
+			files, total = files+1, total+e.size
+		case e.kind == kindOther:
+			return output.Printf(c.stderr, "skipped %s: neither a file nor a directory\n", c.from.show(path.Join(src, e.name)))
+		}
+		return nil
+	})
 	if err != nil {
 		return err
 	}
-	total := int64(0)
-	for _, e := range files {
-		total += e.size
-	}
-	p := output.NewProgress(c.stderr, output.CountOf(uint64(len(files)), "file"), total)
+	p := output.NewProgress(c.stderr, output.CountOf(files, "file"), total)
 	defer p.End()
-	return inParallel(ctx, c.parallel, files, func(ctx context.Context, e *dirEntry) error {
+	return levels.inParallel(ctx, c.parallel, kindFile, func(ctx context.Context, e dirEntry) error {
+		if unmade.covers(e.name) {
+			return nil
+		}
 		from := path.Join(src, e.name)
 		err := c.copyFile(ctx, from, path.Join(dst, e.name), func(r io.Reader, _ int64) io.Reader { return p.Reader(r) })
 		return c.failures.note(ctx, c.from.show(from), err)
@@ -103,97 +121,102 @@ func (c *copier) copyTree(ctx context.Context, src, dst string, exact bool) erro
 // ownerPerm is added to the permissions of new directories, so that the command can fill them.
 const ownerPerm = 0o700
 
-// makeDirs creates the directories of a tree in dst, and returns the files that belong into them.
-func (c *copier) makeDirs(ctx context.Context, src, dst string, levels [][]dirEntry) (files []dirEntry, err error) {
-	var made sync.Map // a set of names
-	made.Store(".", true)
-	for _, level := range levels {
-		var dirs []dirEntry
-		for _, e := range level {
-			switch _, hasParent := made.Load(path.Dir(e.name)); {
-			case !hasParent: // that failure is reported
-			case e.kind == kindDir:
-				dirs = append(dirs, e)
-			case e.kind == kindFile:
-				files = append(files, e)
-			default:
-				if err := output.Printf(c.stderr, "skipped %s: neither a file nor a directory\n",
-					c.from.show(path.Join(src, e.name))); err != nil {
-					return nil, err
-				}
-			}
+// dirSet is a set of relative paths.
+type dirSet struct{ names sync.Map }
+
+// covers reports whether a path is below one in the set.
+func (s *dirSet) covers(name string) bool {
+	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+		if _, found := s.names.Load(dir); found {
+			return true
 		}
-		err := inParallel(ctx, c.parallel, dirs, func(ctx context.Context, e *dirEntry) error {
+	}
+	return false
+}
+
+// makeDirs creates the directories of a tree in dst, and adds those that fail to unmade.
+func (c *copier) makeDirs(ctx context.Context, src, dst string, levels spools, unmade *dirSet) error {
+	for _, level := range levels {
+		err := spools{level}.inParallel(ctx, c.parallel, kindDir, func(ctx context.Context, e dirEntry) error {
+			if unmade.covers(e.name) {
+				return nil
+			}
 			err := c.to.mkdir(ctx, path.Join(dst, e.name), e.perm|ownerPerm)
-			if err == nil {
-				made.Store(e.name, true)
+			if err != nil {
+				unmade.names.Store(e.name, true)
 			}
 			return c.failures.note(ctx, c.from.show(path.Join(src, e.name)), err)
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	return files, nil
-}
-
-// scan lists a tree, level by level, with names that are paths from its top. It leaves out an
-// incomplete copy with the name of target, which may lie in the tree. If failed is not nil, it gets
-// the errors of subdirectories.
-func (c *copier) scan(ctx context.Context, s side, top, target string, failed *failures) (levels [][]dirEntry, err error) {
-	type listing struct {
-		dir     string
-		entries []dirEntry
-	}
-	for dirs := []listing{{}}; len(dirs) > 0; {
-		err := inParallel(ctx, c.parallel, dirs, func(ctx context.Context, l *listing) (err error) {
-			l.entries, err = s.entries(ctx, path.Join(top, l.dir))
-			if failed == nil || l.dir == "" {
-				return err
-			}
-			return failed.note(ctx, s.show(path.Join(top, l.dir)), err)
-		})
-		if err != nil {
-			return nil, err
-		}
-		var level []dirEntry
-		var below []listing
-		for _, l := range dirs {
-			for _, e := range l.entries {
-				if strings.HasPrefix(e.name, tempPrefix) && e.name == path.Base(target) {
-					continue
-				}
-				e.name = path.Join(l.dir, e.name)
-				if level = append(level, e); e.kind == kindDir {
-					below = append(below, listing{dir: e.name})
-				}
-			}
-		}
-		levels, dirs = append(levels, level), below
-	}
-	return levels, nil
-}
-
-// prune removes what an earlier attempt has left in a directory, unless it is wanted.
-func (c *copier) prune(ctx context.Context, dir string, wanted [][]dirEntry) error {
-	found, err := c.scan(ctx, c.to, dir, "", nil)
-	if err != nil || len(found[0]) == 0 {
-		return err
-	}
-	sources := map[string]dirEntry{}
-	for _, e := range slices.Concat(wanted...) {
-		sources[e.name] = e
-	}
-	for _, level := range slices.Backward(found) {
-		level = slices.DeleteFunc(level, func(e dirEntry) bool { return e.mayBecome(sources[e.name]) })
-		err := inParallel(ctx, c.parallel, level, func(ctx context.Context, e *dirEntry) error {
-			return c.to.remove(ctx, path.Join(dir, e.name))
 		})
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// scan lists a tree, level by level, with names that are paths from its top. The last level is empty.
+// It leaves out an incomplete copy with the name of target, which may lie in the tree. If failed is not
+// nil, it gets the errors of subdirectories. The caller closes the result, also after an error.
+func (c *copier) scan(ctx context.Context, s side, top, target string, failed *failures) (spools, error) {
+	level := &spool{}
+	list := func(ctx context.Context, dir dirEntry) error {
+		err := s.each(ctx, path.Join(top, dir.name), func(e dirEntry) error {
+			if strings.HasPrefix(e.name, tempPrefix) && e.name == path.Base(target) {
+				return nil
+			}
+			e.name = path.Join(dir.name, e.name)
+			return level.add(e)
+		})
+		if failed == nil || dir.name == "" || level.failure() != nil {
+			return err
+		}
+		return failed.note(ctx, s.show(path.Join(top, dir.name)), err)
+	}
+	levels, err := spools{level}, list(ctx, dirEntry{})
+	for err == nil && level.count > 0 {
+		above := spools{level}
+		level = &spool{}
+		levels = append(levels, level)
+		err = above.inParallel(ctx, c.parallel, kindDir, list)
+	}
+	return levels, err
+}
+
+// pruneBatch is how many entries of an earlier attempt are in memory. Each batch reads one level of the
+// source's list.
+const pruneBatch = 1 << 19
+
+// prune removes what an earlier attempt has left in a directory, unless it is wanted.
+func (c *copier) prune(ctx context.Context, dir string, wanted spools, batchMax int) error {
+	found, err := c.scan(ctx, c.to, dir, "", nil)
+	defer found.close()
+	for depth := len(found) - 1; depth >= 0 && err == nil; depth-- {
+		batch, left := map[string]dirEntry{}, found[depth].count
+		err = found[depth].each(ctx, func(e dirEntry) error {
+			batch[e.name], left = e, left-1
+			if len(batch) < batchMax && left > 0 {
+				return nil
+			}
+			defer clear(batch)
+			return c.removeUnwanted(ctx, dir, batch, wanted[min(depth, len(wanted)-1)])
+		})
+	}
+	return err
+}
+
+func (c *copier) removeUnwanted(ctx context.Context, dir string, found map[string]dirEntry, wanted *spool) error {
+	err := wanted.each(ctx, func(source dirEntry) error {
+		if found[source.name].mayBecome(source) {
+			delete(found, source.name)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return inParallel(ctx, c.parallel, slices.Sorted(maps.Keys(found)), func(ctx context.Context, name *string) error {
+		return c.to.remove(ctx, path.Join(dir, *name))
+	})
 }
 
 // mayBecome reports whether an entry of an earlier attempt can be used for the copy of source. A file

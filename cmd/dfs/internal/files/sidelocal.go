@@ -8,6 +8,7 @@ import (
 	iofs "io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -41,25 +42,45 @@ func (localSide) isDir(_ context.Context, name string) (bool, error) {
 	return err == nil && info.IsDir(), err
 }
 
-func (localSide) entries(_ context.Context, dir string) (list []dirEntry, err error) {
-	found, err := os.ReadDir(dir)
+// localPage is how many entries of a directory are read at once.
+const localPage = 1024
+
+func (localSide) each(ctx context.Context, dir string, visit func(dirEntry) error) error {
+	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	for _, d := range found {
-		e := dirEntry{name: d.Name()}
-		switch {
-		case d.IsDir():
-			e.kind = kindDir
-		case d.Type().IsRegular():
-			e.kind = kindFile
+	defer f.Close() // errors do not matter after reading
+	for ctx.Err() == nil {
+		page, err := f.ReadDir(localPage)
+		if err == io.EOF {
+			return nil
 		}
-		if info, err := d.Info(); err == nil { // otherwise opening the entry reports the error
-			e.fileInfo = fileInfo{info.Size(), info.Mode().Perm()}
+		if err != nil {
+			return err
 		}
-		list = append(list, e)
+		slices.SortFunc(page, func(a, b os.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
+		for _, d := range page {
+			if err := visit(localEntry(d)); err != nil {
+				return err
+			}
+		}
 	}
-	return list, nil
+	return ctx.Err()
+}
+
+func localEntry(d os.DirEntry) dirEntry {
+	e := dirEntry{name: d.Name()}
+	switch {
+	case d.IsDir():
+		e.kind = kindDir
+	case d.Type().IsRegular():
+		e.kind = kindFile
+	}
+	if info, err := d.Info(); err == nil { // otherwise opening the entry reports the error
+		e.fileInfo = fileInfo{info.Size(), info.Mode().Perm()}
+	}
+	return e
 }
 
 func (localSide) dirPerm(_ context.Context, dir string) (os.FileMode, error) {

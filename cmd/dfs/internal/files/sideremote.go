@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"dfs/cmd/dfs/internal/remote"
@@ -21,7 +22,21 @@ import (
 // remoteSide is the cluster, through the HTTP port of a node.
 type remoteSide struct {
 	*remote.Client
-	umask os.FileMode // in addition to that of the node
+	umask os.FileMode   // in addition to that of the node
+	old   *oldNodeCheck // nil: no warning
+}
+
+// oldNodeCheck warns once if a node is too old to send and set permissions.
+type oldNodeCheck struct {
+	stderr io.Writer
+	once   sync.Once
+}
+
+// examine takes the header of a reply that has read or created a file or directory.
+func (o *oldNodeCheck) examine(h http.Header) {
+	if o != nil && h.Get(rest.HeaderMode) == "" {
+		o.once.Do(func() { _, _ = io.WriteString(o.stderr, oldNodeWarning) }) // an error must not stop the copy
+	}
 }
 
 // extraUmask returns what this process's umask removes and a node's does not. The rest is left to the
@@ -36,14 +51,15 @@ func (remoteSide) show(name string) string { return remote.Prefix + name }
 
 func (s remoteSide) isDir(ctx context.Context, name string) (bool, error) { return s.IsDir(ctx, name) }
 
-func (s remoteSide) entries(ctx context.Context, dir string) (list []dirEntry, err error) {
+func (s remoteSide) each(ctx context.Context, dir string, visit func(dirEntry) error) error {
 	kinds := map[string]entryKind{"file": kindFile, "directory": kindDir}
-	err = s.List(ctx, remote.Href(dir), func(e rest.Entry) error {
+	return s.List(ctx, remote.Href(dir), func(e rest.Entry) error {
 		name, err := localName(e.Href)
-		list = append(list, dirEntry{name, kinds[e.Type], fileInfo{int64(e.Size), parsePerm(e.Mode, dirPerm)}})
-		return err
+		if err != nil {
+			return err
+		}
+		return visit(dirEntry{name, kinds[e.Type], fileInfo{int64(e.Size), parsePerm(e.Mode, dirPerm)}})
 	})
-	return list, err
 }
 
 // localName returns the last component of an entry's URL path. It refuses names that lead out of
@@ -72,13 +88,10 @@ func (s remoteSide) withPerm(perm os.FileMode) *remote.Client {
 
 func (s remoteSide) dirPerm(ctx context.Context, dir string) (os.FileMode, error) {
 	h, err := s.Command(ctx, http.MethodGet, remote.Href(dir), "list&limit=1")
+	if err == nil {
+		s.old.examine(h)
+	}
 	return parsePerm(h.Get(rest.HeaderMode), dirPerm), err
-}
-
-// ignoresPerms reports whether the node is known to be too old to send and set permissions.
-func (s remoteSide) ignoresPerms(ctx context.Context) bool {
-	h, err := s.Command(ctx, http.MethodGet, remote.Href("/"), "list&limit=1")
-	return err == nil && h.Get(rest.HeaderMode) == ""
 }
 
 func (s remoteSide) open(ctx context.Context, name string) (io.ReadCloser, fileInfo, error) {
@@ -86,6 +99,7 @@ func (s remoteSide) open(ctx context.Context, name string) (io.ReadCloser, fileI
 	if err != nil {
 		return nil, fileInfo{}, err
 	}
+	s.old.examine(resp.Header)
 	return resp.Body, fileInfo{resp.ContentLength, parsePerm(resp.Header.Get(rest.HeaderMode), filePerm)}, nil
 }
 
@@ -94,6 +108,9 @@ func (s remoteSide) write(ctx context.Context, name string, r io.Reader, info fi
 	resp, err := s.withPerm(info.perm).Call(ctx, http.MethodPut, remote.Href(name), "", io.NopCloser(body), info.size)
 	if err != nil {
 		return err
+	}
+	if resp.StatusCode == http.StatusCreated {
+		s.old.examine(resp.Header)
 	}
 	return resp.Body.Close()
 }
@@ -126,7 +143,10 @@ func (a *announced) Read(p []byte) (int, error) {
 }
 
 func (s remoteSide) mkdir(ctx context.Context, name string, perm os.FileMode) error {
-	_, err := s.withPerm(perm).Command(ctx, http.MethodPut, remote.Href(name), "mkdir")
+	h, err := s.withPerm(perm).Command(ctx, http.MethodPut, remote.Href(name), "mkdir")
+	if err == nil {
+		s.old.examine(h)
+	}
 	if remote.HasCode(err, "already_exists") {
 		if dir, _ := isTargetDir(ctx, s, name); dir {
 			return nil

@@ -16,7 +16,8 @@ type side interface {
 	show(name string) string
 	// isDir follows symlinks. It returns false for a path that leads nowhere.
 	isDir(ctx context.Context, name string) (bool, error)
-	entries(ctx context.Context, dir string) ([]dirEntry, error)
+	// each calls visit for the entries of a directory, until that fails. It keeps one page in memory.
+	each(ctx context.Context, dir string, visit func(dirEntry) error) error
 	// dirPerm returns the permissions of a directory.
 	dirPerm(ctx context.Context, dir string) (os.FileMode, error)
 	open(ctx context.Context, name string) (io.ReadCloser, fileInfo, error)
