@@ -32,6 +32,7 @@ func (f *files) CompleteMultipartUpload(ctx context.Context,
 		return out, "", err
 	}
 	tag = strings.Trim(tag, `"`)
+	defer keepClientWaiting(ctx, silenceMax)()
 	defer f.completions.begin(*in.UploadId)()
 	var m metadata
 	err = f.failed(repeating(ctx, func() error {
@@ -63,8 +64,8 @@ func (f *files) CompleteMultipartUpload(ctx context.Context,
 	return out, "", nil
 }
 
-// completions lets the requests that complete one upload take turns. Thousands of parts take longer than
-// clients wait, and the repeated request and the first would break each other's guards until both fail.
+// completions lets the requests that complete one upload take turns. A repeated request and the first
+// would break each other's guards until both fail.
 type completions struct {
 	running sync.Map // by the id of the upload, a channel that is closed at the end
 }

@@ -29,6 +29,7 @@ type extras struct {
 	hasToken             bool              // a listing has a continuation token, which may be empty
 	host                 host
 	deletion             fiber.Ctx // of a DeleteObjects, else nil
+	request              fiber.Ctx
 
 	amendments []func(fiber.Ctx) // for the parts of a reply that the library does not take from its backend
 }
@@ -56,7 +57,7 @@ func setHeader(ctx context.Context, name, value string) {
 func middleware(domain string) fiber.Handler {
 	screened := controllers.WrapMiddleware(func(c fiber.Ctx) error { return screen(c, domain) }, nil, nil)
 	return func(c fiber.Ctx) error {
-		x := &extras{user: map[string]string{}}
+		x := &extras{user: map[string]string{}, request: c}
 		c.Locals(extrasKey{}, x)
 		err := screened(c)
 		for _, change := range x.amendments {
