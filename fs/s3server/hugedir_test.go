@@ -172,14 +172,15 @@ func TestPagesOfBuckets_AreInTheOrderOfNames(t *testing.T) {
 	}
 }
 
+// These uploads are from an earlier version, and have no index entries.
 func TestSize_LaterPagesOfUploadsComeFromTheCache(t *testing.T) {
-	size.Flat(t, size.N(30, 1000), "uploads", func(n int) size.Costs {
+	size.Flat(t, size.N(30, 1500), "uploads", func(n int) size.Costs {
 		leader := &countingLeader{}
 		tree := manyBuckets(t, leader, 0)
 		for i := range n {
 			key := []vfs.Xattr{{Name: metadataXattr, Value: metadata{Key: fmt.Sprint(i)}.encode()}}
 			m := vfs.Metadata{Xattrs: func(fs.Time) []vfs.Xattr { return key }}
-			must.Get(tree.MkdirWith(t.Context(), pathTo(uuid.NewString()), nil, 0o700, m))
+			must.Get(tree.MkdirWith(t.Context(), pathTo(uuid.Must(uuid.NewV7()).String()), nil, 0o700, m))
 		}
 		must.Succeed(t, tree.FS.Sync(t.Context()))
 		tree.FS = must.Get(vfs.New(t.Context(), vfs.Config{NoAtime: true, WriteThrough: true}, leader, world.store))

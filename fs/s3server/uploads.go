@@ -1,7 +1,6 @@
 package s3server
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,13 +8,11 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
-	"github.com/google/uuid"
 	"github.com/versity/versitygw/s3err"
 	"github.com/versity/versitygw/s3response"
 
 	"dfs/fs"
 	"dfs/fs/access"
-	"dfs/fs/internal/lowest"
 	"dfs/fs/vfs"
 )
 
@@ -74,8 +71,7 @@ func (all *uploads) open(id string) (*upload, error) {
 
 func (f *files) CreateMultipartUpload(ctx context.Context,
 	in s3response.CreateMultipartUploadInput) (s3response.InitiateMultipartUploadResult, error) {
-	// Ids of version 7 begin with the time, so a listing in their order is also by age.
-	out := s3response.InitiateMultipartUploadResult{Bucket: *in.Bucket, Key: *in.Key, UploadId: uuid.Must(uuid.NewV7()).String()}
+	out := s3response.InitiateMultipartUploadResult{Bucket: *in.Bucket, Key: *in.Key, UploadId: newUploadID()}
 	t, bucket, err := f.bucket(ctx, *in.Bucket)
 	if err != nil {
 		return out, err
@@ -98,20 +94,40 @@ func (f *files) CreateMultipartUpload(ctx context.Context,
 	if err != nil {
 		return out, f.failed(err)
 	}
-	text := metadata{
+	object := metadata{
 		Key: *in.Key, IfMatch: x.ifMatch, IfNoneMatch: x.ifNoneMatch, User: userMetadata(ctx, in.Metadata),
 		Checksum: checksum{Algorithm: hashType(in.ChecksumAlgorithm), Composite: in.ChecksumType == types.ChecksumTypeComposite},
 		headers: headersOf(in.ContentType, in.ContentEncoding, in.ContentDisposition,
 			in.ContentLanguage, in.CacheControl, in.Expires),
-	}.encode()
+	}
+	return out, f.failed(all.create(out.UploadId, object))
+}
+
+// create begins an upload.
+func (all *uploads) create(id string, object metadata) error {
+	text := object.encode()
+	entry := indexName(storedKey(text), id)
+	if err := all.addIndexEntry(entry); err != nil {
+		return err
+	}
 	// The object's directory may admit fewer users than the bucket, so nobody else may read the
 	// parts.
-	_, err = all.keeper.MkdirWith(f.life, pathTo(out.UploadId), nil, 0o700, vfs.Metadata{
+	_, err := all.keeper.MkdirWith(all.t.life, pathTo(id), nil, 0o700, vfs.Metadata{
 		Xattrs: func(fs.Time) []vfs.Xattr {
 			return []vfs.Xattr{{Name: metadataXattr, Value: text}, {Name: fs.XattrUploadParts}}
 		},
 	})
-	return out, f.failed(err)
+	if err != nil && !errors.Is(err, fs.ErrUnavailable) { // else the upload may exist
+		all.removeIndexEntry(entry)
+	}
+	return err
+}
+
+// storedKey returns the key in the metadataXattr of an upload.
+func storedKey(text []byte) string {
+	var m metadata
+	_ = json.Unmarshal(text, &m) // an invalid text has no key
+	return m.Key
 }
 
 // end ends the upload, and removes its parts.
@@ -205,27 +221,6 @@ func (f *files) uploadsIn(ctx context.Context, bucket string, p *page, afterID s
 	}
 	list, err := all.forPage(p, afterID)
 	return list, f.failed(err)
-}
-
-// forPage selects the result of uploadsIn. Uploads are stored by id, so it looks at all of them.
-func (all *uploads) forPage(p *page, afterID string) ([]*upload, error) {
-	list := lowest.New(max(p.limit, 0)+1, func(a, b *upload) int {
-		if common := p.commonPrefix(a.object.Key); common != "" && common == p.commonPrefix(b.object.Key) {
-			return 0
-		}
-		return cmp.Or(cmp.Compare(a.object.Key, b.object.Key), cmp.Compare(a.id, b.id))
-	})
-	err := all.keeper.Each(all.t.life, &all.dir, func(e fs.Dirent) error {
-		u, err := all.open(e.Name)
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) {
-			return nil
-		}
-		if err == nil && u.mayBeIn(p, afterID) {
-			list.Add(u)
-		}
-		return err
-	})
-	return list.Sorted(), err
 }
 
 // mayBeIn reports whether an upload has the prefix of a page, and comes after its markers.

@@ -112,9 +112,9 @@ func isUploadID(name string) bool {
 	return err == nil && parsed.String() == name
 }
 
-// youngMax is after how many uploads that began within uploadLife the search for old ones ends. They are
-// listed in the order of their creation, but the clocks of servers may differ.
-const youngMax = 16
+// youngMax is after how many entries that are younger than uploadLife the search for old ones ends.
+// They are listed in the order of their creation, but the clocks of servers may differ.
+const youngMax = 32
 
 // removeOld removes the uploads that nobody has continued for uploadLife.
 func (u *uploads) removeOld(bucket string) error {
@@ -125,6 +125,9 @@ func (u *uploads) removeOld(bucket string) error {
 		}
 		if time.Since(e.Attr.Btime.Std()) <= uploadLife {
 			young++
+		}
+		if _, id, isIndex := parseIndexName(e.Name); isIndex {
+			return u.expireIndexEntry(&e, id)
 		}
 		if time.Since(e.Attr.Mtime.Std()) <= uploadLife {
 			return nil
@@ -146,8 +149,12 @@ func (u *uploads) removeOld(bucket string) error {
 // access.ErrLeftover. It does not descend: a user can move a directory into an upload without
 // the permission to remove its entries.
 func (u *uploads) remove(name string, dir *fs.Attr) error {
+	if _, _, isIndex := parseIndexName(name); isIndex {
+		u.removeIndexEntry(name)
+		return nil
+	}
 	ctx, inside := u.t.life, u.keeper.Below(dir.Ino)
-	_, err := u.t.FS.Getxattr(ctx, dir.Ino, metadataXattr)
+	text, err := u.t.FS.Getxattr(ctx, dir.Ino, metadataXattr)
 	if errors.Is(err, fs.ErrNoXattr) || !isUploadID(name) || !dir.IsDir() || dir.Mode&fs.ModeSticky != 0 {
 		return u.t.Below(u.dir.Ino).RemoveAll(ctx, pathTo(name), nil) // no upload, so only with the user's permissions
 	}
@@ -157,6 +164,7 @@ func (u *uploads) remove(name string, dir *fs.Attr) error {
 	if err != nil {
 		return err
 	}
+	u.removeIndexEntry(indexName(storedKey(text), name))
 	for try := 1; ; try++ { // a part may arrive meanwhile
 		if err = u.removeFiles(inside, dir); err == nil {
 			err = u.keeper.Remove(ctx, pathTo(name), nil)
@@ -203,7 +211,7 @@ func (t *tree) removeUploads(bucket *fs.Attr) error {
 		return err
 	}
 	for _, e := range all {
-		if !t.owns(bucket) && !t.owns(&e.Attr) {
+		if _, _, isIndex := parseIndexName(e.Name); !isIndex && !t.owns(bucket) && !t.owns(&e.Attr) {
 			return fs.ErrAccess
 		}
 	}
