@@ -1,0 +1,47 @@
+package state
+
+import "dfs/raftmeta/state/internal/record"
+
+// PolicyScanDue reports whether policies have changed since the last complete PolicyScan began. If
+// only lowered is true, the scan is not urgent: some blobs have more replicas than necessary. A scan
+// cannot begin before the quota scan has ended.
+func (v clusterView) PolicyScanDue() (raised, lowered bool, err error) {
+	r, err := v.policies()
+	if err != nil || r.Settled() {
+		return false, false, err
+	}
+	busy, err := v.QuotaScanning()
+	return !busy && r.Scanned < r.Raised, !busy, err
+}
+
+// PoliciesLowered tells why a scan that is not urgent is due: listed files have moved, which
+// ScanTreePolicies can handle, or any blob may have too much, which needs a PolicyScan.
+func (v clusterView) PoliciesLowered() (listed, anywhere bool, err error) {
+	r, err := v.policies()
+	return r.Scanned < r.Moved, r.Scanned < r.Lowered, err
+}
+
+func (v clusterView) policies() (r record.Policies, err error) {
+	_, err = record.Get(v.r, []byte(record.KeyPolicies), &r)
+	return r, err
+}
+
+// HasPolicies reports whether any directory or blob may have a policy.
+func (v clusterView) HasPolicies() (bool, error) {
+	r, err := v.policies()
+	return r.Matter(), err
+}
+
+// Placed returns the Raft index at which a policy scan has last changed in which zones blobs may be.
+// settled says that no scan is due that may change more.
+func (v clusterView) Placed() (index uint64, settled bool, err error) {
+	r, err := v.policies()
+	return r.Placed, r.Settled(), err
+}
+
+// CompressChanged returns the Raft index at which policies have last changed whether nodes should
+// compress blobs that they had already; 0: no policy has ever said anything about that.
+func (v clusterView) CompressChanged() (uint64, error) {
+	r, err := v.policies()
+	return r.Compressed, err
+}
