@@ -56,6 +56,7 @@ type Config struct {
 	// Faults are the failpoints: "stage.before" in the caller; "batch.before" and "batch.synced" in
 	// the writer, before and after the sync; "get.found" in a reader, after it has looked up a
 	// value and before it reads the bytes; "merge.before" before the levels of the index are merged;
+	// "merge.step" after each compaction of that merge, which an error cuts short;
 	// "rewrite.read" before a value-log file is read for its rewrite.
 	Faults fs.Faults
 	Logger *slog.Logger // nil: slog.Default()

@@ -54,6 +54,8 @@ type badgerLogger struct {
 	log  *slog.Logger
 	fail func(error)
 	leak func() // Badger will not release one of its locks; withValue then fails the store
+	// compacted is called in the goroutine of Flatten, after each of its compactions.
+	compacted func()
 }
 
 // invalidRead starts the message that Badger logs for a record with damaged lengths. Badger then
@@ -83,7 +85,14 @@ func (w *badgerLogger) Errorf(format string, args ...any) {
 func (w *badgerLogger) Warningf(format string, args ...any) {
 	w.log.Warn("badger", "msg", formatLine(format, args))
 }
-func (w *badgerLogger) Infof(format string, args ...any)  { w.debug(format, args) }
+
+func (w *badgerLogger) Infof(format string, args ...any) {
+	w.debug(format, args)
+	if strings.HasPrefix(format, compactionEnded) {
+		w.compacted()
+	}
+}
+
 func (w *badgerLogger) Debugf(format string, args ...any) { w.debug(format, args) }
 
 func (w *badgerLogger) debug(format string, args []any) {

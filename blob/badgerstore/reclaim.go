@@ -167,7 +167,9 @@ func (c *reclaimer) reclaimFrom(ctx context.Context, share float64) error {
 	c.store.space.expire()
 	after := c.garbage()
 	left := max(after-c.store.counts.freed.Load(), 0) // the next round sees what was deleted meanwhile
-	if wasLow && c.lowOnSpace() || left < c.stuck.Load() {
+	if c.store.mergeWasCut.Load() {
+		c.store.counts.freed.Add(1) // another round is due, even if nothing more is deleted
+	} else if wasLow && c.lowOnSpace() || left < c.stuck.Load() {
 		c.stuck.Store(left)
 	}
 	c.store.cfg.Logger.Debug("freed the space of deleted blobs", "deletedBytes", freed, "garbageBefore", before,

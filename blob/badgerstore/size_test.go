@@ -63,6 +63,46 @@ func TestSize_Deletions(t *testing.T) {
 	})
 }
 
+// A new table arrives during each compaction, so that Flatten would never end.
+func TestSize_MergeOfABusyStore(t *testing.T) {
+	tier.Slow.Test(t)
+	size.Flat(t, size.N(3000, 30_000), "blobs", func(n int) size.Costs {
+		s := withTinyBlobs(t, n)
+		defer closeStore(t, s)
+		addTable := func() {
+			for s.db.Levels()[0].NumTables == 0 {
+				must.Do(s.db.Update(func(txn *badger.Txn) error {
+					for i := range byte(250) {
+						must.Do(txn.Set([]byte{lowPrefix, i}, make([]byte, valueThreshold-1)))
+						must.Do(txn.Set([]byte{highPrefix, i}, make([]byte, valueThreshold-1)))
+					}
+					return nil
+				}))
+			}
+		}
+		const stepsMax = 200
+		steps := 0
+		s.cfg.Faults = func(step string) error {
+			if strings.HasPrefix(step, "merge.") && steps < stepsMax {
+				steps++
+				addTable()
+			}
+			return nil
+		}
+		must.Do(s.merge(func() error { return nil }))
+		if !s.mergeWasCut.Load() {
+			t.Errorf("the merge has gone on until the writes ended, after %d compactions", steps)
+		}
+		costs := size.Costs{"compactions of a merge beside a busy writer": float64(steps)}
+		steps = stepsMax
+		must.Do(s.flush())
+		if unmerged, _ := s.indexBytes(); unmerged > 0 || s.mergeWasCut.Load() {
+			t.Errorf("the next merge leaves %d bytes", unmerged)
+		}
+		return costs
+	})
+}
+
 func TestSize_Merges(t *testing.T) {
 	size.Flat(t, 400_000, "blobs", func(n int) size.Costs {
 		p := reclaimPace{indexBytes: 185 * int64(n)}

@@ -60,6 +60,8 @@ type Store struct {
 
 	mergeMu     sync.Mutex // held during a merge, and by work that relies on verified tables
 	mergeWanted chan struct{}
+	mergeBudget mergeBudget // guarded by mergeMu
+	mergeWasCut atomic.Bool // the last merge has left several levels, so garbage may be uncounted
 
 	closeMu   sync.RWMutex
 	closed    bool // guarded by closeMu
@@ -179,7 +181,8 @@ func newStore(cfg Config, lock *os.File) (*Store, error) {
 //   - no lock of its own: a child process that is starting could keep that one after Close
 func (s *Store) options() badger.Options {
 	return badger.DefaultOptions(s.space.dir).
-		WithLogger(&badgerLogger{log: s.cfg.Logger, fail: s.failure.set, leak: func() { s.leaked.Store(true) }}).
+		WithLogger(&badgerLogger{log: s.cfg.Logger, fail: s.failure.set, leak: func() { s.leaked.Store(true) },
+			compacted: s.limitMerge}).
 		WithSyncWrites(true).
 		WithMemTableSize(memTableBytes).WithNumMemtables(2).
 		WithValueThreshold(valueThreshold).WithValueLogFileSize(s.cfg.ValueLogFileBytes).
