@@ -135,14 +135,14 @@ func (d *diff) directories() (map[fs.Ino]candidates, error) {
 			return nil, err
 		}
 		for _, dir := range parents {
-			name, err := i.HintedName(d.before.r, dir)
+			names, isComplete, err := i.HintedNames(d.before.r, dir)
 			if err != nil {
 				return nil, err
 			}
-			if dirs[dir].all || name == "" || !i.IsDir() && i.Nlink > 1 {
+			if dirs[dir].all || !isComplete {
 				dirs[dir] = candidates{all: true}
 			} else {
-				dirs[dir] = candidates{names: append(dirs[dir].names, name)}
+				dirs[dir] = candidates{names: append(dirs[dir].names, names...)}
 			}
 		}
 	}

@@ -59,6 +59,9 @@ func (p *Partial) Differs(cluster Reader) error {
 	refs := map[fs.BlobID]uint64{} // bytes that extents here map, minus what the blobs' records say
 	p.tree.Ascend(func(r packed) bool {
 		want, err := cluster.Get(r.key())
+		if r.key()[0] == record.KeyParent && want != nil {
+			want, err = record.WithoutHints(want)
+		}
 		if err != nil {
 			bad = err
 			return false

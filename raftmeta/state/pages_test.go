@@ -3,6 +3,7 @@ package state_test
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -53,9 +54,67 @@ func TestSize_PagesOfADiffAndOfTheTrash(t *testing.T) {
 	})
 }
 
+// recordsToCompare changes files between two snapshots, and returns how many records a diff and a
+// delta read. The diff must have a number of names.
+func (c *cluster) recordsToCompare(names int, files ...fs.Ino) (diff, delta float64) {
+	c.do(&command.CreateSnapshot{Name: "a"})
+	for _, ino := range files {
+		c.ok(size(ino, 1))
+	}
+	c.do(&command.CreateSnapshot{Name: "b"})
+	diff = c.recordsRead(func(r state.Reader) error {
+		list, _, err := state.NewView(r).SnapshotDiff("a", "b", fs.DiffPosition{})
+		if len(list) != names {
+			c.t.Errorf("the changes are %v, want %d", list, names)
+		}
+		return err
+	})
+	return diff, c.recordsRead(func(r state.Reader) error {
+		return state.NewView(r).WriteDelta(fs.DeltaRequest{From: "a", To: "b"}, io.Discard)
+	})
+}
+
+func TestSize_ChangedFilesWithHardLinks(t *testing.T) {
+	growth.Flat(t, growth.N(60, 4000), "names", func(n int) growth.Costs {
+		c, dir := withFiles(t, n), fs.Ino(2+n)
+		c.dir(dir, "d")
+		c.ok(&fs.Link{Ino: 2, Parent: 1, Name: "a"}, &fs.Link{Ino: 2, Parent: dir, Name: "b"},
+			&fs.Link{Ino: 3, Parent: dir, Name: "c"}, &fs.Unlink{Parent: dir, Name: "c"},
+			&fs.Link{Ino: 4, Parent: dir, Name: "e"}, &fs.Rename{Parent: dir, Name: "e", NewParent: 1, NewName: "a"},
+			&fs.Rename{Parent: 1, Name: "2", NewParent: 1, NewName: "f"})
+		diff, delta := c.recordsToCompare(5, 2, 3, 4)
+		return growth.Costs{"records read by a diff of three linked files": diff, "records read by their delta": delta}
+	})
+}
+
+// Without hints the directory is read, but not once for each file.
+func TestSize_ChangedFilesWithOldNames(t *testing.T) {
+	growth.Flat(t, growth.N(40, 4000), "names", func(n int) growth.Costs {
+		c := newCluster(t)
+		c.do(&command.AllocInos{Session: c.s.ID, Epoch: c.s.Epoch, N: n})
+		var changed []fs.Ino
+		for i := range fs.Ino(n) {
+			c.file(2+i, fmt.Sprint(i))
+			if i%20 == 0 {
+				changed = append(changed, 2+i)
+			}
+		}
+		c.do(&command.RaiseLevel{Level: state.NewestLevel})
+		diff, delta := c.recordsToCompare(len(changed), changed...)
+		return growth.Costs{"records read by a diff of a 20th of the files without hints, for each name": diff / float64(n),
+			"records read by their delta, for each name": delta / float64(n)}
+	})
+}
+
 func TestNameHints_ReachNeitherOlderNodesNorMounts(t *testing.T) {
 	for level, hinted := range map[uint64]bool{14: false, state.NewestLevel: true} {
 		c := withQuotas(t, level)
+		c.file(50, "linked")
+		c.ok(&fs.Link{Ino: 50, Parent: 1, Name: "link"})
+		parent := must.Get(c.view().InodeRecords(50))[1]
+		if stored := must.Get(c.kv.Get(parent.Key)); parent.Value[0] > 1 || (stored[0] > 1) != hinted {
+			t.Errorf("level %d: the parent %x is stored, and %x is sent", level, stored, parent.Value)
+		}
 		sent := must.Get(c.view().InodeRecords(2))[0]
 		if stored := must.Get(c.kv.Get(sent.Key)); sent.Value[0] > 2 || (stored[0] > 2) != hinted {
 			t.Errorf("level %d: format %d is stored, and format %d is sent", level, stored[0], sent.Value[0])

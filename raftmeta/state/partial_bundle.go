@@ -29,9 +29,12 @@ func (v View) InodeRecords(ino fs.Ino) ([]fs.Record, error) {
 			continue
 		}
 		prefix := record.Key1(kind.byte, uint64(ino))
-		err := v.r.Scan(prefix, record.PrefixEnd(prefix), func(key, value []byte) bool {
+		err := record.Scan(v.r, prefix, record.PrefixEnd(prefix), func(key, value []byte) (_ bool, err error) {
+			if kind.byte == record.KeyParent {
+				value, err = record.WithoutHints(value)
+			}
 			list = append(list, fs.Record{Key: bytes.Clone(key), Value: record.PlainValue(value)})
-			return true
+			return true, err
 		})
 		if err != nil {
 			return nil, err

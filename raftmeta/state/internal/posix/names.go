@@ -71,6 +71,9 @@ func (ns *Namespace) addEntryAt(p *slot, i *record.Inode, cookie fs.Cookie) erro
 	p.dir.Entries++
 	if ns.HasHints {
 		i.NameCookie = cookie
+		if err := ns.addHint(i, p.dir.Ino); err != nil {
+			return err
+		}
 	}
 	if err := ns.KV.Set(record.NameKey(p.dir.Ino, p.name), record.Encode(&p.Dentry)); err != nil {
 		return err
@@ -82,6 +85,9 @@ func (ns *Namespace) addEntryAt(p *slot, i *record.Inode, cookie fs.Cookie) erro
 }
 
 func (ns *Namespace) removeEntry(p *slot) error {
+	if err := ns.removeHint(p); err != nil {
+		return err
+	}
 	p.dir.Entries--
 	if ns.HasOrder {
 		if err := ns.KV.Delete(record.CookieKey(p.dir.Ino, p.Cookie)); err != nil {

@@ -1,6 +1,8 @@
 package posix
 
 import (
+	"slices"
+
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/record"
 )
@@ -19,6 +21,9 @@ func (ns *inodeCache) addParent(i, dir *record.Inode) error {
 		return nil
 	case i.Nlink == 2:
 		if err := ns.adjustParentCount(i, i.ParentDir, 1); err != nil {
+			return err
+		}
+		if err := ns.addHint(i, i.ParentDir); err != nil {
 			return err
 		}
 		i.ParentDir = 0
@@ -55,7 +60,58 @@ func (ns *inodeCache) removeParent(i, dir *record.Inode) error {
 		return record.Corrupt("inode %d has one name, but the parent directories %v", i.Ino, parents)
 	}
 	i.ParentDir = parents[0]
-	return ns.KV.Delete(record.ParentKey(i.Ino, i.ParentDir))
+	key, r := record.ParentKey(i.Ino, i.ParentDir), record.ParentCount{}
+	if _, err := record.Get(ns.KV, key, &r); err != nil {
+		return err
+	}
+	i.NameCookie = 0
+	if len(r.Cookies) > 0 {
+		i.NameCookie = r.Cookies[0]
+	}
+	return ns.KV.Delete(key)
+}
+
+// hintsMax is for how many names in one directory a file has hints.
+const hintsMax = 256
+
+// addHint copies the NameCookie of a file with hard links to its record for dir.
+func (ns *inodeCache) addHint(i *record.Inode, dir fs.Ino) error {
+	if i.NameCookie == 0 {
+		return nil
+	}
+	return ns.changeHints(i, dir, func(cookies []fs.Cookie) []fs.Cookie {
+		if len(cookies) == hintsMax || slices.Contains(cookies, i.NameCookie) {
+			return cookies
+		}
+		return append(cookies, i.NameCookie)
+	})
+}
+
+// removeHint is called before an entry is removed.
+func (ns *Namespace) removeHint(p *slot) error {
+	if !ns.HasHints {
+		return nil
+	}
+	i, err := ns.MustInode(p.Ino)
+	if err != nil {
+		return err
+	}
+	return ns.changeHints(i, p.dir.Ino, func(cookies []fs.Cookie) []fs.Cookie {
+		return slices.DeleteFunc(cookies, func(c fs.Cookie) bool { return c == p.Cookie })
+	})
+}
+
+// changeHints does nothing for an inode without hard links.
+func (ns *inodeCache) changeHints(i *record.Inode, dir fs.Ino, change func([]fs.Cookie) []fs.Cookie) error {
+	if i.IsDir() || i.Nlink < 2 {
+		return nil
+	}
+	key, r := record.ParentKey(i.Ino, dir), record.ParentCount{}
+	if found, err := record.Get(ns.KV, key, &r); err != nil || !found {
+		return err
+	}
+	r.Cookies = change(r.Cookies)
+	return ns.KV.Set(key, record.Encode(&r))
 }
 
 func (ns *inodeCache) adjustParentCount(i *record.Inode, dir fs.Ino, by int) error {

@@ -68,14 +68,29 @@ func (i *Inode) version() byte {
 
 // HintedName returns a name of the inode in a directory, or "" if the caller must search for one.
 func (i *Inode) HintedName(r Reader, dir fs.Ino) (string, error) {
-	if i.NameCookie == 0 {
-		return "", nil
-	}
-	var e Entry
-	if _, err := Get(r, CookieKey(dir, i.NameCookie), &e); err != nil || e.Ino != i.Ino {
+	names, _, err := i.HintedNames(r, dir)
+	if len(names) == 0 {
 		return "", err
 	}
-	return e.Name, nil
+	return names[0], err
+}
+
+// HintedNames returns the names of the inode in a directory that hints lead to, and whether these are all.
+func (i *Inode) HintedNames(r Reader, dir fs.Ino) (names []string, all bool, err error) {
+	p := ParentCount{N: 1, Cookies: []fs.Cookie{i.NameCookie}}
+	if !i.IsDir() && i.Nlink > 1 {
+		_, err = Get(r, ParentKey(i.Ino, dir), &p)
+	}
+	for _, cookie := range p.Cookies {
+		var e Entry
+		if cookie != 0 && err == nil {
+			_, err = Get(r, CookieKey(dir, cookie), &e)
+		}
+		if e.Ino == i.Ino {
+			names = append(names, e.Name)
+		}
+	}
+	return names, uint64(len(names)) == p.N, err
 }
 
 // CurrentCharge returns what the inode costs in its present state.

@@ -111,9 +111,33 @@ type Xattr struct{ Value []byte }
 func (r *Xattr) wire(c *wire.Coder) { c.Blob(&r.Value) }
 
 // ParentCount is the number of names that an inode has in one directory.
-type ParentCount struct{ N uint64 }
+type ParentCount struct {
+	N uint64
+	// Cookies are hints for these names, like Inode.NameCookie. Mounts do not get them.
+	Cookies []fs.Cookie
+}
 
-func (r *ParentCount) wire(c *wire.Coder) { c.Uint64(&r.N) }
+func (r *ParentCount) wire(c *wire.Coder) {
+	c.Uint64(&r.N)
+	if c.Decoding() {
+		r.Cookies = nil
+	}
+	if len(r.Cookies) > 0 || c.Decoding() && c.Left() > 0 {
+		wire.Slice(c, &r.Cookies, wire.Uint[fs.Cookie])
+		if len(r.Cookies) == 0 {
+			c.Fail(wire.ErrMalformed)
+		}
+	}
+}
+
+func (r *ParentCount) version() byte { return version2If(len(r.Cookies) > 0) }
+
+// WithoutHints returns an encoded ParentCount as mounts know it.
+func WithoutHints(value []byte) ([]byte, error) {
+	var r ParentCount
+	err := Decode(value, &r)
+	return Encode(&ParentCount{N: r.N}), err
+}
 
 // ReadParents returns at most limit parent directories of a file with hard links.
 func ReadParents(r Reader, ino fs.Ino, limit int) ([]fs.Ino, error) {
