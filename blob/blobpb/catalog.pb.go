@@ -201,13 +201,14 @@ func (x *BlobInfo) GetReplicas() []string {
 }
 
 type JudgeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Seen          *Position              `protobuf:"bytes,1,opt,name=seen,proto3" json:"seen,omitempty"`
-	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`            // which has the copies
-	Copies        []*Entry               `protobuf:"bytes,3,rep,name=copies,proto3" json:"copies,omitempty"`        // without length and sum
-	Committed     uint64                 `protobuf:"varint,4,opt,name=committed,proto3" json:"committed,omitempty"` // what Committed has returned; 0: unknown
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Seen              *Position              `protobuf:"bytes,1,opt,name=seen,proto3" json:"seen,omitempty"`
+	Node              string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`                                                           // which has the copies
+	Copies            []*Entry               `protobuf:"bytes,3,rep,name=copies,proto3" json:"copies,omitempty"`                                                       // without length and sum
+	Committed         uint64                 `protobuf:"varint,4,opt,name=committed,proto3" json:"committed,omitempty"`                                                // what Committed has returned; 0: unknown
+	RecompressedAfter *uint64                `protobuf:"varint,5,opt,name=recompressed_after,json=recompressedAfter,proto3,oneof" json:"recompressed_after,omitempty"` // Raft index; asks for the last two fields of the reply
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *JudgeRequest) Reset() {
@@ -268,12 +269,21 @@ func (x *JudgeRequest) GetCommitted() uint64 {
 	return 0
 }
 
+func (x *JudgeRequest) GetRecompressedAfter() uint64 {
+	if x != nil && x.RecompressedAfter != nil {
+		return *x.RecompressedAfter
+	}
+	return 0
+}
+
 type JudgeReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	At            *Position              `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
-	Verdicts      []*Verdict             `protobuf:"bytes,2,rep,name=verdicts,proto3" json:"verdicts,omitempty"` // one for each copy
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	At                *Position              `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
+	Verdicts          []*Verdict             `protobuf:"bytes,2,rep,name=verdicts,proto3" json:"verdicts,omitempty"` // one for each copy
+	Recompressed      []*BlobID              `protobuf:"bytes,3,rep,name=recompressed,proto3" json:"recompressed,omitempty"`
+	RecompressedUntil uint64                 `protobuf:"varint,4,opt,name=recompressed_until,json=recompressedUntil,proto3" json:"recompressed_until,omitempty"` // 0: unknown
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *JudgeReply) Reset() {
@@ -318,6 +328,20 @@ func (x *JudgeReply) GetVerdicts() []*Verdict {
 		return x.Verdicts
 	}
 	return nil
+}
+
+func (x *JudgeReply) GetRecompressed() []*BlobID {
+	if x != nil {
+		return x.Recompressed
+	}
+	return nil
+}
+
+func (x *JudgeReply) GetRecompressedUntil() uint64 {
+	if x != nil {
+		return x.RecompressedUntil
+	}
+	return 0
 }
 
 type Verdict struct {
@@ -1430,16 +1454,20 @@ const file_blob_blobpb_catalog_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x02id\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\rR\x06length\x12\x10\n" +
 	"\x03sum\x18\x03 \x01(\aR\x03sum\x12\x1a\n" +
-	"\breplicas\x18\x04 \x03(\tR\breplicas\"\x97\x01\n" +
+	"\breplicas\x18\x04 \x03(\tR\breplicas\"\xe2\x01\n" +
 	"\fJudgeRequest\x12)\n" +
 	"\x04seen\x18\x01 \x01(\v2\x15.dfs.blob.v1.PositionR\x04seen\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12*\n" +
 	"\x06copies\x18\x03 \x03(\v2\x12.dfs.blob.v1.EntryR\x06copies\x12\x1c\n" +
-	"\tcommitted\x18\x04 \x01(\x04R\tcommitted\"e\n" +
+	"\tcommitted\x18\x04 \x01(\x04R\tcommitted\x122\n" +
+	"\x12recompressed_after\x18\x05 \x01(\x04H\x00R\x11recompressedAfter\x88\x01\x01B\x15\n" +
+	"\x13_recompressed_after\"\xcd\x01\n" +
 	"\n" +
 	"JudgeReply\x12%\n" +
 	"\x02at\x18\x01 \x01(\v2\x15.dfs.blob.v1.PositionR\x02at\x120\n" +
-	"\bverdicts\x18\x02 \x03(\v2\x14.dfs.blob.v1.VerdictR\bverdicts\"\xe9\x01\n" +
+	"\bverdicts\x18\x02 \x03(\v2\x14.dfs.blob.v1.VerdictR\bverdicts\x127\n" +
+	"\frecompressed\x18\x03 \x03(\v2\x13.dfs.blob.v1.BlobIDR\frecompressed\x12-\n" +
+	"\x12recompressed_until\x18\x04 \x01(\x04R\x11recompressedUntil\"\xe9\x01\n" +
 	"\aVerdict\x123\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1b.dfs.blob.v1.Verdict.ActionR\x06action\x12\x1e\n" +
 	"\n" +
@@ -1592,52 +1620,53 @@ var file_blob_blobpb_catalog_proto_depIdxs = []int32{
 	22, // 2: dfs.blob.v1.JudgeRequest.copies:type_name -> dfs.blob.v1.Entry
 	1,  // 3: dfs.blob.v1.JudgeReply.at:type_name -> dfs.blob.v1.Position
 	5,  // 4: dfs.blob.v1.JudgeReply.verdicts:type_name -> dfs.blob.v1.Verdict
-	0,  // 5: dfs.blob.v1.Verdict.action:type_name -> dfs.blob.v1.Verdict.Action
-	2,  // 6: dfs.blob.v1.Verdict.blob:type_name -> dfs.blob.v1.BlobInfo
-	1,  // 7: dfs.blob.v1.ExpectedRequest.seen:type_name -> dfs.blob.v1.Position
-	21, // 8: dfs.blob.v1.ExpectedRequest.after:type_name -> dfs.blob.v1.BlobID
-	1,  // 9: dfs.blob.v1.ExpectedReply.at:type_name -> dfs.blob.v1.Position
-	2,  // 10: dfs.blob.v1.ExpectedReply.blobs:type_name -> dfs.blob.v1.BlobInfo
-	21, // 11: dfs.blob.v1.ExpectedReply.last:type_name -> dfs.blob.v1.BlobID
-	1,  // 12: dfs.blob.v1.BlobRequest.seen:type_name -> dfs.blob.v1.Position
-	21, // 13: dfs.blob.v1.BlobRequest.id:type_name -> dfs.blob.v1.BlobID
-	1,  // 14: dfs.blob.v1.BlobReply.at:type_name -> dfs.blob.v1.Position
-	2,  // 15: dfs.blob.v1.BlobReply.blob:type_name -> dfs.blob.v1.BlobInfo
-	10, // 16: dfs.blob.v1.BlobReply.stripe:type_name -> dfs.blob.v1.Stripe
-	2,  // 17: dfs.blob.v1.Stripe.blobs:type_name -> dfs.blob.v1.BlobInfo
-	1,  // 18: dfs.blob.v1.MayStageRequest.seen:type_name -> dfs.blob.v1.Position
-	12, // 19: dfs.blob.v1.MayStageRequest.caller:type_name -> dfs.blob.v1.Caller
-	23, // 20: dfs.blob.v1.MayStageRequest.tx:type_name -> dfs.blob.v1.Tx
-	1,  // 21: dfs.blob.v1.MayStageReply.at:type_name -> dfs.blob.v1.Position
-	1,  // 22: dfs.blob.v1.MayGetRequest.seen:type_name -> dfs.blob.v1.Position
-	12, // 23: dfs.blob.v1.MayGetRequest.caller:type_name -> dfs.blob.v1.Caller
-	24, // 24: dfs.blob.v1.MayGetRequest.claim:type_name -> dfs.blob.v1.Claim
-	21, // 25: dfs.blob.v1.MayGetRequest.id:type_name -> dfs.blob.v1.BlobID
-	1,  // 26: dfs.blob.v1.MayGetReply.at:type_name -> dfs.blob.v1.Position
-	2,  // 27: dfs.blob.v1.MayGetReply.blob:type_name -> dfs.blob.v1.BlobInfo
-	1,  // 28: dfs.blob.v1.OverviewRequest.seen:type_name -> dfs.blob.v1.Position
-	1,  // 29: dfs.blob.v1.OverviewReply.at:type_name -> dfs.blob.v1.Position
-	19, // 30: dfs.blob.v1.OverviewReply.config:type_name -> dfs.blob.v1.Config
-	20, // 31: dfs.blob.v1.OverviewReply.nodes:type_name -> dfs.blob.v1.Node
-	3,  // 32: dfs.blob.v1.Catalog.Judge:input_type -> dfs.blob.v1.JudgeRequest
-	6,  // 33: dfs.blob.v1.Catalog.Expected:input_type -> dfs.blob.v1.ExpectedRequest
-	8,  // 34: dfs.blob.v1.Catalog.Blob:input_type -> dfs.blob.v1.BlobRequest
-	25, // 35: dfs.blob.v1.Catalog.Committed:input_type -> dfs.blob.v1.Empty
-	13, // 36: dfs.blob.v1.Catalog.MayStage:input_type -> dfs.blob.v1.MayStageRequest
-	15, // 37: dfs.blob.v1.Catalog.MayGet:input_type -> dfs.blob.v1.MayGetRequest
-	17, // 38: dfs.blob.v1.Catalog.Overview:input_type -> dfs.blob.v1.OverviewRequest
-	4,  // 39: dfs.blob.v1.Catalog.Judge:output_type -> dfs.blob.v1.JudgeReply
-	7,  // 40: dfs.blob.v1.Catalog.Expected:output_type -> dfs.blob.v1.ExpectedReply
-	9,  // 41: dfs.blob.v1.Catalog.Blob:output_type -> dfs.blob.v1.BlobReply
-	11, // 42: dfs.blob.v1.Catalog.Committed:output_type -> dfs.blob.v1.CommittedReply
-	14, // 43: dfs.blob.v1.Catalog.MayStage:output_type -> dfs.blob.v1.MayStageReply
-	16, // 44: dfs.blob.v1.Catalog.MayGet:output_type -> dfs.blob.v1.MayGetReply
-	18, // 45: dfs.blob.v1.Catalog.Overview:output_type -> dfs.blob.v1.OverviewReply
-	39, // [39:46] is the sub-list for method output_type
-	32, // [32:39] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	21, // 5: dfs.blob.v1.JudgeReply.recompressed:type_name -> dfs.blob.v1.BlobID
+	0,  // 6: dfs.blob.v1.Verdict.action:type_name -> dfs.blob.v1.Verdict.Action
+	2,  // 7: dfs.blob.v1.Verdict.blob:type_name -> dfs.blob.v1.BlobInfo
+	1,  // 8: dfs.blob.v1.ExpectedRequest.seen:type_name -> dfs.blob.v1.Position
+	21, // 9: dfs.blob.v1.ExpectedRequest.after:type_name -> dfs.blob.v1.BlobID
+	1,  // 10: dfs.blob.v1.ExpectedReply.at:type_name -> dfs.blob.v1.Position
+	2,  // 11: dfs.blob.v1.ExpectedReply.blobs:type_name -> dfs.blob.v1.BlobInfo
+	21, // 12: dfs.blob.v1.ExpectedReply.last:type_name -> dfs.blob.v1.BlobID
+	1,  // 13: dfs.blob.v1.BlobRequest.seen:type_name -> dfs.blob.v1.Position
+	21, // 14: dfs.blob.v1.BlobRequest.id:type_name -> dfs.blob.v1.BlobID
+	1,  // 15: dfs.blob.v1.BlobReply.at:type_name -> dfs.blob.v1.Position
+	2,  // 16: dfs.blob.v1.BlobReply.blob:type_name -> dfs.blob.v1.BlobInfo
+	10, // 17: dfs.blob.v1.BlobReply.stripe:type_name -> dfs.blob.v1.Stripe
+	2,  // 18: dfs.blob.v1.Stripe.blobs:type_name -> dfs.blob.v1.BlobInfo
+	1,  // 19: dfs.blob.v1.MayStageRequest.seen:type_name -> dfs.blob.v1.Position
+	12, // 20: dfs.blob.v1.MayStageRequest.caller:type_name -> dfs.blob.v1.Caller
+	23, // 21: dfs.blob.v1.MayStageRequest.tx:type_name -> dfs.blob.v1.Tx
+	1,  // 22: dfs.blob.v1.MayStageReply.at:type_name -> dfs.blob.v1.Position
+	1,  // 23: dfs.blob.v1.MayGetRequest.seen:type_name -> dfs.blob.v1.Position
+	12, // 24: dfs.blob.v1.MayGetRequest.caller:type_name -> dfs.blob.v1.Caller
+	24, // 25: dfs.blob.v1.MayGetRequest.claim:type_name -> dfs.blob.v1.Claim
+	21, // 26: dfs.blob.v1.MayGetRequest.id:type_name -> dfs.blob.v1.BlobID
+	1,  // 27: dfs.blob.v1.MayGetReply.at:type_name -> dfs.blob.v1.Position
+	2,  // 28: dfs.blob.v1.MayGetReply.blob:type_name -> dfs.blob.v1.BlobInfo
+	1,  // 29: dfs.blob.v1.OverviewRequest.seen:type_name -> dfs.blob.v1.Position
+	1,  // 30: dfs.blob.v1.OverviewReply.at:type_name -> dfs.blob.v1.Position
+	19, // 31: dfs.blob.v1.OverviewReply.config:type_name -> dfs.blob.v1.Config
+	20, // 32: dfs.blob.v1.OverviewReply.nodes:type_name -> dfs.blob.v1.Node
+	3,  // 33: dfs.blob.v1.Catalog.Judge:input_type -> dfs.blob.v1.JudgeRequest
+	6,  // 34: dfs.blob.v1.Catalog.Expected:input_type -> dfs.blob.v1.ExpectedRequest
+	8,  // 35: dfs.blob.v1.Catalog.Blob:input_type -> dfs.blob.v1.BlobRequest
+	25, // 36: dfs.blob.v1.Catalog.Committed:input_type -> dfs.blob.v1.Empty
+	13, // 37: dfs.blob.v1.Catalog.MayStage:input_type -> dfs.blob.v1.MayStageRequest
+	15, // 38: dfs.blob.v1.Catalog.MayGet:input_type -> dfs.blob.v1.MayGetRequest
+	17, // 39: dfs.blob.v1.Catalog.Overview:input_type -> dfs.blob.v1.OverviewRequest
+	4,  // 40: dfs.blob.v1.Catalog.Judge:output_type -> dfs.blob.v1.JudgeReply
+	7,  // 41: dfs.blob.v1.Catalog.Expected:output_type -> dfs.blob.v1.ExpectedReply
+	9,  // 42: dfs.blob.v1.Catalog.Blob:output_type -> dfs.blob.v1.BlobReply
+	11, // 43: dfs.blob.v1.Catalog.Committed:output_type -> dfs.blob.v1.CommittedReply
+	14, // 44: dfs.blob.v1.Catalog.MayStage:output_type -> dfs.blob.v1.MayStageReply
+	16, // 45: dfs.blob.v1.Catalog.MayGet:output_type -> dfs.blob.v1.MayGetReply
+	18, // 46: dfs.blob.v1.Catalog.Overview:output_type -> dfs.blob.v1.OverviewReply
+	40, // [40:47] is the sub-list for method output_type
+	33, // [33:40] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_blob_blobpb_catalog_proto_init() }
@@ -1646,6 +1675,7 @@ func file_blob_blobpb_catalog_proto_init() {
 		return
 	}
 	file_blob_blobpb_blob_proto_init()
+	file_blob_blobpb_catalog_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -42,12 +42,18 @@ type Copies struct {
 	// unknown. A state that has reached this index contains the entries because of which the node has
 	// made its live copies live.
 	Committed uint64
+	// RecompressedAfter, if set, asks for Judgment.Recompressed after this Raft index.
+	RecompressedAfter *uint64
 }
 
 // Judgment says what to do with copies, by the state at a position.
 type Judgment struct {
 	At       Position
 	Verdicts []Verdict
+	// These are the results of state.View.Recompressed, without the blobs of other nodes. An older
+	// version leaves them zero.
+	Recompressed      []fs.BlobID
+	RecompressedUntil uint64
 }
 
 // Verdict says what to do with one copy.

@@ -148,7 +148,8 @@ func (c *Client) seenPB() *blobpb.Position { return positionToPB(c.seen.Position
 
 // Judge implements Catalog.
 func (c *Client) Judge(ctx context.Context, copies *Copies) (*Judgment, error) {
-	req := &blobpb.JudgeRequest{Seen: c.seenPB(), Node: string(copies.Node), Committed: copies.Committed}
+	req := &blobpb.JudgeRequest{Seen: c.seenPB(), Node: string(copies.Node), Committed: copies.Committed,
+		RecompressedAfter: copies.RecompressedAfter}
 	for _, e := range copies.List { // the server needs neither the length nor the checksum
 		req.Copies = append(req.Copies, blobrpc.EntryToPB(blob.Entry{ID: e.ID, Staged: e.Staged, Tx: e.Tx}))
 	}
@@ -159,7 +160,8 @@ func (c *Client) Judge(ctx context.Context, copies *Copies) (*Judgment, error) {
 	if len(reply.Verdicts) != len(copies.List) {
 		return nil, fmt.Errorf("%d verdicts for %d copies: %w", len(reply.Verdicts), len(copies.List), fs.ErrInternal)
 	}
-	return &Judgment{At: positionFromPB(reply.At), Verdicts: convert(reply.Verdicts, verdictFromPB)}, nil
+	return &Judgment{At: positionFromPB(reply.At), Verdicts: convert(reply.Verdicts, verdictFromPB),
+		Recompressed: convert(reply.Recompressed, blobrpc.IDFromPB), RecompressedUntil: reply.RecompressedUntil}, nil
 }
 
 // Expected implements Catalog.

@@ -74,6 +74,9 @@ func (l *Local) Judge(ctx context.Context, c *Copies) (*Judgment, error) {
 		j.At, j.Verdicts = at, make([]Verdict, len(c.List))
 		m := moment{View: v, at: at, complete: c.Committed != 0 && at.Index >= c.Committed}
 		compressed, err := v.CompressChanged()
+		if err == nil && c.RecompressedAfter != nil {
+			j.Recompressed, j.RecompressedUntil, err = recompressedOn(v, c.Node, *c.RecompressedAfter)
+		}
 		if err != nil {
 			return err
 		}
@@ -106,6 +109,19 @@ func (l *Local) Judge(ctx context.Context, c *Copies) (*Judgment, error) {
 		return nil
 	})
 	return j, err
+}
+
+// recompressedOn is state.View.Recompressed for the blobs of one node.
+func recompressedOn(v state.View, node fs.NodeID, after uint64) (blobs []fs.BlobID, until uint64, err error) {
+	all, until, err := v.Recompressed(after)
+	for i := 0; i < len(all) && err == nil; i++ {
+		var info fs.BlobInfo
+		info, _, err = v.Blob(all[i])
+		if slices.Contains(info.Replicas, node) {
+			blobs = append(blobs, all[i])
+		}
+	}
+	return blobs, until, err
 }
 
 const (

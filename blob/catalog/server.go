@@ -51,12 +51,13 @@ func (s *Server) Judge(ctx context.Context, req *blobpb.JudgeRequest) (*blobpb.J
 			fs.ErrTooLarge))
 	}
 	c := &Copies{Node: fs.NodeID(req.GetNode()), Committed: req.GetCommitted(),
-		List: convert(req.GetCopies(), blobrpc.EntryFromPB)}
+		List: convert(req.GetCopies(), blobrpc.EntryFromPB), RecompressedAfter: req.RecompressedAfter}
 	j, err := s.local(req.GetSeen()).Judge(ctx, c)
 	if err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	return &blobpb.JudgeReply{At: positionToPB(j.At), Verdicts: convert(j.Verdicts, verdictToPB)}, nil
+	return &blobpb.JudgeReply{At: positionToPB(j.At), Verdicts: convert(j.Verdicts, verdictToPB),
+		Recompressed: convert(j.Recompressed, blobrpc.IDToPB), RecompressedUntil: j.RecompressedUntil}, nil
 }
 
 // Expected implements blobpb.CatalogServer.

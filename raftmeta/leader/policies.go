@@ -47,6 +47,8 @@ type policyScanner struct {
 	scan         *state.PolicyScan // of all files; nil: none is in progress
 	began, ended time.Time         // of the last such scan
 	restMin      time.Duration     // after it
+	isUrgent     bool              // when it began, blobs had less than their files want
+	isWaiting    bool              // it is stale, and the last step could not revise it
 
 	// Some blobs may need more for the sake of snapshots. Then the removal of one of these makes
 	// another scan due: of all files, or of heldFiles.
@@ -65,7 +67,7 @@ func (s *policyScanner) run() {
 			l.logger.Warn("cannot apply the policies of directories to older files; trying again", "err", err)
 		}
 		pause := max(3*time.Since(began), time.Millisecond) // steps do nothing while a snapshot is being removed
-		if s.scan == nil {
+		if s.scan == nil || s.isWaiting {
 			pause = max(pause, l.cfg.Steps)
 		}
 		_ = retry.Sleep(l.ctx, pause)
@@ -73,14 +75,30 @@ func (s *policyScanner) run() {
 }
 
 // step takes the next step of the scan, or begins one if that is due.
-func (s *policyScanner) step() error {
+func (s *policyScanner) step() (err error) {
+	if s.scan == nil {
+		err = s.apply(s.begin)
+	} else if err = s.revise(); err == nil {
+		err = s.advance()
+	}
+	s.isWaiting = errors.Is(err, fs.ErrStale) // a policy was changed meanwhile; the next step sees to that
+	if err == nil || s.isWaiting {
+		return nil
+	}
+	if s.scan != nil {
+		s.endAll()
+	}
+	if errors.Is(err, state.ErrScanAll) {
+		return nil
+	}
+	return err
+}
+
+// apply proposes the commands that find returns.
+func (s *policyScanner) apply(find func(*readView) ([]*command.SetBlobPolicies, error)) error {
 	var results []*command.SetBlobPolicies
 	err := s.l.local(func(now *readView) (err error) {
-		if s.scan == nil {
-			results, err = s.begin(now)
-		} else {
-			results, err = s.advance(now)
-		}
+		results, err = find(now)
 		return err
 	})
 	for n := 0; n < len(results) && err == nil; n++ {
@@ -88,28 +106,53 @@ func (s *policyScanner) step() error {
 			_, err = s.l.change(s.l.ctx, results[n])
 		}
 	}
-	if s.scan != nil && (err != nil || len(results) > 0 && results[0].Done) {
-		if err == nil && !s.scan.HeldBySnapshots() {
-			s.holdingAll = nil
+	return err
+}
+
+// revise makes a tree scan if policies have changed during the scan of all files. It returns ErrStale
+// if that must wait for the quota scan.
+func (s *policyScanner) revise() error {
+	var changes state.TreeScan
+	err := s.apply(func(now *readView) (_ []*command.SetBlobPolicies, err error) {
+		if stale, err := s.scan.IsStale(now.View); err != nil || !stale {
+			return nil, err
 		}
-		s.scan, s.ended, s.restMin = nil, time.Now(), policyScanRest
-	}
-	if errors.Is(err, fs.ErrStale) { // a policy was changed meanwhile; the next scan is due at once
-		return nil
+		busy, err1 := now.QuotaScanning()
+		snapshots, err2 := now.Snapshots(false)
+		if err := cmp.Or(err1, err2); err != nil || busy {
+			return nil, cmp.Or[error](err, fs.ErrStale)
+		}
+		changes, err = s.scan.ScanChanges(now.View, now.index, s.isUrgent, s.l.ctx.Err)
+		s.hold(changes.Held, snapshots)
+		return changes.Commands, err
+	})
+	if err == nil && changes.Commands != nil {
+		s.scan.Revise(changes)
 	}
 	return err
 }
 
 // advance takes a step of the scan of all files.
-func (s *policyScanner) advance(now *readView) ([]*command.SetBlobPolicies, error) {
-	if stale, err := s.scan.IsStale(now.View); err != nil || stale {
-		return nil, cmp.Or[error](err, fs.ErrStale)
+func (s *policyScanner) advance() error {
+	var result *command.SetBlobPolicies
+	err := s.apply(func(now *readView) (_ []*command.SetBlobPolicies, err error) {
+		result, err = s.scan.Next(now.View, policyScanStep)
+		if result == nil {
+			return nil, err
+		}
+		return []*command.SetBlobPolicies{result}, err
+	})
+	switch {
+	case result == nil:
+	case err != nil:
+		s.scan.Repeat()
+	case result.Done:
+		if !s.scan.HeldBySnapshots() {
+			s.holdingAll = nil
+		}
+		s.endAll()
 	}
-	result, err := s.scan.Next(now.View, policyScanStep)
-	if result == nil {
-		return nil, err
-	}
-	return []*command.SetBlobPolicies{result}, err
+	return err
 }
 
 // begin makes a whole tree scan, or begins a scan of all files, if one of them is due.
@@ -130,7 +173,7 @@ func (s *policyScanner) begin(now *readView) ([]*command.SetBlobPolicies, error)
 	case raised:
 		s.restMin = 0 // an operator may be waiting for what the tree scan leaves
 	case isRested && (anywhere || isAnyRemoved(s.holdingAll, snapshots)):
-		s.beginAll(now.index, snapshots)
+		s.beginAll(now.index, snapshots, raised)
 		return nil, nil
 	case len(s.heldFiles) > 0 && isAnyRemoved(s.holdingFiles, snapshots):
 		released, s.heldFiles = s.heldFiles, nil
@@ -139,16 +182,18 @@ func (s *policyScanner) begin(now *readView) ([]*command.SetBlobPolicies, error)
 	}
 	scan, err := now.ScanTreePolicies(now.index, released, s.l.ctx.Err)
 	if errors.Is(err, state.ErrScanAll) {
-		s.beginAll(now.index, snapshots)
+		s.beginAll(now.index, snapshots, raised)
 		return nil, nil
 	}
 	s.hold(scan.Held, snapshots)
 	return scan.Commands, err
 }
 
-func (s *policyScanner) beginAll(index uint64, snapshots []fs.Snapshot) {
-	s.scan, s.began, s.holdingAll = state.NewPolicyScan(index, 0), time.Now(), snapshots
+func (s *policyScanner) beginAll(index uint64, snapshots []fs.Snapshot, isUrgent bool) {
+	s.scan, s.began, s.holdingAll, s.isUrgent = state.NewPolicyScan(index, 0), time.Now(), snapshots, isUrgent
 }
+
+func (s *policyScanner) endAll() { s.scan, s.ended, s.restMin = nil, time.Now(), policyScanRest }
 
 // hold notes files whose blobs need more for the sake of some of the snapshots.
 func (s *policyScanner) hold(files []fs.Ino, snapshots []fs.Snapshot) {

@@ -43,5 +43,21 @@ func TestPolicyScanner_ReadsAllFilesOnlyForSharedBlobs(t *testing.T) {
 			set(4)
 			settle(4, true)
 		}
+
+		// The scan of all files ends although another policy changes before each of its steps.
+		f.commit(nil, &fs.Create{Parent: fs.RootIno, Name: "e", Ino: 31, Type: fs.TypeDir})
+		set(3)
+		must.Succeed(t, s.step(), s.step())
+		for n := range 10 {
+			f.do(&command.SetPolicy{Path: "/e", Policy: fs.Policy{Replicas: 1 + n%2}})
+			must.Succeed(t, s.step())
+			if raised, _, err := state.NewView(f.kv).PolicyScanDue(); err != nil || raised {
+				t.Errorf("step %d: the other policy waits: %v", n, err)
+			}
+		}
+		b, _, err := state.NewView(f.kv).BlobRecord(fs.BlobID{Session: f.session.ID, Counter: 2})
+		if err != nil || b.Wanted != 3 {
+			t.Errorf("the shared blob is %+v, %v", b, err)
+		}
 	})
 }

@@ -25,6 +25,8 @@ const (
 type PolicyScan struct {
 	began uint64 // Raft index
 	part  int
+	// revised is the Raft index up to which the results take changes of policies into account.
+	revised uint64
 
 	past    fs.BlobID // this part has the blobs after it
 	last    fs.BlobID
@@ -33,6 +35,7 @@ type PolicyScan struct {
 	phase   scanPhase
 	extent  []byte    // the last extent that was read
 	written fs.BlobID // the last blob that was compared
+	sent    fs.BlobID // written, before the last results
 
 	// The inode whose extents are being read.
 	ino    fs.Ino
@@ -47,10 +50,11 @@ type filePolicy struct {
 	fs.Policy
 	found bool // a file maps the blob, and Policy is valid
 	keep  bool // the policy of a file is unknown, so the blob must not get less than it has
+	exact bool // a later tree scan has met all files of the blob, so it stays as it is
 }
 
 func (w *filePolicy) add(other filePolicy, replicas int) {
-	w.keep = w.keep || other.keep
+	w.keep, w.exact = w.keep || other.keep, w.exact || other.exact
 	switch {
 	case other.found && w.found:
 		w.Policy = w.Join(other.Policy, replicas)
@@ -69,9 +73,11 @@ type wantedPolicies struct {
 
 // find returns the index of a blob.
 func (w *wantedPolicies) find(id fs.BlobID) (at int, found bool) {
-	return slices.BinarySearchFunc(w.blobs, id, func(a, b fs.BlobID) int {
-		return cmp.Or(cmp.Compare(a.Session, b.Session), cmp.Compare(a.Counter, b.Counter))
-	})
+	return slices.BinarySearchFunc(w.blobs, id, compareBlobIDs)
+}
+
+func compareBlobIDs(a, b fs.BlobID) int {
+	return cmp.Or(cmp.Compare(a.Session, b.Session), cmp.Compare(a.Counter, b.Counter))
 }
 
 func (w *wantedPolicies) get(at int) filePolicy {
@@ -98,21 +104,50 @@ const (
 	scanFiles
 	scanHistory
 	scanResults
+	scanPartEnded
 )
 
 // NewPolicyScan returns a scan that begins with the state at a Raft index. part is how many blobs it
 // examines at a time at least; 0 means the default.
 func NewPolicyScan(began uint64, part int) *PolicyScan {
-	return &PolicyScan{began: began, part: cmp.Or(part, policyScanPart),
+	return &PolicyScan{began: began, revised: began, part: cmp.Or(part, policyScanPart),
 		wanted: wantedPolicies{numberOf: map[filePolicy]uint32{}}}
 }
 
-// IsStale reports whether a policy has changed since the scan began, so that its results would be
-// refused.
+// IsStale reports whether a policy has changed since the scan began or was revised, so that its
+// results would be refused.
 func (s *PolicyScan) IsStale(v View) (bool, error) {
 	r, err := v.policies()
-	return s.began < r.Raised, err
+	return s.revised < r.Raised, err
 }
+
+// ScanChanges is ScanTreePolicies for the changes that have made the scan stale. The caller applies the
+// commands, and then calls Revise. After ErrScanAll, a new PolicyScan must begin.
+func (s *PolicyScan) ScanChanges(v View, index uint64, isUrgent bool, stop func() error) (TreeScan, error) {
+	t, err := v.scanTrees(index, s.revised, nil, stop)
+	if err == nil { // if this scan is urgent, other blobs still lack their policies
+		last := t.Commands[len(t.Commands)-1]
+		last.Done, last.Again = !isUrgent, !isUrgent
+	}
+	return t, err
+}
+
+// Revise lets a stale scan go on. It may have read old policies for the blobs that t has visited, so it
+// lowers none of these.
+func (s *PolicyScan) Revise(t TreeScan) {
+	s.revised = t.Commands[0].Began
+	if s.phase == scanBlobs { // no policy has been read for this part
+		return
+	}
+	for _, b := range t.visited {
+		if at, found := s.wanted.find(b.id); found {
+			s.wanted.join(at, filePolicy{keep: true, exact: !b.isShared}, 0)
+		}
+	}
+}
+
+// Repeat makes Next compute its last results again, after they were refused.
+func (s *PolicyScan) Repeat() { s.phase, s.written = scanResults, s.sent }
 
 // Next looks at up to limit records. It returns a command if there are results. The scan is complete
 // when a command with Done has been applied.
@@ -122,6 +157,9 @@ func (s *PolicyScan) Next(v View, limit int) (*command.SetBlobPolicies, error) {
 		return nil, err
 	}
 	switch s.phase {
+	case scanPartEnded:
+		s.phase, s.past, s.wanted.blobs = scanBlobs, s.last, s.wanted.blobs[:0]
+		fallthrough
 	case scanBlobs:
 		return nil, s.readBlobs(v, limit)
 	case scanFiles:
@@ -184,7 +222,9 @@ func (s *PolicyScan) readExtents(v View, limit, replicas int) error {
 // results returns the next blobs whose policies have to be changed. Blobs that no file maps, such
 // as parity, keep theirs.
 func (s *PolicyScan) results(v View, limit, replicas int) (*command.SetBlobPolicies, error) {
-	m, n := &command.SetBlobPolicies{Began: s.began}, 0
+	m, n := &command.SetBlobPolicies{Began: s.revised}, 0
+	isRevised := s.revised != s.began
+	s.sent = s.written
 	err := record.Each(v.r, record.KeyBlob, record.BlobKey(record.KeyBlob, s.written), func(key, value []byte) (bool, error) {
 		id, err := record.KeyBlobID(key)
 		if err != nil || s.last.Less(id) {
@@ -192,13 +232,14 @@ func (s *PolicyScan) results(v View, limit, replicas int) (*command.SetBlobPolic
 		}
 		n++
 		s.written = id
-		if at, ok := s.wanted.find(id); ok && s.wanted.get(at).found {
+		if at, ok := s.wanted.find(id); ok && s.wanted.get(at).found && !s.wanted.get(at).exact {
 			w := s.wanted.get(at)
 			b, err := DecodeBlob(value)
 			if err != nil {
 				return false, err
 			}
-			if w.keep {
+			// The command itself protects only the blobs that were mapped after its Began.
+			if w.keep || isRevised && max(b.Index, b.Mapped) > s.began {
 				w.Policy = w.Join(b.Policy, replicas)
 			}
 			if b.Policy != w.Policy {
@@ -211,9 +252,7 @@ func (s *PolicyScan) results(v View, limit, replicas int) (*command.SetBlobPolic
 		return nil, err
 	}
 	if n < limit { // the part is complete
-		m.Done = !s.more
-		s.phase, s.past = scanBlobs, s.last
-		s.wanted.blobs = s.wanted.blobs[:0]
+		m.Done, m.Again, s.phase = !s.more, !s.more && isRevised, scanPartEnded
 	}
 	if len(m.Blobs) == 0 && !m.Done {
 		return nil, nil

@@ -29,12 +29,23 @@ var ErrScanAll = errors.New("the change of policies needs a scan of all files")
 type TreeScan struct {
 	Commands []*command.SetBlobPolicies // to be applied in this order; the last one has Done
 	Held     []fs.Ino                   // files whose blobs need more because of a snapshot
+	visited  []visitedBlob
+}
+
+type visitedBlob struct {
+	id       fs.BlobID
+	isShared bool // with files that the scan has not visited
 }
 
 // ScanTreePolicies is a PolicyScan of the files whose policies may have changed, and of those in also.
 // index is that of the view, in which no quota scan may be running. It ends early if stop returns an
 // error.
 func (v View) ScanTreePolicies(index uint64, also []fs.Ino, stop func() error) (TreeScan, error) {
+	return v.scanTrees(index, 0, also, stop)
+}
+
+// scanTrees is ScanTreePolicies without the inodes that were listed up to the Raft index after.
+func (v View) scanTrees(index, after uint64, also []fs.Ino, stop func() error) (TreeScan, error) {
 	s, err := newTreeScanner(v, stop)
 	if err != nil {
 		return TreeScan{}, err
@@ -43,7 +54,7 @@ func (v View) ScanTreePolicies(index uint64, also []fs.Ino, stop func() error) (
 	for _, ino := range also {
 		err = cmp.Or(err, s.enqueue(ino, false))
 	}
-	err = cmp.Or(err, s.enqueueListed(r.Scanned))
+	err = cmp.Or(err, s.enqueueListed(max(r.Scanned, after)))
 	for len(s.todo) > 0 && err == nil {
 		next := s.todo[len(s.todo)-1]
 		s.todo = s.todo[:len(s.todo)-1]
@@ -278,6 +289,7 @@ func (s *treeScanner) results(v View, index uint64, again bool) (TreeScan, error
 			return TreeScan{}, err
 		}
 		wanted, isShared := s.blobs[id].policy.Value(), s.blobs[id].bytes != b.LiveBytes
+		r.visited = append(r.visited, visitedBlob{id, isShared})
 		if !wanted.found {
 			continue
 		}

@@ -152,20 +152,10 @@ func TestTreeScan_ReachesEveryBlobWhileFilesChange(t *testing.T) {
 		var linked []fs.Ino
 		for n := range 800 {
 			cmd := g.Next()
-			switch k := chance(48); {
-			case n < 8:
-			case n == 8:
+			if n == 8 {
 				cmd = &command.RaiseLevel{Level: state.NewestLevel}
-			case k < 5:
-				cmd = g.Policy()
-			case k < 7:
-				cmd = &command.CreateSnapshot{Name: fmt.Sprint(chance(4))}
-			case k < 9:
-				cmd = &command.RemoveSnapshot{Name: fmt.Sprint(chance(4))}
-			case k < 12:
-				cmd = &command.ForgetHistory{Records: 1 + chance(40)}
-			case k < 20:
-				cmd = &command.QuotaScan{Inodes: 1 + chance(20)}
+			} else if n > 8 {
+				cmd = mixInPolicies(g, chance, cmd)
 			}
 			reply := c.send(cmd)
 			g.Observe(cmd, reply)

@@ -1,6 +1,11 @@
 package state
 
-import "dfs/raftmeta/state/internal/record"
+import (
+	"slices"
+
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
+)
 
 // PolicyScanDue reports whether policies have changed since the last complete PolicyScan began. If
 // only lowered is true, the scan is not urgent: some blobs have more replicas than necessary. A scan
@@ -44,4 +49,29 @@ func (v clusterView) Placed() (index uint64, settled bool, err error) {
 func (v clusterView) CompressChanged() (uint64, error) {
 	r, err := v.policies()
 	return r.Compressed, err
+}
+
+// Rezoned returns a page of the blobs to which policy scans have given other zones after a Raft index,
+// sorted. The next page begins after until. If that is 0, there is no later change, or it is no longer
+// known which blobs it concerned; Placed tells which is the case.
+func (v clusterView) Rezoned(after uint64) (blobs []fs.BlobID, until uint64, err error) {
+	return v.changedBlobs(record.KeyRezoned, after)
+}
+
+// Recompressed is like Rezoned, for the changes that CompressChanged reports.
+func (v clusterView) Recompressed(after uint64) (blobs []fs.BlobID, until uint64, err error) {
+	return v.changedBlobs(record.KeyRecompressed, after)
+}
+
+func (v clusterView) changedBlobs(log string, after uint64) (blobs []fs.BlobID, until uint64, err error) {
+	const pageBlobs = 4096
+	err = record.ScanChanges(v.r, log, after, func(index uint64, r *record.BlobChanges) bool {
+		if r.Since > max(after, until) {
+			return false
+		}
+		blobs, until = append(blobs, r.Blobs...), index
+		return len(blobs) < pageBlobs
+	})
+	slices.SortFunc(blobs, compareBlobIDs)
+	return slices.Compact(blobs), until, err
 }

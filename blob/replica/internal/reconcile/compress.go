@@ -43,7 +43,8 @@ type Compressor struct {
 	// Only the goroutine of Run uses these.
 	NextPass time.Time     // no pass begins earlier
 	due      bool          // a pass is needed, because some copies were skipped
-	seen     uint64        // Overview.CompressChanged at the beginning of the last complete pass
+	seen     uint64        // Raft index up to which changes of policies have been applied
+	hasSeen  bool          // seen is valid; after a start, any copy may have been skipped
 	took     time.Duration // for the metadata lookups of this pass, without the rewriting
 }
 
@@ -105,7 +106,7 @@ func (c *Compressor) compressIDs(ctx context.Context, ids []fs.BlobID, on bool) 
 	return c.Store.Compress(ctx, ids, on)
 }
 
-// Pass checks all live copies, if a compression policy has changed or some copies were skipped.
+// Pass checks the copies whose compression policy has changed, or all if some were skipped.
 func (c *Compressor) Pass(ctx context.Context) error {
 	if time.Now().Before(c.NextPass) {
 		return nil
@@ -120,23 +121,63 @@ func (c *Compressor) Pass(ctx context.Context) error {
 		c.Log.Debug("this node does not know now whether to compress blobs; it asks again soon", "err", err)
 		return nil
 	}
-	if o.CompressChanged == 0 || !c.due && o.CompressChanged == c.seen {
+	if o.CompressChanged == 0 {
+		c.hasSeen = true
 		return nil
 	}
-	c.due, c.took = false, 0
-	err = eachPage(ctx, c.Store, func(page []blob.Entry) error {
-		for part := range slices.Chunk(page, compressPage) {
-			if err := c.compressPart(ctx, part); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	c.took = 0
+	for err == nil && c.hasSeen && !c.due && c.seen < o.CompressChanged {
+		err = c.checkChanged(ctx)
+	}
+	if err == nil && (c.due || !c.hasSeen) {
+		err = c.checkAll(ctx, o.CompressChanged)
+	}
 	if err != nil {
-		c.due, c.NextPass = true, time.Now().Add(compressRetry)
+		c.NextPass = time.Now().Add(compressRetry)
 		return err
 	}
-	c.seen, c.NextPass = o.CompressChanged, time.Now().Add(compressRest*c.took)
+	c.NextPass = time.Now().Add(compressRest * c.took)
+	return nil
+}
+
+// checkChanged checks the next copies whose policy has changed. It sets due if these are unknown.
+func (c *Compressor) checkChanged(ctx context.Context) error {
+	j, err := c.Catalog.Judge(ctx, &catalog.Copies{Node: c.Node, RecompressedAfter: new(c.seen)})
+	if err != nil {
+		return fmt.Errorf("read the metadata: %w", err)
+	}
+	if j.RecompressedUntil == 0 {
+		c.due = true
+		return nil
+	}
+	copies := make([]blob.Entry, len(j.Recompressed))
+	for i, id := range j.Recompressed {
+		copies[i].ID = id
+	}
+	if err := c.check(ctx, copies); err != nil {
+		return err
+	}
+	c.seen = j.RecompressedUntil
+	return nil
+}
+
+// checkAll checks all copies, which covers the changes up to a Raft index.
+func (c *Compressor) checkAll(ctx context.Context, index uint64) error {
+	c.due = false
+	if err := eachPage(ctx, c.Store, func(page []blob.Entry) error { return c.check(ctx, page) }); err != nil {
+		c.due = true
+		return err
+	}
+	c.seen, c.hasSeen = index, true
+	return nil
+}
+
+func (c *Compressor) check(ctx context.Context, copies []blob.Entry) error {
+	for part := range slices.Chunk(copies, compressPage) {
+		if err := c.compressPart(ctx, part); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -129,7 +129,7 @@ func (r *Repairer) fail(j *job, worker *member, err error) {
 		r.Log.Warn("the replicas of a blob are not in the right places, and the repair failed",
 			"blob", j.blob.ID.String(), "err", err)
 	})
-	if j.pass.list.kind == allBlobs {
+	if j.pass.list.isSurvey() {
 		r.survey.again = true
 	}
 }

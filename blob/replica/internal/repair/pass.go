@@ -31,10 +31,14 @@ const (
 	blobsOfNode listKind = iota // which is down or draining
 	underReplicatedBlobs
 	misplacedBlobs
+	rezonedBlobs // survey.rezoned
 	allBlobs
 )
 
-func (l list) page(v state.View, after fs.BlobID) ([]state.BlobRecord, error) {
+// isSurvey reports whether the list's pass takes the blobs that are in none of the watched lists.
+func (l list) isSurvey() bool { return l.kind == rezonedBlobs || l.kind == allBlobs }
+
+func (r *Repairer) page(v state.View, l list, after fs.BlobID) ([]state.BlobRecord, error) {
 	switch l.kind {
 	case blobsOfNode:
 		return v.BlobsOn(l.node, after, passPage)
@@ -42,6 +46,8 @@ func (l list) page(v state.View, after fs.BlobID) ([]state.BlobRecord, error) {
 		return v.UnderReplicatedRecords(after, passPage)
 	case misplacedBlobs:
 		return v.Misplaced(after, passPage)
+	case rezonedBlobs:
+		return r.survey.rezonedPage(v, after)
 	}
 	return v.Blobs(after, passPage)
 }
@@ -165,7 +171,7 @@ func (r *Repairer) count(p *pass) (err error) {
 func (r *Repairer) scan(p *pass, after fs.BlobID, visit func(*state.BlobRecord, *need)) (next *fs.BlobID, err error) {
 	next = &after
 	err = r.Meta.View(func(v state.View, _ catalog.Position) error {
-		page, err := p.list.page(v, after)
+		page, err := r.page(v, p.list, after)
 		if err != nil {
 			return err
 		}
@@ -189,7 +195,7 @@ func (r *Repairer) scan(p *pass, after fs.BlobID, visit func(*state.BlobRecord, 
 
 // needIn returns the need of a blob, as far as it concerns a pass.
 func (r *Repairer) needIn(v state.View, p *pass, b *state.BlobRecord) (need, error) {
-	if r.nodes.listOf(b) != p.list {
+	if l := r.nodes.listOf(b); l != p.list && !(l.isSurvey() && p.list.isSurvey()) {
 		return need{}, nil
 	}
 	n, err := r.nodes.assess(v, b)

@@ -97,7 +97,7 @@ func (r *Repairer) publish() {
 	postponed, damaged, counting := int64(0), int64(0), false
 	for _, p := range r.passes {
 		t := p.shown()
-		counting = counting || p.first != nil && p.list.kind != allBlobs
+		counting = counting || p.first != nil && !p.list.isSurvey()
 		for i, bytes := range t.atRiskBytes {
 			s.AtRiskBytes[i] += uint64(max(bytes, 0))
 		}

@@ -3,6 +3,9 @@ package repair
 import (
 	"fmt"
 	"time"
+
+	"dfs/fs"
+	"dfs/raftmeta/state"
 )
 
 // The pause between two surveys doubles from surveyPauseMin to surveyPauseMax while no step succeeds.
@@ -11,22 +14,69 @@ const (
 	surveyPauseMax = 15 * time.Minute
 )
 
-// survey decides when a pass over all blobs is due. Only that pass spreads replicas over zones and
-// balances the nodes. It runs when the nodes or the zones of policies have changed, and when disk usage
-// is uneven, and then again until it finds nothing.
+// survey decides when a pass over all blobs is due. That pass spreads replicas over zones and
+// balances the nodes. It runs when the nodes have changed, and when disk usage is uneven, and then again
+// until it finds nothing. Blobs whose policies name other zones than before get a pass of their own.
 type survey struct {
-	placed uint64 // Raft index at which policies last changed the zones of blobs
-	key    string // summarizes the inputs of the last survey
-	pause  time.Duration
-	again  bool // a step has failed, or a node is back, since the last survey began
+	rezoned []fs.BlobID // the blobs for that pass, sorted
+	placed  uint64      // Raft index up to which such changes are in rezoned, or dealt with
+
+	key   string // summarizes the inputs of the last survey
+	pause time.Duration
+	again bool // a step has failed, or a node is back, since the last survey began
 
 	uneven bool // the last survey has tried to balance the nodes
 	byZone bool // it has looked at each zone by itself
 }
 
+// readRezoned refills rezoned. If it is unknown which blobs have changed, it makes a survey of all due.
+func (s *survey) readRezoned(v state.View) error {
+	placed, settled, err := v.Placed()
+	if err != nil || placed == s.placed || len(s.rezoned) > 0 {
+		return err
+	}
+	blobs, until, err := v.Rezoned(s.placed)
+	switch {
+	case err != nil:
+	case s.key == "" || until == 0 && settled: // without a key, that survey is due anyway
+		s.placed, s.key = placed, ""
+	case until != 0:
+		s.placed, s.rezoned = until, blobs
+	}
+	return err
+}
+
+func (s *survey) rezonedPage(v state.View, after fs.BlobID) (page []state.BlobRecord, _ error) {
+	for _, id := range s.rezoned {
+		if !after.Less(id) || len(page) == passPage {
+			continue
+		}
+		b, found, err := v.BlobRecord(id)
+		if err != nil {
+			return nil, err
+		}
+		if found {
+			page = append(page, b)
+		}
+	}
+	return page, nil
+}
+
+// surveyRezoned repeats the pass over the rezoned blobs until it takes no step. No pass may be running.
+func (r *Repairer) surveyRezoned() {
+	l, s := list{kind: rezonedBlobs}, &r.survey
+	if last := r.passes[l]; last != nil && last.steps == 0 {
+		s.rezoned, s.again = nil, s.again || last.tally != (tally{})
+		r.endPass(l)
+	}
+	if len(s.rezoned) > 0 {
+		r.beginPass(l)
+	}
+}
+
 // endStaleSurvey drops the last survey if its inputs have changed, so that a new one is due.
 func (r *Repairer) endStaleSurvey() {
-	if key := fmt.Sprint(r.nodes.key(), r.survey.placed, r.paused); key != r.survey.key {
+	if key := fmt.Sprint(r.nodes.key(), r.paused); key != r.survey.key {
 		r.survey.key = key
 		r.endPass(list{kind: allBlobs})
 	}
@@ -40,6 +90,9 @@ func (r *Repairer) beginDueSurvey() {
 		return
 	}
 	r.nodes.stopBalancing()
+	if !r.paused && r.haveEnded() {
+		r.surveyRezoned()
+	}
 	// The zones may forbid the moves that the shares in the whole cluster call for.
 	zones := r.nodes.zones()
 	inVain := last != nil && last.steps == 0 && s.uneven && !s.byZone && zones > 1

@@ -54,10 +54,7 @@ func (n *member) update(info fs.NodeInfo, replaceAfter time.Duration) {
 func (r *Repairer) readTopology() error {
 	var members []fs.NodeInfo
 	err := r.Meta.View(func(v state.View, _ catalog.Position) error {
-		placed, settled, err := v.Placed()
-		if err == nil && settled {
-			r.survey.placed = placed
-		}
+		err := r.survey.readRezoned(v)
 		if err == nil {
 			members, err = v.Nodes()
 		}

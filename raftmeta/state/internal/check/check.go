@@ -177,6 +177,9 @@ func (a *audit) global(key, value []byte) error {
 	if bytes.HasPrefix(key, []byte(record.KeyUnscanned)) && !a.policies.Settled() {
 		return record.Decode(value, &record.Empty{})
 	}
+	if bytes.HasPrefix(key, []byte(record.KeyRezoned)) || bytes.HasPrefix(key, []byte(record.KeyRecompressed)) {
+		return record.Decode(value, &record.BlobChanges{})
+	}
 	a.fault("key %q is unknown", key)
 	return nil
 }

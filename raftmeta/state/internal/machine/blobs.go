@@ -16,6 +16,9 @@ type blobTable struct {
 	quotas *quotaAccounts // for the policies of trees
 	byID   map[fs.BlobID]*blob
 	order  []*blob // the same blobs, in the order of loading
+
+	// The blobs that have got other zones, and another compression.
+	rezoned, recompressed []fs.BlobID
 }
 
 // blob is a blob record during a command. Operations change LiveBytes; storeBlobs then decides

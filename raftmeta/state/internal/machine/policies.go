@@ -16,9 +16,11 @@ import (
 // another policy. For larger files, the next policy scan does this.
 const movedExtentsMax = 1024
 
-func (c *env) storePolicies() error {
-	if !c.policiesChanged {
-		return nil
+func (c *change) storePolicies() error {
+	err1 := c.logChanges(record.KeyRezoned, &c.policies.Placed, c.blobs.rezoned)
+	err2 := c.logChanges(record.KeyRecompressed, &c.policies.Compressed, c.blobs.recompressed)
+	if err := cmp.Or(err1, err2); err != nil || !c.policiesChanged {
+		return err
 	}
 	return c.KV.Set([]byte(record.KeyPolicies), record.Encode(&c.policies))
 }
@@ -70,7 +72,7 @@ func (c *blobTable) setBlobPolicy(b *blob, p fs.Policy) error {
 	}
 	b.Policy, b.dirty = p, true
 	if p.Compress != was.Compress && (!b.isNew || c.policies.Compressed == 0) {
-		c.policies.Compressed, c.policiesChanged = c.index, true
+		c.recompressed = append(c.recompressed, b.ID)
 	}
 	if p.Replicas == was.Replicas {
 		return nil
@@ -198,7 +200,7 @@ func (c *blobTable) setBlobPolicies(m *command.SetBlobPolicies) error {
 			}
 		}
 		if p.Placement != b.Policy.Placement {
-			c.policies.Placed, c.policiesChanged = c.index, true
+			c.rezoned = append(c.rezoned, b.ID)
 		}
 		if err := c.setBlobPolicy(b, p); err != nil {
 			return err

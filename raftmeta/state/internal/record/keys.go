@@ -46,18 +46,20 @@ const (
 	KeyConfig          = "!config"
 	KeyCounters        = "!counters"
 
-	KeyAccounting  = "!accounting"
-	KeyBackupMarks = "!marks"
-	KeyExpiries    = "!expiries"
-	KeyIndexing    = "!indexing"
-	KeyBackups     = "!backups"
-	KeyMirror      = "!mirror"
-	KeyRepair      = "!repair"
-	KeyLastRemoval = "!lastremoval"
-	KeyPolicies    = "!policies"
-	KeySchedule    = "!schedule"
-	KeySkipped     = "!skipped"   // !skipped<snapshot>
-	KeyUnscanned   = "!unscanned" // !unscanned<index><ino>
+	KeyAccounting   = "!accounting"
+	KeyBackupMarks  = "!marks"
+	KeyExpiries     = "!expiries"
+	KeyIndexing     = "!indexing"
+	KeyBackups      = "!backups"
+	KeyMirror       = "!mirror"
+	KeyRepair       = "!repair"
+	KeyLastRemoval  = "!lastremoval"
+	KeyPolicies     = "!policies"
+	KeyRecompressed = "!recompressed" // !recompressed<index>
+	KeyRezoned      = "!rezoned"      // !rezoned<index>
+	KeySchedule     = "!schedule"
+	KeySkipped      = "!skipped"   // !skipped<snapshot>
+	KeyUnscanned    = "!unscanned" // !unscanned<index><ino>
 )
 
 // Key1 and key2 append numbers in big-endian order, so that keys sort like the numbers.

@@ -92,7 +92,9 @@ const (
 	LevelBoundedDepth = 15
 	// LevelTreeScans lists the inodes whose policies have changed, and adds SetBlobPolicies.Again.
 	LevelTreeScans = 15
-	// LevelNameHints sets Inode.NameCookie.
+	// LevelChangeLogs adds the records of type BlobChanges.
+	LevelChangeLogs = 15
+	// LevelNameHints sets Inode.NameCookie and ParentCount.Cookies.
 	LevelNameHints = 15
 	// LevelSortedTrash adds the keys of the kind TrashOlder.
 	LevelSortedTrash = 15
