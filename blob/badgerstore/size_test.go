@@ -63,18 +63,18 @@ func TestSize_Deletions(t *testing.T) {
 	})
 }
 
-// A new table arrives during each compaction, so that Flatten would never end.
+// A full table arrives during each compaction, so that Flatten would never end.
 func TestSize_MergeOfABusyStore(t *testing.T) {
 	tier.Slow.Test(t)
 	size.Flat(t, size.N(3000, 30_000), "blobs", func(n int) size.Costs {
 		s := withTinyBlobs(t, n)
 		defer closeStore(t, s)
 		addTable := func() {
-			for s.db.Levels()[0].NumTables == 0 {
+			for round := byte(0); s.db.Levels()[0].NumTables == 0; round++ {
 				must.Do(s.db.Update(func(txn *badger.Txn) error {
 					for i := range byte(250) {
-						must.Do(txn.Set([]byte{lowPrefix, i}, make([]byte, valueThreshold-1)))
-						must.Do(txn.Set([]byte{highPrefix, i}, make([]byte, valueThreshold-1)))
+						must.Do(txn.Set([]byte{lowPrefix, round % 16, i}, make([]byte, valueThreshold-1)))
+						must.Do(txn.Set([]byte{highPrefix, round % 16, i}, make([]byte, valueThreshold-1)))
 					}
 					return nil
 				}))
@@ -93,7 +93,7 @@ func TestSize_MergeOfABusyStore(t *testing.T) {
 		if !s.mergeWasCut.Load() {
 			t.Errorf("the merge has gone on until the writes ended, after %d compactions", steps)
 		}
-		costs := size.Costs{"compactions of a merge beside a busy writer": float64(steps)}
+		costs := size.Costs{"compactions of a merge beside a busy writer, for 10,000 blobs": 1e4 * float64(steps) / float64(n)}
 		steps = stepsMax
 		must.Do(s.flush())
 		if unmerged, _ := s.indexBytes(); unmerged > 0 || s.mergeWasCut.Load() {
