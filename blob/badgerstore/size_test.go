@@ -93,7 +93,7 @@ func TestSize_MergeOfABusyStore(t *testing.T) {
 		if !s.mergeWasCut.Load() {
 			t.Errorf("the merge has gone on until the writes ended, after %d compactions", steps)
 		}
-		costs := size.Costs{"compactions of a merge beside a busy writer, for 10,000 blobs": 1e4 * float64(steps) / float64(n)}
+		costs := size.Costs{"compactions beside a busy writer, for 10,000 blobs": 1e4 * float64(steps) / float64(n)}
 		steps = stepsMax
 		must.Do(s.flush())
 		if unmerged, _ := s.indexBytes(); unmerged > 0 || s.mergeWasCut.Load() {
