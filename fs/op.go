@@ -133,11 +133,17 @@ const (
 	SetMtime
 )
 
+// SetTail, with SetSize, truncates a file at a constant cost. The extents beyond the new size become
+// the file's tail, which nobody can read, and which the leader frees later. Without other bits, it
+// frees a part of the tail. Result.N is 1 while a tail is left. ErrInvalid: the feature level is
+// below 15.
+const SetTail SetMask = 1 << 6
+
 // Setattr changes attributes; see chmod(2), chown(2), truncate(2) and utimensat(2). Time becomes
 // the new ctime and, with SetSize but without SetMtime, also the new mtime.
 //
-// ErrTooManyExtents: truncating would remove more than ExtentsMax extents. Truncate in several
-// steps.
+// ErrTooManyExtents: truncating would remove more than ExtentsMax extents. Use SetTail, or
+// truncate in several steps.
 type Setattr struct {
 	Ino   Ino
 	Set   SetMask

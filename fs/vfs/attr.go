@@ -79,53 +79,78 @@ func (at attributes) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.
 	return a, err
 }
 
-// truncateInSteps shortens a file from its end. The last step is s; see DESIGN.md, "Huge files".
+// truncateInSteps truncates a file that loses too many extents for one operation; see DESIGN.md,
+// "Huge files".
 func (at attributes) truncateInSteps(ctx context.Context, s fs.Setattr) (a fs.Attr, err error) {
-	n := at.writer.Use(s.Ino)
-	defer n.Release()
-	steps := n.Steps()
+	t := truncation{engine: at.engine, n: at.writer.Use(s.Ino), goal: s}
+	defer t.n.Release()
+	steps := t.n.Steps()
 	defer steps.End()
-	var lengths stride.Stride
-	for done := false; !done && err == nil; {
-		var step uint64
-		err = steps.Do(ctx, func(ctx context.Context) (err error) {
-			step, done, err = at.truncateStep(ctx, n, s, &lengths)
-			return err
-		})
-		err = lengths.Note(step, err)
+	for !t.done && err == nil {
+		err = steps.Do(ctx, t.shorten)
+		err = t.lengths.Note(t.step, err)
 	}
 	if err != nil {
 		return fs.Attr{}, fmt.Errorf("truncate inode %d: %w", s.Ino, err)
 	}
-	a = n.Attr()
+	// The call has succeeded, and the leader frees what this loop leaves. But the caller waits
+	// here, where no time-out applies, so that its next write need not.
+	for t.hasTail && err == nil && ctx.Err() == nil {
+		err = steps.Do(ctx, func(ctx context.Context) error { return t.commit(ctx, fs.Setattr{Set: fs.SetTail}) })
+	}
+	a = t.n.Attr()
 	at.atimes.Show(&a)
 	return a, nil
 }
 
-// truncateStep reads the size under the lease of its own change. So only s itself can extend the file.
-func (at attributes) truncateStep(ctx context.Context, n *writeback.Inode, s fs.Setattr,
-	lengths *stride.Stride) (step uint64, done bool, _ error) {
-	if _, err := n.Drain(ctx); err != nil { // fsync reports lost data
-		return 0, false, err
+// truncation is the state of truncateInSteps.
+type truncation struct {
+	*engine
+	n          *writeback.Inode
+	goal       fs.Setattr
+	lengths    stride.Stride
+	step       uint64 // bytes that the last step has tried to remove
+	done       bool   // the file has had the size of goal
+	hasTail    bool
+	isOldLevel bool // the cluster does not know fs.SetTail
+}
+
+// shorten reads the size under the lease of its own change. So only the goal can extend the file.
+func (t *truncation) shorten(ctx context.Context) error {
+	if _, err := t.n.Drain(ctx); err != nil { // fsync reports lost data
+		return err
 	}
-	a, err := n.Refresh(ctx)
+	a, err := t.n.Refresh(ctx)
 	if err != nil {
-		return 0, false, err
+		return err
 	}
-	left := a.Size - min(a.Size, s.Size)
-	step = lengths.Next(left)
-	if step < left {
-		s = fs.Setattr{Ino: s.Ino, Set: fs.SetSize, Size: a.Size - step, KillPriv: s.KillPriv}
+	s, left := t.goal, a.Size-min(a.Size, t.goal.Size)
+	t.step = t.lengths.Next(left)
+	if t.step < left && t.isOldLevel {
+		s = fs.Setattr{Set: fs.SetSize, Size: a.Size - t.step, KillPriv: s.KillPriv}
+	} else if t.step < left {
+		s.Set |= fs.SetTail
 	}
-	s.Time = at.now()
-	r, err := writeback.Last(at.writer.DoAcquired(ctx, &s))
-	if err == nil {
-		n.Observe(r.Attr)
+	err = t.commit(ctx, s)
+	if errors.Is(err, fs.ErrInvalid) && s.Set&fs.SetTail != 0 && !t.isOldLevel {
+		t.isOldLevel = true
+		return nil
 	}
 	if !errors.Is(err, fs.ErrTooManyExtents) {
-		at.mappings.Zeroed(s.Ino, s.Size, fs.SizeMax)
+		t.mappings.Zeroed(t.goal.Ino, s.Size, fs.SizeMax)
 	}
-	return step, err == nil && step == left, err
+	t.done = err == nil && s.Size == t.goal.Size
+	return err
+}
+
+func (t *truncation) commit(ctx context.Context, s fs.Setattr) error {
+	s.Ino, s.Time = t.goal.Ino, t.now()
+	r, err := writeback.Last(t.writer.DoAcquired(ctx, &s))
+	if err == nil {
+		t.n.Observe(r.Attr)
+		t.hasTail = r.N > 0
+	}
+	return err
 }
 
 // setattr is Setattr in one operation. It completes s.

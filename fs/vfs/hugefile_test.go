@@ -19,10 +19,12 @@ import (
 )
 
 // narrow is a leader that lets an operation cover only span bytes of data, so that small files count as
-// huge. It counts what mounts ask of it.
+// huge. Unless tails is set, it refuses fs.SetTail, as older leaders do. It
+// counts what mounts ask of it.
 type narrow struct {
 	fs.Meta
 	span                  uint64
+	tails                 bool
 	commits, ops, extents atomic.Int64
 }
 
@@ -47,8 +49,14 @@ func (n *narrow) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 		case *fs.Allocate:
 			covers = o.Len
 		case *fs.Setattr:
+			if o.Set&fs.SetTail != 0 && !n.tails {
+				return nil, fs.ErrInvalid
+			}
 			if o.Set&fs.SetSize == 0 {
 				continue
+			}
+			if o.Set&fs.SetTail != 0 {
+				sizes[o.Ino] = o.Size
 			}
 			old, ok := sizes[o.Ino]
 			if !ok {
@@ -287,7 +295,7 @@ func TestTruncationOfAKilledProgram_IsFinished(t *testing.T) {
 	})
 }
 
-func TestTruncationThatIsCutShort_LeavesTheBeginningOfTheFile(t *testing.T) {
+func TestTruncationWithoutTailThatIsCutShort_LeavesTheBeginningOfTheFile(t *testing.T) {
 	const length = 1600
 	for _, crashes := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

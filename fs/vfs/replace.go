@@ -67,10 +67,13 @@ func (h *Handle) replaceContent(ctx context.Context, g Guard, m Metadata, mayMov
 	if err != nil {
 		return fs.Attr{}, err
 	}
-	r, err := h.f.replace(ctx, g, h.Ino(), src.Size, m, false, divides)
-	if mayMove && errors.Is(err, fs.ErrQuota) && src.Nlink == 0 {
-		r, err = h.f.replace(ctx, g, h.Ino(), src.Size, m, true, divides)
-	}
+	r, err := withBestCut(func(cut cutter) (fs.Result, error) {
+		r, err := h.f.replace(ctx, g, &src, m, false, divides, cut)
+		if mayMove && errors.Is(err, fs.ErrQuota) && src.Nlink == 0 {
+			return h.f.replace(ctx, g, &src, m, true, divides, cut)
+		}
+		return r, err
+	})
 	if err != nil {
 		return fs.Attr{}, fs.StaleIfGone(err) // if dst is gone that is a conflict, so this error is about the source
 	}
@@ -82,8 +85,8 @@ func (h *Handle) replaceContent(ctx context.Context, g Guard, m Metadata, mayMov
 // many extents.
 var replaceSteps = [...]uint64{1, 8, 64, 512}
 
-func (f *FS) replace(ctx context.Context, g Guard, src fs.Ino, size uint64, m Metadata, moves bool,
-	divides dividing) (fs.Result, error) {
+func (f *FS) replace(ctx context.Context, g Guard, src *fs.Attr, m Metadata, moves bool,
+	divides dividing, cut cutter) (fs.Result, error) {
 	var err error
 	old := uint64(0)
 	for _, steps := range replaceSteps {
@@ -99,10 +102,11 @@ func (f *FS) replace(ctx context.Context, g Guard, src fs.Ino, size uint64, m Me
 		}
 		var results []fs.Result
 		now := f.now()
-		ops := replaceOps(g.Ino, old, src, size, steps, now)
+		ops := cut(g.Ino, old, src.Size, steps, now)
 		if moves {
-			cuts := replaceOps(g.Ino, old, 0, 0, steps, now)
-			ops = append(cuts, moveOps(fs.Clone{Src: src, Dst: g.Ino, Len: size, Time: now}, steps)...)
+			ops = append(ops, moveOps(fs.Clone{Src: src.Ino, Dst: g.Ino, Len: src.Size, Time: now}, steps)...)
+		} else {
+			ops = append(ops, cloneOps(g.Ino, src.Ino, src.Size, steps, now)...)
 		}
 		results, err = f.writer.DoAcquired(ctx, Guards{g}.before(append(ops, m.ops(g.Ino, now)...)...)...)
 		for _, r := range slices.Backward(results) {
@@ -117,13 +121,37 @@ func (f *FS) replace(ctx context.Context, g Guard, src fs.Ino, size uint64, m Me
 	return fs.Result{}, err
 }
 
-// replaceOps returns the operations that cut dst, which has about old bytes, and fill it with the
-// size bytes of src, in so many steps each.
-func replaceOps(dst fs.Ino, old uint64, src fs.Ino, size, steps uint64, now fs.Time) []fs.Op {
-	var ops []fs.Op
+// cutter returns the operations that empty dst in so many steps. It has about old bytes, and will get
+// size bytes.
+type cutter func(dst fs.Ino, old, size, steps uint64, now fs.Time) []fs.Op
+
+// withBestCut calls replace with cutWithTail, and again with cutAll if the feature level is too low.
+func withBestCut[T fs.Result | fs.Attr](replace func(cutter) (T, error)) (T, error) {
+	result, err := replace(cutWithTail)
+	if errors.Is(err, fs.ErrInvalid) {
+		return replace(cutAll)
+	}
+	return result, err
+}
+
+// cutWithTail leaves the old data beyond the new size to the leader, if one step was not enough.
+func cutWithTail(dst fs.Ino, old, size, steps uint64, now fs.Time) []fs.Op {
+	if steps == 1 || old <= size {
+		return cutAll(dst, old, size, steps, now)
+	}
+	first := &fs.Setattr{Ino: dst, Set: fs.SetSize | fs.SetTail, Size: size, Time: now, KillPriv: true}
+	return append([]fs.Op{first}, cutAll(dst, size, size, steps, now)...)
+}
+
+func cutAll(dst fs.Ino, old, _, steps uint64, now fs.Time) (ops []fs.Op) {
 	for left := steps; left > 0; left-- {
 		ops = append(ops, &fs.Setattr{Ino: dst, Set: fs.SetSize, Size: old / steps * (left - 1), Time: now, KillPriv: true})
 	}
+	return ops
+}
+
+// cloneOps returns the operations that fill dst with the size bytes of src, in so many steps.
+func cloneOps(dst, src fs.Ino, size, steps uint64, now fs.Time) (ops []fs.Op) {
 	step := (size + steps - 1) / steps
 	for off := uint64(0); off < size; off += step {
 		n := min(step, size-off)
@@ -145,12 +173,14 @@ func (f *FS) replaceFrom(ctx context.Context, dst *fs.Attr, from Entry, aside st
 		return fs.Attr{}, fmt.Errorf("replace inode %d by itself: %w", dst.Ino, fs.ErrInvalid)
 	}
 	g := Guards{{Ino: dst.Ino, Version: dst.Version}, from.guard()}
-	return f.commitMove(ctx, g, dst.Ino, divides, func(steps uint64, now fs.Time) []fs.Op {
-		return slices.Concat(
-			replaceOps(dst.Ino, dst.Size, 0, 0, steps, now), // only cuts
-			moveOps(fs.Clone{Src: from.Attr.Ino, Dst: dst.Ino, Len: from.Attr.Size, Time: now}, steps),
-			m.ops(dst.Ino, now),
-			[]fs.Op{&fs.Rename{Parent: from.Parent, Name: from.Name, NewParent: from.Parent, NewName: aside, Time: now}})
+	return withBestCut(func(cut cutter) (fs.Attr, error) {
+		return f.commitMove(ctx, g, dst.Ino, divides, func(steps uint64, now fs.Time) []fs.Op {
+			return slices.Concat(
+				cut(dst.Ino, dst.Size, from.Attr.Size, steps, now),
+				moveOps(fs.Clone{Src: from.Attr.Ino, Dst: dst.Ino, Len: from.Attr.Size, Time: now}, steps),
+				m.ops(dst.Ino, now),
+				[]fs.Op{&fs.Rename{Parent: from.Parent, Name: from.Name, NewParent: from.Parent, NewName: aside, Time: now}})
+		})
 	})
 }
 

@@ -260,6 +260,8 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		WireExpiredSnapshot(c, &m.ExpiredSnapshot)
 	case *RemoveSnapshot:
 		c.String(&m.Name)
+	case *FreeTail:
+		wire.Int(c, &m.Extents)
 	case *ForgetHistory:
 		wire.Int(c, &m.Records)
 	case *ScheduleSnapshots:

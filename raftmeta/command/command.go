@@ -186,6 +186,10 @@ type RemoveSnapshot struct{ Name string }
 // records.
 type ForgetHistory struct{ Records int }
 
+// FreeTail frees up to Extents extents that a truncation has left; see fs.SetTail. It needs feature
+// level 15.
+type FreeTail struct{ Extents int }
+
 // ScheduleSnapshots sets how many automatic snapshots are kept. It needs feature level 4.
 type ScheduleSnapshots struct{ fs.SnapshotSchedule }
 
@@ -354,6 +358,7 @@ var commandTypes = []reflect.Type{
 	44: reflect.TypeFor[SetMirror](),
 	45: reflect.TypeFor[VoidVotes](),
 	46: reflect.TypeFor[NoteBackup](),
+	47: reflect.TypeFor[FreeTail](),
 }
 
 func (*Tx) isCommand()                 {}
@@ -396,6 +401,7 @@ func (*RemoveAccountAt) isCommand()    {}
 func (*IndexReplicas) isCommand()      {}
 func (*VoidVotes) isCommand()          {}
 func (*SetMirror) isCommand()          {}
+func (*FreeTail) isCommand()           {}
 func (*NoteBackup) isCommand()         {}
 func (*SetRepair) isCommand()          {}
 func (*Suspend) isCommand()            {}

@@ -95,6 +95,7 @@ func commands() []Command {
 			Applying: true}},
 		&VoidVotes{Node: "n"},
 		&NoteBackup{fs.BackupStatus{Place: "p", Every: 1, Complete: true, Time: 2}, true},
+		&FreeTail{Extents: 1},
 	}
 }
 

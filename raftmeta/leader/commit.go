@@ -220,6 +220,10 @@ func (m committer) decide(ctx context.Context, tx *fs.Tx, draft encodedTx, squas
 	if a.Err != nil {
 		return nil, fmt.Errorf("commit: %w", a.Err)
 	}
+	if a.Answer.Err == fs.CodeBusy {
+		m.l.sessions.excuseDelay(tx.ID.Session)
+		return nil, fmt.Errorf("commit: wait until the data of a truncated file is freed: %w", fs.ErrUnavailable)
+	}
 	result, err := decision(&a.Answer)
 	if err != nil {
 		return nil, err

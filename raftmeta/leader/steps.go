@@ -28,6 +28,8 @@ func (s stepper) run() {
 			&command.IndexReplicas{Blobs: 1024}},
 		{"delete the records of a removed snapshot", "forgethistory.propose", (*readView).ForgettingHistory,
 			&command.ForgetHistory{Records: 4096}},
+		{"free the data of a truncated file", "freetail.propose", (*readView).FreeingTails,
+			&command.FreeTail{Extents: reapExtents}},
 	}
 	for s.l.ctx.Err() == nil {
 		did, failed := false, false

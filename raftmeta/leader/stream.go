@@ -130,9 +130,23 @@ func (s *stream) extend(e *session, flushed uint64) {
 	if before == 0 || flushed <= before {
 		return
 	}
+	s.noteFlushing(e)
+}
+
+func (s *stream) noteFlushing(e *session) {
 	e.flushing = s.t.clock.Now()
 	if s.t.leases.Extend(e.ID) {
 		s.out.Extend()
+	}
+}
+
+// excuseDelay gives a session more time to release revoked leases, because the leader delays
+// its flush.
+func (t *sessionTable) excuseDelay(id fs.SessionID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.sessions[id]; e != nil && e.stream != nil {
+		e.stream.noteFlushing(e)
 	}
 }
 

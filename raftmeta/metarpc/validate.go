@@ -294,7 +294,7 @@ func checkTx(tx *fs.Tx) error {
 func knownFlags(op fs.Op) bool {
 	const (
 		renameAll = fs.RenameNoReplace | fs.RenameExchange
-		setAll    = fs.SetMode | fs.SetUID | fs.SetGID | fs.SetSize | fs.SetAtime | fs.SetMtime
+		setAll    = fs.SetMode | fs.SetUID | fs.SetGID | fs.SetSize | fs.SetAtime | fs.SetMtime | fs.SetTail
 		xattrAll  = fs.XattrCreate | fs.XattrReplace | fs.XattrSetFlags
 	)
 	// partial: the other operations have no flags, or the state machine checks them

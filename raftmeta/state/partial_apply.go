@@ -163,7 +163,9 @@ func appliesLocally(op fs.Op) bool {
 		return o.Parent != 0
 	case *fs.Allocate:
 		return o.Mode == fs.AllocatePlain
-	case *fs.Link, *fs.Unlink, *fs.Rmdir, *fs.Rename, *fs.Setattr, *fs.Setxattr, *fs.Removexattr:
+	case *fs.Setattr:
+		return o.Set&fs.SetTail == 0
+	case *fs.Link, *fs.Unlink, *fs.Rmdir, *fs.Rename, *fs.Setxattr, *fs.Removexattr:
 		return true
 	}
 	return false

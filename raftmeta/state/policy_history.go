@@ -95,7 +95,7 @@ func movedExtents(then, later *treePolicies, key []byte) (from, to []byte, err e
 	}
 	ino := fs.Ino(number)
 	i, err := record.ReadInode(then.tree.r, ino)
-	if err != nil || i == nil || !i.IsDir() && i.Used == 0 {
+	if err != nil || i == nil || !i.IsDir() && i.Used == 0 && !i.Tail.Exists {
 		return nil, nil, err
 	}
 	was, err := then.of(ino)

@@ -130,6 +130,12 @@ func (v clusterView) Reapable(ino fs.Ino) (bool, error) {
 	return i != nil && i.Nlink == 0 && i.OrphanCount == 0 && i.Entries == 0, err
 }
 
+// FreeingTails reports whether command.FreeTail has work to do.
+func (v clusterView) FreeingTails() (bool, error) {
+	ino, err := record.FirstTail(v.r)
+	return ino != 0, err
+}
+
 // Level returns the feature level of the cluster; 0 before Init.
 func (v clusterView) Level() (uint64, error) {
 	var n record.Counters

@@ -10,7 +10,7 @@ import (
 var failpoints = []string{
 	"apply.after", "apply.before", "attach.told", "batch.before", "batch.synced", "chain.accept", "chain.forward",
 	"chain.receive", "chain.store", "chain.vote", "flush.prepare.after", "flush.prepare.before",
-	"indexreplicas.propose", "repair.send", "rewrite.read",
+	"freetail.propose", "indexreplicas.propose", "repair.send", "rewrite.read",
 	"forgethistory.propose", "forgetreplicas.propose", "found.after", "found.before", "get.before", "get.found",
 	"identity.drawn", "kernel.old", "lease.ask", "lease.begin", "lease.begun", "lease.granted", "lock.done",
 	"log.copied", "log.read", "log.removed", "log.replace", "log.store", "log.write", "merge.before", "pin.registered",

@@ -119,7 +119,7 @@ func (w *walk) attributes(ctx context.Context, at string, entryA, entryB *fs.Dir
 	w.want(a.Mode == b.Mode, at, "has another mode")
 	w.want(a.UID == b.UID && a.GID == b.GID, at, "has another owner or group")
 	w.want(a.Mtime == b.Mtime && a.Atime == b.Atime, at, "has other times")
-	w.want(a.Size == b.Size && a.Used == b.Used, at, "has another size")
+	w.want(a.Size == b.Size, at, "has another size")
 	w.want(a.Rdev == b.Rdev, at, "is another device")
 	ofA, errA := w.a.xattrs(ctx, entryA)
 	ofB, errB := w.b.xattrs(ctx, entryB)
@@ -135,7 +135,8 @@ func (w *walk) content(ctx context.Context, at string, a, b *fs.Attr) error {
 	case a.Type == fs.TypeSymlink:
 		ofA, errA = w.a.Readlink(ctx, a.Ino)
 		ofB, errB = w.b.Readlink(ctx, b.Ino)
-	case a.Type == fs.TypeRegular && rand.N(100) < w.SamplePercent:
+		// Used alone proves no difference: it may still count data that a huge truncation has removed.
+	case a.Type == fs.TypeRegular && (a.Used != b.Used || rand.N(100) < w.SamplePercent):
 		ofA, errA = w.a.contentSum(ctx, a)
 		ofB, errB = w.b.contentSum(ctx, b)
 		w.mu.Lock()

@@ -180,6 +180,9 @@ func (a *audit) global(key, value []byte) error {
 	if bytes.HasPrefix(key, []byte(record.KeyRezoned)) || bytes.HasPrefix(key, []byte(record.KeyRecompressed)) {
 		return record.Decode(value, &record.BlobChanges{})
 	}
+	if bytes.HasPrefix(key, []byte(record.KeyTail)) {
+		return a.tailKey(key)
+	}
 	a.fault("key %q is unknown", key)
 	return nil
 }

@@ -180,12 +180,38 @@ func (a *audit) extent(i *inodeCount, ino fs.Ino, key, value []byte) error {
 	if err != nil {
 		return err
 	}
-	if i.Type != fs.TypeRegular || e.End() > i.Size || e.Off < i.end {
+	inTail := i.Tail.Exists && e.Off >= i.Tail.From
+	if i.Type != fs.TypeRegular || e.End() > i.Size && !inTail || e.Off < i.end {
 		a.fault("extent [%d, %d) of inode %d is invalid after one that ends at %d: %+v", e.Off, e.End(), ino, i.end, i.Inode)
 	}
 	i.end = e.End()
 	i.used += e.Len
+	if !inTail && i.Tail.Exists && i.used > i.Used {
+		a.fault("inode %d has at least %d mapped bytes before its tail, but says %+v", ino, i.used, i.Inode)
+	}
 	return nil
+}
+
+func (a *audit) tailKey(key []byte) error {
+	ino, err := record.KeyNumber(key, len(record.KeyTail))
+	if err != nil {
+		return err
+	}
+	i, err := record.ReadInode(a.r, fs.Ino(ino))
+	if err == nil && (i == nil || !i.Tail.Exists) {
+		a.fault("inode %d has a tail key, but no tail", ino)
+	}
+	return err
+}
+
+func (a *audit) checkTail(i *inodeCount) {
+	if !i.Tail.Exists {
+		return
+	}
+	listed, err := record.Has(a.r, record.TailKey(i.Ino))
+	if !listed || i.Tail.From < i.Size {
+		a.fault("inode %d: tail key %v (error: %v), but the inode is %+v", i.Ino, listed, err, i.Inode)
+	}
 }
 
 func (a *audit) parentKey(i *inodeCount, _ fs.Ino, key, value []byte) error {
@@ -255,7 +281,8 @@ func (a *audit) checkInode(p *inodePart, i *inodeCount) {
 			i.Ino, i.Version, other, a.n.LastVersion)
 	}
 	p.versions[i.Version] = i.Ino
-	if i.Used != i.used || i.XattrBytes != i.xattrs || i.XattrBytes > fs.XattrsMax {
+	a.checkTail(i)
+	if i.Used+i.Tail.Bytes != i.used || i.XattrBytes != i.xattrs || i.XattrBytes > fs.XattrsMax {
 		a.fault("inode %d has %d mapped bytes and %d bytes of extended attributes, but says %+v",
 			i.Ino, i.used, i.xattrs, i.Inode)
 	}

@@ -63,12 +63,12 @@ func (d *delta) update(ino fs.Ino) {
 // updateData makes the new holes, and writes the bytes that the old file does not have. One operation covers
 // one extent at most, because the cluster bounds the work of each.
 func (d *delta) updateData(ino fs.Ino) {
-	d.before.extentsNotIn(d.after.r, ino, func(x fs.Extent) {
+	d.before.extentsNotIn(d.after.withoutTail(ino), ino, func(x fs.Extent) {
 		for _, hole := range d.after.uncovered(ino, x, func(_, _ fs.Extent) bool { return true }) {
 			d.out.add(&fs.Allocate{Ino: ino, Off: hole.Off, Len: hole.Len, Mode: fs.AllocatePunch})
 		}
 	})
-	d.after.extentsNotIn(d.before.r, ino, func(x fs.Extent) {
+	d.after.extentsNotIn(d.before.withoutTail(ino), ino, func(x fs.Extent) {
 		for _, part := range d.before.uncovered(ino, x, sameBytes) {
 			d.write(ino, part)
 		}

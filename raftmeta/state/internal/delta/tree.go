@@ -124,8 +124,31 @@ func (t *tree) entriesNotIn(other record.Reader, dir fs.Ino, fn func(fs.Name, re
 	})
 }
 
+// clipped is a Reader whose scans stop before a key.
+type clipped struct {
+	record.Reader
+	end []byte
+}
+
+func (c clipped) Scan(from, to []byte, fn func(key, value []byte) bool) error {
+	if bytes.Compare(c.end, to) < 0 {
+		to = c.end
+	}
+	if bytes.Compare(from, to) >= 0 {
+		return nil
+	}
+	return c.Reader.Scan(from, to, fn)
+}
+
+// withoutTail returns a Reader for the extents of one file, which hides those beyond its size.
+func (t *tree) withoutTail(ino fs.Ino) record.Reader {
+	return clipped{t.r, record.After(record.ExtentKey(ino, t.inode(ino).Size))}
+}
+
 func (t *tree) extentsNotIn(other record.Reader, ino fs.Ino, fn func(fs.Extent)) {
-	t.recordsNotIn(other, record.Key1(record.KeyExtent, uint64(ino)), func(key, value []byte) {
+	own := *t
+	own.r = t.withoutTail(ino)
+	own.recordsNotIn(other, record.Key1(record.KeyExtent, uint64(ino)), func(key, value []byte) {
 		if x, err := record.DecodeExtent(key, value); t.ok(err) {
 			fn(x)
 		}
@@ -135,7 +158,7 @@ func (t *tree) extentsNotIn(other record.Reader, ino fs.Ino, fn func(fs.Extent))
 // uncovered returns the parts of x for which a file has no extent that matches. matches gets equal ranges.
 func (t *tree) uncovered(ino fs.Ino, x fs.Extent, matches func(a, b fs.Extent) bool) (parts []fs.Extent) {
 	at := x.Off
-	t.ok(record.ScanExtents(t.r, ino, x.Off, x.End(), func(own fs.Extent) (bool, error) {
+	t.ok(record.ScanExtents(t.withoutTail(ino), ino, x.Off, x.End(), func(own fs.Extent) (bool, error) {
 		if own = own.Slice(x.Off, x.End()); matches(own, x.Slice(own.Off, own.End())) {
 			if at < own.Off {
 				parts = append(parts, x.Slice(at, own.Off))

@@ -16,8 +16,8 @@ import (
 type Reply struct {
 	// Err is the reason why the command was refused. For a Tx or an Abort it means that there is no
 	// result to return: ErrFenced (the session has ended), ErrStale (the transaction was decided,
-	// but its result has been deleted), ErrReadOnly, or ErrUnavailable (the cluster is not
-	// initialized yet, or the session is suspended).
+	// but its result has been deleted), ErrReadOnly, ErrBusy (posix.ErrTailInTheWay), or
+	// ErrUnavailable (the cluster is not initialized yet, or the session is suspended).
 	Err fs.Code
 	// Tx is the result of a Tx or an Abort. It has an Err of its own.
 	Tx      *fs.TxResult
@@ -74,6 +74,8 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		reply.Inos, err = c.sessions.allocInos(m)
 	case *command.Reap:
 		err = c.reap(m)
+	case *command.FreeTail:
+		err = c.freeFirstTail(m)
 	case *command.TendTrash:
 		err = c.trash.tendTrash(m)
 	case *command.PruneTree:

@@ -61,6 +61,7 @@ func newChange(kv record.Reader, index uint64) (*change, error) {
 		err = record.Corrupt("the configuration exists, but the counters are missing")
 	}
 	c.HasFlags = c.n.Level >= record.LevelSnapshots
+	c.HasTails = c.n.Level >= record.LevelTails
 	c.HasHints = c.n.Level >= record.LevelNameHints
 	if err == nil {
 		c.quotas.on, err = record.Get(kv, []byte(record.KeyAccounting), &c.quotas.Accounting)

@@ -109,7 +109,7 @@ func (c *quotaAccounts) policiesDiffer(a, b fs.Ino) (bool, error) {
 // movePolicy is called when an operation moves an inode to another tree. The blobs of a file get the
 // policy of that tree, too. If there are many, the next policy scan does this.
 func (c *quotaTrees) movePolicy(i *record.Inode, from, to fs.Ino) error {
-	if i.Type != fs.TypeRegular || i.Used == 0 {
+	if i.Type != fs.TypeRegular || i.Used == 0 && !i.Tail.Exists {
 		return nil
 	}
 	if differ, err := c.quotas.policiesDiffer(from, to); err != nil || !differ {

@@ -34,6 +34,9 @@ func (c *change) reapOne(ino fs.Ino, left *int) error {
 	if err != nil || i.OrphanCount > 0 || i.Entries > 0 { // access to those is decided by where this directory lies
 		return err
 	}
+	if err := c.freeTail(i, left); err != nil || i.Tail.Exists {
+		return err
+	}
 	kept, err := c.trash.keepInode(i, o)
 	if err != nil {
 		return err
@@ -51,6 +54,39 @@ func (c *change) reapOne(ino fs.Ino, left *int) error {
 		return err
 	}
 	return c.deleteOrphan(i)
+}
+
+func (c *change) freeFirstTail(m *command.FreeTail) error {
+	ino, err := record.FirstTail(c.KV)
+	if err != nil || ino == 0 {
+		return err
+	}
+	i, err := c.MustInode(ino)
+	if err != nil {
+		return err
+	}
+	left := min(m.Extents, fs.ExtentsMax)
+	return c.freeTail(i, &left)
+}
+
+// freeTail deletes extents of a tail until the command's limit is reached, and refunds them.
+func (c *change) freeTail(i *record.Inode, left *int) error {
+	before := i.Used
+	if err := c.FreeTail(i, left); err != nil || i.Used == before {
+		return err
+	}
+	return c.refund(i)
+}
+
+// refund updates the charges of an inode that has shrunk or gone without a new Version.
+func (c *change) refund(i *record.Inode) error {
+	if !c.quotas.on {
+		return nil
+	}
+	if err := c.quotas.updateCharge(i, chargeMode{}); err != nil {
+		return err
+	}
+	return c.quotas.updateExtra(i)
 }
 
 // freeExtents deletes extents of an inode until the command's limit is reached.
@@ -90,13 +126,7 @@ func (c *change) deleteOrphan(i *record.Inode) error {
 	if err := c.RemoveOrphan(i); err != nil {
 		return err
 	}
-	if !c.quotas.on {
-		return nil
-	}
-	if err := c.quotas.updateCharge(i, chargeMode{}); err != nil {
-		return err
-	}
-	if err := c.quotas.updateExtra(i); err != nil {
+	if err := c.refund(i); err != nil || !c.quotas.on {
 		return err
 	}
 	return c.trees.deleteTreeAccount(i)

@@ -7,23 +7,27 @@ import (
 	"dfs/raftmeta/state/internal/record"
 )
 
-const setAll = fs.SetMode | fs.SetUID | fs.SetGID | fs.SetSize | fs.SetAtime | fs.SetMtime
+const setAll = fs.SetMode | fs.SetUID | fs.SetGID | fs.SetSize | fs.SetAtime | fs.SetMtime | fs.SetTail
 
 // setattr changes attributes; see fs.Setattr. Even without any field it sets Ctime, like
 // chown(path, -1, -1).
 func (ns *Namespace) setattr(o *fs.Setattr) (OpResult, error) {
-	if o.Set&^setAll != 0 {
+	leavesTail := o.Set&fs.SetTail != 0
+	if o.Set&^setAll != 0 || leavesTail && !ns.HasTails {
 		return OpResult{}, record.Refuse(fs.ErrInvalid)
 	}
 	i, err := ns.existingInode(o.Ino)
 	if err != nil {
 		return OpResult{}, err
 	}
+	if o.Set == fs.SetTail {
+		return ns.shortenTail(i)
+	}
 	if err := ns.forbid(i, o.ForbiddenBy()); err != nil {
 		return OpResult{}, err
 	}
 	if o.Set&fs.SetSize != 0 {
-		if err := ns.truncate(i, o.Size); err != nil {
+		if err := ns.truncate(i, o.Size, leavesTail); err != nil {
 			return OpResult{}, err
 		}
 		i.Mtime = o.Time
@@ -33,27 +37,37 @@ func (ns *Namespace) setattr(o *fs.Setattr) (OpResult, error) {
 	}
 	o.Apply(&i.Attr)
 	ns.Touch(i)
-	if o.Set&fs.SetMode != 0 {
-		return OpResult{Inode: i}, ns.chmodACL(i)
+	r := OpResult{Inode: i}
+	if leavesTail {
+		r.N = tailsOf(i)
 	}
-	return OpResult{Inode: i}, nil
+	if o.Set&fs.SetMode != 0 {
+		return r, ns.chmodACL(i)
+	}
+	return r, nil
 }
 
-// truncate sets the size of a regular file. It unmaps the data beyond the new end, so that a later
-// extension reads zeros.
-func (ns *fileData) truncate(i *record.Inode, size uint64) error {
+// truncate sets the size of a regular file. A later extension reads zeros.
+func (ns *fileData) truncate(i *record.Inode, size uint64, leavesTail bool) (err error) {
 	if err := record.CheckRegular(i); err != nil {
 		return err
 	}
 	if size > fs.SizeMax {
 		return record.Refuse(fs.ErrFileTooBig)
 	}
-	if size < i.Size {
-		if err := ns.unmapRange(i, size, math.MaxUint64, ns.NewBudget()); err != nil {
-			return err
-		}
+	switch {
+	case size >= i.Size:
+		err = ns.prepareGrowth(i, size)
+	case leavesTail:
+		err = ns.beginTail(i, size)
+	default:
+		err = ns.unmapRange(i, size, math.MaxUint64, ns.NewBudget())
+	}
+	if err != nil {
+		return err
 	}
 	i.Size = size
+	discountTail(i)
 	return nil
 }
 

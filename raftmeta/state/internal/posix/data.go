@@ -19,6 +19,9 @@ func (ns *fileData) write(o *fs.Write) (OpResult, error) {
 		if err := ns.mayWrite(i, o.Extents[0].Off); err != nil {
 			return OpResult{}, err
 		}
+		if err := ns.prepareGrowth(i, o.Extents[len(o.Extents)-1].End()); err != nil {
+			return OpResult{}, err
+		}
 	}
 	b, end := ns.NewBudget(), i.Size
 	for _, e := range o.Extents {
@@ -94,6 +97,9 @@ func (ns *fileData) allocate(o *fs.Allocate) (OpResult, error) {
 		}
 	}
 	if o.Mode != fs.AllocatePunch && !o.KeepSize {
+		if err := ns.prepareGrowth(i, end); err != nil {
+			return OpResult{}, err
+		}
 		i.Size = max(i.Size, end)
 	}
 	ns.touchWritten(i, o.Time, o.KillPriv)
@@ -130,6 +136,9 @@ func (ns *fileData) CloneFrom(r record.Reader, src *record.Inode, o *fs.Clone) (
 		return OpResult{}, record.Refuse(fs.ErrInvalid)
 	}
 	if err := ns.mayWrite(dst, o.DstOff); err != nil {
+		return OpResult{}, err
+	}
+	if err := ns.prepareGrowth(dst, o.DstOff+n); err != nil {
 		return OpResult{}, err
 	}
 	if err := ns.cloneRange(r, src, o.SrcOff, dst, o.DstOff, n); err != nil {

@@ -12,6 +12,8 @@ type fileData struct {
 	InlineMax   uint64 // up to this length inline extents are merged, bytes
 	ExtentsLeft int    // extents that the operations may still touch
 	inlineLeft  uint64 // bytes of inline data that they may still clone
+	tailLeft    int    // extents of tails that they may still free
+	beganTail   bool   // one of them has left a tail
 	budget      budget // of the current operation
 }
 

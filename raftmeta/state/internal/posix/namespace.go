@@ -18,6 +18,7 @@ type Namespace struct {
 	fileData
 	HasOrder bool // there are cookie keys; a Partial sorts the names of a directory instead
 	HasHints bool // inodes get a NameCookie
+	HasTails bool // fs.SetTail is valid
 }
 
 // Ledger keeps the cluster's own records about the tree. The rules tell it what they are about to
@@ -43,7 +44,7 @@ type Ledger interface {
 
 func NewNamespace(kv record.Reader, l Ledger) Namespace {
 	c := inodeCache{KV: record.NewOverlay(kv), Stored: kv, ledger: l, HasFlags: true, inodes: map[fs.Ino]*record.Inode{}}
-	data := fileData{inodeCache: c, ExtentsLeft: fs.TxExtentsMax, inlineLeft: fs.TxBytesMax}
+	data := fileData{inodeCache: c, ExtentsLeft: fs.TxExtentsMax, inlineLeft: fs.TxBytesMax, tailLeft: fs.ExtentsMax}
 	return Namespace{fileData: data, HasOrder: true}
 }
 
@@ -55,6 +56,7 @@ func (ns *Namespace) Reset() {
 	clear(ns.Touched)
 	ns.Loaded, ns.Touched = ns.Loaded[:0], ns.Touched[:0]
 	ns.ExtentsLeft, ns.inlineLeft = fs.TxExtentsMax, fs.TxBytesMax
+	ns.tailLeft, ns.beganTail = fs.ExtentsMax, false
 }
 
 // Apply executes one operation. home is the root directory of the session if it is bound to a

@@ -28,9 +28,9 @@ func version2If(needed bool) byte {
 func newestVersion(r Value) byte {
 	// partial: the other records have one version
 	switch r.(type) {
-	case *Counters, *SessionRecord, *Accounting:
+	case *Counters, *SessionRecord, *Accounting, *Inode:
 		return 4
-	case *BlobRecord, *Node, *Account, *Inode:
+	case *BlobRecord, *Node, *Account:
 		return 3
 	case versioned:
 		return 2

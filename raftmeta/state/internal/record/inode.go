@@ -29,6 +29,7 @@ type Inode struct {
 	// NameCookie is the cookie of the name that the inode has got last; 0: unknown. It is only a hint,
 	// because that name may be gone. Mounts do not get it.
 	NameCookie fs.Cookie
+	Tail       Tail // mounts do not get it
 
 	// What the accounts contain for this inode. If it is not counted yet: what they will contain
 	// first.
@@ -36,6 +37,23 @@ type Inode struct {
 	Dirty   bool // has to be stored
 	Touched bool // changed by the current operation
 	Gone    bool // reaped
+}
+
+// Tail describes the extents that a truncation has left beyond the size of a file; see posix/tail.go.
+type Tail struct {
+	Exists bool
+	From   uint64 // at least the size; no extent has bytes between the size and this offset
+	Bytes  uint64 // how many of their bytes Used does not count
+}
+
+// FirstTail returns an inode that has a Tail, or 0.
+func FirstTail(r Reader) (ino fs.Ino, _ error) {
+	err := Scan(r, []byte(KeyTail), PrefixEnd([]byte(KeyTail)), func(key, _ []byte) (bool, error) {
+		n, err := KeyNumber(key, len(KeyTail))
+		ino = fs.Ino(n)
+		return false, err
+	})
+	return ino, err
 }
 
 func (r *Inode) wire(c *wire.Coder) {
@@ -48,18 +66,26 @@ func (r *Inode) wire(c *wire.Coder) {
 	wire.Uint(c, &r.ParentDir)
 	c.Uint64(&r.OrphanCount)
 	if c.Decoding() {
-		r.Counted, r.NameCookie = c.Left() > 0, 0
+		r.Counted, r.NameCookie, r.Tail = c.Left() > 0, 0, Tail{}
 	}
-	if r.Counted || r.NameCookie != 0 { // from version 2 on
+	if r.version() >= 2 {
 		wire.Uint(c, &r.Tree)
 	}
-	if c.Decoding() && c.Left() > 0 || r.NameCookie != 0 { // version 3
+	if c.Decoding() && c.Left() > 0 || r.version() >= 3 {
 		c.Bool(&r.Counted)
 		wire.Uint(c, &r.NameCookie)
+	}
+	if c.Decoding() && c.Left() > 0 || r.version() >= 4 {
+		c.Bool(&r.Tail.Exists)
+		c.Uint64(&r.Tail.From)
+		c.Uint64(&r.Tail.Bytes)
 	}
 }
 
 func (i *Inode) version() byte {
+	if i.Tail.Exists {
+		return 4
+	}
 	if i.NameCookie != 0 {
 		return 3
 	}

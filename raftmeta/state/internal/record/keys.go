@@ -59,6 +59,7 @@ const (
 	KeyRezoned      = "!rezoned"      // !rezoned<index>
 	KeySchedule     = "!schedule"
 	KeySkipped      = "!skipped"   // !skipped<snapshot>
+	KeyTail         = "!tail"      // !tail<ino>
 	KeyUnscanned    = "!unscanned" // !unscanned<index><ino>
 )
 
@@ -147,3 +148,6 @@ func SkippedKey(s fs.SnapshotID) []byte {
 func UnscannedKey(index uint64, ino fs.Ino) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(KeyUnscanned), index), uint64(ino))
 }
+
+// TailKey says that an inode has a Tail.
+func TailKey(ino fs.Ino) []byte { return binary.BigEndian.AppendUint64([]byte(KeyTail), uint64(ino)) }

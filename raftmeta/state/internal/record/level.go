@@ -105,6 +105,8 @@ const (
 	LevelMirrorChecks = 15
 	// LevelBackups adds command.NoteBackup.
 	LevelBackups = 15
+	// LevelTails adds fs.SetTail and command.FreeTail.
+	LevelTails = 15
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelVoidVotes
@@ -170,6 +172,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		}
 	case *command.VoidVotes:
 		needs = LevelVoidVotes
+	case *command.FreeTail:
+		needs = LevelTails
 	case *command.NoteBackup:
 		needs = LevelBackups
 	case *command.Suspend:

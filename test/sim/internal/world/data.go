@@ -144,7 +144,11 @@ func (c *caller) truncate() {
 		return
 	}
 	k := c.begin(ino, "truncate %d to %d", ino, size).changing()
-	a, err := c.proc.Setattr(k.ctx, ino, fs.Setattr{Set: fs.SetSize, Size: c.blocks.bytes(size)})
+	op := fs.Setattr{Set: fs.SetSize, Size: c.blocks.bytes(size)}
+	if (int(ino)+size)%4 == 0 && !c.plan.Has(oldLevel) { // as if the file were huge
+		op.Set |= fs.SetTail
+	}
+	a, err := c.proc.Setattr(k.ctx, ino, op)
 	if c.end(k, err) {
 		c.sawAttr(k, a)
 	}

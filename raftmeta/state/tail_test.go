@@ -1,0 +1,149 @@
+package state_test
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+	"dfs/test/must"
+	growth "dfs/test/size"
+	"dfs/test/tier"
+)
+
+func withTails(t *testing.T) *cluster {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.do(&command.EnableQuotas{})
+	c.finishScan()
+	c.file(2, "a")
+	c.file(3, "b")
+	return c
+}
+
+func cutTo(ino fs.Ino, size uint64) *fs.Setattr {
+	return &fs.Setattr{Ino: ino, Set: fs.SetSize | fs.SetTail, Size: size}
+}
+
+// sourcesOf describes where each byte of a file comes from.
+func (c *cluster) sourcesOf(ino fs.Ino) string {
+	list := make([][2]uint64, c.attr(ino).Size)
+	for _, e := range c.extents(ino) {
+		for k := range e.Len {
+			list[e.Off+k] = [2]uint64{e.Blob.Counter, e.BlobOff + k}
+			if e.Inline() {
+				list[e.Off+k] = [2]uint64{0, uint64(e.Data[k])}
+			}
+		}
+	}
+	return fmt.Sprint(list)
+}
+
+func (c *cluster) deltaOps(from string) (text string) {
+	var stream bytes.Buffer
+	must.Succeed(c.t, c.view().WriteDelta(fs.DeltaRequest{From: from, To: fs.DeltaPresent, Path: "/"}, &stream))
+	must.Succeed(c.t, command.ReadDeltas(&stream, func(d *command.Delta) error {
+		for _, op := range d.Ops {
+			if _, is := op.(*fs.Setattr); !is { // a shorter tail makes the delta repeat the attributes
+				text += fmt.Sprintln(op)
+			}
+		}
+		return nil
+	}))
+	return text
+}
+
+// One cluster leaves tails and frees them slowly. The other one truncates at once.
+func TestTails_AreInvisible(t *testing.T) {
+	tier.Slow.Test(t)
+	for seed := range uint64(10) {
+		lazy, plain, r := withTails(t), withTails(t), rand.New(rand.NewPCG(seed, 1))
+		both := func(do func(*cluster)) { do(lazy); do(plain) }
+		apply := func(op fs.Op) { both(func(c *cluster) { c.ok(op) }) }
+		snapshot, id := "", fs.SnapshotID(0)
+		for round := range 100 {
+			ino, off, n := fs.Ino(2+r.IntN(2)), r.Uint64N(80), 1+r.Uint64N(12)
+			switch r.IntN(12) {
+			case 0, 1:
+				lazy.ok(cutTo(ino, off/2))
+				plain.ok(&fs.Setattr{Ino: ino, Set: fs.SetSize, Size: off / 2})
+			case 2:
+				apply(&fs.Setattr{Ino: ino, Set: fs.SetSize, Size: off})
+			case 3:
+				apply(&fs.Allocate{Ino: ino, Off: off, Len: n, Mode: fs.AllocateMode(r.IntN(3))})
+			case 4:
+				apply(&fs.Clone{Src: 5 - ino, Dst: ino, DstOff: off / 2, Len: 4 * n})
+			case 5:
+				apply(&fs.Clone{Src: (5 - ino).In(id), Dst: ino, Len: 100})
+			case 6:
+				lazy.do(&command.FreeTail{Extents: 1})
+			case 7:
+				snapshot, id = fmt.Sprint(round), id+1
+				both(func(c *cluster) { c.do(&command.MakeSnapshot{Name: snapshot, Origin: fs.OriginManual}) })
+			case 8:
+				apply(&fs.Write{Ino: ino, Extents: []fs.Extent{inline(off, "ab"), inline(off+n+2, "c")}})
+			default:
+				both(func(c *cluster) { c.store(ino, off, c.info(uint32(n))) })
+			}
+			must.Succeed(t, state.Check(lazy.kv))
+			show := func(c *cluster) string { return c.sourcesOf(ino) + c.deltaOps("") + c.deltaOps(snapshot) }
+			if got, want := show(lazy), show(plain); got != want {
+				t.Fatalf("seed %d, round %d:\n%s\nwant\n%s", seed, round, got, want)
+			}
+		}
+		lazy.ok(cutTo(3, 0), &fs.Unlink{Parent: 1, Name: "b"})
+		for must.Get(lazy.view().Reapable(3)) {
+			lazy.do(&command.Reap{Inos: []fs.Ino{3}, Extents: 1})
+			must.Succeed(t, state.Check(lazy.kv))
+		}
+		for must.Get(lazy.view().FreeingTails()) {
+			lazy.do(&command.FreeTail{Extents: 1})
+		}
+		if got, want := lazy.attr(2), plain.attr(2); got != want {
+			t.Errorf("seed %d: %+v, want %+v", seed, got, want)
+		}
+	}
+}
+
+func TestTail_NeedsItsLevelAndIsHiddenFromMounts(t *testing.T) {
+	c := newCluster(t)
+	c.file(2, "a")
+	c.scattered(2, 3)
+	c.refused(fs.CodeInvalid, cutTo(2, 0))
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.ok(cutTo(2, 0))
+	if format := must.Get(c.view().InodeRecords(2))[0].Value[0]; format > 2 {
+		t.Errorf("older mounts cannot read format %d", format)
+	}
+}
+
+func TestGrowthOverALongTail_StaysUndecided(t *testing.T) {
+	tier.Slow.Test(t)
+	c := withTails(t)
+	c.scattered(2, fs.ExtentsMax+10)
+	grow := &fs.Setattr{Ino: 2, Set: fs.SetSize, Size: 1 << 20}
+	c.refused(fs.CodeTooManyExtents, cutTo(2, 0), grow)
+	c.ok(cutTo(2, 0))
+	tx := c.newTx(grow)
+	if r := c.send(tx); r.Err != fs.CodeBusy {
+		t.Fatalf("the reply is %+v", r)
+	}
+	c.do(&command.FreeTail{Extents: 10})
+	if r := c.do(tx).Tx; r.Err != fs.CodeOK || len(c.extents(2)) > 0 {
+		t.Errorf("the result is %+v, with %d extents", r, len(c.extents(2)))
+	}
+}
+
+func TestSize_TruncationWithATail(t *testing.T) {
+	growth.Flat(t, growth.N(100, 20_000), "extents", func(n int) growth.Costs {
+		c := withTails(t)
+		c.scattered(2, n)
+		return growth.Costs{
+			"records to truncate a huge file":   c.recordsOf(c.newTx(cutTo(2, 5))),
+			"records to free 50 of its extents": c.recordsOf(&command.FreeTail{Extents: 50}),
+		}
+	})
+}
