@@ -173,3 +173,15 @@ func TestChangeLog_IsBoundedAndShowsItsGaps(t *testing.T) {
 	}
 	must.Succeed(t, state.Check(c.kv))
 }
+
+func TestChangeLog_HasAllCommandsOfOneEntry(t *testing.T) {
+	c := withFiles(t, 3)
+	began := c.index
+	for i := range fs.Ino(3) {
+		one := command.BlobPolicy{Blob: c.extents(2 + i)[0].Blob, Policy: fs.Policy{Compress: fs.PolicyOn}}
+		must.Get(state.Apply(c.kv, began+1, &command.SetBlobPolicies{Began: began, Blobs: []command.BlobPolicy{one}}))
+	}
+	if blobs, until, err := c.view().Recompressed(began); err != nil || len(blobs) != 3 || until != began+1 {
+		t.Errorf("%v until %d, %v", blobs, until, err)
+	}
+}

@@ -11,7 +11,7 @@ const (
 	// A log keeps one in changeLogShare of the cluster's blobs, and changeLogMin at least.
 	changeLogShare = 64
 	changeLogMin   = 4096
-	// changesMax bounds one record. A command that changes more blobs leaves a gap in the log.
+	// changesMax bounds one record. A Raft entry that changes more blobs leaves a gap in the log.
 	changesMax = 16384
 )
 
@@ -27,11 +27,15 @@ func (c *env) logChanges(log string, last *uint64, blobs []fs.BlobID) error {
 		return nil
 	}
 	var previous record.BlobChanges
-	if _, err := record.Get(c.KV, record.ChangesKey(log, since), &previous); err != nil {
+	found, err := record.Get(c.KV, record.ChangesKey(log, since), &previous)
+	if err != nil {
 		return err
 	}
 	r := &record.BlobChanges{Since: since, Total: previous.Total + uint64(len(blobs)), Blobs: blobs}
-	if len(blobs) > changesMax {
+	if found && since == c.index { // the commands of one Raft entry share a record
+		r.Since, r.Blobs = previous.Since, append(previous.Blobs, blobs...)
+	}
+	if len(r.Blobs) > changesMax {
 		r.Since, r.Blobs = c.index, nil
 	}
 	if err := c.trimChanges(log, r); err != nil {
