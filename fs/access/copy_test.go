@@ -141,3 +141,13 @@ func TestCopy_TakesWhatHasReplacedItsSource(t *testing.T) {
 		}
 	})
 }
+
+func TestCopy_DoesNotSkipAnEntryWithTheNameOfTheSnapshots(t *testing.T) {
+	withCloneWorld(t, func(w *cloneWorld) {
+		must.Get(w.writer.Mknod(w.Context(), vfs.Caller{}, w.dir("d", 0o755, 0, 0), fs.SnapshotDir, fs.TypeRegular, 0o644, 0))
+		_, err := (&Tree{FS: w.writer}).Copy(w.Context(), pathOf("d"), pathOf("copy"), Transfer{})
+		if err == nil || w.at("copy").Attr.Ino != 0 {
+			w.Errorf("a copy that lacks the entry is left: %v", err)
+		}
+	})
+}
