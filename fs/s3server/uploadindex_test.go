@@ -51,7 +51,7 @@ func TestPagesOfUploads_EqualASortedList(t *testing.T) {
 	all, long := noUploads(t, &countingLeader{}), strings.Repeat("l", stemMax-len(stemPrefix)-1)
 	var sorted []*upload
 	for i, key := range []string{"a", "a", "a", "a\x01", "a b", "a!", "a.b", "a/b", "a/c", "a/d", "a0", "ÿ/ÿ", long,
-		long + "z", long + "/z", long + "/c/2", long + "/c/1", long + "/b", long + "/a", long + ".a", "m", "n"} {
+		long + "z", long + "/z", long + "/c/2", long + "/c/1", long + "/b", long + "/a", long + ".a", "m", "n", long + "ÿ"} {
 		id := newUploadID()
 		if i%7 == 0 {
 			id = uuid.Must(uuid.NewV7()).String()
