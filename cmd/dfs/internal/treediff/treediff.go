@@ -135,7 +135,7 @@ func (w *walk) content(ctx context.Context, at string, a, b *fs.Attr) error {
 	case a.Type == fs.TypeSymlink:
 		ofA, errA = w.a.Readlink(ctx, a.Ino)
 		ofB, errB = w.b.Readlink(ctx, b.Ino)
-		// Used alone proves no difference: it may still count data that a huge truncation has removed.
+	// Used alone proves no difference: it may still count data that a huge truncation has removed.
 	case a.Type == fs.TypeRegular && (a.Used != b.Used || rand.N(100) < w.SamplePercent):
 		ofA, errA = w.a.contentSum(ctx, a)
 		ofB, errB = w.b.contentSum(ctx, b)
