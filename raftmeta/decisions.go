@@ -59,6 +59,9 @@ func (d *decisions) onDecided(index uint64, cmd command.Command, reply *state.Re
 	// partial: the other commands change nothing about the blobs that this node stores
 	switch m := cmd.(type) {
 	case *command.Tx:
+		if reply.Err == fs.CodeBusy { // it waits for a tail, and is still undecided
+			return
+		}
 		if d.add(index, m, reply); d.decided != nil {
 			d.decided()
 		}

@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -53,22 +52,28 @@ func TestHugeTruncationThatIsCutShort_LeavesTheOldFileOrTheNewSize(t *testing.T)
 	}
 }
 
-// The flush waits for longer than a mount may keep a revoked lease without progress.
+// The flush waits for longer than a mount may keep a revoked lease for a slow flush.
 func TestWriteFarIntoATail_WaitsAndIsNotLost(t *testing.T) {
 	tier.Slow.Test(t)
 	synctest.Test(t, func(t *testing.T) {
-		const n = fs.ExtentsMax + 100
+		// The third attempt succeeds.
+		const n = 2*fs.ExtentsMax + 100
 		w := newWorld(t, memleader.Config{Expires: true}) // this leader does not free tails
 		m, other := w.mount(t, Config{OpTimeout: time.Minute}), w.mount(t, Config{OpTimeout: time.Minute})
 		h := m.create("f")
 		fragment(t, m, h, n, 2)
 		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetSize | fs.SetTail})
-		h.mustWrite(t, []byte("x"), 2*n)
-		const delay = 25 * time.Second
+		const delay = 200 * time.Second
 		began := time.Now()
-		time.AfterFunc(delay, func() {
-			must.Get(m.client.Transact(context.Background(), []fs.Op{&fs.Setattr{Ino: h.Ino(), Set: fs.SetTail}}))
+		var attempts atomic.Int64
+		m.sw.hook("flush.decide.before", func() error { // few slow attempts stand for many
+			if time.Since(began) < min(delay, time.Duration(attempts.Load())*delay/2) {
+				return fs.ErrUnavailable
+			}
+			attempts.Add(1)
+			return nil
 		})
+		h.mustWrite(t, []byte("x"), 2*n)
 		must.Get(other.Getattr(t.Context(), h.Ino()))
 		if waited := time.Since(began); waited < delay {
 			t.Errorf("the lease was released after %v", waited)

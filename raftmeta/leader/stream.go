@@ -145,6 +145,7 @@ func (s *stream) noteFlushing(e *session) {
 func (t *sessionTable) excuseDelay(id fs.SessionID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.leases.Excuse(id)
 	if e := t.sessions[id]; e != nil && e.stream != nil {
 		e.stream.noteFlushing(e)
 	}

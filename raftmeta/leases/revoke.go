@@ -17,6 +17,8 @@ type asked struct {
 	first time.Duration // when the table wanted it
 	moved time.Duration // when it was extended last; first before that
 	last  time.Duration // when it was sent, on the newest stream, or extended
+
+	excused time.Duration // when the leader last delayed a transaction of the session
 }
 
 // sending holds the recalls that are to be sent on one stream.
@@ -121,7 +123,7 @@ func (m *Manager) Extend(s fs.SessionID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	one := m.sessions[s]
-	counted := func(a asked) time.Duration { return min(max(a.first, m.outage), a.first+outageMax) }
+	counted := func(a asked) time.Duration { return max(a.excused, min(max(a.first, m.outage), a.first+outageMax)) }
 	if one == nil || len(one.asked) == 0 || m.oldest(s, one, counted) > extensionsMax*one.limit {
 		return false
 	}
@@ -132,6 +134,19 @@ func (m *Manager) Extend(s fs.SessionID) bool {
 		one.asked[ino] = a
 	}
 	return len(one.asked) > 0
+}
+
+// Excuse says that the leader itself delays a transaction of the session. The time until now does
+// not count for extensionsMax.
+func (m *Manager) Excuse(s fs.SessionID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if one := m.sessions[s]; one != nil {
+		for ino, a := range one.asked {
+			a.excused = m.clock.Now()
+			one.asked[ino] = a
+		}
+	}
 }
 
 // outageMax is enough for the machines of a cluster to restart. Other mounts cannot read the file meanwhile.

@@ -296,6 +296,10 @@ func (v View) Maps(ino fs.Ino, off uint64, id fs.BlobID, blobOff, n uint32) (boo
 		return false, err
 	}
 	at, end := off, off+uint64(n)
+	i, err := record.ReadInode(v.r, ino)
+	if err != nil || i != nil && end > i.Size { // a tail is not part of the file
+		return false, err
+	}
 	err = record.ScanExtents(v.r, ino, off, end, func(e fs.Extent) (bool, error) {
 		if e.Inline() || e.Blob != id || e.Off > at || e.BlobOff+(at-e.Off) != uint64(blobOff)+(at-off) {
 			return false, nil

@@ -25,8 +25,8 @@ import (
 )
 
 // Apply executes one decoded command, the entry at a Raft index. A refused command leaves kv
-// unchanged, with one exception: a refused Tx still stores its result, and deletes the older
-// results that its Done releases.
+// unchanged, with two exceptions. A refused Tx still stores its result, and deletes the older
+// results that its Done releases. A Tx that must wait for a tail frees a part of it.
 //
 // An error means that the store is broken or that the command is unknown. The node must then stop,
 // and kv must be discarded. Apply keeps no reference to cmd.

@@ -120,20 +120,47 @@ func TestTail_NeedsItsLevelAndIsHiddenFromMounts(t *testing.T) {
 	}
 }
 
-func TestGrowthOverALongTail_StaysUndecided(t *testing.T) {
-	tier.Slow.Test(t)
+// Storage nodes ask Maps whether a mount may read bytes, and the compactor whether to copy them.
+func TestMaps_LeavesOutTheTail(t *testing.T) {
 	c := withTails(t)
-	c.scattered(2, fs.ExtentsMax+10)
-	grow := &fs.Setattr{Ino: 2, Set: fs.SetSize, Size: 1 << 20}
-	c.refused(fs.CodeTooManyExtents, cutTo(2, 0), grow)
-	c.ok(cutTo(2, 0))
-	tx := c.newTx(grow)
-	if r := c.send(tx); r.Err != fs.CodeBusy {
-		t.Fatalf("the reply is %+v", r)
+	info := c.info(100)
+	c.store(2, 0, info)
+	c.ok(cutTo(2, 10))
+	c.do(&command.MakeSnapshot{Name: "s", Origin: fs.OriginManual})
+	for _, ino := range []fs.Ino{2, fs.Ino(2).In(1)} {
+		for _, off := range []uint32{0, 1, 50} {
+			if got := must.Get(c.view().Maps(ino, uint64(off), info.ID, off, 10)); got != (off == 0) {
+				t.Errorf("inode %d maps 10 bytes at %d: %v", ino, off, got)
+			}
+		}
 	}
-	c.do(&command.FreeTail{Extents: 10})
-	if r := c.do(tx).Tx; r.Err != fs.CodeOK || len(c.extents(2)) > 0 {
-		t.Errorf("the result is %+v, with %d extents", r, len(c.extents(2)))
+}
+
+func TestGrowthOverALongTail_FreesAPartWithEachAttempt(t *testing.T) {
+	tier.Slow.Test(t)
+	const far = 1 << 20
+	for _, grow := range []fs.Op{
+		&fs.Setattr{Ino: 3, Set: fs.SetSize, Size: far},
+		&fs.Allocate{Ino: 3, Len: far},
+		&fs.Write{Ino: 3, Extents: []fs.Extent{inline(far, "x")}},
+		&fs.Clone{Src: 2, Dst: 3, DstOff: far, Len: 1},
+	} {
+		c := withTails(t)
+		c.scattered(2, 10)
+		c.scattered(3, fs.ExtentsMax+10)
+		c.refused(fs.CodeTooManyExtents, cutTo(3, 0), grow)
+		c.ok(cutTo(2, 1), cutTo(3, 0)) // the leader would begin with the other file
+		tx := c.newTx(&fs.Link{Ino: 3, Parent: 1, Name: "once"}, grow)
+		if r := c.send(tx); r.Err != fs.CodeBusy {
+			t.Fatalf("%T: the reply is %+v", grow, r)
+		}
+		must.Succeed(t, state.Check(c.kv))
+		if r := c.do(tx).Tx; r.Err != fs.CodeOK {
+			t.Errorf("%T: the result is %+v", grow, r)
+		}
+		if list := c.extents(3); len(list) > 0 && list[0].Off < far {
+			t.Errorf("%T exposes %+v", grow, list[0])
+		}
 	}
 }
 

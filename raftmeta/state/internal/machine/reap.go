@@ -61,11 +61,24 @@ func (c *change) freeFirstTail(m *command.FreeTail) error {
 	if err != nil || ino == 0 {
 		return err
 	}
+	return c.freeTailOf(ino, min(m.Extents, fs.ExtentsMax))
+}
+
+// freeBlockingTail runs in place of a transaction that must wait for the tail of a file. So the
+// number of attempts does not depend on the other work of the leader.
+func freeBlockingTail(kv record.KV, index uint64, ino fs.Ino) error {
+	c, err := newChange(kv, index)
+	if err != nil {
+		return err
+	}
+	return c.commit(kv, c.freeTailOf(ino, fs.ExtentsMax))
+}
+
+func (c *change) freeTailOf(ino fs.Ino, left int) error {
 	i, err := c.MustInode(ino)
 	if err != nil {
 		return err
 	}
-	left := min(m.Extents, fs.ExtentsMax)
 	return c.freeTail(i, &left)
 }
 

@@ -27,7 +27,7 @@ func applyTx(kv record.KV, c *change, tx *fs.Tx) (Reply, error) {
 	result := &fs.TxResult{Index: c.index}
 	result.Results, result.Failed, err = c.applyOps(session, tx)
 	if errors.Is(err, posix.ErrTailInTheWay) { // the transaction stays undecided
-		return Reply{}, err
+		return Reply{Err: fs.CodeBusy}, freeBlockingTail(kv, c.index, fs.Changed(tx.Ops[result.Failed]))
 	}
 	if refused, ok := errors.AsType[record.Refusal](err); ok {
 		result = &fs.TxResult{Err: refused.Sentinel.Code, Failed: result.Failed, Index: c.index}
