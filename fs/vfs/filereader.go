@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"dfs/fs"
+	"dfs/fs/metacall"
 	"dfs/fs/vfs/blobcache"
 	"dfs/fs/vfs/blobreader"
 	"dfs/fs/vfs/client"
@@ -169,12 +170,11 @@ func (s *FileReader) read(ctx context.Context, p []byte, off uint64) error {
 // learn asks for extents from an offset on. It accepts only those of the reader's Version, so
 // that a read never mixes two. If the file can change, it asks for more than it needs, while they exist.
 func (s *FileReader) learn(ctx context.Context, from, needed uint64) error {
-	lay, err := client.Read(ctx, s.f.client, func(ctx context.Context, m fs.Meta) (*fs.Layout, error) {
-		if s.pinned == nil {
-			fs.LeasesOf(ctx).NeededUntil = needed
-		}
-		return m.Layout(ctx, s.ino, from, s.until-from)
-	})
+	call := metacall.Layout{Ino: s.ino, Off: from, Length: s.until - from}
+	if s.pinned == nil {
+		call.NeededUntil = needed
+	}
+	lay, err := client.Ask(ctx, s.f.client, call)
 	if err != nil {
 		return fmt.Errorf("layout: %w", fs.StaleIfGone(err))
 	}

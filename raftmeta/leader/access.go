@@ -129,7 +129,7 @@ func (l *Leader) SetMirror(ctx context.Context, m fs.Mirror) error {
 // locked meanwhile.
 func (m committer) beginDrained(ctx context.Context, tx *fs.Tx, drained []fs.SessionID) (*leases.Transaction, error) {
 	work, err := m.begin(ctx, tx)
-	if c := fs.LeasesOf(ctx); err != nil || c != nil && c.Journal { // a journal moves no directory into another
+	if err != nil || m.opts.Journal { // a journal moves no directory into another
 		return work, err
 	}
 	move, err := m.moveBy(tx)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/fs/metacall"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/leases"
 	"dfs/raftmeta/state"
@@ -15,15 +16,19 @@ import (
 
 // Commit implements fs.Committer.
 func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
+	m := committer{l, metacall.CommitOf(ctx, tx).CommitOptions}
 	level := l.sessions.level.Load()
-	cmd := commandFor(ctx, tx, level)
+	cmd := m.commandFor(tx, level)
 	if err := state.CheckKnown(cmd, l.level); err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
-	result, err := committer{l}.commit(ctx, tx, encodedTx{command.Encode(cmd), level})
-	if c := fs.LeasesOf(ctx); err == nil && result.Err == fs.CodeOK && c != nil && l.cfg.Backlog != nil {
+	result, err := metacall.Serve(ctx, l.term, func(fs.Session) (*fs.TxResult, metacall.Grant, error) {
+		result, born, err := m.commit(ctx, tx, encodedTx{command.Encode(cmd), level})
+		return result, metacall.Grant{Leases: born}, err
+	})
+	if err == nil && result.Err == fs.CodeOK && l.cfg.Backlog != nil {
 		for _, op := range tx.Ops {
-			if w, ok := op.(*fs.Write); ok && slices.Contains(c.Compact, w.Ino) {
+			if w, ok := op.(*fs.Write); ok && slices.Contains(m.opts.Compact, w.Ino) {
 				l.cfg.Backlog.Add(w)
 			}
 		}
@@ -44,9 +49,8 @@ func (e encodedTx) lacksVotes(tx *fs.Tx) bool {
 }
 
 // commandFor returns a transaction's command, without the fields that need a higher feature level.
-func commandFor(ctx context.Context, tx *fs.Tx, level uint64) *command.Tx {
-	c := fs.LeasesOf(ctx)
-	cmd := &command.Tx{Tx: *tx, Acknowledged: c != nil && c.Acknowledged && level >= state.LevelOverdraft}
+func (m committer) commandFor(tx *fs.Tx, level uint64) *command.Tx {
+	cmd := &command.Tx{Tx: *tx, Acknowledged: m.opts.Acknowledged && level >= state.LevelOverdraft}
 	if level < state.LevelVoidVotes {
 		cmd.StagedAfter = 0
 	}
@@ -77,40 +81,45 @@ func decision(reply *state.Reply) (*fs.TxResult, error) {
 }
 
 // committer takes a transaction through pins, space for the log and leases to its decision.
-type committer struct{ l *Leader }
+type committer struct {
+	l    *Leader
+	opts metacall.CommitOptions
+}
 
 // commit decides a transaction. It first pins the inodes that the transaction creates with Pin,
 // even if it may be a repetition: an earlier leader may have decided it, whose reply was lost.
-func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded encodedTx) (*fs.TxResult, error) {
+// It returns the leases on the created inodes, too.
+func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded encodedTx) (*fs.TxResult, []fs.Lease, error) {
 	session := fs.Session{ID: tx.ID.Session, Epoch: tx.Epoch}
 	e, err := m.l.ownSession(ctx, session)
 	if err = cmp.Or(err, m.l.sessions.checkActive(session.ID)); err != nil {
-		return nil, fmt.Errorf("commit: %w", err)
+		return nil, nil, fmt.Errorf("commit: %w", err)
 	}
 	if holdsSnapshot(tx) && !e.ReadOnly {
 		resume, err := m.l.pauseWriters(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("commit: flush the mounts for a snapshot: %w", err)
+			return nil, nil, fmt.Errorf("commit: flush the mounts for a snapshot: %w", err)
 		}
 		defer resume()
 	}
 	fresh, err := m.pinCreated(ctx, e.Session, createdPinned(tx))
-	if c := fs.LeasesOf(ctx); err == nil && c != nil { // these stay pinned, whatever the outcome is
-		_, err = m.pinCreated(ctx, e.Session, c.Open)
+	if err == nil { // these stay pinned, whatever the outcome is
+		_, err = m.pinCreated(ctx, e.Session, m.opts.Open)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("commit: pin the inodes that the session has open: %w", err)
+		return nil, nil, fmt.Errorf("commit: pin the inodes that the session has open: %w", err)
 	}
 	var result *fs.TxResult
+	var born []fs.Lease
 	if kind := growthOf(tx); kind != fs.AddsNothing {
-		if c := fs.LeasesOf(ctx); c != nil && c.Journal { // programs were told that these operations have succeeded
+		if m.opts.Journal { // programs were told that these operations have succeeded
 			kind = fs.AddsAcceptedData
 		}
 		err = m.l.logSpace.reserve(ctx, kind, len(encoded.data))
 	}
 	switch {
 	case err == nil:
-		result, err = m.decide(ctx, tx, encoded, e.Squash)
+		result, born, err = m.decide(ctx, tx, encoded, e.Squash)
 	case errors.Is(err, fs.ErrNoSpace):
 		m.l.logger.Debug("a transaction is refused", "tx", tx.ID.String(), "err", err)
 		result, err = m.refuse(ctx, tx, fs.CodeNoSpace)
@@ -120,7 +129,7 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded encodedTx) (*f
 	if err == nil && result.Err != fs.CodeOK {
 		m.l.sessions.unpinRefused(session, fresh)
 	}
-	return result, err
+	return result, born, err
 }
 
 func holdsSnapshot(tx *fs.Tx) (holds bool) {
@@ -191,62 +200,60 @@ func (t *sessionTable) unpinRefused(s fs.Session, inos []fs.Ino) {
 // changes. The transaction is applied in this term or not at all, because a later leader may grant
 // these leases again. It keeps them from being granted until its outcome is known, even if the
 // caller has given up.
-func (m committer) decide(ctx context.Context, tx *fs.Tx, draft encodedTx, squash fs.Squash) (*fs.TxResult, error) {
+func (m committer) decide(ctx context.Context, tx *fs.Tx, draft encodedTx, squash fs.Squash) (*fs.TxResult, []fs.Lease, error) {
 	work, err := m.beginDrained(ctx, tx, nil)
 	if err != nil {
-		return nil, fmt.Errorf("commit: %w", err)
+		return nil, nil, fmt.Errorf("commit: %w", err)
 	}
 	if draft.lacksVotes(tx) {
 		if err := m.l.levelHolds.Acquire(ctx, 1); err != nil {
 			work.End(false)
-			return nil, fmt.Errorf("commit: wait for the new feature level: %w", context.Cause(ctx))
+			return nil, nil, fmt.Errorf("commit: wait for the new feature level: %w", context.Cause(ctx))
 		}
 		defer m.l.levelHolds.Release(1)
 	}
-	encoded, err := m.encodeForLog(ctx, tx, draft, changedFiles(ctx, tx, squash))
+	encoded, err := m.encodeForLog(ctx, tx, draft, m.changedFiles(tx, squash))
 	if err != nil {
 		work.End(false)
-		return nil, fmt.Errorf("commit: %w", err)
+		return nil, nil, fmt.Errorf("commit: %w", err)
 	}
 	// A session that has applied the transaction to its own records keeps the leases even if an
 	// earlier attempt has carried it out: nobody else could reach the inodes since.
-	journal := fs.LeasesOf(ctx) != nil && fs.LeasesOf(ctx).Journal
-	created := func(a *Outcome) bool { return a.carriedOut() || journal && a.succeeded() }
+	created := func(a *Outcome) bool { return a.carriedOut() || m.opts.Journal && a.succeeded() }
 	a, refusal := m.propose(ctx, tx, encoded, func(a Outcome) { work.End(created(&a)) })
 	if refusal != nil {
 		work.End(false)
-		return m.refuse(ctx, tx, fs.CodeOf(refusal))
+		result, err := m.refuse(ctx, tx, fs.CodeOf(refusal))
+		return result, nil, err
 	}
 	if a.Err != nil {
-		return nil, fmt.Errorf("commit: %w", a.Err)
+		return nil, nil, fmt.Errorf("commit: %w", a.Err)
 	}
 	if a.Answer.Err == fs.CodeBusy {
 		m.l.sessions.excuseDelay(tx.ID.Session)
-		return nil, fmt.Errorf("commit: wait until the data of a truncated file is freed: %w", fs.ErrUnavailable)
+		return nil, nil, fmt.Errorf("commit: wait until the data of a truncated file is freed: %w", fs.ErrUnavailable)
 	}
 	result, err := decision(&a.Answer)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if a.carriedOut() && len(tx.Blobs) > 0 {
 		m.l.recent.add(tx.Blobs)
 	}
 	if created(&a) {
-		m.l.granted(ctx, work.Born(), nil)
-	} else {
-		m.l.granted(ctx, nil, nil)
+		return result, work.Born(), nil
 	}
-	return result, nil
+	return result, nil, nil
 }
 
 // changedFiles returns the files that lose their capabilities by a transaction: those that the caller
 // names, or all whose data it changes if the caller may not act as root.
-func changedFiles(ctx context.Context, tx *fs.Tx, squash fs.Squash) (list []fs.Ino) {
-	if c := fs.LeasesOf(ctx); c != nil && !squash.On() {
-		return c.Changed
+func (m committer) changedFiles(tx *fs.Tx, squash fs.Squash) (list []fs.Ino) {
+	if !squash.On() {
+		return m.opts.Changed
 	}
 	for _, op := range tx.Ops {
-		if ino := fs.Changed(op); ino != 0 && squash.On() {
+		if ino := fs.Changed(op); ino != 0 {
 			list = append(list, ino)
 		}
 	}
@@ -270,7 +277,7 @@ func (m committer) encodeForLog(ctx context.Context, tx *fs.Tx, draft encodedTx,
 		}
 		more, err := leases.WithoutCapabilities(tx, changed, s)
 		if err == nil && (more != tx || level != draft.level) {
-			encoded = command.Encode(commandFor(ctx, more, level))
+			encoded = command.Encode(m.commandFor(more, level))
 		}
 		return err
 	})
@@ -284,17 +291,14 @@ func (m committer) begin(ctx context.Context, tx *fs.Tx) (*leases.Transaction, e
 	if err := m.l.cfg.Faults.At("lease.begin"); err != nil {
 		return nil, err
 	}
-	call := fs.LeaseCall{}
-	if c := fs.LeasesOf(ctx); c != nil {
-		call = *c
-	}
-	work, err := m.l.sessions.leases.Begin(ctx, tx.ID.Session, tx, call, func(dir fs.Ino, name string) (ino fs.Ino, err error) {
+	resolve := func(dir fs.Ino, name string) (ino fs.Ino, err error) {
 		err = m.l.local(func(s *readView) error {
 			ino, err = s.Child(dir, name)
 			return err
 		})
 		return ino, err
-	})
+	}
+	work, err := m.l.sessions.leases.BeginWith(ctx, tx.ID.Session, tx, m.opts, resolve)
 	if err == nil {
 		if err = m.l.cfg.Faults.At("lease.begun"); err != nil {
 			work.End(false)
@@ -315,7 +319,6 @@ func (m committer) refuse(ctx context.Context, tx *fs.Tx, reason fs.Code) (*fs.T
 	if err != nil {
 		return nil, err
 	}
-	m.l.granted(ctx, nil, nil)
 	if result.Err == fs.CodeAborted {
 		return &fs.TxResult{Err: reason, Failed: len(tx.Ops), Index: result.Index}, nil
 	}

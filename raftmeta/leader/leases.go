@@ -7,49 +7,37 @@ import (
 	"strings"
 
 	"dfs/fs"
+	"dfs/raftmeta/leases"
 )
 
-// leaseCall returns the session of a call and the leases that it asks for. Both are zero for a call
-// without a session; it waits for the leases of others like any other. ErrFenced: the session has
-// ended. ErrPermission: it belongs to another owner.
-func (l *Leader) leaseCall(ctx context.Context) (fs.LeaseCall, error) {
-	c := fs.LeasesOf(ctx)
-	if c == nil || c.Session == 0 {
-		return fs.LeaseCall{}, nil
+// allowedWish returns the leases that a session may ask for. The result is zero for a call without a
+// session; it waits for the leases of others like any other. ErrFenced: the session has ended.
+// ErrPermission: it belongs to another owner.
+func (l *Leader) allowedWish(ctx context.Context, s fs.Session, want fs.LeaseMode) (leases.Wish, error) {
+	if s.ID == 0 {
+		return leases.Wish{}, nil
 	}
-	s := fs.Session{ID: c.Session, Epoch: c.Epoch}
 	e, err := l.ownSession(ctx, s)
 	if err = cmp.Or(err, l.sessions.checkActive(s.ID)); err != nil {
-		return fs.LeaseCall{}, err
+		return leases.Wish{}, err
 	}
-	w := fs.LeaseCall{Session: c.Session, Epoch: c.Epoch, Want: c.Want, Page: c.Page, Stray: c.Stray, Also: c.Also,
-		Speculative: c.Speculative, Name: c.Name, Walk: c.Walk, Sorted: c.Sorted, SortedFrom: c.SortedFrom}
 	if e.ReadOnly {
-		w.Want = min(w.Want, fs.LeaseShared)
+		want = min(want, fs.LeaseShared)
 	}
-	return w, nil
+	return leases.Wish{Session: s.ID, Want: want}, nil
 }
 
 // awaitLeases waits until other sessions have released the leases that conflict with reading some
 // inodes. It returns the leases that the caller is granted. The caller must take its read view
 // afterwards, and then prove leadership.
-func (l *Leader) awaitLeases(ctx context.Context, inos ...fs.Ino) ([]fs.Lease, error) {
-	w, err := l.leaseCall(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return l.awaitLeasesAs(ctx, w, inos...)
-}
-
-// awaitLeasesAs is awaitLeases for a caller whose leaseCall is known.
-func (l *Leader) awaitLeasesAs(ctx context.Context, w fs.LeaseCall, inos ...fs.Ino) ([]fs.Lease, error) {
+func (l *Leader) awaitLeases(ctx context.Context, w leases.Wish, inos ...fs.Ino) ([]fs.Lease, error) {
 	if err := l.cfg.Faults.At("lease.ask"); err != nil {
 		return nil, err
 	}
 	if len(inos) > 0 && inos[0].InTrash() {
 		return nil, l.settleTrash(ctx, inos)
 	}
-	leases, err := l.sessions.leases.ReadAs(ctx, w, inos...)
+	leases, err := l.sessions.leases.ReadWith(ctx, w, inos...)
 	if err == nil {
 		err = l.cfg.Faults.At("lease.granted")
 	}
@@ -75,7 +63,7 @@ func (l *Leader) settlePath(ctx context.Context, path string) (fs.Ino, error) {
 		if name == "" {
 			continue
 		}
-		if _, err := l.awaitLeasesAs(ctx, fs.LeaseCall{}, ino); err != nil {
+		if _, err := l.awaitLeases(ctx, leases.Wish{}, ino); err != nil {
 			return 0, err
 		}
 		a, err := readValue(ctx, l, func(s *readView) (fs.Attr, error) { return s.Lookup(ino, name) })
@@ -88,13 +76,6 @@ func (l *Leader) settlePath(ctx context.Context, path string) (fs.Ino, error) {
 		ino = a.Ino
 	}
 	return ino, nil
-}
-
-// granted tells the caller which leases come with the reply, and the records of their inodes.
-func (l *Leader) granted(ctx context.Context, leases []fs.Lease, records []fs.Record) {
-	if c := fs.LeasesOf(ctx); c != nil {
-		c.Term, c.Got, c.Records = l.term, leases, records
-	}
 }
 
 // recordsOf returns the records of the inodes on which leases are granted, with the extents of small

@@ -5,30 +5,34 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/fs/metacall"
+	"dfs/raftmeta/leases"
 )
 
 // Readdir implements fs.Reader. It waits for the leases on the directory, and for a moment for
 // those on the listed inodes. Entries whose leases are not released by then, or that are new since,
 // come without a lease.
 func (l *Leader) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
-	return leased(ctx, l, func(r leasedRead) (list fs.Listing, err error) {
+	q := metacall.ReaddirOf(ctx, dir, after, limit)
+	return leased(ctx, l, q.Want, func(r leasedRead) (list fs.Listing, none metacall.Grant, err error) {
+		noLease := leases.Wish{Session: r.wish.Session}
 		for {
 			var leases []fs.Lease
 			var ahead []fs.DirListing
 			there := r.exists(dir)
 			if there {
-				if leases, ahead, err = r.readdir(dir, after, limit); err != nil {
-					return list, err
+				if leases, ahead, err = r.readdir(q); err != nil {
+					return list, none, err
 				}
 			}
 			if there && r.overtaken(dir) { // while it waited for the entries; to start again would risk the same
-				if _, err := r.awaitLeasesAs(r.call, fs.LeaseCall{Session: r.leaseCall.Session}, dir); err != nil {
-					return list, err
+				if _, err := r.awaitLeases(r.call, noLease, dir); err != nil {
+					return list, none, err
 				}
 			}
 			var records []fs.Record
 			list, err = readLeased(r, func(s reading, _ *readView) (fs.Listing, error) {
-				list, err := r.list(s, dir, after, limit)
+				list, err := listEntries(s, q)
 				if err == nil {
 					ahead = listAgain(s, ahead)
 					leases = listed(leases, append(ahead, fs.DirListing{Dir: dir, Entries: list.Entries}))
@@ -39,45 +43,39 @@ func (l *Leader) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit
 			if there && r.overtaken(dir) {
 				continue
 			}
-			if err == nil && there {
-				r.granted(r.call, leases, records)
-				if len(ahead) > 0 {
-					fs.LeasesOf(r.call).Listings = ahead
-				}
-			}
 			if err != nil || there {
-				return list, err
+				return list, metacall.Grant{Leases: leases, Records: records, Listings: ahead}, err
 			}
 		}
 	})
 }
 
-// list reads entries in the order that the caller has asked for.
-func (r leasedRead) list(s reading, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
-	if r.leaseCall.Sorted {
-		return s.ReaddirSorted(dir, r.leaseCall.SortedFrom, limit)
+// listEntries reads entries in the order that the caller has asked for.
+func listEntries(s reading, q metacall.Readdir) (fs.Listing, error) {
+	if q.Sorted {
+		return s.ReaddirSorted(q.Dir, q.SortedFrom, q.Limit)
 	}
-	return s.Readdir(dir, after, limit)
+	return s.Readdir(q.Dir, q.After, q.Limit)
 }
 
-// names is list for a caller that needs no attributes.
-func (r leasedRead) names(s reading, dir fs.Ino, after fs.Cookie, limit int) ([]fs.Dirent, error) {
-	if r.leaseCall.Sorted {
-		l, err := r.list(s, dir, after, limit)
+// listNames is listEntries for a caller that needs no attributes.
+func listNames(s reading, q metacall.Readdir) ([]fs.Dirent, error) {
+	if q.Sorted {
+		l, err := listEntries(s, q)
 		return l.Entries, err
 	}
-	return s.Names(dir, after, limit)
+	return s.Names(q.Dir, q.After, q.Limit)
 }
 
 // readdir waits for the leases on a directory and, unless a mount asks without wanting leases, for
 // those on the inodes in it. ahead has the directories that are leased for a walk, with the entries
 // that they had before.
-func (r leasedRead) readdir(dir fs.Ino, after fs.Cookie, limit int) (leases []fs.Lease, ahead []fs.DirListing, err error) {
-	c, onDir := r.leaseCall, r.leaseCall
-	if c.Speculative { // it must not take the directory away from other readers
+func (r leasedRead) readdir(q metacall.Readdir) (leases []fs.Lease, ahead []fs.DirListing, err error) {
+	dir, c, onDir := q.Dir, r.wish, r.wish
+	if q.Speculative { // it must not take the directory away from other readers
 		onDir.Want = min(c.Want, fs.LeaseShared)
 	}
-	if leases, err = r.awaitLeasesAs(r.call, onDir, dir); err != nil {
+	if leases, err = r.awaitLeases(r.call, onDir, dir); err != nil {
 		return nil, nil, err
 	}
 	if c.Session != 0 && c.Want == fs.LeaseNone && !dir.InTrash() {
@@ -85,8 +83,8 @@ func (r leasedRead) readdir(dir fs.Ino, after fs.Cookie, limit int) (leases []fs
 	}
 	var entries []fs.Dirent
 	err = r.peek(func(s reading) (err error) {
-		if entries, err = r.names(s, dir, after, limit); err == nil && !c.Speculative {
-			ahead = planWalk(s, dir, entries, c.Walk)
+		if entries, err = listNames(s, q); err == nil && !q.Speculative {
+			ahead = planWalk(s, dir, entries, q.Walk)
 		}
 		return err
 	})
@@ -97,8 +95,8 @@ func (r leasedRead) readdir(dir fs.Ino, after fs.Cookie, limit int) (leases []fs
 		return nil, nil, r.settleTrash(r.call, inoSet{}.addAll(entries))
 	}
 	var more []fs.Lease
-	if c.Speculative {
-		more, err = r.leaseForLookups(dir, entries)
+	if q.Speculative {
+		more, err = r.leaseForLookups(dir, q.Name, entries)
 	} else {
 		more, ahead, err = r.leaseForListing(entries, ahead)
 	}
@@ -106,12 +104,12 @@ func (r leasedRead) readdir(dir fs.Ino, after fs.Cookie, limit int) (leases []fs
 }
 
 // leaseForLookups returns the leases for a listing that a mount makes in the place of lookups. It
-// waits only for the inode of fs.LeaseCall.Name.
-func (r leasedRead) leaseForLookups(dir fs.Ino, entries []fs.Dirent) ([]fs.Lease, error) {
-	c, inos := r.leaseCall, inoSet{}.addAll(entries)
+// waits only for the inode of name.
+func (r leasedRead) leaseForLookups(dir fs.Ino, name string, entries []fs.Dirent) ([]fs.Lease, error) {
+	c, inos := r.wish, inoSet{}.addAll(entries)
 	var needed fs.Ino
 	_ = r.peek(func(s reading) (err error) { // after an error the mount looks the name up
-		needed, err = named(s, dir, c.Name)
+		needed, err = named(s, dir, name)
 		return err
 	})
 	if needed != 0 {
@@ -125,7 +123,7 @@ func (r leasedRead) leaseForLookups(dir fs.Ino, entries []fs.Dirent) ([]fs.Lease
 // leaseForListing returns the leases on the entries of a listing, and those that are available for
 // the directories ahead of it. It leaves out the directories that get no lease.
 func (r leasedRead) leaseForListing(entries []fs.Dirent, ahead []fs.DirListing) ([]fs.Lease, []fs.DirListing, error) {
-	c, manager, seen := r.leaseCall, r.sessions.leases, inoSet{}
+	c, manager, seen := r.wish, r.sessions.leases, inoSet{}
 	needed := seen.addAll(entries)
 	var dirs, next []fs.Ino
 	for _, l := range ahead {

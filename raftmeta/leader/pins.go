@@ -8,25 +8,27 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/fs/metacall"
 )
 
 // Pin implements fs.Sessions. It registers the pin first and then looks whether the inode is there,
 // with leadership proven after the registration; DESIGN.md argues why no reap can slip in between.
 func (l *Leader) Pin(ctx context.Context, s fs.Session, ino fs.Ino) (fs.Attr, error) {
-	attr, err := l.pin(ctx, s, ino)
+	attr, err := metacall.Serve(ctx, l.term, func(from fs.Session) (fs.Attr, metacall.Grant, error) {
+		return l.pin(ctx, s, from, metacall.PinOf(ctx, ino))
+	})
 	if err = cmp.Or(l.sessions.checkActive(s.ID), err); err != nil {
 		return fs.Attr{}, fmt.Errorf("pin inode %d: %w", ino, err)
 	}
 	return attr, nil
 }
 
-func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Attr, err error) {
-	t := l.sessions
-	var leases []fs.Lease
-	var records []fs.Record
+// pin pins an inode for s. from is the session that asks for a lease, if any.
+func (l *Leader) pin(ctx context.Context, s, from fs.Session, q metacall.Pin) (attr fs.Attr, g metacall.Grant, err error) {
+	t, ino := l.sessions, q.Ino
 	read := func(seen reading) (err error) {
 		if attr, err = seen.Getattr(ino); err == nil {
-			records, err = recordsOf(seen, leases, true)
+			g.Records, err = recordsOf(seen, g.Leases, true)
 		}
 		return err
 	}
@@ -46,11 +48,11 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 		err = l.read(ctx, look)
 	}
 	if err != nil {
-		return fs.Attr{}, err
+		return fs.Attr{}, g, err
 	}
-	removed, err := l.isRemovedFile(ctx, ino)
+	removed, err := l.isRemovedFile(q)
 	if err != nil {
-		return fs.Attr{}, err
+		return fs.Attr{}, g, err
 	}
 	err = t.withSession(ctx, s, func(e *session) error {
 		if _, reaping := t.reaping[ino]; reaping || removed && !t.mayBeOpenElsewhere(e, ino) {
@@ -66,10 +68,10 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 		err = fmt.Errorf("it has just been linked: %w", fs.ErrUnavailable) // the mount asks again
 	}
 	if err != nil {
-		return attr, err
+		return attr, g, err
 	}
 	if err := l.cfg.Faults.At("pin.registered"); err != nil {
-		return attr, err
+		return attr, g, err
 	}
 	// An inode that does not exist gets no lease. If its creation was refused, the mount still has changes of
 	// it, and would release that lease only after a commit that waits for the release.
@@ -77,12 +79,13 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 		err = l.read(ctx, look)
 	}
 	for again := true; again && err == nil; again = t.leases.Overtaken(s.ID, ino) {
-		if leases, err = l.awaitLeases(ctx, ino); err == nil {
+		w, refused := l.allowedWish(ctx, from, q.Want)
+		if refused != nil {
+			return attr, g, refused
+		}
+		if g.Leases, err = l.awaitLeases(ctx, w, ino); err == nil {
 			err = l.read(ctx, look)
 		}
-	}
-	if err == nil {
-		l.granted(ctx, leases, records)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		// Nobody can have pinned it with success, so that this pin is nobody else's. After another
@@ -93,17 +96,17 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 			t.unpin(e, ino)
 		}
 	}
-	return attr, err
+	return attr, g, err
 }
 
 // isRemovedFile reports whether a Pin is for the first handle of its session on a file that has no
 // name. Such a file can only be opened while another session has it open.
-func (l *Leader) isRemovedFile(ctx context.Context, ino fs.Ino) (removed bool, err error) {
-	if c := fs.LeasesOf(ctx); c == nil || !c.FirstOpen {
+func (l *Leader) isRemovedFile(q metacall.Pin) (removed bool, err error) {
+	if !q.FirstOpen {
 		return false, nil
 	}
 	err = l.local(func(snap *readView) error {
-		a, err := snap.Getattr(ino)
+		a, err := snap.Getattr(q.Ino)
 		removed = err == nil && a.Nlink == 0 && !a.IsDir()
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil

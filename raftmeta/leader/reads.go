@@ -5,26 +5,29 @@ import (
 	"context"
 
 	"dfs/fs"
+	"dfs/fs/metacall"
+	"dfs/raftmeta/leases"
 	"dfs/raftmeta/space"
 )
 
 // leasedRead is the context of one read.
 type leasedRead struct {
 	*Leader
-	call      context.Context
-	leaseCall fs.LeaseCall
+	call context.Context
+	wish leases.Wish // its Want replaces that of the request, which the session may not be allowed
 }
 
 // leased runs a read under the lease protocol: it waits until other sessions have released the
 // leases that conflict with it, and only then takes the read view that serves it.
-func leased[T any](ctx context.Context, l *Leader, fn func(leasedRead) (T, error)) (T, error) {
-	w, err := l.leaseCall(ctx)
-	if err != nil {
-		var none T
-		return none, err
-	}
-	result, err := fn(leasedRead{l, ctx, w})
-	return result, cmp.Or(l.sessions.checkActive(w.Session), err)
+func leased[T any](ctx context.Context, l *Leader, want fs.LeaseMode, fn func(leasedRead) (T, metacall.Grant, error)) (T, error) {
+	return metacall.Serve(ctx, l.term, func(from fs.Session) (result T, g metacall.Grant, err error) {
+		w, err := l.allowedWish(ctx, from, want)
+		if err != nil {
+			return result, g, err
+		}
+		result, g, err = fn(leasedRead{l, ctx, w})
+		return result, g, cmp.Or(l.sessions.checkActive(w.Session), err)
+	})
 }
 
 // peek reads the local state as the caller may see it. An error means that there is nothing to wait
@@ -48,7 +51,7 @@ func (r leasedRead) exists(ino fs.Ino) bool {
 }
 
 func (r leasedRead) overtaken(inos ...fs.Ino) bool {
-	return r.sessions.leases.Overtaken(r.leaseCall.Session, inos...)
+	return r.sessions.leases.Overtaken(r.wish.Session, inos...)
 }
 
 // readLeased does the linearizable read that serves the call.
@@ -64,15 +67,16 @@ func readLeased[T any](r leasedRead, fn func(reading, *readView) (T, error)) (re
 }
 
 // ofInode reads one inode. If the inode is created between the look at the local state and the
-// read, it starts again.
-func ofInode[T any](ctx context.Context, l *Leader, ino fs.Ino, fn func(reading, *readView) (T, error)) (T, error) {
-	return leased(ctx, l, func(r leasedRead) (result T, err error) {
+// read, it starts again. q says which leases to wait for, and also is metacall.Layout.Also.
+func ofInode[T any](ctx context.Context, l *Leader, q metacall.Getattr, also []fs.Ino,
+	fn func(reading, *readView) (T, error)) (T, error) {
+	return leased(ctx, l, q.Want, func(r leasedRead) (result T, none metacall.Grant, err error) {
 		for {
 			var leases, upgraded []fs.Lease
-			there := r.exists(ino)
+			there := r.exists(q.Ino)
 			if there {
-				if leases, upgraded, err = r.awaitAndUpgrade(ino); err != nil {
-					return result, err
+				if leases, upgraded, err = r.awaitAndUpgrade(q); err != nil {
+					return result, none, err
 				}
 			}
 			var records []fs.Record
@@ -85,31 +89,29 @@ func ofInode[T any](ctx context.Context, l *Leader, ino fs.Ino, fn func(reading,
 						leases, records = append(leases, one), append(records, more...)
 					}
 				}
-				for _, other := range r.leaseCall.Also {
+				for _, other := range also {
 					records = append(records, neighbourRecords(s, other)...)
 				}
 				return result, err
 			})
-			if there && r.overtaken(ino) {
+			if there && r.overtaken(q.Ino) {
 				continue
 			}
-			if err == nil && there {
-				r.granted(r.call, leases, records)
-			}
 			if err != nil || there { // else it has just been created
-				return result, err
+				return result, metacall.Grant{Leases: leases, Records: records}, err
 			}
 		}
 	})
 }
 
 // awaitAndUpgrade waits for the leases on an inode. Then it grants the exclusive leases that the
-// caller has guessed it will need (fs.LeaseCall.Upgrade), as far as they are available.
-func (r leasedRead) awaitAndUpgrade(ino fs.Ino) (leases, upgraded []fs.Lease, err error) {
-	w := r.leaseCall
-	if w.Want == fs.LeaseExclusive && len(fs.LeasesOf(r.call).Upgrade) > 0 {
+// caller has guessed it will need (q.Upgrade), as far as they are available.
+func (r leasedRead) awaitAndUpgrade(q metacall.Getattr) (leases, upgraded []fs.Lease, err error) {
+	w := r.wish
+	w.Page = q.Page
+	if w.Want == fs.LeaseExclusive && len(q.Upgrade) > 0 {
 		_ = r.peek(func(s reading) error { // after an error there is no guess
-			for _, other := range fs.LeasesOf(r.call).Upgrade {
+			for _, other := range q.Upgrade {
 				if s.CheckAccess(other) == nil {
 					w.Upgrade = append(w.Upgrade, other)
 				}
@@ -117,7 +119,7 @@ func (r leasedRead) awaitAndUpgrade(ino fs.Ino) (leases, upgraded []fs.Lease, er
 			return nil
 		})
 	}
-	if leases, err = r.awaitLeasesAs(r.call, w, ino); err != nil || len(w.Upgrade) == 0 {
+	if leases, err = r.awaitLeases(r.call, w, q.Ino); err != nil || len(w.Upgrade) == 0 {
 		return leases, nil, err
 	}
 	upgraded, err = r.sessions.leases.Upgrade(w.Session, w.Upgrade)
@@ -127,11 +129,11 @@ func (r leasedRead) awaitAndUpgrade(ino fs.Ino) (leases, upgraded []fs.Lease, er
 // Lookup implements fs.Reader. It waits for the leases on the directory and then for those on the
 // inode that the name means. If the name means another inode afterwards, it starts again.
 func (l *Leader) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, error) {
-	return leased(ctx, l, func(r leasedRead) (fs.Attr, error) {
+	return leased(ctx, l, metacall.WantOf(ctx), func(r leasedRead) (fs.Attr, metacall.Grant, error) {
 		for {
 			child, leases, err := r.lookup(dir, name)
 			if err != nil {
-				return fs.Attr{}, err
+				return fs.Attr{}, metacall.Grant{}, err
 			}
 			var records []fs.Record
 			a, err := readLeased(r, func(s reading, _ *readView) (fs.Attr, error) {
@@ -152,11 +154,10 @@ func (l *Leader) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, 
 				continue
 			}
 			if err != nil {
-				return fs.Attr{}, err
+				return fs.Attr{}, metacall.Grant{}, err
 			}
 			if a.Ino == child {
-				r.granted(r.call, leases, records)
-				return a, nil
+				return a, metacall.Grant{Leases: leases, Records: records}, nil
 			}
 		}
 	})
@@ -172,7 +173,7 @@ func (r leasedRead) lookup(dir fs.Ino, name string) (child fs.Ino, leases []fs.L
 		})
 		return err == nil && child != 0
 	}
-	w := r.leaseCall
+	w := r.wish
 	switch {
 	case find():
 	case r.exists(dir):
@@ -182,7 +183,7 @@ func (r leasedRead) lookup(dir fs.Ino, name string) (child fs.Ino, leases []fs.L
 	}
 	found := false
 	for again := true; again; again = r.overtaken(dir) {
-		if leases, err = r.awaitLeasesAs(r.call, w, dir); err != nil {
+		if leases, err = r.awaitLeases(r.call, w, dir); err != nil {
 			return 0, nil, err
 		}
 		found = find()
@@ -190,23 +191,21 @@ func (r leasedRead) lookup(dir fs.Ino, name string) (child fs.Ino, leases []fs.L
 	if !found {
 		return 0, nil, nil
 	}
-	more, err := r.awaitLeasesAs(r.call, r.leaseCall, child)
+	more, err := r.awaitLeases(r.call, r.wish, child)
 	return child, append(leases, more...), err
 }
 
 // Getattr implements fs.Reader.
 func (l *Leader) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
-	return ofInode(ctx, l, ino, func(s reading, _ *readView) (fs.Attr, error) { return s.Getattr(ino) })
+	q := metacall.GetattrOf(ctx, ino)
+	return ofInode(ctx, l, q, nil, func(s reading, _ *readView) (fs.Attr, error) { return s.Getattr(ino) })
 }
 
 // Layout implements fs.Reader.
 func (l *Leader) Layout(ctx context.Context, ino fs.Ino, off, length uint64) (*fs.Layout, error) {
-	needed := uint64(0)
-	if c := fs.LeasesOf(ctx); c != nil {
-		needed = c.NeededUntil
-	}
-	return ofInode(ctx, l, ino, func(s reading, snap *readView) (*fs.Layout, error) {
-		l, err := s.LayoutUntil(ino, off, length, needed)
+	q := metacall.LayoutOf(ctx, ino, off, length)
+	return ofInode(ctx, l, metacall.Getattr{Ino: ino, Want: q.Want}, q.Also, func(s reading, snap *readView) (*fs.Layout, error) {
+		l, err := s.LayoutUntil(ino, off, length, q.NeededUntil)
 		if err == nil {
 			l.Index = snap.index
 		}
@@ -216,12 +215,14 @@ func (l *Leader) Layout(ctx context.Context, ino fs.Ino, off, length uint64) (*f
 
 // Getxattr implements fs.Reader.
 func (l *Leader) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte, error) {
-	return ofInode(ctx, l, ino, func(s reading, _ *readView) ([]byte, error) { return s.Getxattr(ino, name) })
+	q := metacall.Getattr{Ino: ino, Want: metacall.WantOf(ctx)}
+	return ofInode(ctx, l, q, nil, func(s reading, _ *readView) ([]byte, error) { return s.Getxattr(ino, name) })
 }
 
 // Listxattr implements fs.Reader.
 func (l *Leader) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
-	return ofInode(ctx, l, ino, func(s reading, _ *readView) ([]string, error) { return s.Listxattr(ino) })
+	q := metacall.Getattr{Ino: ino, Want: metacall.WantOf(ctx)}
+	return ofInode(ctx, l, q, nil, func(s reading, _ *readView) ([]string, error) { return s.Listxattr(ino) })
 }
 
 // look is a linearizable read of what the caller may see, without leases.

@@ -108,7 +108,7 @@ func (l *Leader) prune(ctx context.Context, m *command.PruneTree) error {
 	for _, n := range m.Names {
 		tx.Ops = append(tx.Ops, &fs.Unlink{Parent: n.Dir, Name: n.Name})
 	}
-	work, err := committer{l}.begin(ctx, tx)
+	work, err := committer{l: l}.begin(ctx, tx)
 	if err != nil {
 		return err
 	}

@@ -52,10 +52,23 @@ func (m *Manager) read(ctx context.Context, s fs.SessionID, inos []fs.Ino, g gue
 // meanwhile.
 const pageWait = time.Second
 
-// ReadAs is Read with the options of a call. A page fault first waits for its turn, for at most
+// Wish says which session reads, and which leases it asks for; see fs.LeaseCall.
+type Wish struct {
+	Session fs.SessionID
+	Want    fs.LeaseMode
+	Page    bool
+	Upgrade []fs.Ino
+}
+
+// ReadAs is ReadWith for the arguments in an fs.LeaseCall.
+func (m *Manager) ReadAs(ctx context.Context, c fs.LeaseCall, inos ...fs.Ino) ([]fs.Lease, error) {
+	return m.ReadWith(ctx, Wish{c.Session, c.Want, c.Page, c.Upgrade}, inos...)
+}
+
+// ReadWith is Read with the options of a call. A page fault first waits for its turn, for at most
 // pageWait; then it is served without a lease. call.Upgrade causes optional revocations, and the caller
 // gets these leases from Upgrade afterwards.
-func (m *Manager) ReadAs(ctx context.Context, call fs.LeaseCall, inos ...fs.Ino) ([]fs.Lease, error) {
+func (m *Manager) ReadWith(ctx context.Context, call Wish, inos ...fs.Ino) ([]fs.Lease, error) {
 	if call.Page {
 		list, err := m.page(ctx, call.Session, inos)
 		if err != nil || len(list) > 0 {

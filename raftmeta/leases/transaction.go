@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/lease"
+	"dfs/fs/metacall"
 )
 
 // Transaction is a transaction that may be proposed: the leases that conflict with it have been
@@ -29,6 +30,12 @@ type Transaction struct {
 // session.
 func (m *Manager) Begin(ctx context.Context, s fs.SessionID, tx *fs.Tx, call fs.LeaseCall,
 	resolve Resolver) (*Transaction, error) {
+	return m.BeginWith(ctx, s, tx, metacall.CommitOptionsIn(call), resolve)
+}
+
+// BeginWith is Begin with typed options.
+func (m *Manager) BeginWith(ctx context.Context, s fs.SessionID, tx *fs.Tx, call metacall.CommitOptions,
+	resolve Resolver) (*Transaction, error) {
 	w := &Transaction{manager: m, session: s}
 	if err := w.begin(ctx, tx, call, resolve); err != nil {
 		w.End(false)
@@ -40,7 +47,7 @@ func (m *Manager) Begin(ctx context.Context, s fs.SessionID, tx *fs.Tx, call fs.
 // begin waits for the inodes that the transaction names by number, among them the directories,
 // before it locks names. So names are locked only by transactions on whose directories no other
 // session holds an exclusive lease.
-func (w *Transaction) begin(ctx context.Context, tx *fs.Tx, call fs.LeaseCall, now Resolver) error {
+func (w *Transaction) begin(ctx context.Context, tx *fs.Tx, call metacall.CommitOptions, now Resolver) error {
 	t := touch(tx, call.Stray)
 	if err := w.wait(ctx, t, slices.Sorted(maps.Keys(t.changes)), slices.Sorted(maps.Keys(t.looks))); err != nil {
 		return err

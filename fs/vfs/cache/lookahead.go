@@ -1,6 +1,9 @@
 package cache
 
-import "dfs/fs"
+import (
+	"dfs/fs"
+	"dfs/fs/metacall"
+)
 
 // Many programs look up one name after the other without listing the directory first: git status,
 // make, tar. The mount would ask the leader for each name. So it counts these lookups, and after
@@ -61,30 +64,31 @@ func (k *lookups) follow(at fs.Cookie) {
 
 // LookAhead is a listing that the mount makes in the place of lookups.
 type LookAhead struct {
+	Request metacall.Readdir
+	// After, Limit and Call are Request for a caller of fs.Meta.
 	After fs.Cookie
 	Limit int
 	Call  fs.LeaseCall
 
-	dir fs.Ino
-	at  Stamp // when it was begun
+	at Stamp // when it was begun
 }
 
 // due returns the look-ahead that pays off now, if there is one. entries is the number of entries
 // in the directory, and misses is usually lookupsMissing. want is the lease that the program will
 // probably need on the entries.
-func (k *lookups) due(entries, misses int, want fs.LeaseMode) (LookAhead, bool) {
+func (k *lookups) due(entries, misses int, want fs.LeaseMode) (metacall.Readdir, bool) {
 	switch small := entries < smallDir; {
 	case k.listing:
 	case small && k.found >= max(lookupsFound, entries/entriesPerLookup):
-		return LookAhead{Limit: smallDir, Call: fs.LeaseCall{Want: want, Speculative: true}}, true
+		return metacall.Readdir{Limit: smallDir, Want: want, Speculative: true}, true
 	case k.inOrder >= lookupsInOrder:
-		return LookAhead{After: k.last, Limit: lookAheadMax, Call: fs.LeaseCall{Want: fs.LeaseShared}}, true
+		return metacall.Readdir{After: k.last, Limit: lookAheadMax, Want: fs.LeaseShared}, true
 	case !small && entries <= pagedDirMax && !k.atEnd && k.found >= smallDir/entriesPerLookup:
-		return LookAhead{After: k.paged, Limit: smallDir, Call: fs.LeaseCall{Want: want, Speculative: true}}, true
+		return metacall.Readdir{After: k.paged, Limit: smallDir, Want: want, Speculative: true}, true
 	case small && k.missing >= misses:
-		return LookAhead{Limit: smallDir, Call: fs.LeaseCall{Want: fs.LeaseNone}}, true
+		return metacall.Readdir{Limit: smallDir, Want: fs.LeaseNone}, true
 	}
-	return LookAhead{}, false
+	return metacall.Readdir{}, false
 }
 
 // BeginLookAhead is called before the leader is asked for a name. It returns the look-ahead that is
@@ -104,11 +108,12 @@ func (c *Cache) BeginLookAhead(dir fs.Ino) (_ LookAhead, end func()) {
 	if c.pending[dir] != nil { // the program changes the directory, as tar does when it replaces files
 		want = fs.LeaseExclusive
 	}
-	ahead, due := k.due(int(entries), c.cfg.LookupsMissing, want)
+	r, due := k.due(int(entries), c.cfg.LookupsMissing, want)
 	if !due {
 		return LookAhead{}, nil
 	}
-	ahead.dir, ahead.at = dir, c.now
+	r.Dir = dir
+	ahead := LookAhead{r, r.After, r.Limit, fs.LeaseCall{Want: r.Want, Speculative: r.Speculative}, c.now}
 	k.found, k.missing, k.listing = 0, 0, true
 	k.inOrder = min(k.inOrder, lookupsInOrder-1) // the next part needs another lookup in order
 	return ahead, func() {
@@ -120,25 +125,25 @@ func (c *Cache) BeginLookAhead(dir fs.Ino) (_ LookAhead, end func()) {
 
 // LearnLookAhead takes in the names that a look-ahead has listed.
 func (re Reply) LearnLookAhead(ahead LookAhead, entries []fs.Dirent) {
-	if !re.areNamesCurrent(ahead.dir, ahead.at) {
+	if !re.areNamesCurrent(ahead.Request.Dir, ahead.at) {
 		return
 	}
 	if ahead.After == 0 && len(entries) < ahead.Limit {
 		// Without their order, so readdir(3) still asks the leader, and gets exclusive leases for
 		// rm -r.
-		re.c.records.LearnNames(ahead.dir, entries)
+		re.c.records.LearnNames(ahead.Request.Dir, entries)
 	} else {
 		for n := range entries {
-			re.c.records.LearnEntry(ahead.dir, &entries[n])
+			re.c.records.LearnEntry(ahead.Request.Dir, &entries[n])
 		}
 	}
-	k, atEnd := &re.c.entries[ahead.dir].lookups, len(entries) < ahead.Limit
+	k, atEnd := &re.c.entries[ahead.Request.Dir].lookups, len(entries) < ahead.Limit
 	if atEnd {
 		k.inOrder = 0
 	} else {
 		k.last = entries[len(entries)-1].Cookie
 	}
-	if ahead.Call.Speculative {
+	if ahead.Request.Speculative {
 		k.paged, k.atEnd = k.last, atEnd
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/lease"
+	"dfs/fs/metacall"
 )
 
 // Call is a call to the leader whose reply may bring leases.
@@ -14,7 +15,7 @@ type Call struct {
 }
 
 // Reply adds the rest of a reply to the cache, after its leases and records. It is valid only in
-// the function that EndCall calls. That function must not use the Cache itself.
+// the function that EndCallWith calls. That function must not use the Cache itself.
 type Reply struct {
 	c        *Cache
 	granted  map[fs.Ino]bool // the leases that came with the reply
@@ -27,7 +28,7 @@ type Reply struct {
 // Deprecated: Use Reply.
 type Answer = Reply
 
-// BeginCall is called before a call is sent. EndCall must follow.
+// BeginCall is called before a call is sent. EndCallWith must follow.
 func (c *Cache) BeginCall() Call {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -35,14 +36,19 @@ func (c *Cache) BeginCall() Call {
 	return Call{c.holder.Leave(), c.now}
 }
 
-// EndCall takes in the leases and records that came with a reply. learn takes in the rest, in the
-// same step. After an error, some records could not be decoded, and the others were learned.
+// EndCall is EndCallWith for the results in an fs.LeaseCall.
 func (c *Cache) EndCall(call Call, got *fs.LeaseCall, learn func(Reply)) error {
+	return c.EndCallWith(call, metacall.GrantIn(got), learn)
+}
+
+// EndCallWith takes in the leases and records that came with a reply. learn takes in the rest, in the
+// same step. After an error, some records could not be decoded, and the others were learned.
+func (c *Cache) EndCallWith(call Call, got metacall.Grant, learn func(Reply)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	re := Reply{c, make(map[fs.Ino]bool, len(got.Got)), got.Listings, call.sent}
+	re := Reply{c, make(map[fs.Ino]bool, len(got.Leases)), got.Listings, call.sent}
 	now := c.cfg.Boottime()
-	for _, grant := range got.Got {
+	for _, grant := range got.Leases {
 		if c.holder.MayUpgrade(grant, now) && c.holder.Granted(call.mark, got.Term, grant) {
 			re.granted[grant.Ino] = true
 			c.addEntry(grant.Ino)

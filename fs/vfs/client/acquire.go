@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/metacall"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/session"
@@ -95,8 +96,8 @@ func (c *Client) requestExclusive(ctx context.Context, ino fs.Ino, needed time.T
 	if err := c.hooks.CommitJournal(ctx, ino); err != nil { // after an outage the leader may not know the inode yet
 		return false, err
 	}
-	call, asked := fs.LeaseCall{Want: fs.LeaseExclusive, Upgrade: c.cache.GuessUpgrades(ino)}, time.Now()
-	r := c.attrRequest(ino, call, func(re cache.Reply, _ fs.Attr) {
+	call, asked := metacall.Getattr{Ino: ino, Want: fs.LeaseExclusive, Upgrade: c.cache.GuessUpgrades(ino)}, time.Now()
+	r := attrRequest(call, func(re cache.Reply, _ fs.Attr) {
 		re.BeginTurn(ino, needed, time.Since(asked))
 		re.LearnUpgrades(call.Upgrade)
 	})

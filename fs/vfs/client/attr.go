@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/metacall"
 	"dfs/fs/vfs/cache"
 	"dfs/raftmeta/state"
 )
@@ -25,7 +26,7 @@ func (c *Client) FetchAttr(ctx context.Context, ino fs.Ino) (attr fs.Attr, valid
 	if err := c.hooks.CommitJournal(ctx, ino); err != nil { // the leader may not know the inode yet
 		return fs.Attr{}, 0, err
 	}
-	_, err = c.attrRequest(ino, fs.LeaseCall{Want: c.readLease(ino)}, func(a cache.Reply, replied fs.Attr) {
+	_, err = attrRequest(metacall.Getattr{Ino: ino, Want: c.readLease(ino)}, func(a cache.Reply, replied fs.Attr) {
 		attr, valid = a.AttrFor(replied)
 	}).do(ctx, c)
 	return attr, valid, err
@@ -43,17 +44,16 @@ func (c *Client) LeasedAttr(ctx context.Context, ino fs.Ino) (fs.Attr, cache.Lea
 		return fs.Attr{}, cache.Lease{}, err
 	}
 	var lease cache.Lease
-	_, err := c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared, Page: true}, func(a cache.Reply, replied fs.Attr) {
+	_, err := attrRequest(metacall.Getattr{Ino: ino, Want: fs.LeaseShared, Page: true}, func(a cache.Reply, replied fs.Attr) {
 		attr, lease = a.Attr(replied), a.Lease(ino, before)
 	}).do(ctx, c)
 	return attr, lease, err
 }
 
 // attrRequest returns a Getattr at the leader. learn is called if it succeeds.
-func (c *Client) attrRequest(ino fs.Ino, leases fs.LeaseCall, learn func(cache.Reply, fs.Attr)) request[fs.Attr] {
+func attrRequest(call metacall.Getattr, learn func(cache.Reply, fs.Attr)) request[fs.Attr] {
 	return request[fs.Attr]{
-		leases: leases,
-		send:   func(ctx context.Context) (fs.Attr, error) { return c.meta.Getattr(ctx, ino) },
+		call: call,
 		learn: func(a cache.Reply, replied fs.Attr, err error) {
 			if err == nil {
 				learn(a, replied)
@@ -82,9 +82,8 @@ func (c *Client) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte,
 	if !errors.Is(err, state.ErrUnknown) {
 		return value, err
 	}
-	return readLeased(ctx, c, c.readLease(ino), func(ctx context.Context, m fs.Meta) ([]byte, error) {
-		return m.Getxattr(ctx, ino, name)
-	}, ino)
+	get := func(ctx context.Context, m fs.Meta) ([]byte, error) { return m.Getxattr(ctx, ino, name) }
+	return Ask(ctx, c, metacall.Read[[]byte]{Want: c.readLease(ino), Call: get}, ino)
 }
 
 // Listxattr returns the names of the extended attributes, sorted.
@@ -93,7 +92,6 @@ func (c *Client) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
 	if !errors.Is(err, state.ErrUnknown) {
 		return names, err
 	}
-	return readLeased(ctx, c, c.readLease(ino), func(ctx context.Context, m fs.Meta) ([]string, error) {
-		return m.Listxattr(ctx, ino)
-	}, ino)
+	list := func(ctx context.Context, m fs.Meta) ([]string, error) { return m.Listxattr(ctx, ino) }
+	return Ask(ctx, c, metacall.Read[[]string]{Want: c.readLease(ino), Call: list}, ino)
 }

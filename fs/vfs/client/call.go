@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/lazycontext"
+	"dfs/fs/metacall"
 	"dfs/fs/retry"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/session"
@@ -66,24 +67,21 @@ func Bounded[T any](ctx context.Context, c *Client, call func(context.Context) (
 // Read makes a call to the leader that only reads, and caches nothing of the reply. The journal
 // is committed first, as far as it changes the inodes in about.
 func Read[T any](ctx context.Context, c *Client, read func(context.Context, fs.Meta) (T, error), about ...fs.Ino) (T, error) {
-	return readLeased(ctx, c, fs.LeaseNone, read, about...)
+	return Ask(ctx, c, metacall.Read[T]{Call: read}, about...)
 }
 
-// readLeased is Read that asks for leases. The records in the reply go into the cache.
-func readLeased[T any](ctx context.Context, c *Client, want fs.LeaseMode,
-	read func(context.Context, fs.Meta) (T, error), about ...fs.Ino) (T, error) {
+// Ask is Read for a request, which may ask for leases. The records in the reply go into the cache.
+func Ask[T any](ctx context.Context, c *Client, call metacall.Request[T], about ...fs.Ino) (T, error) {
 	if err := c.hooks.CommitJournal(ctx, about...); err != nil {
 		var none T
 		return none, err
 	}
-	send := func(ctx context.Context) (T, error) { return read(ctx, c.meta) }
-	return request[T]{leases: fs.LeaseCall{Want: want}, send: send}.do(ctx, c)
+	return request[T]{call: call}.do(ctx, c)
 }
 
 // request is a call to the leader whose reply may bring leases and records.
 type request[T any] struct {
-	leases fs.LeaseCall
-	send   func(context.Context) (T, error)
+	call metacall.Request[T]
 	// learn adds the rest of the reply to the cache. It may be nil.
 	learn func(cache.Reply, T, error)
 }
@@ -98,14 +96,9 @@ func (r request[T]) do(ctx context.Context, c *Client) (T, error) {
 
 // once sends the request once. term is that of the leader, 0 if the leader does not support leases.
 func (r request[T]) once(ctx context.Context, c *Client, s *session.Session) (v T, term uint64, err error) {
-	leases := r.leases
-	leases.Session, leases.Epoch = s.ID, s.Epoch
 	call := c.cache.BeginCall()
-	v, err = r.send(fs.WithLeases(fs.WithSession(ctx, &s.Session), &leases))
-	if err != nil {
-		leases.Got, leases.Records, leases.Listings = nil, nil, nil
-	}
-	undecodable := c.cache.EndCall(call, &leases, func(a cache.Reply) {
+	v, grant, err := r.call.Send(ctx, c.meta, &s.Session)
+	undecodable := c.cache.EndCallWith(call, grant, func(a cache.Reply) {
 		if r.learn != nil {
 			r.learn(a, v, err)
 		}
@@ -113,7 +106,7 @@ func (r request[T]) once(ctx context.Context, c *Client, s *session.Session) (v 
 	if undecodable != nil { // the mount will ask for these again
 		c.log.Warn("the leader has sent records that cannot be read", "err", undecodable)
 	}
-	return v, leases.Term, err
+	return v, grant.Term, err
 }
 
 // retryInSession combines Bounded and inSession.

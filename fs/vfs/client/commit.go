@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/metacall"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/session"
 )
@@ -16,7 +17,7 @@ import (
 type Tx struct {
 	*fs.Tx
 	Session *session.Session
-	Leases  fs.LeaseCall
+	Leases  fs.LeaseCall // for Commit; CommitWith ignores it
 	// Applied is the number of operations, from the first one on, that are from the journal. The
 	// records of this mount contain them already.
 	Applied int
@@ -27,8 +28,8 @@ type Tx struct {
 }
 
 // pins returns the inodes that the leader pins for the transaction.
-func (tx *Tx) pins() []fs.Ino {
-	inos := slices.Clip(tx.Leases.Open)
+func (tx *Tx) pins(open []fs.Ino) []fs.Ino {
+	inos := slices.Clip(open)
 	for _, op := range tx.Ops {
 		if create, ok := op.(*fs.Create); ok && create.Pin {
 			inos = append(inos, create.Ino)
@@ -51,11 +52,16 @@ type Outcome struct {
 // ended, the error is ErrFenced, ErrAborted, or one like ErrTooLarge, which means that the
 // transaction was not even proposed.
 func (c *Client) Commit(ctx context.Context, tx *Tx) Outcome {
-	defer c.Pins.Requested(tx.pins()...)
+	return c.CommitWith(ctx, tx, metacall.CommitOptionsIn(tx.Leases))
+}
+
+// CommitWith is Commit with typed options.
+func (c *Client) CommitWith(ctx context.Context, tx *Tx, opts metacall.CommitOptions) Outcome {
+	defer c.Pins.Requested(tx.pins(opts.Open)...)
 	var o Outcome
 	began := time.Now()
 	for wait := Backoff(); ; _ = wait.SleepOr(ctx, tx.Session.Over()) {
-		result, sent, err := c.commitOnce(ctx, tx)
+		result, sent, err := c.commitOnce(ctx, tx, opts)
 		if err == nil {
 			tx.Session.NoteCommitted(result.Index)
 			if result.Err == fs.CodeOK {
@@ -94,7 +100,8 @@ func (c *Client) noteCommit(sent time.Time) {
 }
 
 // commitOnce is one attempt. sent reports whether the transaction may have left this machine.
-func (c *Client) commitOnce(ctx context.Context, tx *Tx) (result *fs.TxResult, sent bool, err error) {
+func (c *Client) commitOnce(ctx context.Context, tx *Tx,
+	opts metacall.CommitOptions) (result *fs.TxResult, sent bool, err error) {
 	if err := c.cfg.Faults.At(tx.Failpoint + ".before"); err != nil {
 		return nil, false, err
 	}
@@ -102,8 +109,7 @@ func (c *Client) commitOnce(ctx context.Context, tx *Tx) (result *fs.TxResult, s
 	defer cancel()
 	commit, began := c.cache.BeginCommit(tx.Tx, tx.Applied), time.Now()
 	result, _, err = request[*fs.TxResult]{
-		leases: tx.Leases,
-		send:   func(ctx context.Context) (*fs.TxResult, error) { return c.meta.Commit(ctx, tx.Tx) },
+		call: metacall.Commit{Tx: tx.Tx, CommitOptions: opts},
 		learn: func(a cache.Reply, result *fs.TxResult, err error) {
 			switch {
 			case err != nil:

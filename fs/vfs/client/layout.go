@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"dfs/fs"
+	"dfs/fs/metacall"
 	"dfs/fs/vfs/cache"
 )
 
@@ -69,10 +70,8 @@ func (c *Client) FetchLayoutAround(ctx context.Context, ino fs.Ino, needed fs.Ra
 		}
 	}
 	layout, err := request[*fs.Layout]{
-		leases: fs.LeaseCall{Want: c.readLease(ino), Also: c.cache.SmallNeighbours(ino, c.cfg.InlineMax), NeededUntil: needed.To},
-		send: func(ctx context.Context) (*fs.Layout, error) {
-			return c.meta.Layout(ctx, ino, from, fs.SizeMax-min(from, fs.SizeMax))
-		},
+		call: metacall.Layout{Ino: ino, Off: from, Length: fs.SizeMax - min(from, fs.SizeMax), NeededUntil: needed.To,
+			Want: c.readLease(ino), Also: c.cache.SmallNeighbours(ino, c.cfg.InlineMax)},
 		learn: func(a cache.Reply, layout *fs.Layout, err error) {
 			if err == nil {
 				a.LearnLayout(ino, from, layout, at)

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"dfs/fs"
+	"dfs/fs/metacall"
 	"dfs/fs/vfs/cache"
 )
 
@@ -37,9 +38,9 @@ func (c *Client) FetchName(ctx context.Context, dir fs.Ino, name string) (attr f
 	if err != nil {
 		return fs.Attr{}, valid, err
 	}
+	lookup := func(ctx context.Context, m fs.Meta) (fs.Attr, error) { return m.Lookup(ctx, dir, name) }
 	_, err = request[fs.Attr]{
-		leases: fs.LeaseCall{Want: fs.LeaseShared},
-		send:   func(ctx context.Context) (fs.Attr, error) { return c.meta.Lookup(ctx, dir, name) },
+		call: metacall.Read[fs.Attr]{Want: fs.LeaseShared, Call: lookup},
 		learn: func(a cache.Reply, replied fs.Attr, err error) {
 			if err == nil {
 				valid.Entry = a.LearnName(call, replied.Ino)
@@ -61,14 +62,11 @@ func (c *Client) lookAhead(ctx context.Context, dir fs.Ino, name string) bool {
 		return false
 	}
 	defer end()
-	if ahead.Call.Speculative {
-		ahead.Call.Name = name
+	if ahead.Request.Speculative {
+		ahead.Request.Name = name
 	}
 	_, err := request[fs.Listing]{
-		leases: ahead.Call,
-		send: func(ctx context.Context) (fs.Listing, error) {
-			return c.meta.Readdir(ctx, dir, ahead.After, ahead.Limit)
-		},
+		call: ahead.Request,
 		learn: func(a cache.Reply, list fs.Listing, err error) {
 			if err == nil {
 				a.LearnLookAhead(ahead, list.Entries)
@@ -81,9 +79,7 @@ func (c *Client) lookAhead(ctx context.Context, dir fs.Ino, name string) bool {
 // Readdir asks the leader for at most limit entries behind a cookie, and for leases on the
 // directory and on all inodes listed.
 func (c *Client) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
-	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) (fs.Listing, error) {
-		return m.Readdir(ctx, dir, after, limit)
-	}, dir)
+	return Ask(ctx, c, metacall.Readdir{Dir: dir, After: after, Limit: limit, Want: fs.LeaseShared}, dir)
 }
 
 // Walk is Readdir for a caller that lists directories from the cache if it can. The directories that
@@ -93,8 +89,16 @@ func (c *Client) Walk(ctx context.Context, dir fs.Ino, after fs.Cookie, limit in
 		return fs.Listing{}, err
 	}
 	return request[fs.Listing]{
-		leases: fs.LeaseCall{Want: fs.LeaseShared, Walk: walk},
-		send:   func(ctx context.Context) (fs.Listing, error) { return c.meta.Readdir(ctx, dir, after, limit) },
-		learn:  func(a cache.Reply, list fs.Listing, _ error) { a.LearnWalk(list.Entries) },
+		call:  metacall.Readdir{Dir: dir, After: after, Limit: limit, Want: fs.LeaseShared, Walk: walk},
+		learn: func(a cache.Reply, list fs.Listing, _ error) { a.LearnWalk(list.Entries) },
 	}.do(ctx, c)
+}
+
+// ReaddirSorted is Readdir with fs.LeaseCall.Sorted.
+func (c *Client) ReaddirSorted(ctx context.Context, dir fs.Ino, from string, limit int) (fs.Listing, error) {
+	call := metacall.Readdir{Dir: dir, Limit: limit, Sorted: true, SortedFrom: from}
+	if s, _ := dir.Snapshot(); s == 0 {
+		call.Want = fs.LeaseShared
+	}
+	return Ask(ctx, c, call, dir)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"dfs/fs"
+	"dfs/fs/metacall"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/session"
 )
@@ -64,9 +65,8 @@ func (c *Client) pin(ctx context.Context, ino fs.Ino, first bool) (fs.Attr, erro
 		}
 		attr, err := Bounded(ctx, c, func(ctx context.Context) (attr fs.Attr, err error) {
 			_, _, err = request[fs.Attr]{
-				leases: fs.LeaseCall{Want: c.readLease(ino), FirstOpen: first},
-				send:   func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) },
-				learn:  func(a cache.Reply, replied fs.Attr, _ error) { attr = a.Attr(replied) },
+				call:  metacall.Pin{Ino: ino, Want: c.readLease(ino), FirstOpen: first},
+				learn: func(a cache.Reply, replied fs.Attr, _ error) { attr = a.Attr(replied) },
 			}.once(ctx, c, s)
 			return attr, err
 		})

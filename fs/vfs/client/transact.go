@@ -11,6 +11,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/broadcast"
+	"dfs/fs/metacall"
 	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/session"
 )
@@ -59,7 +60,7 @@ func (c *Client) CommitOrAbort(ctx context.Context, s *session.Session, tx *fs.T
 		}
 		defer end()
 	}
-	o := c.Commit(ctx, &Tx{Tx: tx, Session: s, Leases: leases, Failpoint: "op.decide"})
+	o := c.CommitWith(ctx, &Tx{Tx: tx, Session: s, Failpoint: "op.decide"}, leases)
 	if o.isUnknown() {
 		o = c.abort(s, tx, o)
 	}
@@ -82,7 +83,7 @@ func (o Outcome) isUnknown() bool { return o.Result == nil && o.InDoubt && fs.Ma
 //
 // A truncation leaves a file without a name its capabilities. Overlayfs copies a program that way:
 // it sets the size after the capabilities. Before truncate(2) the kernel removes them itself.
-func (c *Client) leasesFor(ops []fs.Op) (leases fs.LeaseCall) {
+func (c *Client) leasesFor(ops []fs.Op) (leases metacall.CommitOptions) {
 	for _, op := range ops {
 		if e := op.Effects(); len(e.Changes)+len(e.Names) > 0 {
 			leases.Direct = true

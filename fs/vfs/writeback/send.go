@@ -10,6 +10,7 @@ import (
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/fs/metacall"
 	"dfs/fs/spans"
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/journal"
@@ -45,17 +46,17 @@ func (c *committer) send(ctx context.Context, j *job, a *attempt) (o client.Outc
 	}
 
 	ctx, span = spans.Start(ctx, "decide", trace.SpanKindInternal)
-	o = c.decide(ctx, &client.Tx{Tx: j.session.Tx(id, a.ops, blobs), Session: j.session, Leases: c.leasesFor(j, a),
-		Applied: a.applied, Failpoint: "flush.decide", Delayed: func(err error) { c.noteRetry(j, err) }})
+	o = c.decide(ctx, &client.Tx{Tx: j.session.Tx(id, a.ops, blobs), Session: j.session,
+		Applied: a.applied, Failpoint: "flush.decide", Delayed: func(err error) { c.noteRetry(j, err) }}, c.leasesFor(j, a))
 	span.End(o.Err)
 	return o, true
 }
 
 // decide commits a transaction. After an error that is not final, such as a failure of the leader's
 // disk, the transaction may be in the log. So decide repeats it with the same id.
-func (c *committer) decide(ctx context.Context, tx *client.Tx) client.Outcome {
+func (c *committer) decide(ctx context.Context, tx *client.Tx, opts metacall.CommitOptions) client.Outcome {
 	for wait := client.Backoff(); ; _ = wait.Sleep(ctx) {
-		o := c.client.Commit(ctx, tx)
+		o := c.client.CommitWith(ctx, tx, opts)
 		if o.Err == nil || isFinal(o.Err) || errors.Is(o.Err, fs.ErrAborted) || tx.Session.Ended() || ctx.Err() != nil {
 			return o
 		}
@@ -64,14 +65,14 @@ func (c *committer) decide(ctx context.Context, tx *client.Tx) client.Outcome {
 }
 
 // leasesFor describes to the leader the leases under which an attempt is sent.
-func (c *committer) leasesFor(j *job, a *attempt) fs.LeaseCall {
+func (c *committer) leasesFor(j *job, a *attempt) metacall.CommitOptions {
 	// The step down to a shared lease does not wait for stores to a new mapping. The leader would then revoke
 	// that lease for this attempt, and its release would wait for the attempt.
 	lowered := slices.ContainsFunc(a.parts, func(p *attemptPart) bool {
 		return p.n.HasHadStores() && c.cache.IsBecomingShared(p.n.ino)
 	})
-	call := fs.LeaseCall{Stray: lowered || !c.cache.AllExclusive(journal.InosOf(a.ops...)...), Changed: a.losingCapabilities()}
-	call.Compact = a.toCompact
+	call := metacall.CommitOptions{Stray: lowered || !c.cache.AllExclusive(journal.InosOf(a.ops...)...),
+		Changed: a.losingCapabilities(), Compact: a.toCompact}
 	call.Acknowledged = a.applied > 0 || slices.ContainsFunc(a.parts, func(p *attemptPart) bool { return !p.unreserved })
 	if call.Stray { // data of a mapping goes to the leader before other mounts have dropped their pages
 		for _, p := range a.parts {
