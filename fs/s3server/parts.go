@@ -46,10 +46,26 @@ const movedPrefix = "moved-"
 
 func partName(number int32, tag string) string { return fmt.Sprintf("%05d-%s", number, tag) }
 
+// partFilesMax bounds the memory for the parts of an upload. A client adds a file whenever it sends a part
+// with new content, and can add any through a mount.
+const partFilesMax = 5 * partsMax
+
+// entries lists the directory of an upload, unless that has more than limit entries.
+func (u *upload) entries(limit int) (all []fs.Dirent, err error) {
+	err = u.Each(u.life, &u.dir, func(e fs.Dirent) error {
+		if len(all) == limit {
+			return invalidRequest(fmt.Sprintf("The upload has more than %d parts, including replaced ones. Abort it", limit))
+		}
+		all = append(all, e)
+		return nil
+	})
+	return all, err
+}
+
 // parts returns the parts of an upload, by number and age. A part that was uploaded twice may be in
 // the list twice.
 func (u *upload) parts() ([]part, error) {
-	all, err := u.List(u.life, &u.dir)
+	all, err := u.entries(partFilesMax)
 	if err != nil {
 		return nil, err
 	}

@@ -101,7 +101,7 @@ func screen(c fiber.Ctx, domain string) (err error) {
 			return err
 		}
 	}
-	return nil
+	return limitBody(c)
 }
 
 // checkChecksum refuses a checksum that no content can have, with the same code as any other wrong

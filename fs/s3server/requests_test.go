@@ -135,7 +135,7 @@ func TestFormWithAMissingProtection_IsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		fmt.Fprint(file, status)
-		if err := w.Close(); err != nil {
+		if err := errors.Join(w.WriteField("x-ignore-submit", "no content"), w.Close()); err != nil {
 			t.Fatal(err)
 		}
 		r, err := http.NewRequestWithContext(t.Context(), "POST", "http://"+world.addr+"/"+*b.name, &body)

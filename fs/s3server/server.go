@@ -7,24 +7,32 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
 	"log/slog"
+	"net"
 	"time"
 
+	"github.com/gofiber/fiber/v3"
 	"github.com/versity/versitygw/auth"
-	"github.com/versity/versitygw/embedgw"
 	"github.com/versity/versitygw/s3api"
+	"github.com/versity/versitygw/s3api/middlewares"
+	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
 
+	"dfs/cluster"
 	"dfs/fs/access"
-	"dfs/fs/retry"
 	"dfs/fs/vfs"
 )
 
 // Config configures Run.
 type Config struct {
-	Addr      string // host:port
-	Cert, Key string // PEM files for TLS; empty: plaintext
-	Domain    string // in lower case; the host BUCKET.Domain names a bucket. Empty: localhost
+	Addr      string      // host:port
+	TLS       *tls.Config // nil: plaintext, unless there is a Cert
+	Cert, Key string      // PEM files in place of TLS, which are read for each connection
+	Domain    string      // in lower case; the host BUCKET.Domain names a bucket. Empty: localhost
 	FS        *vfs.FS
 	Accounts  *access.Accounts
 	Ready     func() // called when the server accepts connections
@@ -34,35 +42,94 @@ type Config struct {
 const (
 	connectionsMax = 1024
 	partsMax       = 10_000
-	reloadEvery    = time.Hour // the certificate
+	shutdownMax    = 10 * time.Second // for the requests in progress
 )
 
-// Run serves until ctx ends. The library allows one server in a process.
+// Run serves until ctx ends.
 func Run(ctx context.Context, cfg Config) error {
+	if cfg.Cert != "" || cfg.Key != "" {
+		cfg.TLS = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+			pair, err := tls.LoadX509KeyPair(cfg.Cert, cfg.Key)
+			return &pair, err
+		}}
+		if _, err := cfg.TLS.GetCertificate(nil); err != nil {
+			return fmt.Errorf("read the certificate: %w", err)
+		}
+	}
 	life, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	domain := cmp.Or(cfg.Domain, "localhost")
-	reload := make(chan struct{})
-	if cfg.Cert != "" {
-		go func() {
-			for retry.Sleep(life, reloadEvery) == nil {
-				select {
-				case <-life.Done():
-				case reload <- struct{}{}:
-				}
-			}
-		}()
+	app, err := newApp(life, &cfg)
+	if err != nil {
+		return fmt.Errorf("set up the S3 server: %w", err)
 	}
-	return embedgw.RunVersityGW(ctx, &files{life: life, fs: cfg.FS, accounts: cfg.Accounts, log: cfg.Logger}, &embedgw.Config{
-		// The library needs a root account. Nobody knows the secret of this one, and it has no files.
-		RootUserAccess: rand.Text(), RootUserSecret: rand.Text() + rand.Text(),
-		IAMService: &iam{life, cfg.Accounts, cfg.Logger}, Ports: []string{cfg.Addr},
-		CertFile: cfg.Cert, KeyFile: cfg.Key, SigHup: reload, VirtualDomain: domain,
-		MaxConnections: connectionsMax, MaxRequests: connectionsMax, MultipartMaxParts: partsMax, KeepAlive: true, Quiet: true,
-		DisableStrictBucketNames: true, S3Options: []s3api.Option{
-			s3api.WithOnListen(cfg.Ready), s3api.WithMiddleware("/", middleware(domain)),
-		},
-	})
+	port, err := cluster.ListenHTTP(ctx, cfg.Addr, true, nil, "--listen", cfg.Logger) // the caller decides on plaintext
+	if err != nil {
+		return err
+	}
+	if cfg.Ready != nil {
+		cfg.Ready()
+	}
+	return serve(ctx, app, idleListener{port, idleMax, cfg.TLS})
+}
+
+// serve serves a port until ctx ends, and closes it.
+func serve(ctx context.Context, app *fiber.App, port idleListener) error {
+	server := app.Server()
+	server.WriteBufferSize = writeMax
+	server.DisablePreParseMultipartForm = true                  // see spoolForm
+	stop := context.AfterFunc(ctx, func() { _ = port.Close() }) // Serve then returns nil
+	defer stop()
+	err := server.Serve(port)
+	_ = app.ShutdownWithTimeout(shutdownMax) // the port may be closed already, and slower requests fail
+	return err
+}
+
+// newApp returns the library's handlers. The library has no time-outs, accepts no listener, and shows its
+// fiber.App only to a request. So it serves one, on a temporary socket.
+func newApp(life context.Context, cfg *Config) (*fiber.App, error) {
+	domain := cmp.Or(cfg.Domain, "localhost")
+	socket, route := "@dfs-s3/"+rand.Text(), "/."+rand.Text() // no bucket has such a name
+	listening, found, ended := make(chan struct{}), make(chan *fiber.App, 1), make(chan error, 1)
+	utils.SetBucketNameValidationStrict(false)
+	// The library needs a root account. Nobody knows the secret of this one, and it has no files.
+	root := middlewares.RootUserConfig{Access: rand.Text(), Secret: rand.Text() + rand.Text()}
+	library, err := s3api.New(&files{life: life, fs: cfg.FS, accounts: cfg.Accounts, log: cfg.Logger}, root, "us-east-1",
+		&iam{life, cfg.Accounts, cfg.Logger}, nil, nil, nil, nil,
+		s3api.WithConcurrencyLimiter(connectionsMax, connectionsMax), s3api.WithMpMaxParts(partsMax),
+		s3api.WithHostStyle(domain), s3api.WithKeepAlive(), s3api.WithQuiet(), s3api.WithMiddleware("/", middleware(domain)),
+		s3api.WithOnListen(func() { close(listening) }),
+		s3api.WithRoute(fiber.MethodGet, route, func(c fiber.Ctx) error { found <- c.App(); return nil }))
+	if err != nil {
+		return nil, err
+	}
+	go func() { ended <- library.ServeMultiPort([]string{socket}) }()
+	select {
+	case <-listening:
+	case err := <-ended:
+		return nil, err
+	}
+	if err := errors.Join(get(socket, route), library.ShutDown()); err != nil {
+		return nil, err
+	}
+	<-ended // by ShutDown
+	if len(found) == 0 {
+		return nil, errors.New("the library has refused the first request")
+	}
+	return <-found, nil
+}
+
+// get sends a request to a Unix socket, and waits for the end of the reply.
+func get(socket, path string) error {
+	c, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socket})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if _, err := fmt.Fprintf(c, "GET %s HTTP/1.0\r\nHost: localhost\r\n\r\n", path); err != nil {
+		return err
+	}
+	_, err = io.Copy(io.Discard, c)
+	return err
 }
 
 // iam tells the library the secrets of the accounts.

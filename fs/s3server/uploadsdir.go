@@ -182,17 +182,17 @@ func (u *uploads) remove(name string, dir *fs.Attr) error {
 const removals = 16
 
 func (u *uploads) removeFiles(inside *access.Tree, dir *fs.Attr) error {
-	all, err := inside.List(u.t.life, dir)
 	var g errgroup.Group
 	g.SetLimit(removals)
-	for _, e := range all {
+	err := inside.Each(u.t.life, dir, func(e fs.Dirent) error {
 		g.Go(func() error {
 			if err := inside.Remove(u.t.life, pathTo(e.Name), nil); !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 			return nil
 		})
-	}
+		return nil
+	})
 	return errors.Join(err, g.Wait())
 }
 

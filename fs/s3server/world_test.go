@@ -29,8 +29,8 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// world is a cluster of one node in memory, with an S3 server and a mount. All tests share it,
-// because the library allows one server in a process. Each has a bucket of its own.
+// world is a cluster of one node in memory, with an S3 server and a mount. All tests share it.
+// Each has a bucket of its own.
 var world struct {
 	meta  *memleader.Cluster
 	mount *vfs.FS

@@ -165,7 +165,7 @@ func serveS3Command(a *admin.Options) *cobra.Command {
 				return err
 			}
 			return serve(a, cmd, o, "dfs serve s3", func(ctx context.Context, s *serving) error {
-				// The library opens the port itself. This checks the address first.
+				// The server opens the port itself. This checks the address first.
 				port, err := cluster.ListenHTTP(ctx, o.listen, a.Insecure || s.public != nil, nil, "--listen", s.log)
 				if err != nil {
 					return err
@@ -175,7 +175,7 @@ func serveS3Command(a *admin.Options) *cobra.Command {
 					return err
 				}
 				return s3server.Run(ctx, s3server.Config{
-					Addr: addr, Cert: o.cert, Key: o.key, Domain: domain, FS: s.files, Accounts: s.accounts,
+					Addr: addr, TLS: s.public, Domain: domain, FS: s.files, Accounts: s.accounts,
 					Ready: func() { s.ready(addr) }, Logger: s.log,
 				})
 			})
