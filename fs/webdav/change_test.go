@@ -219,7 +219,7 @@ func TestMovesWithoutOverwrite_HaveOneWinner(t *testing.T) {
 		return nil
 	})
 	w.build("root", "/d/", "/f")
-	w.symlink(fs.RootIno, "alias", "d") // so the lock of the request does not cover the other one
+	w.symlink(fs.RootIno, "alias", "d")
 	race.Store(true)
 	w.ask("root", "MOVE", "/f", nil, "Destination: /d/taken", "Overwrite: F").is(t, 412)
 	if got := w.content("/d/taken"); got != "/alias/taken" {

@@ -32,7 +32,11 @@ func (q *request) lock(tokens []string) error {
 	}
 	name, expires := q.by.absolute(q.r.URL.Path), time.Now().Add(q.lockTimeout())
 	if len(body) > 0 {
-		return q.newLock(lock{root: name, holder: q.by, expires: expires}, body, a.Ino == 0, tokens)
+		aliases, err := q.aliases(q.r.URL.Path, &a)
+		if err != nil {
+			return err
+		}
+		return q.newLock(lock{root: name, aliases: aliases, holder: q.by, expires: expires}, body, a.Ino == 0, tokens)
 	}
 	if q.r.Header.Get("If") == "" {
 		return fmt.Errorf("LOCK needs a body, or the header If with the token of the lock to refresh: %w", fs.ErrInvalid)
@@ -132,19 +136,44 @@ func (q *request) lockOn(name, token string) (_ lock, found bool) {
 	return lock{}, false
 }
 
+// aliases returns the other names that the lock table has for the file a at the path of a URL: its path
+// without symlinks, and a name that all of its hard links share.
+func (q *request) aliases(name string, a *fs.Attr) (names []string, _ error) {
+	p, err := parse(name)
+	if err != nil {
+		return nil, err
+	}
+	direct, err := q.tree.RealPath(q.r.Context(), access.Path{Names: p.Names})
+	if access.LeadsNowhere(err) {
+		return nil, nil
+	}
+	if q.by.absolute(direct) != q.by.absolute(name) {
+		names = append(names, q.by.absolute(direct))
+	}
+	if !a.IsDir() && a.Nlink > 1 {
+		names = append(names, fmt.Sprintf("/\x00/%d", a.Ino)) // no file has this name
+	}
+	return names, err
+}
+
 // plannedWrite returns what the request is about to change. To add or remove a name also changes
 // its directory (RFC 4918, section 7.4).
 func (q *request) plannedWrite(tokens []string) (*write, error) {
 	w, method := &write{by: q.by, tokens: tokens}, q.r.Method
 	add := func(name string, removes bool) error {
 		a, err := q.state(name)
-		name = q.by.absolute(name)
-		w.paths = append(w.paths, name)
-		if method != "PROPPATCH" && (removes || a.Ino == 0) {
-			w.paths = append(w.paths, path.Dir(name))
+		if err != nil {
+			return err
 		}
-		if method != "PROPPATCH" && a.IsDir() {
-			w.trees = append(w.trees, name)
+		aliases, err := q.aliases(name, &a)
+		for _, name := range append(aliases, q.by.absolute(name)) {
+			w.paths = append(w.paths, name)
+			if method != "PROPPATCH" && (removes || a.Ino == 0) {
+				w.paths = append(w.paths, path.Dir(name))
+			}
+			if method != "PROPPATCH" && a.IsDir() {
+				w.trees = append(w.trees, name)
+			}
 		}
 		return err
 	}

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"dfs/fs"
+	"dfs/test/must"
 )
 
 const sharedLock = `<lockinfo xmlns="DAV:"><lockscope><shared/></lockscope><locktype><write/></locktype></lockinfo>`
@@ -43,6 +46,30 @@ func TestLock_EndsWithItsName(t *testing.T) {
 	w.refuses(423, "root", "PUT", "/c")
 	w.refuses(412, "root", "DELETE", "/c", held, `If-Match: "other"`)
 	w.ask("root", "UNLOCK", "/c", nil, tokenIn(held)).is(t, 204)
+}
+
+func TestLock_CoversOtherPathsToItsFile(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil)
+	w.build("root", "/d/", "/d/f")
+	w.symlink(fs.RootIno, "alias", "d")
+	w.symlink(fs.RootIno, "link", "d/f")
+	check := func(paths ...string) {
+		for _, locked := range paths {
+			held := w.lock(locked, exclusiveLock, "0")
+			for _, other := range paths {
+				w.ask("root", "PUT", other, nil).is(t, 423)
+				w.tryLock("root", other, sharedLock, "0").is(t, 423)
+				w.ask("root", "PUT", other, nil, held).is(t, 201)
+			}
+			w.ask("root", "UNLOCK", locked, nil, tokenIn(held)).is(t, 204)
+		}
+	}
+	check("/d/f", "/alias/f", "/link")
+	must.Get(w.mount.Link(t.Context(), w.attr("/d/f").Ino, fs.RootIno, "hard"))
+	check("/link", "/hard")
+	w.lock("/alias", exclusiveLock, "infinity")
+	w.ask("root", "PUT", "/d/new", nil).is(t, 423)
 }
 
 func TestLockedFile_ProtectsTheFoldersAboveIt(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// locksMax is how many locks one principal can hold at a time.
+// locksMax is how many locks one principal can hold at a time. Each alias counts, too.
 const locksMax = 10_000
 
 // principal is the sender of a request. Only the principal that has taken a lock can use its token.
@@ -43,15 +43,14 @@ func isBelow(name, dir string) bool {
 // lock is a write lock (RFC 4918, sections 6 and 7).
 type lock struct {
 	token   string
-	root    string // from the root of the filesystem
-	deep    bool   // it also covers everything below root
+	root    string   // from the root of the filesystem
+	aliases []string // other names of root; see request.aliases
+	deep    bool     // it also covers everything below root
 	shared  bool
 	owner   string // XML in which the client describes itself
 	holder  principal
 	expires time.Time
 }
-
-func (l *lock) covers(name string) bool { return name == l.root || l.deep && isBelow(name, l.root) }
 
 // write is what a request changes.
 type write struct {
@@ -76,7 +75,7 @@ func (e *lockedError) Error() string { return "the resource is locked" }
 // Expired locks are ignored, and removed by the next call of add.
 type lockTable struct {
 	mu     sync.Mutex
-	byRoot map[string][]*lock
+	byRoot map[string][]*lock // also by their aliases
 	writes map[*write]bool
 }
 
@@ -125,7 +124,7 @@ func (t *lockTable) covering(name string) (locks []*lock) {
 	now := time.Now()
 	for root := name; ; root = path.Dir(root) {
 		for _, l := range t.byRoot[root] {
-			if l.covers(name) && now.Before(l.expires) {
+			if (root == name || l.deep) && now.Before(l.expires) && !slices.Contains(locks, l) {
 				locks = append(locks, l)
 			}
 		}
@@ -164,9 +163,13 @@ func (t *lockTable) add(l lock, creation *write) (lock, error) {
 	if held >= locksMax {
 		return l, &refusal{http.StatusInsufficientStorage, fmt.Sprintf("you hold %d locks already; release some", held)}
 	}
-	others := t.covering(l.root)
-	if l.deep {
-		others = append(others, t.below(l.root)...)
+	roots := append([]string{l.root}, l.aliases...)
+	var others []*lock
+	for _, root := range roots {
+		others = append(others, t.covering(root)...)
+		if l.deep {
+			others = append(others, t.below(root)...)
+		}
 	}
 	for _, other := range others {
 		if !l.shared || !other.shared {
@@ -183,7 +186,9 @@ func (t *lockTable) add(l lock, creation *write) (lock, error) {
 		}
 	}
 	l.token = newToken()
-	t.byRoot[l.root] = append(t.byRoot[l.root], &l)
+	for _, root := range roots {
+		t.byRoot[root] = append(t.byRoot[root], &l)
+	}
 	if slices.ContainsFunc(allowed, func(w *write) bool { return t.check(w) != nil }) {
 		t.remove(func(other *lock) bool { return other == &l })
 		return l, &refusal{http.StatusLocked, "another request is changing the resource; try again"}
