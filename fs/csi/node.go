@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"sync"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -94,6 +93,7 @@ func (n *node) NodeUnstageVolume(ctx context.Context, r *csi.NodeUnstageVolumeRe
 		return nil, err
 	}
 	defer end()
+	n.removeOldLogs() // first, so that this volume's log stays
 	if err := unmount(r.GetStagingTargetPath()); err != nil {
 		return nil, err
 	}
@@ -216,11 +216,4 @@ func healthOf(path string) (*csi.VolumeHealth_VolumeHealthEntry, error) {
 		return nil, nil
 	}
 	return broken, nil
-}
-
-const logPrefix = "csi-"
-
-func (n *node) logFile(volume string) string {
-	name := strings.Trim(strings.ReplaceAll(volume, "/", "-"), "-")
-	return filepath.Join(n.LogDir, logPrefix+name[:min(len(name), 200)]+".log")
 }
