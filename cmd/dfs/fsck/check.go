@@ -182,7 +182,24 @@ func (c *checker) comparePage(ctx context.Context, p *page) error {
 	if err != nil {
 		return err
 	}
+	for n := range p.held {
+		c.findReturned(ctx, p, n, now)
+	}
 	return c.judge(ctx, p, now)
+}
+
+// findReturned asks a node again if it has lacked a copy that the metadata lists now. The copy may have
+// moved away and back meanwhile. After an error, the first reply counts.
+func (c *checker) findReturned(ctx context.Context, p *page, node int, now map[fs.BlobID]*fs.BlobOrigin) {
+	again := sync.OnceValue(func() inventory { return c.takeInventory(ctx, &c.Nodes[node], p) })
+	for i, state := range p.held[node].copies {
+		if b := now[p.blobs[i].ID]; state != absent || b == nil || !c.expects(p, node, b) {
+			continue
+		}
+		if second := again(); second.err == nil {
+			p.held[node].copies[i] = second.copies[i]
+		}
+	}
 }
 
 // takeInventory lists a node's copies in the range of a page, and compares them with the metadata.

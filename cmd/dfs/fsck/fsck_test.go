@@ -211,6 +211,26 @@ func TestChangesDuringACheck_AreNoFindings(t *testing.T) {
 	})
 }
 
+func TestCopyThatMovesAwayAndBack_IsNotMissing(t *testing.T) {
+	w := newWorld(t, 3, 10)
+	lists := 0
+	w.listed = func(node int) error {
+		if node != 0 {
+			return nil
+		}
+		lists++
+		if lists == 1 {
+			w.drop(0, 6)
+		} else {
+			w.store(0, blob.New(id(6), []byte{6, 0}))
+		}
+		return nil
+	}
+	if r := w.check(); !r.Clean() {
+		t.Errorf("%+v", r)
+	}
+}
+
 // addShort adds a blob with two copies. The third one is made on node c after a while.
 func (w *world) addShort(counter uint64, after time.Duration) {
 	w.t.Helper()
