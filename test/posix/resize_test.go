@@ -53,7 +53,7 @@ func TestKernelCache_StoresBeforeATruncationAreKept(t *testing.T) {
 }
 
 // AT_STATX_FORCE_SYNC makes the kernel ask the mount each time. Without it, a rare race inside the
-// kernel returns the old size, which the mount cannot prevent (kernelcache/DESIGN.md, gap 10).
+// kernel returns the old size, which the mount cannot prevent (kernelcache/DESIGN.md, limit 10).
 func TestStatDuringAnExtension_IsNotBehindARead(t *testing.T) {
 	a, _ := two(t)
 	must.Succeed(t, os.WriteFile(a+"/f", []byte("x"), 0o644))

@@ -34,7 +34,7 @@ func (c *Cache) Inherited(ino fs.Ino, reads bool) {
 	c.withOpen(ino, func(t *fileState) {
 		t.attrs, t.cached.filled, t.inherited = 1, true, &inheritance{fills: 1}
 		// Delay the first size update by followDelayMax. It invalidates the inode, and the kernel would
-		// then ignore the end of file reported by READs that waited for the takeover (DESIGN.md, gap 7).
+		// then ignore the end of file reported by READs that waited for the takeover (DESIGN.md, limit 7).
 		t.follow.last = time.Now()
 	})
 	c.followSize(ino)
