@@ -123,6 +123,9 @@ func (f *files) CreateBucket(ctx context.Context, in *s3.CreateBucketInput, _ []
 	if c := in.CreateBucketConfiguration; c != nil && len(c.Tags) > 0 {
 		return notImplemented("Tags", "buckets have none")
 	}
+	if err := f.checkStyle(ctx, *in.Bucket); err != nil {
+		return err
+	}
 	_, err = t.Mkdir(f.life, access.Path{Names: []string{*in.Bucket}}, nil)
 	if errors.Is(err, fs.ErrExist) {
 		if _, _, err = f.bucket(ctx, *in.Bucket); err != nil { // such as a file

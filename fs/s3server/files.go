@@ -59,12 +59,8 @@ func (f *files) tree(ctx context.Context) (*tree, error) {
 	if a == nil || string(a.Secret) != who.Secret { // it was reset since the library asked for the secret
 		return nil, s3err.GetAPIError(s3err.ErrAccessDenied)
 	}
-	t := &tree{life: f.life, log: f.log}
-	t.Tree, err = a.Tree(f.life, f.fs)
-	if err == nil {
-		err = t.checkStyle(extrasOf(ctx).host)
-	}
-	return t, f.failed(err)
+	t, err := a.Tree(f.life, f.fs)
+	return &tree{t, f.life, f.log}, f.failed(err)
 }
 
 // uploadsDir is the directory in each bucket that has the parts of unfinished uploads. It is hidden

@@ -1,14 +1,11 @@
 package s3server
 
 import (
-	"errors"
+	"context"
 	"net/netip"
 	"strings"
 
 	"github.com/gofiber/fiber/v3"
-
-	"dfs/fs"
-	"dfs/fs/access"
 )
 
 // In virtual-host style, the bucket is in the name of the host: BUCKET.DOMAIN. The library moves it
@@ -18,7 +15,7 @@ import (
 type host struct {
 	bucket string // "": path style
 	// guess is the first label of a name that is not under the server's domain. The client may mean it
-	// as a bucket. It is empty if the path begins with the same name.
+	// as a bucket.
 	guess string
 }
 
@@ -35,25 +32,27 @@ func hostOf(c fiber.Ctx, domain string) (host, error) {
 	if _, err := netip.ParseAddr(name); err == nil || !several || strings.TrimSuffix(name, ".") == domain {
 		return host{}, nil
 	}
-	if strings.HasPrefix(c.Path()+"/", "/"+first+"/") {
-		return host{}, nil
+	listsObjects := c.Query("list-type") != "" || c.Query("encoding-type") != ""
+	if c.Path() == "/" && listsObjects { // the client would take the list of buckets for an empty bucket
+		return host{}, invalidRequest("The request names no bucket. Start the server with --domain, or use path style")
 	}
 	return host{guess: first}, nil
 }
 
-// checkStyle refuses a request that may be in virtual-host style under another domain. In path style, it
-// would read, replace or delete an object of another bucket, or get a listing without any key.
-func (t *tree) checkStyle(h host) error {
-	if !isBucket(h.guess) {
+// checkStyle refuses to create a bucket if the request looks like an upload in virtual-host style
+// under another domain. Only the server's domain can tell the two apart. A bucket that exists may be
+// created again: some clients do that before each upload.
+func (f *files) checkStyle(ctx context.Context, bucket string) error {
+	guess := extrasOf(ctx).host.guess
+	if guess == "" {
 		return nil
 	}
-	x, err := t.Resolve(t.life, pathTo(h.guess), true)
-	if access.LeadsNowhere(err) || errors.Is(err, fs.ErrAccess) {
+	if _, _, err := f.bucket(ctx, guess); err != nil {
 		return nil
 	}
-	if err != nil || !x.Attr.IsDir() {
-		return err
+	if _, _, err := f.bucket(ctx, bucket); err == nil {
+		return nil
 	}
-	return invalidRequest("The name of the host begins with the bucket " + h.guess +
+	return invalidRequest("The name of the host begins with the bucket " + guess +
 		". Start the server with --domain and its own name, or use path style with another name")
 }

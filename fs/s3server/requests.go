@@ -54,8 +54,8 @@ func setHeader(ctx context.Context, name, value string) {
 }
 
 // middleware returns the handler that runs around the library's.
-func middleware(domain string) fiber.Handler {
-	screened := controllers.WrapMiddleware(func(c fiber.Ctx) error { return screen(c, domain) }, nil, nil)
+func middleware(domain string, accounts *iam) fiber.Handler {
+	screened := controllers.WrapMiddleware(func(c fiber.Ctx) error { return screen(c, domain, accounts) }, nil, nil)
 	return func(c fiber.Ctx) error {
 		x := &extras{user: map[string]string{}, request: c}
 		c.Locals(extrasKey{}, x)
@@ -69,7 +69,7 @@ func middleware(domain string) fiber.Handler {
 
 // screen refuses a request that asks for something which would have no effect, and collects its
 // extras.
-func screen(c fiber.Ctx, domain string) (err error) {
+func screen(c fiber.Ctx, domain string, accounts *iam) (err error) {
 	x, query := extrasOf(c.RequestCtx()), c.Request().URI().QueryArgs()
 	if x.host, err = hostOf(c, domain); err != nil {
 		return err
@@ -101,7 +101,7 @@ func screen(c fiber.Ctx, domain string) (err error) {
 			return err
 		}
 	}
-	return limitBody(c)
+	return limitBody(c, accounts)
 }
 
 // checkChecksum refuses a checksum that no content can have, with the same code as any other wrong

@@ -22,6 +22,8 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"dfs/test/must"
 )
 
 // signed returns a request of the account root for a path in the bucket. Headers have the form
@@ -146,6 +148,30 @@ func TestFormWithAMissingProtection_IsRefused(t *testing.T) {
 		b.expect(status, r)
 	}
 	b.has("f", "204")
+}
+
+func TestLargeForm_IsReceivedOnlyWithItsSignature(t *testing.T) {
+	b := newBucket(t)
+	form := must.Get(s3.NewPresignClient(b.Client).PresignPostObject(t.Context(),
+		&s3.PutObjectInput{Bucket: b.name, Key: aws.String("f")}))
+	var body strings.Builder
+	w, content := multipart.NewWriter(&body), strings.Repeat("x", unsignedFormMax)
+	for name, value := range form.Values {
+		must.Do(w.WriteField(name, value))
+	}
+	fmt.Fprint(must.Get(w.CreateFormFile("file", "f")), content)
+	must.Do(w.Close())
+	whole := fmt.Sprintf("POST /%s HTTP/1.1\r\nHost: localhost\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s",
+		*b.name, w.FormDataContentType(), body.Len(), &body)
+	forged := strings.Replace(whole, form.Values["X-Amz-Signature"], strings.Repeat("0", 64), 1)
+	for status, text := range map[int]string{204: whole, 403: forged[:32<<10]} {
+		conn := send(t, world.addr, text)
+		_ = conn.(*net.TCPConn).CloseWrite()
+		if reply := must.Get(http.ReadResponse(bufio.NewReader(conn), nil)); reply.StatusCode != status {
+			t.Errorf("%s, want %d", reply.Status, status)
+		}
+	}
+	b.has("f", content)
 }
 
 func TestConditions_AreHonouredOrRefused(t *testing.T) {

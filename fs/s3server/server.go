@@ -93,11 +93,12 @@ func newApp(life context.Context, cfg *Config) (*fiber.App, error) {
 	utils.SetBucketNameValidationStrict(false)
 	// The library needs a root account. Nobody knows the secret of this one, and it has no files.
 	root := middlewares.RootUserConfig{Access: rand.Text(), Secret: rand.Text() + rand.Text()}
+	accounts := &iam{life, cfg.Accounts, cfg.Logger}
 	library, err := s3api.New(&files{life: life, fs: cfg.FS, accounts: cfg.Accounts, log: cfg.Logger}, root, "us-east-1",
-		&iam{life, cfg.Accounts, cfg.Logger}, nil, nil, nil, nil,
+		accounts, nil, nil, nil, nil,
 		s3api.WithConcurrencyLimiter(connectionsMax, connectionsMax), s3api.WithMpMaxParts(partsMax),
-		s3api.WithHostStyle(domain), s3api.WithKeepAlive(), s3api.WithQuiet(), s3api.WithMiddleware("/", middleware(domain)),
-		s3api.WithOnListen(func() { close(listening) }),
+		s3api.WithHostStyle(domain), s3api.WithKeepAlive(), s3api.WithQuiet(),
+		s3api.WithMiddleware("/", middleware(domain, accounts)), s3api.WithOnListen(func() { close(listening) }),
 		s3api.WithRoute(fiber.MethodGet, route, func(c fiber.Ctx) error { found <- c.App(); return nil }))
 	if err != nil {
 		return nil, err

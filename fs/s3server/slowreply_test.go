@@ -24,7 +24,7 @@ func (begun headerSignal) Do(r *http.Request) (*http.Response, error) {
 
 func TestSlowCompletion_BeginsItsReplyEarly(t *testing.T) {
 	app, begun := fiber.New(), make(headerSignal, 1)
-	app.Use(middleware("localhost"), func(c fiber.Ctx) error {
+	app.Use(middleware("localhost", nil), func(c fiber.Ctx) error {
 		defer keepClientWaiting(c.RequestCtx(), time.Millisecond)()
 		<-begun
 		if c.Query("uploadId") == "gone" {
