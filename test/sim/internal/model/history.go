@@ -77,12 +77,15 @@ type History struct {
 	names []nameEvent
 	files map[Ino][]fileEvent
 	syncs []syncCall
+
+	touches   map[Ino][]touch
+	sightings map[Ino][]sighting
 }
 
 // New returns the history of an empty root directory.
 func New() *History {
 	return &History{Kinds: map[Ino]Kind{Root: Directory}, Stored: map[Ino]bool{Root: true},
-		Causes: map[Mount][]Moment{}, files: map[Ino][]fileEvent{}}
+		Causes: map[Mount][]Moment{}, files: map[Ino][]fileEvent{}, touches: map[Ino][]touch{}, sightings: map[Ino][]sighting{}}
 }
 
 // Check returns the first violation. Its text begins with the name of the check.
@@ -98,7 +101,7 @@ func (h *History) Check() error {
 			return fmt.Errorf("content: inode %d: %w", ino, err)
 		}
 	}
-	return nil
+	return h.checkTimes()
 }
 
 // CauseAfter returns the first possible cause of a loss on a mount after a moment.

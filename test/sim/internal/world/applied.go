@@ -59,6 +59,8 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 		w.noteSnapshot(cmd.Name, cmd.Time)
 	case *command.CreateSnapshot:
 		w.noteSnapshot(cmd.Name, cmd.Time)
+	case *command.RemoveSnapshot:
+		delete(w.snapshots, cmd.Name)
 	case *command.PruneTree:
 		for _, n := range cmd.Names {
 			w.unproven[n.Dir] = true
@@ -106,6 +108,7 @@ func (w *world) committed(op fs.Op, r *fs.Result) {
 	if k == nil {
 		return
 	}
+	w.noteTouched(k, op, r)
 	if rename, ok := op.(*fs.Rename); ok {
 		k.IsVoid = k.Committed == 0 && r.Parent.Mtime != rename.Time
 	}

@@ -20,8 +20,9 @@ func (k *call) value() int { return 1 + k.ID%61 }
 
 func (w *world) showAttr(a fs.Attr) cluster.Lazy {
 	return func() string {
-		return fmt.Sprintf("inode %d: size %d, links %d, mode %d, owner %d, mtime %d, version %d", a.Ino,
-			a.Size/uint64(w.blocks), a.Nlink, a.Mode&^baseMode, a.UID%user.UID, mtimeOf(a), a.Version)
+		return fmt.Sprintf("inode %d: size %d, links %d, mode %d, owner %d, mtime %d #%d, ctime #%d, version %d", a.Ino,
+			a.Size/uint64(w.blocks), a.Nlink, a.Mode&^baseMode, a.UID%user.UID, mtimeOf(a), w.setterOf(a.Mtime), w.setterOf(a.Ctime),
+			a.Version)
 	}
 }
 
@@ -51,6 +52,7 @@ func (w *world) seeAttr(f *model.File, a fs.Attr) {
 func (c *caller) sawAttr(k *call, a fs.Attr) {
 	c.Notef(c.name, "#%d saw %v", k.ID, c.showAttr(a))
 	c.remember(a)
+	c.sawTimes(&k.Call, a)
 	c.history.Names(&k.Call, func(t *model.Tree) { t.Links(model.Ino(a.Ino), int(a.Nlink)) })
 	if a.Nlink > 0 || k.handle != nil { // otherwise the file is deleted, and nobody can rely on it
 		c.history.See(&k.Call, model.Ino(a.Ino), func(f *model.File) { c.seeAttr(f, a) })
@@ -61,7 +63,7 @@ func (c *caller) stat() { c.statOf(c.pickInode()) }
 
 func (c *caller) statOf(ino fs.Ino) {
 	k := c.begin(ino, "stat %d", ino)
-	if a, err := c.proc.Getattr(k.ctx, ino); c.end(k, err) {
+	if a, err := c.getattr(k); c.end(k, err) {
 		c.sawAttr(k, a)
 	}
 }
@@ -129,6 +131,7 @@ func (c *caller) removexattr(ino fs.Ino, name string, field model.Field) {
 		return
 	}
 	c.end(k, err)
+	c.touch(k, setsCtime, ino)
 	c.change(k, func(f *model.File) { f.Set(field, model.Is(0)) })
 }
 

@@ -71,12 +71,16 @@ func (c *caller) take(s plan.Step) {
 	defer c.gate.RUnlock()
 	c.step, c.used = s, 0
 	find(calls, s.Kind).run(c)
+	c.askOtherKernels(c.last)
 	c.audit()
 	if c.plan.Has(forgetful) && len(c.files) > 0 && c.pick(3) == 0 {
 		c.proc.Probe().Cache.ForgetLayout(c.pickFile())
 	}
 	if c.plan.Has(watchful) {
 		c.lookAround()
+	}
+	if c.plan.Has(kernelCache) {
+		c.fillKernel()
 	}
 	if c.plan.Has(briefOpens) && c.pick(2) == 0 {
 		for i := range c.slots {
@@ -221,6 +225,10 @@ func (c *caller) end(k *call, err error) bool {
 	}
 	k.End, k.err, k.lastSession = c.tick(), err, c.proc.Session()
 	c.Notef(c.name, "#%d → %v", k.ID, cluster.Verdict(err))
+	if k.changes {
+		c.invalidate(k)
+		c.noteTouch(k)
+	}
 	if err != nil {
 		c.classify(k)
 	} else if k.step != "" {

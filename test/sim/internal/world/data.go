@@ -223,6 +223,7 @@ func (c *caller) copy() {
 		}
 		return
 	}
+	c.touch(k, setsBoth, k.ino)
 	c.changeFrom(read, k, k.ino, func(f *model.File) {
 		if k.Unknown || n != c.blocks.bytes(len(blocks)) {
 			f.Scramble()

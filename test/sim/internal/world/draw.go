@@ -53,6 +53,7 @@ const (
 	audited       plan.Feature = "audited"      // see mount.audit
 	forgetful     plan.Feature = "forgetful"    // caches often lack extents, as they do for large files
 	fileByFile    plan.Feature = "file-by-file" // every few steps, a caller creates and writes a file
+	kernelCache   plan.Feature = "kernel-cache" // the kernel caches names and attributes
 
 	manyNodes plan.Feature = "many-nodes" // the product's storage nodes; the features below need it
 	twoDisks  plan.Feature = "two-disks"
@@ -75,7 +76,7 @@ var features = []chance{
 	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 40}, {eager, 30},
 	{watchful, 40}, {flakyStore, 15}, {lateReplies, 45}, {roaming, 40}, {jobs, 50}, {closeSync, 10},
 	{stormy, 25}, {unreachable, 50}, {briefOpens, 25}, {longStalls, 40}, {flakyLog, 20}, {audited, 80},
-	{forgetful, 25}, {fileByFile, 35}, {manyNodes, 20},
+	{forgetful, 25}, {fileByFile, 35}, {manyNodes, 20}, {kernelCache, 50},
 }
 
 // nodeFeatures are drawn in addition for runs with manyNodes, which need blobs, and some of several chunks.
@@ -170,6 +171,7 @@ func Expected() []string {
 	list := []string{cluster.InDoubt, cluster.Dropped, cluster.Repeated, cluster.Collected, expiry, away, lossReported,
 		cluster.Denied, jobTold, suspendedSession, resumedWork, rescued, auditedRecord, auditedPin, oneMoment}
 	list = append(list, storage.Expected...)
+	list = append(list, cachedName, cachedMissing, cachedAttr)
 	for _, f := range slices.Concat(features, nodeFeatures) {
 		list = append(list, "feature "+string(f.Feature))
 	}

@@ -101,3 +101,17 @@ func (w *world) sawCommitted(k *model.Call, im *image) {
 		f.Read(0, blocksMax, content)
 	})
 }
+
+// sawTree is sawCommitted for a tree that must have all names, too.
+func (w *world) sawTree(k *model.Call, top *image) {
+	for _, im := range top.all() {
+		found := map[string]model.Ino{}
+		for _, child := range im.children {
+			found[child.name.Name] = model.Ino(child.Ino)
+		}
+		w.sawCommitted(k, im)
+		if im.IsDir() {
+			w.history.Names(k, func(t *model.Tree) { t.List(model.Ino(im.Ino), found) })
+		}
+	}
+}

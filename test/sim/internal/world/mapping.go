@@ -11,6 +11,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/fs/vfs/mapped"
+	"dfs/test/sim/internal/kernel"
 	"dfs/test/sim/internal/model"
 	"dfs/test/sim/internal/plan"
 )
@@ -21,6 +22,7 @@ import (
 
 // pageCache is a vfs.Kernel with one mapping at most.
 type pageCache struct {
+	*kernel.Cache
 	inUse  sync.Mutex
 	locked chan struct{} // held while the pages are read or written back
 	ctx    context.Context
@@ -29,10 +31,8 @@ type pageCache struct {
 	err    error  // of the write-back
 }
 
-func (*pageCache) DropNames()      {}
-func (*pageCache) DropAttr(fs.Ino) {}
-
 func (p *pageCache) DropPages(ino fs.Ino) bool {
+	p.DropAttr(ino)
 	if p.file == nil || p.file.Ino() != ino {
 		return true
 	}

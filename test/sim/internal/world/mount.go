@@ -12,6 +12,7 @@ import (
 	"dfs/fs/vfs/vfstest"
 	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
+	"dfs/test/sim/internal/kernel"
 	"dfs/test/sim/internal/model"
 )
 
@@ -21,6 +22,7 @@ type mount struct {
 	id      model.Mount
 	link    cluster.Link
 	proc    *process
+	kernel  kernel.Cache
 	ledger  int          // the supervisor's descriptor
 	gate    sync.RWMutex // each step holds it shared, and a change of process exclusively
 	callers []*caller
@@ -95,10 +97,11 @@ func (m *mount) spawn(open func(fs.Meta, vfs.Blobs) (*vfs.FS, error)) *process {
 		p.FS = must.Get(open(p.conn, blobs))
 		p.OnNodes(blobs.Update)
 	}
-	p.pages = pageCache{ctx: p.ctx, locked: make(chan struct{}, 1)}
+	p.pages = pageCache{Cache: &m.kernel, ctx: p.ctx, locked: make(chan struct{}, 1)}
 	p.SetKernel(&p.pages)
 	p.OnLoss(func(ino fs.Ino, err error) {
 		if !p.conn.Dead {
+			m.kernel.DropAttr(ino) // the mount does not do that yet
 			m.noteLoss(ino, err)
 		}
 	})
@@ -135,6 +138,7 @@ func (m *mount) crash() {
 	m.noteCause()
 	m.noteEnd(p.Session())
 	p.conn.Dead, m.crashes = true, append(m.crashes, loss{at: m.tick(), synced: m.synced})
+	p.pages.Cache = &kernel.Cache{} // a dead process invalidates nothing
 	p.Ledger().Close()
 	p.kill()
 	m.faults.Go(func() { _ = p.Close(p.ctx) }) // what it cannot flush is lost
@@ -160,7 +164,7 @@ func (m *mount) upgrade() {
 	m.Notef(m.link.Name, "hands over")
 	p.Ledger().Handover.Set(handover)
 	p.Ledger().Close()
-	p.conn.Dead = true
+	p.conn.Dead, p.pages.Cache = true, &kernel.Cache{}
 	m.must("upgrade", p.Close(ctx))
 	m.takeOver()
 }

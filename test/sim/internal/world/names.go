@@ -16,7 +16,7 @@ func (c *caller) lookup() { c.lookupAt(c.pickUsedName()) }
 
 func (c *caller) lookupAt(n fs.Name) (fs.Attr, bool) {
 	k := c.begin(0, "lookup %s", show(n))
-	a, err := c.proc.Lookup(k.ctx, n.Dir, n.Name)
+	a, err := c.resolve(k, n)
 	if c.end(k, err) {
 		c.sawAttr(k, a)
 	}
@@ -67,6 +67,10 @@ func (c *caller) endCreate(k *call, n fs.Name, a fs.Attr, err error) {
 	}
 	if c.end(k, err) {
 		c.remember(a)
+		c.sawTimes(&k.Call, a)
+	}
+	if k.OK() && c.usesKernel(0) {
+		c.kernel.Created(c.proc.FS, n, a.Ino)
 	}
 	c.history.Names(&k.Call, func(t *model.Tree) { t.Create(nameOf(n), model.Ino(k.created)) }, model.Ino(n.Dir))
 }

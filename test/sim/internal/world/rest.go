@@ -107,14 +107,8 @@ func (w *world) compareAll() {
 	top, k := w.image(fs.RootIno), w.observer("is the final state")
 	w.history.Rest = k.Begin
 	w.checkTrash(k)
-	for _, im := range top.all() {
-		found := map[string]model.Ino{}
-		for _, child := range im.children {
-			found[child.name.Name] = model.Ino(child.Ino)
-		}
-		w.sawCommitted(k, im)
-		w.history.Names(k, func(t *model.Tree) { t.List(model.Ino(im.Ino), found) })
-	}
+	w.checkSnapshots()
+	w.sawTree(k, top)
 	for _, m := range w.mounts {
 		for _, im := range w.image(m.proc.Root()).all() {
 			m.callers[0].compare(im)
@@ -132,11 +126,15 @@ func (c *caller) compare(im *image) {
 	if got.Atime = want.Atime; err != nil || got != want { // access times may lag
 		c.failf("cache: mount %s has %+v (%v), and the leader %+v", c.link.Name, got, err, want)
 	}
+	c.glanceAt(im.Ino)
 	c.getxattrOf(im.Ino)
 	if im.name.Dir != 0 {
 		c.lookupAt(im.name)
 	}
 	if im.IsDir() {
+		for _, name := range names {
+			c.glanceAtName(fs.Name{Dir: im.Ino, Name: name})
+		}
 		c.listDir(im.Ino)
 	} else if im.Type == fs.TypeRegular {
 		if c.openIn(&c.slots[0], im.Ino, syscall.O_RDONLY); c.slots[0] != nil {

@@ -59,9 +59,20 @@ func (w *world) checkMoment(k *call) {
 		return
 	}
 	w.Reached[oneMoment]++
-	now := w.observer("is a snapshot")
-	for _, im := range w.image(fs.RootIno).all() {
-		w.sawCommitted(now, im)
+	w.sawTree(w.observer("is a snapshot"), w.image(fs.RootIno))
+}
+
+// checkSnapshots demands that each snapshot still has all that the tree had at its log entry.
+func (w *world) checkSnapshots() {
+	same := func(a, b *image) bool {
+		return a.Ctime == b.Ctime && a.Nlink == b.Nlink && a.Used == b.Used && a.capability == b.capability
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.snapshots)) {
+		top, err := w.View().Whole().Lookup(fs.RootIno.In(fs.SnapshotList), name)
+		w.must("snapshot", err)
+		if got, want := w.image(top.Ino), w.snapshots[name]; !got.isCopyOf(want) || !slices.EqualFunc(got.all(), want.all(), same) {
+			w.failf("snapshot: %s differs from the tree of its moment", name)
+		}
 	}
 }
 
@@ -146,6 +157,8 @@ func (w *world) adopt(k *call, made, source *image) {
 	}
 	at := w.observer("publishes the clone")
 	for _, im := range made.all() {
+		w.stamps[im.Btime], w.stamps[im.Ctime] = k, k // other goroutines have read these times
+		w.touch(k, maySetAll, im.Ino)
 		w.history.Change(at, model.Ino(im.Ino), func(f *model.File) {
 			f.Write(0, values(im.content))
 			f.Set(model.Mode, model.Is(modeOf(im.Attr)))
@@ -170,5 +183,39 @@ func (c *caller) compact() {
 		_, err := c.proc.Repack(k.ctx, list)
 		k.contested = fs.CodeOf(err) == fs.CodeConflict && c.Store.HasVoidVotes // the next round of compaction stages again
 		c.end(k, err)
+	}
+}
+
+// deletion is a call that has moved a regular file to the trash.
+type deletion struct {
+	*call
+	file fs.Ino
+}
+
+// noteDeletion is called for each committed operation.
+func (w *world) noteDeletion(op fs.Op, r *fs.Result) {
+	gone := r.Replaced
+	if _, ok := op.(*fs.Unlink); ok {
+		gone = r.Attr
+	}
+	if gone.Type != fs.TypeRegular || gone.Nlink > 0 {
+		return
+	}
+	if !w.plan.Has(trashOffHere) && must.Get(w.View().Trash()) != nil {
+		w.deletions = append(w.deletions, deletion{w.stamps[timeOf(op)], gone.Ino})
+	}
+}
+
+// checkTrash verifies that the trash has each deleted file, with all that was written before its deletion.
+func (w *world) checkTrash(now *model.Call) {
+	for _, d := range w.deletions {
+		im := w.image(d.file.In(fs.Trash))
+		if im == nil && w.Store.TightUntil.IsZero() {
+			w.failf("trash: inode %d, which #%d has deleted, is gone", d.file, d.ID)
+		}
+		if im != nil && w.history.IsIdle(model.Ino(d.file), model.Span{Begin: d.Begin, End: now.End}, nil) {
+			im.Ino = d.file
+			w.sawCommitted(now, im)
+		}
 	}
 }
