@@ -7,27 +7,35 @@ import (
 	"dfs/fs"
 )
 
-// IsReserved reports whether a session id is reserved for keepers. These sessions are never fenced.
+// A store keeps a label (blob.Tx) with each staged copy, so that the node can find out later whether
+// to commit or drop the copy. For a mount's blob, the label is the mount's transaction. Copies that
+// nodes make themselves belong to no transaction, and use the same fields as follows:
+//
+//	Session  why the copy was made: blob.RepairSession, blob.HealSession or fs.ParitySession
+//	Seq      a Raft term and a Raft index, raised if necessary so that no label is used twice
+//	Epoch    the exact Raft index at which the node read the blob's record
+
+// IsReserved reports whether a session id marks copies that nodes make themselves. No mount gets such
+// an id, and these sessions are never fenced.
 func IsReserved(s fs.SessionID) bool { return s >= fs.ParitySession }
 
-// The seq of a keeper's label consists of a Raft term and, in the lower indexBits bits, a Raft
-// index: enough for 2⁴⁴ entries and 2²⁰ terms. After a recovery of the cluster, terms are larger, but
-// their lower 20 bits begin at 0 again (raftmeta/solevoter.go), and the label has only these.
+// Seq has the term in its upper bits and the index in its lower bits: enough for 2²⁰ terms and 2⁴⁴
+// entries. A recovery of the cluster jumps to a larger term, but the lower 20 bits of that term begin
+// at 0 again (raftmeta/solevoter.go).
 const (
 	indexBits = 44
 	termBits  = 64 - indexBits
 )
 
-// Labels creates the labels of one kind of a keeper. Each is greater than the one before. If terms
-// are known, labels of a new leader are also greater than those of earlier leaders.
+// Labels creates labels with ascending Seq. Each task that stages copies has its own Labels. If the
+// callers pass their terms, the labels of a new leader are also greater than those of earlier leaders.
 type Labels struct {
 	mu   sync.Mutex
 	last uint64
 }
 
-// Next returns a label for a blob that the keeper has seen in the metadata at a position. term is
-// the one in which the label will be used; 0: unknown, or not needed. These sessions are never
-// fenced, so their epoch is free for the exact index of the position.
+// Next returns a new label in the reserved session s. The caller has read the blob's record at the
+// position at. term is the leader term in which it will register the copy; 0: unknown, or not needed.
 func (l *Labels) Next(s fs.SessionID, at Position, term uint64) blob.Tx {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -35,12 +43,11 @@ func (l *Labels) Next(s fs.SessionID, at Position, term uint64) blob.Tx {
 	return blob.Tx{ID: fs.TxID{Session: s, Seq: l.last}, Epoch: fs.Epoch(at.Index)}
 }
 
-// labelIndex returns the index at which the keeper saw the blob in the metadata, or a higher one if
-// the keeper created several labels at that index.
+// labelIndex returns the index in Seq. It is at least the index at which the blob's record was read.
 func labelIndex(t blob.Tx) uint64 { return t.ID.Seq & (1<<indexBits - 1) }
 
-// labelTerm returns the term in which a repair is proposed, as shortTerm; 0: unknown.
+// labelTerm returns the term in Seq, shortened by shortTerm; 0: unknown.
 func labelTerm(t blob.Tx) uint64 { return t.ID.Seq >> indexBits }
 
-// shortTerm returns the part of a term that labels have.
+// shortTerm returns the lower termBits bits of a term.
 func shortTerm(term uint64) uint64 { return term << indexBits >> indexBits }
