@@ -31,61 +31,81 @@ func (s *Store) Recover() (Recovery, error) {
 	if err != nil {
 		return Recovery{}, fmt.Errorf("look for an existing log or snapshot: %w", err)
 	}
-	first, last, err := s.Log.Bounds()
-	if err != nil {
-		return Recovery{}, err
-	}
 	list, err := s.Snapshots.List()
 	if err != nil {
 		return Recovery{}, fmt.Errorf("list the snapshots: %w", err)
 	}
-	snap := uint64(0)
+	r, snapshot := Recovery{HasState: hasState, Snapshots: s.Snapshots}, &raft.SnapshotMeta{}
 	if len(list) > 0 {
-		snap = list[0].Index
+		snapshot = list[0]
+		r.Begin, r.Members = snapshot.Index, MembersIn(snapshot)
 	}
 	at, members := s.State.LastWrite()
-	applied := at.Index
-	if applied > max(last, snap) {
-		return Recovery{}, fmt.Errorf("the state has applied entry %d, but the log ends at %d: %w",
-			applied, max(last, snap), fs.ErrCorrupt)
+	x := indexes{snapshot: snapshot.Index, applied: at.Index}
+	x.logFirst, x.logLast, err = s.Log.Bounds()
+	if err == nil {
+		err = x.checkComplete()
 	}
-	if first > snap+1 {
-		return Recovery{}, fmt.Errorf("the log begins at entry %d, but the newest snapshot ends at %d: %w",
-			first, snap, fs.ErrCorrupt)
+	if err == nil && hasState {
+		err = s.checkVotes()
 	}
-	if hasState {
-		if err := s.checkVotes(); err != nil {
-			return Recovery{}, err
-		}
+	if err != nil {
+		return Recovery{}, err
 	}
-	r := Recovery{HasState: hasState, Restore: s.Log.ChangesState(applied, snap), Begin: snap, Snapshots: s.Snapshots}
-	if snap > 0 {
-		r.Members = MembersIn(list[0])
-	}
-	if applied > snap && members != nil {
+	r.Restore = s.Log.ChangesState(x.applied, x.snapshot)
+	if x.stateIsAfterSnapshot() && members != nil {
 		r.Begin, r.Members, r.Snapshots = at.Index, members, &startStore{s.Snapshots, asSnapshot(members, at)}
-		if snap > 0 && first > snap {
-			s.Log.SetSnapshotEnd(Position{Index: snap, Term: list[0].Term})
+		if x.logBeginsAfterSnapshot() {
+			s.Log.SetSnapshotEnd(Position{Index: snapshot.Index, Term: snapshot.Term})
 		}
 	}
-	stale := 0 < last && last < snap
-	if 0 < first && first <= snap && snap <= last && applied <= snap {
+	logIsStale := x.logEndsBeforeSnapshot()
+	if x.logHasEndOfSnapshot() && !x.stateIsAfterSnapshot() {
 		var end raft.Log
-		if err := s.Log.GetLog(snap, &end); err != nil {
+		if err := s.Log.GetLog(x.snapshot, &end); err != nil {
 			return Recovery{}, fmt.Errorf("read the last entry of the newest snapshot from the log: %w", err)
 		}
-		stale = end.Term != list[0].Term
-		r.Restore = r.Restore || stale && applied < snap // the log does not tell what the snapshot has changed
+		logIsStale = end.Term != snapshot.Term
+		// A stale log does not tell what the snapshot has changed.
+		r.Restore = r.Restore || logIsStale && x.stateIsBeforeSnapshot()
 	}
-	if r.Restore || stale {
-		if err := s.checkSnapshot(list[0].ID); err != nil {
+	if r.Restore || logIsStale {
+		if err := s.checkSnapshot(snapshot.ID); err != nil {
 			return Recovery{}, err
 		}
 	}
-	if stale {
-		return r, s.Log.DeleteRange(first, min(last, snap))
+	if logIsStale {
+		return r, s.Log.DeleteRange(x.logFirst, min(x.logLast, x.snapshot))
 	}
 	return r, nil
+}
+
+// indexes says which log entries a node finds on its disk. Each index is 0 if there is no such entry.
+type indexes struct {
+	logFirst, logLast uint64
+	snapshot          uint64 // the last entry in the newest snapshot
+	applied           uint64 // the last entry that the state has applied
+}
+
+func (x indexes) stateIsAfterSnapshot() bool   { return x.applied > x.snapshot }
+func (x indexes) stateIsBeforeSnapshot() bool  { return x.applied < x.snapshot }
+func (x indexes) logBeginsAfterSnapshot() bool { return 0 < x.snapshot && x.snapshot < x.logFirst }
+func (x indexes) logEndsBeforeSnapshot() bool  { return 0 < x.logLast && x.logLast < x.snapshot }
+
+func (x indexes) logHasEndOfSnapshot() bool {
+	return 0 < x.logFirst && x.logFirst <= x.snapshot && x.snapshot <= x.logLast
+}
+
+// checkComplete returns ErrCorrupt if an entry is neither in the snapshot nor in the log.
+func (x indexes) checkComplete() error {
+	if end := max(x.logLast, x.snapshot); x.applied > end {
+		return fmt.Errorf("the state has applied entry %d, but the log ends at %d: %w", x.applied, end, fs.ErrCorrupt)
+	}
+	if x.logFirst > x.snapshot+1 {
+		return fmt.Errorf("the log begins at entry %d, but the newest snapshot ends at %d: %w",
+			x.logFirst, x.snapshot, fs.ErrCorrupt)
+	}
+	return nil
 }
 
 // checkVotes returns ErrCorrupt if the stable store has no term. It is called for a node with a log
