@@ -60,6 +60,7 @@ type Adapter struct {
 	contacts   *contacts
 	routes     routes
 	receiver   *receiver
+	voter      *voter
 	preVotes   *preVotes
 	delays     *delays
 	comparison *comparison
@@ -87,22 +88,11 @@ func New(ctx context.Context, cfg Config) *Adapter {
 	a.routes.locate = cfg.Locate
 	a.comparison = &comparison{self: cfg.Self, own: cfg.Checkpoints, servers: a.Servers, logger: cfg.Logger,
 		compared: cfg.Compared}
-	a.receiver = newReceiver(cfg.Transport.Consumer(), cfg.Raft, d, cfg.Timings.Heartbeat)
-	a.receiver.onPreVote = func(m *raft.RequestPreVoteRequest) {
-		a.preVotes.saw(m)
-		a.receiver.restored.saw(m)
-	}
-	a.receiver.restored = &restored{log: cfg.Log, self: cfg.Self, voters: a.Voters, logger: cfg.Logger}
-	if cfg.History != nil {
-		a.receiver.checkEntries, a.receiver.checkSnapshot = a.checkEntries, a.checkSnapshot
-	}
+	a.voter = &voter{raft: cfg.Raft, out: make(inbox), delays: d, hold: cfg.Timings.Heartbeat,
+		restored: &restored{log: cfg.Log, self: cfg.Self, voters: a.Voters, logger: cfg.Logger}}
+	a.receiver = newReceiver(a, a.voter, a.preVotes)
 	if cfg.Log != nil {
 		a.receiver.log = cfg.Log
-		a.receiver.synced = func() error { return cfg.Log.WaitSynced(math.MaxUint64) }
-	}
-	a.receiver.onHeartbeat = func(m *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
-		a.comparison.reply(m, resp)
-		resp.ID = levelReply(cfg.Level)
 	}
 	if t, ok := cfg.Transport.(Addressed); ok {
 		t.ServeAs(cfg.Self)
@@ -114,7 +104,7 @@ func New(ctx context.Context, cfg Config) *Adapter {
 // ends. Raft must have started.
 func (a *Adapter) Run() {
 	var receiving sync.WaitGroup
-	receiving.Go(func() { a.receiver.run(a.ctx) })
+	receiving.Go(func() { a.receiver.run(a.ctx, a.Transport.Consumer()) })
 	a.watchLeader()
 	receiving.Wait()
 }
@@ -187,7 +177,7 @@ func (a *Adapter) Differing() []fs.NodeID { return a.comparison.differing() }
 // for another leader. They learn it from the next heartbeats.
 func (a *Adapter) HandOver(term uint64) {
 	a.handover.Store(term)
-	a.receiver.release(term) // the successor may need this node's vote
+	a.voter.release(term) // the successor may need this node's vote
 }
 
 // AppendEntries implements raft.Transport.
@@ -245,10 +235,10 @@ func (a *Adapter) prepare(req *raft.AppendEntriesRequest) {
 // RequestVote implements raft.Transport. It fails while this node has promised to follow a leader.
 func (a *Adapter) RequestVote(id raft.ServerID, at raft.ServerAddress, req *raft.RequestVoteRequest,
 	resp *raft.RequestVoteResponse) error {
-	if !req.LeadershipTransfer && a.receiver.promisedAgainst(raft.ServerID(req.ID)) {
+	if !req.LeadershipTransfer && a.voter.promisedAgainst(raft.ServerID(req.ID)) {
 		return fmt.Errorf("no candidacy against a leader whose heartbeat was just answered: %w", fs.ErrBusy)
 	}
-	if !a.receiver.restored.supports(req.LastLogIndex, req.LastLogTerm) {
+	if !a.voter.restored.supports(req.LastLogIndex, req.LastLogTerm) {
 		return fmt.Errorf("no candidacy with a copied log that may lack entries of other voters: %w", fs.ErrBusy)
 	}
 	return a.call(id, at, func(to raft.ServerAddress) error { return a.Transport.RequestVote(id, to, req, resp) })
@@ -269,7 +259,7 @@ func (a *Adapter) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req *r
 	return a.preVotes.request(a.ctx, req, resp, isCandidate, func(resp *raft.RequestPreVoteResponse) error {
 		err := a.call(id, at, func(to raft.ServerAddress) error { return t.RequestPreVote(id, to, req, resp) })
 		// A restored node asks in any case, because the others may be restored, too.
-		resp.Granted = resp.Granted && a.receiver.restored.supports(req.LastLogIndex, req.LastLogTerm)
+		resp.Granted = resp.Granted && a.voter.restored.supports(req.LastLogIndex, req.LastLogTerm)
 		return err
 	})
 }
@@ -293,12 +283,26 @@ func (a *Adapter) Consumer() <-chan raft.RPC { return a.receiver.out }
 // SetHeartbeatHandler implements raft.Transport.
 func (a *Adapter) SetHeartbeatHandler(handle func(raft.RPC)) {
 	a.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		a.receiver.heartbeat(rpc, func(inner raft.RPC) {
-			if a.receiver.deposes(inner) {
-				a.receiver.forward(a.ctx, inner, nil)
+		a.voter.heartbeat(rpc, func(inner raft.RPC) {
+			if a.voter.deposes(inner) {
+				a.receiver.out.forward(a.ctx, inner, nil)
 			} else {
 				handle(inner)
 			}
-		})
+		}, a.annotateHeartbeat)
 	})
+}
+
+// annotateHeartbeat adds this node's state checksum and feature level to the reply to a heartbeat.
+func (a *Adapter) annotateHeartbeat(m *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	a.comparison.reply(m, resp)
+	resp.ID = levelReply(a.cfg.Level)
+}
+
+// waitSynced waits until this node has synced its log.
+func (a *Adapter) waitSynced() error {
+	if a.cfg.Log == nil {
+		return nil
+	}
+	return a.cfg.Log.WaitSynced(math.MaxUint64)
 }

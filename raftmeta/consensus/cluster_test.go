@@ -94,7 +94,7 @@ func newCluster(t *testing.T, n int, heartbeat time.Duration) *testCluster {
 	c.connect()
 	leader := c.leader()
 	for _, m := range c.members {
-		must.Happen(t, waitMax, fmt.Sprintf("%s follows", m.id), func() bool { return m == leader || m.receiver.promised.Load() != nil })
+		must.Happen(t, waitMax, fmt.Sprintf("%s follows", m.id), func() bool { return m == leader || m.voter.promised.Load() != nil })
 	}
 	return c
 }

@@ -55,6 +55,9 @@ func (a *Adapter) describeTerms(req *raft.InstallSnapshotRequest) {
 // checkEntries returns an error if m shows that its leader lacks entries that this node has
 // applied.
 func (a *Adapter) checkEntries(m *raft.AppendEntriesRequest) error {
+	if a.cfg.History == nil {
+		return nil
+	}
 	entries := []storage.Position{{Index: m.PrevLogEntry, Term: m.PrevLogTerm}}
 	for _, e := range m.Entries {
 		entries = append(entries, storage.Position{Index: e.Index, Term: e.Term})
@@ -66,6 +69,9 @@ func (a *Adapter) checkEntries(m *raft.AppendEntriesRequest) error {
 // checkSnapshot is checkEntries for a snapshot. This node will never apply the entries in the
 // snapshot, so it takes over the leader's term changes.
 func (a *Adapter) checkSnapshot(m *raft.InstallSnapshotRequest) error {
+	if a.cfg.History == nil {
+		return nil
+	}
 	changes := parseChanges(m.Leader)
 	last := []storage.Position{{Index: m.LastLogIndex, Term: m.LastLogTerm}}
 	if err := a.checkLeader(raft.ServerID(m.ID), m.Term, last, changes); err != nil {

@@ -15,6 +15,18 @@ import (
 
 const testHeartbeat = 150 * time.Millisecond
 
+// loneReceiver returns a receiver that believes every leader, and gets messages only from the test.
+func loneReceiver(current func() *Raft, d *delays, hold time.Duration) *receiver {
+	return newReceiver(&Adapter{}, &voter{raft: current, out: make(inbox), restored: &restored{}, delays: d, hold: hold}, nil)
+}
+
+type syncingNode struct {
+	localNode
+	wait func() error
+}
+
+func (n syncingNode) waitSynced() error { return n.wait() }
+
 // receiveVote passes a request for a vote through a receiver, and returns it as Raft gets it.
 func receiveVote(t *testing.T, g *receiver, m *raft.RequestVoteRequest) *raft.RequestVoteRequest {
 	t.Helper()
@@ -32,11 +44,11 @@ func header(id raft.ServerID) raft.RPCHeader {
 }
 
 func TestReceiver_AcceptsTransfersOnlyDirectlyAfterAMarkedTerm(t *testing.T) {
-	g := newReceiver(nil, func() *Raft { return nil }, newDelays(time.Second), time.Second)
+	g := loneReceiver(func() *Raft { return nil }, newDelays(time.Second), time.Second)
 	if receiveVote(t, g, &raft.RequestVoteRequest{Term: 6, LeadershipTransfer: true}).LeadershipTransfer {
 		t.Error("a transfer was accepted although no leader hands over")
 	}
-	g.readMark(markHandover(&raft.AppendEntriesRequest{Term: 5}))
+	g.voter.readMark(markHandover(&raft.AppendEntriesRequest{Term: 5}))
 	m := &raft.RequestVoteRequest{Term: 6, LeadershipTransfer: true}
 	if !receiveVote(t, g, m).LeadershipTransfer {
 		t.Error("the transfer from the leader of term 5 was not accepted")
@@ -44,7 +56,7 @@ func TestReceiver_AcceptsTransfersOnlyDirectlyAfterAMarkedTerm(t *testing.T) {
 	if receiveVote(t, g, &raft.RequestVoteRequest{Term: 7, LeadershipTransfer: true}).LeadershipTransfer {
 		t.Error("a transfer was accepted in the term after the successor's")
 	}
-	g.readMark(markHandover(&raft.AppendEntriesRequest{Term: 4}))
+	g.voter.readMark(markHandover(&raft.AppendEntriesRequest{Term: 4}))
 	if !receiveVote(t, g, m).LeadershipTransfer {
 		t.Error("an older mark replaced a newer one")
 	}
@@ -73,10 +85,10 @@ func TestReceiver_WithholdsTheAnswerOfACandidate(t *testing.T) {
 		f := c.follower()
 		heartbeat := func(term uint64) error {
 			reply := make(chan raft.RPCResponse, 1)
-			f.receiver.heartbeat(raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{
+			f.voter.heartbeat(raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{
 				RPCHeader: header("n9"), Term: term}}, func(rpc raft.RPC) {
 				rpc.Respond(&raft.AppendEntriesResponse{Term: term, Success: true}, nil)
-			})
+			}, f.annotateHeartbeat)
 			return (<-reply).Error
 		}
 		term := f.raft.Load().CurrentTerm()
@@ -152,8 +164,8 @@ func TestReceiver_KeepsAPromiseThatRaftDoesNotKnow(t *testing.T) {
 		c := newCluster(t, 3, time.Second)
 		f, leader := c.follower(), c.leader()
 		ask := func(id raft.ServerID, hold time.Duration) (reached bool) {
-			own := newReceiver(nil, f.raft.Load, f.delays, hold)
-			own.promised.Store(f.receiver.promised.Load())
+			own := loneReceiver(f.raft.Load, f.delays, hold)
+			own.voter.promised.Store(f.voter.promised.Load())
 			time.Sleep(time.Nanosecond) // the promise may have been made at this very moment
 			reply := make(chan raft.RPCResponse, 1)
 			done := make(chan struct{})
@@ -198,12 +210,13 @@ func TestReceiver_KeepsAPromiseThatRaftDoesNotKnow(t *testing.T) {
 func TestReceiver_RefusesPreVotesDuringAPromise(t *testing.T) {
 	simnet.Test(t, func(t *testing.T) {
 		f := newCluster(t, 3, testHeartbeat).follower()
-		own := newReceiver(nil, f.raft.Load, newDelays(time.Second), time.Second)
-		own.onPreVote = f.preVotes.saw
-		own.promised.Store(&promise{"n9", time.Now().Add(time.Hour)})
+		own := loneReceiver(f.raft.Load, newDelays(time.Second), time.Second)
+		own.preVotes, own.out = f.preVotes, make(inbox, 1)
+		own.voter.promised.Store(&promise{"n9", time.Now().Add(time.Hour)})
 		reply := make(chan raft.RPCResponse, 1)
 		rpc := raft.RPC{RespChan: reply}
-		if !own.refusePreVote(rpc, candidate("x", 100)) {
+		own.preVote(t.Context(), rpc, candidate("x", 100))
+		if len(own.out) > 0 {
 			t.Fatal("it was left to Raft")
 		}
 		if resp, ok := (<-reply).Response.(*raft.RequestPreVoteResponse); !ok || resp.Granted ||
@@ -213,7 +226,8 @@ func TestReceiver_RefusesPreVotesDuringAPromise(t *testing.T) {
 		if !f.preVotes.hasBetterRival(rank{term: 4, index: 99}) {
 			t.Error("it does not remember the candidate")
 		}
-		if own.refusePreVote(rpc, candidate("n9", 100)) {
+		own.preVote(t.Context(), rpc, candidate("n9", 100))
+		if len(own.out) == 0 {
 			t.Error("the leader's own request was refused")
 		}
 	})
@@ -222,9 +236,9 @@ func TestReceiver_RefusesPreVotesDuringAPromise(t *testing.T) {
 // A node that has led may still be writing entries. Its answer to a new leader's message says that
 // it has them, so Raft must get the message only afterwards.
 func TestReceiver_OfADeposedLeader_WaitsForItsOwnWrite(t *testing.T) {
-	g := newReceiver(nil, func() *Raft { return nil }, newDelays(time.Second), time.Second)
+	g := loneReceiver(func() *Raft { return nil }, newDelays(time.Second), time.Second)
 	written := make(chan struct{})
-	g.synced = func() error { <-written; return nil }
+	g.node = syncingNode{g.node, func() error { <-written; return nil }}
 	go g.receive(t.Context(), raft.RPC{Command: &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 7, PrevLogTerm: 4}})
 	select {
 	case <-g.out:
@@ -232,7 +246,7 @@ func TestReceiver_OfADeposedLeader_WaitsForItsOwnWrite(t *testing.T) {
 	case written <- struct{}{}:
 		<-g.out
 	}
-	g.synced = func() error { return fs.ErrNoSpace }
+	g.node = syncingNode{g.node, func() error { return fs.ErrNoSpace }}
 	reply := make(chan raft.RPCResponse, 1)
 	g.receive(t.Context(), raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{Term: 5,
 		PrevLogEntry: 7, PrevLogTerm: 4}})

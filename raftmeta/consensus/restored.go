@@ -93,7 +93,7 @@ func completes(m *raft.AppendEntriesRequest) bool {
 func (g *receiver) catchUp(ctx context.Context, rpc raft.RPC) {
 	inner, done := rpc, make(chan raft.RPCResponse, 1)
 	inner.RespChan = done
-	g.forward(ctx, inner, nil)
+	g.out.forward(ctx, inner, nil)
 	select {
 	case resp := <-done:
 		if reply, ok := resp.Response.(*raft.AppendEntriesResponse); ok && reply.Success {

@@ -12,22 +12,24 @@ import (
 // that a snapshot has replaced. The code here keeps replication going in these cases. See DESIGN.md,
 // "Snapshots at a follower".
 
-// interceptSnapshot replies to a snapshot that must not reach Raft. It returns false for all others.
-func (g *receiver) interceptSnapshot(ctx context.Context, rpc raft.RPC, m *raft.InstallSnapshotRequest) bool {
+// installSnapshot passes a snapshot to Raft, unless it is refused or this node has its entries.
+func (g *receiver) installSnapshot(ctx context.Context, rpc raft.RPC, m *raft.InstallSnapshotRequest) {
 	var resp raft.InstallSnapshotResponse
-	err := g.checkSnapshot(m)
+	err := g.node.checkSnapshot(m)
 	if err == nil {
-		err = g.synced()
+		err = g.node.waitSynced()
 	}
 	if err == nil {
 		if !g.hasEntriesOf(ctx, m) {
-			return false
+			// Wait until Raft has installed the snapshot. withoutCompacted must compare the next
+			// message with the new log.
+			g.out.forward(ctx, rpc, nil)
+			return
 		}
 		resp.Term, resp.Success = m.Term, true
 	}
 	_, _ = io.Copy(io.Discard, rpc.Reader) // as Raft does, because the next message follows
 	rpc.Respond(&resp, err)
-	return true
 }
 
 // hasEntriesOf reports whether this node has all entries of a snapshot, for example because a late
@@ -39,7 +41,7 @@ func (g *receiver) interceptSnapshot(ctx context.Context, rpc raft.RPC, m *raft.
 // entries that arrived before the snapshot.
 func (g *receiver) hasEntriesOf(ctx context.Context, m *raft.InstallSnapshotRequest) bool {
 	reply := make(chan raft.RPCResponse, 1)
-	g.forward(ctx, raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{
+	g.out.forward(ctx, raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{
 		RPCHeader: m.RPCHeader, Term: m.Term, PrevLogEntry: m.LastLogIndex, PrevLogTerm: m.LastLogTerm}}, nil)
 	select {
 	case got := <-reply:

@@ -28,8 +28,8 @@ type follower struct {
 
 func newFollower(t *testing.T) *follower {
 	f := &follower{t: t, log: raft.NewInmemStore()}
-	f.g = newReceiver(nil, func() *Raft { return f.Raft }, nil, time.Second)
-	f.g.log, f.g.checkSnapshot = f.log, func(*raft.InstallSnapshotRequest) error { return nil }
+	f.g = loneReceiver(func() *Raft { return f.Raft }, nil, time.Second)
+	f.g.log = f.log
 	cfg := raft.DefaultConfig()
 	cfg.LocalID, cfg.LogOutput = "follower", io.Discard
 	_, transport := raft.NewInmemTransport("")
@@ -136,8 +136,7 @@ func TestLateEntries_DuringASnapshotAreNotStored(t *testing.T) {
 		Configuration: raft.EncodeConfiguration(raft.Configuration{})}}
 	messages <- raft.RPC{RespChan: replies, Command: &raft.AppendEntriesRequest{
 		RPCHeader: leaderHeader, Term: 1, PrevLogEntry: 5, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 6, Term: 1}}}}
-	f.g.in = messages
-	go f.g.run(t.Context())
+	go f.g.run(t.Context(), messages)
 	if _, err := send.Write([]byte("\x90")); err != nil {
 		t.Fatal(err)
 	}

@@ -118,7 +118,7 @@ func (a *Adapter) logTimeouts(before, now time.Duration) {
 // because the node cannot vote before that has ended.
 func (a *Adapter) heardLeader(r *Raft) time.Time {
 	last := r.LastContact()
-	if p := a.receiver.promised.Load(); p != nil && p.at.After(last) {
+	if p := a.voter.promised.Load(); p != nil && p.at.After(last) {
 		return p.at
 	}
 	return last
