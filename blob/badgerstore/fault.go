@@ -27,6 +27,26 @@ func catchFaults(read func() error) (err error) {
 	return read()
 }
 
+// catchDamage runs read, which uses the index. Badger panics at a bad sector, and if the lengths in a
+// table's block are damaged. Then the store fails. The panic goes on if damage does not explain it.
+func (s *Store) catchDamage(read func() error) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if p := recover(); p != nil {
+			err = s.verifyTables()
+			if err == nil {
+				panic(p)
+			}
+		}
+	}()
+	return read()
+}
+
+// view is Badger's View under catchDamage.
+func (s *Store) view(read func(*badger.Txn) error) error {
+	return s.catchDamage(func() error { return s.db.View(read) })
+}
+
 // faultError returns the error for a recovered memory fault, and nil for any other panic.
 func faultError(p any) error {
 	fault, ok := p.(interface{ Addr() uintptr })

@@ -1,11 +1,13 @@
 package badgerstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/y"
 
 	"dfs/blob"
 	"dfs/fs"
@@ -36,7 +38,7 @@ const getTries = 4
 
 func (s *Store) get(info *fs.BlobInfo, off, n uint32) (r *blob.Range, err error) {
 	for range getTries {
-		err = s.db.View(func(txn *badger.Txn) error {
+		err = s.view(func(txn *badger.Txn) error {
 			r, err = s.getIn(txn, info, off, n)
 			return err
 		})
@@ -54,10 +56,7 @@ func (s *Store) getIn(txn *badger.Txn, info *fs.BlobInfo, off, n uint32) (r *blo
 	if _, ok, err := s.codec.lookup(txn, info.ID); err != nil {
 		return nil, err
 	} else if !ok {
-		if err := s.failure.get(); err != nil {
-			return nil, err // the failure may be that of the index: the blob may exist
-		}
-		return nil, fs.ErrNotExist
+		return nil, s.absenceError(txn, info.ID)
 	}
 	item, err := txn.Get(keyOf(valuePrefix, info.ID))
 	if errors.Is(err, badger.ErrKeyNotFound) {
@@ -77,6 +76,18 @@ func (s *Store) getIn(txn *badger.Txn, info *fs.BlobInfo, off, n uint32) (r *blo
 		return err
 	})
 	return r, err
+}
+
+// absenceError returns the error for a blob without an index record: ErrNotExist, unless the index may
+// be damaged. Verifying a table costs too much for each miss, so it is done if the blob has a value.
+func (s *Store) absenceError(txn *badger.Txn, id fs.BlobID) error {
+	if err := s.failure.get(); err != nil {
+		return err
+	}
+	if _, err := txn.Get(keyOf(valuePrefix, id)); err != nil {
+		return fs.ErrNotExist
+	}
+	return cmp.Or[error](s.verifyTablesOf([][]byte{y.KeyWithTs(keyOf(indexPrefix, id), 0)}), fs.ErrNotExist)
 }
 
 // rangeOf copies the range out of Badger's memory and verifies the copy.

@@ -46,7 +46,7 @@ func (s *Store) Staged(ctx context.Context) (list []blob.Entry, err error) {
 		return nil, fmt.Errorf("list staged blobs: %w", err)
 	}
 	defer done()
-	err = s.db.View(func(txn *badger.Txn) error {
+	err = s.view(func(txn *badger.Txn) error {
 		for _, id := range s.staged.sorted() {
 			r, ok, err := s.codec.lookup(txn, id)
 			if err != nil {
@@ -66,7 +66,7 @@ func (s *Store) Staged(ctx context.Context) (list []blob.Entry, err error) {
 
 // scan calls visit for each record with an id above after, until visit returns false.
 func (s *Store) scan(ctx context.Context, after fs.BlobID, visit func(fs.BlobID, record) bool) error {
-	return s.db.View(func(txn *badger.Txn) error {
+	return s.view(func(txn *badger.Txn) error {
 		it := txn.NewIterator(keysOnly(indexPrefix))
 		defer it.Close()
 		start := append(keyOf(indexPrefix, after), 0) // the first key after that of after

@@ -41,6 +41,8 @@ type reclaimer struct {
 	running   chan struct{} // a semaphore: one round runs at a time
 	stuck     atomic.Int64  // bytes of garbage that a round has left although space was low
 	flushTime atomic.Int64  // how long the last flush took, as a time.Duration
+
+	unreadable map[string]time.Time // when reading a value-log file has last failed; guarded by mergeMu
 }
 
 // run is the loop of the reclaimer.
@@ -160,7 +162,7 @@ func (c *reclaimer) reclaimFrom(ctx context.Context, share float64) error {
 	}
 	freed := c.store.counts.freed.Swap(0)
 	start, before, wasLow := time.Now(), c.garbage(), c.lowOnSpace()
-	if err := c.reclaim(ctx, share); err != nil {
+	if err := c.store.catchDamage(func() error { return c.reclaim(ctx, share) }); err != nil {
 		c.store.counts.freed.Add(freed) // they are still to be reclaimed
 		return fmt.Errorf("reclaim the space of %d deleted bytes: %w", freed, err)
 	}

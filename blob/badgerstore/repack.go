@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dgraph-io/badger/v4"
+
 	"dfs/blob"
 	"dfs/fs"
 	"dfs/fs/retry"
@@ -107,9 +109,12 @@ func (s *Store) repack(ctx context.Context, id fs.BlobID, on bool) (worked bool,
 // readToRepack returns a blob that is not stored as it should be, and its index record. It returns nil
 // if there is nothing to do.
 func (s *Store) readToRepack(id fs.BlobID, on bool) (record, *blob.Blob, error) {
-	txn := s.db.NewTransaction(false)
-	r, ok, err := s.codec.lookup(txn, id)
-	txn.Discard()
+	var r record
+	var ok bool
+	err := s.view(func(txn *badger.Txn) (err error) {
+		r, ok, err = s.codec.lookup(txn, id)
+		return err
+	})
 	if err != nil || !ok || on && (r.compressed() || r.futile) || !on && !r.compressed() {
 		return r, nil, err
 	}

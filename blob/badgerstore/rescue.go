@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/dgraph-io/badger/v4"
 
@@ -25,8 +26,8 @@ import (
 func (c *reclaimer) rescueDamaged(ctx context.Context, file candidate) error {
 	at, ids, err := c.blobsBehindDamage(file.path)
 	if errors.Is(err, syscall.EIO) {
-		err = fmt.Errorf("the disk has a bad sector, so this file stays; replace the disk: %w", err)
-		return errors.Join(err, file.passOver())
+		c.unreadable[file.path] = time.Now()
+		return fmt.Errorf("the disk has a bad sector, so this file stays; replace the disk: %w", err)
 	}
 	if err != nil || at < 0 {
 		return err

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -276,6 +277,11 @@ func TestUnreadableFile_StaysAndDoesNotBlockTheOthers(t *testing.T) {
 	must.Do(s.Reclaim(t.Context()))
 	if after := files(t, cfg.Dir, ".vlog"); !slices.Contains(after, before[0]) || slices.Contains(after, before[1]) {
 		t.Errorf("of %v, only the second should be gone: %v", before, after)
+	}
+	s.reclaimer.unreadable[before[0]] = time.Now().Add(-rereadPause)
+	must.Do(s.Reclaim(t.Context()))
+	if slices.Contains(files(t, cfg.Dir, ".vlog"), before[0]) {
+		t.Error("the first file stays although it can be read again")
 	}
 	checkAll(t, s, blobs, mib, func(i int) bool { return !deleted(i) })
 }

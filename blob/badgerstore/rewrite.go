@@ -2,6 +2,7 @@ package badgerstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/y"
@@ -24,26 +26,37 @@ type candidate struct {
 	countAt       int64 // the position of garbage in discardFile
 }
 
-// passOver makes Badger forget the file's garbage. Otherwise it would choose this file for ever, and
-// free no other. The caller holds mergeMu.
-func (file candidate) passOver() error {
+// rereadPause is how long the reclaimer leaves a file alone after the disk has failed to read it.
+const rereadPause = time.Hour
+
+// setGarbage changes Badger's count of the file's garbage. The caller holds mergeMu.
+func (file candidate) setGarbage(garbage int64) error {
 	f, err := os.OpenFile(filepath.Join(filepath.Dir(file.path), discardFile), os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteAt(make([]byte, 8), file.countAt)
+	_, err = f.WriteAt(binary.BigEndian.AppendUint64(nil, uint64(garbage)), file.countAt)
 	return errors.Join(err, f.Close())
 }
 
 // rewriteNext rewrites the value-log file with the most garbage. It returns badger.ErrNoRewrite if no
 // file has enough.
-func (c *reclaimer) rewriteNext(ctx context.Context, share float64) error {
+func (c *reclaimer) rewriteNext(ctx context.Context, share float64) (err error) {
 	c.store.mergeMu.Lock() // a merge changes the counts of garbage, and Badger must choose the same file
 	defer c.store.mergeMu.Unlock()
 	if c.lowOnSpace() {
 		share = garbageShareLow
 	}
 	file, err := c.nextGCFile(share)
+	// Badger would choose an unreadable file for ever, so hide its garbage during this call.
+	for err == nil && time.Since(c.unreadable[file.path]) < rereadPause {
+		hidden := file
+		if err := hidden.setGarbage(0); err != nil {
+			return err
+		}
+		defer func() { err = cmp.Or(hidden.setGarbage(hidden.garbage), err) }()
+		file, err = c.nextGCFile(share)
+	}
 	if err != nil {
 		return err
 	}

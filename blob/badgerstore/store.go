@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/options"
@@ -168,7 +169,7 @@ func newStore(cfg Config, lock *os.File) (*Store, error) {
 		queue:   make(chan *job, queueLen),
 		ctx:     closed, cancel: cancel, writerDone: make(chan struct{}),
 	}
-	s.reclaimer = &reclaimer{store: s, running: make(chan struct{}, 1)}
+	s.reclaimer = &reclaimer{store: s, running: make(chan struct{}, 1), unreadable: map[string]time.Time{}}
 	return s, nil
 }
 

@@ -68,6 +68,12 @@ func TestFlippedBitInTheIndex_StopsTheStoreBeforeItDeletesAnything(t *testing.T)
 		"reclaim": func(s *Store) error { return s.Reclaim(t.Context()) },
 		"sweep":   func(s *Store) error { return s.reclaimer.sweep(t.Context()) },
 		"flush":   func(s *Store) error { return s.flush() },
+		"get": func(s *Store) (err error) {
+			for n := uint64(1); n <= 400 && !errors.Is(err, fs.ErrUnavailable); n++ {
+				_, err = s.Get(t.Context(), &fs.BlobInfo{ID: fs.BlobID{Session: 1, Counter: n}, Length: 2000}, 0, 1)
+			}
+			return err
+		},
 		"guard": func(s *Store) error {
 			path := files(t, s.cfg.Dir, ".vlog")[0]
 			f := must.Get(os.Open(path))
@@ -224,4 +230,26 @@ func TestMerge_DoesNotStopTheWriter(t *testing.T) {
 	deleteSome(t, s, fill(t, s, 1, 3, 2000), all)
 	must.Do(s.flush())
 	checkAll(t, s, blobs[:3], 2000, all)
+}
+
+// Reading a mapped file beyond its end causes the same memory fault as a bad sector.
+func TestBadSectorInTheIndex_FailsTheStoreWithoutACrash(t *testing.T) {
+	for name, act := range map[string]func(*Store, fs.BlobInfo) error{
+		"get":     func(s *Store, b fs.BlobInfo) error { _, err := s.Get(t.Context(), &b, 0, 1); return err },
+		"list":    func(s *Store, b fs.BlobInfo) error { _, err := s.List(t.Context(), b.ID, 1); return err },
+		"delete":  func(s *Store, b fs.BlobInfo) error { return s.Delete(t.Context(), []fs.BlobID{b.ID}) },
+		"reclaim": func(s *Store, _ fs.BlobInfo) error { return s.Reclaim(t.Context()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, blobs := flushed(t, testConfig(t, t.TempDir()))
+			for _, path := range files(t, s.cfg.Dir, ".sst") {
+				content := must.Get(os.ReadFile(path))
+				must.Do(os.Truncate(path, 0))
+				defer func() { must.Do(os.WriteFile(path, content, 0o600)) }()
+			}
+			if err := act(s, fs.BlobInfo{ID: blobs[0].ID, Length: 2000}); !errors.Is(err, fs.ErrCorrupt) || s.failure.get() == nil {
+				t.Errorf("%v; the store's failure: %v", err, s.failure.get())
+			}
+		})
+	}
 }

@@ -160,7 +160,11 @@ func (s *Store) runExclusive(j *job) error {
 // runBatch applies the jobs, commits them in one transaction with one sync, and then replies to all of
 // them.
 func (s *Store) runBatch(jobs []*job) {
-	results, err := s.commitBatch(jobs)
+	var results []error
+	err := s.catchDamage(func() (err error) {
+		results, err = s.commitBatch(jobs)
+		return err
+	})
 	for i, j := range jobs {
 		if err != nil {
 			j.reply(err)
