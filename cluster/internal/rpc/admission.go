@@ -26,6 +26,7 @@ const (
 	blobRequests               // file data; held until it is on disk
 	txRequests                 // transactions
 	blobReplies                // file data
+	readReplies                // metadata, for which the leader may wait until another mount has flushed
 	otherReplies               // all other replies
 	classCount                 // number of classes
 )
@@ -40,6 +41,7 @@ var budgets = [classCount]struct{ peer, all int64 }{
 	txRequests:    {32 << 20, 256 << 20},
 
 	blobReplies:  {64 << 20, 256 << 20},
+	readReplies:  {64 << 20, 512 << 20},
 	otherReplies: {64 << 20, 512 << 20},
 }
 

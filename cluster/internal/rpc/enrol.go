@@ -1,13 +1,16 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
+	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -23,8 +26,9 @@ import (
 const (
 	enrolMessageMax = 16 << 10         // bytes of a request or a reply
 	enrolsMax       = 8                // requests handled at the same time
-	enrolRate       = 5                // requests per second, on average
-	enrolBurst      = 20               // requests at once
+	enrolRate       = 5                // requests per second from one address, on average
+	enrolBurst      = 20               // requests at once from one address
+	enrolShares     = 4                // all addresses together may send so many times more
 	enrolTimeout    = 10 * time.Second // for handling one request
 )
 
@@ -47,14 +51,31 @@ type Enroller func(ctx context.Context, r *EnrolRequest) (*pki.Grant, error)
 type enrolServer struct {
 	decide Enroller
 	slots  chan struct{} // one element per request being handled; at most enrolsMax
-	rate   *rate.Limiter
+	rate   *rate.Limiter // of all addresses
+
+	mu     sync.Mutex
+	byHost map[string]*rate.Limiter // of the addresses that rate has let through in the last seconds
 }
 
 func newEnrolServer(decide Enroller) *enrolServer {
 	if decide == nil {
 		return nil
 	}
-	return &enrolServer{decide: decide, slots: make(chan struct{}, enrolsMax), rate: rate.NewLimiter(enrolRate, enrolBurst)}
+	return &enrolServer{decide: decide, slots: make(chan struct{}, enrolsMax),
+		rate: rate.NewLimiter(enrolShares*enrolRate, enrolShares*enrolBurst), byHost: map[string]*rate.Limiter{}}
+}
+
+// allow counts a request. One that exceeds the rate of its address takes nothing from the others.
+func (k *enrolServer) allow(host string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	maps.DeleteFunc(k.byHost, func(_ string, l *rate.Limiter) bool { return l.Tokens() >= enrolBurst })
+	own := cmp.Or(k.byHost[host], rate.NewLimiter(enrolRate, enrolBurst))
+	allowed := own.Allow() && k.rate.Allow()
+	if allowed {
+		k.byHost[host] = own
+	}
+	return allowed
 }
 
 // enrolConn is a TLS connection of a machine without a certificate.
@@ -74,7 +95,7 @@ func (k *enrolServer) serve(ctx context.Context, conn *enrolConn) error {
 	if err := readMessage(conn, m); err != nil { // the preamble's deadline still applies
 		return fmt.Errorf("enrol: %w", err)
 	}
-	reply, why := k.handle(ctx, m)
+	reply, why := k.handle(ctx, endpoint.HostOf(conn.RemoteAddr()), m)
 	if err := conn.SetDeadline(time.Now().Add(preambleTimeout)); err != nil {
 		return err
 	}
@@ -85,9 +106,9 @@ func (k *enrolServer) serve(ctx context.Context, conn *enrolConn) error {
 	return nil
 }
 
-func (k *enrolServer) handle(ctx context.Context, m *clusterpb.EnrolRequest) (*clusterpb.EnrolReply, error) {
+func (k *enrolServer) handle(ctx context.Context, host string, m *clusterpb.EnrolRequest) (*clusterpb.EnrolReply, error) {
 	later := &clusterpb.EnrolReply{Status: clusterpb.EnrolStatus_ENROL_STATUS_LATER}
-	if !k.rate.Allow() {
+	if !k.allow(host) {
 		return later, fmt.Errorf("more than %d requests a second: %w", enrolRate, fs.ErrUnavailable)
 	}
 	select {

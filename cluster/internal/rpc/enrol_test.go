@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -319,4 +320,22 @@ func TestPeerThatHangsUp_IsNotLogged(t *testing.T) {
 	if log.Contains("connection closed") {
 		t.Error("the node has logged a peer that sent nothing")
 	}
+}
+
+func TestEnrol_OneMachineDoesNotLockOthersOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newEnrolServer(func(context.Context, *EnrolRequest) (*pki.Grant, error) { return nil, fs.ErrPermission })
+		m := &mux{ctx: t.Context(), pending: map[net.Conn]string{}}
+		for range 1000 {
+			m.addPending(&connFrom{machine: 1})
+			k.allow("busy")
+		}
+		if connects, enrols := m.addPending(&connFrom{machine: 2}), k.allow("other"); !connects || !enrols {
+			t.Errorf("another machine connects: %v, and enrols: %v", connects, enrols)
+		}
+		time.Sleep(time.Minute)
+		if allowed := k.allow("busy"); !allowed || len(k.byHost) != 1 {
+			t.Errorf("after a pause: allowed: %v, and %d addresses are remembered", allowed, len(k.byHost))
+		}
+	})
 }

@@ -25,7 +25,8 @@ import (
 const (
 	// for TLS and the preamble, and for the request of a machine that enrols
 	preambleTimeout = 3 * time.Second
-	pendingMax      = 256 // connections whose handshake is not complete
+	pendingMax      = 256 // connections from one address whose handshake is not complete
+	pendingAllMax   = 2 * pendingMax
 	// connections that wait for their protocol's server to accept them
 	backlogMax     = 64
 	acceptRetryMin = 5 * time.Millisecond
@@ -51,7 +52,7 @@ type mux struct {
 	revoked   *revoked
 
 	mu      sync.Mutex
-	pending map[net.Conn]struct{} // handshake not complete; at most pendingMax
+	pending map[net.Conn]string // handshake not complete, with the peer's host
 }
 
 // newMux starts to accept connections from ln. conf is the TLS configuration; nil means plaintext.
@@ -62,7 +63,7 @@ func newMux(ln net.Listener, addr net.Addr, conf *tls.Config, checkUser func(net
 	m := &mux{
 		ln: ln, tls: conf, checkUser: checkUser, enrolment: enrolment, routes: make(map[Protocol]*route), log: log,
 		logLimit: rate.NewLimiter(1, 20), ctx: ctx, cancel: cancel,
-		pending: make(map[net.Conn]struct{}), peers: peerUsages{byPeer: make(map[peerKey]*peerUsage)}, revoked: newRevoked(),
+		pending: make(map[net.Conn]string), peers: peerUsages{byPeer: make(map[peerKey]*peerUsage)}, revoked: newRevoked(),
 	}
 	for _, p := range protocols {
 		m.routes[p] = &route{addr: addr, conns: make(chan net.Conn, backlogMax), closed: make(chan struct{})}
@@ -127,10 +128,16 @@ func (m *mux) accept() {
 func (m *mux) addPending(conn net.Conn) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.ctx.Err() != nil || len(m.pending) >= pendingMax {
+	host, fromHost := endpoint.HostOf(conn.RemoteAddr()), 0
+	for _, other := range m.pending {
+		if other == host {
+			fromHost++
+		}
+	}
+	if m.ctx.Err() != nil || fromHost >= pendingMax || len(m.pending) >= pendingAllMax {
 		return false
 	}
-	m.pending[conn] = struct{}{}
+	m.pending[conn] = host
 	return true
 }
 

@@ -85,8 +85,11 @@ func (in *admission) reserveReply(ctx context.Context, from caller, method strin
 	if of := replySizes[method]; of != nil {
 		size = max(size, of(request))
 	}
-	if method == "/dfs.blob.v1.Blobs/Get" {
+	switch method {
+	case "/dfs.blob.v1.Blobs/Get":
 		cl = blobReplies
+	case "/dfs.meta.v1.Meta/Layout", "/dfs.meta.v1.Meta/Readdir", "/dfs.meta.v1.Meta/Getxattr", "/dfs.meta.v1.Meta/Listxattr":
+		cl = readReplies
 	}
 	a := &replyBudget{admission: in, caller: from, method: method, held: size,
 		budgets: [2]*semaphore.Weighted{from.usage.memory[cl], in.total[cl]}}

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -85,4 +86,17 @@ func TestEndMarker_IsLargeEnoughForGRPCToFreeIt(t *testing.T) {
 	if mem.IsBelowBufferPoolingThreshold(cap(emptyBytes)) {
 		t.Errorf("%d bytes are below gRPC's threshold", cap(emptyBytes))
 	}
+}
+
+func TestWaitingReads_LeaveMemoryForTheFlushThatTheyWaitFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in, from := newAdmission(nil), callerFrom(t.Context())
+		for range 20 {
+			go in.reserveReply(t.Context(), from, "/dfs.meta.v1.Meta/Layout", nil)
+		}
+		synctest.Wait()
+		if _, err := in.reserveReply(clustertest.Context(t, time.Second), from, "/dfs.meta.v1.Meta/Commit", nil); err != nil {
+			t.Error(err)
+		}
+	})
 }
