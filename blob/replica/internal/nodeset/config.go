@@ -33,7 +33,7 @@ type Config struct {
 
 	// StageTimeout ends a Stage when no node has made progress for so long; default 10 s.
 	StageTimeout time.Duration
-	GetTimeout   time.Duration // time limit of a Get; default 10 s
+	GetTimeout   time.Duration // time limit of a Get, unless Received shows progress; default 10 s
 	// Received returns how many bytes this process has received from all nodes; it may be nil. With it,
 	// Gets are not hedged while they wait for this machine's own link. It must not block.
 	Received func() uint64

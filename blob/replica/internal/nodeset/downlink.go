@@ -14,6 +14,8 @@ const (
 	// that all Gets wait for, and a multiple of its own.
 	overtakenAllMax = 3
 	overtakenOwnMax = 64
+	// progressBytesMin is what must arrive during one GetTimeout to count as progress.
+	progressBytesMin = 64 << 10
 )
 
 // excuseBusyLink reports progress (blob.ProgressOf) for a Get of n bytes while its reply probably
@@ -42,4 +44,33 @@ func (s *Set) excuseBusyLink(ctx context.Context, n uint32, hedgeDelay time.Dura
 		time.AfterFunc(hedgeDelay/linkChecks, check)
 	}
 	return time.AfterFunc(hedgeDelay/linkChecks, check)
+}
+
+// withGetTimeout limits a Get that may ask so many nodes. gRPC does not report partial replies, so all
+// bytes that arrive count as progress, and the Get then has another GetTimeout. That ends when there
+// were enough bytes for each of the nodes to reply to all Gets in flight.
+func (s *Set) withGetTimeout(ctx context.Context, nodes int) (context.Context, context.CancelFunc) {
+	received, timeout := s.pool.Received, s.pool.GetTimeout
+	if received == nil {
+		return context.WithTimeout(ctx, timeout)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	first := received()
+	last, awaited := first, uint64(0)
+	var check func()
+	check = func() {
+		total := received()
+		awaited = max(awaited, uint64(s.getting.Load()))
+		if ctx.Err() != nil || total-last < progressBytesMin || total-first > uint64(nodes+1)*awaited {
+			cancel()
+			return
+		}
+		last = total
+		time.AfterFunc(timeout, check)
+	}
+	timer := time.AfterFunc(timeout, check)
+	return ctx, func() {
+		timer.Stop()
+		cancel()
+	}
 }

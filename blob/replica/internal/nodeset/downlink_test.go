@@ -1,12 +1,14 @@
 package nodeset
 
 import (
+	"errors"
 	"sync"
 	"testing"
 	"time"
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 func TestLargeGets_AreHedgedUnlessTheyWaitForTheOwnLink(t *testing.T) {
@@ -43,6 +45,24 @@ func TestLargeGets_AreHedgedUnlessTheyWaitForTheOwnLink(t *testing.T) {
 			all.Wait()
 			if hedged, took := c.disks["b"].calls.Load() > before, time.Since(start); hedged != tc.hedged || took > tc.within {
 				t.Errorf("%s: hedged: %v, after %v", tc.name, hedged, took)
+			}
+		})
+	}
+}
+
+func TestGet_OutlastsItsTimeoutOnlyWhileItsReplyMayBeArriving(t *testing.T) {
+	const size = 1 << 20
+	for bytesPerSecond, want := range map[float64]error{100: fs.ErrUnavailable, 100e3: nil, 1e9: fs.ErrUnavailable} {
+		simulate(t, 3, func(t *testing.T, c *cluster) {
+			b := blob.New(fs.BlobID{Session: 1, Counter: 1}, make([]byte, size))
+			info := b.Info(must.Get(c.set.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: 1, Seq: 1}, Epoch: 1}, b)))
+			for _, disk := range c.disks {
+				disk.delay = 25 * time.Second
+			}
+			start := time.Now()
+			c.set.pool.Received = func() uint64 { return uint64(time.Since(start).Seconds() * bytesPerSecond) }
+			if _, err := c.set.Get(t.Context(), &info, 0, size); !errors.Is(err, want) {
+				t.Errorf("at %v bytes a second: %v, want %v", bytesPerSecond, err, want)
 			}
 		})
 	}

@@ -49,7 +49,7 @@ func (s *Set) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.
 		},
 		fatal: func(err error) bool { return errors.Is(err, fs.ErrInvalid) || errors.Is(err, fs.ErrAccess) },
 	}
-	callCtx, cancel := context.WithTimeout(ctx, p.GetTimeout)
+	callCtx, cancel := s.withGetTimeout(ctx, len(listed)+len(unlisted))
 	defer cancel()
 	err := call.run(callCtx)
 	if len(call.successes) > 0 {
@@ -60,7 +60,7 @@ func (s *Set) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.
 	p.recordFailures(call.failures)
 	if ctx.Err() != nil {
 		err = ctx.Err()
-	} else if err == nil || errors.Is(err, context.DeadlineExceeded) {
+	} else if err == nil || errors.Is(err, callCtx.Err()) {
 		err = getError(info, call.failures)
 	}
 	return nil, fmt.Errorf("get blob %s (%s): %w", info.ID, reasons(call.failures), err)
