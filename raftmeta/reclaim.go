@@ -17,19 +17,17 @@ func (t *reclaimer) run() {
 	defer disk.Stop()
 	consider := time.NewTicker(n.cfg.SnapshotInterval)
 	defer consider.Stop()
-	if err := n.store.Snapshots.Verify(); err != nil {
-		n.logger.Warn("cannot verify the snapshot", "err", err)
-	}
-	if n.store.Snapshots.Damaged() {
-		n.logger.Warn("the snapshot on this node's disk is damaged, or not encrypted yet; " +
-			"a new one replaces it after the next change")
-	}
+	verify := time.NewTicker(scrubsPerVerify * n.cfg.scrubPause)
+	defer verify.Stop()
+	t.verifySnapshot()
 	for {
 		select {
 		case <-disk.C:
 			if err := n.store.Disk.Maintain(); err != nil {
 				n.logger.Warn("cannot keep space for the metadata", "err", err)
 			}
+		case <-verify.C:
+			t.verifySnapshot()
 		case <-consider.C:
 			if t.snapshotDue() {
 				t.snapshot()
@@ -40,6 +38,21 @@ func (t *reclaimer) run() {
 		case <-n.ctx.Done():
 			return
 		}
+	}
+}
+
+// scrubsPerVerify is the time between two checks of the snapshot, in pauses of the scrub: an hour.
+const scrubsPerVerify = 12
+
+// verifySnapshot finds damage while the state is still sound, so that a new snapshot can be taken.
+func (t *reclaimer) verifySnapshot() {
+	n := t.n
+	if err := n.store.Snapshots.Verify(); err != nil {
+		n.logger.Warn("cannot verify the snapshot", "err", err)
+	}
+	if n.store.Snapshots.Damaged() {
+		n.logger.Warn("the snapshot on this node's disk is damaged, or not encrypted yet; " +
+			"a new one replaces it after the next change")
 	}
 }
 

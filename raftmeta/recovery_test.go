@@ -309,6 +309,21 @@ func TestDamagedSnapshotThatANodeNeeds_IsReplacedByTheLeader(t *testing.T) {
 	})
 }
 
+func TestDamagedSnapshot_IsReplacedBeforeAnybodyNeedsIt(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) { cfg.scrubPause, cfg.SnapshotInterval = 100*time.Millisecond, time.Second })
+		n, s := c.leader(), c.session()
+		c.must(n, s.tx(s.create("a")))
+		snapshotNow(t, n)
+		damaged := must.Get(n.store.Snapshots.List())[0].ID
+		flip(t, filepath.Join(n.cfg.Dir, "snapshots", damaged, "state.bin"), 200)
+		must.Happen(t, waitMax, "there is a new snapshot", func() bool {
+			list, err := n.store.Snapshots.List()
+			return err == nil && len(list) > 0 && list[0].ID != damaged
+		})
+	})
+}
+
 // killDuringRestore reconnects a node that is so far behind that the leader sends it a snapshot. It
 // simulates a crash when the node reaches the named failpoint while restoring that snapshot.
 func (c *testCluster) killDuringRestore(victim fs.NodeID, step string) {

@@ -3,6 +3,7 @@ package statedb
 import (
 	"errors"
 	"fmt"
+	"runtime/debug"
 
 	badger "github.com/dgraph-io/badger/v4"
 
@@ -27,6 +28,7 @@ func (c *readCheck) close() error {
 // get is txn.Get, but returns nil if the key does not exist.
 func (c *readCheck) get(txn *badger.Txn, key []byte) (item *badger.Item, err error) {
 	if c != nil {
+		defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a bad sector in a mapped table
 		defer func() { err = c.after(recover(), err, c.guard.Key(key, txn.ReadTs())) }()
 	}
 	if item, err = txn.Get(key); errors.Is(err, badger.ErrKeyNotFound) {

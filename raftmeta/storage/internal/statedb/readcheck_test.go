@@ -10,6 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage/internal/storagetest"
+	"dfs/test/must"
 )
 
 func overwrite(t *testing.T, path string, at int64, data []byte) {
@@ -100,5 +101,27 @@ func TestStateDB_ReadThatMeetsADamagedBlockFails(t *testing.T) {
 				checkMarkedDamaged(t, s, *failure)
 			})
 		}
+	}
+}
+
+// Reading a mapped file beyond its end causes the same memory fault as a bad sector.
+func TestStateDB_ReadThatMeetsABadSectorFails(t *testing.T) {
+	for way, read := range map[string]func(*ReadView) error{
+		"get": func(v *ReadView) error { _, err := v.reader.Get([]byte("k000100")); return err },
+		"scan": func(v *ReadView) error {
+			return v.reader.Scan([]byte("k"), []byte("l"), func(_, _ []byte) bool { return true })
+		},
+	} {
+		t.Run(way, func(t *testing.T) {
+			s, table, failure := openWithTable(t)
+			view, content := must.Get(s.Read()), must.Get(os.ReadFile(table))
+			must.Do(os.Truncate(table, 4096))
+			if err := read(view); !errors.Is(err, fs.ErrCorrupt) {
+				t.Error(err)
+			}
+			overwrite(t, table, 0, content)
+			view.Close()
+			checkMarkedDamaged(t, s, *failure)
+		})
 	}
 }

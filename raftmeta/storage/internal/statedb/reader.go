@@ -2,6 +2,7 @@ package statedb
 
 import (
 	"bytes"
+	"runtime/debug"
 
 	badger "github.com/dgraph-io/badger/v4"
 
@@ -87,6 +88,7 @@ func (r *txnReader) Scan(from, to []byte, fn func(key, value []byte) bool) (err 
 	begin, end := stateKey(from), stateKey(to)
 	c := r.takeCursor(commonPrefix(begin, end))
 	defer r.keepCursor(c)
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a bad sector in a mapped table
 	defer func() { err = c.finish(recover(), err, end) }()
 	for c.seek(begin); c.skipDeleted(end); c.skipKey() {
 		item, more := c.it.Item(), true
