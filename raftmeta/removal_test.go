@@ -196,6 +196,30 @@ func TestRemoveNode_OutlastsALongCountUnlessAnotherNodeDies(t *testing.T) {
 	})
 }
 
+func TestRemoveNode_RefusesACommitInFlightThatTheCountWouldMiss(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		must.Happen(c.t, waitMax, "votes can be void", func() bool { return c.level(c.leader().cfg.ID) >= state.LevelVoidVotes })
+		leader, dead, s := c.leader(), c.follower().cfg.ID, c.session()
+		file := s.create("a")
+		c.must(leader, s.tx(file))
+		c.stop(dead)
+		must.Happen(c.t, waitMax, "the leader misses it", func() bool { return !c.plan(dead).Alive })
+		b := fs.BlobInfo{ID: fs.BlobID{Session: s.ID, Counter: 1}, Length: 10, Replicas: append(c.ids(), dead)}
+		tx := s.tx(&fs.Write{Ino: file.Ino, Time: 1, Extents: []fs.Extent{{Len: 10, Blob: b.ID}}})
+		tx.Blobs, tx.StagedAfter = []fs.BlobInfo{b}, leader.raft.Load().CommitIndex()
+		var result *fs.TxResult
+		c.onStep(leader.cfg.ID, "remove.count", func() (err error) {
+			result, err = leader.Commit(c.ctx(), tx)
+			return err
+		})
+		must.Do(leader.RemoveNode(c.ctx(), dead, false))
+		if result.Err != fs.CodeConflict {
+			t.Errorf("the commit during the count: %+v", result)
+		}
+	})
+}
+
 // The only replica of an erasure-coded blob is not the last one: others can compute it.
 func TestRemoveNode_DoesNotSpareACodedBlob(t *testing.T) {
 	simnet.Test(t, func(t *testing.T) {

@@ -32,6 +32,11 @@ import (
 func (r *Manager) Remove(ctx context.Context, id fs.NodeID, force bool) (err error) {
 	counted, reliedOn := &fs.Removal{}, []fs.NodeID(nil)
 	if !force {
+		// Otherwise a commit in flight could give the node a last copy that the count does not see.
+		_, err = r.log.Change(ctx, &command.VoidVotes{Node: id})
+		if err != nil && !errors.Is(err, fs.ErrNotSupported) {
+			return err
+		}
 		if counted, reliedOn, err = r.count(ctx, id); err != nil {
 			return err
 		}
