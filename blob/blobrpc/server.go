@@ -40,6 +40,9 @@ type ServerConfig struct {
 	// Served is called with the size of each read and write. Background readers get its result. It must
 	// not block, and may be nil.
 	Served func(bytes int, background bool) blob.Backoff
+	// MayDelete is called before each Drop and Delete. It may wait, and its error refuses the call. It
+	// may be nil.
+	MayDelete func(context.Context) error
 }
 
 // Server serves a store over gRPC. It checks every request before it calls the store.
@@ -135,7 +138,7 @@ func (s *Server) Commit(ctx context.Context, req *blobpb.CommitRequest) (*blobpb
 
 // Drop implements blobpb.BlobsServer.
 func (s *Server) Drop(ctx context.Context, req *blobpb.DropRequest) (*blobpb.Empty, error) {
-	return s.serveChange(ctx, func() error {
+	return s.serveDeletion(ctx, func() error {
 		staged, err := stagedFromPB(req.Staged)
 		if err != nil {
 			return fmt.Errorf("drop: %w", err)
@@ -146,13 +149,22 @@ func (s *Server) Drop(ctx context.Context, req *blobpb.DropRequest) (*blobpb.Emp
 
 // Delete implements blobpb.BlobsServer.
 func (s *Server) Delete(ctx context.Context, req *blobpb.DeleteRequest) (*blobpb.Empty, error) {
-	return s.serveChange(ctx, func() error {
+	return s.serveDeletion(ctx, func() error {
 		ids, err := idsFromPB(req.Ids)
 		if err != nil {
 			return fmt.Errorf("delete: %w", err)
 		}
 		return s.store.Delete(ctx, ids)
 	})
+}
+
+func (s *Server) serveDeletion(ctx context.Context, remove func() error) (*blobpb.Empty, error) {
+	if s.cfg.MayDelete != nil {
+		if err := s.cfg.MayDelete(ctx); err != nil {
+			return nil, rpcerr.ToStatus(err)
+		}
+	}
+	return s.serveChange(ctx, remove)
 }
 
 // Compress implements blobpb.BlobsServer.

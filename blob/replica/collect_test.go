@@ -161,3 +161,23 @@ func TestCollect_DoesNotWaitForANodeThatWasRemoved(t *testing.T) {
 		t.Error("a blob that only a removed node may have is still garbage")
 	}
 }
+
+func TestDisputedHistory_KeepsGarbageAndUnlistedCopies(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	n := w.nodes["a"]
+	list := written(w, w.newWriter(), 2, w.ids...)
+	discard(w, list)
+	w.decide(&command.DeleteBlobs{Blobs: []fs.BlobID{list[0].id}})
+	w.catchUp()
+	for _, disputed := range []bool{true, false} {
+		n.keeper.env.IsDisputed = func() bool { return disputed }
+		n.keeper.collector.Round(t.Context())
+		if err := n.keeper.inspectOnce(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if unlisted, garbage := n.has(list[0].id), n.has(list[1].id); unlisted != disputed || garbage != disputed {
+			t.Errorf("disputed: %v; the node has the unlisted copy: %v, the garbage: %v", disputed, unlisted, garbage)
+		}
+	}
+}

@@ -89,7 +89,8 @@ func (kh *keeperHost) run(ctx context.Context) (err error) {
 		ScrubFile: n.dir.Sub(datadir.Scrub), KeepUnlisted: aside, Term: term, Grace: n.cfg.GarbageGrace,
 		ReplaceAfter: n.cfg.ReplaceAfter, SweepEvery: n.cfg.SweepInterval, ScrubEvery: n.cfg.ScrubInterval,
 		Repack: compaction{n, backgroundBlobs{set}}.Repack, Damage: &kh.damage,
-		Code: kh.codeOf(config.Replicas), CodeAfter: n.cfg.CodeAfter, Faults: n.deps.Faults, Logger: n.log,
+		IsDisputed: func() bool { return n.incidents.HasDropped(b.Nodes()) },
+		Code:       kh.codeOf(config.Replicas), CodeAfter: n.cfg.CodeAfter, Faults: n.deps.Faults, Logger: n.log,
 	})
 	if err != nil {
 		return err

@@ -229,13 +229,15 @@ func (ms *membership) self() (fs.NodeInfo, error) {
 func (ms *membership) stayMember(ctx context.Context, id string) error {
 	leaderSeen := time.Now()
 	for retry.Sleep(ctx, removedInterval) == nil {
-		ms.n.incidents.Expire(ms.n.peers.Member)
+		outdated := ms.n.applied() > 0 && len(ms.newerPeers(id)) > 0
+		if !outdated { // otherwise the keeper could delete what the chosen history needs
+			ms.n.incidents.Expire(ms.n.peers.Member)
+		}
 		removed := ms.removedHere(ctx)
 		// Every leader has to know that this node does not want the metadata.
 		if s, err := ms.n.meta.Status(ctx); err == nil && s.Quorum && ms.n.cfg.Metadata != fs.MetadataNo {
 			leaderSeen = time.Now()
 		}
-		outdated := ms.n.applied() > 0 && len(ms.newerPeers(id)) > 0
 		if !removed && time.Since(leaderSeen) < noLeaderPeriod && !outdated {
 			continue
 		}

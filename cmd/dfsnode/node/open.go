@@ -140,7 +140,7 @@ func (n *Node) serve(context.Context) error {
 	metarpc.RegisterDiskUsage(n.grpc, nodeAuditor{keeperMeta{n.meta, n}})
 	blobs := blobrpc.NewServer(n.store, blobrpc.ServerConfig{Node: n.dir.ID, MayStage: n.certs.authorizeStage,
 		MayGet: n.certs.authorizeGet, Bad: n.keeper.suspect, Compute: n.keeper.compute, Served: n.keeper.served,
-		IsDamaged: n.keeper.damage.Has})
+		IsDamaged: n.keeper.damage.Has, MayDelete: n.meta.WaitAgreed})
 	blobs.Register(n.grpc)
 	blobs.RegisterWork(n.grpc, n.keeper)
 	blobs.RegisterChain(n.grpc, blobrpc.ChainConfig{Member: n.keeper.member, Staged: n.metrics.RPC.Written,

@@ -197,8 +197,9 @@ func (s *Settler) settleOnce(ctx context.Context, entries []blob.Entry, unconfir
 	if err := s.noteRecovery(j.At); err != nil {
 		return plan, err
 	}
+	keepUnlisted := s.KeepUnlisted || s.recovered || s.IsDisputed()
 	for i := range entries {
-		plan.add(&entries[i], &j.Verdicts[i], unconfirmed, s.KeepUnlisted || s.recovered, elsewhere)
+		plan.add(&entries[i], &j.Verdicts[i], unconfirmed, keepUnlisted, elsewhere)
 	}
 	return plan, s.execute(ctx, &plan)
 }

@@ -54,7 +54,7 @@ type sample struct {
 func (c *Collector) Round(ctx context.Context) Result {
 	c.logDeletions()
 	term, leads := c.Meta.Leader()
-	if !leads {
+	if !leads || c.IsDisputed() {
 		*c = Collector{Env: c.Env, logged: c.logged}
 		return Idle
 	}

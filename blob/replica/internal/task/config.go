@@ -58,6 +58,9 @@ type KeeperConfig struct {
 	// KeepUnlisted keeps copies of blobs that are not in the metadata, because older metadata, which
 	// was set aside, may list them.
 	KeepUnlisted bool
+	// IsDisputed reports whether a member has another history of the metadata, which the operator may
+	// still choose. Until then, unlisted copies and garbage stay. It may be nil.
+	IsDisputed func() bool
 	// Term is the Raft term of the metadata that the node had or followed at its start, or 0 for a
 	// new member.
 	Term uint64
@@ -86,6 +89,9 @@ func (c *KeeperConfig) Validate() error {
 	setDefault(&c.RepairParallel, 8)
 	setDefault(&c.CodeBytesPerSecond, math.MaxInt64)
 	setDefault(&c.CodeBytesMin, 1<<20)
+	if c.IsDisputed == nil {
+		c.IsDisputed = func() bool { return false }
+	}
 	c.Damage = cmp.Or(c.Damage, &damage.List{})
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil

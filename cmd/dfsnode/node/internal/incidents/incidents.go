@@ -60,6 +60,15 @@ func (l *List) All() []fs.Incident {
 	return slices.Clone(l.list)
 }
 
+// HasDropped reports whether one of the members has changes that the cluster has dropped.
+func (l *List) HasDropped(members []fs.NodeInfo) bool {
+	return slices.ContainsFunc(l.All(), func(in fs.Incident) bool {
+		// No members: the caller could not read them yet.
+		isMember := len(members) == 0 || slices.ContainsFunc(members, func(m fs.NodeInfo) bool { return m.ID == in.Node })
+		return in.Kind == fs.IncidentDropped && isMember
+	})
+}
+
 // change removes the incidents for which remove returns true, and adds others.
 func (l *List) change(remove func(fs.Incident) bool, add ...fs.Incident) error {
 	l.mu.Lock()
