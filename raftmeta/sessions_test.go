@@ -232,6 +232,7 @@ func TestExpiringSession_IsNotAnswered(t *testing.T) {
 		s := c.session()
 		st := c.attach(s.Session)
 		n := c.leader()
+		c.onStep(n.cfg.ID, "propose.before", func() error { return fs.ErrUnavailable })
 		if list := n.probe().Silence(s.ID, time.Hour); len(list) != 1 || list[0] != s.ID {
 			t.Fatalf("silent sessions: %v", list)
 		}

@@ -3,12 +3,10 @@ package leader
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
-	"dfs/raftmeta/leases"
 	"dfs/raftmeta/state"
 )
 
@@ -98,93 +96,4 @@ func (l *Leader) RevokeCertificate(ctx context.Context, name string) error {
 		return fmt.Errorf("revoke the certificates named %q: %w", name, err)
 	}
 	return nil
-}
-
-// Mirror implements that method of fs.Mirrors.
-func (l *Leader) Mirror(ctx context.Context) (m fs.Mirror, err error) {
-	err = l.read(ctx, func(s *readView) (err error) {
-		m, err = s.Mirror()
-		return err
-	})
-	return m, err
-}
-
-// SetMirror implements that method of fs.Mirrors. Mounts commit their work before they become read-only.
-func (l *Leader) SetMirror(ctx context.Context, m fs.Mirror) error {
-	old, err := l.Mirror(ctx)
-	if err == nil && !old.Active() {
-		err = l.FlushMounts(ctx)
-	}
-	if err == nil {
-		_, err = l.change(ctx, &command.SetMirror{Mirror: m})
-	}
-	if err != nil {
-		return err
-	}
-	return l.sessions.sync(true)
-}
-
-// beginDrained is begin for a transaction that may move a directory out of the subtrees of other
-// sessions. Their work below it would be refused afterwards, so they commit first. No names are
-// locked meanwhile.
-func (m committer) beginDrained(ctx context.Context, tx *fs.Tx, drained []fs.SessionID) (*leases.Transaction, error) {
-	work, err := m.begin(ctx, tx)
-	if err != nil || m.opts.Journal { // a journal moves no directory into another
-		return work, err
-	}
-	move, err := m.moveBy(tx)
-	s := m.l.sessions.writerIn(move.Leaves, append(drained, tx.ID.Session))
-	if s == 0 && err == nil && move.StartsTrash {
-		_, err = m.l.awaitTidy(ctx) // mounts have dropped the data of what they deleted while it was off
-	}
-
-	if s == 0 && err == nil {
-		return work, nil
-	}
-	if work.End(false); err != nil {
-		return nil, err
-	}
-	end, err := m.l.sessions.leases.Drain(ctx, s)
-	if err == nil {
-		work, err = m.beginDrained(ctx, tx, append(drained, s))
-	}
-	if err != nil {
-		end()
-		return nil, err
-	}
-	work.AtEnd(end)
-	return work, nil
-}
-
-// moveBy reports which subtrees a transaction moves directories out of, and whether it switches the
-// trash on for any directory.
-func (m committer) moveBy(tx *fs.Tx) (all state.Move, err error) {
-	all.StartsTrash = slices.ContainsFunc(tx.Ops, fs.MaySwitchTrashOn)
-	for _, op := range tx.Ops {
-		if rename, ok := op.(*fs.Rename); ok && rename.Parent != rename.NewParent && err == nil {
-			err = m.l.local(func(v *readView) error {
-				one := v.MoveBy(rename)
-				all.Leaves, all.StartsTrash = append(all.Leaves, one.Leaves...), all.StartsTrash || one.StartsTrash
-				return nil
-			})
-		}
-	}
-	return all, err
-}
-
-// writerIn returns a writable session that has mounted one of roots and is not in except. It
-// returns 0 if there is none.
-func (t *sessionTable) writerIn(roots []fs.Ino, except []fs.SessionID) fs.SessionID {
-	if len(roots) == 0 {
-		return 0
-	}
-
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for id, e := range t.sessions {
-		if !e.ReadOnly && slices.Contains(roots, e.Root) && !slices.Contains(except, id) {
-			return id
-		}
-	}
-	return 0
 }

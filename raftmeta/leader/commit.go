@@ -127,7 +127,7 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded encodedTx) (*f
 		err = fmt.Errorf("commit: %w", err)
 	}
 	if err == nil && result.Err != fs.CodeOK {
-		m.l.sessions.unpinRefused(session, fresh)
+		m.l.sessions.pins.unpinRefused(session, fresh)
 	}
 	return result, born, err
 }
@@ -149,7 +149,7 @@ func (m committer) pinCreated(ctx context.Context, s fs.Session, created []fs.In
 	if err != nil {
 		return nil, err
 	}
-	return m.l.sessions.pinCreated(ctx, s, created)
+	return m.l.sessions.pins.pinCreated(ctx, s, created)
 }
 
 // createdPinned lists the inodes that a transaction creates with Pin.
@@ -160,40 +160,6 @@ func createdPinned(tx *fs.Tx) (list []fs.Ino) {
 		}
 	}
 	return list
-}
-
-// pinCreated registers the pins of inodes that are about to be created, and returns those that were
-// not pinned before. DESIGN.md, "Pins and orphans", explains why none of them is being reaped.
-func (t *sessionTable) pinCreated(ctx context.Context, s fs.Session, inos []fs.Ino) (fresh []fs.Ino, err error) {
-	err = t.withSession(ctx, s, func(e *session) error {
-		if len(e.pins)+len(inos) > pinsMax {
-			// Not ErrTooLarge, which says that the transaction has not been decided: an earlier
-			// attempt may have been.
-			return fmt.Errorf("the session has %d pins: %w", len(e.pins), fs.ErrUnavailable)
-		}
-		for _, ino := range inos {
-			if _, ok := e.pins[ino]; !ok {
-				fresh = append(fresh, ino)
-			}
-			t.pin(e, ino)
-		}
-		return nil
-	})
-	return fresh, err
-}
-
-// unpinRefused removes the pins of inodes that will not be created, because their transaction was
-// refused.
-func (t *sessionTable) unpinRefused(s fs.Session, inos []fs.Ino) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	e := t.sessions[s.ID]
-	if e == nil || e.Epoch != s.Epoch {
-		return
-	}
-	for _, ino := range inos {
-		t.unpin(e, ino)
-	}
 }
 
 // decide proposes a transaction after other sessions have released their leases on all that it
@@ -323,4 +289,70 @@ func (m committer) refuse(ctx context.Context, tx *fs.Tx, reason fs.Code) (*fs.T
 		return &fs.TxResult{Err: reason, Failed: len(tx.Ops), Index: result.Index}, nil
 	}
 	return result, nil
+}
+
+// beginDrained is begin for a transaction that may move a directory out of the subtrees of other
+// sessions. Their work below it would be refused afterwards, so they commit first. No names are
+// locked meanwhile.
+func (m committer) beginDrained(ctx context.Context, tx *fs.Tx, drained []fs.SessionID) (*leases.Transaction, error) {
+	work, err := m.begin(ctx, tx)
+	if err != nil || m.opts.Journal { // a journal moves no directory into another
+		return work, err
+	}
+	move, err := m.moveBy(tx)
+	s := m.l.sessions.writerIn(move.Leaves, append(drained, tx.ID.Session))
+	if s == 0 && err == nil && move.StartsTrash {
+		_, err = m.l.awaitTidy(ctx) // mounts have dropped the data of what they deleted while it was off
+	}
+
+	if s == 0 && err == nil {
+		return work, nil
+	}
+	work.End(false)
+	if err != nil {
+		return nil, err
+	}
+	end, err := m.l.sessions.leases.Drain(ctx, s)
+	if err == nil {
+		work, err = m.beginDrained(ctx, tx, append(drained, s))
+	}
+	if err != nil {
+		end()
+		return nil, err
+	}
+	work.AtEnd(end)
+	return work, nil
+}
+
+// moveBy reports which subtrees a transaction moves directories out of, and whether it switches the
+// trash on for any directory.
+func (m committer) moveBy(tx *fs.Tx) (all state.Move, err error) {
+	all.StartsTrash = slices.ContainsFunc(tx.Ops, fs.MaySwitchTrashOn)
+	for _, op := range tx.Ops {
+		if rename, ok := op.(*fs.Rename); ok && rename.Parent != rename.NewParent && err == nil {
+			err = m.l.local(func(v *readView) error {
+				one := v.MoveBy(rename)
+				all.Leaves, all.StartsTrash = append(all.Leaves, one.Leaves...), all.StartsTrash || one.StartsTrash
+				return nil
+			})
+		}
+	}
+	return all, err
+}
+
+// writerIn returns a writable session that has mounted one of roots and is not in except. It
+// returns 0 if there is none.
+func (t *sessionTable) writerIn(roots []fs.Ino, except []fs.SessionID) fs.SessionID {
+	if len(roots) == 0 {
+		return 0
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, e := range t.sessions {
+		if !e.ReadOnly && slices.Contains(roots, e.Root) && !slices.Contains(except, id) {
+			return id
+		}
+	}
+	return 0
 }

@@ -84,7 +84,7 @@ func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error)
 	l := &Leader{cfg: cfg, logger: cfg.Logger, log: log, term: term, ctx: ctx, reservations: reservations.NewTable()}
 	l.sessions, l.treeRemoved = newSessionTable(l), make(chan struct{}, 1)
 	l.levelHolds = semaphore.NewWeighted(math.MaxInt32)
-	l.space = &freeing.Estimator{Nodes: log.Nodes, IsOpen: l.sessions.isPinned, Compacts: cfg.Compacts}
+	l.space = &freeing.Estimator{Nodes: log.Nodes, IsOpen: l.sessions.pins.isPinned, Compacts: cfg.Compacts}
 	if err := l.sessions.takeOver(); err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error)
 // stopped.
 func (l *Leader) Run() {
 	policies := &policyScanner{l: l}
-	loops := []func(){l.sessions.run, reaper{l}.run, stepper{l}.run, policies.run, l.followSchedule, l.logSpace.watch,
+	loops := []func(){l.sessions.arbiter.run, reaper{l}.run, stepper{l}.run, policies.run, l.followSchedule, l.logSpace.watch,
 		l.announcer.run, l.keepTrash, l.pruneTrees}
 	for _, loop := range loops {
 		l.loops.Go(loop)

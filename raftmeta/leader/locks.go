@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/lock"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/lifecycle"
 	"dfs/raftmeta/leader/internal/lockchecks"
 )
 
@@ -21,12 +23,12 @@ func (l *Leader) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (a fs.L
 	_, err = l.ownSession(ctx, s)
 	if err == nil && c.Action == fs.LockChecked {
 		return fs.LockAnswer{State: fs.LockGranted}, t.withSession(ctx, s, func(*session) error {
-			t.checks.Replied(s.ID, c.Lock.Ino, c.Ticket)
+			t.locks.checks.Replied(s.ID, c.Lock.Ino, c.Ticket)
 			return nil
 		})
 	}
 	if err == nil {
-		a, err = t.lockWhenKnown(ctx, s, c)
+		a, err = t.locks.lockWhenKnown(ctx, s, c)
 	}
 	if err == nil {
 		err = l.cfg.Faults.At("lock.done")
@@ -40,6 +42,15 @@ func (l *Leader) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (a fs.L
 	return a, nil
 }
 
+// lockService connects the lock table with the mounts: it recalls delegations, asks for lock checks
+// and wakes waiting requests. mu is that of the sessionTable.
+type lockService struct {
+	*lock.Table
+	t      *sessionTable
+	checks lockchecks.Checks // has its own lock, which may be taken while mu is held
+	waits  map[*lockWait]struct{}
+}
+
 // returnMax bounds how long a call waits for another mount to return a delegation. After that, the
 // caller gets LockLater and repeats the call.
 const returnMax = time.Second
@@ -50,36 +61,36 @@ const checkMax = 2 * time.Second
 // lockWhenKnown carries out a lock call. If another session decides about the file's locks, it has
 // that session return the delegation first. If another session's lock is in the way, it has that
 // session check its locks first.
-func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.LockCall) (a fs.LockAnswer, err error) {
+func (ls *lockService) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.LockCall) (a fs.LockAnswer, err error) {
 	returnEnd, checksEnd := time.After(returnMax), time.Now().Add(checkMax)
 	var checked []fs.SessionID
 	wait := &lockWait{lockNeed: lockNeed{s.ID, c.Lock.Ino}}
-	defer t.endLockWait(wait)
+	defer ls.endLockWait(wait)
 	for {
 		var returned <-chan struct{}
 		var check *lockchecks.Check
 		var note *command.Suspend
-		err = t.withSession(ctx, s, func(e *session) (err error) {
+		err = ls.t.withSession(ctx, s, func(e *session) (err error) {
 			if err := e.checkActive(); err != nil {
 				return err
 			}
-			if note = t.unnotedLock(c); note != nil {
+			if note = ls.unnotedLock(c); note != nil {
 				return nil
 			}
-			if check = t.checkLocks(e, c, checked); check != nil {
-				t.beginLockWait(wait, []fs.SessionID{check.Holder})
+			if check = ls.checkLocks(e, c, checked); check != nil {
+				ls.beginLockWait(wait, []fs.SessionID{check.Holder})
 				return nil
 			}
-			returned = t.recallDelegation(e.ID, c.Lock.Ino)
-			a, err = t.lock(e, c)
+			returned = ls.recallDelegation(e.ID, c.Lock.Ino)
+			a, err = ls.lock(e, c)
 			asks := c.Action == fs.LockTry || c.Action == fs.LockTest || c.Action == fs.LockWait
 			if asks && (a.State == fs.LockLater || a.State == fs.LockQueued) {
-				t.beginLockWait(wait, t.locks.Obstacles(e.ID, &c.Lock))
+				ls.beginLockWait(wait, ls.Obstacles(e.ID, &c.Lock))
 			}
 			return err
 		})
 		if note != nil {
-			if err = t.noteLock(ctx, note); err == nil {
+			if err = ls.noteLock(ctx, note); err == nil {
 				continue
 			}
 		}
@@ -106,15 +117,15 @@ func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.Lo
 // checkLocks starts a lock check if another session's lock is in the way of a call of s, and that
 // session is not among those that have been checked for the call. Otherwise it returns nil. mu is
 // held.
-func (t *sessionTable) checkLocks(s *session, c *fs.LockCall, checked []fs.SessionID) *lockchecks.Check {
+func (ls *lockService) checkLocks(s *session, c *fs.LockCall, checked []fs.SessionID) *lockchecks.Check {
 	if _, pinned := s.pins[c.Lock.Ino]; !pinned || c.Action != fs.LockTry && c.Action != fs.LockTest {
 		return nil
 	}
-	holder := t.sessions[t.locks.Blocker(s.ID, &c.Lock)]
-	if holder == nil || holder == s || !holder.checksLocks && holder.presence != away || slices.Contains(checked, holder.ID) {
+	holder := ls.t.sessions[ls.Blocker(s.ID, &c.Lock)]
+	if holder == nil || holder == s || !holder.checksLocks && !holder.life.IsAway() || slices.Contains(checked, holder.ID) {
 		return nil
 	}
-	check := t.checks.Begin(t.l.term, holder.ID, c.Lock.Ino)
+	check := ls.checks.Begin(ls.t.l.term, holder.ID, c.Lock.Ino)
 	if holder.stream != nil {
 		holder.stream.out.CheckLocks(c.Lock.Ino, check.Number)
 	}
@@ -130,22 +141,22 @@ type lockWait struct {
 // beginLockWait is called when a call cannot be decided because of other sessions. Those that are away
 // end now. If the call waits, it does so for the first one, which ends if it goes away meanwhile. mu is
 // held.
-func (t *sessionTable) beginLockWait(w *lockWait, holders []fs.SessionID) {
+func (ls *lockService) beginLockWait(w *lockWait, holders []fs.SessionID) {
 	if len(holders) > 0 {
 		for _, id := range holders {
-			if e := t.sessions[id]; e != nil && id != w.by {
-				t.needLocksOrPins(e, t.neededBy(w.by, w.String()))
+			if e := ls.t.sessions[id]; e != nil && id != w.by {
+				ls.t.arbiter.needLocksOrPins(e, ls.t.arbiter.neededBy(w.by, w.String()))
 			}
 		}
-		w.holder, t.lockWaits[w] = holders[0], struct{}{}
+		w.holder, ls.waits[w] = holders[0], struct{}{}
 	}
 }
 
-func (t *sessionTable) endLockWait(w *lockWait) {
+func (ls *lockService) endLockWait(w *lockWait) {
 	if w.holder != 0 {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		delete(t.lockWaits, w)
+		ls.t.mu.Lock()
+		defer ls.t.mu.Unlock()
+		delete(ls.waits, w)
 	}
 }
 
@@ -153,12 +164,12 @@ func (t *sessionTable) endLockWait(w *lockWait) {
 // recallDelegation asks that session to return the delegation. It returns a channel that is closed
 // when the delegation has ended, or nil if there is none. mu is held. If the session has no stream,
 // the first keepalive of its next one returns all its delegations.
-func (t *sessionTable) recallDelegation(s fs.SessionID, ino fs.Ino) <-chan struct{} {
-	d := t.locks.Delegation(ino)
+func (ls *lockService) recallDelegation(s fs.SessionID, ino fs.Ino) <-chan struct{} {
+	d := ls.Delegation(ino)
 	if d == nil || d.Session == s {
 		return nil
 	}
-	if e := t.sessions[d.Session]; !d.Recalled && e != nil && e.stream != nil {
+	if e := ls.t.sessions[d.Session]; !d.Recalled && e != nil && e.stream != nil {
 		d.Recalled = true
 		e.stream.out.RecallLocks(ino)
 	}
@@ -167,28 +178,28 @@ func (t *sessionTable) recallDelegation(s fs.SessionID, ino fs.Ino) <-chan struc
 
 // lock carries out a lock call. mu is held. A session can lock only inodes that it has pinned:
 // others it has not open, or may not see.
-func (t *sessionTable) lock(e *session, c *fs.LockCall) (fs.LockAnswer, error) {
+func (ls *lockService) lock(e *session, c *fs.LockCall) (fs.LockAnswer, error) {
 	_, pinned := e.pins[c.Lock.Ino]
-	if !pinned && e.pinsKnown && c.Action != fs.LockUnlock && c.Action != fs.LockCancel {
+	if !pinned && e.life.HasReported() && c.Action != fs.LockUnlock && c.Action != fs.LockCancel {
 		return fs.LockAnswer{}, fmt.Errorf("the session has not pinned it: %w", fs.ErrAccess)
 	}
 	if !pinned && c.Action == fs.LockTest {
 		return fs.LockAnswer{State: fs.LockLater}, nil // it has not told what it has pinned
 	}
-	shared := t.pins[c.Lock.Ino] > 1
+	shared := ls.t.pins.counts[c.Lock.Ino] > 1
 	call := *c
 	call.Delegable = c.Delegable && pinned && !shared
-	a := t.locks.Do(e.ID, fs.TimeOf(time.Now()), &call)
+	a := ls.Do(e.ID, fs.TimeOf(time.Now()), &call)
 	a.OpenElsewhere = shared
-	t.wakeWaiters()
+	ls.wakeWaiters()
 	return a, nil
 }
 
 // wakeWaiters tells mounts which of their queued lock requests are worth repeating. mu is held. A
 // session without a stream repeats all of them when it has attached again.
-func (t *sessionTable) wakeWaiters() {
-	for _, w := range t.locks.Take() {
-		if e := t.sessions[w.Session]; e != nil && e.stream != nil {
+func (ls *lockService) wakeWaiters() {
+	for _, w := range ls.Take() {
+		if e := ls.t.sessions[w.Session]; e != nil && e.stream != nil {
 			e.stream.out.TellTicket(w.Ticket)
 		}
 	}
@@ -198,16 +209,15 @@ func (t *sessionTable) wakeWaiters() {
 // the session has not pinned are ignored: it may not even see these inodes, and could have the
 // session of the real holder ended. If two sessions tell conflicting locks, the second one is
 // ended, so that it does not rely on a lock that it does not have.
-func (t *sessionTable) reclaim(e *session, c fs.LockReclaim) error {
+func (ls *lockService) reclaim(e *session, c fs.LockReclaim) error {
 	c.Locks = slices.DeleteFunc(slices.Clone(c.Locks), func(l fs.Lock) bool { _, pinned := e.pins[l.Ino]; return !pinned })
-	if !t.locks.Reclaim(e.ID, fs.TimeOf(time.Now()), c) {
-		t.l.logger.Error("a session claims locks that another one holds; it is ended", "session", e.ID,
+	if !ls.Reclaim(e.ID, fs.TimeOf(time.Now()), c) {
+		ls.t.l.logger.Error("a session claims locks that another one holds; it is ended", "session", e.ID,
 			"host", e.mount.Host, "path", e.mount.Path)
-		e.expiring, e.reason = true, "it claims locks that another session holds"
-		t.l.loops.Go(func() { t.expire(e) })
+		ls.t.step(e, lifecycle.Expire, "it claims locks that another session holds")
 		return fmt.Errorf("session %d claims locks that another one holds: %w", e.ID, fs.ErrUnavailable)
 	}
-	t.wakeWaiters()
+	ls.wakeWaiters()
 	return nil
 }
 
@@ -217,8 +227,8 @@ const lockTextMax = 4 << 20
 // Locks implements fs.LockLister.
 func (l *Leader) Locks(ctx context.Context, ino fs.Ino, limit int) (*fs.LockList, error) {
 	arrival := time.Now()
-	l.sessions.awaitDelegations(ctx, ino)
-	list := l.sessions.listLocks(ino, limit)
+	l.sessions.locks.awaitDelegations(ctx, ino)
+	list := l.sessions.locks.listLocks(ino, limit)
 	if err := l.log.ProveLeader(ctx, arrival); err != nil {
 		return nil, fmt.Errorf("list the locks: %w", err)
 	}
@@ -227,18 +237,18 @@ func (l *Leader) Locks(ctx context.Context, ino fs.Ino, limit int) (*fs.LockList
 
 // awaitDelegations has the sessions return their delegations of ino, or all if ino is 0, and waits
 // for that. It leaves out sessions that are away.
-func (t *sessionTable) awaitDelegations(ctx context.Context, ino fs.Ino) {
+func (ls *lockService) awaitDelegations(ctx context.Context, ino fs.Ino) {
 	ctx, cancel := context.WithTimeout(ctx, returnMax)
 	defer cancel()
 	var returned []<-chan struct{}
-	t.mu.Lock()
-	for _, delegated := range t.locks.Delegated() {
-		holder := t.sessions[t.locks.Delegation(delegated).Session]
-		if (ino == 0 || ino == delegated) && (holder == nil || holder.presence != away) {
-			returned = append(returned, t.recallDelegation(0, delegated))
+	ls.t.mu.Lock()
+	for _, delegated := range ls.Delegated() {
+		holder := ls.t.sessions[ls.Delegation(delegated).Session]
+		if (ino == 0 || ino == delegated) && (holder == nil || !holder.life.IsAway()) {
+			returned = append(returned, ls.recallDelegation(0, delegated))
 		}
 	}
-	t.mu.Unlock()
+	ls.t.mu.Unlock()
 	for _, one := range returned {
 		select {
 		case <-one:
@@ -248,15 +258,15 @@ func (t *sessionTable) awaitDelegations(ctx context.Context, ino fs.Ino) {
 	}
 }
 
-func (t *sessionTable) listLocks(ino fs.Ino, limit int) *fs.LockList {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	list := &fs.LockList{Unreported: t.locks.Unreported(), Time: fs.TimeOf(time.Now())}
-	list.Locks, list.More = t.locks.List(ino, limit)
+func (ls *lockService) listLocks(ino fs.Ino, limit int) *fs.LockList {
+	ls.t.mu.Lock()
+	defer ls.t.mu.Unlock()
+	list := &fs.LockList{Unreported: ls.Unreported(), Time: fs.TimeOf(time.Now())}
+	list.Locks, list.More = ls.List(ino, limit)
 	text := 0
 	for i := range list.Locks {
 		l := &list.Locks[i]
-		e := t.sessions[l.Session]
+		e := ls.t.sessions[l.Session]
 		if e == nil {
 			continue
 		}
@@ -268,4 +278,50 @@ func (t *sessionTable) listLocks(ino fs.Ino, limit int) *fs.LockList {
 		}
 	}
 	return list
+}
+
+// unnotedLock returns a command that must be applied before a lock call: a suspended session may
+// have a lock on the file that this leader does not know. mu is held.
+func (ls *lockService) unnotedLock(c *fs.LockCall) *command.Suspend {
+	if c.Action != fs.LockTry && c.Action != fs.LockWait {
+		return nil
+	}
+	for _, e := range ls.t.sessions {
+		if e.life.MayHideLocks() && !e.lockedByOthers.MayHave(c.Lock.Ino) {
+			return &command.Suspend{Session: e.ID, Epoch: e.Epoch, Mark: e.life.Mark(), Locked: c.Lock.Ino}
+		}
+	}
+	return nil
+}
+
+func (ls *lockService) noteLock(ctx context.Context, cmd *command.Suspend) error {
+	_, err := ls.t.l.change(ctx, cmd)
+	ls.t.mu.Lock()
+	defer ls.t.mu.Unlock()
+	if e := ls.t.sessions[cmd.Session]; err == nil && e != nil && e.life.Mark() == cmd.Mark {
+		e.lockedByOthers.Add(cmd.Locked)
+	}
+	return err
+}
+
+// lockNeed is a request for a lock that waits for another session.
+type lockNeed struct {
+	by  fs.SessionID
+	ino fs.Ino
+}
+
+func (n lockNeed) String() string { return fmt.Sprintf("a lock on inode %d", n.ino) }
+
+// neededLocks returns, for each session that lock requests wait for, one of these. mu is held.
+func (ls *lockService) neededLocks() map[fs.SessionID]lockNeed {
+	needs := map[fs.SessionID]lockNeed{}
+	for s, l := range ls.Waiting() {
+		for _, holder := range ls.Obstacles(s, l) {
+			needs[holder] = lockNeed{s, l.Ino}
+		}
+	}
+	for w := range ls.waits {
+		needs[w.holder] = w.lockNeed
+	}
+	return needs
 }

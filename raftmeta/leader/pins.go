@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/metacall"
+	"dfs/raftmeta/leader/internal/lifecycle"
 )
 
 // Pin implements fs.Sessions. It registers the pin first and then looks whether the inode is there,
@@ -55,13 +56,13 @@ func (l *Leader) pin(ctx context.Context, s, from fs.Session, q metacall.Pin) (a
 		return fs.Attr{}, g, err
 	}
 	err = t.withSession(ctx, s, func(e *session) error {
-		if _, reaping := t.reaping[ino]; reaping || removed && !t.mayBeOpenElsewhere(e, ino) {
+		if _, reaping := t.pins.reaping[ino]; reaping || removed && !t.pins.mayBeOpenElsewhere(e, ino) {
 			return fs.ErrNotExist
 		}
 		if len(e.pins) >= pinsMax {
 			return fs.ErrTooLarge
 		}
-		t.pin(e, ino)
+		t.pins.pin(e, ino)
 		return nil
 	})
 	if errors.Is(err, fs.ErrNotExist) && l.hasName(ino) {
@@ -93,7 +94,7 @@ func (l *Leader) pin(ctx context.Context, s, from fs.Session, q metacall.Pin) (a
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if e := t.sessions[s.ID]; e != nil && e.Epoch == s.Epoch {
-			t.unpin(e, ino)
+			t.pins.unpin(e, ino)
 		}
 	}
 	return attr, g, err
@@ -116,20 +117,28 @@ func (l *Leader) isRemovedFile(q metacall.Pin) (removed bool, err error) {
 	return removed, err
 }
 
+// pinTable knows which inodes are open, and which are being reaped. mu is that of the sessionTable.
+type pinTable struct {
+	t          *sessionTable
+	counts     map[fs.Ino]int      // number of sessions that pin an inode; never 0
+	reaping    map[fs.Ino]struct{} // inodes that a Reap is proposed for; they cannot be pinned any more
+	oldOrphans []fs.Ino            // sorted; sessions that have not told their pins may have them open
+}
+
 // mayBeOpenElsewhere reports whether a session other than e has pinned an inode, or may still tell
 // that it has. mu is held.
-func (t *sessionTable) mayBeOpenElsewhere(e *session, ino fs.Ino) bool {
-	others := t.pins[ino]
+func (p *pinTable) mayBeOpenElsewhere(e *session, ino fs.Ino) bool {
+	others := p.counts[ino]
 	if _, own := e.pins[ino]; own { // a handle that was closed a moment ago
 		others--
 	}
-	return others > 0 || !t.arePinsKnown()
+	return others > 0 || !p.arePinsKnown()
 }
 
 // arePinsKnown reports whether every live session has told its pins. mu is held.
-func (t *sessionTable) arePinsKnown() bool {
-	for _, e := range t.sessions {
-		if !e.pinsKnown {
+func (p *pinTable) arePinsKnown() bool {
+	for _, e := range p.t.sessions {
+		if !e.life.HasReported() {
 			return false
 		}
 	}
@@ -137,49 +146,49 @@ func (t *sessionTable) arePinsKnown() bool {
 }
 
 // keeps reports whether an orphan stays for the sake of a session that is away. mu is held.
-func (t *sessionTable) keeps(e *session, ino fs.Ino) bool {
+func (p *pinTable) keeps(e *session, ino fs.Ino) bool {
 	_, pinned := e.pins[ino]
-	return pinned || !e.pinsKnown && t.pins[ino] == 0 && (!t.suspends() || t.isOldOrphan(ino))
+	return pinned || !e.life.HasReported() && p.counts[ino] == 0 && (!p.t.suspends() || p.isOldOrphan(ino))
 }
 
 // isOldOrphan reports whether an inode may have been an orphan when the term began.
-func (t *sessionTable) isOldOrphan(ino fs.Ino) bool {
-	at, found := slices.BinarySearch(t.oldOrphans, ino)
+func (p *pinTable) isOldOrphan(ino fs.Ino) bool {
+	at, found := slices.BinarySearch(p.oldOrphans, ino)
 	return found || at == reapRound // the list has ended there
 }
 
 // pin registers a pin. mu is held. If the inode's locks are delegated to another session, the
 // leader recalls that.
-func (t *sessionTable) pin(e *session, ino fs.Ino) {
+func (p *pinTable) pin(e *session, ino fs.Ino) {
 	if _, ok := e.pins[ino]; !ok {
-		t.pins[ino]++
-		t.recallDelegation(e.ID, ino)
+		p.counts[ino]++
+		p.t.locks.recallDelegation(e.ID, ino)
 	}
 	e.pins[ino] = e.generation
 }
 
 // unpin removes a pin, if there is one. mu is held.
-func (t *sessionTable) unpin(e *session, ino fs.Ino) {
+func (p *pinTable) unpin(e *session, ino fs.Ino) {
 	if _, ok := e.pins[ino]; !ok {
 		return
 	}
 	delete(e.pins, ino)
-	t.locks.Closed(e.ID, ino)
-	t.wakeWaiters()
-	if t.pins[ino]--; t.pins[ino] == 0 {
-		delete(t.pins, ino)
+	p.t.locks.Closed(e.ID, ino)
+	p.t.locks.wakeWaiters()
+	if p.counts[ino]--; p.counts[ino] == 0 {
+		delete(p.counts, ino)
 	}
 }
 
 // registerPins registers the pins that a session tells. mu is held. It fails if the session would
 // then have more than limit: a session that attaches again and again with different lists, and
 // never sends a keepalive, is refused and expires.
-func (t *sessionTable) registerPins(e *session, pins []fs.Ino, limit int) error {
+func (p *pinTable) registerPins(e *session, pins []fs.Ino, limit int) error {
 	if len(pins) > 0 && len(e.pins)+len(pins) > limit {
 		return fmt.Errorf("%d pins more than %d: %w", len(pins), len(e.pins), fs.ErrTooLarge)
 	}
 	for _, ino := range pins {
-		t.pin(e, ino) // also if it is being reaped, because a link may save it
+		p.pin(e, ino) // also if it is being reaped, because a link may save it
 	}
 	return nil
 }
@@ -187,11 +196,10 @@ func (t *sessionTable) registerPins(e *session, pins []fs.Ino, limit int) error 
 // completePins is called for the first keepalive of a session's new stream: the session has now
 // told all its pins. Pins from before this stream that it has not told again are removed. mu is
 // held.
-func (t *sessionTable) completePins(e *session) {
-	e.pinsKnown = true
+func (p *pinTable) completePins(e *session) {
 	for ino, generation := range e.pins {
 		if generation < e.generation {
-			t.unpin(e, ino)
+			p.unpin(e, ino)
 		}
 	}
 }
@@ -223,4 +231,94 @@ func (l *Leader) pinnable(ctx context.Context, s fs.Session, pins []fs.Ino) (lis
 		return nil
 	})
 	return list, err
+}
+
+// pinCreated registers the pins of inodes that are about to be created, and returns those that were
+// not pinned before. DESIGN.md, "Pins and orphans", explains why none of them is being reaped.
+func (p *pinTable) pinCreated(ctx context.Context, s fs.Session, inos []fs.Ino) (fresh []fs.Ino, err error) {
+	err = p.t.withSession(ctx, s, func(e *session) error {
+		if len(e.pins)+len(inos) > pinsMax {
+			// Not ErrTooLarge, which says that the transaction has not been decided: an earlier
+			// attempt may have been.
+			return fmt.Errorf("the session has %d pins: %w", len(e.pins), fs.ErrUnavailable)
+		}
+		for _, ino := range inos {
+			if _, ok := e.pins[ino]; !ok {
+				fresh = append(fresh, ino)
+			}
+			p.pin(e, ino)
+		}
+		return nil
+	})
+	return fresh, err
+}
+
+// unpinRefused removes the pins of inodes that will not be created, because their transaction was
+// refused.
+func (p *pinTable) unpinRefused(s fs.Session, inos []fs.Ino) {
+	p.t.mu.Lock()
+	defer p.t.mu.Unlock()
+	e := p.t.sessions[s.ID]
+	if e == nil || e.Epoch != s.Epoch {
+		return
+	}
+	for _, ino := range inos {
+		p.unpin(e, ino)
+	}
+}
+
+func (p *pinTable) isPinned(ino fs.Ino) bool {
+	p.t.mu.Lock()
+	defer p.t.mu.Unlock()
+	return p.counts[ino] > 0
+}
+
+// beginReap marks the inodes that may be reaped now, so that they cannot be pinned any more. It
+// marks none until every session has told its pins, or is suspended. Such a session keeps the
+// orphans of earlier terms.
+func (p *pinTable) beginReap(inos []fs.Ino) (marked []fs.Ino) {
+	p.t.mu.Lock()
+	defer p.t.mu.Unlock()
+	for _, e := range p.t.sessions {
+		if !e.life.HasReported() && e.life.Phase() != lifecycle.Suspended {
+			return nil
+		}
+	}
+	known := p.arePinsKnown()
+	for _, ino := range inos {
+		if p.counts[ino] == 0 && (known || !p.isOldOrphan(ino)) {
+			p.reaping[ino] = struct{}{}
+			marked = append(marked, ino)
+		}
+	}
+	return marked
+}
+
+// endReap removes the marks.
+func (p *pinTable) endReap(inos []fs.Ino) {
+	p.t.mu.Lock()
+	defer p.t.mu.Unlock()
+	for _, ino := range inos {
+		delete(p.reaping, ino)
+	}
+}
+
+// releaseStep is how many pins dropAll removes before other calls get the lock.
+const releaseStep = 1000
+
+// dropAll removes the pins of a session that has ended. There may be many, so it does not hold mu
+// all the time.
+func (p *pinTable) dropAll(e *session) {
+	for more := true; more; {
+		p.t.mu.Lock()
+		left := releaseStep
+		for ino := range e.pins {
+			if left--; left < 0 {
+				break
+			}
+			p.unpin(e, ino)
+		}
+		more = len(e.pins) > 0
+		p.t.mu.Unlock()
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/leader/internal/lifecycle"
 	"dfs/raftmeta/leases"
 )
 
@@ -25,7 +26,7 @@ func (p Probe) Event() fs.Event { return p.l.announcer.event() }
 func (p Probe) PinCount(ino fs.Ino) int {
 	p.l.sessions.mu.Lock()
 	defer p.l.sessions.mu.Unlock()
-	return p.l.sessions.pins[ino]
+	return p.l.sessions.pins.counts[ino]
 }
 
 // Pins lists the inodes that a session pins.
@@ -39,7 +40,7 @@ func (p Probe) Pins(s fs.SessionID) []fs.Ino {
 func (p Probe) NothingPinned() bool {
 	p.l.sessions.mu.Lock()
 	defer p.l.sessions.mu.Unlock()
-	return len(p.l.sessions.pins) == 0 && len(p.l.sessions.reaping) == 0
+	return len(p.l.sessions.pins.counts) == 0 && len(p.l.sessions.pins.reaping) == 0
 }
 
 // NothingReserved reports whether no session has a reservation.
@@ -47,8 +48,8 @@ func (p Probe) NothingReserved() bool { return p.l.reservations.IsEmpty() }
 
 // Reapable reports whether the reaper could free an inode now, if it is an orphan.
 func (p Probe) Reapable(ino fs.Ino) bool {
-	marked := p.l.sessions.beginReap([]fs.Ino{ino})
-	p.l.sessions.endReap(marked)
+	marked := p.l.sessions.pins.beginReap([]fs.Ino{ino})
+	p.l.sessions.pins.endReap(marked)
 	return len(marked) > 0
 }
 
@@ -65,15 +66,20 @@ func (p Probe) TellNothing() {
 	}
 }
 
-// Silence pretends that a session was last heard of so long ago, and marks the sessions that have
-// to end for their silence as the leader does. It returns those that it has marked.
+// Silence pretends that a session was last heard of so long ago, and checks the silent sessions as
+// the leader does. It returns the session if that makes it end.
 func (p Probe) Silence(s fs.SessionID, d time.Duration) (marked []fs.SessionID) {
 	t := p.l.sessions
 	t.mu.Lock()
-	t.sessions[s].heard = t.clock.Now() - d
+	e := t.sessions[s]
+	before := e.life.Phase()
+	e.heard = t.clock.Now() - d
 	t.mu.Unlock()
-	for _, e := range t.markSilent() {
-		marked = append(marked, e.ID)
+	t.arbiter.checkSilent()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if before < lifecycle.Ending && e.life.Phase() >= lifecycle.Ending {
+		marked = append(marked, s)
 	}
 	return marked
 }

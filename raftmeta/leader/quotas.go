@@ -134,7 +134,7 @@ func (l *Leader) raiseBarrier(ctx context.Context) (lower func(), err error) {
 	}
 	number := l.barrierNumber()
 	return lower, l.sessions.awaitAll(ctx, func(e *session) bool {
-		return e.ReadOnly || e.pinsKnown && (!e.confirms || e.barrier >= number)
+		return e.ReadOnly || e.life.HasReported() && (!e.confirms || e.barrier >= number)
 	})
 }
 
@@ -144,7 +144,7 @@ func (t *sessionTable) awaitAll(ctx context.Context, confirmed func(*session) bo
 		t.mu.Lock()
 		all, closed, heard := true, t.closed, t.confirmation.Next()
 		for _, e := range t.sessions {
-			all = all && (e.presence != present || e.mount.Path == fs.CompactorPath || confirmed(e))
+			all = all && (e.life.IsSilent() || e.mount.Path == fs.CompactorPath || confirmed(e))
 		}
 		t.mu.Unlock()
 		if closed {

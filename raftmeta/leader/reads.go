@@ -257,7 +257,7 @@ func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
 		}
 		free := min(max(c.Available(space.Shown), 0), c.Total())
 		whole := fs.Statfs{TotalBytes: uint64(c.Total()), FreeBytes: uint64(free), Inodes: stats.Inodes}
-		return seen.StatfsReaped(ino, whole, l.sessions.isPinned)
+		return seen.StatfsReaped(ino, whole, l.sessions.pins.isPinned)
 	})
 }
 

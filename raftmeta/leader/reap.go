@@ -39,7 +39,7 @@ func (r reaper) run() {
 		_ = retry.Sleep(r.l.ctx, r.l.cfg.Reap)
 		// Orphans of earlier terms may wait for a session that is away, but new ones must not pile up.
 		if err == nil && len(orphans) > inherited {
-			r.l.sessions.needPins()
+			r.l.sessions.arbiter.needPins()
 		}
 		if len(orphans) > 0 {
 			r.needStages()
@@ -66,8 +66,8 @@ func (r reaper) orphans(past fs.Ino) (list []fs.Ino, err error) {
 func (r reaper) reapPiece(orphans []fs.Ino) {
 	r.l.reclaimer.reaping <- struct{}{}
 	defer func() { <-r.l.reclaimer.reaping }()
-	list := r.l.sessions.beginReap(slices.DeleteFunc(slices.Clone(orphans), r.l.hasName))
-	defer r.l.sessions.endReap(list)
+	list := r.l.sessions.pins.beginReap(slices.DeleteFunc(slices.Clone(orphans), r.l.hasName))
+	defer r.l.sessions.pins.endReap(list)
 	for left := list; len(left) > 0 && r.l.ctx.Err() == nil; {
 		if err := r.l.cfg.Faults.At("reap.propose"); err != nil {
 			r.l.logger.Debug("reap", "err", err)
@@ -130,49 +130,8 @@ func (r reaper) needStages() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, e := range t.sessions {
-		if e.presence == away && slices.ContainsFunc(stages, func(ino fs.Ino) bool { _, pinned := e.pins[ino]; return pinned }) {
-			t.endIfAway([]fs.SessionID{id}, 0, "to remove its incomplete clone")
+		if e.life.IsAway() && slices.ContainsFunc(stages, func(ino fs.Ino) bool { _, pinned := e.pins[ino]; return pinned }) {
+			t.arbiter.endIfAway([]fs.SessionID{id}, 0, "to remove its incomplete clone")
 		}
-	}
-}
-
-// needPins stops waiting for the sessions that are away and have not told this leader their pins.
-func (t *sessionTable) needPins() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, e := range t.sessions {
-		if !e.pinsKnown {
-			t.needLocksOrPins(e, "the leader needs to know its open files, to delete removed ones")
-		}
-	}
-}
-
-// beginReap marks the inodes that may be reaped now, so that they cannot be pinned any more. It
-// marks none until every session has told its pins, or is suspended. Such a session keeps the
-// orphans of earlier terms.
-func (t *sessionTable) beginReap(inos []fs.Ino) (marked []fs.Ino) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, e := range t.sessions {
-		if !e.pinsKnown && e.suspension != suspended {
-			return nil
-		}
-	}
-	known := t.arePinsKnown()
-	for _, ino := range inos {
-		if t.pins[ino] == 0 && (known || !t.isOldOrphan(ino)) {
-			t.reaping[ino] = struct{}{}
-			marked = append(marked, ino)
-		}
-	}
-	return marked
-}
-
-// endReap removes the marks.
-func (t *sessionTable) endReap(inos []fs.Ino) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, ino := range inos {
-		delete(t.reaping, ino)
 	}
 }

@@ -68,7 +68,7 @@ func (l *Leader) awaitTidy(ctx context.Context) (older bool, err error) {
 func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account) (later bool, err error) {
 	rs.l.tidy(ctx) // without a slow mount, there may still be enough
 	orphans, err := rs.orphansCharged(exhausted)
-	if orphans = slices.DeleteFunc(orphans, rs.l.sessions.isPinned); err != nil || len(orphans) == 0 {
+	if orphans = slices.DeleteFunc(orphans, rs.l.sessions.pins.isPinned); err != nil || len(orphans) == 0 {
 		return false, err
 	}
 	if !rs.l.tidy(ctx) { // this takes the place of Config.Reap: it brings the pins of opens that raced with the removal
@@ -80,12 +80,6 @@ func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account
 		}
 	}
 	return false, nil
-}
-
-func (t *sessionTable) isPinned(ino fs.Ino) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.pins[ino] > 0
 }
 
 // grantWithDeleted reserves space, and reclaims deleted files if a quota is exhausted. If their

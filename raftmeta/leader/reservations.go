@@ -129,7 +129,7 @@ func exhausted(accounts []reservations.Account, want fs.Usage) []reservations.Ac
 // orphans if an account is exhausted.
 func (rs reserver) takeFromAway(by fs.SessionID, accounts []reservations.Account, want fs.Usage, waits bool) error {
 	t := rs.l.sessions
-	absent := t.absent(away)
+	absent := t.absent()
 	if len(absent) == 0 {
 		return nil
 	}
@@ -140,10 +140,10 @@ func (rs reserver) takeFromAway(by fs.SessionID, accounts []reservations.Account
 	orphans, err := rs.orphansCharged(exhausted(accounts, want))
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.endIfAway(holders, by, "the space that it has reserved")
-	t.endIfAway(slices.DeleteFunc(absent, func(id fs.SessionID) bool {
+	t.arbiter.endIfAway(holders, by, "the space that it has reserved")
+	t.arbiter.endIfAway(slices.DeleteFunc(absent, func(id fs.SessionID) bool {
 		e := t.sessions[id]
-		return e == nil || !slices.ContainsFunc(orphans, func(ino fs.Ino) bool { return t.keeps(e, ino) })
+		return e == nil || !slices.ContainsFunc(orphans, func(ino fs.Ino) bool { return t.pins.keeps(e, ino) })
 	}), by, "the space of removed files that it has open")
 	return err
 }

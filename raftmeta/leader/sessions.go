@@ -15,7 +15,7 @@ import (
 	"dfs/fs/broadcast"
 	"dfs/fs/lock"
 	"dfs/raftmeta/command"
-	"dfs/raftmeta/leader/internal/lockchecks"
+	"dfs/raftmeta/leader/internal/lifecycle"
 	"dfs/raftmeta/leases"
 	"dfs/raftmeta/state"
 )
@@ -24,20 +24,17 @@ import (
 // empty table: it gives every live session a full timeout to attach and to tell again what it
 // holds.
 type sessionTable struct {
-	l     *Leader
-	level atomic.Uint64 // the feature level at the last sync
-
-	checks lockchecks.Checks // has its own lock, which may be taken while mu is held
+	l       *Leader
+	arbiter arbiter
+	level   atomic.Uint64 // the feature level at the last sync
 
 	// mu guards everything below, also inside each session. It is held for moments only, never
 	// while waiting.
 	mu           sync.Mutex
 	sessions     map[fs.SessionID]*session
-	awayIDs      map[fs.SessionID]bool // of the sessions whose presence is away
-	pins         map[fs.Ino]int        // number of sessions that pin an inode; never 0
-	reaping      map[fs.Ino]struct{}   // inodes that a Reap is proposed for; they cannot be pinned any more
-	locks        *lock.Table
-	lockWaits    map[*lockWait]struct{}
+	awayIDs      map[fs.SessionID]bool // of the sessions that are away; an index, kept by step
+	pins         *pinTable
+	locks        *lockService
 	confirmation broadcast.Change // a keepalive has arrived
 	closed       bool             // the term has ended
 	// removedAt is the index of a state that contains no session which was removed from the table.
@@ -46,10 +43,9 @@ type sessionTable struct {
 
 	// The rest is set by takeOver and never changed.
 
-	oldOrphans []fs.Ino        // sorted; sessions that have not told their pins may have them open
-	period     time.Duration   // how often the leader looks for silent sessions
-	clock      *leases.Clock   // ticks when it does
-	leases     *leases.Manager // has its own lock, which may be taken while mu is held
+	period time.Duration   // how often the leader looks for silent sessions
+	clock  *leases.Clock   // ticks when it does
+	leases *leases.Manager // has its own lock, which may be taken while mu is held
 }
 
 // session is what the leader remembers of a live session.
@@ -58,9 +54,7 @@ type session struct {
 	owner      fs.Owner
 	mount      fs.Mount
 	heard      time.Duration     // when its last keepalive arrived, by sessionTable.clock
-	pinsKnown  bool              // it has told this leader all its pins, or was opened in this term
-	expiring   bool              // its end is being proposed; from then on it gets no replies
-	reason     string            // why, for the log
+	life       lifecycle.Machine // events go through sessionTable.step
 	generation uint64            // number of streams that it has had in this term
 	pins       map[fs.Ino]uint64 // by inode: the generation in which the pin was last registered
 	stream     *stream           // the newest one; nil if there is none
@@ -68,12 +62,6 @@ type session struct {
 	flushed    uint64            // from the last keepalive: fs.Keepalive.Flushed
 	flushing   time.Duration     // when flushed last grew, by sessionTable.clock
 
-	presence presence
-	spared   time.Duration       // while it is away, no need ends it before this time; 0: not set yet. See noteCall
-	mark     command.AbsenceMark // the latest one that was proposed
-	marked   command.AbsenceMark // the latest one that is known to be applied
-
-	suspension     suspension
 	lockedByOthers state.LockedInos // as far as the state is known to have them
 
 	confirms        bool   // its mount confirms fs.Event.Barrier and Tidy
@@ -90,41 +78,37 @@ func (e *session) introduce(first *fs.Keepalive) {
 }
 
 func newSessionTable(l *Leader) *sessionTable {
-	return &sessionTable{l: l, sessions: map[fs.SessionID]*session{}, pins: map[fs.Ino]int{}, reaping: map[fs.Ino]struct{}{},
-		awayIDs: map[fs.SessionID]bool{},
-		locks:   lock.NewTable(), lockWaits: map[*lockWait]struct{}{}}
+	t := &sessionTable{l: l, sessions: map[fs.SessionID]*session{}, awayIDs: map[fs.SessionID]bool{}}
+	t.arbiter = arbiter{t}
+	t.pins = &pinTable{t: t, counts: map[fs.Ino]int{}, reaping: map[fs.Ino]struct{}{}}
+	t.locks = &lockService{t: t, Table: lock.NewTable(), waits: map[*lockWait]struct{}{}}
+	return t
 }
 
 // takeOver fills the table with the live sessions. None of them has told this leader its pins,
 // leases and locks yet.
 func (t *sessionTable) takeOver() error {
-	t.period = t.expiryPeriod()
+	t.period = t.arbiter.expiryPeriod()
 	t.clock = leases.NewClock(2 * t.period)
 	orphans, err := reaper{t.l}.orphans(0)
 	if err = cmp.Or(err, t.sync(false)); err != nil {
 		return err
 	}
-	t.oldOrphans = orphans
+	t.pins.oldOrphans = orphans
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.leases = leases.New(t.l.term, t.clock, slices.Sorted(maps.Keys(t.sessions)))
 	t.leases.SetBudget(cmp.Or(t.l.cfg.LeaseBytes, leases.BytesDefault))
 	for _, e := range t.sessions {
-		if e.mark.Away() {
-			e.presence, e.mount.Courteous, t.awayIDs[e.ID] = away, true, true
-			t.leases.SetSilent(e.ID, true)
-		}
-		if e.suspension == suspended {
-			t.takeAll(e)
-		}
+		t.step(e, lifecycle.TakeOver, "")
 	}
 	return nil
 }
 
 // sync removes the sessions that have ended according to the replicated state, and adds the new
-// ones. pinsKnown applies to the added ones: a session that was opened in this term has pinned
-// nothing that this leader does not know.
-func (t *sessionTable) sync(pinsKnown bool) error {
+// ones. isNew says that the added ones were opened in this term, and so hold nothing that this
+// leader does not know.
+func (t *sessionTable) sync(isNew bool) error {
 	var gone []*session
 	err := t.l.local(func(s *readView) error {
 		list, err := s.Sessions()
@@ -144,7 +128,7 @@ func (t *sessionTable) sync(pinsKnown bool) error {
 		live := make(map[fs.SessionID]bool, len(list))
 		for i := range list {
 			live[list[i].ID] = true
-			t.add(&list[i], pinsKnown)
+			t.add(&list[i], isNew)
 		}
 		for id, e := range t.sessions {
 			if !live[id] && s.index >= uint64(e.Epoch) { // else the session is newer than the read view
@@ -182,24 +166,21 @@ func (t *sessionTable) end(ctx context.Context, s fs.Session, expired bool) erro
 }
 
 // add adds a session, unless it is in the table. mu is held.
-func (t *sessionTable) add(s *state.SessionRecord, pinsKnown bool) {
+func (t *sessionTable) add(s *state.SessionRecord, isNew bool) {
 	if t.sessions[s.ID] != nil {
 		return
 	}
-	t.sessions[s.ID] = &session{Session: s.Session, owner: s.Owner, mount: s.Mount, heard: t.clock.Now(), pinsKnown: pinsKnown,
-		pins: map[fs.Ino]uint64{}, mark: s.Absence, marked: s.Absence}
-	if e := t.sessions[s.ID]; s.Suspended {
-		e.suspension, e.lockedByOthers = suspended, s.LockedByOthers
-	}
-	if t.leases != nil {
+	e := &session{Session: s.Session, owner: s.Owner, mount: s.Mount, heard: t.clock.Now(), life: lifecycle.Opened(),
+		pins: map[fs.Ino]uint64{}, lockedByOthers: s.LockedByOthers}
+	t.sessions[s.ID] = e
+	if isNew {
 		t.leases.Open(s.ID)
+		return
 	}
-	if !pinsKnown {
-		t.locks.Owe(s.ID)
-		// The record does not say whether the session is courteous. To assume it is safe: the leader
-		// takes no lease from a session before its first keepalive. Only mounts have a path.
-		t.sessions[s.ID].mount.Courteous = path.IsAbs(s.Mount.Path)
-	}
+	e.life = lifecycle.Inherited(s.Absence, s.Suspended)
+	// The record does not say whether the session is courteous. To assume it is safe: the leader
+	// takes no lease from a session before its first keepalive. Only mounts have a path.
+	e.mount.Courteous = e.life.IsAway() || path.IsAbs(s.Mount.Path)
 }
 
 // remove removes a session after its end has been applied, together with its locks, and ends its
@@ -207,36 +188,18 @@ func (t *sessionTable) add(s *state.SessionRecord, pinsKnown bool) {
 // release without mu.
 func (t *sessionTable) remove(e *session, at uint64) {
 	delete(t.sessions, e.ID)
-	delete(t.awayIDs, e.ID)
+	t.step(e, lifecycle.Remove, "")
 	t.removedAt = max(t.removedAt, at)
 	t.locks.Drop(e.ID)
-	t.checks.Drop(e.ID)
-	t.wakeWaiters()
-	if e.stream != nil {
-		e.stream.out.End(fmt.Errorf("session %d: %w", e.ID, fs.ErrFenced))
-	}
+	t.locks.checks.Drop(e.ID)
+	t.locks.wakeWaiters()
 }
 
-// releaseStep is how many pins release removes before other calls get the lock.
-const releaseStep = 1000
-
-// release removes the leases and pins of a session that was removed. There may be many, so it does
-// not hold mu all the time.
+// release removes the leases, reservations and pins of a session that was removed.
 func (t *sessionTable) release(e *session) {
 	t.leases.Drop(e.ID)
 	t.l.reservations.Drop(e.ID)
-	for more := true; more; {
-		t.mu.Lock()
-		left := releaseStep
-		for ino := range e.pins {
-			if left--; left < 0 {
-				break
-			}
-			t.unpin(e, ino)
-		}
-		more = len(e.pins) > 0
-		t.mu.Unlock()
-	}
+	t.pins.dropAll(e)
 }
 
 // withSession calls fn for a live session, with mu held. ErrFenced: the session has ended.
@@ -244,15 +207,15 @@ func (t *sessionTable) withSession(ctx context.Context, s fs.Session, fn func(*s
 	for loaded := false; ; loaded = true {
 		t.mu.Lock()
 		e := t.sessions[s.ID]
-		if t.closed || e != nil && (e.Epoch != s.Epoch || !e.expiring) || loaded {
+		if t.closed || e != nil && (e.Epoch != s.Epoch || e.life.Phase() != lifecycle.Ending) || loaded {
 			defer t.mu.Unlock()
 			switch {
 			case t.closed:
 				return t.l.log.NotLeader()
 			case e == nil || e.Epoch != s.Epoch:
 				return fmt.Errorf("session %d: %w", s.ID, fs.ErrFenced)
-			case e.expiring:
-				return fmt.Errorf("session %d is being expired: %w", s.ID, fs.ErrUnavailable)
+			case e.life.Phase() == lifecycle.Ending:
+				return e.refusal()
 			}
 			return fn(e)
 		}
@@ -270,8 +233,8 @@ func (t *sessionTable) find(ctx context.Context, s fs.Session) (*session, error)
 	for loaded := false; ; loaded = true {
 		t.mu.Lock()
 		e, closed := t.sessions[s.ID], t.closed
-		if e != nil && e.presence == away && e.Epoch == s.Epoch {
-			t.noteCall(e)
+		if e != nil && e.Epoch == s.Epoch {
+			t.arbiter.noteCall(e)
 		}
 		t.mu.Unlock()
 		switch {
@@ -314,7 +277,7 @@ func (t *sessionTable) close() {
 	defer t.mu.Unlock()
 	t.closed = true
 	for _, e := range t.sessions {
-		t.checks.Drop(e.ID)
+		t.locks.checks.Drop(e.ID)
 		if e.stream != nil {
 			e.stream.out.End(t.l.log.NotLeader())
 		}
@@ -332,8 +295,29 @@ func (l *Leader) Sessions() []fs.SessionStatus {
 		held, recalls, oldest := t.leases.Counts(e.ID)
 		list = append(list, fs.SessionStatus{Session: e.Session, Mount: e.mount, Pins: len(e.pins), Leases: held,
 			Recalls: recalls, IdleMillis: (now - e.heard).Milliseconds(), Activity: e.activity,
-			Away: e.presence == away, RecallMillis: oldest.Milliseconds(), Flushing: recalls > 0 &&
+			Away: e.life.IsAway(), RecallMillis: oldest.Milliseconds(), Flushing: recalls > 0 &&
 				now-e.flushing < min(oldest, revokeTimeout(&e.Session))})
 	}
 	return list
 }
+
+// absent lists the sessions that are away.
+func (t *sessionTable) absent() []fs.SessionID {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Keys(t.awayIDs))
+}
+
+// silent lists the sessions that have lapsed or are away.
+func (t *sessionTable) silent() (list []fs.SessionID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, e := range t.sessions {
+		if e.life.IsSilent() {
+			list = append(list, id)
+		}
+	}
+	return list
+}
+
+func (t *sessionTable) suspends() bool { return t.level.Load() >= state.LevelSuspensions }

@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/lifecycle"
 	"dfs/raftmeta/leases"
 	"dfs/raftmeta/reservations"
 	"dfs/raftmeta/state"
@@ -17,20 +18,33 @@ import (
 
 // testTable returns a table without sessions in which every call of markSilent is a tick.
 func testTable() *sessionTable {
-	t := newSessionTable(&Leader{reservations: reservations.NewTable(), logger: slog.New(slog.DiscardHandler)})
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel() // it has no log to propose to
+	t := newSessionTable(&Leader{ctx: ctx, reservations: reservations.NewTable(), logger: slog.New(slog.DiscardHandler)})
 	t.clock = leases.NewClock(2 * time.Second)
 	t.leases = leases.New(1, t.clock, nil)
 	return t
+}
+
+// markSilent makes one check, and returns the sessions that are ending.
+func markSilent(t *sessionTable) (list []*session) {
+	t.arbiter.checkSilent()
+	for _, e := range t.sessions {
+		if e.life.Phase() == lifecycle.Ending {
+			list = append(list, e)
+		}
+	}
+	return list
 }
 
 func TestClaims_OfASessionThatNeverBeatsAreBounded(t *testing.T) {
 	table := testTable()
 	table.add(&state.SessionRecord{Session: fs.Session{ID: 1}}, false)
 	e := table.sessions[1]
-	if err := table.registerPins(e, []fs.Ino{1}, pinsToldMax); err != nil {
+	if err := table.pins.registerPins(e, []fs.Ino{1}, pinsToldMax); err != nil {
 		t.Fatal(err)
 	}
-	if err := table.registerPins(e, make([]fs.Ino, pinsToldMax), pinsToldMax); !errors.Is(err, fs.ErrTooLarge) ||
+	if err := table.pins.registerPins(e, make([]fs.Ino, pinsToldMax), pinsToldMax); !errors.Is(err, fs.ErrTooLarge) ||
 		len(e.pins) != 1 {
 		t.Errorf("%d pins, %v", len(e.pins), err)
 	}
@@ -41,12 +55,12 @@ func TestEndedSession_LosesAllItsPins(t *testing.T) {
 	table.add(&state.SessionRecord{Session: fs.Session{ID: 1}}, true)
 	e := table.sessions[1]
 	for ino := range fs.Ino(2*releaseStep + 1) {
-		table.pin(e, ino)
+		table.pins.pin(e, ino)
 	}
 	table.remove(e, 1)
 	table.release(e)
-	if len(table.pins) > 0 {
-		t.Errorf("%d inodes are still pinned", len(table.pins))
+	if len(table.pins.counts) > 0 {
+		t.Errorf("%d inodes are still pinned", len(table.pins.counts))
 	}
 }
 
@@ -74,7 +88,7 @@ func TestSilentSession_IsFoundAfterTheLeaseManagerWasClosed(t *testing.T) {
 		table.mu.Unlock()
 		table.release(gone)
 		time.Sleep(time.Second)
-		if marked := table.markSilent(); len(marked) != 1 || marked[0].ID != 2 {
+		if marked := markSilent(table); len(marked) != 1 || marked[0].ID != 2 {
 			t.Errorf("marked: %v", marked)
 		}
 	})
@@ -94,7 +108,7 @@ func TestLeaderThatWasStopped_EndsNoSession(t *testing.T) {
 		look := func(seconds int) (marked []*session) { // as the leader does while it runs
 			for range seconds {
 				time.Sleep(time.Second)
-				marked = append(marked, table.markSilent()...)
+				marked = markSilent(table)
 			}
 			return marked
 		}

@@ -20,7 +20,7 @@ func (l *Leader) FlushMounts(ctx context.Context) error {
 	if err := l.sessions.leases.Settle(ctx); err != nil {
 		return err
 	}
-	if absent := l.sessions.absent(lapsed); len(absent) > 0 {
+	if absent := l.sessions.silent(); len(absent) > 0 {
 		l.logger.Info("a snapshot or backup lacks the unsynced changes of sessions that are away", "sessions", absent)
 	}
 	return l.log.ProveLeader(ctx, called) // a newer leader may have granted other leases

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/leader/internal/lifecycle"
 	"dfs/raftmeta/leader/internal/outbox"
 	"dfs/raftmeta/state"
 )
@@ -64,24 +65,25 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 	}
 	first, prunes := false, false
 	err = s.withSession(ctx, func(e *session) error {
-		s.t.hear(e, heard)
-		e.activity = b.Activity
+		s.t.step(e, lifecycle.Keepalive, "")
+		e.heard, e.activity = heard, b.Activity
 		limit := pinsMax
 		if !s.confirmed {
 			limit = pinsToldMax
 		}
 		// before an ack can let anybody remove what was opened under a lease
-		if err := s.t.registerPins(e, pins, limit); err != nil {
+		if err := s.t.pins.registerPins(e, pins, limit); err != nil {
 			return err
 		}
 		if !s.confirmed {
-			if err := s.t.reclaim(e, b.Locks); err != nil {
+			if err := s.t.locks.reclaim(e, b.Locks); err != nil {
 				return err
 			}
 			s.confirmed, first, e.checksLocks = true, true, b.ChecksLocks
-			prunes = b.Courteous && e.pinsKnown && e.generation > 1
+			prunes = b.Courteous && e.life.HasReported() && e.generation > 1
 			e.introduce(b)
-			s.t.completePins(e)
+			e.life.Report()
+			s.t.pins.completePins(e)
 		}
 		return nil
 	})
@@ -104,7 +106,7 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 		s.t.confirmation.Announce()
 		s.extend(e, b.Flushed)
 		for _, ino := range b.Unpins {
-			s.t.unpin(e, ino)
+			s.t.pins.unpin(e, ino)
 		}
 		return nil
 	})

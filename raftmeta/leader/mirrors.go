@@ -1,0 +1,32 @@
+package leader
+
+import (
+	"context"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+)
+
+// Mirror implements that method of fs.Mirrors.
+func (l *Leader) Mirror(ctx context.Context) (m fs.Mirror, err error) {
+	err = l.read(ctx, func(s *readView) (err error) {
+		m, err = s.Mirror()
+		return err
+	})
+	return m, err
+}
+
+// SetMirror implements that method of fs.Mirrors. Mounts commit their work before they become read-only.
+func (l *Leader) SetMirror(ctx context.Context, m fs.Mirror) error {
+	old, err := l.Mirror(ctx)
+	if err == nil && !old.Active() {
+		err = l.FlushMounts(ctx)
+	}
+	if err == nil {
+		_, err = l.change(ctx, &command.SetMirror{Mirror: m})
+	}
+	if err != nil {
+		return err
+	}
+	return l.sessions.sync(true)
+}
