@@ -97,7 +97,7 @@ func (t *Table) try(o owner, at fs.Time, l *fs.Lock) fs.LockState {
 	if len(t.unreclaimed) > 0 {
 		return fs.LockLater
 	}
-	if !t.withinLimits(o, l.Ino, t.held(o, l.Ino).Set(l.Start, l.End, l.Type)) {
+	if !t.withinLimits(o, t.held(o, l.Ino).setting(l.Start, l.End, l.Type)) {
 		return fs.LockFull
 	}
 	t.hold(o, at, l)
@@ -115,7 +115,7 @@ func (t *Table) wait(o owner, at fs.Time, l *fs.Lock, ticket uint64) fs.LockStat
 	if state := t.try(o, at, l); state != fs.LockBusy && state != fs.LockLater {
 		return state
 	}
-	w, left := &waiter{o, ticket, at, *l}, searchMax
+	w, left := &waiter{owner: o, ticket: ticket, since: at, lock: *l}, searchMax
 	if t.deadlocked(w, &left) {
 		return fs.LockDeadlock
 	}
@@ -130,7 +130,7 @@ func (t *Table) wait(o owner, at fs.Time, l *fs.Lock, ticket uint64) fs.LockStat
 }
 
 func (t *Table) unlock(o owner, l *fs.Lock) fs.LockState {
-	if held := t.held(o, l.Ino); held != nil && !t.withinLimits(o, l.Ino, held.Clear(l.Start, l.End)) {
+	if held := t.held(o, l.Ino); held != nil && !t.withinLimits(o, held.clearing(l.Start, l.End)) {
 		return fs.LockFull
 	}
 	if t.unlockRange(o, l.Ino, l.Start, l.End) {

@@ -97,17 +97,14 @@ func (t *Table) endDelegation(ino fs.Ino) {
 // replace records the locks that a session has on an inode, in place of what the table had. A mount
 // that obeys fs.LocksHereMax is far from the limit.
 func (t *Table) replace(s fs.SessionID, at fs.Time, ino fs.Ino, locks []fs.Lock) {
-	if i := t.inodes[ino]; i != nil {
-		for _, h := range slices.Clone(i.holders) {
-			if h.session == s {
-				t.unlockRange(h.owner, ino, 0, fs.LockEnd)
-			}
-		}
-	}
+	t.unlockAll(s, ino)
 	for _, l := range locks {
 		l.Ino = ino
-		if _, _, busy := t.conflict(ownerOf(s, &l), &l); !busy && t.session(s).ranges < fs.LocksMax {
+		if t.session(s).ranges < fs.LocksMax {
 			t.hold(ownerOf(s, &l), at, &l)
 		}
+	}
+	for _, r := range t.contradictions(ino) { // all are the session's own
+		t.unlockRange(r.owner, ino, r.Start, r.End)
 	}
 }

@@ -28,8 +28,26 @@ func (t *Table) grant(ino fs.Ino) (granted []owner) {
 	if len(t.unreclaimed) > 0 || t.delegated[ino] != nil {
 		return nil
 	}
-	for w := t.first(ino); w != nil; w = t.first(ino) {
-		if t.withinLimits(w.owner, ino, t.held(w.owner, ino).Set(w.lock.Start, w.lock.End, w.lock.Type)) {
+	i := t.inodes[ino]
+	var last *holder // in the way of the request before; a crowd usually waits for one holder
+	for at := 0; i != nil && at < len(i.queue); {
+		w := i.queue[at]
+		switch {
+		case w.blocker.blocks(w):
+		case last.blocks(w):
+			w.blocker = last
+		default:
+			w.blocker, _, _ = t.conflict(w.owner, &w.lock)
+		}
+		if w.blocker != nil {
+			at, last = at+1, w.blocker
+			continue
+		}
+		held := t.held(w.owner, ino)
+		if _, writes := held.Conflict(w.lock.Start, w.lock.End, fs.LockRead); writes && w.lock.Type == fs.LockRead {
+			at = 0 // a write lock becomes a read lock, which earlier requests may wait for
+		}
+		if t.withinLimits(w.owner, held.setting(w.lock.Start, w.lock.End, w.lock.Type)) {
 			t.hold(w.owner, w.since, &w.lock)
 			granted = append(granted, w.owner)
 		}
@@ -38,16 +56,13 @@ func (t *Table) grant(ino fs.Ino) (granted []owner) {
 	return granted
 }
 
-// first returns the first waiting request without a conflict; nil if there is none.
-func (t *Table) first(ino fs.Ino) *waiter {
-	if i := t.inodes[ino]; i != nil {
-		for _, w := range i.queue {
-			if _, _, busy := t.conflict(w.owner, &w.lock); !busy {
-				return w
-			}
-		}
+// blocks reports whether h, which may be nil, has a lock that conflicts with a request.
+func (h *holder) blocks(w *waiter) bool {
+	if h == nil || h.kind != w.kind || h.owner == w.owner {
+		return false
 	}
-	return nil
+	_, conflicts := h.held.Conflict(w.lock.Start, w.lock.End, w.lock.Type)
+	return conflicts
 }
 
 // wake removes w from the queue and lets its mount repeat the call. The reply to that is

@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -53,11 +54,17 @@ type holder struct {
 	held  Ranges
 }
 
+type holderKey struct {
+	owner
+	ino fs.Ino
+}
+
 type waiter struct {
 	owner
-	ticket uint64
-	since  fs.Time
-	lock   fs.Lock
+	ticket  uint64
+	since   fs.Time
+	lock    fs.Lock
+	blocker *holder // was in the way at the last look; nil if there was no look
 }
 
 // session is the state of a live session.
@@ -68,7 +75,7 @@ type session struct {
 	open    map[uint64]struct{}      // lower numbers of calls that may still come
 	replies map[uint64]fs.LockAnswer // to calls that the mount may repeat
 
-	holders   map[*holder]fs.Ino
+	holders   map[holderKey]*holder
 	delegated map[fs.Ino]struct{}
 }
 
@@ -93,7 +100,7 @@ func (t *Table) Unreported() int {
 }
 
 // Reclaim records the locks that a session holds since an earlier term. It returns false, and
-// records nothing, if there are too many locks or another session has reclaimed a conflicting one.
+// records nothing, if it has too many locks or another session has reclaimed a conflicting one.
 // If the session has nothing to reclaim, or has done so already, it returns true. Then only the
 // locks on inodes that are delegated to the session count, and their delegations end.
 func (t *Table) Reclaim(s fs.SessionID, at fs.Time, c fs.LockReclaim) bool {
@@ -105,14 +112,16 @@ func (t *Table) Reclaim(s fs.SessionID, at fs.Time, c fs.LockReclaim) bool {
 		return false
 	}
 	e := t.session(s)
-	for i := range c.Locks {
-		l := &c.Locks[i]
-		o := ownerOf(s, l)
-		if _, _, busy := t.conflict(o, l); busy || t.total >= fs.LocksTotalMax {
+	touched := map[fs.Ino]bool{}
+	for _, l := range c.Locks { // also beyond fs.LocksTotalMax: programs hold these locks already
+		t.hold(ownerOf(s, &l), at, &l)
+		touched[l.Ino] = true
+	}
+	for ino := range touched {
+		if len(t.contradictions(ino)) > 0 {
 			t.removeSession(s)
 			return false
 		}
-		t.hold(o, at, l)
 	}
 	e.top = max(e.top, c.Seq)
 	delete(t.unreclaimed, s)
@@ -120,6 +129,38 @@ func (t *Table) Reclaim(s fs.SessionID, at fs.Time, c fs.LockReclaim) bool {
 		t.endGrace()
 	}
 	return true
+}
+
+// ownedRange is one lock of a holder.
+type ownedRange struct {
+	*holder
+	Range
+}
+
+// contradictions returns the locks on an inode that conflict with one that starts no later. It
+// checks a whole list that a session has told: lock by lock, that would take quadratic time.
+func (t *Table) contradictions(ino fs.Ino) (list []ownedRange) {
+	var all []ownedRange
+	if i := t.inodes[ino]; i != nil {
+		for _, h := range i.holders {
+			for _, r := range h.held {
+				all = append(all, ownedRange{h, r})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b ownedRange) int { return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.Start, b.Start)) })
+	var last ownedRange // ends last among the valid ones so far
+	for n, r := range all {
+		switch {
+		case n == 0 || r.kind != last.kind:
+			last = r
+		case r.Start <= last.End && (r.Type == fs.LockWrite || last.Type == fs.LockWrite):
+			list = append(list, r)
+		case r.End > last.End:
+			last = r
+		}
+	}
+	return list
 }
 
 // Drop removes a session with its locks and requests. The caller must have applied the end of the
@@ -140,10 +181,23 @@ func (t *Table) Drop(s fs.SessionID) {
 	}
 }
 
+// Excuse stops waiting for a session to reclaim its locks, although it lives on. The requests that
+// have waited are not granted but woken, so that the caller sees each one again before its grant.
+func (t *Table) Excuse(s fs.SessionID) {
+	for _, ino := range slices.Sorted(maps.Keys(t.inodes)) {
+		for _, w := range slices.Clone(t.inodes[ino].queue) {
+			t.wake(w)
+		}
+	}
+	t.Drop(s)
+}
+
 // removeSession removes the locks and requests of a session, and returns the inodes that had any.
 func (t *Table) removeSession(s fs.SessionID) (touched []fs.Ino) {
 	e := t.session(s)
-	touched = slices.Collect(maps.Values(e.holders))
+	for key := range e.holders {
+		touched = append(touched, key.ino)
+	}
 	for _, w := range e.waits {
 		touched = append(touched, w.lock.Ino)
 	}
@@ -151,19 +205,13 @@ func (t *Table) removeSession(s fs.SessionID) (touched []fs.Ino) {
 	touched = slices.Compact(touched)
 	for _, ino := range touched {
 		i := t.inodes[ino]
-		i.holders = slices.DeleteFunc(i.holders, func(h *holder) bool {
-			if h.session == s {
-				t.total -= len(h.held)
-			}
-			return h.session == s
-		})
 		i.queue = slices.DeleteFunc(i.queue, func(w *waiter) bool {
 			if w.session == s {
 				delete(t.waits, w.owner)
 			}
 			return w.session == s
 		})
-		t.removeUnused(ino)
+		t.unlockAll(s, ino)
 	}
 	delete(t.sessions, s)
 	return touched
@@ -217,7 +265,7 @@ func (t *Table) session(s fs.SessionID) *session {
 	e := t.sessions[s]
 	if e == nil {
 		e = &session{waits: map[uint64]*waiter{}, open: map[uint64]struct{}{}, replies: map[uint64]fs.LockAnswer{},
-			holders: map[*holder]fs.Ino{}, delegated: map[fs.Ino]struct{}{}}
+			holders: map[holderKey]*holder{}, delegated: map[fs.Ino]struct{}{}}
 		t.sessions[s] = e
 	}
 	return e
@@ -240,12 +288,8 @@ func (t *Table) removeUnused(ino fs.Ino) {
 
 // holder returns an owner's locks on an inode; nil if there are none.
 func (t *Table) holder(o owner, ino fs.Ino) *holder {
-	if i := t.inodes[ino]; i != nil {
-		for _, h := range i.holders {
-			if h.owner == o {
-				return h
-			}
-		}
+	if e := t.sessions[o.session]; e != nil {
+		return e.holders[holderKey{o, ino}]
 	}
 	return nil
 }
@@ -276,9 +320,9 @@ func (t *Table) conflict(o owner, l *fs.Lock) (*holder, Range, bool) {
 // inodes that are delegated to it.
 const rangesMax = fs.LocksMax - fs.LocksHereMax
 
-// withinLimits reports whether an owner's locks on an inode may become the given ranges.
-func (t *Table) withinLimits(o owner, ino fs.Ino, becomes Ranges) bool {
-	more := len(becomes) - len(t.held(o, ino))
+// withinLimits reports whether an owner's locks may be edited so.
+func (t *Table) withinLimits(o owner, e edit) bool {
+	more := e.growth()
 	return more <= 0 || t.session(o.session).ranges+more <= rangesMax && t.total+more <= fs.LocksTotalMax
 }
 
@@ -289,15 +333,18 @@ func (t *Table) hold(o owner, at fs.Time, l *fs.Lock) {
 		h = &holder{owner: o}
 		i := t.inode(l.Ino)
 		i.holders = append(i.holders, h)
-		t.session(o.session).holders[h] = l.Ino
+		t.session(o.session).holders[holderKey{o, l.Ino}] = h
 	}
 	h.pid, h.since = l.PID, at
-	t.setRanges(h, h.held.Set(l.Start, l.End, l.Type))
+	t.editRanges(h, h.held.setting(l.Start, l.End, l.Type))
 }
 
-func (t *Table) setRanges(h *holder, r Ranges) {
-	more := len(r) - len(h.held)
-	h.held = r
+func (t *Table) editRanges(h *holder, e edit) {
+	more := e.growth()
+	h.held = slices.Replace(h.held, e.from, e.to, e.by...)
+	if len(h.held) < cap(h.held)/4 {
+		h.held = slices.Clone(h.held)
+	}
 	t.total += more
 	t.session(h.session).ranges += more
 }
@@ -308,12 +355,28 @@ func (t *Table) unlockRange(o owner, ino fs.Ino, start, end uint64) bool {
 	if h == nil || !h.held.Overlaps(start, end) {
 		return false
 	}
-	t.setRanges(h, h.held.Clear(start, end))
+	t.editRanges(h, h.held.clearing(start, end))
 	if len(h.held) == 0 {
 		i := t.inodes[ino]
 		i.holders = slices.DeleteFunc(i.holders, func(x *holder) bool { return x == h })
-		delete(t.sessions[o.session].holders, h)
+		delete(t.sessions[o.session].holders, holderKey{o, ino})
 		t.removeUnused(ino)
 	}
 	return true
+}
+
+// unlockAll removes the locks of a session on an inode.
+func (t *Table) unlockAll(s fs.SessionID, ino fs.Ino) {
+	i := t.inodes[ino]
+	if i == nil {
+		return
+	}
+	for _, h := range i.holders {
+		if h.session == s {
+			t.editRanges(h, edit{to: len(h.held)})
+			delete(t.sessions[s].holders, holderKey{h.owner, ino})
+		}
+	}
+	i.holders = slices.DeleteFunc(i.holders, func(h *holder) bool { return h.session == s })
+	t.removeUnused(ino)
 }

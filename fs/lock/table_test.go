@@ -87,7 +87,7 @@ func TestDeadlock_SearchIsBounded(t *testing.T) {
 			do(fs.LockWait, i, write(1, i, i-1, i-1))
 		}
 	}
-	last := &waiter{owner{1, fs.LockRange, 0}, n, 1, write(1, 0, n-1, n-1)}
+	last := &waiter{owner: owner{1, fs.LockRange, 0}, ticket: n, lock: write(1, 0, n-1, n-1)}
 	left := searchMax
 	if !s.deadlocked(last, &left) {
 		t.Error("it would wait for itself")
