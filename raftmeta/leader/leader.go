@@ -15,7 +15,6 @@ import (
 	"dfs/raftmeta/internal/refusal"
 	"dfs/raftmeta/leader/internal/freeing"
 	"dfs/raftmeta/leader/internal/trash"
-	"dfs/raftmeta/leases"
 	"dfs/raftmeta/reservations"
 	"dfs/raftmeta/state"
 )
@@ -193,15 +192,6 @@ func (l *Leader) withDeadline(ctx context.Context) (context.Context, context.Can
 // WithTimeout adds the time-out of one call at the leader to ctx. The cause wraps
 // fs.ErrUnavailable.
 func WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, d, errTimedOut(d))
-}
-
-// WithStallTimeout is WithTimeout for a call that flushes all mounts; see leases.WithStallTimeout.
-func WithStallTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	return leases.WithStallTimeout(ctx, d, errTimedOut(d))
-}
-
-func errTimedOut(d time.Duration) error {
-	return fmt.Errorf("the call has not ended within %v, because a majority of the voters or another mount did not "+
-		"answer: %w", d, fs.ErrUnavailable)
+	return context.WithTimeoutCause(ctx, d, fmt.Errorf("the call has not ended within %v, because a majority of the "+
+		"voters or another mount did not answer: %w", d, fs.ErrUnavailable))
 }

@@ -70,9 +70,13 @@ func TestPause_GrantsNoExclusiveLeaseUntilItsEnd(t *testing.T) {
 func TestSettle_TimesOutOnlyWithoutProgress(t *testing.T) {
 	at(t, nil, func(t *testing.T, o *office) {
 		held := o.hold(1, fs.LeaseExclusive, 5)
-		ctx, cancel := WithStallTimeout(t.Context(), time.Second, fs.ErrUnavailable)
-		defer cancel()
-		settle := o.later(func(l *later) { l.err = o.Settle(ctx) })
+		settle := o.later(func(l *later) {
+			l.err = WhileFlushing(t.Context(), func() error {
+				ctx, cancel := context.WithTimeoutCause(t.Context(), 700*time.Millisecond, fs.ErrUnavailable)
+				defer cancel()
+				return o.Settle(ctx)
+			})
+		})
 		for range 5 {
 			time.Sleep(time.Second / 2)
 			next := o.hold(1, fs.LeaseExclusive, held.Ino+1)
