@@ -37,6 +37,12 @@ func (t *Table) ExclusiveHolder(ino fs.Ino) fs.SessionID {
 	return 0
 }
 
+// IsHeldByOthers reports whether a session other than s holds a lease on an inode.
+func (t *Table) IsHeldByOthers(s fs.SessionID, ino fs.Ino) bool {
+	i := t.inodes[ino]
+	return i != nil && slices.ContainsFunc(i.holders, func(h holding) bool { return h.session != s })
+}
+
 // TakeShared removes a shared lease that its session has not released. The caller must know that the
 // mount will treat the lease as void ([Holder.Lapse]).
 func (t *Table) TakeShared(s fs.SessionID, ino fs.Ino) {

@@ -2,7 +2,9 @@ package leader
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"dfs/fs"
@@ -83,6 +85,34 @@ func (l *Leader) mayUse(ctx context.Context, s fs.Session) error {
 	}
 	_, err := l.ownSession(ctx, s)
 	return err
+}
+
+// findOutsideOp returns the first operation of a transaction that would revoke a lease outside the
+// session's subtree. It only protects the caches of other mounts: the state machine checks the
+// rights in any case, and reports the errors that are ignored here.
+func (l *Leader) findOutsideOp(s fs.Session, tx *fs.Tx) (op int, found bool) {
+	if s.Root == fs.RootIno {
+		return 0, false
+	}
+	isLeased := func(ino fs.Ino) bool { return l.sessions.leases.IsHeldByOthers(s.ID, ino) }
+	_ = l.local(func(v *readView) error {
+		// Without the Squash, because an earlier operation may change the permissions.
+		subtree := v.As(&state.SessionRecord{Session: fs.Session{Root: s.Root}})
+		isOutside := func(ino fs.Ino) bool { return errors.Is(subtree.CheckAccess(ino), fs.ErrAccess) }
+		byNumber := func(ino fs.Ino) bool { return isLeased(ino) && isOutside(ino) }
+		byName := func(n fs.Name) bool {
+			child, err := v.Child(n.Dir, n.Name)
+			return err == nil && isLeased(child) && isOutside(n.Dir)
+		}
+		op = slices.IndexFunc(tx.Ops, func(op fs.Op) bool {
+			e := op.Effects()
+			return slices.ContainsFunc(e.Changes, byNumber) || slices.ContainsFunc(e.Reads, byNumber) ||
+				!e.NewNames && slices.ContainsFunc(e.Names, byName)
+		})
+		found = op >= 0
+		return nil
+	})
+	return op, found
 }
 
 // RevokeCertificate implements that method of fs.Certificates. The command ends the sessions in the

@@ -307,3 +307,38 @@ func (a arbiter) neededBy(by fs.SessionID, what string) string {
 	}
 	return "the leader needs " + what
 }
+
+// admit returns ErrBusy if a certificate may not open another session on a host.
+func (a arbiter) admit(owner, host string) error {
+	a.t.mu.Lock()
+	defer a.t.mu.Unlock()
+	err := a.makeRoom(hostSessionsMax, "machine", func(e *session) bool { return e.owner.Name == owner && e.mount.Host == host })
+	if err != nil {
+		return err
+	}
+	return a.makeRoom(ownerSessionsMax, "certificate", func(e *session) bool { return e.owner.Name == owner })
+}
+
+// makeRoom keeps a group of sessions below a limit. If it is full, the one that has been away longest
+// ends: a mount that crashes again and again must not lock itself out. mu is held.
+func (a arbiter) makeRoom(limit int, group string, isMember func(*session) bool) error {
+	var oldest *session
+	count, now := 0, a.t.clock.Now()
+	for _, e := range a.t.sessions {
+		if !isMember(e) || e.life.Phase() == lifecycle.Ending {
+			continue
+		}
+		count++
+		if e.life.GivesWay(now) && (oldest == nil || e.heard < oldest.heard) {
+			oldest = e
+		}
+	}
+	if count < limit {
+		return nil
+	}
+	if oldest == nil {
+		return fmt.Errorf("this %s has %d sessions, which is the limit; stop some mounts: %w", group, limit, fs.ErrBusy)
+	}
+	a.t.step(oldest, lifecycle.Expire, "its "+group+" needs room for another session")
+	return nil
+}

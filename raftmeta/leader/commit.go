@@ -95,7 +95,14 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded encodedTx) (*f
 	if err = cmp.Or(err, m.l.sessions.checkActive(session.ID)); err != nil {
 		return nil, nil, fmt.Errorf("commit: %w", err)
 	}
-	if holdsSnapshot(tx) && !e.ReadOnly {
+	if e.ReadOnly { // the state machine would say so only after the leases are revoked
+		return nil, nil, fmt.Errorf("commit: %w", fs.ErrReadOnly)
+	}
+	if op, found := m.l.findOutsideOp(e.Session, tx); found {
+		result, err := m.refuse(ctx, tx, fs.CodeAccess, op)
+		return result, nil, err
+	}
+	if holdsSnapshot(tx) {
 		resume, err := m.l.pauseWriters(ctx)
 		if err != nil {
 			return nil, nil, fmt.Errorf("commit: flush the mounts for a snapshot: %w", err)
@@ -122,7 +129,7 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded encodedTx) (*f
 		result, born, err = m.decide(ctx, tx, encoded, e.Squash)
 	case errors.Is(err, fs.ErrNoSpace):
 		m.l.logger.Debug("a transaction is refused", "tx", tx.ID.String(), "err", err)
-		result, err = m.refuse(ctx, tx, fs.CodeNoSpace)
+		result, err = m.refuse(ctx, tx, fs.CodeNoSpace, len(tx.Ops))
 	default:
 		err = fmt.Errorf("commit: %w", err)
 	}
@@ -189,7 +196,7 @@ func (m committer) decide(ctx context.Context, tx *fs.Tx, draft encodedTx, squas
 	a, refusal := m.propose(ctx, tx, encoded, func(a Outcome) { work.End(created(&a)) })
 	if refusal != nil {
 		work.End(false)
-		result, err := m.refuse(ctx, tx, fs.CodeOf(refusal))
+		result, err := m.refuse(ctx, tx, fs.CodeOf(refusal), len(tx.Ops))
 		return result, nil, err
 	}
 	if a.Err != nil {
@@ -276,7 +283,7 @@ func (m committer) begin(ctx context.Context, tx *fs.Tx) (*leases.Transaction, e
 // refuse rejects a transaction that has failed a check of the leader, outside the state machine. An
 // earlier attempt of the transaction may be committed already, or still be in flight. So refuse
 // proposes an abort, and returns the result of the earlier attempt if that was committed first.
-func (m committer) refuse(ctx context.Context, tx *fs.Tx, reason fs.Code) (*fs.TxResult, error) {
+func (m committer) refuse(ctx context.Context, tx *fs.Tx, reason fs.Code, failed int) (*fs.TxResult, error) {
 	o := m.l.log.Propose(ctx, command.Encode(&command.Abort{Tx: tx.ID, Epoch: tx.Epoch}), nil)
 	if o.Err != nil {
 		return nil, fmt.Errorf("commit: %w", o.Err)
@@ -286,7 +293,7 @@ func (m committer) refuse(ctx context.Context, tx *fs.Tx, reason fs.Code) (*fs.T
 		return nil, err
 	}
 	if result.Err == fs.CodeAborted {
-		return &fs.TxResult{Err: reason, Failed: len(tx.Ops), Index: result.Index}, nil
+		return &fs.TxResult{Err: reason, Failed: failed, Index: result.Index}, nil
 	}
 	return result, nil
 }

@@ -59,7 +59,7 @@ func (l *Leader) pin(ctx context.Context, s, from fs.Session, q metacall.Pin) (a
 		if _, reaping := t.pins.reaping[ino]; reaping || removed && !t.pins.mayBeOpenElsewhere(e, ino) {
 			return fs.ErrNotExist
 		}
-		if len(e.pins) >= pinsMax {
+		if !t.pins.hasRoom(e, 1, pinsMax) {
 			return fs.ErrTooLarge
 		}
 		t.pins.pin(e, ino)
@@ -121,6 +121,7 @@ func (l *Leader) isRemovedFile(q metacall.Pin) (removed bool, err error) {
 type pinTable struct {
 	t          *sessionTable
 	counts     map[fs.Ino]int      // number of sessions that pin an inode; never 0
+	byOwner    map[string]int      // number of pins of the sessions of a certificate; never 0
 	reaping    map[fs.Ino]struct{} // inodes that a Reap is proposed for; they cannot be pinned any more
 	oldOrphans []fs.Ino            // sorted; sessions that have not told their pins may have them open
 }
@@ -157,11 +158,18 @@ func (p *pinTable) isOldOrphan(ino fs.Ino) bool {
 	return found || at == reapRound // the list has ended there
 }
 
+// hasRoom reports whether more pins fit into a limit of the session, and into that of its
+// certificate. mu is held.
+func (p *pinTable) hasRoom(e *session, more, limit int) bool {
+	return len(e.pins)+more <= limit && p.byOwner[e.owner.Name]+more <= ownerPinsMax
+}
+
 // pin registers a pin. mu is held. If the inode's locks are delegated to another session, the
 // leader recalls that.
 func (p *pinTable) pin(e *session, ino fs.Ino) {
 	if _, ok := e.pins[ino]; !ok {
 		p.counts[ino]++
+		p.byOwner[e.owner.Name]++
 		p.t.locks.recallDelegation(e.ID, ino)
 	}
 	e.pins[ino] = e.generation
@@ -175,7 +183,12 @@ func (p *pinTable) unpin(e *session, ino fs.Ino) {
 	delete(e.pins, ino)
 	p.t.locks.Closed(e.ID, ino)
 	p.t.locks.wakeWaiters()
-	if p.counts[ino]--; p.counts[ino] == 0 {
+	p.byOwner[e.owner.Name]--
+	if p.byOwner[e.owner.Name] == 0 {
+		delete(p.byOwner, e.owner.Name)
+	}
+	p.counts[ino]--
+	if p.counts[ino] == 0 {
 		delete(p.counts, ino)
 	}
 }
@@ -184,7 +197,7 @@ func (p *pinTable) unpin(e *session, ino fs.Ino) {
 // then have more than limit: a session that attaches again and again with different lists, and
 // never sends a keepalive, is refused and expires.
 func (p *pinTable) registerPins(e *session, pins []fs.Ino, limit int) error {
-	if len(pins) > 0 && len(e.pins)+len(pins) > limit {
+	if len(pins) > 0 && !p.hasRoom(e, len(pins), limit) {
 		return fmt.Errorf("%d pins more than %d: %w", len(pins), len(e.pins), fs.ErrTooLarge)
 	}
 	for _, ino := range pins {
@@ -237,7 +250,7 @@ func (l *Leader) pinnable(ctx context.Context, s fs.Session, pins []fs.Ino) (lis
 // not pinned before. DESIGN.md, "Pins and orphans", explains why none of them is being reaped.
 func (p *pinTable) pinCreated(ctx context.Context, s fs.Session, inos []fs.Ino) (fresh []fs.Ino, err error) {
 	err = p.t.withSession(ctx, s, func(e *session) error {
-		if len(e.pins)+len(inos) > pinsMax {
+		if !p.hasRoom(e, len(inos), pinsMax) {
 			// Not ErrTooLarge, which says that the transaction has not been decided: an earlier
 			// attempt may have been.
 			return fmt.Errorf("the session has %d pins: %w", len(e.pins), fs.ErrUnavailable)

@@ -18,6 +18,11 @@ const (
 	mountTextMax = 16 << 10 // bytes of what a mount says about itself
 	pinsMax      = 1 << 20  // inodes that one session may have pinned
 	pinsToldMax  = 4 << 20  // inodes that one session may have told before its first keepalive
+
+	// The limits of one certificate. Without TLS, all callers count as one.
+	ownerPinsMax     = 16 << 20
+	ownerSessionsMax = 8192
+	hostSessionsMax  = 2048 // so that one faulty machine leaves room for others with its certificate
 )
 
 // OpenSession implements fs.Sessions.
@@ -40,6 +45,9 @@ func (l *Leader) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, err
 	if err != nil {
 		return fs.Session{}, fmt.Errorf("open session: %w", err)
 	}
+	if err := l.sessions.arbiter.admit(owner.Name, who.Host); err != nil {
+		return fs.Session{}, fmt.Errorf("open session: %w", err)
+	}
 	if _, err := l.settlePath(ctx, scope.Subtree); err != nil {
 		return fs.Session{}, fmt.Errorf("open session: %w", err)
 	}
@@ -53,11 +61,9 @@ func (l *Leader) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, err
 	}
 	l.logger.Log(ctx, level, "session opened", "session", reply.Session.ID, "host", who.Host, "path", who.Path,
 		"certificate", owner.Name, "subtree", who.Subtree, "readonly", reply.Session.ReadOnly)
-	if who.Courteous {
-		// The record lacks the flag, and the mount works before its first keepalive brings it. After an
-		// error, the session or this term has ended.
-		_ = l.sessions.withSession(ctx, reply.Session, func(e *session) error { e.mount.Courteous = true; return nil })
-	}
+	// This adds the session to the table, where admit counts it. The record lacks the flag, and the
+	// mount works before its first keepalive brings it. After an error, the next sync adds the session.
+	_ = l.sessions.withSession(ctx, reply.Session, func(e *session) error { e.mount.Courteous = who.Courteous; return nil })
 	return reply.Session, nil
 }
 

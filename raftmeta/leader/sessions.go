@@ -80,7 +80,7 @@ func (e *session) introduce(first *fs.Keepalive) {
 func newSessionTable(l *Leader) *sessionTable {
 	t := &sessionTable{l: l, sessions: map[fs.SessionID]*session{}, awayIDs: map[fs.SessionID]bool{}}
 	t.arbiter = arbiter{t}
-	t.pins = &pinTable{t: t, counts: map[fs.Ino]int{}, reaping: map[fs.Ino]struct{}{}}
+	t.pins = &pinTable{t: t, counts: map[fs.Ino]int{}, byOwner: map[string]int{}, reaping: map[fs.Ino]struct{}{}}
 	t.locks = &lockService{t: t, Table: lock.NewTable(), waits: map[*lockWait]struct{}{}}
 	return t
 }

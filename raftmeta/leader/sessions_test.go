@@ -14,6 +14,7 @@ import (
 	"dfs/raftmeta/leases"
 	"dfs/raftmeta/reservations"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // testTable returns a table without sessions in which every call of markSilent is a tick.
@@ -168,4 +169,24 @@ func TestEndedSession_DoesNotComeBackFromAnOldSnapshot(t *testing.T) {
 	if err := table.sync(true); err != nil || len(table.sessions) != 1 {
 		t.Errorf("from a later state, %d sessions, %v", len(table.sessions), err)
 	}
+}
+
+func TestOneCertificate_HasLimitedSessionsAndPins(t *testing.T) {
+	table := testTable()
+	for id := range fs.SessionID(ownerSessionsMax) {
+		table.add(&state.SessionRecord{Session: fs.Session{ID: id + 1}, Owner: fs.Owner{Name: "a"}}, true)
+	}
+	if err := table.arbiter.admit("a", "another host"); !errors.Is(err, fs.ErrBusy) {
+		t.Errorf("one more session: %v", err)
+	}
+	must.Succeed(t, table.arbiter.admit("b", ""))
+
+	first, second := table.sessions[1], table.sessions[2]
+	table.pins.byOwner["a"] = ownerPinsMax - 1
+	must.Succeed(t, table.pins.registerPins(first, []fs.Ino{5}, pinsMax))
+	if err := table.pins.registerPins(second, []fs.Ino{5}, pinsMax); !errors.Is(err, fs.ErrTooLarge) {
+		t.Errorf("one more pin: %v", err)
+	}
+	table.pins.dropAll(first)
+	must.Succeed(t, table.pins.registerPins(second, []fs.Ino{5}, pinsMax))
 }

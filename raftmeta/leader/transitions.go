@@ -51,7 +51,7 @@ func (t *sessionTable) carryOut(e *session, effect lifecycle.Effects) {
 	case lifecycle.AwaitLocks:
 		t.locks.Owe(e.ID)
 	case lifecycle.ExcuseLocks:
-		t.locks.Drop(e.ID)
+		t.locks.Excuse(e.ID)
 		t.locks.wakeWaiters()
 	case lifecycle.ProposeAway:
 		t.insist(e, func() error { return t.recordMark(t.l.ctx, e, mark) })

@@ -227,6 +227,13 @@ func (m *Manager) Counts(s fs.SessionID) (leases, recalls int, oldest time.Durat
 	return m.table.Count(s), recalls, oldest
 }
 
+// IsHeldByOthers reports whether a session other than s holds a lease on an inode.
+func (m *Manager) IsHeldByOthers(s fs.SessionID, ino fs.Ino) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.table.IsHeldByOthers(s, ino)
+}
+
 // Overtaken is called after a read of some inodes, and reports whether it must be repeated; see
 // lease.Table.Overtaken.
 func (m *Manager) Overtaken(s fs.SessionID, inos ...fs.Ino) bool {

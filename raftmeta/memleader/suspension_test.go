@@ -52,3 +52,18 @@ func TestSuspendedSession_KeepsItsLockUnlessAnotherMayHaveHadIt(t *testing.T) {
 		})
 	}
 }
+
+// The state does not name the file until the waiting mount asks again. If the request were granted
+// before that, the laptop could resume in between, and never learn that another has had its lock.
+func TestSuspension_GrantsNoWaitingLockBeforeItsFileIsRecorded(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.laptop.sleep()
+		s.restart()
+		s.other.mustLock(s.file, waitLock, fs.LockQueued)
+		time.Sleep(absence)
+		if list := s.Locks(); len(list) > 0 {
+			t.Errorf("before the mount has asked again: %+v", list)
+		}
+		s.other.mustLock(s.file, waitLock, fs.LockGranted)
+	})
+}
