@@ -7,9 +7,12 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
+	"dfs/fs/mounttable"
 	"dfs/fs/retry"
 )
 
@@ -17,8 +20,10 @@ import (
 // systemd. Until the mount command has ended, autofs blocks all other groups at the mount point;
 // see autofs.rst of Linux.
 func isAutomounter() bool {
-	mounts, _ := os.ReadFile("/proc/self/mountinfo") // mounting fails later without it
-	return regexp.MustCompile(fmt.Sprintf(` - autofs .*,pgrp=%d,`, syscall.Getpgrp())).Match(mounts)
+	mounts, _ := mounttable.Read(mounttable.Self) // mounting fails later without it
+	return slices.ContainsFunc(mounts, func(m mounttable.Mount) bool {
+		return m.FSType == "autofs" && strings.Contains(m.VFSOptions, fmt.Sprintf(",pgrp=%d,", syscall.Getpgrp()))
+	})
 }
 
 // exitWait is how long awaitUnit waits at most. A mount's processes do not exit while a bind mount

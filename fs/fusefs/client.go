@@ -5,12 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/mountpoint"
-
-	"golang.org/x/sys/unix"
 )
 
 // The functions in this file are for programs that use a mount which another process serves.
@@ -59,7 +58,7 @@ func MountedAt(dir string) (m Mounted, found bool, err error) {
 		return Mounted{}, false, err
 	}
 	dead, err := mountpoint.Probe(dir)
-	return Mounted{Device: top.Device, Dead: dead}, true, err
+	return Mounted{Device: top.Device(), Dead: dead}, true, err
 }
 
 // OwnerOf returns the user and the group that have mounted the FUSE filesystem on dir. Without
@@ -69,8 +68,7 @@ func OwnerOf(dir string) (uid, gid uint32, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	_, ids, _ := strings.Cut(top.Options, "user_id=")
-	if _, err := fmt.Sscanf(ids, "%d,group_id=%d", &uid, &gid); err != nil {
+	if uid, gid, err = top.Owner(); err != nil {
 		return 0, 0, fmt.Errorf("no FUSE filesystem is mounted on %s: %w", dir, fs.ErrNotExist)
 	}
 	return uid, gid, nil

@@ -1,7 +1,6 @@
 package harness
 
 import (
-	"bufio"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +10,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/mounttable"
 )
 
 // leftovers describes what the tests have left: processes of programs under dir, mounts under dir,
@@ -68,16 +69,11 @@ func processesOf(dir string) []int {
 
 // mountsUnder returns the mount points under dir, deepest first.
 func mountsUnder(dir string) []string {
-	f, err := os.Open("/proc/self/mounts")
-	if err != nil {
-		return nil
-	}
-	defer f.Close() // read only
+	mounts, _ := mounttable.Read(mounttable.Self) // without /proc, no test can have mounted
 	var all []string
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		fields := strings.Fields(lines.Text())
-		if len(fields) > 1 && strings.HasPrefix(fields[1], dir+"/") {
-			all = append(all, fields[1])
+	for _, m := range mounts {
+		if strings.HasPrefix(m.Mountpoint, dir+"/") {
+			all = append(all, m.Mountpoint)
 		}
 	}
 	slices.Sort(all)

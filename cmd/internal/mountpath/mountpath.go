@@ -5,7 +5,6 @@
 package mountpath
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 
 	"dfs/cmd/internal/config"
 	"dfs/fs"
+	"dfs/fs/mounttable"
 )
 
 // Path is a path that leads into a mount on this machine.
@@ -175,25 +175,13 @@ func IsBelow(name, dir string) bool {
 }
 
 // Table is the file that lists the mounts of this machine.
-const Table = "/proc/self/mountinfo"
+const Table = mounttable.Self
 
 // Read returns all mounts in a file such as Table.
 func Read(table string) (list []Mount, err error) {
-	f, err := os.Open(table)
-	if err != nil {
-		return nil, fmt.Errorf("list the mounts: %w", err)
+	all, err := mounttable.Read(table)
+	for _, m := range all {
+		list = append(list, Mount{m.Device(), m.Root, m.Mountpoint, m.IsDFS(), strings.HasPrefix(m.Options, "ro")})
 	}
-	defer f.Close() // errors do not matter after reading
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
-	lines := bufio.NewScanner(f)
-	lines.Buffer(nil, 1<<20) // overlay mounts have long lines
-	for lines.Scan() {
-		head, tail, _ := strings.Cut(lines.Text(), " - ")
-		if fields := strings.Fields(head); len(fields) >= 6 {
-			list = append(list, Mount{fields[2], unescape(fields[3]), unescape(fields[4]),
-				strings.HasPrefix(tail, "fuse.dfs ") || strings.HasPrefix(tail, "fuseblk.dfs "),
-				strings.HasPrefix(fields[5], "ro")})
-		}
-	}
-	return list, lines.Err()
+	return list, err
 }

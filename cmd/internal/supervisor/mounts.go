@@ -6,9 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/mounttable"
 )
 
 // The functions in this file send no request to a mount, because it may hang.
@@ -26,28 +27,17 @@ type Mount struct {
 // Mounts returns the dfs filesystems in this mount namespace. It leaves out further bind mounts of
 // a filesystem.
 func Mounts() ([]Mount, error) {
-	mountinfo, err := os.ReadFile("/proc/self/mountinfo")
-	if err != nil {
-		return nil, fmt.Errorf("list the mounts: %w", err)
-	}
-	return parseMounts(string(mountinfo)), nil
+	all, err := mounttable.Read(mounttable.Self)
+	return dfsMounts(all), err
 }
 
-// parseMounts reads the format of proc_pid_mountinfo(5).
-func parseMounts(mountinfo string) (list []Mount) {
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
-	for line := range strings.Lines(mountinfo) {
-		head, tail, _ := strings.Cut(line, " - ")
-		fields := strings.Split(head, " ")
-		ids := strings.LastIndex(tail, "user_id=")
-		if len(fields) < 5 || ids < 0 || !strings.HasPrefix(tail, "fuse.dfs ") && !strings.HasPrefix(tail, "fuseblk.dfs ") {
+func dfsMounts(all []mounttable.Mount) (list []Mount) {
+	for _, line := range all {
+		owner, _, err := line.Owner()
+		if err != nil || !line.IsDFS() {
 			continue
 		}
-		var major, minor, owner uint32
-		if _, err := fmt.Sscanf(fields[2]+" "+tail[ids:], "%d:%d user_id=%d", &major, &minor, &owner); err != nil {
-			continue
-		}
-		m := Mount{Dir: unescape(fields[4]), Device: unix.Mkdev(major, minor), Owner: owner}
+		m := Mount{Dir: line.Mountpoint, Device: unix.Mkdev(uint32(line.Major), uint32(line.Minor)), Owner: owner}
 		if !slices.ContainsFunc(list, func(other Mount) bool { return other.Device == m.Device }) {
 			list = append(list, m)
 		}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/internal/config"
+	"dfs/fs/mounttable"
 	"dfs/test/must"
 )
 
@@ -252,12 +253,12 @@ func TestStuckProcess_IsRecognized(t *testing.T) {
 }
 
 func TestMounts_AreListedOnceWithTheirOwners(t *testing.T) {
-	got := parseMounts(`22 27 0:21 / /proc rw,relatime - proc proc rw
+	got := dfsMounts(mounttable.Parse(`22 27 0:21 / /proc rw,relatime - proc proc rw
 40 27 0:40 / /mnt/a\040b rw,nosuid shared:1 - fuse.dfs user_id=5 rw,user_id=1000,group_id=7
 41 27 0:40 /sub /bind rw - fuse.dfs a,b rw,user_id=1000,group_id=7
 42 27 0:41 / /other rw - fuse.sshfs x rw,user_id=0,group_id=0
 43 27 7:3 / /block rw - fuseblk.dfs a rw,user_id=0,group_id=0,blksize=4096
-`)
+`))
 	want := []Mount{{"/mnt/a b", unix.Mkdev(0, 40), 1000}, {"/block", unix.Mkdev(7, 3), 0}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v", got)

@@ -67,7 +67,7 @@ func Mount(dir string, o *Options) (p *Point, fd int, err error) {
 	if err != nil {
 		return nil, -1, errors.Join(err, unix.Close(fd), p.Detach())
 	}
-	p.device, p.Block = top.Device, strings.HasPrefix(top.fsType, blockType)
+	p.device, p.Block = top.Device(), strings.HasPrefix(top.FSType, blockType)
 	if p.Block {
 		p.mounter = byUmount{}
 	}
@@ -92,7 +92,7 @@ func (p *Point) Device() string { return p.device }
 // Mounted reports whether this mount is still the topmost one at the mount point.
 func (p *Point) Mounted() bool {
 	top, ok, err := Topmost(p.Dir)
-	return err == nil && ok && top.Device == p.device
+	return err == nil && ok && top.Device() == p.device
 }
 
 // Unmount unmounts if this mount is still at the mount point. ErrBusy: the mount is in use.
@@ -156,23 +156,23 @@ func prepare(dir string, o *Options, mounter mounter) error {
 		if err != nil {
 			return err
 		}
-		if !mounted || !strings.HasPrefix(top.fsType, "fuse") {
+		if !mounted || !top.IsFUSE() {
 			return checkDir(dir)
 		}
 		dead, err := Probe(dir)
-		ours := top.fsType == "fuse."+o.Subtype || top.fsType == blockType+"."+o.Subtype
+		ours := top.FSType == "fuse."+o.Subtype || top.FSType == blockType+"."+o.Subtype
 		switch {
 		case err != nil:
 			return err
 		case !dead && ours:
 			return fmt.Errorf("%s is already mounted by a running dfs: %w", dir, fs.ErrBusy)
 		case !dead:
-			return fmt.Errorf("%s is already the mount point of a %s: %w", dir, top.fsType, fs.ErrBusy)
+			return fmt.Errorf("%s is already the mount point of a %s: %w", dir, top.FSType, fs.ErrBusy)
 		case !ours:
 			return fmt.Errorf("%s has a dead mount of type %s, which dfs does not remove (use: umount -l %s): %w",
-				dir, top.fsType, dir, fs.ErrBusy)
+				dir, top.FSType, dir, fs.ErrBusy)
 		}
-		o.Logger.Warn("detaching a dead mount", "dir", dir, "device", top.Device)
+		o.Logger.Warn("detaching a dead mount", "dir", dir, "device", top.Device())
 		if err := mounter.unmount(dir, true); err != nil {
 			return fmt.Errorf("detach the dead mount at %s: %w", dir, err)
 		}

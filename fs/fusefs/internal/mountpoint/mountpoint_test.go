@@ -8,9 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/fs"
-
 	"golang.org/x/sys/unix"
+
+	"dfs/fs"
+	"dfs/fs/mounttable"
 )
 
 const mountinfo = `22 27 0:21 / /proc rw,relatime - proc proc rw
@@ -22,26 +23,18 @@ broken
 `
 
 func TestMountinfo_FindsTheTopmost(t *testing.T) {
-	for dir, want := range map[string]Entry{
+	for dir, want := range map[string][4]string{
 		"/proc":           {"0:21", "/proc", "proc", "rw"},
 		"/mnt/a b":        {"0:41", "/mnt/a b", "fuse.other", "rw"},
 		`/mnt/back\slash`: {"0:42", `/mnt/back\slash`, "ext4", "rw"},
 	} {
-		got, found, err := topmost(strings.NewReader(mountinfo), dir)
-		if got != want || !found || err != nil {
-			t.Errorf("%s: %+v, %v, %v", dir, got, found, err)
+		got, found := topmost(mounttable.Parse(mountinfo), dir)
+		if [4]string{got.Device(), got.Mountpoint, got.FSType, got.VFSOptions} != want || !found {
+			t.Errorf("%s: %+v, %v", dir, got, found)
 		}
 	}
-	if _, found, _ := topmost(strings.NewReader(mountinfo), "/mnt"); found {
+	if _, found := topmost(mounttable.Parse(mountinfo), "/mnt"); found {
 		t.Error("found a mount at /mnt")
-	}
-}
-
-func TestUnescape_KeepsOtherBackslashes(t *testing.T) {
-	for s, want := range map[string]string{`a\040b\011c`: "a b\tc", `a\`: `a\`, `\9`: `\9`, `\134040`: `\040`, "": ""} {
-		if got := unescape(s); got != want {
-			t.Errorf("%q became %q, want %q", s, got, want)
-		}
 	}
 }
 

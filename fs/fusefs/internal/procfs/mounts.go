@@ -6,47 +6,38 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"dfs/fs/mounttable"
 )
 
 // MayHaveMappedIDs reports whether a thread sees an id-mapped FUSE mount, or is not visible in /proc.
 // Its ids on that mount may then be others than IDs returns.
 func MayHaveMappedIDs(tid uint32) bool {
-	mounts, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(tid), 10) + "/mountinfo")
-	for line := range bytes.Lines(mounts) {
-		if options, kind, _ := bytes.Cut(line, []byte(" - ")); bytes.HasPrefix(kind, []byte("fuse")) &&
-			bytes.Contains(options, []byte(",idmapped")) {
-			return true
-		}
-	}
-	return err != nil
+	mounts, complete := mountsOf(tid)
+	return !complete || slices.ContainsFunc(mounts, func(m mounttable.Mount) bool {
+		return m.IsFUSE() && strings.Contains(m.Options, ",idmapped")
+	})
 }
 
 // MayHaveMountsBelow reports whether a thread sees a mount point on a FUSE mount whose path leads through
 // a directory with some name, or is not visible in /proc.
 func MayHaveMountsBelow(tid uint32, name string) bool {
-	mounts, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(tid), 10) + "/mountinfo")
-	return err != nil || hasMountsBelow(string(mounts), name)
+	mounts, complete := mountsOf(tid)
+	return !complete || hasMountsBelow(mounts, name)
 }
 
-// mountinfoEscapes writes a name as /proc/TID/mountinfo does.
-var mountinfoEscapes = strings.NewReplacer(" ", `\040`, "\t", `\011`, "\n", `\012`, `\`, `\134`)
+func mountsOf(tid uint32) (mounts []mounttable.Mount, complete bool) {
+	text, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(tid), 10) + "/mountinfo")
+	mounts = mounttable.Parse(string(text))
+	return mounts, err == nil && len(mounts) == bytes.Count(text, []byte("\n"))
+}
 
-// hasMountsBelow is MayHaveMountsBelow by the content of /proc/TID/mountinfo; see proc_pid_mountinfo(5).
-func hasMountsBelow(mounts, name string) bool {
-	const idField, parentField, pathField = 0, 1, 4
-	through := "/" + mountinfoEscapes.Replace(name) + "/"
-	var parents []string
-	notFUSE := map[string]bool{} // after a chroot, the parent of a mount may not be listed
-	for line := range strings.Lines(mounts) {
-		place, kind, _ := strings.Cut(line, " - ")
-		fields := strings.Split(place, " ")
-		if len(fields) <= pathField {
-			return true
-		}
-		notFUSE[fields[idField]] = !strings.HasPrefix(kind, "fuse")
-		if strings.Contains(fields[pathField], through) {
-			parents = append(parents, fields[parentField])
-		}
+func hasMountsBelow(mounts []mounttable.Mount, name string) bool {
+	notFUSE := map[int]bool{} // after a chroot, the parent of a mount may not be listed
+	for _, m := range mounts {
+		notFUSE[m.ID] = !m.IsFUSE()
 	}
-	return slices.ContainsFunc(parents, func(id string) bool { return !notFUSE[id] })
+	return slices.ContainsFunc(mounts, func(m mounttable.Mount) bool {
+		return !notFUSE[m.Parent] && strings.Contains(m.Mountpoint, "/"+name+"/")
+	})
 }

@@ -1,6 +1,10 @@
 package procfs
 
-import "testing"
+import (
+	"testing"
+
+	"dfs/fs/mounttable"
+)
 
 func TestMountsBelow_AreThoseOnAFUSEMount(t *testing.T) {
 	const mounts = `1 1 8:1 / / rw - ext4 /dev/sda1 rw
@@ -10,7 +14,7 @@ func TestMountsBelow_AreThoseOnAFUSEMount(t *testing.T) {
 5 99 0:52 / /unlisted/tmp rw - tmpfs tmpfs rw
 `
 	for name, want := range map[string]bool{"a b": true, "unlisted": true, "a": false, "ro": false, "run": false} {
-		if got := hasMountsBelow(mounts, name); got != want {
+		if got := hasMountsBelow(mounttable.Parse(mounts), name); got != want {
 			t.Errorf("%q: %v, want %v", name, got, want)
 		}
 	}
