@@ -88,6 +88,11 @@ func splitAddr(item string, defaultPort int) (host, port string, err error) {
 	return host, port, nil
 }
 
+// CheckPlaintext returns fs.ErrPermission if a [Dialer] without TLS would refuse all of addrs.
+func CheckPlaintext(ctx context.Context, addrs []string, insecure bool) error {
+	return endpoint.PlaintextPolicy{Insecure: insecure}.CheckAny(ctx, addrs)
+}
+
 // AdvertiseFor chooses the host that this machine should listen on and advertise to others. If bind
 // names a host, that is the result. Otherwise it is the source address that the kernel would use to
 // reach the first address in join that is not on this machine's loopback; no packet is sent for

@@ -33,12 +33,24 @@ func (c *Credentials) Leaf() *x509.Certificate { return c.current().pair.Leaf }
 
 // KeepRenewed renews the certificate whenever that is due, until stop or Close is called. stop
 // waits until renewing has stopped. Call KeepRenewed at most once.
-func (c *Credentials) KeepRenewed(sign Sign) (stop func() error) {
+func (c *Credentials) KeepRenewed(sign Sign) (stop func() error) { return c.keepRenewed(sign, 0) }
+
+// RenewFromNowOn is KeepRenewed for a program that may end soon. If a renewal is due, it returns only
+// after the first attempt, which ctx limits.
+func (c *Credentials) RenewFromNowOn(ctx context.Context, sign Sign) {
+	var err error
+	if c.Due() {
+		err = c.Renew(ctx, sign)
+	}
+	c.keepRenewed(sign, c.retryDelay(err, 0))
+}
+
+func (c *Credentials) keepRenewed(sign Sign, pause time.Duration) (stop func() error) {
 	ctx, cancel := context.WithCancel(c.ctx)
 	stopped := make(chan struct{})
 	c.done.Go(func() {
 		defer close(stopped)
-		for pause := time.Duration(0); ctx.Err() == nil; {
+		for ctx.Err() == nil {
 			if wait := time.Until(c.current().due()); wait > 0 {
 				// the files or the clock may change meanwhile
 				_ = retry.Sleep(ctx, min(wait, filePollInterval))

@@ -1,9 +1,11 @@
 package endpoint
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"syscall"
 
 	"dfs/fs"
@@ -33,6 +35,25 @@ func (e PlaintextPolicy) Check(address string) error {
 	if ip, err := netip.ParseAddr(host); err == nil && ip.Unmap().IsLoopback() {
 		return nil
 	}
-	return fmt.Errorf("%s is not a loopback address, and TLS is not configured: set --tls-dir to a directory made by "+
-		"'dfs ca issue', or --insecure if every machine on that network is trusted: %w", address, fs.ErrPermission)
+	return refusePlaintext(address)
+}
+
+// CheckAny returns fs.ErrPermission if Check will refuse all addresses that some HOST:PORTs have.
+func (e PlaintextPolicy) CheckAny(ctx context.Context, addrs []string) error {
+	if e.Insecure || len(addrs) == 0 {
+		return nil
+	}
+	for _, addr := range addrs {
+		host, _, _ := net.SplitHostPort(addr)
+		ips, err := net.DefaultResolver.LookupHost(ctx, host)
+		if err != nil || slices.ContainsFunc(ips, func(ip string) bool { return e.Check(net.JoinHostPort(ip, "0")) == nil }) {
+			return nil // the connection reports an unknown name
+		}
+	}
+	return refusePlaintext(addrs[0])
+}
+
+func refusePlaintext(address string) error {
+	return fmt.Errorf("%s is not a loopback address, and TLS is not configured: set --tls-dir or DFS_TLS_DIR to a directory "+
+		"made by 'dfs ca issue', or --insecure if every machine on that network is trusted: %w", address, fs.ErrPermission)
 }

@@ -37,23 +37,16 @@ func LeaderStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
 // Without an admin's certificate it uses a node's, if there is one. The cluster allows reports with
 // that, so they work on each node, and it refuses changes.
 func (a *Options) Connect(ctx context.Context, fn func(context.Context, *metarpc.Client) error) error {
-	return a.withReportRole(func(client *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
-		return a.Timed(ctx, renew, func(ctx context.Context) error { return fn(ctx, client) })
+	return a.ConnectLong(ctx, func(ctx context.Context, client *metarpc.Client) error {
+		return a.Timed(ctx, func(ctx context.Context) error { return fn(ctx, client) })
 	})
 }
 
 // ConnectLong is Connect for work that grows with the cluster: --timeout only limits how long a node may
 // be silent.
 func (a *Options) ConnectLong(ctx context.Context, fn func(context.Context, *metarpc.Client) error) error {
-	return a.withReportRole(func(client *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
-		err := fn(ctx, client)
-		return a.Timed(ctx, renew, func(context.Context) error { return err })
-	})
-}
-
-func (a *Options) withReportRole(fn clientFunc) error {
 	role := a.ReportRole()
-	err := a.WithRole(role, fn)
+	err := a.WithRole(ctx, role, func(c *metarpc.Client, _ *pki.Credentials) error { return fn(ctx, c) })
 	if role == pki.RoleNode && fs.CodeOf(err) == fs.CodePermission {
 		err = fmt.Errorf("%w; a node's certificate only allows reports: %s", err, a.howToIssue(pki.RoleAdmin))
 	}
@@ -94,38 +87,36 @@ func (a *Options) howToIssue(role pki.Role) string {
 // ConnectAs is like Connect, but needs an admin's certificate. It also passes the credentials, which
 // are nil without TLS.
 func (a *Options) ConnectAs(ctx context.Context, fn func(context.Context, *metarpc.Client, *pki.Credentials) error) error {
-	return a.WithClient(func(client *metarpc.Client, credentials *pki.Credentials, renew func(context.Context)) error {
-		return a.Timed(ctx, renew, func(ctx context.Context) error { return fn(ctx, client, credentials) })
+	return a.WithClient(ctx, func(client *metarpc.Client, credentials *pki.Credentials) error {
+		return a.Timed(ctx, func(ctx context.Context) error { return fn(ctx, client, credentials) })
 	})
 }
 
-// Timed gives fn the time of --timeout, and renews the certificate after a success.
-func (a *Options) Timed(ctx context.Context, renew func(context.Context), fn func(context.Context) error) error {
+// Timed gives fn the time of --timeout.
+func (a *Options) Timed(ctx context.Context, fn func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
-	err := fn(ctx)
-	if err == nil {
-		renew(ctx)
-	}
-	return err
+	return fn(ctx)
 }
 
-// clientFunc uses a client for the cluster. It can call renew to renew the certificate if that is due.
-type clientFunc func(c *metarpc.Client, credentials *pki.Credentials, renew func(context.Context)) error
+// clientFunc uses a client for the cluster. credentials is nil without TLS.
+type clientFunc func(c *metarpc.Client, credentials *pki.Credentials) error
 
 // WithClient is like ConnectAs, but fn may take as long as it needs: --timeout only limits each RPC.
-func (a *Options) WithClient(fn clientFunc) error { return a.WithRole(pki.RoleAdmin, fn) }
+func (a *Options) WithClient(ctx context.Context, fn clientFunc) error {
+	return a.WithRole(ctx, pki.RoleAdmin, fn)
+}
 
 // WithRole is WithClient for a certificate with another role.
-func (a *Options) WithRole(role pki.Role, fn clientFunc) (err error) {
+func (a *Options) WithRole(ctx context.Context, role pki.Role, fn clientFunc) (err error) {
 	addrs, err := cluster.ParseAddrs(a.Addr, cluster.PortRPC)
 	if err != nil {
 		return UsageError("--addr: %v", err)
 	}
-	if err := a.checkPlaintext(); err != nil {
+	if err := a.checkPlaintext(ctx); err != nil {
 		return err
 	}
-	credentials, err := a.OpenCredentials(role)
+	credentials, err := a.OpenCredentials(ctx, role)
 	if err != nil {
 		return err
 	}
@@ -146,11 +137,7 @@ func (a *Options) WithRole(role pki.Role, fn clientFunc) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
-	err = fn(client, credentials, func(ctx context.Context) {
-		if role != pki.RoleNode { // dfsnode renews its own
-			a.RenewIfDue(ctx, credentials)
-		}
-	})
+	err = fn(client, credentials)
 	// A user who has named other nodes knows the option.
 	if a.Addr == config.DefaultAddr && errors.Is(err, fs.ErrUnavailable) &&
 		!errors.Is(err, fs.ErrForeignNode) && !errors.Is(err, fs.ErrPermission) {
@@ -162,7 +149,7 @@ func (a *Options) WithRole(role pki.Role, fn clientFunc) (err error) {
 // WithMount calls fn with a mount of the filesystem that only this process uses.
 func (a *Options) WithMount(ctx context.Context, name string, deps mount.Deps, stderr io.Writer,
 	fn func(*mount.Client, *slog.Logger) error) error {
-	if err := cmp.Or(a.CheckFileAccess(), a.checkPlaintext()); err != nil {
+	if err := cmp.Or(a.CheckFileAccess(), a.checkPlaintext(ctx)); err != nil {
 		return err
 	}
 	if err := a.renewBeforeMount(ctx); err != nil {

@@ -35,7 +35,7 @@ func (a *Options) Run(do action) func(*cobra.Command, []string) error {
 // RunLong returns the handler for a command that may take as long as it needs; see WithClient.
 func (a *Options) RunLong(do action) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		return a.WithClient(func(c *metarpc.Client, _ *pki.Credentials, _ func(context.Context)) error {
+		return a.WithClient(cmd.Context(), func(c *metarpc.Client, _ *pki.Credentials) error {
 			return do(cmd.Context(), cmd, c, args)
 		})
 	}

@@ -2,53 +2,61 @@ package admin
 
 import (
 	"context"
-	"errors"
+	"crypto/x509"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
+	"time"
 
 	"dfs/cluster"
 	"dfs/cluster/pki"
-	"dfs/fs"
 )
 
-// OpenCredentials returns this machine's certificate for a role, or nil without TLS. The caller
-// closes it.
-func (a *Options) OpenCredentials(role pki.Role) (*pki.Credentials, error) {
-	return a.TLS.Open(role, slog.New(warningsTo(os.Stderr)))
-}
-
-// RenewIfDue asks the nodes of --addr to renew a certificate, if that is due. credentials may be nil.
-// A failure is only a warning: the command can work until the certificate expires.
-func (a *Options) RenewIfDue(ctx context.Context, credentials *pki.Credentials) {
-	if credentials == nil || !credentials.Due() {
-		return
+// OpenCredentials returns this machine's certificate for a role, or nil without TLS. The nodes of
+// --addr renew it whenever that is due, until the caller closes it. A failure of that is only logged:
+// the command can work until the certificate expires.
+func (a *Options) OpenCredentials(ctx context.Context, role pki.Role) (*pki.Credentials, error) {
+	credentials, err := a.TLS.Open(role, slog.New(warningsTo(os.Stderr)))
+	// dfsnode renews its own certificate, and no node renews an expired one.
+	if err != nil || credentials == nil || role == pki.RoleNode || time.Now().After(credentials.Leaf().NotAfter) {
+		return credentials, err
 	}
-	if err := a.renew(ctx, credentials); err != nil && !errors.Is(err, fs.ErrBusy) { // busy: another process does it
-		slog.New(warningsTo(os.Stderr)).Warn("cannot renew this machine's certificate at the nodes of --addr",
-			"ends", credentials.Leaf().NotAfter, "err", err)
-	}
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	credentials.RenewFromNowOn(ctx, func(ctx context.Context, own *x509.Certificate, csr []byte) ([]byte, error) {
+		addrs, err := cluster.ParseAddrs(a.Addr, cluster.PortRPC)
+		if err != nil {
+			return nil, err
+		}
+		dialer := cluster.NewDialer(cluster.DialerConfig{TLS: credentials})
+		defer dialer.Close() // an error must not discard the new certificate
+		chain, err := cluster.RenewAt(dialer, func() []string { return addrs })(ctx, own, csr)
+		if err != nil {
+			return nil, fmt.Errorf("ask the nodes of --addr: %w", err)
+		}
+		return chain, nil
+	})
+	return credentials, nil
 }
 
 // renewBeforeMount renews the certificate for files, if that is due. A mount does that, too, but in
 // the background, and a short command would end before it.
 func (a *Options) renewBeforeMount(ctx context.Context) error {
-	credentials, err := a.TLS.Open(pki.RoleMount, nil)
+	credentials, err := a.OpenCredentials(ctx, pki.RoleMount)
 	if err != nil || credentials == nil {
 		return err
 	}
-	a.RenewIfDue(ctx, credentials)
 	return credentials.Close()
 }
 
-func (a *Options) renew(ctx context.Context, credentials *pki.Credentials) error {
-	addrs, err := cluster.ParseAddrs(a.Addr, cluster.PortRPC)
-	if err != nil {
-		return err
-	}
-	dialer := cluster.NewDialer(cluster.DialerConfig{TLS: credentials})
-	err = credentials.Renew(ctx, cluster.RenewAt(dialer, func() []string { return addrs }))
-	return errors.Join(err, dialer.Close())
+// checkPlaintext returns an error if the command has no certificate, and may reach none of its nodes
+// without one. The dialer refuses such a node, too, but a client tries again until its time-out.
+func (a *Options) checkPlaintext(ctx context.Context) error {
+	addrs, _ := cluster.ParseAddrs(a.Addr, cluster.PortRPC) // the connection reports a bad address
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	return cluster.CheckPlaintext(ctx, addrs, a.Insecure || a.TLS.Wanted())
 }
 
 func warningsTo(w io.Writer) slog.Handler {

@@ -134,7 +134,7 @@ func diskUsageAtNode(ctx context.Context, a *admin.Options, r fs.DiskUsageReques
 	if a.Lacks(role) {
 		role = pki.RoleMount
 	}
-	err = a.WithRole(role, func(c *metarpc.Client, credentials *pki.Credentials, renew func(context.Context)) error {
+	err = a.WithRole(ctx, role, func(c *metarpc.Client, credentials *pki.Credentials) error {
 		if credentials == nil || role == pki.RoleMount {
 			if r.User, err = processUser(); err != nil {
 				return err
@@ -149,7 +149,7 @@ func diskUsageAtNode(ctx context.Context, a *admin.Options, r fs.DiskUsageReques
 			return fmt.Errorf("count %s: %w", name, err)
 		}
 		report = &duReport{name, *u}
-		return a.Timed(ctx, renew, func(context.Context) error { return nil })
+		return nil
 	})
 	return report, err
 }

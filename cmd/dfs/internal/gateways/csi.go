@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -21,7 +20,6 @@ import (
 	"dfs/cmd/internal/supervisor"
 	"dfs/cmd/internal/version"
 	"dfs/fs/csi"
-	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
 )
 
@@ -123,17 +121,10 @@ func serveCSINode(ctx context.Context, a *admin.Options, o *csiOptions, log *slo
 }
 
 func serveCSIController(a *admin.Options, cmd *cobra.Command, o *csiOptions, log *slog.Logger) error {
-	return a.WithClient(func(m *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
+	return a.WithClient(cmd.Context(), func(m *metarpc.Client, _ *pki.Credentials) error {
 		return a.WithMount(cmd.Context(), "dfs serve csi", mount.Deps{}, cmd.ErrOrStderr(),
 			func(c *mount.Client, _ *slog.Logger) error {
-				ctx, stop := context.WithCancel(cmd.Context())
-				ended := make(chan struct{})
-				go func() {
-					defer close(ended)
-					retry.Every(ctx, time.Hour, func() { renew(ctx) })
-				}()
-				defer func() { stop(); <-ended }()
-				return serveCSI(ctx, a, o, csi.Config{Logger: log, Controller: &csi.ControllerConfig{
+				return serveCSI(cmd.Context(), a, o, csi.Config{Logger: log, Controller: &csi.ControllerConfig{
 					Files: c.FS, Quotas: m, Snapshots: m, Directory: o.directory}})
 			})
 	})

@@ -46,12 +46,11 @@ func WatchCommand(a *admin.Options) *cobra.Command {
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			print := changePrinter(cmd.OutOrStdout(), asJSON)
-			return a.WithClient(func(c *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
+			return a.WithClient(cmd.Context(), func(c *metarpc.Client, _ *pki.Credentials) error {
 				path, err := paths.InTree(cmd.Context(), c, args[0])
 				if err != nil {
 					return err
 				}
-				renew(cmd.Context())
 				return watchPath(cmd.Context(), c, path, cmd.ErrOrStderr(), print)
 			})
 		},

@@ -64,7 +64,7 @@ func policies(c *metarpc.Client, ctx context.Context) ([]fs.Quota, error) {
 func changePolicy(a *admin.Options, cmd *cobra.Command, arg string, edit func(own fs.Policy) fs.Policy,
 	apply func(ctx context.Context, c *metarpc.Client, dir string) error) error {
 	var dir, warning string
-	err := a.WithClient(func(c *metarpc.Client, _ *pki.Credentials, _ func(context.Context)) (err error) {
+	err := a.WithClient(cmd.Context(), func(c *metarpc.Client, _ *pki.Credentials) (err error) {
 		if dir, err = paths.InTree(cmd.Context(), c, arg); err != nil {
 			return err
 		}

@@ -48,8 +48,8 @@ func askAboutMounts(ctx context.Context, a *admin.Options, fn func(context.Conte
 	if a.Lacks(role) {
 		role = pki.RoleMount
 	}
-	return a.WithRole(role, func(c *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
-		return a.Timed(ctx, renew, func(ctx context.Context) error { return fn(ctx, c) })
+	return a.WithRole(ctx, role, func(c *metarpc.Client, _ *pki.Credentials) error {
+		return a.Timed(ctx, func(ctx context.Context) error { return fn(ctx, c) })
 	})
 }
 

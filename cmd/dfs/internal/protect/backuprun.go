@@ -81,8 +81,7 @@ func (j *backupJob) round(ctx context.Context) error {
 	if !j.snapshot {
 		return j.mountAndCreate(ctx)
 	}
-	return j.admin.WithClient(func(c *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
-		renew(ctx)
+	return j.admin.WithClient(ctx, func(c *metarpc.Client, _ *pki.Credentials) error {
 		j.cfg.Snapshots = c
 		return j.mountAndCreate(ctx)
 	})

@@ -19,7 +19,7 @@ import (
 
 // tellCluster records the schedule, and perhaps a complete backup. A failure does the backup no harm.
 func (j *backupJob) tellCluster(ctx context.Context, complete bool) {
-	err := j.admin.WithRole(pki.RoleMount, func(c *metarpc.Client, _ *pki.Credentials, _ func(context.Context)) error {
+	err := j.admin.WithRole(ctx, pki.RoleMount, func(c *metarpc.Client, _ *pki.Credentials) error {
 		s, err := admin.LeaderStatus(ctx, c)
 		if err != nil || s.Level < state.LevelBackups {
 			return err

@@ -55,8 +55,7 @@ func FsckCommand(a *admin.Options) *cobra.Command {
 		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var r *fsck.Report
-			err := a.WithClient(func(c *metarpc.Client, credentials *pki.Credentials, renew func(context.Context)) (err error) {
-				renew(cmd.Context())
+			err := a.WithClient(cmd.Context(), func(c *metarpc.Client, credentials *pki.Credentials) (err error) {
 				r, err = checkFiles(cmd.Context(), a, c, credentials, repair, cmd.ErrOrStderr())
 				return err
 			})

@@ -98,7 +98,7 @@ func withCluster(cmd *cobra.Command, a *admin.Options, level uint64, fn func(*mi
 		if c.FS.Root() != fs.RootIno || c.FS.Squash().On() {
 			return admin.UsageError("the certificate for mounts of %s is restricted; use one for all files and users", a.Addr)
 		}
-		return a.WithClient(func(client *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
+		return a.WithClient(ctx, func(client *metarpc.Client, _ *pki.Credentials) error {
 			s, err := admin.LeaderStatus(ctx, client)
 			switch {
 			case err != nil:
@@ -109,7 +109,6 @@ func withCluster(cmd *cobra.Command, a *admin.Options, level uint64, fn func(*mi
 				return fmt.Errorf("this needs feature level %d, and %s has level %d until all its nodes are upgraded: %w",
 					level, a.Addr, s.Level, fs.ErrNotSupported)
 			}
-			renew(ctx)
 			status := func(ctx context.Context) (*fs.Status, error) { return admin.LeaderStatus(ctx, client) }
 			return fn(&mirror.Cluster{ID: c.Cluster, Level: s.Level, Admin: client, Data: c, Status: status, Mount: mountAs})
 		})

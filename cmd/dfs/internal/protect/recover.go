@@ -51,7 +51,7 @@ func RecoverCommand(a *admin.Options) *cobra.Command {
 		Long:  recoverLong,
 		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.WithClient(func(c *metarpc.Client, credentials *pki.Credentials, _ func(context.Context)) error {
+			return a.WithClient(cmd.Context(), func(c *metarpc.Client, credentials *pki.Credentials) error {
 				ctx, out := cmd.Context(), cmd.OutOrStdout()
 				s, err := diagnosis.CurrentStatus(ctx, c)
 				if err != nil {

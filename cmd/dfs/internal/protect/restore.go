@@ -91,7 +91,7 @@ func RestoreCommand(a *admin.Options) *cobra.Command {
 			if local != "" {
 				return restoreLocally(cmd, from, cfg, local)
 			}
-			return a.WithClient(func(client *metarpc.Client, self *pki.Credentials, _ func(context.Context)) (err error) {
+			return a.WithClient(cmd.Context(), func(client *metarpc.Client, self *pki.Credentials) (err error) {
 				for _, name := range []*string{&cfg.Path, &cfg.As} {
 					if *name, err = paths.InTree(cmd.Context(), client, *name); err != nil {
 						return err

@@ -60,11 +60,10 @@ func Open(ctx context.Context, a *admin.Options, flags *pflag.FlagSet, f *config
 	if err := a.CheckFileAccess(); err != nil {
 		return nil, err
 	}
-	credentials, err := a.OpenCredentials(pki.RoleMount)
+	credentials, err := a.OpenCredentials(ctx, pki.RoleMount)
 	if err != nil {
 		return nil, err
 	}
-	a.RenewIfDue(ctx, credentials)
 	c := &Client{HTTP: cluster.HTTPClient(a.Insecure, credentials), Timeout: a.Timeout, credentials: credentials}
 	if err := c.open(ctx, addrs, f.TokenFile); err != nil {
 		return nil, errors.Join(err, c.Close())
