@@ -3,11 +3,10 @@ package config
 import (
 	"io"
 	"log/slog"
-	"os"
 
 	"github.com/spf13/pflag"
-	"golang.org/x/sys/unix"
 
+	"dfs/cmd/internal/printable"
 	"dfs/cmd/internal/repeatlog"
 )
 
@@ -38,17 +37,8 @@ func (l *Log) Validate() error {
 // New returns a logger that writes to w, without repetitions (package repeatlog). l must be valid.
 func (l *Log) New(w io.Writer) *slog.Logger {
 	options := &slog.HandlerOptions{Level: levels[l.Level]}
-	if l.Format == "json" || l.Format == "auto" && !isTerminal(w) {
+	if l.Format == "json" || l.Format == "auto" && !printable.IsTerminal(w) {
 		return slog.New(repeatlog.New(slog.NewJSONHandler(w, options)))
 	}
 	return slog.New(repeatlog.New(slog.NewTextHandler(w, options)))
-}
-
-func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-	return err == nil
 }

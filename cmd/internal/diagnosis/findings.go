@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize/english"
-
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
 )
@@ -130,17 +128,17 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, add func(name, cause, remedy stri
 	if u.Lost > 0 {
 		add("replica-lost",
 			fmt.Sprintf("node %s has %s that it could not repair", n.ID,
-				english.Plural(int(u.Lost), "missing or damaged replica", "")),
+				printable.Plural(u.Lost, "missing or damaged replica")),
 			`start the nodes that are down; "dfs fsck" names the files that cannot be read: restore or delete them`)
 	}
 	if u.Missing > u.Lost {
 		add("replicas-missing", fmt.Sprintf("node %s lacks %s that it should have: until it has them, "+
-			"files have fewer copies than the status shows", n.ID, english.Plural(int(u.Missing-u.Lost), "replica", "")),
+			"files have fewer copies than the status shows", n.ID, printable.Plural(u.Missing-u.Lost, "replica")),
 			"nothing if this passes: the node copies them from other nodes; do not stop or remove these meanwhile")
 	}
 	if u.Healed > 0 {
 		add("replica-damaged", fmt.Sprintf("node %s has repaired %s since its start that were missing or damaged",
-			n.ID, english.Plural(int(u.Healed), "replica", "")),
+			n.ID, printable.Plural(u.Healed, "replica")),
 			"nothing, if its data directory was replaced or a disk has failed; otherwise check its disk (smartctl -a, "+
 				"dmesg) and memory: a healthy machine damages no data")
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
-	"github.com/dustin/go-humanize/english"
 
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/printable"
@@ -89,16 +88,16 @@ func (x *PolicyChange) loss(dir string) string {
 	had, has := cmp.Or(before.Replicas, x.status.Replicas), cmp.Or(after.Replicas, x.status.Replicas)
 	var parts []string
 	if has < had {
-		parts = append(parts, fmt.Sprintf("%s instead of %d", english.Plural(has, "replica", ""), had))
+		parts = append(parts, fmt.Sprintf("%s instead of %d", printable.Plural(has, "replica"), had))
 	}
 	_, hadParity, _ := fs.ParseCode(before.Code) // the codes have been checked
 	_, hasParity, _ := fs.ParseCode(after.Code)
 	if survived, survives := max(had-1, hadParity), max(has-1, hasParity); has >= had && survives < survived {
 		parts = append(parts, fmt.Sprintf("a form that survives the loss of %s instead of %d",
-			english.Plural(survives, "node", ""), survived))
+			printable.Plural(survives, "node"), survived))
 	}
 	if spanned, spans := min(had, x.zones(before)), min(had, x.zones(after)); spans < spanned {
-		parts = append(parts, fmt.Sprintf("copies in %s instead of %d", english.Plural(spans, "zone", ""), spanned))
+		parts = append(parts, fmt.Sprintf("copies in %s instead of %d", printable.Plural(spans, "zone"), spanned))
 	}
 	return strings.Join(parts, ", and ")
 }

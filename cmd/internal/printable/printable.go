@@ -3,9 +3,13 @@
 package printable
 
 import (
+	"io"
+	"os"
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"golang.org/x/sys/unix"
 )
 
 // Name returns name as it is, or in quotes and with escapes if it has characters that are not printable.
@@ -39,6 +43,16 @@ func Error(err error) string {
 		lines = append(lines, Line(strings.TrimLeft(line, "\t")))
 	}
 	return strings.Join(lines, "\n  ")
+}
+
+// IsTerminal reports whether w writes to a terminal.
+func IsTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	return err == nil
 }
 
 // isPrintable includes the two zero-width joiners, which are part of Persian words and of emoji.

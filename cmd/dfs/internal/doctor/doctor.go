@@ -15,6 +15,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/printable"
 	"dfs/raftmeta/metarpc"
 )
 
@@ -45,7 +46,7 @@ func Command(a *admin.Options) *cobra.Command {
 			list := diagnose(x)
 			err = output.Show(cmd, list, func(w io.Writer) error { return writeFindings(w, x, list) })
 			if err == nil && len(list) > 0 {
-				err = fmt.Errorf("%w: %s", admin.ErrFindings, output.Plural(len(list), "finding"))
+				err = fmt.Errorf("%w: %s", admin.ErrFindings, printable.Plural(len(list), "finding"))
 			}
 			return err
 		},
@@ -90,7 +91,7 @@ func writeFindings(w io.Writer, x *examination, list []diagnosis.Finding) error 
 	}
 	if len(list) == 0 {
 		output.Printf(out, "no problems found on this machine and in cluster %s with %s\n",
-			x.Status.Cluster, output.Plural(len(x.Nodes), "node"))
+			x.Status.Cluster, printable.Plural(len(x.Nodes), "node"))
 	}
 	return output.Write(w, out.String()+limitNotes(x))
 }

@@ -50,7 +50,7 @@ func profileCommand(a *admin.Options) *cobra.Command {
 			if len(args) != 0 && len(args) != 2 {
 				return admin.UsageError("want a process and a file, or no arguments to list the processes")
 			}
-			if len(args) == 2 && args[1] == "-" && r.Kind != profiles.Goroutine && output.IsTerminal(cmd.OutOrStdout()) {
+			if len(args) == 2 && args[1] == "-" && r.Kind != profiles.Goroutine && printable.IsTerminal(cmd.OutOrStdout()) {
 				return admin.UsageError("this profile is binary; give a file, or --kind goroutine")
 			}
 			if err := r.Validate(); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/remote"
+	"dfs/cmd/internal/printable"
 )
 
 // outageMin is after how many temporary failures in a row a copy stops. Each may take a time-out.
@@ -54,7 +55,7 @@ func (f *failures) err() error {
 	if f.count == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s could not be copied", output.CountOf(f.count, "path"))
+	return fmt.Errorf("%s could not be copied", printable.Plural(f.count, "path"))
 }
 
 // isTemporary reports whether the cause of an error is the cluster, the network or a lack of space,

@@ -18,6 +18,7 @@ import (
 
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/remote"
+	"dfs/cmd/internal/printable"
 )
 
 // hostname names this machine. Tests replace it.
@@ -106,7 +107,7 @@ func (c *copier) copyTree(ctx context.Context, src, dst string, exact bool) erro
 	if err != nil {
 		return err
 	}
-	p := output.NewProgress(c.stderr, output.CountOf(files, "file"), total)
+	p := output.NewProgress(c.stderr, printable.Plural(files, "file"), total)
 	defer p.End()
 	return levels.inParallel(ctx, c.parallel, kindFile, func(ctx context.Context, e dirEntry) error {
 		if unmade.covers(e.name) {

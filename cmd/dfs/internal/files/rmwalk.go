@@ -37,7 +37,7 @@ type walkEntry struct {
 func removeByWalk(ctx context.Context, in walkDir, top walkEntry, name string, errs io.Writer) error {
 	w := &removalWalk{errs: errs, progress: output.NewProgress(errs, "files", -1)}
 	w.progress.Units = output.Count
-	if output.IsTerminal(errs) {
+	if printable.IsTerminal(errs) {
 		w.total = countEntries(ctx, in, top)
 	}
 	w.remove(ctx, in, top, name)

@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/paths"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/fs/fusefs"
 )
@@ -69,7 +70,7 @@ func warm(ctx context.Context, top string, parallel int, out, errs io.Writer) er
 		return fmt.Errorf("%s has %s of data, which does not fit into %s (%s): warm a part of it, or %s",
 			top, humanize.IBytes(plan.stored), cache.name, humanize.IBytes(cache.capacity), cache.advice)
 	}
-	p := output.NewProgress(errs, output.CountOf(plan.files, "file"), plan.size)
+	p := output.NewProgress(errs, printable.Plural(plan.files, "file"), plan.size)
 	defer p.Clear()
 	err = inParallel(ctx, parallel, plan.parts, func(_ context.Context, part *filePart) error {
 		defer p.Add(part.length)
@@ -79,7 +80,7 @@ func warm(ctx context.Context, top string, parallel int, out, errs io.Writer) er
 		return err
 	}
 	return output.Printf(out, "loaded %s with %s into %s%s\n",
-		output.CountOf(plan.files, "file"), humanize.IBytes(plan.stored), cache.name, cache.caveat)
+		printable.Plural(plan.files, "file"), humanize.IBytes(plan.stored), cache.name, cache.caveat)
 }
 
 // mountCache is where a mount keeps file data.

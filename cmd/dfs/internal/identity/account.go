@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/dfs/internal/paths"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/manage"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -84,7 +85,7 @@ func accountAddCommand(a *admin.Options) *cobra.Command {
 					return err
 				}
 				err = output.Printf(cmd.OutOrStdout(), "%s\n", string(account.Secret))
-				if err != nil || !output.IsTerminal(cmd.ErrOrStderr()) {
+				if err != nil || !printable.IsTerminal(cmd.ErrOrStderr()) {
 					return err // scripts take all output for the secret
 				}
 				return writeAccounts(cmd.ErrOrStderr(), []fs.Account{account})

@@ -12,6 +12,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/paths"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/printable"
 )
 
 const caLong = `Makes the certificates for a cluster with TLS. With them all traffic is encrypted, and the cluster
@@ -77,7 +78,7 @@ func caInitCommand() *cobra.Command {
 
 // describeRequest says how long a certificate is valid, and what it is restricted to.
 func describeRequest(r *pki.Request) string {
-	text := "valid for " + output.Plural(r.Days, "day")
+	text := "valid for " + printable.Plural(r.Days, "day")
 	if r.Role == pki.RoleMount {
 		text += ", for the directory " + cmp.Or(r.Scope.Subtree, "/")
 	}

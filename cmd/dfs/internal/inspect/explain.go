@@ -15,6 +15,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/paths"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -127,7 +128,7 @@ func writeOrigin(out *strings.Builder, b *fs.BlobOrigin, nodes []fs.NodeInfo) {
 		}
 		output.Printf(out, "  on %s at %s, zone %s, %s%s\n", id, output.Dash(n.Addr), output.Dash(n.Zone), n.State, free)
 	}
-	output.Printf(out, "  %d of %d replicas, in %s", len(b.Replicas), b.Wanted, output.Plural(len(zones), "zone"))
+	output.Printf(out, "  %d of %d replicas, in %s", len(b.Replicas), b.Wanted, printable.Plural(len(zones), "zone"))
 	if zones[""] {
 		fmt.Fprint(out, " (nodes without --zone count as one)")
 	}

@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -50,7 +51,7 @@ func TopCommand(a *admin.Options) *cobra.Command {
 			if t.interval < 100*time.Millisecond || t.interval > time.Hour {
 				return admin.UsageError("--interval %s: want 100ms to 1h", t.interval)
 			}
-			t.clear = !t.asJSON && !t.once && output.IsTerminal(cmd.OutOrStdout())
+			t.clear = !t.asJSON && !t.once && printable.IsTerminal(cmd.OutOrStdout())
 			return runTop(cmd.Context(), a, t, cmd.OutOrStdout())
 		},
 	}

@@ -20,6 +20,7 @@ import (
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/manage"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -152,7 +153,7 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 func describePolicy(p fs.Policy) string {
 	var parts []string
 	if p.Replicas > 0 {
-		parts = append(parts, output.Plural(p.Replicas, "replica"))
+		parts = append(parts, printable.Plural(p.Replicas, "replica"))
 	}
 	for _, s := range [][2]string{{"code", p.Code}, {"placement", p.Placement}, {"compress", p.Compress}} {
 		if s[1] != "" {

@@ -15,6 +15,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/manage"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -144,7 +145,7 @@ func awaitDrained(ctx context.Context, c *metarpc.Client, addr, path string, w i
 		case d.Blobs == 0 && d.State == fs.DiskWorks:
 			return output.Printf(w, "disk %s has no file data any more\n", path)
 		case d.Blobs <= d.Unmovable && d.State == fs.DiskWorks:
-			return fmt.Errorf("disk %s still has %s: %w", path, output.Plural(int(d.Blobs), "blob"), errDamaged)
+			return fmt.Errorf("disk %s still has %s: %w", path, printable.Plural(d.Blobs, "blob"), errDamaged)
 		}
 		if err := stall.explain(w, d.Blobs, d.Error); err != nil {
 			return err

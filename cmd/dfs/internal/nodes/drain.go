@@ -110,7 +110,7 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 		return err
 	}
 	line := func(text string) {
-		if output.IsTerminal(w) {
+		if printable.IsTerminal(w) {
 			_, _ = fmt.Fprint(w, text) // an error of the terminal does not matter here
 		}
 	}
@@ -211,7 +211,7 @@ func blobsLeft(plan *fs.Removal, s *fs.Status) string {
 			down = append(down, string(n.ID))
 		}
 	}
-	text := output.Plural(int(plan.Blobs), "blob") + " left"
+	text := printable.Plural(int(plan.Blobs), "blob") + " left"
 	if len(down) > 0 {
 		text += fmt.Sprintf("; start or remove %s, or wait until the cluster replaces them (dfsnode --replace-after)",
 			strings.Join(down, ", "))

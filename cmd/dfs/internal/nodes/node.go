@@ -17,6 +17,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -117,7 +118,7 @@ func checkNoneLacks(others []diagnosis.NodeAnswer) error {
 		if n.Err == nil && n.Status.Upkeep.Missing > 0 {
 			return fmt.Errorf("%w: node %s lacks %s, and this node may have the only other copies; wait until "+
 				`"dfs doctor" no longer reports that, or use --force`,
-				errRefused, n.ID, output.Plural(int(n.Status.Upkeep.Missing), "replica"))
+				errRefused, n.ID, printable.Plural(int(n.Status.Upkeep.Missing), "replica"))
 		}
 	}
 	return nil

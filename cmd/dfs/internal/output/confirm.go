@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/printable"
 )
 
 // errDeclined is returned if the user does not confirm a change.
@@ -22,7 +24,7 @@ func YesFlag(cmd *cobra.Command) {
 // would happen.
 func Confirm(cmd *cobra.Command) error {
 	in, isFile := cmd.InOrStdin().(io.ReadWriter)
-	if yes, err := cmd.Flags().GetBool("yes"); err != nil || yes || !isFile || !IsTerminal(in) {
+	if yes, err := cmd.Flags().GetBool("yes"); err != nil || yes || !isFile || !printable.IsTerminal(in) {
 		return err
 	}
 	if _, err := fmt.Fprint(cmd.ErrOrStderr(), "Continue? [y/N] "); err != nil {

@@ -57,7 +57,7 @@ func Cells(cells ...string) Verbatim {
 
 // ListedName is for names that scripts read from w. Like ls(1), it quotes them only on a terminal.
 func ListedName(w io.Writer, name string) Verbatim {
-	if safe := printable.Name(name); safe != name && IsTerminal(w) {
+	if safe := printable.Name(name); safe != name && printable.IsTerminal(w) {
 		return Verbatim(safe)
 	}
 	return Verbatim(name)

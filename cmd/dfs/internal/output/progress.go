@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
-	"github.com/dustin/go-humanize/english"
 
 	"dfs/cmd/internal/printable"
 )
@@ -36,7 +35,7 @@ type Progress struct {
 // NewProgress returns a Progress that counts bytes.
 func NewProgress(w io.Writer, what string, total int64) *Progress {
 	p := &Progress{What: what, Units: humanize.IBytes, Total: total, start: time.Now()}
-	if IsTerminal(w) {
+	if printable.IsTerminal(w) {
 		p.Out = w
 	}
 	return p
@@ -74,11 +73,6 @@ func (p *Progress) Update(done, all uint64) {
 
 // Count formats a number of things.
 func Count(n uint64) string { return humanize.Comma(int64(n)) }
-
-// CountOf is Count with a noun, such as "1 copy" or "1,000 copies".
-func CountOf(n uint64, what string) string {
-	return Count(n) + " " + english.PluralWord(int(n), what, "")
-}
 
 func (p *Progress) show(now time.Time) {
 	// An error of the terminal must not stop the transfer.

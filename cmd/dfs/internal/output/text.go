@@ -5,11 +5,8 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"text/tabwriter"
-
-	"golang.org/x/sys/unix"
 
 	"dfs/fs"
 )
@@ -19,14 +16,6 @@ func NewTable(w io.Writer, header string) *tabwriter.Writer {
 	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(t, header)
 	return t
-}
-
-// Plural returns a number with its noun, such as "2 nodes".
-func Plural(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }
 
 // WriteNoQuorum writes a warning if the reply was given without a quorum.
@@ -46,13 +35,3 @@ func NumberOrUnknown(n uint64) string {
 
 // Dash returns s, or a dash for an empty cell of a table.
 func Dash(s string) string { return cmp.Or(s, "-") }
-
-// IsTerminal reports whether w writes to a terminal.
-func IsTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
-	return err == nil
-}

@@ -17,6 +17,7 @@ import (
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/printable"
 )
 
 const backupLong = `Copies the whole filesystem, as it is at one moment, to PLACE: a directory on this machine, or
@@ -209,14 +210,14 @@ func describeBackup(r *backup.Result, keep backup.Retention) string {
 	}
 	if r.Mended > 0 {
 		output.Printf(out, "DAMAGED and copied again: %s; check the backup's disk, and run \"dfs backup verify\"\n",
-			output.Plural(int(r.Mended), "blob"))
+			printable.Plural(r.Mended, "blob"))
 	}
 	for _, name := range r.DoubtfulKeys {
 		output.Printf(out, "the key %s %s\n", name, onlySpareAdvice)
 	}
 	if r.Lifetime > 0 {
 		output.Printf(out, "the bucket deletes data after %s, whatever --keep says; see --renew-after\n",
-			output.Plural(int(r.Lifetime.Hours()/24), "day"))
+			printable.Plural(int(r.Lifetime.Hours()/24), "day"))
 	}
 	out.WriteString(describeDeleted(r.Deleted, r.DeletedBlobs, keep))
 	if r.Postponed != nil {

@@ -12,6 +12,7 @@ import (
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/printable"
 )
 
 const backupPruneLong = `Deletes the backups that the --keep flags do not ask for, and all data that no backup needs, such as
@@ -61,7 +62,7 @@ func describeDeleted(backups []string, blobs uint64, keep backup.Retention) stri
 		output.Printf(out, "deleted backup %s, because of %v\n", name, keep)
 	}
 	if blobs > 0 {
-		output.Printf(out, "deleted %s that no backup needs\n", output.Plural(int(blobs), "blob"))
+		output.Printf(out, "deleted %s that no backup needs\n", printable.Plural(int(blobs), "blob"))
 	}
 	return out.String()
 }

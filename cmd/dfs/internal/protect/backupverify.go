@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 )
 
@@ -75,9 +76,9 @@ func writeVerified(w io.Writer, v *backup.Verified) error {
 		case b.Dump != nil:
 			output.Printf(out, "%s  DAMAGED, no file can be restored: %v\n", b.Name, b.Dump)
 		case b.Incomplete:
-			output.Printf(out, "%s  INCOMPLETE, it lacks %s of these files:\n", b.Name, output.Plural(int(b.Blobs), "blob"))
+			output.Printf(out, "%s  INCOMPLETE, it lacks %s of these files:\n", b.Name, printable.Plural(int(b.Blobs), "blob"))
 		default:
-			output.Printf(out, "%s  DAMAGED, it lacks %s of these files:\n", b.Name, output.Plural(int(b.Blobs), "blob"))
+			output.Printf(out, "%s  DAMAGED, it lacks %s of these files:\n", b.Name, printable.Plural(int(b.Blobs), "blob"))
 		}
 		damaged++
 		for _, path := range b.Files {
@@ -90,7 +91,7 @@ func writeVerified(w io.Writer, v *backup.Verified) error {
 	for _, name := range v.DamagedCopies {
 		output.Printf(out, "%s  DAMAGED or missing\n", name)
 	}
-	output.Printf(out, "checked %s with %s of file data\n", output.Plural(len(v.Backups), "backup"), humanize.IBytes(v.Bytes))
+	output.Printf(out, "checked %s with %s of file data\n", printable.Plural(len(v.Backups), "backup"), humanize.IBytes(v.Bytes))
 	_, err := io.WriteString(w, out.String())
 	switch {
 	case v.NotRecorded != nil:

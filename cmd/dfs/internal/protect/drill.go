@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/dfs/internal/mirror"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/treediff"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/state"
 )
@@ -57,7 +58,7 @@ func (d *drill) run(cmd *cobra.Command, a *admin.Options, place, name string) er
 		return err
 	}
 	err = output.Printf(out, "%s has %s: compared %s and %s of file data\n", name,
-		output.Plural(int(diff.Differences), "difference"), output.CountOf(diff.Names, "name"), humanize.IBytes(diff.Bytes))
+		printable.Plural(diff.Differences, "difference"), printable.Plural(diff.Names, "name"), humanize.IBytes(diff.Bytes))
 	if diff.Differences > 0 {
 		return errors.New("the copy differs from its original")
 	}

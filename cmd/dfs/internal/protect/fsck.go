@@ -18,6 +18,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -153,9 +154,9 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 		copies += r.Nodes[i].Copies
 	}
 	line("checked %s with %s, and the metadata of node %s at log index %d",
-		output.CountOf(r.Blobs, "blob"), output.CountOf(copies, "copy"), r.Metadata.Node, r.Metadata.Index)
+		printable.Plural(r.Blobs, "blob"), printable.Plural(copies, "copy"), r.Metadata.Node, r.Metadata.Index)
 	if r.GivenUp > 0 {
-		line("the cluster was asked to replace %s", output.CountOf(r.GivenUp, "copy"))
+		line("the cluster was asked to replace %s", printable.Plural(r.GivenUp, "copy"))
 	}
 	for i := range r.Nodes {
 		n := &r.Nodes[i]

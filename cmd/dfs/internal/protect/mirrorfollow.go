@@ -18,6 +18,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/remote"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/state"
@@ -128,6 +129,6 @@ func (f *follower) round(cmd *cobra.Command, to *mirror.Cluster, from mirror.Sou
 	}
 	f.printed = r.Moment
 	err = output.Printf(cmd.OutOrStdout(), "the mirror has the moment %s: %s and %s of file data in %v\n", r.Snapshot,
-		output.CountOf(r.Operations, "operation"), humanize.IBytes(r.Bytes), time.Since(began).Round(time.Millisecond))
+		printable.Plural(r.Operations, "operation"), humanize.IBytes(r.Bytes), time.Since(began).Round(time.Millisecond))
 	return r, err
 }
