@@ -46,7 +46,7 @@ type Put struct {
 	// content. It gets the times that the file will have. It may be nil.
 	Xattrs func(mtime, ctime fs.Time) []vfs.Xattr
 
-	ownerIfNew fs.Setattr // undoes ChargeReplaced
+	ownerIfNew fs.Setattr // undoes chargeReplaced
 }
 
 // Published is the result of PublishWith.
@@ -136,10 +136,22 @@ func (t *Tree) NewFileWith(ctx context.Context, dir fs.Ino, mode uint32) (*vfs.H
 	return h, err
 }
 
-// ChargeReplaced gives a NewFile the owner and group of the file whose content it will replace, so
-// that their quotas limit an upload as it arrives. The caller must pass o to PublishWith, which
-// undoes the change if that file is gone by then.
-func (t *Tree) ChargeReplaced(ctx context.Context, h *vfs.Handle, p Path, o *Put) error {
+// NewUpload is NewFileWith for content that will be published under p. If it will replace that of a
+// file, it gets the file's owner and group, so that their quotas limit it as it arrives. The caller
+// must pass o to PublishWith, which undoes that if the file is gone by then.
+func (t *Tree) NewUpload(ctx context.Context, dir fs.Ino, mode uint32, p Path, o *Put) (*vfs.Handle, error) {
+	h, err := t.NewFileWith(ctx, dir, mode)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.chargeReplaced(ctx, h, p, o); err != nil {
+		h.Release()
+		return nil, err
+	}
+	return h, nil
+}
+
+func (t *Tree) chargeReplaced(ctx context.Context, h *vfs.Handle, p Path, o *Put) error {
 	d, err := t.destination(ctx, p, o)
 	if err != nil || !d.Exists() {
 		return err

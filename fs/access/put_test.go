@@ -24,9 +24,8 @@ func uploadOverForeignFile(w *cloneWorld) (tree *Tree, h *vfs.Handle, put Put) {
 	w.ok(w.meta.SetQuota(fs.QuotaOf{User: true, UID: 4000}, &fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 20}}))
 	tree = &Tree{FS: w.mount(""), User: User{UID: 1000, GID: 1000, Groups: []uint32{1000}}}
 	synctest.Wait() // the leader's first event says that there are quotas
-	h = must.Get(tree.NewFile(w.Context(), dir))
+	h = must.Get(tree.NewUpload(w.Context(), dir, FileMode, pathOf("d/f"), &put))
 	w.Cleanup(h.Release)
-	w.ok(tree.ChargeReplaced(w.Context(), h, pathOf("d/f"), &put))
 	return tree, h, put
 }
 

@@ -98,15 +98,11 @@ func (c *call) receive(parent fs.Ino, mode uint32, in *idleReader, put *access.P
 		return nil, err
 	}
 	defer done()
-	h, err := c.tree.NewFileWith(c.ctx, parent, mode)
+	h, err := c.tree.NewUpload(c.ctx, parent, mode, c.path, put)
 	if err != nil {
 		return nil, err
 	}
-	err = c.tree.ChargeReplaced(c.ctx, h, c.path, put)
-	if err == nil {
-		err = c.fill(h, in, buf)
-	}
-	if err != nil {
+	if err := c.fill(h, in, buf); err != nil {
 		h.Release()
 		return nil, err
 	}

@@ -32,13 +32,18 @@ import (
 // newObject checks that an object can be put, and creates a file without a name for it. The file
 // inherits the group and the default ACL of the object's directory.
 func (t *tree) newObject(p access.Path, pre access.Condition) (*vfs.Handle, error) {
+	return t.newObjectBy(p, pre, func(dir fs.Ino) (*vfs.Handle, error) { return t.NewFile(t.life, dir) })
+}
+
+func (t *tree) newObjectBy(p access.Path, pre access.Condition,
+	create func(dir fs.Ino) (*vfs.Handle, error)) (*vfs.Handle, error) {
 	for try := 1; ; try++ {
 		dir, err := t.CheckPutWith(t.life, p, access.Put{If: pre, Base: 1})
 		if err != nil {
 			return nil, err
 		}
 		// The directory is removed if its last object is deleted just now.
-		if h, err := t.NewFile(t.life, dir); !errors.Is(err, fs.ErrNotExist) || try == tries {
+		if h, err := create(dir); !errors.Is(err, fs.ErrNotExist) || try == tries {
 			return h, err
 		}
 	}
@@ -144,13 +149,11 @@ func (f *files) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3
 	var marker markerContent
 	store, put := marker.receive, access.Put{If: pre, Base: 1}
 	if !p.Dir {
-		if h, err = t.newObject(p, pre); err != nil { // an error should come before the client has sent the body
+		create := func(dir fs.Ino) (*vfs.Handle, error) { return t.NewUpload(t.life, dir, access.FileMode, p, &put) }
+		if h, err = t.newObjectBy(p, pre, create); err != nil { // an error should come before the client has sent the body
 			return none, f.failed(err)
 		}
 		defer h.Release()
-		if err := t.ChargeReplaced(t.life, h, p, &put); err != nil {
-			return none, f.failed(err)
-		}
 		store = f.into(h, length)
 	}
 	m, err := receive(in.Body, length, checksumsIn(&in), "", store)

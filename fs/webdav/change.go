@@ -50,14 +50,11 @@ func (q *request) write(p access.Path, content io.Reader, length int64, put acce
 	if err != nil {
 		return fs.Attr{}, noParent(err)
 	}
-	h, err := q.tree.NewFile(ctx, dir)
+	h, err := q.tree.NewUpload(ctx, dir, access.FileMode, p, &put)
 	if err != nil {
 		return fs.Attr{}, noParent(err)
 	}
 	defer h.Release()
-	if err := q.tree.ChargeReplaced(ctx, h, p, &put); err != nil {
-		return fs.Attr{}, noParent(err)
-	}
 	if err := h.CheckRoom(ctx, length); err != nil {
 		return fs.Attr{}, err
 	}
