@@ -11,6 +11,7 @@ package blob
 
 import (
 	"context"
+	"math"
 
 	"dfs/fs"
 )
@@ -101,4 +102,12 @@ type Usage struct {
 	ReadOnly   bool // the store refuses new blobs
 	// FreeingBytes is the space of deleted blobs that is not in FreeBytes yet.
 	FreeingBytes uint64
+}
+
+// JustBelow returns the greatest id that is smaller than id. List(JustBelow(id)) begins with id.
+func JustBelow(id fs.BlobID) fs.BlobID {
+	if id.Counter == 0 {
+		return fs.BlobID{Session: id.Session - 1, Counter: math.MaxUint64}
+	}
+	return fs.BlobID{Session: id.Session, Counter: id.Counter - 1}
 }

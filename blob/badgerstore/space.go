@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs"
+	"dfs/fs/durable"
 )
 
 const measureEvery = time.Second
@@ -99,7 +100,7 @@ func (s *space) borrow(rewrite func() error) error {
 
 // measureLocked returns the store's size and its free space, which is negative within the reserve.
 func (s *space) measureLocked() (total uint64, free int64, _ error) {
-	total, onDisk, err := statfs(s.dir)
+	total, onDisk, err := durable.DiskSpace(s.dir)
 	if err == nil {
 		err = s.remeasure(time.Now())
 	}
@@ -176,17 +177,6 @@ func (s *space) expire() {
 
 // subtract returns a-b, or 0 if b is larger.
 func subtract(a, b uint64) uint64 { return a - min(a, b) }
-
-// statfs returns the size of the disk that contains dir, and how much of it an unprivileged user
-// can still use.
-func statfs(dir string) (total, free uint64, err error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, 0, fmt.Errorf("statfs %s: %w", dir, err)
-	}
-	block := uint64(st.Bsize)
-	return st.Blocks * block, st.Bavail * block, nil
-}
 
 // filesWithin returns how many files the store may have within a limit of the whole process.
 func filesWithin(limit uint64) uint64 { return limit - limit/8 }

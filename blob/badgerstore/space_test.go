@@ -14,6 +14,7 @@ import (
 	"dfs/blob"
 	"dfs/blob/blobtest"
 	"dfs/fs"
+	"dfs/fs/durable"
 	"dfs/test/tier"
 )
 
@@ -88,7 +89,7 @@ func TestDiskFilledByOthers_RefusesStagesAndDeletes(t *testing.T) {
 		Logger: testConfig(t, "").Logger}
 	s := openStore(t, cfg)
 	kept := fill(t, s, 1, 60, mib)
-	_, free, err := statfs(dir)
+	_, free, err := durable.DiskSpace(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -139,7 +139,7 @@ func newStore(cfg Config, lock *os.File) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	total, _, err := statfs(cfg.Dir)
+	total, _, err := durable.DiskSpace(cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -267,7 +267,7 @@ func (s *Store) Close() (err error) {
 		defer s.closeMu.Unlock()
 		s.closed = true
 		// Badger would write its memtables into mapped files, and the process would die of SIGBUS.
-		if _, free, err := statfs(s.space.dir); err == nil && free < 2*memTableBytes {
+		if _, free, err := durable.DiskSpace(s.space.dir); err == nil && free < 2*memTableBytes {
 			s.cfg.Logger.Warn("the disk is full, so the blob store leaves its index to the next start", "dir", s.cfg.Dir)
 			return
 		}

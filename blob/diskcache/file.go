@@ -12,10 +12,9 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/fs/durable"
 )
 
 // Each blob has a file. It begins with a header, and the blob's data follows at dataOff. Chunks that
@@ -215,9 +214,6 @@ func (c *Cache) drop(f *file) {
 // diskIsFull reports whether less than a twentieth of the disk is free. The cache must not take the
 // last space from other programs.
 func (c *Cache) diskIsFull() (bool, error) {
-	var s unix.Statfs_t
-	if err := unix.Statfs(c.dir, &s); err != nil {
-		return false, err
-	}
-	return s.Bavail < s.Blocks/20, nil
+	total, free, err := durable.DiskSpace(c.dir)
+	return free < total/20, err
 }

@@ -1,4 +1,5 @@
-// Package durable changes files and directories so that the changes survive a power cut.
+// Package durable changes files and directories so that the changes survive a power cut. It also has
+// the other system calls on local files that several packages need.
 package durable
 
 import (

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs"
+	"dfs/fs/durable"
 	"dfs/fs/fusefs/dispatch"
 	"dfs/fs/fusefs/internal/inotify"
 	"dfs/fs/fusefs/internal/mountpoint"
@@ -37,7 +38,7 @@ type Predecessor struct {
 func Inherit(files []*os.File) (p *Predecessor, err error) {
 	var fds []int
 	for _, f := range files {
-		fd, dupErr := dupOf(f)
+		fd, dupErr := durable.Dup(f)
 		fds, err = append(fds, fd), errors.Join(err, dupErr, f.Close())
 	}
 	if err == nil && len(fds) < 2 {
@@ -54,16 +55,6 @@ func Inherit(files []*os.File) (p *Predecessor, err error) {
 		return nil, errors.Join(err, unix.Close(p.device))
 	}
 	return p, nil
-}
-
-// dupOf avoids File.Fd, which would make the device blocking for all processes.
-func dupOf(f *os.File) (dup int, err error) {
-	raw, err := f.SyscallConn()
-	if err != nil {
-		return -1, err
-	}
-	closed := raw.Control(func(fd uintptr) { dup, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) })
-	return dup, cmp.Or(closed, err)
 }
 
 func (p *Predecessor) readNotes() error {

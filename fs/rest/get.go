@@ -39,12 +39,10 @@ func (c *call) get() error {
 
 // file resolves the path, which must lead to a regular file.
 func (c *call) file() (access.Target, error) {
-	t, err := c.tree.Resolve(c.ctx, c.path, true)
+	t, err := c.existing()
 	switch {
 	case err != nil:
 		return access.Target{}, err
-	case !t.Exists():
-		return access.Target{}, c.notFound()
 	case t.Attr.IsDir():
 		return access.Target{}, newError(http.StatusConflict, "is_a_directory", "this is a directory; use ?list to list it")
 	}
@@ -155,4 +153,13 @@ func (c *call) sendChunk(deadlines *http.ResponseController, p []byte) error {
 		p = p[n:]
 	}
 	return nil
+}
+
+// existing resolves the request's path, which must lead to something. It follows symlinks.
+func (c *call) existing() (access.Target, error) {
+	t, err := c.tree.Resolve(c.ctx, c.path, true)
+	if err == nil && !t.Exists() {
+		err = c.notFound()
+	}
+	return t, err
 }

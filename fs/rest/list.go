@@ -46,12 +46,10 @@ type Entry struct {
 // list sends one page of a directory. Entries that are created after the first page was read do not
 // appear on later ones, so that the listing ends.
 func (c *call) list() error {
-	t, err := c.tree.Resolve(c.ctx, c.path, true)
+	t, err := c.existing()
 	switch {
 	case err != nil:
 		return err
-	case !t.Exists():
-		return c.notFound()
 	case !t.Attr.IsDir():
 		return fs.ErrNotDir
 	}

@@ -19,12 +19,9 @@ func (c *call) usage() error {
 	if err != nil {
 		return err
 	}
-	t, err := c.tree.Resolve(c.ctx, c.path, true)
-	switch {
-	case err != nil:
+	t, err := c.existing()
+	if err != nil {
 		return err
-	case !t.Exists():
-		return c.notFound()
 	}
 	if r.Dir = t.Attr.Ino; access.IsPast(r.Dir) {
 		// Today's permissions of the directories on the path also count, so the node needs the path.

@@ -27,6 +27,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs"
+	"dfs/fs/durable"
 )
 
 const (
@@ -64,13 +65,13 @@ func Open(dir string, logger *slog.Logger) (*Disk, error) {
 		return nil, err
 	}
 	d := &Disk{dir: dir, logger: logger}
-	total, _, err := statfs(dir)
+	total, _, err := durable.DiskSpace(dir)
 	if err != nil {
 		return nil, err
 	}
 	d.unit = unitFor(total)
 	d.free = func() (uint64, error) {
-		_, free, err := statfs(dir)
+		_, free, err := durable.DiskSpace(dir)
 		return free, err
 	}
 	if info, err := os.Stat(d.ballastFile()); err == nil {
@@ -79,16 +80,6 @@ func Open(dir string, logger *slog.Logger) (*Disk, error) {
 		return nil, err
 	}
 	return d, nil
-}
-
-// statfs returns the size of the disk that holds dir, and the space that is free for an
-// unprivileged user.
-func statfs(dir string) (total, free uint64, err error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, 0, fmt.Errorf("statfs %s: %w", dir, err)
-	}
-	return st.Blocks * uint64(st.Bsize), st.Bavail * uint64(st.Bsize), nil
 }
 
 // unitFor returns 1/128 of the disk size, rounded down to a power of two and limited to [unitMin,

@@ -242,18 +242,7 @@ func (v View) FilePolicy(ino fs.Ino) (fs.Policy, error) {
 	if err != nil || i == nil {
 		return fs.Policy{}, err
 	}
-	return record.ResultingPolicy(func(fn func(*record.Account) error) error {
-		for tree := i.Tree; tree != 0; {
-			a, err := record.ReadAccount(v.r, record.TreeKey(tree))
-			if err == nil {
-				tree, err = a.Outer, fn(a)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	return record.InheritedPolicy(v.r, i)
 }
 
 // Statfs returns the free and total space as seen from an inode: those of the cluster, or of the

@@ -2,9 +2,9 @@ package fsck
 
 import (
 	"context"
-	"math"
 	"time"
 
+	"dfs/blob"
 	"dfs/fs"
 	"dfs/fs/retry"
 )
@@ -53,14 +53,6 @@ func (c *checker) awaitCopies(ctx context.Context) error {
 
 // stillShort reports whether a blob exists and has too few copies.
 func (c *checker) stillShort(ctx context.Context, id fs.BlobID) (bool, error) {
-	blobs, err := c.Metadata.Blobs(ctx, justBelow(id), 1)
+	blobs, err := c.Metadata.Blobs(ctx, blob.JustBelow(id), 1)
 	return err == nil && len(blobs) > 0 && blobs[0].ID == id && c.short(&blobs[0]), err
-}
-
-// justBelow returns the greatest id that is smaller than id.
-func justBelow(id fs.BlobID) fs.BlobID {
-	if id.Counter == 0 {
-		return fs.BlobID{Session: id.Session - 1, Counter: math.MaxUint64}
-	}
-	return fs.BlobID{Session: id.Session, Counter: id.Counter - 1}
 }

@@ -9,9 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"dfs/cmd/internal/logfile"
-
 	"golang.org/x/sys/unix"
+
+	"dfs/cmd/internal/logfile"
+	"dfs/fs/durable"
 )
 
 // Worker is a worker's connection to its supervisor.
@@ -131,23 +132,13 @@ func (s *service) sendTo(c *conn) error {
 	m := message{Kind: kindServing, Version: s.version, Device: s.device}
 	defer func() { m.fds.close() }()
 	for _, f := range s.files {
-		fd, err := duplicate(f)
+		fd, err := durable.Dup(f)
 		if err != nil {
 			return fmt.Errorf("give %s to the supervisor: %w", f.Name(), err)
 		}
 		m.fds = append(m.fds, fd)
 	}
 	return c.send(m)
-}
-
-// duplicate copies a descriptor. It avoids File.Fd, which may make the file blocking.
-func duplicate(f *os.File) (fd int, err error) {
-	raw, err := f.SyscallConn()
-	if err != nil {
-		return -1, err
-	}
-	controlErr := raw.Control(func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) })
-	return fd, errors.Join(controlErr, err)
 }
 
 // Leave delivers requests to stop serving within a time. The worker answers each with Left or Refuse.

@@ -173,7 +173,7 @@ func (in *Inspector) inspectCopy(ctx context.Context, info *fs.BlobInfo, exists 
 
 func (in *Inspector) listRange(ctx context.Context, from, to fs.BlobID) (map[fs.BlobID]blob.Entry, error) {
 	held := map[fs.BlobID]blob.Entry{}
-	for after := task.JustBelow(from); ; {
+	for after := blob.JustBelow(from); ; {
 		page, err := in.Store.List(ctx, after, listPage)
 		if err != nil {
 			return nil, fmt.Errorf("list: %w", err)

@@ -10,7 +10,6 @@ import (
 
 	"dfs/blob"
 	"dfs/blob/catalog"
-	"dfs/blob/replica/internal/task"
 	"dfs/blob/replica/internal/work"
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -92,7 +91,7 @@ func (e *Encoder) checkLive(ctx context.Context, id fs.BlobID, nodes []fs.NodeID
 		if err != nil {
 			return err
 		}
-		list, err := store.List(ctx, task.JustBelow(id), 1)
+		list, err := store.List(ctx, blob.JustBelow(id), 1)
 		if err != nil {
 			return fmt.Errorf("ask node %s for its copy of blob %s: %w", n.ID, id, err)
 		}

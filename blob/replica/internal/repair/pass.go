@@ -3,8 +3,8 @@ package repair
 import (
 	"time"
 
+	"dfs/blob"
 	"dfs/blob/catalog"
-	"dfs/blob/replica/internal/task"
 	"dfs/fs"
 	"dfs/raftmeta/state"
 )
@@ -157,7 +157,7 @@ func (r *Repairer) count(p *pass) (err error) {
 		case r.queue.hasRoom(n.urgency):
 			r.queue.add(&job{need: *n, pass: p})
 		default:
-			p.resume[n.urgency] = new(task.JustBelow(b.ID))
+			p.resume[n.urgency] = new(blob.JustBelow(b.ID))
 		}
 	})
 	p.reading += time.Since(began)

@@ -4,7 +4,6 @@ package task
 
 import (
 	"log/slog"
-	"math"
 	"sync/atomic"
 
 	"dfs/blob"
@@ -58,12 +57,4 @@ func (e *Env) StoreOf(n fs.NodeInfo) (blob.Store, error) {
 		return e.Store, nil
 	}
 	return e.Pool.Store(n)
-}
-
-// JustBelow returns the greatest id that is smaller than id. List(JustBelow(id)) begins with id.
-func JustBelow(id fs.BlobID) fs.BlobID {
-	if id.Counter == 0 {
-		return fs.BlobID{Session: id.Session - 1, Counter: math.MaxUint64}
-	}
-	return fs.BlobID{Session: id.Session, Counter: id.Counter - 1}
 }

@@ -64,3 +64,18 @@ func RemoveEntries(dir fs.Ino, entries []WorkEntry, at fs.Time) (ops []fs.Op) {
 	}
 	return ops
 }
+
+// Commit makes operations durable if a work directory still has the Version of guard, and updates
+// guard from the result of the last one. With Version 0, the operations create it.
+func Commit(ctx context.Context, f *vfs.FS, guard *vfs.Guard, ops []fs.Op) error {
+	var guards vfs.Guards
+	if guard.Version != 0 {
+		guards = vfs.Guards{*guard}
+	}
+	r, err := f.Transact(ctx, guards, ops...)
+	if err != nil {
+		return err
+	}
+	guard.Version = r.Attr.Version
+	return f.Sync(ctx)
+}

@@ -1,7 +1,6 @@
 package files
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/dustin/go-humanize"
+	"github.com/shirou/gopsutil/v4/mem"
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
@@ -106,25 +106,12 @@ func cacheOf(name string) (mountCache, error) {
 	case size > 0:
 		return mountCache{onDisk: true, capacity: size, name: "the disk cache", advice: "mount with a larger --cache-size"}, nil
 	}
-	size, err = availableMemory()
-	return mountCache{capacity: size, name: "free memory", advice: "mount the whole filesystem with --cache-dir",
-		caveat: ". This mount uses no disk cache (--cache-dir), so the data stays only until other programs need the memory"}, err
-}
-
-// availableMemory returns how many bytes the kernel could use for its cache.
-func availableMemory() (uint64, error) {
-	f, err := os.Open("/proc/meminfo")
+	memory, err := mem.VirtualMemory()
 	if err != nil {
-		return 0, err
+		return mountCache{}, err
 	}
-	defer f.Close() // errors do not matter after reading
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		var kiB uint64
-		if _, err := fmt.Sscanf(lines.Text(), "MemAvailable: %d kB", &kiB); err == nil {
-			return kiB << 10, nil
-		}
-	}
-	return 0, errors.New("/proc/meminfo does not say how much memory is available")
+	return mountCache{capacity: memory.Available, name: "free memory", advice: "mount the whole filesystem with --cache-dir",
+		caveat: ". This mount uses no disk cache (--cache-dir), so the data stays only until other programs need the memory"}, nil
 }
 
 // warmPlan is what there is to load.

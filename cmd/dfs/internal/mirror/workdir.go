@@ -162,7 +162,7 @@ func (w *workDir) remove(ctx context.Context) error {
 	ops := bulk.RemoveEntries(w.guard.Ino, w.entries(), now())
 	ops, err := w.keepingRoot(ctx, append(ops, &fs.Rmdir{Parent: fs.RootIno, Name: w.name, Time: now()}))
 	if err == nil {
-		err = w.transact(ctx, ops)
+		err = bulk.Commit(ctx, w.fs, &w.guard, ops)
 	}
 	w.guard = vfs.Guard{}
 	return err
@@ -197,18 +197,6 @@ func (w *workDir) commit(ctx context.Context, ops ...fs.Op) error {
 	if err != nil {
 		return err
 	}
-	return w.transact(ctx, append(ops, &fs.Setxattr{Ino: w.guard.Ino, Name: bulk.CheckpointXattr, Value: text, Time: now()}))
-}
-
-func (w *workDir) transact(ctx context.Context, ops []fs.Op) error {
-	var guards vfs.Guards
-	if w.exists() {
-		guards = vfs.Guards{w.guard}
-	}
-	r, err := w.fs.Transact(ctx, guards, ops...)
-	if err != nil {
-		return err
-	}
-	w.guard.Version = r.Attr.Version
-	return w.fs.Sync(ctx)
+	return bulk.Commit(ctx, w.fs, &w.guard,
+		append(ops, &fs.Setxattr{Ino: w.guard.Ino, Name: bulk.CheckpointXattr, Value: text, Time: now()}))
 }

@@ -274,6 +274,11 @@ func PolicyOf(r Reader, ino fs.Ino) (fs.Policy, error) {
 	if err != nil {
 		return fs.Policy{}, err
 	}
+	return InheritedPolicy(r, i)
+}
+
+// InheritedPolicy is PolicyOf for an inode that has been read.
+func InheritedPolicy(r Reader, i *Inode) (fs.Policy, error) {
 	return ResultingPolicy(func(fn func(*Account) error) error {
 		for tree := i.Tree; tree != 0; {
 			a, err := ReadAccount(r, TreeKey(tree))

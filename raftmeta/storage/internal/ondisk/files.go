@@ -6,8 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"dfs/fs/durable"
 )
 
@@ -33,13 +31,4 @@ func SyncNewest(dir, suffix string, n int) error {
 		err = errors.Join(err, durable.SyncFile(file))
 	}
 	return err
-}
-
-// Uninterrupted repeats a system call as long as signals interrupt it.
-func Uninterrupted(call func() error) error {
-	for {
-		if err := call(); !errors.Is(err, unix.EINTR) {
-			return err
-		}
-	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"golang.org/x/sys/unix"
 
-	"dfs/raftmeta/storage/internal/ondisk"
+	"dfs/fs/durable"
 )
 
 const (
@@ -124,5 +124,5 @@ func (f *tailFile) Sync() error {
 		f.synced = err == nil
 		return err
 	}
-	return os.NewSyscallError("fdatasync", ondisk.Uninterrupted(func() error { return unix.Fdatasync(f.fd) }))
+	return os.NewSyscallError("fdatasync", durable.Uninterrupted(func() error { return unix.Fdatasync(f.fd) }))
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs"
+	"dfs/fs/durable"
 	"dfs/raftmeta/storage/internal/ondisk"
 )
 
@@ -49,7 +50,7 @@ func (l *memtableLog) reserve(n int64) error {
 	if err != nil {
 		return err
 	}
-	err = ondisk.Uninterrupted(func() error {
+	err = durable.Uninterrupted(func() error {
 		return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, l.used+reserveStep)
 	})
 	if err = errors.Join(err, f.Close()); errors.Is(err, unix.ENOSPC) {

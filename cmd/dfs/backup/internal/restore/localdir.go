@@ -6,6 +6,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/durable"
 )
 
 // localDir is an open local directory. Unlike os.Root it follows no symlinks at all, and has the calls
@@ -23,13 +25,8 @@ func (d localDir) pathOf(name string) string {
 	return "/proc/self/fd/" + strconv.Itoa(d.fd()) + "/" + name
 }
 
-// uninterrupted repeats a call that a signal of the Go runtime has interrupted, as on FUSE and SMB.
 func uninterrupted(what string, call func() error) error {
-	for {
-		if err := call(); !errors.Is(err, unix.EINTR) {
-			return os.NewSyscallError(what, err)
-		}
-	}
+	return os.NewSyscallError(what, durable.Uninterrupted(call))
 }
 
 func (d localDir) open(name string, flags int) (f *os.File, err error) {

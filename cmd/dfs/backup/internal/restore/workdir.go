@@ -158,19 +158,11 @@ func (w *workDir) commit(ctx context.Context, ops ...fs.Op) error {
 }
 
 func (w *workDir) transact(ctx context.Context, ops []fs.Op) error {
-	var guards vfs.Guards
-	if w.guard.Version != 0 { // otherwise the operations create the directory
-		guards = vfs.Guards{w.guard}
-	}
-	r, err := w.target.fs.Transact(ctx, guards, ops...)
+	err := bulk.Commit(ctx, w.target.fs, &w.guard, ops)
 	if errors.Is(err, fs.ErrConflict) {
 		return fmt.Errorf("another process has taken over this restore, or has changed its directory: %w", err)
 	}
-	if err != nil {
-		return err
-	}
-	w.guard.Version = r.Attr.Version
-	return w.target.fs.Sync(ctx)
+	return err
 }
 
 // empty ends the restore. The operations in then are a part of the same transaction.
