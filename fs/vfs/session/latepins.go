@@ -30,7 +30,7 @@ func (p *Pins) Requested(inos ...fs.Ino) {
 func (p *Pins) unpinLateRequests() {
 	for ; len(p.requests) > 0 && time.Since(p.requests[0].returned) > requestLife; p.requests = p.requests[1:] {
 		if ino := p.requests[0].ino; p.entry(ino).users == 0 {
-			p.unused = append(p.unused, ino)
+			p.toUnpin = append(p.toUnpin, ino)
 		}
 	}
 }

@@ -12,50 +12,43 @@ import (
 // unpinsMax bounds the inodes that one keepalive unpins.
 const unpinsMax = 8192
 
-// Pins counts the users of each inode that this mount has open. While an inode is pinned at the
-// leader, the cluster does not delete it.
+// Pins is the set of inodes that this mount has open. The leader has a copy, and does not delete the
+// inodes in it.
 //
-// A pin is either made by a call of its own (fs.Sessions.Pin), or reported later, with a keepalive:
-// under a lease nobody can remove the inode before that. Unpins always travel with keepalives. They
-// could arrive after a later Pin call for the same inode and undo it, so such a call waits until
-// the keepalive has been answered (Hold).
+// The set has versions. Attach sends all of version 0, and each keepalive sends the changes up to the
+// version that is its Seq. The leader has a change once it has acknowledged that version.
+//
+// Under a lease nobody can remove an inode, so its pin can wait for a keepalive. Otherwise the user
+// makes a call of its own (fs.Sessions.Pin). An unpin in flight could undo that, so nothing pins an
+// inode again until its unpin is acknowledged.
 type Pins struct {
 	// Due has a token when a keepalive should be sent soon.
 	Due chan struct{}
 
-	mu         sync.Mutex
-	pins       map[fs.Ino]*pin
-	unused     []fs.Ino     // candidates for unpinning; some may be in use again
-	unreported []fs.Ino     // candidates for TakeUnreported; some may have been reported since
-	lists      uint64       // how many lists have been made for Attach
-	seq        uint64       // of the newest keepalive
-	reporting  uint64       // Seq of the newest keepalive that reports pins; 0 once it has been answered
-	requests   []pinRequest // those of the last requestLife, the oldest first
-	sent       []sentPins   // by the keepalives without a reply, the oldest first
-}
+	mu       sync.Mutex
+	pins     map[fs.Ino]*pin
+	listed   []fs.Ino         // version 0, in order
+	sent     uint64           // the newest version
+	grown    uint64           // the newest version that adds an inode
+	acked    uint64           // the version that the leader has
+	newAck   broadcast.Change // announced when acked changes
+	requests []pinRequest     // those of the last requestLife, the oldest first
 
-// sentPins are inodes that a keepalive pins or unpins.
-type sentPins struct {
-	seq  uint64
-	inos []fs.Ino
-}
-
-func (p *Pins) noteSent(inos []fs.Ino) {
-	if len(inos) > 0 {
-		p.sent = append(p.sent, sentPins{p.seq, slices.Clone(inos)})
-	}
+	// These queues only save a search through pins. The first two may have outdated inodes.
+	toPin, toUnpin []fs.Ino
+	unpinning      []fs.Ino // by version
 }
 
 type pin struct {
-	users      int
-	unreported bool          // the leader may not know of it
-	uncalled   bool          // a user makes no Pin call, and so needs a keepalive to report it
-	queued     bool          // it is in Pins.unreported
-	reporting  uint64        // Seq of the unanswered keepalive that reports it; 0: none does
-	listed     uint64        // the last list that contained it
-	unpinning  uint64        // Seq of the keepalive that unpins the inode; 0: none does
-	unpinned   chan struct{} // closed when that keepalive has been answered; nil: nobody waits for that
+	users int
+	// uncalled says that a user makes no Pin call. Keepalives report only such pins. The leader refuses
+	// the call for a removed file, but would accept a keepalive, and the file would look open to others.
+	uncalled bool
+	member   bool   // the inode is in the newest version
+	since    uint64 // the version that has set member
 }
+
+func (p *Pins) isUnpinning(e *pin) bool { return !e.member && e.since > p.acked }
 
 // NewPins returns an empty Pins.
 func NewPins() *Pins { return &Pins{pins: make(map[fs.Ino]*pin), Due: make(chan struct{}, 1)} }
@@ -66,22 +59,19 @@ func (p *Pins) Hold(ctx context.Context, ino fs.Ino) error {
 	p.mu.Lock()
 	e := p.entry(ino)
 	e.users++
-	if e.unpinning == 0 {
+	for p.isUnpinning(e) {
+		acked := p.newAck.Next()
 		p.mu.Unlock()
-		return nil
+		select {
+		case <-acked:
+		case <-ctx.Done():
+			p.Release(ino)
+			return ctx.Err()
+		}
+		p.mu.Lock()
 	}
-	if e.unpinned == nil {
-		e.unpinned = make(chan struct{})
-	}
-	unpinned := e.unpinned
 	p.mu.Unlock()
-	select {
-	case <-unpinned:
-		return nil
-	case <-ctx.Done():
-		p.Release(ino)
-		return ctx.Err()
-	}
+	return nil
 }
 
 // HoldUnreported adds a user of an inode without a Pin call: the next keepalive reports the pin. It
@@ -90,7 +80,7 @@ func (p *Pins) HoldUnreported(ino fs.Ino) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e := p.entry(ino)
-	if e.unpinning != 0 {
+	if p.isUnpinning(e) {
 		return false
 	}
 	p.addUncalled(ino, e)
@@ -107,38 +97,32 @@ func (p *Pins) HoldAgain(ino fs.Ino) {
 func (p *Pins) entry(ino fs.Ino) *pin {
 	e := p.pins[ino]
 	if e == nil {
-		e = &pin{unreported: true}
+		e = &pin{}
 		p.pins[ino] = e
 	}
 	return e
 }
 
 func (p *Pins) addUncalled(ino fs.Ino, e *pin) {
+	if !e.uncalled && !e.member {
+		p.toPin = append(p.toPin, ino)
+	}
 	e.users++
-	if e.uncalled = true; e.unreported {
-		p.markUnreported(ino, e)
-	}
+	e.uncalled = true
 }
 
-// markUnreported notes that the leader may lack a pin, and queues it for the next keepalive. It is not
-// queued if all its users make their own Pin call. The leader refuses that call for a removed file, but
-// would accept the keepalive. Other mounts would then think that the file is still open.
-func (p *Pins) markUnreported(ino fs.Ino, e *pin) {
-	if e.unreported = true; e.uncalled && !e.queued {
-		e.queued, p.unreported = true, append(p.unreported, ino)
-	}
-}
-
-// Release removes a user. After the last one, a later keepalive unpins the inode.
+// Release removes a user. After the last one, a later keepalive unpins the inode. It also does if the
+// inode is no member, because the leader may have got a Pin call whose caller has given up.
 func (p *Pins) Release(ino fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e := p.pins[ino]
-	if e.users--; e.users > 0 {
+	e.users--
+	if e.users > 0 {
 		return
 	}
-	e.uncalled, p.unused = false, append(p.unused, ino)
-	if len(p.unused) >= unpinsMax/2 {
+	e.uncalled, p.toUnpin = false, append(p.toUnpin, ino)
+	if len(p.toUnpin) >= unpinsMax/2 {
 		p.ReportNow()
 	}
 }
@@ -147,8 +131,8 @@ func (p *Pins) Release(ino fs.Ino) {
 func (p *Pins) Reported(ino fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if e := p.pins[ino]; e != nil {
-		e.unreported, e.reporting = false, 0
+	if e := p.pins[ino]; e != nil && !p.isUnpinning(e) {
+		e.member, e.since = true, p.acked
 	}
 }
 
@@ -156,7 +140,7 @@ func (p *Pins) Reported(ino fs.Ino) {
 func (p *Pins) AnyUnreported() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.unreported) > 0 || p.reporting != 0
+	return len(p.toPin) > 0 || p.grown > p.acked
 }
 
 // IsUnreported reports whether an inode has users and the leader may not know of them.
@@ -164,16 +148,16 @@ func (p *Pins) IsUnreported(ino fs.Ino) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e := p.pins[ino]
-	return e != nil && (e.unreported || e.reporting != 0 || e.unpinning != 0) && e.users > 0
+	return e != nil && e.users > 0 && (!e.member || e.since > p.acked)
 }
 
 // IsReported reports whether this mount has asked the leader to keep an inode from being deleted, and
-// has not finished unpinning it.
+// has not unpinned it.
 func (p *Pins) IsReported(ino fs.Ino) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e := p.pins[ino]
-	return e != nil && !e.unreported
+	return e != nil && e.member
 }
 
 // IsHeld reports whether an inode has users.
@@ -201,45 +185,42 @@ func (p *Pins) Len() int {
 // ReportNow has a keepalive sent soon.
 func (p *Pins) ReportNow() { broadcast.Notify(p.Due) }
 
-// TakeUnreported returns the pins that a keepalive reports. It is called after TakeUnpins for that one.
-func (p *Pins) TakeUnreported() (list []fs.Ino) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, ino := range p.unreported {
-		e := p.pins[ino]
-		if e == nil || !e.queued {
-			continue
-		}
-		if e.queued = false; e.unreported && e.uncalled && e.users > 0 {
-			e.unreported, e.reporting, p.reporting = false, p.seq, p.seq
-			list = append(list, ino)
-		}
-	}
-	p.unreported = nil
-	p.noteSent(list)
-	return list
-}
-
-// TakeUnpins returns the inodes that the keepalive with a Seq unpins.
+// TakeUnpins begins the version for the keepalive with a Seq, and returns the inodes that it removes.
 func (p *Pins) TakeUnpins(seq uint64) (list []fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.seq = seq
+	p.sent = seq
 	p.unpinLateRequests()
-	for len(p.unused) > 0 && len(list) < unpinsMax {
-		ino := p.unused[0]
-		p.unused = p.unused[1:]
-		e := p.pins[ino]
-		if e == nil || e.users > 0 || e.unpinning != 0 {
-			continue
+	for ; len(p.toUnpin) > 0 && len(list) < unpinsMax; p.toUnpin = p.toUnpin[1:] {
+		ino := p.toUnpin[0]
+		if e := p.pins[ino]; e != nil && e.users == 0 && !p.isUnpinning(e) {
+			e.member, e.since = false, seq
+			list = append(list, ino)
 		}
-		e.unpinning = seq
-		list = append(list, ino)
 	}
-	if len(p.unused) > 0 {
+	if len(p.toUnpin) > 0 {
 		p.ReportNow()
 	}
-	p.noteSent(list)
+	p.unpinning = append(p.unpinning, list...)
+	return list
+}
+
+// TakeUnreported returns the inodes that the version adds. It is called after TakeUnpins.
+func (p *Pins) TakeUnreported() (list []fs.Ino) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var later []fs.Ino
+	for _, ino := range p.toPin {
+		switch e := p.pins[ino]; {
+		case e == nil || !e.uncalled || e.member:
+		case p.isUnpinning(e):
+			later = append(later, ino)
+		default:
+			e.member, e.since, p.grown = true, p.sent, p.sent
+			list = append(list, ino)
+		}
+	}
+	p.toPin = later
 	return list
 }
 
@@ -248,82 +229,45 @@ func (p *Pins) TakeUnpins(seq uint64) (list []fs.Ino) {
 func (p *Pins) Acknowledged(seq uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.reporting <= seq {
-		p.reporting = 0
-	}
-	for ; len(p.sent) > 0 && p.sent[0].seq <= seq; p.sent = p.sent[1:] {
-		p.acknowledge(p.sent[0].inos, seq)
-	}
-}
-
-// acknowledge is Acknowledged for some inodes; mu is held.
-func (p *Pins) acknowledge(inos []fs.Ino, seq uint64) {
-	for _, ino := range inos {
-		e := p.pins[ino]
-		if e == nil {
-			continue
-		}
-		pinnedAgain := e.reporting >= e.unpinning
-		if e.reporting <= seq {
-			e.reporting = 0
-		}
-		if e.unpinning == 0 || e.unpinning > seq {
-			continue
-		}
-		switch e.endUnpinning(); {
-		case e.users > 0: // a user was added while the unpin was in flight
-			p.markUnreported(ino, e)
-		case pinnedAgain: // such a user was reported, and has left
-			e.unreported, p.unused = true, append(p.unused, ino)
-		default:
+	p.acked = max(p.acked, seq)
+	p.newAck.Announce()
+	for ; len(p.unpinning) > 0 && !p.isUnpinning(p.pins[p.unpinning[0]]); p.unpinning = p.unpinning[1:] {
+		if ino := p.unpinning[0]; p.pins[ino].users == 0 {
 			delete(p.pins, ino)
 		}
 	}
 }
 
-// Reattached is called after the mount has reconnected to a leader. Keepalives that got no reply on the
-// old connection may be lost, so the unpins in them are sent again. It does no harm to unpin an inode
-// twice, or under a later session.
+// Reattached is called when a leader has accepted the last List as version 0. Keepalives on the old
+// stream may be lost, so their unpins are sent again. It does no harm to unpin an inode twice, or
+// under a later session.
 func (p *Pins) Reattached() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.reporting, p.sent = 0, nil
+	p.sent, p.grown, p.acked = 0, 0, 0
+	p.newAck.Announce()
+	p.toUnpin, p.unpinning = append(p.toUnpin, p.unpinning...), nil
 	for ino, e := range p.pins {
-		if e.unreported = false; e.listed != p.lists { // the leader drops pins that Attach did not list
-			p.markUnreported(ino, e)
-		}
-		if e.reporting = 0; e.unpinning == 0 {
-			continue
-		}
-		if e.endUnpinning(); e.users == 0 {
-			p.unused = append(p.unused, ino)
+		e.member, e.since = p.isListed(ino), 0
+		if e.uncalled && !e.member {
+			p.toPin = append(p.toPin, ino)
 		}
 	}
-}
-
-func (e *pin) endUnpinning() {
-	if e.unpinned != nil {
-		close(e.unpinned)
-	}
-	e.unpinning, e.unpinned = 0, nil
 }
 
 // All returns the inodes with users, in order.
 func (p *Pins) All() []fs.Ino {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.collect(func(*pin) bool { return true })
+	return p.inUse()
 }
 
 // List is All for an Attach call. It does not count as a report, because the call may fail.
 func (p *Pins) List() []fs.Ino {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lists++
-	return p.collect(func(e *pin) bool {
-		e.listed = p.lists
-		return true
-	})
+	p.listed = p.inUse()
+	return slices.Clone(p.listed)
 }
 
 // Unlisted returns the inodes with users that were not in the last List. The first keepalive of the
@@ -331,13 +275,17 @@ func (p *Pins) List() []fs.Ino {
 func (p *Pins) Unlisted() []fs.Ino {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.collect(func(e *pin) bool { return e.listed != p.lists })
+	return slices.DeleteFunc(p.inUse(), p.isListed)
 }
 
-// collect returns the inodes with users whose pins pass a test, in order. mu is held.
-func (p *Pins) collect(test func(*pin) bool) (list []fs.Ino) {
+func (p *Pins) isListed(ino fs.Ino) bool {
+	_, found := slices.BinarySearch(p.listed, ino)
+	return found
+}
+
+func (p *Pins) inUse() (list []fs.Ino) {
 	for ino, e := range p.pins {
-		if e.users > 0 && test(e) {
+		if e.users > 0 {
 			list = append(list, ino)
 		}
 	}
