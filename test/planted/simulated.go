@@ -43,7 +43,7 @@ var pastFaults = []pastFault{
 		{"fs/vfs/writeback/naming.go", "lost := w.losses.ForRename(ino); lost != nil", "lost := error(nil); lost != nil"},
 	}},
 	{"510fd4f6", "the cache follows transactions in the order of their replies", []edit{
-		{"fs/vfs/cache/commit.go", "case !ok || a.Version == old.Version+1:", "case !ok || old.Ino != 0:"},
+		{"fs/vfs/cache/commit.go", "ok && a.Version != old.Version+1", "ok && old.Ino == 0"},
 	}},
 	{"f52caa99", "a reply of the leader undoes the journal's changes", []edit{
 		{"fs/vfs/cache/decision.go", "if len(t.deciding.on) == 0 {", "if a, _ := t.records.Attr(ino); !a.IsDir() {"},

@@ -173,16 +173,17 @@ func (c *Cache) recordChange(ino fs.Ino, created bool) {
 func (c *Cache) EndBatch(b *journal.Batch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.batches = slices.DeleteFunc(c.batches, func(other *journal.Batch) bool { return other == b })
+	c.removeBatch(b)
 	for _, ino := range b.Inos {
 		if c.pending[ino] == b {
 			delete(c.pending, ino)
 			c.cfg.Ledger.Changes.Remove(c.changes[ino])
 			delete(c.changes, ino)
 			c.markChanged(ino) // replies to calls from before the commit may be older
-			if e := c.entries[ino]; e != nil && e.behind {
-				c.forgetRecords(ino)
-			}
 		}
 	}
+}
+
+func (c *Cache) removeBatch(b *journal.Batch) {
+	c.batches = slices.DeleteFunc(c.batches, func(other *journal.Batch) bool { return other == b })
 }

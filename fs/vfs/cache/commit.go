@@ -1,7 +1,8 @@
 package cache
 
 import (
-	"cmp"
+	"errors"
+	"slices"
 
 	"dfs/fs"
 	"dfs/fs/vfs/journal"
@@ -12,30 +13,30 @@ import (
 
 // Commit is one attempt to commit a transaction.
 type Commit struct {
-	tx        *fs.Tx
-	applied   int
-	exclusive map[fs.Ino]*entry // the leases on files whose data changes, when the attempt was sent
+	tx      *fs.Tx
+	applied int
+	batch   *journal.Batch // that the transaction commits, or nil
 }
 
 // BeginCommit is called before each attempt to commit a transaction. Its first operations, as many
-// as applied says, are from the journal, so the records contain them already.
+// as applied says, are the oldest batch of the journal, so the records contain them already.
 func (c *Cache) BeginCommit(tx *fs.Tx, applied int) Commit {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	commit := Commit{tx, applied, map[fs.Ino]*entry{}}
-	for _, op := range tx.Ops[applied:] {
-		if ino := fs.Changed(op); ino != 0 && c.isExclusive(ino) {
-			commit.exclusive[ino] = c.entries[ino]
-		}
+	if applied == 0 || len(c.batches) == 0 {
+		return Commit{tx, applied, nil}
 	}
-	return commit
+	return Commit{tx, applied, c.batches[0]}
 }
 
 // LearnCommit takes in a committed transaction. ops are its operations, followed by those that the
 // leader has added. result has one Result for each.
 func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 	c := re.c
-	c.learnVersions(ops, result.Results[:commit.applied])
+	c.removeBatch(commit.batch)
+	for i, op := range ops[:commit.applied] {
+		c.learnVersions(op, &result.Results[i])
+	}
 	for i := commit.applied; i < len(ops); i++ {
 		r := &result.Results[i]
 		// partial: the code below handles all other operations
@@ -46,107 +47,69 @@ func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 		case *fs.Check, *fs.Remap: // the records may still name the old blobs; see LayoutAgeMax
 			continue
 		}
-		inOrder := c.checkOrder(&r.Attr)
-		c.checkOrder(&r.Parent)
-		c.checkOrder(&r.Replaced)
-		set, isSetattr := ops[i].(*fs.Setattr)
-		switch {
-		case isSetattr && set.Set == 0 && !set.KillPriv && c.pending[set.Ino] != nil:
-			c.learnCtime(r.Attr)
-			continue
-		case isSetattr && set.Set&fs.SetSize != 0, !isSetattr && fs.Changed(ops[i]) != 0:
-			c.followData(ops[i], commit, result, inOrder)
-		case !isSetattr || set.Set&fs.SetMode != 0 || r.Attr.IsDir():
-			// A mode changes the ACL, too; and learnAttr skips a directory with pending operations.
+		for _, a := range attrsOf(r) {
+			c.checkOrder(a)
+		}
+		switch e := ops[i].Effects(); {
+		case len(e.Names) > 0 || e.Creates != 0 || r.Attr.IsDir():
 			c.follow(ops[i], r)
+		case c.changesXattrs(ops[i]):
+			defer c.forgetRecords(e.Changes[0]) // a later operation on its name needs them
+		case e.Data != 0:
+			c.updateExtents(ops[i], commit.tx.Blobs, result.Index)
 		}
-		c.learnAttr(r.Attr)
-		c.learnAttr(r.Parent)
-		c.learnAttr(r.Replaced)
+		for _, a := range attrsOf(r) {
+			c.learnAttr(*a)
+		}
 	}
 }
 
-// checkOrder reports whether the attributes in a result are the next Version of the cached ones. If not,
-// the records lack an earlier change, or have this one already, and it forgets them. While the journal
-// has operations on the inode, only the extents can be forgotten: the leader does not know the rest.
-func (c *Cache) checkOrder(a *fs.Attr) bool {
-	old, ok := c.records.Attr(a.Ino)
-	switch {
-	case !ok || a.Version == old.Version+1:
-		return true
-	case c.pending[a.Ino] == nil:
+func attrsOf(r *fs.Result) [3]*fs.Attr { return [...]*fs.Attr{&r.Attr, &r.Parent, &r.Replaced} }
+
+// checkOrder forgets the records of an inode unless the attributes in a result are their next Version.
+// They would lack an earlier change, or have this one already.
+func (c *Cache) checkOrder(a *fs.Attr) {
+	if old, ok := c.records.Attr(a.Ino); ok && a.Version != old.Version+1 {
 		c.forgetRecords(a.Ino)
-	default:
-		c.records.ForgetLayout(a.Ino)
 	}
-	return false
 }
 
-// learnVersions takes in the results of operations from the journal. The records have them already,
+// learnVersions takes in the result of an operation from the journal. The records have it already,
 // except for the Versions, which the leader assigns.
-func (c *Cache) learnVersions(ops []fs.Op, results []fs.Result) {
-	type span struct{ first, last uint64 }
-	versions := map[fs.Ino]span{} // a directory is in the result of each operation on its names
-	for i := range results {
-		r := &results[i]
-		for _, a := range [...]*fs.Attr{&r.Attr, &r.Parent, &r.Replaced} {
-			v := versions[a.Ino]
-			versions[a.Ino] = span{cmp.Or(v.first, a.Version), max(v.last, a.Version)}
-		}
-		if op, ok := ops[i].(*fs.Rename); ok && op.Parent != op.NewParent && c.entries[op.Parent] != nil {
-			// The result lacks the old directory. Its Version has risen by one, unless both names mean one file.
-			if dir, _ := c.records.Attr(op.Parent); r.Attr.Nlink == 1 {
-				versions[op.Parent] = span{last: max(versions[op.Parent].last, dir.Version) + 1}
-			} else {
-				c.entries[op.Parent].behind = true
-			}
+func (c *Cache) learnVersions(op fs.Op, r *fs.Result) {
+	if op, ok := op.(*fs.Rename); ok && op.Parent != op.NewParent {
+		// The result lacks the old directory. Its Version rises with that of the new one.
+		if to, ok := c.records.Attr(op.NewParent); !ok {
+			c.forgetRecords(op.Parent)
+		} else if from, _ := c.records.Attr(op.Parent); r.Parent.Version > to.Version {
+			c.learnVersion(op.Parent, from.Version+1)
 		}
 	}
-	for ino, v := range versions {
-		a, ok := c.records.Attr(ino)
-		switch e := c.entries[ino]; {
-		case !ok || v.last <= a.Version:
-		case a.Type == fs.TypeRegular && v.first > a.Version+1 && e != nil:
-			e.behind = true // the reply to a flush may be late
-		default:
-			a.Version = v.last
-			c.records.LearnAttr(&a)
-			c.markChanged(ino)
-		}
+	for _, a := range attrsOf(r) {
+		c.learnVersion(a.Ino, a.Version)
 	}
 }
 
-// learnAttr takes in attributes from the result of a change that the leader has decided.
-// Uncommitted changes by this mount remain.
+func (c *Cache) learnVersion(ino fs.Ino, version uint64) {
+	switch a, ok := c.records.Attr(ino); {
+	case !ok || version <= a.Version:
+	case a.Type == fs.TypeRegular && version > a.Version+1: // the reply to a flush is late
+		c.forgetRecords(ino)
+	default:
+		a.Version = version
+		c.records.LearnAttr(&a)
+		c.markChanged(ino)
+	}
+}
+
+// learnAttr takes the leader's attributes after a change that it has decided. Only a flush can have
+// operations of the journal behind it. These change no attributes but the link count and the ctime.
 func (c *Cache) learnAttr(a fs.Attr) {
-	old, ok := c.records.Attr(a.Ino)
-	if !ok {
-		c.markChanged(a.Ino) // the record may be on its way
-		return
-	}
-	if a.Version < old.Version {
-		return
-	}
-	if c.pending[a.Ino] != nil {
-		if a.Type == fs.TypeRegular { // its data has been flushed, so the journal changes only its names
-			a.Nlink, a.Ctime = old.Nlink, max(a.Ctime, old.Ctime)
-		} else {
-			old.Version = a.Version
-			a = old
-		}
+	if old, ok := c.records.Attr(a.Ino); ok && slices.Contains(c.batches, c.pending[a.Ino]) {
+		a.Nlink, a.Ctime = old.Nlink, old.Ctime
 	}
 	c.records.LearnAttr(&a)
-	c.markChanged(a.Ino)
-}
-
-// learnCtime takes in the result of a flush that has only set the ctime. No other flush can be in flight
-// while the journal changes the size or the mode of a file, which the result then lacks.
-func (c *Cache) learnCtime(a fs.Attr) {
-	if old, ok := c.records.Attr(a.Ino); ok {
-		old.Version, old.Ctime = a.Version, a.Ctime
-		a = old
-	}
-	c.learnAttr(a)
+	c.markChanged(a.Ino) // also without a record, which may be on its way
 }
 
 // learnAtime takes in the result of an fs.UpdateAtime. The mount may have another lease by now than
@@ -159,39 +122,36 @@ func (c *Cache) learnAtime(a fs.Attr) {
 	}
 }
 
-// followData applies a decided change of a file's data to the records. It can do so only if the
-// mount has held the file exclusively since the transaction was sent. Pages of a mapping may be
-// flushed without that, and then others may have changed the file, too. Otherwise followData
-// forgets the layout. It also does after a Clone, whose source may have changed since.
-func (c *Cache) followData(op fs.Op, commit Commit, result *fs.TxResult, inOrder bool) {
-	ino := fs.Changed(op)
-	e := commit.exclusive[ino]
-	_, isClone := op.(*fs.Clone)
-	follows := inOrder && !isClone && e != nil && c.entries[ino] == e && c.isExclusive(ino)
-	before, _ := c.records.Attr(ino)
-	if !follows || c.records.FollowData(op, commit.tx.Blobs, result.Index) != nil {
-		c.records.ForgetLayout(ino)
-	} else if a, ok := c.records.Attr(ino); ok && c.pending[ino] != nil && a.Ctime < before.Ctime &&
-		!hasCtime(result.Results[:commit.applied], &before) {
-		a.Ctime = before.Ctime // an operation in a later transaction has set it
-		c.records.LearnAttr(&a)
-	}
-	c.markChanged(ino)
-}
-
-// hasCtime reports whether any of the results has the inode a.Ino with the ctime a.Ctime.
-func hasCtime(results []fs.Result, a *fs.Attr) bool {
-	for i := range results {
-		r := &results[i]
-		if r.Attr.Ino == a.Ino && r.Attr.Ctime == a.Ctime || r.Replaced.Ino == a.Ino && r.Replaced.Ctime == a.Ctime {
-			return true
-		}
+// changesXattrs reports whether an operation may change the extended attributes of a file.
+func (c *Cache) changesXattrs(op fs.Op) bool {
+	// partial: the other operations change none
+	switch op := op.(type) {
+	case *fs.Setxattr, *fs.Removexattr:
+		return true
+	case *fs.Setattr:
+		_, err := c.xattr(op.Ino, fs.XattrACLAccess)
+		return op.Set&fs.SetMode != 0 && !errors.Is(err, fs.ErrNoXattr)
 	}
 	return false
 }
 
-// follow applies a decided operation to the records. If that is not possible it forgets the records
-// that the operation has changed.
+// updateExtents puts the extents that the mount has sent into the records, or cuts out a range. It
+// leaves the attributes as they are. The source of a Clone may have changed since, so that is no guide.
+func (c *Cache) updateExtents(op fs.Op, blobs []fs.BlobInfo, index uint64) {
+	ino := fs.Changed(op)
+	before, ok := c.records.Attr(ino)
+	if _, isClone := op.(*fs.Clone); isClone || !ok {
+		c.records.ForgetLayout(ino)
+		return
+	}
+	if err := c.records.FollowData(op, blobs, index); err != nil {
+		c.records.ForgetLayout(ino)
+	}
+	c.records.LearnAttr(&before)
+}
+
+// follow repeats a decided operation on a directory or its names. If that is not possible it forgets
+// the records that the operation has changed.
 func (c *Cache) follow(op fs.Op, r *fs.Result) {
 	if !c.isStateBefore(op, r) {
 		c.forgetChanged(op, r)
@@ -267,8 +227,9 @@ func (c *Cache) forgetChanged(op fs.Op, r *fs.Result) {
 
 func (c *Cache) forgetRecords(ino fs.Ino) {
 	c.records.Forget(ino)
-	if c.markChanged(ino); c.entries[ino] != nil {
-		c.entries[ino].cleared, c.entries[ino].behind = c.now, false
+	c.markChanged(ino)
+	if e := c.entries[ino]; e != nil {
+		e.cleared = c.now
 	}
 }
 

@@ -53,7 +53,6 @@ type entry struct {
 	lookups  lookups       // of a directory: which names the leader was asked for
 	located  time.Duration // no extent among the records is older, by Boottime
 	stale    bool          // the records may be wrong, so the lease is being released
-	behind   bool          // the records may lack a committed change, so they go when the journal is committed
 
 	arrival     *list.Element // in table.arrivals
 	upgraded    bool          // the lease is exclusive by a guess, and no program has changed the inode since

@@ -70,11 +70,33 @@ func (c *changes) mergedAttr() fs.Attr {
 	if c.pending != nil {
 		c.pending.Apply(&a)
 	}
-	a.Size = c.size()
+	a.Size, a.Ctime = c.size(), c.ctime()
 	// Unflushed data may replace what is mapped already. So this is an estimate, but never 0 if
 	// there are bytes.
 	a.Used = max(a.Used, min(a.Size, a.Used+uint64(c.bytes())))
 	return a
+}
+
+// ctime returns the ctime that programs see. The leader takes the time of each operation as it comes,
+// so this is the time of the newest unflushed change, and no flush changes it. A change that bypasses
+// the unflushed ones leaves its time among them (ObserveChange), unless it removes the last name.
+func (c *changes) ctime() (t fs.Time) {
+	if !c.unflushed() || c.attr.Nlink == 0 {
+		t = c.attr.Ctime
+	}
+	add := func(segs dirty.Segments, mtime fs.Time, set *fs.Setattr) {
+		if len(segs) > 0 {
+			t = max(t, mtime)
+		}
+		if set != nil {
+			t = max(t, set.Time)
+		}
+	}
+	for _, p := range c.inFlight {
+		add(p.segs, p.mtime, p.set)
+	}
+	add(c.dirty, c.mtime, c.pending)
+	return t
 }
 
 // hasData reports whether any bytes are unflushed, and not only attributes.
@@ -93,6 +115,7 @@ func (c *changes) bytes() int64 {
 // change holds the resulting mode.
 func (c *changes) setPending(s fs.Setattr) {
 	a := c.mergedAttr()
+	s.Time = max(s.Time, a.Ctime) // the reply to a change may arrive after a later one
 	s.Apply(&a)
 	if earlier := c.pending; earlier != nil {
 		if s.Set&fs.SetAtime == 0 {
@@ -101,7 +124,7 @@ func (c *changes) setPending(s fs.Setattr) {
 		if s.Set&fs.SetMtime == 0 {
 			s.Mtime = earlier.Mtime
 		}
-		s.Set, s.Time = s.Set|earlier.Set, max(s.Time, earlier.Time)
+		s.Set |= earlier.Set
 	}
 	if s.Set&(fs.SetMode|fs.SetUID|fs.SetGID) != 0 {
 		s.Set |= fs.SetMode
@@ -149,12 +172,12 @@ func (c *changes) clearPendingSetID() {
 	}
 }
 
-// applyWrites updates a as the commit of segs will, except for the size.
+// applyWrites updates a as the commit of segs will, except for the size and the ctime.
 func applyWrites(a *fs.Attr, segs dirty.Segments, mtime fs.Time, removes Privileges) {
 	if len(segs) == 0 {
 		return
 	}
-	a.Mtime, a.Ctime = mtime, max(a.Ctime, mtime)
+	a.Mtime = mtime
 	if removes&SetID != 0 {
 		a.KillPriv()
 	}

@@ -227,9 +227,7 @@ func (p *part) fail(err error) {
 		final := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || errors.Is(err, fs.ErrStale) ||
 			n.gone || p.refused && len(p.segs) == 0
 		if p.set != nil && !final {
-			if p.retryAttributes(); n.pending == nil { // no flush will bring the cached ctime in line with the leader's
-				n.w.cache.Release([]fs.Ino{n.ino}, false)
-			}
+			p.retryAttributes()
 		}
 	})
 }

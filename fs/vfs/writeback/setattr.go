@@ -226,10 +226,6 @@ func (n *Inode) deferSetattr(ctx context.Context, s fs.Setattr) (a fs.Attr, ok b
 	if !n.isDirty() {
 		n.dirtiedAt = n.w.cfg.Now()
 	}
-	s.Time = max(s.Time, n.mtime) // the reply to a change may arrive after a later write
-	if s.Set == 0 {
-		s.Time = max(s.Time, n.mergedAttr().Ctime) // a flush with a later ctime may be in flight
-	}
 	n.setPending(s)
 	n.w.losses.AddAuthors(&n.authors, losses.JobOf(ctx))
 	n.updateRecord()
