@@ -188,7 +188,7 @@ func TestDividedFlush_KeepsEveryByteAndItsOrder(t *testing.T) {
 	})
 }
 
-// After a crash between the transactions of one job, the file has the first part of the data.
+// After a crash between the transactions of one flush, the file has the first part of the data.
 func TestCrashInADividedFlush_LeavesItsFront(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})

@@ -33,7 +33,7 @@ var pastFaults = []pastFault{
 		{"raftmeta/leases/read.go", "s.drains+m.pauses == 0", "s.drains == 0"},
 	}},
 	{"c2028156", "a rename is committed although the file's data was refused", []edit{
-		{"fs/vfs/writeback/commit.go", "j.failPart(p, err)\n\tc.dropNamesOfLostData(j)", "j.failPart(p, err)"},
+		{"fs/vfs/writeback/commit.go", "fl.failPart(p, err)\n\tc.dropNamesOfLostData(fl)", "fl.failPart(p, err)"},
 	}},
 	{"c2028156", "operations are committed although they rely on a dropped one", []edit{
 		{"fs/vfs/journal/drop.go",

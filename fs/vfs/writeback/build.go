@@ -29,8 +29,8 @@ const (
 	extentsPerOp = 1024
 )
 
-// attempt is one transaction of a job. It carries the rest of the job or, if that was too much for
-// one transaction, a prefix of it.
+// attempt is one transaction of a flush. It carries the rest of the flush or, if that was too much
+// for one transaction, a prefix of it.
 type attempt struct {
 	parts   []*attemptPart
 	ops     []fs.Op
@@ -50,14 +50,15 @@ type attemptPart struct {
 	inline bool             // the data goes into the transaction instead of a blob
 }
 
-// build returns the next attempt of a job: one blob with a new id, and the operations that map it.
-func (c *committer) build(j *job) *attempt {
-	ops := c.journal.opsOf(j)
-	a := &attempt{parts: j.nextParts(), applied: len(ops)}
+// build returns the next attempt of a flush: one blob with a new id, and the operations that map
+// it.
+func (c *committer) build(fl *flush) *attempt {
+	ops := c.journal.opsOf(fl)
+	a := &attempt{parts: fl.nextParts(), applied: len(ops)}
 	for _, op := range ops {
 		a.add(nil, op)
 	}
-	b := blobBuilder{id: j.session.NextBlob(), size: c.chooseInline(j, a)}
+	b := blobBuilder{id: fl.session.NextBlob(), size: c.chooseInline(fl, a)}
 	for _, p := range a.parts {
 		for _, run := range p.runs {
 			a.add(p.part, &fs.Write{Ino: p.n.ino, Extents: b.extents(run, p.inline), Time: p.mtime,
@@ -72,7 +73,7 @@ func (c *committer) build(j *job) *attempt {
 	}
 	if len(b.data) > 0 {
 		a.blob = blob.New(b.id, b.data)
-		if j.opsMax == 0 {
+		if fl.opsMax == 0 {
 			b.share(a.parts)
 		}
 	}
@@ -81,9 +82,9 @@ func (c *committer) build(j *job) *attempt {
 
 func (a *attempt) add(p *part, op fs.Op) { a.ops, a.owners = append(a.ops, op), append(a.owners, p) }
 
-func (j *job) nextParts() (list []*attemptPart) {
-	span, left := cmp.Or(j.spanMax, fs.SizeMax), cmp.Or(j.opsMax, fs.TxOpsMax)
-	for _, p := range j.parts {
+func (fl *flush) nextParts() (list []*attemptPart) {
+	span, left := cmp.Or(fl.spanMax, fs.SizeMax), cmp.Or(fl.opsMax, fs.TxOpsMax)
+	for _, p := range fl.parts {
 		if left == 0 {
 			break
 		}
@@ -98,12 +99,12 @@ func (j *job) nextParts() (list []*attemptPart) {
 // divide makes the next attempt smaller than a. It first shortens the range of each Write
 // operation, and then lowers the number of operations, because the limit on extents applies to the
 // whole transaction. It returns false for a single operation of spanMin bytes, which always fits.
-func (j *job) divide(a *attempt) bool {
+func (fl *flush) divide(a *attempt) bool {
 	switch {
 	case a.longest > spanMin:
-		j.spanMax = max(spanMin, a.longest/spanStep)
+		fl.spanMax = max(spanMin, a.longest/spanStep)
 	case a.writes > 1:
-		j.opsMax = a.writes / 2
+		fl.opsMax = a.writes / 2
 	default:
 		return false
 	}
@@ -112,8 +113,8 @@ func (j *job) divide(a *attempt) bool {
 
 // chooseInline decides which parts are stored inline in the transaction. It returns the size of the
 // blob for the other parts.
-func (c *committer) chooseInline(j *job, a *attempt) (blobBytes int64) {
-	all, left := j.sync && j.bytes <= c.inlineSyncMax(), int64(InlineBytesMax)
+func (c *committer) chooseInline(fl *flush, a *attempt) (blobBytes int64) {
+	all, left := fl.sync && fl.bytes <= c.inlineSyncMax(), int64(InlineBytesMax)
 	for _, p := range a.parts {
 		bytes := int64(0)
 		for _, run := range p.runs {

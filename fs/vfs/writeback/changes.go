@@ -14,9 +14,9 @@ import (
 // as that data. Until then it waits in pending, which has the final value of each attribute.
 type changes struct {
 	attr       fs.Attr        // as cached, or else the newest seen; Ino is 0 before the first reply
-	dirty      dirty.Segments // written, and not packed into a job yet
+	dirty      dirty.Segments // written, and not packed into a flush yet
 	pending    *fs.Setattr    // attributes that were set after the dirty data was written
-	inFlight   []*part        // in the order of their jobs
+	inFlight   []*part        // in the order of their flushes
 	removes    Privileges     // that the commit of the dirty data removes from the file
 	mtime      fs.Time        // of the last write, while something is unflushed
 	dirtiedAt  time.Time      // of the oldest dirty byte, or of pending
@@ -27,7 +27,7 @@ type changes struct {
 
 const times = fs.SetAtime | fs.SetMtime
 
-// isDirty reports whether data or attributes wait to be packed into a job.
+// isDirty reports whether data or attributes wait to be packed into a flush.
 func (c *changes) isDirty() bool { return len(c.dirty) > 0 || c.pending != nil }
 
 // unflushed reports whether anything is dirty or in flight.

@@ -13,65 +13,65 @@ import (
 	"dfs/fs/vfs/client"
 )
 
-// committer commits jobs. For each attempt it builds a transaction (build.go), sends it (send.go)
-// and handles the outcome (this file).
+// committer commits flushes. For each attempt it builds a transaction (build.go), sends it
+// (send.go) and handles the outcome (this file).
 type committer struct {
 	*shared
 	inodes *inodeTable
 	stages chan struct{} // a token for each blob that is being stored
-	// rescueJob is called before a job gives up for lack of space.
-	rescueJob func(j *job, cause error)
+	// rescueFlush is called before a flush gives up for lack of space.
+	rescueFlush func(fl *flush, cause error)
 
-	retrying atomic.Int32  // how many unfinished jobs have failed and were tried again
-	ticks    atomic.Uint64 // Writer.Progress raises it while there are such jobs, and Steps for each step
+	retrying atomic.Int32  // how many unfinished flushes have failed and were tried again
+	ticks    atomic.Uint64 // Writer.Progress raises it while there are such flushes, and Steps for each step
 }
 
-// commitAll sends attempts until every part and operation of a job is committed or refused. An
-// error applies to the whole rest of the job.
-func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
-	if j.session == nil {
-		if j.session, err = c.client.AwaitSession(ctx); err != nil {
+// commitAll sends attempts until every part and operation of a flush is committed or refused. An
+// error applies to the whole rest of the flush.
+func (c *committer) commitAll(ctx context.Context, fl *flush) (err error) {
+	if fl.session == nil {
+		if fl.session, err = c.client.AwaitSession(ctx); err != nil {
 			return err
 		}
 	}
-	ctx, stop := j.session.During(ctx)
+	ctx, stop := fl.session.During(ctx)
 	defer stop()
 	wait := client.Backoff()
-	for len(j.parts)+len(c.journal.opsOf(j)) > 0 {
-		a := c.build(j)
-		o, staged := c.send(ctx, j, a)
+	for len(fl.parts)+len(c.journal.opsOf(fl)) > 0 {
+		a := c.build(fl)
+		o, staged := c.send(ctx, fl, a)
 		switch {
-		case errors.Is(o.Err, fs.ErrFenced), o.Err != nil && j.session.Ended():
-			c.client.Fenced(j.session)
+		case errors.Is(o.Err, fs.ErrFenced), o.Err != nil && fl.session.Ended():
+			c.client.Fenced(fl.session)
 			return fs.ErrFenced
 		case fs.CodeOf(o.Err) == fs.CodePermission:
 			// The session belongs to a certificate that was replaced by one with another name. An
 			// operation's own EPERM is in o.Result.
-			c.client.Fenced(j.session)
+			c.client.Fenced(fl.session)
 			return fmt.Errorf("%w: %v", fs.ErrFenced, o.Err)
 		case o.Err != nil && ctx.Err() != nil:
 			return o.Err
 		case errors.Is(o.Err, fs.ErrAborted):
-			c.noteRetry(j, o.Err)
+			c.noteRetry(fl, o.Err)
 			_ = wait.Sleep(ctx)
 		case !staged:
-			err = c.failBlob(j, a, o.Err)
+			err = c.failBlob(fl, a, o.Err)
 		case o.Err != nil:
 			return o.Err
 		case o.Result.Err == fs.CodeOK:
-			c.committed(j, a, o.Result)
+			c.committed(fl, a, o.Result)
 		case o.Result.Failed < len(a.ops):
-			c.refused(j, a, o.Result)
+			c.refused(fl, a, o.Result)
 		case o.Result.Err == fs.CodeConflict:
 			// A vote is void, or a node was added and more votes are needed. The leader's next event
 			// brings the new list of nodes.
-			c.noteRetry(j, fmt.Errorf("too few votes count, the blob is staged anew: %w", fs.ErrConflict))
-			_ = wait.SleepOr(ctx, j.session.Over())
+			c.noteRetry(fl, fmt.Errorf("too few votes count, the blob is staged anew: %w", fs.ErrConflict))
+			_ = wait.SleepOr(ctx, fl.session.Over())
 		case o.Result.Err == fs.CodeNoXattr:
 			// Another client has removed the capabilities first. The leader will not add their
 			// removal to the next attempt.
 		default:
-			err = c.refusedAsWhole(ctx, j, o.Result.Err, &wait)
+			err = c.refusedAsWhole(ctx, fl, o.Result.Err, &wait)
 		}
 		if err != nil {
 			return err
@@ -91,19 +91,19 @@ func isFinal(err error) bool {
 	return false
 }
 
-// refusedAsWhole handles a refusal that names no operation. It returns nil when the job should try
-// again.
-func (c *committer) refusedAsWhole(ctx context.Context, j *job, code fs.Code, wait *retry.Backoff) error {
+// refusedAsWhole handles a refusal that names no operation. It returns nil when the flush should
+// try again.
+func (c *committer) refusedAsWhole(ctx context.Context, fl *flush, code fs.Code, wait *retry.Backoff) error {
 	err := fmt.Errorf("the flush was refused: %w", fs.FromCode(code))
 	switch {
 	case isFinal(err):
 		return err
 	case code == fs.CodeNoSpace:
-		if again := c.awaitSpace(ctx, j, err); !again {
-			return c.giveUp(j, err)
+		if again := c.awaitSpace(ctx, fl, err); !again {
+			return c.giveUp(fl, err)
 		}
 	default:
-		c.noteRetry(j, err)
+		c.noteRetry(fl, err)
 		_ = wait.Sleep(ctx)
 	}
 	return nil
@@ -112,15 +112,15 @@ func (c *committer) refusedAsWhole(ctx context.Context, j *job, code fs.Code, wa
 // committed records the results of a committed attempt. For each part it stores the new attributes
 // and removes the part from its inode in one step. A partly committed part stays in flight, and
 // reads use all of its segments; the leader has the same bytes.
-func (c *committer) committed(j *job, a *attempt, result *fs.TxResult) {
-	if j.lackedSpace {
+func (c *committer) committed(fl *flush, a *attempt, result *fs.TxResult) {
+	if fl.lackedSpace {
 		c.shortage.end()
 	}
 	if a.applied > 0 {
 		c.journal.mu.Lock()
-		j.batch.Ops = nil
+		fl.batch.Ops = nil
 		c.journal.mu.Unlock()
-		c.releaseUnnamed(j)
+		c.releaseUnnamed(fl)
 	}
 	if a.blob != nil && len(a.parts) > 1 { // small files that were written together are often read together
 		c.cfg.BlobCache.Put(a.blob.ID, a.blob.Data)
@@ -136,7 +136,7 @@ func (c *committer) committed(j *job, a *attempt, result *fs.TxResult) {
 			continue
 		}
 		p.end(func() { p.n.observe(attrs[p.part]) })
-		j.parts = j.parts[1:] // an attempt carries the first parts
+		fl.parts = fl.parts[1:] // an attempt carries the first parts
 	}
 	// The journal's operations get their Versions only now. Without these, a late reply from before them
 	// would look as new as they are.
@@ -147,14 +147,14 @@ func (c *committer) committed(j *job, a *attempt, result *fs.TxResult) {
 }
 
 // refused drops the operation or part that the leader has refused. The caller retries the rest of
-// the job.
-func (c *committer) refused(j *job, a *attempt, result *fs.TxResult) {
+// the flush.
+func (c *committer) refused(fl *flush, a *attempt, result *fs.TxResult) {
 	err := fs.FromCode(result.Err)
 	if result.Failed < a.applied {
-		c.dropOps(j, err, a.ops[result.Failed])
+		c.dropOps(fl, err, a.ops[result.Failed])
 		return
 	}
-	if errors.Is(err, fs.ErrTooManyExtents) && j.divide(a) {
+	if errors.Is(err, fs.ErrTooManyExtents) && fl.divide(a) {
 		return
 	}
 	if errors.Is(err, fs.ErrNotExist) {
@@ -163,59 +163,59 @@ func (c *committer) refused(j *job, a *attempt, result *fs.TxResult) {
 	p := a.owners[result.Failed]
 	c.log.Error("a write was refused and is lost", "ino", p.n.ino, "bytes", p.segs.Bytes(), "err", err)
 	p.refused = true
-	j.failPart(p, err)
-	c.dropNamesOfLostData(j)
+	fl.failPart(p, err)
+	c.dropNamesOfLostData(fl)
 }
 
-// failBlob handles a blob that cannot be stored. A journal job drops the data of the blob, and the
-// renames and links that depend on that data. Its other operations stay. Another job fails.
-func (c *committer) failBlob(j *job, a *attempt, err error) error {
+// failBlob handles a blob that cannot be stored. A journal flush drops the data of the blob, and
+// the renames and links that depend on that data. Its other operations stay. Another flush fails.
+func (c *committer) failBlob(fl *flush, a *attempt, err error) error {
 	if fs.CodeOf(err) == fs.CodeNoSpace {
-		err = c.giveUp(j, err)
+		err = c.giveUp(fl, err)
 	}
-	if err == nil || len(c.journal.opsOf(j)) == 0 {
+	if err == nil || len(c.journal.opsOf(fl)) == 0 {
 		return err
 	}
 	for _, p := range a.parts {
 		if !p.inline {
-			j.failPart(p.part, err)
+			fl.failPart(p.part, err)
 		}
 	}
-	c.dropNamesOfLostData(j)
+	c.dropNamesOfLostData(fl)
 	return nil
 }
 
-// finish ends a job. Its remaining parts and operations fail with err.
-func (c *committer) finish(j *job, err error) {
-	for _, p := range j.parts {
+// finish ends a flush. Its remaining parts and operations fail with err.
+func (c *committer) finish(fl *flush, err error) {
+	for _, p := range fl.parts {
 		if err != errClosing {
 			c.log.Error("a write is lost", "ino", p.n.ino, "bytes", p.segs.Bytes(), "err", err)
 		}
 		p.fail(err)
 	}
-	if ops := c.journal.opsOf(j); len(ops) > 0 {
-		j.lost = err
+	if ops := c.journal.opsOf(fl); len(ops) > 0 {
+		fl.lost = err
 		c.log.Error("changes of names and attributes are lost", "operations", len(ops), "err", err)
-		if err != errClosing && !errors.Is(err, fs.ErrFenced) { // otherwise the later jobs fail, too
-			c.dropOps(j, err, ops...)
+		if err != errClosing && !errors.Is(err, fs.ErrFenced) { // otherwise the later flushes fail, too
+			c.dropOps(fl, err, ops...)
 		} else {
-			c.reportLostOps(ops, j.batch.Inos, err)
-			c.cache.Invalidate(j.batch.Inos)
+			c.reportLostOps(ops, fl.batch.Inos, err)
+			c.cache.Invalidate(fl.batch.Inos)
 		}
 	}
-	if j.batch != nil {
-		c.removeFromJournal(j)
+	if fl.batch != nil {
+		c.removeFromJournal(fl)
 	}
-	if j.retryErr != nil {
+	if fl.retryErr != nil {
 		c.retrying.Add(-1)
 	}
-	j.parts, j.after, j.needs = nil, nil, nil // do not keep a chain of finished jobs in memory
-	close(j.done)
+	fl.parts, fl.after, fl.needs = nil, nil, nil // do not keep a chain of finished flushes in memory
+	close(fl.done)
 }
 
-func (j *job) failPart(p *part, err error) {
+func (fl *flush) failPart(p *part, err error) {
 	p.fail(err)
-	j.parts = slices.DeleteFunc(j.parts, func(other *part) bool { return other == p })
+	fl.parts = slices.DeleteFunc(fl.parts, func(other *part) bool { return other == p })
 }
 
 // fail drops the data of a part, and records the late error.
@@ -264,32 +264,32 @@ func (p *part) end(record func()) {
 	n.updateTracked()
 }
 
-// noteRetry logs why j is retried, and keeps the cause for callers that time out waiting for j.
-func (c *committer) noteRetry(j *job, cause error) {
-	j.mu.Lock()
+// noteRetry logs why fl is retried, and keeps the cause for callers that time out waiting for fl.
+func (c *committer) noteRetry(fl *flush, cause error) {
+	fl.mu.Lock()
 	level := slog.LevelDebug
-	if j.retryErr == nil { // one warning for each job is enough
+	if fl.retryErr == nil { // one warning for each flush is enough
 		level = slog.LevelWarn
 		c.retrying.Add(1)
 	}
-	j.retryErr = cause
-	j.mu.Unlock()
-	c.log.Log(c.life, level, "a flush fails and is tried again", "bytes", j.bytes, "err", cause)
+	fl.retryErr = cause
+	fl.mu.Unlock()
+	c.log.Log(c.life, level, "a flush fails and is tried again", "bytes", fl.bytes, "err", cause)
 }
 
 // IsRetrying reports whether a flush has failed, and is being tried again.
 func (c *committer) IsRetrying() bool { return c.retrying.Load() > 0 }
 
-// releaseUnnamed releases the leases on inodes that a committed job has unlinked and that are not
+// releaseUnnamed releases the leases on inodes that a committed flush has unlinked and that are not
 // open here. The releases usually wait for the next regular keepalive. Otherwise SQLite, which
 // removes a file in each transaction, would cause a keepalive each time. A revocation still gets
 // its reply at once.
-func (c *committer) releaseUnnamed(j *job) {
-	for _, ino := range j.batch.Unnamed {
+func (c *committer) releaseUnnamed(fl *flush) {
+	for _, ino := range fl.batch.Unnamed {
 		c.inodes.ifInUse(ino, (*Inode).markRemoved)
 	}
 	pins := c.client.Pins
-	gone := slices.DeleteFunc(slices.Clone(j.batch.Unnamed), pins.IsHeld)
+	gone := slices.DeleteFunc(slices.Clone(fl.batch.Unnamed), pins.IsHeld)
 	// A pin keeps the leader from freeing the file's space, and under limits a writer may need that
 	// space.
 	c.cache.Release(gone, !c.client.Nodes.Limited() && !slices.ContainsFunc(gone, pins.IsReported))

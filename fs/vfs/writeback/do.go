@@ -158,7 +158,7 @@ func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []
 	return nil, false, nil
 }
 
-// tryApply applies operations to the cache and adds them to the open journal job. needs is data
+// tryApply applies operations to the cache and adds them to the open journal flush. needs is data
 // that must be durable before the operations. The caller must call startClosed later.
 func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Result, *cache.Obstacle, error) {
 	var reserved *reservation.Table
@@ -168,7 +168,7 @@ func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Re
 	origin, author, q := session.OriginOf(ctx), losses.JobOf(ctx), &w.journal
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	s := w.client.Session() // under mu, so that EndSession closes every job of that session
+	s := w.client.Session() // under mu, so that EndSession closes every flush of that session
 	if err := origin.MayChange(); err != nil {
 		return nil, nil, err
 	}
@@ -176,13 +176,13 @@ func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Re
 		return nil, &cache.Obstacle{}, nil
 	}
 	results, obstacle, err := w.cache.Apply(ops, reserved, func() *journal.Batch {
-		j := w.openJob(s)
-		j.needs = append(j.needs, needs...)
-		w.losses.AddAuthors(&j.authors, author)
+		fl := w.openFlush(s)
+		fl.needs = append(fl.needs, needs...)
+		w.losses.AddAuthors(&fl.authors, author)
 		for _, op := range ops {
-			j.madeBy[op] = author
+			fl.madeBy[op] = author
 		}
-		return j.batch
+		return fl.batch
 	})
 	if q.open != nil && q.open.batch.IsFull() {
 		q.closeLocked()
@@ -247,7 +247,7 @@ func (w *Writer) doAcquired(ctx context.Context, needs Data, ops []fs.Op) (resul
 		return nil, err
 	}
 	for _, p := range needs {
-		w.start(ctx, p.job)
+		w.start(ctx, p.flush)
 	}
 	if lost, err := w.awaitWithProgress(ctx, needs); cmp.Or(err, lost) != nil {
 		return nil, cmp.Or(err, lost)

@@ -2,7 +2,7 @@
 //
 // If the mount has the exclusive leases, [Writer.Do] applies a metadata operation to the cache and
 // adds it to the journal. Written data is dirty, and stays with its [Inode]. A flush packs
-// operations and data into jobs. A job stores its blob on storage nodes, and then commits one
+// operations and data into flushes. A flush stores its blob on storage nodes, and then commits one
 // transaction. Flushes start after a second, at fsync, when memory is short, and before a lease is
 // released. Unflushed means dirty or in flight.
 //

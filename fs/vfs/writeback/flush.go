@@ -17,13 +17,13 @@ import (
 // inFlightMax is how many parts of a file may be in flight before flushOld skips the file.
 const inFlightMax = 4
 
-// flusher packs dirty data into jobs, starts jobs in the right order, and waits for them.
+// flusher packs dirty data into flushes, starts flushes in the right order, and waits for them.
 type flusher struct {
 	*shared
 	inodes    *inodeTable
 	committer *committer
-	packMu    sync.Mutex // held while jobs are made, filled or started; see DESIGN.md, invariant 2
-	doomed    []*job     // those that were unfinished when their session ended; guarded by packMu
+	packMu    sync.Mutex // held while flushes are made, filled or started; see DESIGN.md, invariant 2
+	doomed    []*flush   // those that were unfinished when their session ended; guarded by packMu
 }
 
 // Flush makes this mount's earlier changes of the file durable. An error means that some of them
@@ -93,7 +93,8 @@ func (f *flusher) flushAll(ctx context.Context) error {
 	return cmp.Or(err, f.commitWholeJournal(ctx), lost)
 }
 
-// flushOld starts to flush the data and operations that are older than FlushAge. Inodes share jobs.
+// flushOld starts to flush the data and operations that are older than FlushAge. Inodes share
+// flushes.
 func (f *flusher) flushOld() {
 	limit := f.cfg.Now().Add(-f.cfg.FlushAge)
 	old := slices.DeleteFunc(f.inodes.dirty.all(), func(n *Inode) bool {
@@ -104,8 +105,8 @@ func (f *flusher) flushOld() {
 	if len(old) > 0 {
 		f.launch(old, takeAll)
 	}
-	if j := f.journal.current(); j != nil && !j.openedAt.After(limit) {
-		f.start(f.life, j)
+	if fl := f.journal.current(); fl != nil && !fl.openedAt.After(limit) {
+		f.start(f.life, fl)
 	}
 }
 
@@ -141,7 +142,7 @@ func (f *flusher) awaitWithProgress(ctx context.Context, parts []*part) (lost, e
 // awaitParts waits until each part is committed or lost. Drain describes the results.
 func awaitParts(ctx context.Context, parts []*part) (lost, err error) {
 	for _, p := range parts {
-		if err := p.job.awaitDone(ctx); err != nil {
+		if err := p.flush.awaitDone(ctx); err != nil {
 			return lost, fmt.Errorf("flush inode %d: %w", p.n.ino, err)
 		}
 		lost = cmp.Or(lost, p.lossCause())

@@ -60,14 +60,14 @@ func TestWaitForAFlush_EndsBySilenceNotBySize(t *testing.T) {
 // The smallest operations that refusals may lead to must still fit in one transaction.
 func TestFinestFlush_FitsOneTransaction(t *testing.T) {
 	r := newRig(t)
-	n, j := r.Use(7), newJob(r.client.Session())
-	j.spanMax = spanMin
-	for off, data := uint64(0), make([]byte, fs.BlobMax-jobOpsMax); j.fits(int64(len(data)), fs.BlobMax); data = data[:1] {
+	n, fl := r.Use(7), newFlush(r.client.Session())
+	fl.spanMax = spanMin
+	for off, data := uint64(0), make([]byte, fs.BlobMax-flushOpsMax); fl.fits(int64(len(data)), fs.BlobMax); data = data[:1] {
 		n.dirty = dirty.Segments{{Off: off, Data: data}}
-		n.moveDirtyToJobs(takeAll, func(int64, uint64) (*job, bool) { return j, false })
+		n.moveDirtyToFlushes(takeAll, func(int64, uint64) (*flush, bool) { return fl, false })
 		off += uint64(len(data)) + 2*spanMin
 	}
-	if a := r.build(j); len(a.ops) > fs.TxOpsMax || j.ops != jobOpsMax {
-		t.Fatalf("%d operations of %d segments", len(a.ops), j.ops)
+	if a := r.build(fl); len(a.ops) > fs.TxOpsMax || fl.ops != flushOpsMax {
+		t.Fatalf("%d operations of %d segments", len(a.ops), fl.ops)
 	}
 }

@@ -166,18 +166,18 @@ func (n *Inode) updateTracked() {
 	}
 }
 
-// jobs returns the jobs of the parts in flight.
-func (n *Inode) jobs() (list []*job) {
+// flushes returns the flushes of the parts in flight.
+func (n *Inode) flushes() (list []*flush) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, p := range n.inFlight {
-		list = append(list, p.job)
+		list = append(list, p.flush)
 	}
 	return list
 }
 
 // loseDirty drops the dirty data and pending attributes, and records err as a late error. Parts in
-// flight fail with their jobs.
+// flight fail with their flushes.
 func (n *Inode) loseDirty(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -12,114 +12,114 @@ import (
 	"dfs/fs/vfs/session"
 )
 
-// journalJobs are the jobs that commit the journal, one for each batch. See DESIGN.md, "The
+// journalFlushes are the flushes that commit the journal, one for each batch. See DESIGN.md, "The
 // journal".
-type journalJobs struct {
-	mu     sync.Mutex
-	jobs   []*job // the unfinished ones, in order; each is committed after the one before
-	open   *job   // accepts operations; may be nil
-	closed *job   // accepts no more, and waits to be started; see startClosed
+type journalFlushes struct {
+	mu      sync.Mutex
+	flushes []*flush // the unfinished ones, in order; each is committed after the one before
+	open    *flush   // accepts operations; may be nil
+	closed  *flush   // accepts no more, and waits to be started; see startClosed
 }
 
-// openJob returns the job that takes the next operation; journal.mu is held.
-func (sh *shared) openJob(s *session.Session) *job {
+// openFlush returns the flush that takes the next operation; journal.mu is held.
+func (sh *shared) openFlush(s *session.Session) *flush {
 	q := &sh.journal
 	if q.open == nil {
-		q.open = newJob(s)
+		q.open = newFlush(s)
 		q.open.batch, q.open.openedAt, q.open.madeBy = new(journal.Batch), sh.cfg.Now(), map[fs.Op]losses.Job{}
-		if k := len(q.jobs); k > 0 {
-			q.open.after = []*job{q.jobs[k-1]}
+		if k := len(q.flushes); k > 0 {
+			q.open.after = []*flush{q.flushes[k-1]}
 		}
-		q.jobs = append(q.jobs, q.open)
+		q.flushes = append(q.flushes, q.open)
 	}
 	return q.open
 }
 
-// close sends later operations to a new job. The caller must call startClosed later.
-func (q *journalJobs) close() {
+// close sends later operations to a new flush. The caller must call startClosed later.
+func (q *journalFlushes) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closeLocked()
 }
 
-func (q *journalJobs) closeLocked() {
+func (q *journalFlushes) closeLocked() {
 	if q.open != nil {
 		q.open, q.closed = nil, q.open
 	}
 }
 
-func (q *journalJobs) takeClosed() (j *job) {
+func (q *journalFlushes) takeClosed() (fl *flush) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	j, q.closed = q.closed, nil
-	return j
+	fl, q.closed = q.closed, nil
+	return fl
 }
 
-// startClosed starts the job that was closed last. That also starts all earlier ones.
+// startClosed starts the flush that was closed last. That also starts all earlier ones.
 func (f *flusher) startClosed() {
-	if j := f.journal.takeClosed(); j != nil {
-		f.start(f.life, j)
+	if fl := f.journal.takeClosed(); fl != nil {
+		f.start(f.life, fl)
 	}
 }
 
 // StartCommit starts to commit the whole journal. It does not wait.
 func (f *flusher) StartCommit() {
-	if j := f.journal.current(); j != nil {
-		f.start(f.life, j)
+	if fl := f.journal.current(); fl != nil {
+		f.start(f.life, fl)
 	}
 }
 
-func (q *journalJobs) current() *job {
+func (q *journalFlushes) current() *flush {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.open
 }
 
-// opsOf returns the operations of a job that are neither committed nor dropped.
-func (q *journalJobs) opsOf(j *job) []fs.Op {
-	if j.batch == nil {
+// opsOf returns the operations of a flush that are neither committed nor dropped.
+func (q *journalFlushes) opsOf(fl *flush) []fs.Op {
+	if fl.batch == nil {
 		return nil
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return j.batch.Ops
+	return fl.batch.Ops
 }
 
-func (q *journalJobs) all() []*job {
+func (q *journalFlushes) all() []*flush {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return slices.Clone(q.jobs)
+	return slices.Clone(q.flushes)
 }
 
-// oldest returns the first unfinished job if there are at least count, and nil otherwise.
-func (q *journalJobs) oldest(count int) *job {
+// oldest returns the first unfinished flush if there are at least count, and nil otherwise.
+func (q *journalFlushes) oldest(count int) *flush {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.jobs) < count {
+	if len(q.flushes) < count {
 		return nil
 	}
-	return q.jobs[0]
+	return q.flushes[0]
 }
 
-func (q *journalJobs) uncommittedInodes() (n uint64) {
+func (q *journalFlushes) uncommittedInodes() (n uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, j := range q.jobs {
-		n += j.batch.Creates
+	for _, fl := range q.flushes {
+		n += fl.batch.Creates
 	}
 	return n
 }
 
-// awaitJournal waits while fs.JournalMax jobs are unfinished.
+// awaitJournal waits while fs.JournalMax flushes are unfinished.
 func (f *flusher) awaitJournal(ctx context.Context) error {
-	if j := f.journal.oldest(fs.JournalMax); j != nil {
-		return f.waitWithProgress(ctx, j.awaitDone)
+	if fl := f.journal.oldest(fs.JournalMax); fl != nil {
+		return f.waitWithProgress(ctx, fl.awaitDone)
 	}
 	return nil
 }
 
-// pendingJob returns the last job with an operation on an inode, or nil.
-func (sh *shared) pendingJob(ino fs.Ino) *job {
+// pendingFlush returns the last flush with an operation on an inode, or nil.
+func (sh *shared) pendingFlush(ino fs.Ino) *flush {
 	b := sh.cache.Pending(ino)
 	if b == nil {
 		return nil
@@ -127,8 +127,8 @@ func (sh *shared) pendingJob(ino fs.Ino) *job {
 	q := &sh.journal
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if i := slices.IndexFunc(q.jobs, func(j *job) bool { return j.batch == b }); i >= 0 {
-		return q.jobs[i]
+	if i := slices.IndexFunc(q.flushes, func(fl *flush) bool { return fl.batch == b }); i >= 0 {
+		return q.flushes[i]
 	}
 	return nil // it has just finished
 }
@@ -136,72 +136,72 @@ func (sh *shared) pendingJob(ino fs.Ino) *job {
 // CommitJournal commits the journal up to the last operation on inos. An error means that this
 // operation is not committed yet, or is lost.
 func (f *flusher) CommitJournal(ctx context.Context, inos ...fs.Ino) error {
-	var last []*job
+	var last []*flush
 	for _, ino := range inos {
-		if j := f.pendingJob(ino); j != nil && !slices.Contains(last, j) {
-			last = append(last, j)
+		if fl := f.pendingFlush(ino); fl != nil && !slices.Contains(last, fl) {
+			last = append(last, fl)
 		}
 	}
-	return f.commitJobs(ctx, last)
+	return f.commitFlushes(ctx, last)
 }
 
 func (f *flusher) commitWholeJournal(ctx context.Context) error {
-	return f.commitJobs(ctx, f.journal.all())
+	return f.commitFlushes(ctx, f.journal.all())
 }
 
-func (f *flusher) commitJobs(ctx context.Context, jobs []*job) error {
-	for _, j := range jobs {
-		f.start(ctx, j)
-		if err := f.waitWithProgress(ctx, j.awaitDone); err != nil {
+func (f *flusher) commitFlushes(ctx context.Context, flushes []*flush) error {
+	for _, fl := range flushes {
+		f.start(ctx, fl)
+		if err := f.waitWithProgress(ctx, fl.awaitDone); err != nil {
 			return fmt.Errorf("commit the journal: %w", err)
 		}
-		if j.lost != nil {
-			return fmt.Errorf("the journal is lost: %w", j.lost)
+		if fl.lost != nil {
+			return fmt.Errorf("the journal is lost: %w", fl.lost)
 		}
 	}
 	return nil
 }
 
-// sealAfterEarlier seals a journal job once the jobs before it have finished. It could not be
+// sealAfterEarlier seals a journal flush once the flushes before it have finished. It could not be
 // committed sooner, so it accepts operations until then.
-func (f *flusher) sealAfterEarlier(j *job) {
+func (f *flusher) sealAfterEarlier(fl *flush) {
 	f.packMu.Lock()
-	earlier := slices.Clone(j.after)
+	earlier := slices.Clone(fl.after)
 	f.packMu.Unlock()
-	_ = j.waitFor(f.life, earlier) // if life has ended, the job fails later
+	_ = fl.waitFor(f.life, earlier) // if life has ended, the flush fails later
 
 	f.packMu.Lock()
 	defer f.packMu.Unlock()
-	f.journal.seal(j)
+	f.journal.seal(fl)
 }
 
-// seal closes a job to further operations and data; packMu is held.
-func (q *journalJobs) seal(j *job) {
+// seal closes a flush to further operations and data; packMu is held.
+func (q *journalFlushes) seal(fl *flush) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.open == j {
+	if q.open == fl {
 		q.open = nil
 	}
-	j.sealed = true
+	fl.sealed = true
 }
 
-// removeFromJournal is called when a journal job is committed or lost.
-func (sh *shared) removeFromJournal(j *job) {
+// removeFromJournal is called when a journal flush is committed or lost.
+func (sh *shared) removeFromJournal(fl *flush) {
 	q := &sh.journal
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	sh.cache.EndBatch(j.batch)
-	sh.losses.ClearAuthors(&j.authors)
-	q.jobs = slices.DeleteFunc(q.jobs, func(other *job) bool { return other == j })
+	sh.cache.EndBatch(fl.batch)
+	sh.losses.ClearAuthors(&fl.authors)
+	q.flushes = slices.DeleteFunc(q.flushes, func(other *flush) bool { return other == fl })
 }
 
-// authorsOf returns who has made some operations of unfinished jobs.
-func (q *journalJobs) authorsOf(ops []fs.Op) (by losses.Authors) {
+// authorsOf returns who has made some operations of unfinished flushes.
+func (q *journalFlushes) authorsOf(ops []fs.Op) (by losses.Authors) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, j := range q.jobs {
+	for _, fl := range q.flushes {
 		for _, op := range ops {
-			if author, ok := j.madeBy[op]; ok && !slices.Contains(by, author) {
+			if author, ok := fl.madeBy[op]; ok && !slices.Contains(by, author) {
 				by = append(by, author)
 			}
 		}

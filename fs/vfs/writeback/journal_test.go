@@ -9,35 +9,35 @@ import (
 	"dfs/test/must"
 )
 
-func TestJournal_KeepsNoFinishedJobs(t *testing.T) {
+func TestJournal_KeepsNoFinishedFlushes(t *testing.T) {
 	r := newRig(t)
-	for i := range 10 { // in each round, an operation needs data of the job before
+	for i := range 10 { // in each round, an operation needs data of the flush before
 		name := fmt.Sprint(i)
 		n := r.create(name)
 		r.write(n, make([]byte, 10_000), 0)
 		r.rename(n, name, name+"x")
-		j := r.journal.current()
+		fl := r.journal.current()
 		r.journal.close()
 		r.rename(n, name+"x", name+"y")
 		r.startClosed()
-		<-j.done
+		<-fl.done
 	}
-	kept := map[*job]bool{}
-	var follow func(*job)
-	follow = func(j *job) {
-		if !kept[j] {
-			kept[j] = true
-			for _, p := range j.needs {
-				follow(p.job)
+	kept := map[*flush]bool{}
+	var follow func(*flush)
+	follow = func(fl *flush) {
+		if !kept[fl] {
+			kept[fl] = true
+			for _, p := range fl.needs {
+				follow(p.flush)
 			}
 		}
 	}
 	if follow(r.journal.current()); len(kept) > 3 {
-		t.Errorf("the open job keeps %d jobs in memory", len(kept))
+		t.Errorf("the open flush keeps %d flushes in memory", len(kept))
 	}
 }
 
-// Otherwise operations of the next session would go into the same job, and be lost with it.
+// Otherwise operations of the next session would go into the same flush, and be lost with it.
 func TestJournal_OfASessionThatHasEndedIsFinished(t *testing.T) {
 	r := newRig(t)
 	r.create("f")
@@ -48,7 +48,8 @@ func TestJournal_OfASessionThatHasEndedIsFinished(t *testing.T) {
 	must.Happen(r.t, waitMax, "the journal is empty", func() bool { return len(r.journal.all()) == 0 })
 }
 
-// The first fsync finds that its job cannot be started any more. Later operations must not go into that job.
+// The first fsync finds that its flush cannot be started any more. Later operations must not go
+// into that flush.
 func TestJournal_WhileTheMountClosesReportsEachLoss(t *testing.T) {
 	r := newRig(t)
 	first, second := r.create("first"), r.create("second")

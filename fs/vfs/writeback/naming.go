@@ -65,20 +65,20 @@ func (n *Inode) prepareName(ctx context.Context) (Data, error) {
 		return nil, n.Flush(ctx)
 	}
 	defer w.startClosed()
-	if needs := n.packIntoOpenJob(); needs != nil {
+	if needs := n.packIntoOpenFlush(); needs != nil {
 		return needs, nil
 	}
 	p := packer{f: w.flusher, keepJournalOpen: true}
 	needs := p.launch([]*Inode{n}, takeAll)
-	if slices.ContainsFunc(needs, func(p *part) bool { return p.job.batch == nil }) {
-		w.closeJobBeforeName()
+	if slices.ContainsFunc(needs, func(p *part) bool { return p.flush.batch == nil }) {
+		w.closeFlushBeforeName()
 	}
 	return needs, nil
 }
 
-// packIntoOpenJob packs all dirty data of a file into the open journal job. It returns nil if the
-// data exceeds one blob, or if earlier data is in flight and must be committed first.
-func (n *Inode) packIntoOpenJob() Data {
+// packIntoOpenFlush packs all dirty data of a file into the open journal flush. It returns nil if
+// the data exceeds one blob, or if earlier data is in flight and must be committed first.
+func (n *Inode) packIntoOpenFlush() Data {
 	w := n.w
 	w.packMu.Lock()
 	defer w.packMu.Unlock()
@@ -94,31 +94,31 @@ func (n *Inode) packIntoOpenJob() Data {
 	if q.open != nil && !q.open.acceptsData(bytes, blobSize) {
 		q.closeLocked()
 	}
-	j := w.openJob(w.client.Session())
-	n.moveDirtyToJobs(takeAll, func(int64, uint64) (*job, bool) { return j, false })
+	fl := w.openFlush(w.client.Session())
+	n.moveDirtyToFlushes(takeAll, func(int64, uint64) (*flush, bool) { return fl, false })
 	return slices.Clone(n.inFlight)
 }
 
-// closeJobBeforeName closes the open journal job before an operation that depends on data in other
-// jobs. If the open job is started, some of that data may be ordered after it. If it depends on no
-// data so far, its operations should not wait for this data.
-func (f *flusher) closeJobBeforeName() {
+// closeFlushBeforeName closes the open journal flush before an operation that depends on data in
+// other flushes. If the open flush is started, some of that data may be ordered after it. If it
+// depends on no data so far, its operations should not wait for this data.
+func (f *flusher) closeFlushBeforeName() {
 	f.packMu.Lock()
 	defer f.packMu.Unlock()
 	q := &f.journal
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if j := q.open; j != nil && (j.started || len(j.needs) == 0) {
+	if fl := q.open; fl != nil && (fl.started || len(fl.needs) == 0) {
 		q.closeLocked()
 	}
 }
 
-// dropNamesOfLostData drops the renames and links of a sealed job whose file has lost its data. A
+// dropNamesOfLostData drops the renames and links of a sealed flush whose file has lost its data. A
 // file that such a rename would have replaced stays.
-func (c *committer) dropNamesOfLostData(j *job) {
+func (c *committer) dropNamesOfLostData(fl *flush) {
 	var inos []fs.Ino
 	var cause error
-	for _, p := range j.needs {
+	for _, p := range fl.needs {
 		if lost := p.lossCause(); lost != nil {
 			inos, cause = append(inos, p.n.ino), lost
 		}
@@ -127,20 +127,20 @@ func (c *committer) dropNamesOfLostData(j *job) {
 		return
 	}
 	c.journal.mu.Lock()
-	ops := j.batch.Naming(inos...)
+	ops := fl.batch.Naming(inos...)
 	c.journal.mu.Unlock()
 	if len(ops) > 0 {
-		c.dropOps(j, cause, ops...)
+		c.dropOps(fl, cause, ops...)
 	}
 }
 
-// dropOps drops operations of a sealed job that cannot be committed, and the later ones that rely on
-// them.
-func (c *committer) dropOps(j *job, err error, ops ...fs.Op) {
+// dropOps drops operations of a sealed flush that cannot be committed, and the later ones that rely
+// on them.
+func (c *committer) dropOps(fl *flush, err error, ops ...fs.Op) {
 	q := &c.journal
 	q.mu.Lock()
 	var batches []*journal.Batch
-	for _, later := range q.jobs[slices.Index(q.jobs, j):] {
+	for _, later := range q.flushes[slices.Index(q.flushes, fl):] {
 		batches = append(batches, later.batch)
 	}
 	dropped, inos := journal.Drop(batches, ops...)

@@ -100,8 +100,8 @@ func (n *Inode) dropIfOrphan() bool {
 // can open it then, if this mount is away. That is impossible once the removal is committed, or if one
 // transaction creates and removes the file.
 func (n *Inode) mayHaveCommittedName() bool {
-	j := n.w.pendingJob(n.ino)
-	return j != nil && !slices.ContainsFunc(n.w.journal.opsOf(j), func(op fs.Op) bool {
+	fl := n.w.pendingFlush(n.ino)
+	return fl != nil && !slices.ContainsFunc(n.w.journal.opsOf(fl), func(op fs.Op) bool {
 		create, is := op.(*fs.Create)
 		return is && create.Ino == n.ino
 	})
@@ -190,11 +190,11 @@ func (d *droppedFiles) has(ino fs.Ino) bool {
 // CommitDeletions implements client.Hooks.CommitDeletions. What fails is reported as a loss, or
 // tried again.
 func (w *Writer) CommitDeletions(ctx context.Context) {
-	jobs := w.journal.all()
-	for _, j := range jobs {
-		w.start(ctx, j)
+	flushes := w.journal.all()
+	for _, fl := range flushes {
+		w.start(ctx, fl)
 	}
-	err := awaitJobs(ctx, jobs) // without a time-out, because the leader relies on it
+	err := awaitFlushes(ctx, flushes) // without a time-out, because the leader relies on it
 	for _, n := range w.dirty.all() {
 		err = cmp.Or(err, w.FlushIfDeleted(ctx, n.ino))
 	}
@@ -216,8 +216,8 @@ func (w *Writer) ShowDeletions(ctx context.Context) {
 	}
 }
 
-func (q *journalJobs) deletesFiles() bool {
+func (q *journalFlushes) deletesFiles() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return slices.ContainsFunc(q.jobs, func(j *job) bool { return len(j.batch.Unnamed) > 0 })
+	return slices.ContainsFunc(q.flushes, func(fl *flush) bool { return len(fl.batch.Unnamed) > 0 })
 }

@@ -16,8 +16,9 @@ const (
 	paceTime = 25 * time.Millisecond
 	// paceBytesMin is how much of it may always be unflushed.
 	paceBytesMin = 1 << 20
-	// paceJobs is over how many jobs that data is spread, so that one is sent while another commits.
-	paceJobs = 3
+	// paceFlushes is over how many flushes that data is spread, so that one is sent while another
+	// commits.
+	paceFlushes = 3
 	// paceStep is after how many written bytes the unflushed ones are counted again.
 	paceStep = 64 << 10
 )
@@ -34,7 +35,7 @@ func (wr *write) keepPace(ctx context.Context, bytes int) error {
 		return nil
 	}
 	limit := max(w.uplink.BytesIn(paceTime), paceBytesMin)
-	if dirty, _, _ := n.backlog(); dirty >= limit/paceJobs {
+	if dirty, _, _ := n.backlog(); dirty >= limit/paceFlushes {
 		w.launch([]*Inode{n}, takeAll)
 	}
 	for _, inFlight, oldest := n.backlog(); inFlight >= limit; _, inFlight, oldest = n.backlog() {
@@ -50,15 +51,15 @@ func (wr *write) keepPace(ctx context.Context, bytes int) error {
 	return nil
 }
 
-// backlog returns how many bytes are dirty and in flight, and the first job of the latter.
-func (n *Inode) backlog() (dirty, inFlight int64, oldest *job) {
+// backlog returns how many bytes are dirty and in flight, and the first flush of the latter.
+func (n *Inode) backlog() (dirty, inFlight int64, oldest *flush) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, p := range n.inFlight {
 		inFlight += p.segs.Bytes()
 	}
 	if len(n.inFlight) > 0 {
-		oldest = n.inFlight[0].job
+		oldest = n.inFlight[0].flush
 	}
 	return n.dirty.Bytes(), inFlight, oldest
 }

@@ -13,12 +13,12 @@ import (
 	"dfs/fs/vfs/journal"
 )
 
-// Bounds of one job besides the size of its blob.
+// Bounds of one flush besides the size of its blob.
 const (
 	// Each segment may need an operation, a large one needs one for each spanMin, and the leader
 	// may add one for each part.
-	jobOpsMax   = fs.TxOpsMax - fs.BlobMax/spanMin - jobPartsMax
-	jobPartsMax = 1024
+	flushOpsMax   = fs.TxOpsMax - fs.BlobMax/spanMin - flushPartsMax
+	flushPartsMax = 1024
 	// journalDataMax bounds the data of small files in a transaction of the journal, bytes. The
 	// metadata servers store this data, so the transaction does not wait for storage nodes.
 	journalDataMax = 1 << 20
@@ -30,27 +30,27 @@ type picker func(l *dirty.Segments, max int) dirty.Segments
 
 func takeAll(l *dirty.Segments, max int) dirty.Segments { return l.TakeAll(max) }
 
-// launch packs the segments that pick selects into jobs, and starts the jobs. Small files share
-// jobs, and so blobs.
+// launch packs the segments that pick selects into flushes, and starts the flushes. Small files
+// share flushes, and so blobs.
 func (f *flusher) launch(inodes []*Inode, pick picker) { (&packer{f: f}).launch(inodes, pick) }
 
-// launchFor launches all dirty data of inodes for a request that waits for the flush. The jobs join
-// the request's trace. It returns all in-flight parts of the inodes, including earlier ones.
+// launchFor launches all dirty data of inodes for a request that waits for the flush. The flushes
+// join the request's trace. It returns all in-flight parts of the inodes, including earlier ones.
 func (f *flusher) launchFor(ctx context.Context, inodes ...*Inode) []*part {
 	sync := len(inodes) == 1 || f.budget.InUse() <= inlineSyncBytes // many files fill a blob
 	return (&packer{f: f, parent: spans.Parent(ctx), sync: sync}).launch(inodes, takeAll)
 }
 
-// packer distributes the dirty data of inodes over jobs. It is used for one launch.
+// packer distributes the dirty data of inodes over flushes. It is used for one launch.
 type packer struct {
 	f               *flusher
 	parent          trace.SpanContext
 	sync            bool // a program waits for the flush, so small data may be stored inline
-	keepJournalOpen bool // start journal jobs only if a data job must follow them
+	keepJournalOpen bool // start journal flushes only if a data flush must follow them
 
-	jobs  []*job // the new ones, which have data only
-	parts []*part
-	into  *job // the journal job that takes the current inode's data; may be nil
+	flushes []*flush // the new ones, which have data only
+	parts   []*part
+	into    *flush // the journal flush that takes the current inode's data; may be nil
 }
 
 // launch returns all in-flight parts of the inodes, including earlier ones.
@@ -62,97 +62,98 @@ func (p *packer) launch(inodes []*Inode, pick picker) []*part {
 	for _, n := range inodes {
 		p.pack(n, pick)
 	}
-	for _, j := range p.jobs {
-		p.f.startLocked(j)
+	for _, fl := range p.flushes {
+		p.f.startLocked(fl)
 	}
 	if !p.keepJournalOpen {
 		for _, part := range p.parts {
-			p.f.startLocked(part.job)
+			p.f.startLocked(part.flush)
 		}
 	}
 	return p.parts
 }
 
-// pack moves the segments of n that pick selects into jobs.
+// pack moves the segments of n that pick selects into flushes.
 func (p *packer) pack(n *Inode, pick picker) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.gone {
 		p.into = nil
-		n.moveDirtyToJobs(pick, func(bytes int64, size uint64) (*job, bool) {
-			j := p.jobFor(n, bytes, size)
-			return j, j.batch != nil
+		n.moveDirtyToFlushes(pick, func(bytes int64, size uint64) (*flush, bool) {
+			fl := p.flushFor(n, bytes, size)
+			return fl, fl.batch != nil
 		})
 	}
 	p.parts = append(p.parts, n.inFlight...)
 }
 
-// moveDirtyToJobs moves the dirty segments that pick selects into jobs. Pending attributes go with
-// the last segment. into returns the job for a number of bytes of a file of that size, and whether
-// the bytes are stored inline. packMu and mu are held.
-func (n *Inode) moveDirtyToJobs(pick picker, into func(bytes int64, size uint64) (j *job, inline bool)) {
+// moveDirtyToFlushes moves the dirty segments that pick selects into flushes. Pending attributes go
+// with the last segment. into returns the flush for a number of bytes of a file of that size, and
+// whether the bytes are stored inline. packMu and mu are held.
+func (n *Inode) moveDirtyToFlushes(pick picker, into func(bytes int64, size uint64) (fl *flush, inline bool)) {
 	size := n.size()
 	for _, s := range pick(&n.dirty, n.w.cfg.BlobSize) {
-		j, inline := into(int64(len(s.Data)), size)
-		p := j.partOf(n, size)
+		fl, inline := into(int64(len(s.Data)), size)
+		p := fl.partOf(n, size)
 		p.segs, p.small, p.unreserved = append(p.segs, s), inline, n.unreserved
-		j.bytes += int64(len(s.Data))
-		j.ops++
+		fl.bytes += int64(len(s.Data))
+		fl.ops++
 	}
 	n.resetRemovesIfClean() // a part and the remaining dirty data may both remove privileges
 	if n.pending != nil && len(n.dirty) == 0 {
-		j, _ := into(0, size)
-		p := j.partOf(n, size)
+		fl, _ := into(0, size)
+		p := fl.partOf(n, size)
 		p.set, n.pending = n.pending, nil
-		j.ops++
+		fl.ops++
 	}
 	n.updateRecord()
 }
 
-// jobFor returns the job for a number of bytes of n, a file of that size. If a journal job has
-// operations on n, a small file goes into that job, and a large one into a job that follows it.
-func (p *packer) jobFor(n *Inode, bytes int64, size uint64) *job {
+// flushFor returns the flush for a number of bytes of n, a file of that size. If a journal flush
+// has operations on n, a small file goes into that flush, and a large one into a flush that follows
+// it.
+func (p *packer) flushFor(n *Inode, bytes int64, size uint64) *flush {
 	f := p.f
-	pending := f.pendingJob(n.ino)
+	pending := f.pendingFlush(n.ino)
 	small := bytes == 0 || f.isSmall(size) || p.sync && bytes <= f.inlineSyncMax()
 	if pending != nil && small && (len(n.inFlight) == 0 || p.into == pending) && pending.acceptsData(bytes, journalDataMax) {
 		p.into = pending
 		return pending
 	}
 	p.into = nil // the rest of the file, and its attributes, must not overtake these bytes
-	if k := len(p.jobs); k == 0 || !p.jobs[k-1].fits(bytes, int64(f.cfg.BlobSize)) {
-		j := newJob(f.client.Session())
-		j.sync, j.parent = p.sync, p.parent
-		p.jobs = append(p.jobs, j)
+	if k := len(p.flushes); k == 0 || !p.flushes[k-1].fits(bytes, int64(f.cfg.BlobSize)) {
+		fl := newFlush(f.client.Session())
+		fl.sync, fl.parent = p.sync, p.parent
+		p.flushes = append(p.flushes, fl)
 	}
-	j := p.jobs[len(p.jobs)-1]
-	if pending != nil && !slices.Contains(j.after, pending) {
-		j.after = append(j.after, pending)
+	fl := p.flushes[len(p.flushes)-1]
+	if pending != nil && !slices.Contains(fl.after, pending) {
+		fl.after = append(fl.after, pending)
 	}
-	return j
+	return fl
 }
 
-// fits reports whether a job can take more bytes without exceeding max or its other bounds.
-func (j *job) fits(bytes, max int64) bool {
-	return j.bytes+bytes <= max && j.ops < jobOpsMax && len(j.parts) < jobPartsMax
+// fits reports whether a flush can take more bytes without exceeding max or its other bounds.
+func (fl *flush) fits(bytes, max int64) bool {
+	return fl.bytes+bytes <= max && fl.ops < flushOpsMax && len(fl.parts) < flushPartsMax
 }
 
-// acceptsData is fits for a journal job.
-func (j *job) acceptsData(bytes, max int64) bool {
-	return !j.sealed && j.fits(bytes, max) && j.ops < jobOpsMax-journal.OpsMax
+// acceptsData is fits for a journal flush.
+func (fl *flush) acceptsData(bytes, max int64) bool {
+	return !fl.sealed && fl.fits(bytes, max) && fl.ops < flushOpsMax-journal.OpsMax
 }
 
-// partOf returns the last part of j if it belongs to n, and otherwise adds a part. n.mu is held.
-func (j *job) partOf(n *Inode, size uint64) *part {
-	if k := len(j.parts) - 1; k >= 0 && j.parts[k].n == n {
-		n.w.losses.AddAuthors(&j.parts[k].authors, n.authors...)
-		return j.parts[k]
+// partOf returns the last part of fl if it belongs to n, and otherwise adds a part. n.mu is held.
+func (fl *flush) partOf(n *Inode, size uint64) *part {
+	if k := len(fl.parts) - 1; k >= 0 && fl.parts[k].n == n {
+		n.w.losses.AddAuthors(&fl.parts[k].authors, n.authors...)
+		return fl.parts[k]
 	}
 	if last := len(n.inFlight) - 1; last >= 0 {
-		j.after = append(j.after, n.inFlight[last].job)
+		fl.after = append(fl.after, n.inFlight[last].flush)
 	}
-	p := &part{n: n, job: j, size: size, mtime: n.mtime, removes: n.removes, dirtiedAt: n.dirtiedAt}
+	p := &part{n: n, flush: fl, size: size, mtime: n.mtime, removes: n.removes, dirtiedAt: n.dirtiedAt}
 	n.w.losses.AddAuthors(&p.authors, n.authors...)
-	j.parts, n.inFlight = append(j.parts, p), append(n.inFlight, p)
+	fl.parts, n.inFlight = append(fl.parts, p), append(n.inFlight, p)
 	return p
 }

@@ -199,7 +199,7 @@ func (n *Inode) reserveForChown(ctx context.Context, s *fs.Setattr) bool {
 // that its reservation may expire soon.
 func (w *Writer) IsLate() bool {
 	limit := w.cfg.Now().Add(-fs.ReservationLate)
-	if j := w.journal.oldest(1); j != nil && j.openedAt.Before(limit) {
+	if fl := w.journal.oldest(1); fl != nil && fl.openedAt.Before(limit) {
 		return true
 	}
 	return slices.ContainsFunc(w.dirty.all(), func(n *Inode) bool {

@@ -24,21 +24,21 @@ func stagesMax(dirtyMax int64) int64 { return min(max(dirtyMax/fs.BlobMax/2, 4),
 
 // send runs the two-phase commit of one attempt: first PREPARE at the storage nodes, then the
 // decision at the leader. staged is false if the first phase has failed.
-func (c *committer) send(ctx context.Context, j *job, a *attempt) (o client.Outcome, staged bool) {
-	id := j.session.Begin()
-	defer j.session.End(id) // the transaction has an outcome or was never sent, or the session is over
-	ctx = fs.WithRequestID(spans.Under(ctx, j.parent), "tx-"+id.String())
+func (c *committer) send(ctx context.Context, fl *flush, a *attempt) (o client.Outcome, staged bool) {
+	id := fl.session.Begin()
+	defer fl.session.End(id) // the transaction has an outcome or was never sent, or the session is over
+	ctx = fs.WithRequestID(spans.Under(ctx, fl.parent), "tx-"+id.String())
 	ctx, whole := spans.Begin(ctx, c.cfg.Tracer, "flush transaction", trace.SpanKindInternal)
-	whole.Number("bytes", j.bytes)
+	whole.Number("bytes", fl.bytes)
 	defer func() { whole.End(o.Err) }()
 
 	preparing, span := spans.Start(ctx, "prepare", trace.SpanKindInternal)
-	blobs, err := c.prepare(preparing, j, id, a.blob)
+	blobs, err := c.prepare(preparing, fl, id, a.blob)
 	span.End(err)
 	if err != nil {
 		return client.Outcome{Err: err}, false
 	}
-	if err = j.awaitEarlier(ctx); err == nil && a.applied > 0 && j.batch.Creates > 0 {
+	if err = fl.awaitEarlier(ctx); err == nil && a.applied > 0 && fl.batch.Creates > 0 {
 		err = c.cache.AwaitListed(ctx)
 	}
 	if err != nil {
@@ -46,8 +46,8 @@ func (c *committer) send(ctx context.Context, j *job, a *attempt) (o client.Outc
 	}
 
 	ctx, span = spans.Start(ctx, "decide", trace.SpanKindInternal)
-	o = c.decide(ctx, &client.Tx{Tx: j.session.Tx(id, a.ops, blobs), Session: j.session,
-		Applied: a.applied, Failpoint: "flush.decide", Delayed: func(err error) { c.noteRetry(j, err) }}, c.leasesFor(j, a))
+	o = c.decide(ctx, &client.Tx{Tx: fl.session.Tx(id, a.ops, blobs), Session: fl.session,
+		Applied: a.applied, Failpoint: "flush.decide", Delayed: func(err error) { c.noteRetry(fl, err) }}, c.leasesFor(fl, a))
 	span.End(o.Err)
 	return o, true
 }
@@ -65,7 +65,7 @@ func (c *committer) decide(ctx context.Context, tx *client.Tx, opts metacall.Com
 }
 
 // leasesFor describes to the leader the leases under which an attempt is sent.
-func (c *committer) leasesFor(j *job, a *attempt) metacall.CommitOptions {
+func (c *committer) leasesFor(fl *flush, a *attempt) metacall.CommitOptions {
 	// The step down to a shared lease does not wait for stores to a new mapping. The leader would then revoke
 	// that lease for this attempt, and its release would wait for the attempt.
 	lowered := slices.ContainsFunc(a.parts, func(p *attemptPart) bool {
@@ -81,35 +81,35 @@ func (c *committer) leasesFor(j *job, a *attempt) metacall.CommitOptions {
 	}
 	if a.applied > 0 {
 		call.Want, call.Journal = fs.LeaseExclusive, true
-		call.Open = slices.DeleteFunc(slices.Clone(j.batch.Unnamed), func(ino fs.Ino) bool { return !c.client.Pins.IsHeld(ino) })
+		call.Open = slices.DeleteFunc(slices.Clone(fl.batch.Unnamed), func(ino fs.Ino) bool { return !c.client.Pins.IsHeld(ino) })
 	}
 	return call
 }
 
 // prepare stages a blob until enough storage nodes have voted yes. b may be nil.
-func (c *committer) prepare(ctx context.Context, j *job, id fs.TxID, b *blob.Blob) ([]fs.BlobInfo, error) {
+func (c *committer) prepare(ctx context.Context, fl *flush, id fs.TxID, b *blob.Blob) ([]fs.BlobInfo, error) {
 	if b == nil {
 		return nil, nil
 	}
 	wait := client.Backoff()
 	for try := 1; ; try++ {
-		nodes, err := c.Stage(ctx, j.session, id, b, try)
+		nodes, err := c.Stage(ctx, fl.session, id, b, try)
 		switch {
 		case err == nil:
 			return []fs.BlobInfo{b.Info(nodes)}, nil
 		case isFinal(err), errors.Is(err, fs.ErrCorrupt) && b.Check() != nil:
 			return nil, err
-		case j.session.Ended():
+		case fl.session.Ended():
 			return nil, fs.ErrFenced
 		case ctx.Err() != nil:
 			return nil, err
 		case fs.CodeOf(err) == fs.CodeNoSpace:
-			if again := c.awaitSpace(ctx, j, err); !again {
+			if again := c.awaitSpace(ctx, fl, err); !again {
 				return nil, err
 			}
 		default:
-			c.noteRetry(j, err)
-			_ = wait.SleepOr(ctx, j.session.Over())
+			c.noteRetry(fl, err)
+			_ = wait.SleepOr(ctx, fl.session.Over())
 		}
 	}
 }

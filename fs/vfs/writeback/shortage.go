@@ -14,18 +14,18 @@ import (
 	"dfs/fs/vfs/client"
 )
 
-// A job that is refused for lack of space keeps its data and tries again. It gives up only if the
-// cluster is full, and the job keeps programs from freeing space. See DESIGN.md, "No space".
+// A flush that is refused for lack of space keeps its data and tries again. It gives up only if the
+// cluster is full, and the flush keeps programs from freeing space. See DESIGN.md, "No space".
 
 const (
 	// fullAfter is how long a shortage lasts before the cluster counts as full. It is below the
-	// default OpTimeout, so that a removal which waits for a job does not time out.
+	// default OpTimeout, so that a removal which waits for a flush does not time out.
 	fullAfter = 20 * time.Second
 	// reclaimWait is added when df begins to show more than usableMin bytes, because df counts
 	// garbage as free. A store that was full may refuse blobs as long as it has less.
 	reclaimWait = 3 * time.Minute
 	usableMin   = 6 * fs.BlobMax
-	// A refused job tries again after spacePauseMax at most, or after spacePoll if a call waits.
+	// A refused flush tries again after spacePauseMax at most, or after spacePoll if a call waits.
 	spacePauseMax = 10 * time.Second
 	spacePoll     = 250 * time.Millisecond
 )
@@ -35,7 +35,7 @@ var errFull = fmt.Errorf("the mount keeps the unsynced changes until there is sp
 // shortage is a time in which flushes are refused for lack of space.
 type shortage struct {
 	mu        sync.Mutex
-	refusedAt time.Time // of the last refusal; zero once a refused job has been committed
+	refusedAt time.Time // of the last refusal; zero once a refused flush has been committed
 	fullAt    time.Time // from when on the cluster counts as full
 	showsFree bool      // df did so when the mount last asked
 }
@@ -86,41 +86,41 @@ func (c *committer) judgeRefusal(ctx context.Context) (full bool) {
 	return (err == nil || isFinal(err)) && c.shortage.confirm(df.FreeBytes)
 }
 
-// awaitSpace waits until a job that was refused for lack of space should try again. It returns
-// false if the job must give up instead.
-func (c *committer) awaitSpace(ctx context.Context, j *job, refusal error) (again bool) {
+// awaitSpace waits until a flush that was refused for lack of space should try again. It returns
+// false if the flush must give up instead.
+func (c *committer) awaitSpace(ctx context.Context, fl *flush, refusal error) (again bool) {
 	if c.cfg.IsGateway {
 		return false
 	}
-	c.noteRetry(j, refusal)
-	j.lackedSpace = true
+	c.noteRetry(fl, refusal)
+	fl.lackedSpace = true
 	refusedAt := time.Now() // a call that begins while the leader is asked gets another attempt
 	full := c.judgeRefusal(ctx)
-	if full && (j.urgentCalls.Load() > 0 || slices.ContainsFunc(j.parts, (*part).isDeleted) || c.journal.hasRemovalBehind(j)) {
+	if full && (fl.urgentCalls.Load() > 0 || slices.ContainsFunc(fl.parts, (*part).isDeleted) || c.journal.hasRemovalBehind(fl)) {
 		return false
 	}
 	if full {
-		j.foundFullAt.Store(&refusedAt)
+		fl.foundFullAt.Store(&refusedAt)
 		c.budget.Give(0) // wakes the writers that wait for memory
 	}
-	_ = j.spacePause.SleepOr(ctx, j.wake) // if ctx has ended, the next attempt fails
+	_ = fl.spacePause.SleepOr(ctx, fl.wake) // if ctx has ended, the next attempt fails
 	return true
 }
 
 // giveUp is called when awaitSpace has returned false. It drops the data of deleted files, and the
-// job goes on without it. If there is none, giveUp has the unsynced files saved on the local disk,
-// and returns the refusal.
-func (c *committer) giveUp(j *job, refusal error) error {
-	j.lackedSpace = false // a commit of the rest does not show that there is space
-	deleted := slices.DeleteFunc(slices.Clone(j.parts), func(p *part) bool { return !p.isDeleted() })
+// flush goes on without it. If there is none, giveUp has the unsynced files saved on the local
+// disk, and returns the refusal.
+func (c *committer) giveUp(fl *flush, refusal error) error {
+	fl.lackedSpace = false // a commit of the rest does not show that there is space
+	deleted := slices.DeleteFunc(slices.Clone(fl.parts), func(p *part) bool { return !p.isDeleted() })
 	if len(deleted) == 0 {
-		c.rescueJob(j, refusal)
+		c.rescueFlush(fl, refusal)
 		return refusal
 	}
 	for _, p := range deleted {
-		j.failPart(p, refusal)
+		fl.failPart(p, refusal)
 	}
-	c.dropNamesOfLostData(j)
+	c.dropNamesOfLostData(fl)
 	return nil
 }
 
@@ -132,10 +132,10 @@ func (p *part) isDeleted() bool {
 	return p.n.handles == 0 && p.n.attr.Nlink == 0
 }
 
-// hasRemovalBehind reports whether an operation that frees space waits for j.
-func (q *journalJobs) hasRemovalBehind(j *job) bool {
-	return slices.ContainsFunc(q.all(), func(later *job) bool {
-		return later.blocker() == j && slices.ContainsFunc(q.opsOf(later), freesSpace)
+// hasRemovalBehind reports whether an operation that frees space waits for fl.
+func (q *journalFlushes) hasRemovalBehind(fl *flush) bool {
+	return slices.ContainsFunc(q.all(), func(later *flush) bool {
+		return later.blocker() == fl && slices.ContainsFunc(q.opsOf(later), freesSpace)
 	})
 }
 
@@ -168,7 +168,7 @@ func (f *flusher) CommitForRead(ctx context.Context, inos ...fs.Ino) error {
 // journal stays uncommitted because of a shortage.
 func (f *flusher) CommitUnlessShort(ctx context.Context, ino fs.Ino) (committed bool, err error) {
 	if f.shortage.sinceRefusal() <= fullAfter {
-		return f.pendingJob(ino) == nil, nil
+		return f.pendingFlush(ino) == nil, nil
 	}
 	err = f.CommitJournal(ctx, ino)
 	if errors.Is(err, errFull) {
@@ -177,25 +177,25 @@ func (f *flusher) CommitUnlessShort(ctx context.Context, ino fs.Ino) (committed 
 	return err == nil, err
 }
 
-// blocker returns the job that j waits for, directly or through others, or else j.
-func (j *job) blocker() *job {
-	for next := j; next != nil; next = j.waitsFor.Load() {
-		j = next
+// blocker returns the flush that fl waits for, directly or through others, or else fl.
+func (fl *flush) blocker() *flush {
+	for next := fl; next != nil; next = fl.waitsFor.Load() {
+		fl = next
 	}
-	return j
+	return fl
 }
 
-// hasFoundFull reports whether j has found the cluster full after some time.
-func (j *job) hasFoundFull(after time.Time) bool {
-	at := j.foundFullAt.Load()
+// hasFoundFull reports whether fl has found the cluster full after some time.
+func (fl *flush) hasFoundFull(after time.Time) bool {
+	at := fl.foundFullAt.Load()
 	return at != nil && at.After(after)
 }
 
-// awaitUnlessFull waits until j is finished. It returns errFull if an attempt during the call finds
-// the cluster full, unless the call is urgent.
-func (j *job) awaitUnlessFull(ctx context.Context) error {
-	var urged *job
-	urge := func(next *job) {
+// awaitUnlessFull waits until fl is finished. It returns errFull if an attempt during the call
+// finds the cluster full, unless the call is urgent.
+func (fl *flush) awaitUnlessFull(ctx context.Context) error {
+	var urged *flush
+	urge := func(next *flush) {
 		if next != nil {
 			next.urgentCalls.Add(1)
 		}
@@ -207,13 +207,13 @@ func (j *job) awaitUnlessFull(ctx context.Context) error {
 	defer urge(nil)
 	for began := time.Now(); ; {
 		select {
-		case <-j.done:
+		case <-fl.done:
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(spacePoll):
 		}
-		blocker := j.blocker()
+		blocker := fl.blocker()
 		if ctx.Value(urgentKey) != nil {
 			urge(blocker)
 		} else if blocker.hasFoundFull(began) {
@@ -230,7 +230,7 @@ func (f *flusher) awaitMemory(ctx context.Context, bytes int64) error {
 	defer cancel(nil)
 	began := time.Now()
 	isStuck := func(n *Inode) bool {
-		return slices.ContainsFunc(n.jobs(), func(j *job) bool { return j.blocker().hasFoundFull(began) })
+		return slices.ContainsFunc(n.flushes(), func(fl *flush) bool { return fl.blocker().hasFoundFull(began) })
 	}
 	err := f.budget.Take(ctx, bytes, func() {
 		f.flushForMemory()

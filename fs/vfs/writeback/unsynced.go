@@ -50,17 +50,17 @@ func (w *Writer) Rescue(cause error) {
 	w.rescue(cause)
 }
 
-// rescueOnce is Rescue, unless an earlier call has covered the changes of j.
-func (w *Writer) rescueOnce(j *job, cause error) {
+// rescueOnce is Rescue, unless an earlier call has covered the changes of fl.
+func (w *Writer) rescueOnce(fl *flush, cause error) {
 	w.packMu.Lock()
 	defer w.packMu.Unlock()
-	if j.rescued {
+	if fl.rescued {
 		return
 	}
 	w.rescue(cause)
 	for _, n := range w.dirty.all() {
-		for _, other := range n.jobs() {
-			other.rescued = other.batch == nil // a journal job may take more
+		for _, other := range n.flushes() {
+			other.rescued = other.batch == nil // a journal flush may take more
 		}
 	}
 }
@@ -77,8 +77,8 @@ func (w *Writer) rescue(cause error) {
 
 // copyUnsynced returns the inodes that have a name, and unflushed data or new names.
 //
-// Jobs may still finish meanwhile. So it reads the journal again after the inodes: if the Create of
-// a file is uncommitted then, none of the file's data had left the memory when it was copied.
+// Flushes may still finish meanwhile. So it reads the journal again after the inodes: if the Create
+// of a file is uncommitted then, none of the file's data had left the memory when it was copied.
 func (w *Writer) copyUnsynced() []Unsynced {
 	inos := slices.Collect(maps.Keys(w.journal.changes()))
 	for _, n := range w.dirty.all() {
@@ -205,18 +205,18 @@ func (n *Inode) startBaseline(u *Unsynced) {
 	}
 }
 
-func (q *journalJobs) summary() (ctimes map[fs.Ino][]fs.Time, losingNames map[fs.Ino]bool) {
+func (q *journalFlushes) summary() (ctimes map[fs.Ino][]fs.Time, losingNames map[fs.Ino]bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	var batches []*journal.Batch
-	for _, j := range q.jobs {
-		batches = append(batches, j.batch)
+	for _, fl := range q.flushes {
+		batches = append(batches, fl.batch)
 	}
 	return journal.Ctimes(batches), journal.DirsLosingNames(batches)
 }
 
 // changes returns the inodes that uncommitted operations create, name or truncate.
-func (q *journalJobs) changes() map[fs.Ino]journalChange {
+func (q *journalFlushes) changes() map[fs.Ino]journalChange {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	all := map[fs.Ino]journalChange{}
@@ -228,8 +228,8 @@ func (q *journalJobs) changes() map[fs.Ino]journalChange {
 			all[ino] = c
 		}
 	}
-	for _, j := range q.jobs {
-		for _, op := range j.batch.Ops {
+	for _, fl := range q.flushes {
+		for _, op := range fl.batch.Ops {
 			// partial: the other operations leave nothing to save
 			switch op := op.(type) {
 			case *fs.Create:
@@ -237,7 +237,7 @@ func (q *journalJobs) changes() map[fs.Ino]journalChange {
 			case *fs.Link:
 				name(op.Ino, "")
 			case *fs.Rename:
-				named := j.batch.Named(op)
+				named := fl.batch.Named(op)
 				name(named[0], op.Name)
 				name(named[1], op.NewName)
 			case *fs.Setattr:

@@ -88,7 +88,7 @@ type shared struct {
 	log    *slog.Logger
 
 	losses  *losses.Table
-	journal journalJobs
+	journal journalFlushes
 	budget  *dirty.Budget
 	uplink  *uplink.Meter
 
@@ -107,7 +107,7 @@ func New(cfg Config) *Writer {
 	w.inodeTable = &inodeTable{w: w, inUse: map[fs.Ino]*Inode{}, dirty: dirtySet{inodes: map[*Inode]struct{}{}}}
 	w.losses, w.dropped.ledger = losses.New(cfg.Ledger, cfg.Cache.Boottime), cfg.Ledger
 	w.committer = &committer{shared: s, inodes: w.inodeTable, stages: make(chan struct{}, stagesMax(cfg.DirtyMax)),
-		rescueJob: w.rescueOnce}
+		rescueFlush: w.rescueOnce}
 	w.flusher = &flusher{shared: s, inodes: w.inodeTable, committer: w.committer}
 	w.space = &reserver{shared: s, flusher: w.flusher, table: reservation.New(), slots: semaphore.NewWeighted(reserveSlotsMax)}
 	w.cache.SetHooks(cache.Hooks{Release: w.releaseSoon, IsOpen: w.isOpen, IsClean: w.isClean, FlushStores: w.flushStores})
@@ -117,7 +117,7 @@ func New(cfg Config) *Writer {
 // Stop stops Config.Tasks, so that no further change is accepted and no flush begins. Config.Rescue
 // gets the files that are still unsynced.
 func (w *Writer) Stop() {
-	w.packMu.Lock() // a job that is started from now on fails at once, and drops its data
+	w.packMu.Lock() // a flush that is started from now on fails at once, and drops its data
 	defer w.packMu.Unlock()
 	w.tasks.Stop()
 	w.rescue(errClosing)
@@ -134,12 +134,12 @@ func (w *Writer) EndSession(end func() bool) {
 	w.rescue(fs.ErrFenced)
 	for _, n := range w.dirty.all() {
 		n.loseDirty(fs.ErrFenced)
-		w.doomed = append(w.doomed, n.jobs()...)
+		w.doomed = append(w.doomed, n.flushes()...)
 	}
 	w.cache.LoseAll()
 	w.journal.close()
-	if j := w.journal.takeClosed(); j != nil { // the job fails, and reports its operations as lost
-		w.startLocked(j)
+	if fl := w.journal.takeClosed(); fl != nil { // the flush fails, and reports its operations as lost
+		w.startLocked(fl)
 	}
 	w.doomed = append(w.doomed, w.journal.all()...)
 	w.space.table.Clear()
@@ -148,13 +148,13 @@ func (w *Writer) EndSession(end func() bool) {
 // AwaitLosses implements client.Hooks.AwaitLosses.
 func (w *Writer) AwaitLosses() {
 	w.packMu.Lock()
-	jobs := w.doomed
+	flushes := w.doomed
 	w.doomed = nil
 	w.packMu.Unlock()
 	// They fail at once, unless one was packed between two sessions and is still waiting for the next.
 	ctx, cancel := context.WithTimeout(w.life, 5*time.Second)
 	defer cancel()
-	_ = awaitJobs(ctx, jobs)
+	_ = awaitFlushes(ctx, flushes)
 }
 
 // isSmall reports whether a file of some size keeps its data in the metadata.

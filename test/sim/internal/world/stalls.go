@@ -42,17 +42,17 @@ var sites = map[uintptr]*site{}
 
 // routes names the ways that a change can take, each by a function that locks a mutex.
 var routes = map[string]string{
-	"writeback.(*Writer).tryApply":               "route journal",
-	"writeback.(*write).addDirty":                "route dirty data",
-	"writeback.(*Inode).deferSetattr":            "route pending attributes",
-	"cache.(*Cache).BeginDecision":               "route decided by the leader",
-	"oplock.(*Lock).Interruptible":               "route direct write",
-	"writeback.(*Inode).WriteStores":             "route mapped stores",
-	"writeback.(*journalJobs).uncommittedInodes": "route reservations returned",
-	"writeback.(*Inode).packIntoOpenJob":         "route data with its new name",
-	"writeback.(*committer).dropOps":             "route dropped operations",
-	"writeback.(*droppedFiles).add":              "route dropped temporary data",
-	"client.(*unresolvedTxs).add":                "route in-doubt transaction",
+	"writeback.(*Writer).tryApply":                  "route journal",
+	"writeback.(*write).addDirty":                   "route dirty data",
+	"writeback.(*Inode).deferSetattr":               "route pending attributes",
+	"cache.(*Cache).BeginDecision":                  "route decided by the leader",
+	"oplock.(*Lock).Interruptible":                  "route direct write",
+	"writeback.(*Inode).WriteStores":                "route mapped stores",
+	"writeback.(*journalFlushes).uncommittedInodes": "route reservations returned",
+	"writeback.(*Inode).packIntoOpenFlush":          "route data with its new name",
+	"writeback.(*committer).dropOps":                "route dropped operations",
+	"writeback.(*droppedFiles).add":                 "route dropped temporary data",
+	"client.(*unresolvedTxs).add":                   "route in-doubt transaction",
 }
 
 func siteAt(pc uintptr) *site {
