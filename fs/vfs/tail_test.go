@@ -112,3 +112,15 @@ func TestMoveOver_LeavesTheOldDataOfALinkedFileToTheLeader(t *testing.T) {
 		})
 	}
 }
+
+func TestTail_BehindAHoleIsNotCountedAsUsed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
+		h := m.stored("f", []byte("abc"))
+		h.mustWrite(t, pattern(1, 8192), 8192)
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetSize | fs.SetTail, Size: 4096})
+		if used := m.attr(h.Ino()).Used; used != 3 {
+			t.Errorf("%d bytes are used", used)
+		}
+	})
+}

@@ -23,8 +23,28 @@ func (ns *fileData) beginTail(i *record.Inode, from uint64) error {
 	if err := ns.unmapRange(i, from, from+1, ns.NewBudget()); err != nil { // splits an extent that crosses it
 		return err
 	}
+	if !ns.beganTail { // one scan for each command bounds its work
+		if err := ns.recountUsed(i, from); err != nil {
+			return err
+		}
+	}
 	i.Tail.Exists, i.Tail.From, ns.beganTail = true, from, true
 	return ns.KV.Set(record.TailKey(i.Ino), record.Encode(&record.Empty{}))
+}
+
+// recountUsed lowers Used to the bytes before a new tail, unless these have too many extents to count.
+// FreeTail then leaves Used as mounts have cached it.
+func (ns *fileData) recountUsed(i *record.Inode, tail uint64) error {
+	used, extents := uint64(0), 0
+	err := i.ScanExtents(ns.KV, 0, tail, func(e fs.Extent) (bool, error) {
+		used, extents = used+e.Len, extents+1
+		return extents <= fs.ExtentsMax, nil
+	})
+	if err == nil && extents <= fs.ExtentsMax {
+		i.Tail.Bytes += i.Used - used
+		i.Used = used
+	}
+	return err
 }
 
 // discountTail lowers Used to the size. That is exact unless the file has holes.
