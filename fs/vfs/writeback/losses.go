@@ -40,6 +40,7 @@ func (n *Inode) reportLoss(err error, ofData bool, by losses.Authors) {
 	if ofData && n.hadStores && n.w.cfg.LostStores != nil {
 		n.w.cfg.LostStores(n.ino)
 	}
+	n.w.cache.Kernel().DropAttr(n.ino) // it may have the size and the times of the lost changes
 	n.w.losses.Record(n.ino, kindOfLoss(ofData), err, by)
 }
 

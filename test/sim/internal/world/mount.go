@@ -101,7 +101,6 @@ func (m *mount) spawn(open func(fs.Meta, vfs.Blobs) (*vfs.FS, error)) *process {
 	p.SetKernel(&p.pages)
 	p.OnLoss(func(ino fs.Ino, err error) {
 		if !p.conn.Dead {
-			m.kernel.DropAttr(ino) // the mount does not do that yet
 			m.noteLoss(ino, err)
 		}
 	})
