@@ -1,11 +1,14 @@
 package vfs
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 func TestFlushedData_IsReadWithoutTheLeader(t *testing.T) {
@@ -38,4 +41,30 @@ func TestWrite_ChangesACtimeFromAClockThatIsAhead(t *testing.T) {
 			t.Errorf("the ctime was %d, then %d after the write, and %d after the flush", before, written, flushed)
 		}
 	})
+}
+
+func TestFlush_DuringADecisionDoesNotSetTheCtimeBack(t *testing.T) {
+	for name, change := range map[string]func(*mount, fs.Ino) error{
+		"setxattr": func(m *mount, ino fs.Ino) error { return m.Setxattr(ctxT(m.t), ino, "user.a", nil, 0) },
+		"unlink":   func(m *mount, _ fs.Ino) error { return m.Unlink(ctxT(m.t), fs.RootIno, "g") },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{})
+			ino, m := w.linkedFile(t), w.leased(t, Config{WriteThrough: true})
+			m.open("f", rw).mustWrite(t, []byte("a"), 0)
+			time.Sleep(time.Millisecond) // of fake time
+			var delayed atomic.Bool
+			m.sw.hook("commit.answer", func() error {
+				if first := !delayed.Swap(true); first {
+					m.writer.StartFlush()
+					time.Sleep(time.Millisecond)
+				}
+				return nil
+			})
+			must.Succeed(t, change(m, ino))
+			if a := m.attr(ino); a.Ctime <= a.Mtime {
+				t.Errorf("%s: the ctime is that of the write", name)
+			}
+		})
+	}
 }

@@ -79,7 +79,7 @@ func (c *changes) mergedAttr() fs.Attr {
 
 // ctime returns the ctime that programs see. The leader takes the time of each operation as it comes,
 // so this is the time of the newest unflushed change, and no flush changes it. A change that bypasses
-// the unflushed ones leaves its time among them (ObserveChange), unless it removes the last name.
+// the unflushed ones leaves its time among them (keepCtime), unless it removes the last name.
 func (c *changes) ctime() (t fs.Time) {
 	if !c.unflushed() || c.attr.Nlink == 0 {
 		t = c.attr.Ctime

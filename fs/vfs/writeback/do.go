@@ -51,6 +51,9 @@ func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Re
 			return nil, err
 		}
 	}
+	if err := w.flushOlderData(ctx, ops); err != nil {
+		return nil, err
+	}
 	done, held, err := w.client.AcquireFor(ctx, ops)
 	if err != nil {
 		return nil, err
@@ -146,7 +149,7 @@ func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []
 		if err := w.checkMoved(ctx, ops); err != nil {
 			return nil, false, err
 		}
-		results, obstacle, err := w.tryApply(ctx, ops, needs)
+		results, obstacle, err := w.applyAfterData(ctx, ops, needs)
 		if obstacle == nil {
 			w.startClosed()
 			return results, true, err
@@ -233,7 +236,7 @@ func (w *Writer) doAcquired(ctx context.Context, needs Data, ops []fs.Op) (resul
 		return nil, err
 	}
 	for try := 0; try < applyTries && w.mayJournal(ops...); try++ {
-		results, obstacle, err := w.tryApply(ctx, ops, needs)
+		results, obstacle, err := w.applyAfterData(ctx, ops, needs)
 		if obstacle == nil {
 			w.startClosed()
 			return results, err

@@ -2,10 +2,13 @@ package writeback
 
 import (
 	"context"
+	"slices"
 
 	"dfs/fs"
 	"dfs/fs/lazycontext"
+	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/internal/losses"
+	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/session"
 )
 
@@ -192,6 +195,7 @@ func (n *Inode) changeACLInJournal(ctx context.Context, op fs.Op) (r fs.Result, 
 	r = results[len(results)-1]
 	n.keepIfNewest(r.Attr)
 	n.pending = rest
+	n.keepCtime(&r.Attr)
 	return r, true, nil
 }
 
@@ -223,11 +227,75 @@ func (n *Inode) deferSetattr(ctx context.Context, s fs.Setattr) (a fs.Attr, ok b
 	if n.gone || !n.unflushed() || session.OriginOf(ctx).MayChange() != nil {
 		return fs.Attr{}, false
 	}
+	n.addPending(s, losses.JobOf(ctx))
+	return n.mergedAttr(), true
+}
+
+// addPending is deferSetattr without its checks; mu is held.
+func (n *Inode) addPending(s fs.Setattr, by losses.Job) {
 	if !n.isDirty() {
 		n.dirtiedAt = n.w.cfg.Now()
 	}
 	n.setPending(s)
-	n.w.losses.AddAuthors(&n.authors, losses.JobOf(ctx))
+	n.w.losses.AddAuthors(&n.authors, by)
 	n.updateRecord()
-	return n.mergedAttr(), true
+}
+
+// keepCtime makes the ctime in a result pending, so that the flush of older data does not set it back;
+// mu is held.
+func (n *Inode) keepCtime(a *fs.Attr) {
+	if a.Ino == n.ino && !n.gone && n.unflushed() {
+		n.addPending(fs.Setattr{Ino: n.ino, Time: a.Ctime}, 0)
+	}
+}
+
+// applyAfterData is tryApply and keepCtime in one step, so that no flush ends between them. It locks
+// the inodes in ascending order.
+func (w *Writer) applyAfterData(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Result, *cache.Obstacle, error) {
+	var files []*Inode
+	if _, creates := ops[0].(*fs.Create); (!creates || len(ops) > 1) && w.AnyUnflushed() {
+		for _, ino := range w.cache.ChangedBy(ops...) {
+			if n := w.useIfPresent(ino); n != nil {
+				defer n.Release()
+				n.mu.Lock()
+				defer n.mu.Unlock()
+				files = append(files, n)
+			}
+		}
+	}
+	results, obstacle, err := w.tryApply(ctx, ops, needs)
+	for _, n := range files {
+		for i := range results {
+			for _, a := range [...]*fs.Attr{&results[i].Attr, &results[i].Replaced} {
+				if a.Nlink > 0 {
+					n.keepCtime(a)
+				}
+			}
+		}
+	}
+	return results, obstacle, err
+}
+
+// flushOlderData flushes the files whose ctime the leader is about to set, unless they lose their last
+// name. keepCtime would come too late if a flush ended before the reply. fsync reports lost data.
+func (w *Writer) flushOlderData(ctx context.Context, ops []fs.Op) error {
+	inos := journal.InosOf(ops...)
+	isLinked := func(n *Inode) bool { return n.Attr().Nlink > 1 }
+	for _, op := range ops {
+		if e := op.Effects(); len(e.Names) > 0 && !e.NewNames && slices.ContainsFunc(w.dirty.all(), isLinked) {
+			removed := e.Names[len(e.Names)-1]                         // of a rename, the target
+			a, _, _ := w.client.Lookup(ctx, removed.Dir, removed.Name) // the operation itself reports an error
+			if a.Nlink > 1 {
+				inos = append(inos, a.Ino)
+			}
+		}
+	}
+	for _, ino := range slices.DeleteFunc(inos, w.isClean) {
+		var err error
+		w.ifInUse(ino, func(n *Inode) { _, err = n.flush(ctx) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

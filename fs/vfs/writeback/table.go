@@ -1,7 +1,6 @@
 package writeback
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -116,15 +115,14 @@ func (t *inodeTable) Observe(a fs.Attr) fs.Attr {
 }
 
 // ObserveChange is Observe for the result of an operation that has changed the inode's ctime. It
-// keeps the flush of older data from setting the ctime back.
+// keeps the flush of data that was written meanwhile from setting the ctime back.
 func (t *inodeTable) ObserveChange(a fs.Attr) fs.Attr {
-	if a.Type == fs.TypeRegular {
-		t.ifInUse(a.Ino, func(n *Inode) {
-			n.deferSetattr(context.Background(), fs.Setattr{Ino: a.Ino, Time: a.Ctime})
-			a = n.Show(a)
-		})
-	}
-	return a
+	t.ifInUse(a.Ino, func(n *Inode) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.keepCtime(&a)
+	})
+	return t.Observe(a)
 }
 
 // IsUnflushed is Inode.IsUnflushed for any inode.
