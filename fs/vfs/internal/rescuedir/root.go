@@ -11,6 +11,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/mounttable"
 )
 
 // symlinksMax is the kernel's limit for one path.
@@ -159,11 +161,10 @@ func ResolveLocal(dir, mountPoint string) (string, error) {
 
 // dfsMountPoints returns the mount points of all dfs mounts; none if /proc is missing.
 func dfsMountPoints() (dirs []string) {
-	table, _ := os.ReadFile("/proc/self/mounts")
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-	for line := range strings.Lines(string(table)) {
-		if f := strings.Split(line, " "); len(f) > 2 && (f[2] == "fuse.dfs" || f[2] == "fuseblk.dfs") {
-			dirs = append(dirs, unescape.Replace(f[1]))
+	all, _ := mounttable.Read(mounttable.Self)
+	for _, m := range all {
+		if m.IsDFS() {
+			dirs = append(dirs, m.Mountpoint)
 		}
 	}
 	return dirs
