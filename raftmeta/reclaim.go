@@ -27,7 +27,9 @@ func (t *reclaimer) run() {
 				n.logger.Warn("cannot keep space for the metadata", "err", err)
 			}
 		case <-verify.C:
+			began := time.Now()
 			t.verifySnapshot()
+			verify.Reset(scrubsPerVerify*n.cfg.scrubPause + verifyRest*time.Since(began))
 		case <-consider.C:
 			if t.snapshotDue() {
 				t.snapshot()
@@ -43,6 +45,10 @@ func (t *reclaimer) run() {
 
 // scrubsPerVerify is the time between two checks of the snapshot, in pauses of the scrub: an hour.
 const scrubsPerVerify = 12
+
+// verifyRest lengthens that time by a multiple of the last check's duration. A check reads the whole
+// snapshot at full speed from the disk of the log, and the reclaimer does nothing else meanwhile.
+const verifyRest = 1000
 
 // verifySnapshot finds damage while the state is still sound, so that a new snapshot can be taken.
 func (t *reclaimer) verifySnapshot() {
