@@ -16,6 +16,7 @@ import (
 	"dfs/blob/replica"
 	"dfs/blob/stripe"
 	"dfs/cmd/dfsnode/node/internal/datadir"
+	"dfs/cmd/dfsnode/node/internal/incidents"
 	"dfs/cmd/internal/balance"
 	"dfs/cmd/internal/config"
 	"dfs/fs"
@@ -76,7 +77,9 @@ func (kh *keeperHost) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, set.Close()) }()
-	term, err := n.meta.Term() // before HasAside, because rejoin may change both now
+	learner := incidents.Learner{List: n.incidents, Self: n.dir.ID, Status: n.peers.Status}
+	learner.Ask(ctx, n.peers.WithMetadata()) // before the keeper can delete anything
+	term, err := n.meta.Term()               // before HasAside, because rejoin may change both now
 	if err != nil {
 		return err
 	}
@@ -98,9 +101,14 @@ func (kh *keeperHost) run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, keeper.Close()) }()
 	keeper.SetRepair(settings)
 	kh.running.Store(keeper)
-	var compacting sync.WaitGroup
-	defer compacting.Wait()
-	compacting.Go(func() { compaction{n, set}.run(ctx, keeper) })
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	loops.Go(func() {
+		for retry.Sleep(ctx, nodesInterval) == nil {
+			learner.Ask(ctx, n.peers.WithMetadata())
+		}
+	})
+	loops.Go(func() { compaction{n, set}.run(ctx, keeper) })
 	kh.feed(ctx, keeper, b)
 	return ctx.Err()
 }

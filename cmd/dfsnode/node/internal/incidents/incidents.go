@@ -99,6 +99,11 @@ func (l *List) Greeted(other, own cluster.Hello) {
 	default:
 		return
 	}
+	l.record(in)
+}
+
+// record replaces the incident of the same kind and node, if there is one.
+func (l *List) record(in fs.Incident) {
 	if err := l.change(func(old fs.Incident) bool { return old.Kind == in.Kind && old.Node == in.Node }, in); err != nil {
 		l.log.Warn("the status shows this only until the node is restarted", "err", err)
 	}

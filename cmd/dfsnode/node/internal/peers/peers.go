@@ -134,6 +134,15 @@ func (p *Peers) AtLeaderOf(addrs []string, timeout time.Duration, fn func(*metar
 	return fn(client)
 }
 
+// Status returns the status of the node at addr, if it replies within a second.
+func (p *Peers) Status(ctx context.Context, addr string) (s *fs.Status, err error) {
+	err = p.AtLeaderOf([]string{addr}, time.Second, func(c *metarpc.Client) error {
+		s, err = c.Status(ctx)
+		return err
+	})
+	return s, err
+}
+
 // Client returns a client that uses this node's connections. The caller has to close it.
 func (p *Peers) Client(cfg metarpc.Config) (*metarpc.Client, error) {
 	cfg.Dial, cfg.Logger = p.Dial, p.Log
