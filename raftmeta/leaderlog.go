@@ -7,6 +7,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/votewatch"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
@@ -75,6 +76,9 @@ func (r *leaderTerm) Change(ctx context.Context, cmd command.Command) (state.Rep
 func (r *leaderTerm) RaiseLevel(ctx context.Context, level uint64) error {
 	return r.leader.RaiseLevel(ctx, level)
 }
+
+// WatchVotes implements membership.Log.
+func (r *leaderTerm) WatchVotes(id fs.NodeID) *votewatch.Watch { return r.leader.WatchVotes(id) }
 
 // TransferLeadership implements membership.Log.
 func (r *leaderTerm) TransferLeadership() { r.n.transferLeadership() }

@@ -197,6 +197,14 @@ func TestRemoveNode_OutlastsALongCountUnlessAnotherNodeDies(t *testing.T) {
 }
 
 func TestRemoveNode_RefusesACommitInFlightThatTheCountWouldMiss(t *testing.T) {
+	commitDuringCount(t, true, fs.CodeConflict, nil)
+}
+
+func TestRemoveNode_FailsIfAnOlderMountCommitsDuringTheCount(t *testing.T) {
+	commitDuringCount(t, false, fs.CodeOK, fs.ErrBusy)
+}
+
+func commitDuringCount(t *testing.T, checksVotes bool, wantCommit fs.Code, wantRemoval error) {
 	simnet.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		must.Happen(c.t, waitMax, "votes can be void", func() bool { return c.level(c.leader().cfg.ID) >= state.LevelVoidVotes })
@@ -207,14 +215,19 @@ func TestRemoveNode_RefusesACommitInFlightThatTheCountWouldMiss(t *testing.T) {
 		must.Happen(c.t, waitMax, "the leader misses it", func() bool { return !c.plan(dead).Alive })
 		b := fs.BlobInfo{ID: fs.BlobID{Session: s.ID, Counter: 1}, Length: 10, Replicas: append(c.ids(), dead)}
 		tx := s.tx(&fs.Write{Ino: file.Ino, Time: 1, Extents: []fs.Extent{{Len: 10, Blob: b.ID}}})
-		tx.Blobs, tx.StagedAfter = []fs.BlobInfo{b}, leader.raft.Load().CommitIndex()
+		tx.Blobs = []fs.BlobInfo{b}
+		if checksVotes {
+			tx.StagedAfter = leader.raft.Load().CommitIndex()
+		}
 		var result *fs.TxResult
 		c.onStep(leader.cfg.ID, "remove.count", func() (err error) {
 			result, err = leader.Commit(c.ctx(), tx)
 			return err
 		})
-		must.Do(leader.RemoveNode(c.ctx(), dead, false))
-		if result.Err != fs.CodeConflict {
+		if err := leader.RemoveNode(c.ctx(), dead, false); !errors.Is(err, wantRemoval) {
+			t.Errorf("the removal: %v, want %v", err, wantRemoval)
+		}
+		if result.Err != wantCommit {
 			t.Errorf("the commit during the count: %+v", result)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/metacall"
@@ -174,7 +175,9 @@ func createdPinned(tx *fs.Tx) (list []fs.Ino) {
 // these leases again. It keeps them from being granted until its outcome is known, even if the
 // caller has given up.
 func (m committer) decide(ctx context.Context, tx *fs.Tx, draft encodedTx, squash fs.Squash) (*fs.TxResult, []fs.Lease, error) {
-	work, err := m.beginDrained(ctx, tx, nil)
+	waitCtx, endWait := m.limitWait(ctx, len(draft.data))
+	work, err := m.beginDrained(waitCtx, tx, nil)
+	endWait()
 	if err != nil {
 		return nil, nil, fmt.Errorf("commit: %w", err)
 	}
@@ -186,6 +189,9 @@ func (m committer) decide(ctx context.Context, tx *fs.Tx, draft encodedTx, squas
 		defer m.l.levelHolds.Release(1)
 	}
 	encoded, err := m.encodeForLog(ctx, tx, draft, m.changedFiles(tx, squash))
+	if err == nil {
+		err = m.l.votes.Begin(tx)
+	}
 	if err != nil {
 		work.End(false)
 		return nil, nil, fmt.Errorf("commit: %w", err)
@@ -193,8 +199,12 @@ func (m committer) decide(ctx context.Context, tx *fs.Tx, draft encodedTx, squas
 	// A session that has applied the transaction to its own records keeps the leases even if an
 	// earlier attempt has carried it out: nobody else could reach the inodes since.
 	created := func(a *Outcome) bool { return a.carriedOut() || m.opts.Journal && a.succeeded() }
-	a, refusal := m.propose(ctx, tx, encoded, func(a Outcome) { work.End(created(&a)) })
+	a, refusal := m.propose(ctx, tx, encoded, func(a Outcome) {
+		m.l.votes.End(tx, a.Err != nil || a.carriedOut())
+		work.End(created(&a))
+	})
 	if refusal != nil {
+		m.l.votes.End(tx, false)
 		work.End(false)
 		result, err := m.refuse(ctx, tx, fs.CodeOf(refusal), len(tx.Ops))
 		return result, nil, err
@@ -217,6 +227,27 @@ func (m committer) decide(ctx context.Context, tx *fs.Tx, draft encodedTx, squas
 		return result, work.Born(), nil
 	}
 	return result, nil, nil
+}
+
+// Limits of transactions that wait for leases.
+const (
+	smallTxBytes   = 1 << 10     // up to this size, they always wait until their deadline
+	longWaitsBytes = 1 << 20     // of all others that do so; a larger one counts as this much
+	shortWait      = time.Second // for the rest; their callers try again
+)
+
+// limitWait returns the context in which a transaction of so many bytes waits for leases. Meanwhile it
+// holds memory of the RPC server, which the flush that it waits for may need (cluster/DESIGN.md).
+func (m committer) limitWait(ctx context.Context, bytes int) (_ context.Context, end func()) {
+	if bytes <= smallTxBytes {
+		return ctx, func() {}
+	}
+	weight := int64(min(bytes, longWaitsBytes))
+	mayWaitLong := m.l.longWaits.TryAcquire(weight)
+	if !mayWaitLong {
+		return WithTimeout(ctx, shortWait)
+	}
+	return ctx, func() { m.l.longWaits.Release(weight) }
 }
 
 // changedFiles returns the files that lose their capabilities by a transaction: those that the caller

@@ -13,6 +13,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/internal/refusal"
+	"dfs/raftmeta/internal/votewatch"
 	"dfs/raftmeta/leader/internal/freeing"
 	"dfs/raftmeta/leader/internal/trash"
 	"dfs/raftmeta/reservations"
@@ -72,6 +73,8 @@ type Leader struct {
 	space        *freeing.Estimator
 	recent       recentBlobs
 	removals     trash.Gate
+	votes        votewatch.Table
+	longWaits    *semaphore.Weighted // see limitWait
 	levelHolds   *semaphore.Weighted // see RaiseLevel
 	treeRemoved  chan struct{}       // wakes pruneTrees
 	loops        sync.WaitGroup
@@ -83,6 +86,7 @@ func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error)
 	l := &Leader{cfg: cfg, logger: cfg.Logger, log: log, term: term, ctx: ctx, reservations: reservations.NewTable()}
 	l.sessions, l.treeRemoved = newSessionTable(l), make(chan struct{}, 1)
 	l.levelHolds = semaphore.NewWeighted(math.MaxInt32)
+	l.longWaits = semaphore.NewWeighted(longWaitsBytes)
 	l.space = &freeing.Estimator{Nodes: log.Nodes, IsOpen: l.sessions.pins.isPinned, Compacts: cfg.Compacts}
 	if err := l.sessions.takeOver(); err != nil {
 		return nil, err
@@ -168,6 +172,9 @@ func (l *Leader) RaiseLevel(ctx context.Context, level uint64) error {
 	}
 	return refusal.Of(cmd, o.Answer.Err)
 }
+
+// WatchVotes begins to observe whether transactions give a node new blobs.
+func (l *Leader) WatchVotes(id fs.NodeID) *votewatch.Watch { return l.votes.Watch(id) }
 
 // change proposes a command that is not a transaction, and waits until it is applied. A refusal by
 // the state machine is an error.

@@ -16,7 +16,7 @@ var layers = map[string]int{
 
 	"raftmeta/state": 1, "raftmeta/state/statetest": 1, "raftmeta/metarpc": 1, "raftmeta/reservations": 1,
 	"raftmeta/space": 1, "raftmeta/storage": 1, "fs/lease": 1, "raftmeta/leases": 1, "raftmeta/consensus": 1,
-	"fs/lock": 1, "raftmeta/changes": 1, "raftmeta/internal/refusal": 1,
+	"fs/lock": 1, "raftmeta/changes": 1, "raftmeta/internal/refusal": 1, "raftmeta/internal/votewatch": 1,
 	"cluster": 1, "cluster/pki": 1, "cluster/placement": 1, "cluster/rpcerr": 1, "cluster/directcall": 1,
 	"blob": 1, "blob/badgerstore": 1, "blob/memstore": 1, "blob/blobrpc": 1, "blob/blobtest": 1, "blob/diskcache": 1,
 	"blob/disks": 1, "blob/stripe": 1,

@@ -27,6 +27,7 @@ const (
 	txRequests                 // transactions
 	blobReplies                // file data
 	readReplies                // metadata, for which the leader may wait until another mount has flushed
+	txReplies                  // results of transactions, and until then the decoded transactions
 	otherReplies               // all other replies
 	classCount                 // number of classes
 )
@@ -41,8 +42,9 @@ var budgets = [classCount]struct{ peer, all int64 }{
 	txRequests:    {32 << 20, 256 << 20},
 
 	blobReplies:  {64 << 20, 256 << 20},
-	readReplies:  {64 << 20, 512 << 20},
-	otherReplies: {64 << 20, 512 << 20},
+	readReplies:  {64 << 20, 256 << 20},
+	txReplies:    {144 << 20, 288 << 20}, // for two of the largest: one that waits, and the flush that it waits for
+	otherReplies: {64 << 20, 256 << 20},
 }
 
 const (

@@ -39,13 +39,15 @@ var replySizes = map[string]func(request any) int64{
 		}
 		return min(int64(q.GetLimit())*512, MessageMax)
 	},
-	// A result can be forty times as large as the smallest operation.
+	// A result can be forty times as large as the smallest operation. The decoded transaction, which
+	// exists until the reply does, can be 16 times as large as the command.
 	"/dfs.meta.v1.Meta/Commit": func(r any) int64 {
 		q, ok := r.(interface{ GetCommand() []byte })
 		if !ok {
 			return MessageMax
 		}
-		return min(40*int64(len(q.GetCommand())), 2<<20)
+		n := int64(len(q.GetCommand()))
+		return min(40*n, 2<<20) + 16*n
 	},
 	"/dfs.meta.v1.Meta/Layout":           fixedSize(5 << 20),
 	"/dfs.meta.v1.Meta/Getxattr":         fixedSize(80 << 10),
@@ -88,6 +90,8 @@ func (in *admission) reserveReply(ctx context.Context, from caller, method strin
 	switch method {
 	case "/dfs.blob.v1.Blobs/Get":
 		cl = blobReplies
+	case "/dfs.meta.v1.Meta/Commit":
+		cl = txReplies
 	case "/dfs.meta.v1.Meta/Layout", "/dfs.meta.v1.Meta/Readdir", "/dfs.meta.v1.Meta/Getxattr", "/dfs.meta.v1.Meta/Listxattr":
 		cl = readReplies
 	}

@@ -100,3 +100,19 @@ func TestWaitingReads_LeaveMemoryForTheFlushThatTheyWaitFor(t *testing.T) {
 		}
 	})
 }
+
+type commitRequest []byte
+
+func (r commitRequest) GetCommand() []byte { return r }
+
+func TestLargestCommits_OfOnePeerAreDecodedTwoAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in, from, largest := newAdmission(nil), callerFrom(t.Context()), make(commitRequest, receiveMax)
+		for i, want := range []bool{true, true, false} {
+			_, err := in.reserveReply(clustertest.Context(t, time.Second), from, "/dfs.meta.v1.Meta/Commit", largest)
+			if (err == nil) != want {
+				t.Errorf("commit %d: %v", i, err)
+			}
+		}
+	})
+}

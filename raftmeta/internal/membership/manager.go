@@ -15,6 +15,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/longlock"
+	"dfs/raftmeta/internal/votewatch"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
 )
@@ -25,6 +26,8 @@ type Log interface {
 	Change(ctx context.Context, cmd command.Command) (state.Reply, error)
 	// RaiseLevel is that of leader.Leader.
 	RaiseLevel(ctx context.Context, level uint64) error
+	// WatchVotes is that of leader.Leader.
+	WatchVotes(fs.NodeID) *votewatch.Watch
 	// ProveLeader returns nil if this node was the leader of the term at some moment after since.
 	ProveLeader(ctx context.Context, since time.Time) error
 	// TransferLeadership makes another voter the leader, if that works within a limited time.

@@ -31,8 +31,10 @@ import (
 // Without force it first counts the node's blobs, as Removal does.
 func (r *Manager) Remove(ctx context.Context, id fs.NodeID, force bool) (err error) {
 	counted, reliedOn := &fs.Removal{}, []fs.NodeID(nil)
+	votes := r.log.WatchVotes(id)
+	defer votes.Close()
 	if !force {
-		// Otherwise a commit in flight could give the node a last copy that the count does not see.
+		// Commits and repairs in flight must not rely on the node. Seal notices those commits that still do.
 		_, err = r.log.Change(ctx, &command.VoidVotes{Node: id})
 		if err != nil && !errors.Is(err, fs.ErrNotSupported) {
 			return err
@@ -65,6 +67,11 @@ func (r *Manager) Remove(ctx context.Context, id fs.NodeID, force bool) (err err
 	case id == r.ID:
 		r.log.TransferLeadership()
 		return fmt.Errorf("it is the leader: %w", r.log.NotLeader())
+	}
+	if !force {
+		if err := votes.Seal(); err != nil {
+			return err
+		}
 	}
 	if _, err := r.log.Change(ctx, &command.RemoveNode{Node: id}); err != nil {
 		return err
