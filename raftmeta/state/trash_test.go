@@ -11,6 +11,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/tier"
 )
 
 // withTrash is withPolicies for a cluster that keeps deleted files.
@@ -131,6 +132,23 @@ func TestTrash_ARemovedTreeIsIncompleteIfAPartIsNotKept(t *testing.T) {
 	c.ok(&fs.Setxattr{Ino: 12, Name: fs.XattrTrash, Value: []byte(fs.TrashOff)}, &fs.RemoveTree{Parent: 1, Name: "top"})
 	c.do(&command.PruneTree{Top: 10, Names: []fs.Name{{Dir: 10, Name: "kept"}, {Dir: 10, Name: "scratch"}}})
 	c.wantTrash(10, true, "kept")
+}
+
+func TestTrash_ARemovedTreeIsIncompleteIfADetachedPartIsNotKept(t *testing.T) {
+	tier.Slow.Test(t)
+	const part = fs.PathMax/2 + 2
+	c := withChain(t, part)
+	c.do(&command.TendTrash{})
+	c.do(c.newTx(&fs.Setxattr{Ino: part + 1, Name: fs.XattrTrash, Value: []byte(fs.TrashOff)}))
+	c.do(c.newTx(&fs.RemoveTree{Parent: 1, Name: "top"}))
+	upper := &command.PruneTree{Top: 2}
+	for dir := fs.Ino(part - 1); dir >= 2; dir-- {
+		upper.Names = append(upper.Names, fs.Name{Dir: dir, Name: "d"})
+	}
+	c.do(upper)
+	c.wantTrash(2, false, "d")
+	c.do(&command.PruneTree{Top: part, Names: []fs.Name{{Dir: part, Name: "d"}}})
+	c.wantTrash(2, true, "d")
 }
 
 func TestTrash_AFileThatIsPartlyPurgedCannotBeRead(t *testing.T) {

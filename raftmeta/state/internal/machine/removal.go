@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"slices"
 
 	"dfs/fs"
@@ -45,6 +46,7 @@ func (c *trash) pruneTree(m *command.PruneTree) error {
 		return err
 	}
 	c.removal = removal.From
+	removal.Whole = cmp.Or(removal.Whole, m.Top) // for the parts that pruneName detaches
 	depths := map[fs.Ino]int{m.Top: 1, 0: 0}
 	for _, n := range m.Names {
 		depth, err := c.depthInside(n.Dir, depths)
@@ -56,7 +58,7 @@ func (c *trash) pruneTree(m *command.PruneTree) error {
 		}
 	}
 	if c.dropped {
-		if err := c.markLacking(m.Top); err != nil {
+		if err := cmp.Or(c.markLacking(m.Top), c.markLacking(removal.Whole)); err != nil {
 			return err
 		}
 	}

@@ -172,11 +172,16 @@ func (r *Orphan) version() byte { return version2If(r.Cookie != 0) }
 type Removal struct {
 	Time fs.Time
 	From fs.Cookie // Trash.NextCookie when it began
+	// Whole is the directory that fs.RemoveTree has named, if this is a part of it below PruneDepth.
+	Whole fs.Ino
 }
 
 func (r *Removal) wire(c *wire.Coder) {
 	wire.Int(c, &r.Time)
 	wire.Uint(c, &r.From)
+	if r.Whole != 0 || c.Decoding() && c.Left() > 0 {
+		wire.Uint(c, &r.Whole)
+	}
 }
 
 // Deletions has the cookies of the last deletions of one name, at most fs.TrashVersionsMax.
