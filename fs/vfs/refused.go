@@ -2,9 +2,11 @@ package vfs
 
 import (
 	"context"
+	"errors"
 	"syscall"
 
 	"dfs/fs"
+	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/writeback"
 	"dfs/raftmeta/state"
 )
@@ -47,5 +49,6 @@ func (e *engine) hidesFromRoot(dir fs.Ino) bool {
 	}
 	const everybodySearches = 0o111
 	a, _, ok := e.cache.Attr(dir)
-	return !ok || a.Mode&everybodySearches != everybodySearches
+	_, err := cache.Read(e.cache, dir, func(v state.View) ([]byte, error) { return v.Getxattr(dir, fs.XattrACLAccess) })
+	return !ok || a.Mode&everybodySearches != everybodySearches || !errors.Is(err, fs.ErrNoXattr) // an ACL may exclude anybody
 }
