@@ -15,6 +15,7 @@ import (
 // Link is the network of one machine.
 type Link struct {
 	Name      string
+	Owner     fs.Owner                    // of its certificate; zero: there is none
 	CutUntil  time.Time                   // all messages are lost before this time
 	Rejects   bool                        // the sender of a request learns at once that the link is cut
 	NoSpaceAt time.Time                   // when the machine has last been told that the store or the log is full
@@ -147,7 +148,7 @@ func attempt[T any](ctx context.Context, n *Conn, name string, timeout time.Dura
 	if leases != nil {
 		leases = new(*leases)
 	}
-	var who fs.Caller
+	who := fs.Caller{Owner: n.link.Owner}
 	who.Session, who.Epoch = fs.SessionOf(ctx)
 	value, err := Exchange(ctx, n, name, func(ctx context.Context) (none T, _ error) {
 		if t.ctx.Err() != nil {

@@ -43,6 +43,9 @@ func (s *Store) node() fs.NodeInfo {
 	return n
 }
 
+// Load returns what the node reports of its disk.
+func (s *Store) Load() fs.Load { return s.node().Load }
+
 // atStore makes one request to the storage node.
 func atStore[T any](ctx context.Context, n *Conn, name string, id fs.BlobID, serve func(*Store) (T, error)) (T, error) {
 	limited, cancel := context.WithTimeout(ctx, attemptTimeout)
@@ -75,7 +78,18 @@ func (n *Conn) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID
 
 func (n *Conn) Get(ctx context.Context, info *fs.BlobInfo, off, length uint32) (*blob.Range, error) {
 	sent := *info
-	return atStore(ctx, n, "Get", info.ID, func(s *Store) (*blob.Range, error) { return s.disk.Get(s.c.life, &sent, off, length) })
+	_, isRestricted := blob.FileRefOf(ctx)
+	if isRestricted { // the node knows the checksum that such a mount is not told
+		listed, _, _ := n.c.View().Blob(info.ID) // Get fails without it
+		sent.Sum = listed.Sum
+	}
+	return atStore(ctx, n, "Get", info.ID, func(s *Store) (*blob.Range, error) {
+		r, err := s.disk.Get(s.c.life, &sent, off, length)
+		if err == nil && isRestricted {
+			r = r.Cut(off, length)
+		}
+		return r, err
+	})
 }
 
 // Bytes returns a blob without delay, or nil if it has been deleted.

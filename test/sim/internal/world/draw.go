@@ -8,6 +8,7 @@ import (
 
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/plan"
+	"dfs/test/sim/internal/rules"
 	"dfs/test/sim/internal/storage"
 )
 
@@ -54,6 +55,7 @@ const (
 	forgetful     plan.Feature = "forgetful"    // caches often lack extents, as they do for large files
 	fileByFile    plan.Feature = "file-by-file" // every few steps, a caller creates and writes a file
 	kernelCache   plan.Feature = "kernel-cache" // the kernel caches names and attributes
+	inTurn        plan.Feature = "in-turn"      // the steps are those of package rules
 
 	manyNodes plan.Feature = "many-nodes" // the product's storage nodes; the features below need it
 	twoDisks  plan.Feature = "two-disks"
@@ -78,6 +80,11 @@ var features = []chance{
 	{stormy, 25}, {unreachable, 50}, {briefOpens, 25}, {longStalls, 40}, {flakyLog, 20}, {audited, 80},
 	{forgetful, 25}, {fileByFile, 35}, {manyNodes, 20}, {kernelCache, 50},
 }
+
+// Each seed that is a multiple of turnsEvery has the feature inTurn, and only these others.
+const turnsEvery = 10
+
+var turnFeatures = []chance{{inTurn, 100}, {trash, 50}, {writeThrough, 25}, {slow, 40}, {lateReplies, 20}, {stalls, 30}}
 
 // nodeFeatures are drawn in addition for runs with manyNodes, which need blobs, and some of several chunks.
 var nodeFeatures = []chance{
@@ -159,7 +166,10 @@ func Validate(p *plan.Plan) error {
 		}
 	}
 	for _, s := range p.Steps {
-		if find(calls, s.Kind) == nil && find(faults, s.Kind) == nil {
+		if p.Has(inTurn) && !rules.IsKind(s.Kind) {
+			return fmt.Errorf("there is no step %q; test/sim/internal/rules/rules.go lists them", s.Kind)
+		}
+		if !p.Has(inTurn) && find(calls, s.Kind) == nil && find(faults, s.Kind) == nil {
 			return fmt.Errorf("there is no step %q; test/sim/internal/world/draw.go lists them", s.Kind)
 		}
 	}
@@ -172,7 +182,8 @@ func Expected() []string {
 		cluster.Denied, jobTold, suspendedSession, resumedWork, rescued, auditedRecord, auditedPin, oneMoment}
 	list = append(list, storage.Expected...)
 	list = append(list, cachedName, cachedMissing, cachedAttr)
-	for _, f := range slices.Concat(features, nodeFeatures) {
+	list = append(list, rules.Expected()...)
+	for _, f := range slices.Concat(features, nodeFeatures, turnFeatures) {
 		list = append(list, "feature "+string(f.Feature))
 	}
 	for _, k := range calls {
@@ -193,6 +204,11 @@ func Expected() []string {
 // hardly does (Groce and others, "Swarm Testing", 2012).
 func Draw(seed uint64) *plan.Plan {
 	d, p := rand.New(rand.NewPCG(seed, 0)), &plan.Plan{Seed: seed}
+	if seed%turnsEvery == 0 {
+		drawFeatures(d, p, turnFeatures)
+		p.Steps = rules.Draw(d)
+		return p
+	}
 	drawFeatures(d, p, features)
 	faults := slices.Concat(commonFaults, storeFaults)
 	if p.Has(manyNodes) {

@@ -18,6 +18,7 @@ import (
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/model"
 	"dfs/test/sim/internal/plan"
+	"dfs/test/sim/internal/rules"
 	"dfs/test/sim/internal/seeded"
 	"dfs/test/sim/internal/storage"
 )
@@ -78,6 +79,11 @@ func Run(p *plan.Plan, cfg Config) plan.Result {
 	w.stalls = &staller{env: env, plan: p, record: w.timed, onLong: w.noteLongStall}
 	seeded.Start(p.Seed, w.stalls.beforeLock)
 	defer seeded.Stop()
+	if p.Has(inTurn) {
+		defer time.Sleep(time.Hour)
+		defer end()
+		return w.takeTurns(env)
+	}
 	w.form(env)
 	w.work()
 	w.rest()
@@ -90,6 +96,23 @@ func Run(p *plan.Plan, cfg Config) plan.Result {
 	end()
 	time.Sleep(time.Hour) // all messages arrive; synctest reports the goroutines that are left then
 	return w.result("")
+}
+
+// takeTurns has package rules carry out the plan.
+func (w *world) takeTurns(env *cluster.Env) plan.Result {
+	env.Reached["feature "+string(inTurn)]++
+	r := rules.Start(w.life, env, rules.Config{Trash: w.plan.Has(trash), WriteThrough: w.plan.Has(writeThrough),
+		Failf: func(format string, args ...any) {
+			w.cfg.Abort(plan.Result{Failure: fmt.Sprintf(format, args...), Digest: env.Digest, Reached: env.Reached})
+		}})
+	env.Slow, env.Late, w.stalls.on = either(w, slow, 0.15, 0), either(w, lateReplies, 0.2, 0), w.plan.Has(stalls)
+	for _, s := range w.plan.Steps {
+		time.Sleep(s.Pause)
+		r.Take(s)
+	}
+	env.Slow, env.Late, w.stalls.on = 0, 0, false
+	r.End()
+	return plan.Result{Calls: r.Calls, Digest: env.Digest, Reached: env.Reached}
 }
 
 func (w *world) form(env *cluster.Env) {

@@ -1,0 +1,260 @@
+package rules
+
+import (
+	"slices"
+	"syscall"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/vfs"
+)
+
+// open returns nil after a refusal.
+func (s *step) open(n *node, flags uint32) *vfs.Handle {
+	want := map[uint32]uint32{syscall.O_RDONLY: mayRead, syscall.O_WRONLY: mayWrite, syscall.O_RDWR: mayRead | mayWrite}[flags]
+	if want&mayWrite != 0 {
+		s.changes(n)
+	}
+	s.refuseIf(!n.isIn(s.top), outside)
+	s.refuseIf(!s.as.mayOpen(n, want), forbidden)
+	a, h, _, err := s.vfs.Open(s.ctx, n.ino, flags)
+	if s.judge(err, "open %d, flags %d", n.ino, flags) {
+		s.compare(n, a)
+	}
+	return h
+}
+
+// hold makes sure that the mount has a file open for writing, and adds the refusals of a write. The
+// file may have been opened under other permissions. It returns nil if there is none.
+func (s *step) hold() *node {
+	if s.held == nil || !s.reaches(s.held) && s.users != nil || pick(s, true, false) {
+		s.release()
+		n := s.find(isFile)
+		if n == nil {
+			return nil
+		}
+		if s.handle = s.open(n, pick[uint32](s, syscall.O_WRONLY, syscall.O_RDWR)); s.handle == nil {
+			return nil
+		}
+		s.held = n
+	}
+	s.changes(s.held)
+	s.refuseIf(!s.users.mayUse(s.held, mayWrite), forbidden)
+	return s.held
+}
+
+func (m *mount) release() {
+	if m.held != nil {
+		m.handle.Release()
+		m.held = nil
+	}
+}
+
+// closeEverywhere comes before a removal, because the tree has no place for an open file without a name.
+func (r *Run) closeEverywhere(n *node) {
+	r.hasOrphans = true
+	for _, m := range r.mounts {
+		if m.held == n {
+			m.release()
+		}
+	}
+}
+
+// write may be short, if the whole of it would exceed a quota.
+func (s *step) write() {
+	n := s.hold()
+	if n == nil {
+		return
+	}
+	off, blocks := s.dice.IntN(len(n.blocks)+2), slices.Repeat([]byte{s.pickValue()}, 1+s.dice.IntN(4))
+	done, err := s.handle.Write(s.ctx, expand(blocks), uint64(off)*block)
+	s.endWrite("write", n, off, blocks, done, err)
+}
+
+func (s *step) endWrite(verb string, n *node, off int, blocks []byte, done int, err error) {
+	with := func(blocks []byte) *node {
+		after := n.clone(n.parent)
+		after.write(off, blocks)
+		return after
+	}
+	if err == nil && done != len(blocks)*block {
+		if done == 0 || done%block != 0 || len(s.exceeded([]*node{n}, with(blocks))) == 0 {
+			s.cfg.Failf("wrongly refused: a %s of %d blocks to inode %d has ended after %d bytes", verb, len(blocks), n.ino, done)
+		}
+		blocks = blocks[:done/block]
+	}
+	s.recharges([]*node{n}, with(blocks))
+	if s.judge(err, "%s %d at %d+%d", verb, n.ino, off, len(blocks)) {
+		n.write(off, blocks)
+		s.modified(n)
+	}
+}
+
+// copy appends a whole file to another. The source has no holes, which a copy may keep or fill.
+func (s *step) copy() {
+	s.awaitDeletions()
+	src := s.find(func(n *node) bool { return len(n.blocks) > 0 && len(n.blocks) < 16 && !slices.Contains(n.blocks, 0) })
+	if src == nil || !src.isIn(s.top) {
+		return
+	}
+	h := s.open(src, syscall.O_RDONLY)
+	if h == nil {
+		return
+	}
+	defer h.Release()
+	if n := s.hold(); n != nil && n != src && !s.isSquashedRoot() {
+		done, err := h.CopyTo(s.ctx, s.handle, fs.Clone{DstOff: uint64(len(n.blocks)) * block, Len: 1 << 30})
+		s.endWrite("copy", n, len(n.blocks), src.blocks, int(done), err)
+		s.accessed(src)
+	}
+}
+
+// isSquashedRoot reports whether the caller has fewer rights than its mount.
+func (s *step) isSquashedRoot() bool { return len(s.as) < len(s.users) }
+
+func (s *step) punch() {
+	n := s.hold()
+	if n == nil || len(n.blocks) == 0 || s.isSquashedRoot() {
+		return
+	}
+	off := s.dice.IntN(len(n.blocks))
+	err := s.handle.Allocate(s.ctx, fs.Allocate{Off: uint64(off) * block, Len: block, Mode: fs.AllocatePunch, KeepSize: true})
+	if s.judge(err, "punch %d at %d", n.ino, off) {
+		n.blocks[off] = 0
+		s.modified(n)
+	}
+}
+
+// setattr makes a call, and runs apply if it succeeds.
+func (s *step) setattr(n *node, what string, set fs.Setattr, apply func()) {
+	a, err := s.vfs.Setattr(s.ctx, n.ino, set)
+	if s.judge(err, "%s %d (mode %o, owner %d:%d, size %d)", what, n.ino, set.Mode, set.UID, set.GID, set.Size/block) {
+		s.changed(n)
+		apply()
+		s.compare(n, a)
+	}
+}
+
+func (s *step) truncate() {
+	if n, size := s.find(isFile), s.dice.IntN(5); n != nil {
+		s.writes(n)
+		s.setattr(n, "truncate", fs.Setattr{Set: fs.SetSize, Size: uint64(size) * block}, func() {
+			n.resize(size)
+			s.modified(n)
+		})
+	}
+}
+
+func (s *step) isBelowRoot(n *node) bool { return n != s.root }
+
+func (s *step) chmod() {
+	switch n := s.find(s.isBelowRoot); {
+	case n == nil:
+	case n.isDir():
+		s.chmodTo(n, s.pickMode()|pick[uint32](s, 0, fs.ModeSticky, fs.ModeSetgid))
+	default:
+		s.chmodTo(n, s.pickMode())
+	}
+}
+
+func (s *step) chmodTo(n *node, mode uint32) {
+	s.changesAsOwner(n)
+	s.setattr(n, "chmod", fs.Setattr{Set: fs.SetMode, Mode: mode}, func() { n.mode = mode })
+}
+
+func (s *step) chown() {
+	s.awaitDeletions()
+	n, to := s.find(isAny), s.pickUser()
+	if n == nil {
+		return
+	}
+	set := fs.Setattr{Set: pick(s, fs.SetUID, fs.SetGID, fs.SetUID|fs.SetGID), UID: to.uid, GID: to.gid}
+	if set.Set == fs.SetUID {
+		to.gid = n.owner.gid
+	} else if set.Set == fs.SetGID {
+		to.uid = n.owner.uid
+	}
+	after := *n
+	after.owner = to
+	s.changesAsOwner(n)
+	s.refuseIf(s.as != nil && to != n.owner && (to.uid != n.owner.uid || !slices.Contains(s.as, to)), onlyRoot)
+	s.recharges([]*node{n}, &after)
+	s.setattr(n, "chown", set, func() { n.owner = to })
+}
+
+func (s *step) utimes() {
+	n, t := s.find(isAny), fs.TimeOf(s.now().Add(-time.Duration(s.pickValue())*time.Hour))
+	if n == nil || n.flags == fs.AppendOnly { // only the kernel can tell this call from touch(1)
+		return
+	}
+	set := fs.Setattr{Set: pick(s, fs.SetAtime, fs.SetMtime, fs.SetAtime|fs.SetMtime), Atime: t + 1, Mtime: t}
+	s.writes(n)
+	s.setattr(n, "utimes", set, func() {
+		if set.Set&fs.SetAtime != 0 {
+			n.atime = period{set.Atime, set.Atime}
+		}
+		if set.Set&fs.SetMtime != 0 {
+			n.mtime = period{t, t}
+		}
+	})
+}
+
+func (s *step) setfacl() {
+	n, mode := s.find(s.isBelowRoot), s.pickMode()
+	if n == nil {
+		return
+	}
+	list := &acl{s.pickUser(), s.dice.Uint32N(8), s.dice.Uint32N(8), s.dice.Uint32N(8)}
+	s.changesAsOwner(n)
+	err := s.vfs.Setxattr(s.ctx, n.ino, fs.XattrACLAccess, list.encode(mode), 0)
+	if s.judge(err, "setfacl %d to %o, %+v", n.ino, mode, *list) {
+		n.acl, n.mode = list, n.mode&^fs.ModePerm|mode
+		s.changed(n)
+	}
+}
+
+const xattrName = "user.sim"
+
+func (s *step) setxattr() {
+	n, name, value := s.find(isAny), pick(s, xattrName, xattrName, "trusted.sim"), s.pickValue()
+	if n == nil {
+		return
+	}
+	s.writes(n)
+	s.refuseIf(s.as != nil && name != xattrName, onlyRoot)
+	s.refuseIf(n.mode&fs.ModeSticky != 0 && !s.as.own(n), sticky)
+	var err error
+	if name == xattrName && n.xattr != 0 && pick(s, true, false) {
+		value, err = 0, s.vfs.Removexattr(s.ctx, n.ino, name)
+	} else {
+		err = s.vfs.Setxattr(s.ctx, n.ino, name, []byte{value}, 0)
+	}
+	if s.judge(err, "set %s of %d to %d", name, n.ino, value) {
+		s.changed(n)
+		if name == xattrName {
+			n.xattr = value
+		}
+	}
+}
+
+// chattr keeps one node frozen at most. No step appends, so both flags forbid the same for a file.
+func (s *step) chattr() {
+	n, flags := s.pickNode(func(n *node) bool { return n.flags != 0 }), fs.InodeFlags(0)
+	if n == nil {
+		n, flags = s.pickNode(s.isMovable), fs.Immutable
+	}
+	if n == nil || !s.walkTo(n) {
+		return
+	}
+	if flags != 0 && isFile(n) {
+		flags = pick(s, fs.Immutable, fs.AppendOnly)
+	}
+	s.refuseIf(!n.isIn(s.top), outside)
+	s.refuseIf(s.readOnly, readOnly)
+	s.refuseIf(s.as != nil, onlyRoot)
+	err := s.vfs.SetFlags(s.ctx, n.ino, flags)
+	if s.judge(err, "chattr %d to %v", n.ino, flags) {
+		n.flags = flags
+		s.changed(n)
+	}
+}

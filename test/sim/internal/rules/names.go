@@ -1,0 +1,166 @@
+package rules
+
+import (
+	"syscall"
+
+	"dfs/fs"
+)
+
+// setName gives a name to a node after a call, or removes it if n is nil.
+func (s *step) setName(dir *node, name string, n *node) {
+	if old := dir.children[name]; old != nil {
+		s.changed(old)
+	}
+	delete(dir.children, name)
+	if n != nil {
+		dir.children[name], n.parent = n, dir
+		s.changed(n)
+	}
+	s.modified(dir)
+	s.kernel.DropName(fs.Name{Dir: dir.ino, Name: name})
+}
+
+// findFreeName returns a nil directory if it finds none.
+func (s *step) findFreeName() (*node, string) {
+	name := s.pickName()
+	dir := s.find(func(n *node) bool { return n.isDir() && n.children[name] == nil })
+	if dir != nil && dir.isIn(s.top) && pick(s, true, false) {
+		s.lookup(dir, name)
+	}
+	return dir, name
+}
+
+func (s *step) create() {
+	dir, name := s.findFreeName()
+	if dir == nil {
+		return
+	}
+	mode := s.pickMode()
+	s.add(dir, name, &node{mode: mode, isUnread: true}, func() (fs.Attr, error) {
+		if pick(s, true, false) {
+			return s.vfs.Mknod(s.ctx, s.caller, dir.ino, name, fs.TypeRegular, mode, 0)
+		}
+		a, h, err := s.vfs.Create(s.ctx, s.caller, dir.ino, name, mode, syscall.O_RDWR|syscall.O_EXCL)
+		if err == nil {
+			h.Release()
+		}
+		return a, err
+	})
+}
+
+func (s *step) mkdir() {
+	if dir, name := s.findFreeName(); dir != nil {
+		s.mkdirAt(dir, name, s.pickMode()|pick[uint32](s, 0, 0, fs.ModeSticky))
+	}
+}
+
+func (s *step) mkdirAt(dir *node, name string, mode uint32) *node {
+	n := &node{mode: mode | dir.mode&fs.ModeSetgid, children: map[string]*node{}}
+	s.add(dir, name, n, func() (fs.Attr, error) { return s.vfs.Mkdir(s.ctx, s.caller, dir.ino, name, mode) })
+	return n
+}
+
+func (s *step) add(dir *node, name string, n *node, create func() (fs.Attr, error)) {
+	n.parent, n.owner, n.mode = dir, s.maker, n.mode&^s.caller.Umask
+	if dir.mode&fs.ModeSetgid != 0 {
+		n.owner.gid = dir.owner.gid
+	}
+	if s.cfg.WriteThrough {
+		s.awaitDeletions()
+	}
+	s.changesNames(dir)
+	s.charges(n)
+	a, err := create()
+	if s.judge(err, "create %d/%s, inode %d, mode %o", dir.ino, name, a.Ino, n.mode) {
+		n.ino, n.atime, n.mtime, n.btime, s.recent = a.Ino, s.during, s.during, s.during, n
+		s.setName(dir, name, n)
+		s.kernel.Created(s.vfs, fs.Name{Dir: dir.ino, Name: name}, a.Ino)
+		s.compare(n, a)
+	}
+}
+
+// link tries another directory only if that must fail.
+func (s *step) link() {
+	n := s.find(isFile)
+	dir, name := s.findFreeName()
+	if n == nil || dir == nil {
+		return
+	}
+	s.changes(n)
+	s.changesNames(dir)
+	s.refuseIf(!s.as.mayUse(n, mayRead|mayWrite), notOwner)
+	s.refuseIf(dir.tree() != n.parent.tree(), border)
+	if dir != n.parent && len(s.reasons) == 0 {
+		return
+	}
+	a, err := s.vfs.Link(s.ctx, n.ino, dir.ino, name)
+	if s.judge(err, "link %d to %d/%s", n.ino, dir.ino, name) {
+		s.setName(dir, name, n)
+		s.compare(n, a)
+	}
+}
+
+func (s *step) isMovable(n *node) bool { return !s.shared.isIn(n) }
+
+func (s *step) remove() {
+	n := s.find(s.isMovable)
+	if n == nil {
+		return
+	}
+	remove := s.vfs.Unlink
+	if n.isDir() {
+		remove = s.vfs.Rmdir
+	}
+	s.closeEverywhere(n)
+	s.removes(n)
+	s.refuseIf(len(n.children) > 0, notEmpty)
+	err := remove(s.ctx, n.parent.ino, n.name())
+	if s.judge(err, "remove %d/%s, inode %d", n.parent.ino, n.name(), n.ino) {
+		s.setName(n.parent, n.name(), nil)
+	}
+}
+
+func (s *step) rename() {
+	s.awaitDeletions()
+	n, to, name := s.find(s.isMovable), s.find((*node).isDir), s.pickName()
+	if n == nil || to == nil || to.isIn(n) {
+		return
+	}
+	from, oldName, other := n.parent, n.name(), to.children[name]
+	staysPut := func(n *node) bool { return from != to && isFile(n) && n.links() > 1 }
+	if other == n || staysPut(n) || other != nil && (n.isIn(other) || staysPut(other)) {
+		return
+	}
+	var flags fs.RenameFlags
+	var back *node // gets the old name
+	s.changesNames(to)
+	switch moved := s.moves(n, to); {
+	case other == nil:
+		s.recharges([]*node{n}, moved)
+	case other.isDir() != n.isDir() || pick(s, true, false):
+		flags, back = fs.RenameExchange, other
+		s.recharges([]*node{n, other}, moved, s.moves(other, from))
+	default:
+		s.closeEverywhere(other)
+		s.removes(other)
+		s.refuseIf(len(other.children) > 0, notEmpty)
+		s.recharges([]*node{n}, moved) // the replaced file counts until it is deleted
+	}
+	err := s.vfs.Rename(s.ctx, from.ino, oldName, to.ino, name, flags)
+	if s.judge(err, "rename %d/%s, inode %d, to %d/%s, flags %d", from.ino, oldName, n.ino, to.ino, name, flags) {
+		s.setName(from, oldName, back)
+		s.setName(to, name, n)
+		s.recent = n
+	}
+}
+
+// moves adds the refusals of a move, and returns a copy of the node in its new place.
+func (s *step) moves(n, to *node) *node {
+	s.removes(n)
+	if n.isDir() && n.parent != to {
+		s.syncSquashedBelow(n)
+		s.refuseIf(!s.as.mayOpen(n, mayWrite), forbidden)
+		s.refuseIf(n.parent.tree() != to.tree(), border)
+	}
+	return n.clone(to)
+}

@@ -1,0 +1,212 @@
+package rules
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"dfs/fs"
+	"dfs/raftmeta/leader"
+	"dfs/test/must"
+	"dfs/test/sim/internal/plan"
+)
+
+// tree returns the nearest directory with a quota, from n upwards, or nil.
+func (n *node) tree() *node {
+	if n == nil || n.quota != (fs.Limits{}) {
+		return n
+	}
+	return n.parent.tree()
+}
+
+func (n *node) quotaID() fs.QuotaID { return fs.QuotaID{Number: uint64(n.ino)} }
+
+// usage sums up what some nodes count for a quota.
+func usage(id fs.QuotaID, nodes []*node) (u fs.Usage) {
+	for _, n := range nodes {
+		counts := id.User && id.Number == uint64(n.owner.uid) || id.Group && id.Number == uint64(n.owner.gid)
+		for dir := n; dir != nil; dir = dir.parent {
+			counts = counts || id == dir.quotaID()
+		}
+		if counts {
+			u = fs.Usage{Bytes: u.Bytes + n.used(), Inodes: u.Inodes + 1}
+		}
+	}
+	return u
+}
+
+func (r *Run) quotas(all []*node) map[fs.QuotaID]fs.Limits {
+	quotas := maps.Clone(r.limits)
+	for _, n := range all {
+		if n.tree() == n {
+			quotas[n.quotaID()] = n.quota
+		}
+	}
+	return quotas
+}
+
+// exceeded returns the quotas that forbid replacing some nodes by others.
+func (r *Run) exceeded(before []*node, after ...*node) (list []reason) {
+	all := r.root.all()
+	for id, limit := range r.quotas(all) {
+		used, less, more := usage(id, all), usage(id, before), usage(id, after)
+		over := func(limit, used, less, more uint64) bool { return limit > 0 && more > less && used+more-less > limit }
+		switch {
+		case !over(limit.Bytes, used.Bytes, less.Bytes, more.Bytes) && !over(limit.Inodes, used.Inodes, less.Inodes, more.Inodes):
+		case id.User:
+			list = append(list, userQuota)
+		case id.Group:
+			list = append(list, groupQuota)
+		default:
+			list = append(list, treeQuota)
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
+// recharges adds the refusals of quotas for a change of nodes, and charges those for a new node.
+func (s *step) recharges(before []*node, after ...*node) {
+	for _, r := range s.exceeded(before, after...) {
+		s.refuseIf(true, r)
+	}
+}
+
+func (s *step) charges(n *node) { s.recharges(nil, n) }
+
+// setQuota sets a limit near the present usage, or removes one. It waits until the files are counted.
+func (s *step) setQuota() {
+	dir, u, all := s.pickNode((*node).isDir), s.pickUser(), s.root.all()
+	id := pick(s, dir.quotaID(), dir.quotaID(), fs.QuotaID{User: true, Number: uint64(u.uid)},
+		fs.QuotaID{Group: true, Number: uint64(u.gid)})
+	used, of := usage(id, all), id.Of(dir.path())
+	bytes, inodes := max(used.Bytes+s.dice.Uint64N(16)*block, 2*block)-block, max(used.Inodes+s.dice.Uint64N(6), 2)-1
+	limits := pick(s, fs.Limits{Bytes: bytes}, fs.Limits{Inodes: inodes}, fs.Limits{Bytes: bytes, Inodes: inodes})
+	if _, exists := s.quotas(all)[id]; exists && pick(s, true, true, false) {
+		limits = fs.Limits{}
+	}
+	s.judge(s.operator.Command(s.life, "SetQuota", func(ctx context.Context, l *leader.Leader) error {
+		if limits == (fs.Limits{}) {
+			return l.RemoveQuota(ctx, of)
+		}
+		return l.SetQuota(ctx, of, fs.LimitChange{SetBytes: true, SetInodes: true, Limits: limits})
+	}), "set the quota of %v, number %d, with %+v, to %+v", of, id.Number, used, limits)
+	switch {
+	case id.IsTree():
+		dir.quota = limits
+	case limits == fs.Limits{}:
+		delete(s.limits, id)
+	default:
+		s.limits[id] = limits
+	}
+	isCounting := func(q fs.Quota) bool { return q.State != fs.QuotaCounted }
+	for began := time.Now(); slices.ContainsFunc(s.listed(true), isCounting); time.Sleep(100 * time.Millisecond) {
+		if time.Since(began) > time.Minute {
+			s.cfg.Failf("hang: the files of %v are not counted", of)
+		}
+	}
+}
+
+func (r *Run) listed(all bool) []fs.Quota {
+	return must.Get(r.cluster.View().Quotas(fs.QuotaID{}, fs.QuotasMax, all))
+}
+
+// settle waits until all work is committed, and the removed files are deleted.
+func (r *Run) settle() {
+	r.syncAll()
+	r.hasOrphans = false
+	for began := time.Now(); len(must.Get(r.cluster.View().Orphans(0, 1))) > 0; time.Sleep(time.Second) {
+		if time.Since(began) > time.Minute {
+			r.cfg.Failf("hang: removed files are not deleted")
+		}
+	}
+}
+
+// awaitDeletions comes before calls that move usage. A removal makes room at once only for writes, and
+// for new files in a journal.
+func (r *Run) awaitDeletions() {
+	if r.hasOrphans && len(r.quotas(r.root.all())) > 0 {
+		r.settle()
+	}
+}
+
+func (s *step) listQuotas() {
+	s.settle()
+	all, listed := s.root.all(), s.listed(false)
+	want := s.quotas(all)
+	if len(listed) != len(want) {
+		s.cfg.Failf("usage: the quotas are %+v, want %+v", listed, want)
+	}
+	for _, q := range listed {
+		if q.Limits != want[q.ID] || q.Used != usage(q.ID, all) {
+			s.cfg.Failf("usage: the cluster has %+v, want %+v of %+v", q, usage(q.ID, all), want[q.ID])
+		}
+	}
+}
+
+// statfs must show the least that the quotas of the directories above leave, or else the free space.
+func (s *step) statfs() {
+	dir := s.find((*node).isDir)
+	if dir == nil {
+		return
+	}
+	s.settle()
+	s.refuseIf(!dir.isIn(s.top), outside)
+	got, err := s.vfs.Statfs(s.ctx, dir.ino)
+	if !s.judge(err, "statfs %d", dir.ino) {
+		return
+	}
+	all, want := s.root.all(), fs.Statfs{}
+	left := func(limit, used uint64) uint64 { return limit - min(limit, used) }
+	for t := dir.tree(); t != nil; t = t.parent.tree() {
+		used := usage(t.quotaID(), all)
+		if free := left(t.quota.Bytes, used.Bytes); t.quota.Bytes > 0 && (want.TotalBytes == 0 || free < want.FreeBytes) {
+			want.TotalBytes, want.FreeBytes = t.quota.Bytes, free
+		}
+		if t.quota.Inodes > 0 && (want.InodesLimit == 0 || left(t.quota.Inodes, used.Inodes) < left(want.InodesLimit, want.Inodes)) {
+			want.InodesLimit, want.Inodes = t.quota.Inodes, used.Inodes
+		}
+	}
+	if want.InodesLimit == 0 {
+		want.Inodes = uint64(len(all))
+	}
+	if want.TotalBytes == 0 { // the node keeps a reserve, and deleted files count as free
+		disk := s.cluster.Store.Load()
+		want.TotalBytes = disk.DiskTotalBytes
+		want.FreeBytes = min(max(got.FreeBytes, disk.DiskFreeBytes-disk.DiskTotalBytes/20), disk.DiskFreeBytes+1<<20)
+	}
+	if got != want {
+		s.cfg.Failf("statfs: #%d has returned %+v, want %+v", s.Calls, got, want)
+	}
+}
+
+// race is the only step with concurrent calls: two mounts extend two files. Either may get the rest of
+// a quota, but not both.
+func (s *step) race() {
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	var last *node
+	for caller := range 2 {
+		n := s.pickNode(func(n *node) bool { return isFile(n) && n.flags == 0 && n != last })
+		if last = n; n != nil {
+			writers.Go(func() { s.newStep(plan.Step{Caller: caller}).extend(n) })
+		}
+	}
+}
+
+func (s *step) extend(n *node) {
+	s.walkTo(n)
+	h := s.open(n, syscall.O_WRONLY)
+	defer h.Release()
+	for range 6 {
+		blocks := []byte{s.pickValue()}
+		done, err := h.Write(s.ctx, expand(blocks), uint64(len(n.blocks))*block)
+		if fs.CodeOf(err) == fs.CodeQuota { // the reply to the other mount may be in flight
+			return
+		}
+		s.endWrite("write", n, len(n.blocks), blocks, done, err)
+	}
+}
