@@ -20,6 +20,7 @@ const limitLag = 10 * time.Second
 
 // applied watches the log, to learn which calls are committed and when sessions end.
 func (w *world) applied(cmd command.Command, reply *state.Reply) {
+	defer w.watchLimits()
 	// partial: the other commands change nothing that programs see
 	switch cmd := cmd.(type) {
 	case *command.Tx:
@@ -44,7 +45,7 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 	case *command.EndSession:
 		w.sessionEnded(cmd)
 	case *command.Reap:
-		w.movedOut = true
+		w.mayHaveMoved = true
 	case *command.MarkAbsence:
 		w.Reached[away]++
 		w.noteResumed(cmd.Session)
@@ -62,10 +63,11 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 	case *command.RemoveSnapshot:
 		delete(w.snapshots, cmd.Name)
 	case *command.PruneTree:
+		w.mayHaveMoved = true
 		for _, n := range cmd.Names {
 			w.unproven[n.Dir] = true
 			if ino, _ := w.View().Child(n.Dir, n.Name); ino == 0 {
-				w.history.Names(w.observer("prunes "+show(n)), func(t *model.Tree) { t.Prune(nameOf(n)) }, model.Ino(n.Dir))
+				w.history.Names(w.observer("prunes "+show(n).String()), func(t *model.Tree) { t.Prune(nameOf(n)) }, model.Ino(n.Dir))
 			}
 		}
 	}
@@ -98,6 +100,7 @@ func (w *world) committed(op fs.Op, r *fs.Result) {
 	k := w.stamps[timeOf(op)]
 	if create, ok := op.(*fs.Create); ok {
 		w.history.Stored[model.Ino(create.Ino)] = true
+		w.exiles = append(w.exiles, exile{ino: create.Ino})
 		if create.Type == fs.TypeDir {
 			w.history.Kinds[model.Ino(create.Ino)] = model.Directory
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -33,9 +34,10 @@ type call struct {
 	ctx     context.Context
 	step    string
 	text    string
-	ino     fs.Ino  // what the call is about; 0: names
-	handle  *handle // nil: the call uses none
-	source  *handle // of a copy
+	ino     fs.Ino   // what the call is about; 0: names
+	handle  *handle  // nil: the call uses none
+	source  *handle  // of a copy
+	inodes  []fs.Ino // all that its text names
 	created fs.Ino
 	names   []fs.Name // that the call may give to a file
 	err     error
@@ -48,6 +50,7 @@ type call struct {
 	guards      vfs.Guards  // its preconditions
 	allCopies   bool        // it refuses to go on with only the minimum of copies
 	contested   bool        // it may fail with EBUSY or a conflict when other calls interfere
+	atQuota     bool        // at some moment, a quota had no room for it
 	linked      fs.Ino      // the file to which it adds a name
 	effect      effect      // of its committed operations
 	applied     func(fs.Op) // gets the committed operations of a call that makes several transactions
@@ -181,7 +184,8 @@ func (c *caller) begin(ino fs.Ino, format string, args ...any) *call {
 	k := &call{step: c.step.Kind, text: fmt.Sprintf(format, args...), ino: ino, began: time.Now(), session: c.proc.Session()}
 	c.calls, c.last = append(c.calls, k), k
 	k.ID, k.Mount, k.Begin, k.by = len(c.calls), c.id, c.tick(), c
-	c.running[seeded.Goroutine()] = k
+	c.running[seeded.Goroutine()], k.inodes = k, inodesIn(args)
+	c.watchQuotas(k)
 	c.Notef(c.name, "#%d %s", k.ID, k.text)
 	for _, h := range c.slots {
 		if h != nil && h.Ino() == ino {
@@ -202,6 +206,12 @@ func (c *caller) beginOn(h *handle, format string, args ...any) *call {
 	k := c.begin(h.Ino(), format, args...)
 	k.handle = h
 	return k
+}
+
+// verb returns the first word of the call's text.
+func (k *call) verb() string {
+	verb, _, _ := strings.Cut(k.text, " ")
+	return verb
 }
 
 // changing marks a call that changes something, and so may cause a loss.

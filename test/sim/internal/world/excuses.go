@@ -106,7 +106,7 @@ const avoidedMax = 10*time.Second + 15*time.Second
 func (m *mount) isRefusedByFeature(k *call) bool {
 	switch fs.CodeOf(k.err) {
 	case fs.CodeQuota:
-		return k.began.Before(m.limits.quotaUntil)
+		return k.atQuota
 	case fs.CodeCrossDevice:
 		return k.began.Before(m.limits.borderUntil)
 	case fs.CodeNoSpace:
@@ -131,13 +131,6 @@ func (m *mount) isRefusedByFeature(k *call) bool {
 func (w *world) isBroken(g vfs.Guard) bool {
 	a, err := w.View().Getattr(g.Ino)
 	return err != nil || a.Version != g.Version
-}
-
-// mayBeOutOfReach reports whether the mount of a subtree may have lost its access to a file. The leader
-// does not tell such a mount whether the file was moved away, or does not exist.
-func (m *mount) mayBeOutOfReach(k *call) bool {
-	snapshot, _ := k.ino.Snapshot()
-	return m.isSubtree() && (m.movedOut || snapshot != 0 || len(m.losses) > 0)
 }
 
 // limitWatch knows until when the cluster has had quotas, and borders that a link or rename cannot cross.
@@ -204,7 +197,7 @@ func (m *mount) mayLose(ino fs.Ino, why fs.Code, oldest *call) bool {
 		return mayRefuse && oldest.began.Before(m.limited) && m.isDisturbed(oldest.began) // the mount may have been away
 	case fs.CodeAccess:
 		isLinked := slices.ContainsFunc(m.calls, func(k *call) bool { return k.linked == ino })
-		if m.mayBeOutOfReach(oldest) && (isLinked || m.isDisturbed(oldest.began)) { // it may have been away
+		if m.hasWorkOutOfReach(oldest) && (isLinked || m.isDisturbed(oldest.began)) { // it may have been away
 			return true
 		}
 	}

@@ -100,7 +100,7 @@ func (m *mount) glanceAt(ino fs.Ino) {
 
 func (m *mount) glanceAtName(n fs.Name) {
 	if ino, ok := m.kernel.Name(n); ok && m.usesKernel(0) {
-		k := m.glance(show(n))
+		k := m.glance(show(n).String())
 		if ino == 0 {
 			k.Refusal = model.NotExist
 		}

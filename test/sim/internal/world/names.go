@@ -10,7 +10,11 @@ import (
 )
 
 func nameOf(n fs.Name) model.Name { return model.Name{Dir: model.Ino(n.Dir), Name: n.Name} }
-func show(n fs.Name) string       { return fmt.Sprintf("%d/%s", n.Dir, n.Name) }
+
+// show is a name in the text of a call.
+type show fs.Name
+
+func (n show) String() string { return fmt.Sprintf("%d/%s", n.Dir, n.Name) }
 
 func (c *caller) lookup() { c.lookupAt(c.pickUsedName()) }
 

@@ -19,6 +19,8 @@ func (w *world) noteEffect(op fs.Op, r *fs.Result) {
 	if write, ok := op.(*fs.Write); ok && k != nil && k.began.Before(w.limits.quotaUntil) {
 		k.effect.writeEnds = append(k.effect.writeEnds, int(write.Extents[0].End())/int(w.blocks))
 	}
+	w.largest = max(w.largest, r.Attr.Used)
+	w.mayHaveMoved = w.mayHaveMoved || len(e.Names) > 0
 	if k == nil || len(e.Names) == 0 {
 		return
 	}
@@ -28,7 +30,6 @@ func (w *world) noteEffect(op fs.Op, r *fs.Result) {
 			k.effect.unnamed = append(k.effect.unnamed, a.Ino)
 		}
 	}
-	w.movedOut = w.movedOut || !e.NewNames
 }
 
 // checkReliance verifies that what is left after a loss is an earlier moment of the work: a change that

@@ -89,8 +89,14 @@ func (c *caller) readSnapshot() {
 	}
 	id, _ := top.Ino.Snapshot()
 	want := files[c.pick(len(files))]
+	isHidden := c.isSubtree() && !slices.ContainsFunc(c.snapshots[name].children, func(top *image) bool {
+		return top.name.Name == sharedDir && slices.ContainsFunc(top.all(), func(im *image) bool { return im.Ino == want.Ino })
+	})
 	k := c.begin(want.Ino.In(id), "read %d in snapshot %s", want.Ino, name)
 	data, err := c.readWhole(k, k.ino)
+	if isHidden && err == nil || !isHidden && fs.CodeOf(err) == fs.CodeAccess && c.snapshots[name] != nil {
+		c.failf("snapshot: #%d has returned %v; is the file outside the subtree: %t", k.ID, err, isHidden)
+	}
 	if c.end(k, err); c.snapshots[name] != nil && (k.Refusal == model.NotExist || k.OK() && !slices.Equal(c.blocks.decode(data), want.content)) {
 		c.failf("snapshot: #%d has read %v, want %v", k.ID, c.blocks.decode(data), want.content)
 	}

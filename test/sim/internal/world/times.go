@@ -1,8 +1,6 @@
 package world
 
 import (
-	"strings"
-
 	"dfs/fs"
 	"dfs/test/sim/internal/model"
 )
@@ -14,7 +12,7 @@ var (
 	maySetAll  = model.Touch{model.May, model.May, model.May}
 )
 
-// touches says which times POSIX lets a change of one inode set, by the first word of its text.
+// touches says which times POSIX lets a change of one inode set, by its verb.
 var touches = map[string]model.Touch{
 	"write": setsBoth, "append": setsBoth, "truncate": setsBoth, "open": setsBoth, "utimes": setsBoth, "replace": setsBoth,
 	"chmod": setsCtime, "chown": setsCtime, "setfacl": setsCtime, "chattr": setsCtime, "setxattr": setsCtime, "setcap": setsCtime,
@@ -23,8 +21,8 @@ var touches = map[string]model.Touch{
 
 // noteTouch is called at the end of each change.
 func (w *world) noteTouch(k *call) {
-	if verb, _, _ := strings.Cut(k.text, " "); k.ino != 0 {
-		w.touch(k, touches[verb], k.ino)
+	if k.ino != 0 {
+		w.touch(k, touches[k.verb()], k.ino)
 	} else {
 		w.history.Touch(&k.Call, 0, maySetAll)
 	}

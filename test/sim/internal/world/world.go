@@ -55,12 +55,15 @@ type world struct {
 	mappedFile fs.Ino
 	deletions  []deletion
 
+	largest      uint64  // the most bytes that a file has used
+	exiles       []exile // one for each inode
+	mayHaveMoved bool    // this log entry has changed names, or deleted inodes
+
 	faults      sync.WaitGroup
 	disturbed   time.Time // until when faults may make calls time out
 	outages     int       // faults of nodes that have not ended
 	stalled     time.Time // the end of the last long stall
 	limits      limitWatch
-	movedOut    bool                          // a file or directory may have left the subtree, or was deleted
 	limited     time.Time                     // until when a mount may be unaware of a new quota or policy
 	sessions    map[fs.SessionID]*mount       // all that were opened
 	ended       map[fs.SessionID]model.Moment // when the log has ended a session, or its process has died
