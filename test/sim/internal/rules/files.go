@@ -204,7 +204,7 @@ func (s *step) setfacl() {
 	if n == nil {
 		return
 	}
-	list := &acl{s.pickUser(), s.dice.Uint32N(8), s.dice.Uint32N(8), s.dice.Uint32N(8)}
+	list := &acl{pick(s, s.pickUser(), nobody), s.dice.Uint32N(8), s.dice.Uint32N(8), s.dice.Uint32N(8)}
 	s.changesAsOwner(n)
 	err := s.vfs.Setxattr(s.ctx, n.ino, fs.XattrACLAccess, list.encode(mode), 0)
 	if s.judge(err, "setfacl %d to %o, %+v", n.ino, mode, *list) {

@@ -49,6 +49,10 @@ func (s *step) lookup(dir *node, name string) bool {
 	if s.judge(err, "lookup %d/%s", dir.ino, name) {
 		s.compare(n, a)
 	}
+	if root := *s; len(s.as) > 1 && !nobody.may(dir, maySearch) { // the kernel lets root follow any cached name
+		root.ctx, root.as, root.maker = vfs.FromRoot(s.ctx), users{nobody}, nobody
+		root.lookup(dir, name)
+	}
 	return err == nil
 }
 
