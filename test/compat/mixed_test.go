@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -18,6 +19,13 @@ func TestOldAndNewMounts_AreAsOneMachine(t *testing.T) {
 	forEachRelease(t, harness.Releases[1:], playWithOldMount)
 }
 
+// oldMountVariant is a way around the known bugs of a release. The variants share the rounds.
+type oldMountVariant struct {
+	name    string
+	crew    *torture.Crew
+	without []torture.Kind
+}
+
 func playWithOldMount(t *testing.T, r *harness.Release) {
 	c := r.StartCluster(t, 3, nil)
 	old := c.Leader()
@@ -27,17 +35,27 @@ func playWithOldMount(t *testing.T, r *harness.Release) {
 			c.WaitFormed(3)
 		}
 	}
-	mounts := [torture.Mounts]string{c.MountBy(r.MendedMount(t), nil).Dir, c.Mount().Dir, c.Mount().Dir}
-	crew, err := torture.NewCrew(mounts)
-	must.Succeed(t, err)
-	t.Cleanup(func() { must.Succeed(t, crew.Close()) })
-	plan, rounds := torture.Plan{Seed: dice.Rand().Uint64(), AloneFor: 200 * time.Millisecond, OldMount: true}, 0
+	second, third := c.Mount().Dir, c.Mount().Dir
+	crewWith := func(program string) *torture.Crew {
+		crew := must.Get(torture.NewCrew([torture.Mounts]string{c.MountBy(program, nil).Dir, second, third}))
+		t.Cleanup(func() { must.Succeed(t, crew.Close()) })
+		return crew
+	}
+	variants := []oldMountVariant{{"as released", crewWith(r.Program(t, "dfsmount")), r.GetsWrong()}}
+	if len(r.GetsWrong()) > 0 {
+		variants = append(variants, oldMountVariant{"patched", crewWith(r.MendedMount(t)), nil})
+	}
+	plan := torture.Plan{Seed: dice.Rand().Uint64(), AloneFor: 200 * time.Millisecond, OldMount: true}
+	rounds := 0
 	play := func(stage string) {
 		began := time.Now()
 		var result torture.Result
-		for _, plan.Focus = range torture.Focuses[1:] {
+		slices.Reverse(variants) // each focus meets each variant
+		for i, focus := range torture.Focuses[1:] {
+			v := variants[i%len(variants)]
+			plan.Focus, plan.Without = focus, v.without
 			rounds++
-			round, err := crew.Play(plan.Round(rounds), torture.Injection{Name: stage})
+			round, err := v.crew.Play(plan.Round(rounds), torture.Injection{Name: stage + ", old mount " + v.name})
 			result.Add(torture.Check(round))
 			if err != nil {
 				t.Fatalf("%s, round %d: %v; violations: %s", stage, rounds, err, result.Violations)

@@ -8,24 +8,42 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"dfs/test/torture"
 )
 
 // mountFault is a bug that makes the dfsmount of a release return wrong data, with old and new nodes
 // alike. It names the source lines that cause the bug. Deleting them changes neither the protocol
 // nor stored data. docs/upgrades.md warns of each bug, and test/compat reproduces it.
-type mountFault struct{ file, lines string }
+type mountFault struct {
+	file, lines string
+	provokedBy  []torture.Kind
+}
 
 var (
 	// The mount keeps a cached extent that another mount has removed by truncating the file.
-	staleExtent = mountFault{"raftmeta/state/partial_data.go", "\tif p.files[ino] == nil {\n\t\treturn\n\t}\n"}
+	staleExtent = mountFault{"raftmeta/state/partial_data.go", "\tif p.files[ino] == nil {\n\t\treturn\n\t}\n",
+		[]torture.Kind{torture.Truncate}}
 	// The mount drops the unflushed data of a removed file that a program is about to open.
-	droppedOrphan = mountFault{"fs/vfs/writeback/handles.go", "\tif orphan && n.waiting() {\n\t\tn.dropDirty()\n\t}\n"}
+	droppedOrphan = mountFault{"fs/vfs/writeback/handles.go", "\tif orphan && n.waiting() {\n\t\tn.dropDirty()\n\t}\n",
+		[]torture.Kind{torture.Remove, torture.Prune}}
 )
 
+// GetsWrong returns the operations of the torture that provoke the bugs of the release's dfsmount.
+func (r *Release) GetsWrong() (kinds []torture.Kind) {
+	for _, f := range r.faults {
+		kinds = append(kinds, f.provokedBy...)
+	}
+	return kinds
+}
+
 // MendedMount builds the release's dfsmount without the bugs that Releases lists for it, and returns
-// the program's path. Random tests use it, because they would sometimes hit these bugs and fail.
+// the program's path. With it, random tests can also do the operations that GetsWrong returns.
 func (r *Release) MendedMount(t testing.TB) string {
 	t.Helper()
+	if len(r.faults) == 0 {
+		return r.Program(t, "dfsmount")
+	}
 	source := r.Source(t)
 	out := source + "-mended"
 	r.mended.Do(func() { r.mendErr = buildMendedMount(source, out, r.faults) })

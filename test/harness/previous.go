@@ -92,11 +92,11 @@ func (r *Release) StartCluster(t testing.TB, n int, prepare func(*Node), flags .
 	return c
 }
 
-// MountAt is like Cluster.MountAt, but runs the release's patched dfsmount; see MendedMount.
+// MountAt is like Cluster.MountAt, but runs the release's dfsmount.
 func (r *Release) MountAt(c *Cluster, host string, flags ...string) *Mount {
 	c.t.Helper()
 	c.net.host(host)
-	return c.start(&Mount{host: host, program: r.MendedMount(c.t)}, nil, flags)
+	return c.start(&Mount{host: host, program: r.Program(c.t, "dfsmount")}, nil, flags)
 }
 
 // PreviousProgram returns the path of a command of the oldest release.

@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path"
+	"slices"
 )
 
 // generator makes the operations of one round.
 type generator struct {
 	*rand.Rand
 	*Script
-	oldMount  bool
+	plan      Plan
 	guard     Guard
 	disjoint  bool         // each mount writes only its own slots, and nobody truncates them
 	paged     [Mounts]bool // some reads of the mount use the page cache. It then writes only under a lease
@@ -25,8 +26,8 @@ type generator struct {
 // largeAppendsMax limits the size of the file large.
 const largeAppendsMax = 6
 
-func newGenerator(chance *rand.Rand, s *Script, oldMount bool) *generator {
-	g := &generator{Rand: chance, Script: s, oldMount: oldMount}
+func newGenerator(chance *rand.Rand, s *Script, p Plan) *generator {
+	g := &generator{Rand: chance, Script: s, plan: p}
 	g.guard = Guard{Call: LockCall(g.IntN(int(lockCalls))), Apart: g.oneIn(2)}
 	g.disjoint, g.leisurely, g.favorite = g.oneIn(3), g.oneIn(2), g.IntN(2)
 	for m := range g.paged {
@@ -64,6 +65,14 @@ func pick[T any](g *generator, choices []weighted[T]) T {
 }
 
 func (g *generator) next(worker int) Op {
+	for {
+		if op := g.draw(worker); !slices.Contains(g.plan.Without, op.Kind) {
+			return op
+		}
+	}
+}
+
+func (g *generator) draw(worker int) Op {
 	mount := worker % Mounts
 	focus, which := g.Focus, func() int { return g.favorite }
 	// An operation on a tree has dozens of steps, so these are fewer.
@@ -95,7 +104,7 @@ func (g *generator) onNames(dir, toDir, mount int) Op {
 		{Create, 10}, {Open, 10}, {Stat, 22}, {Unlink, 12}, {Mkdir, 6}, {Rmdir, 6}, {Rename, 12}, {NoReplace, 5}, {Exchange, 5},
 		{Link, 6}, {List, 6}, {SyncDir, 2},
 	})}
-	if g.oldMount && mount == 0 && (op.Kind == Rename || op.Kind == Exchange) {
+	if g.plan.OldMount && mount == 0 && (op.Kind == Rename || op.Kind == Exchange) {
 		op.Kind = NoReplace
 	}
 	switch op.Kind {

@@ -76,6 +76,8 @@ type Plan struct {
 	// OldMount says that mount 0 is of a release. Its renames never replace a name, because with the
 	// mounts of 3192d74f two such renames of one file can both succeed.
 	OldMount bool
+	// Without lists kinds of operations that no mount does, because they provoke bugs of a release.
+	Without []Kind
 }
 
 // Script has the operations of a round.
@@ -92,7 +94,7 @@ func (p Plan) Round(number int) *Script {
 	chance := rand.New(rand.NewPCG(p.Seed, uint64(number)))
 	focus := cmp.Or(p.Focus, Focuses[(p.Seed+uint64(number))%uint64(len(Focuses))])
 	s := &Script{Number: number, Focus: focus, Victim: chance.IntN(Mounts), Locks: chance.IntN(2) == 0 || focus == onCounter}
-	g := newGenerator(chance, s, p.OldMount)
+	g := newGenerator(chance, s, p)
 	g.fill(before)
 	worksAlone := g.oneIn(2)
 	if worksAlone {

@@ -2,6 +2,7 @@ package torture
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 )
 
@@ -71,4 +72,13 @@ func TestPlan_KeepsWhatTheModelsAssume(t *testing.T) {
 	if !workedAlone {
 		t.Error("no mount ever works alone")
 	}
+}
+
+func TestPlan_LeavesOutWhatAReleaseGetsWrong(t *testing.T) {
+	without := []Kind{Truncate, Remove, Prune}
+	eachOp(Plan{Seed: 5, Without: without}, func(s *Script, _ phase, _ int, op Op) {
+		if slices.Contains(without, op.Kind) {
+			t.Errorf("round %d has %+v", s.Number, op)
+		}
+	})
 }

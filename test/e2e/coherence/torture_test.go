@@ -96,7 +96,9 @@ func TestTorture_ThreeMountsAreAsOneMachine(t *testing.T) {
 	s.cluster, s.fabric = harness.StartNetnsCluster(t, 3, "--session-timeout", tortureSession.String())
 	for m := range s.mounts {
 		if m == 0 && s.plan.OldMount {
-			s.mounts[m] = harness.Releases[len(harness.Releases)-1].MountAt(s.cluster, mountHost(m), mountMetrics...)
+			last := harness.Releases[len(harness.Releases)-1]
+			s.plan.Without = last.GetsWrong()
+			s.mounts[m] = last.MountAt(s.cluster, mountHost(m), mountMetrics...)
 		} else {
 			s.mounts[m] = s.cluster.MountAt(mountHost(m), mountMetrics...)
 		}
