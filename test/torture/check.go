@@ -18,6 +18,8 @@ type Round struct {
 	Focus   Focus
 	Records []Record
 	Fault   Fault
+	// Outdated has the reads while a mount was away. They lack its unsynced work, so they are in no history.
+	Outdated []Record
 }
 
 // Slowest describes the operation that took longest.
@@ -106,13 +108,15 @@ func (t *Result) Total() int {
 func Check(round *Round) Result {
 	t := Result{Ops: map[Kind]int{}}
 	title := fmt.Sprintf("round %d (%s; fault: %s): ", round.Number, round.Focus, round.Fault.Name)
-	for i := range round.Records {
-		r := &round.Records[i]
-		t.Ops[r.Kind]++
-		t.Steps += len(r.Steps)
-		t.checkAnswer(title, r, round)
-		for k := range r.Steps {
-			t.checkAnswer(title, &r.Steps[k], round)
+	for _, records := range [][]Record{round.Records, round.Outdated} {
+		for i := range records {
+			r := &records[i]
+			t.Ops[r.Kind]++
+			t.Steps += len(r.Steps)
+			t.checkAnswer(title, r, round)
+			for k := range r.Steps {
+				t.checkAnswer(title, &r.Steps[k], round)
+			}
 		}
 	}
 	for _, h := range round.histories() {

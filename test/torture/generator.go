@@ -107,6 +107,9 @@ func (g *generator) onNames(dir, toDir, mount int) Op {
 	if g.plan.OldMount && mount == 0 && (op.Kind == Rename || op.Kind == Exchange) {
 		op.Kind = NoReplace
 	}
+	if g.plan.Absence && mount == g.Victim && op.Kind != Link {
+		toDir = dir
+	}
 	switch op.Kind {
 	case Rename, NoReplace, Exchange, Link:
 		for op.To = op.Name; op.To == op.Name; {

@@ -78,6 +78,9 @@ type Plan struct {
 	OldMount bool
 	// Without lists kinds of operations that no mount does, because they provoke bugs of a release.
 	Without []Kind
+	// Absence says that the victim must keep its work while it is away. It then renames only within a
+	// directory: if the reply to another rename is lost, the leader cannot prove that nothing has changed.
+	Absence bool
 }
 
 // Script has the operations of a round.

@@ -26,7 +26,7 @@ const (
 	EndsSession               // the mount's calls may fail, and its unsynced changes may be lost
 	Crashes                   // the same, but calls may only fail until it is mounted again
 	Restarts                  // Begin kills its worker and waits for the next one; see Fault.Reopened
-	Absents                   // it is away while no other mount works, which must be harmless
+	Absents                   // it is away while the other mounts only read its files, which must be harmless
 )
 
 // beforeEnd is how long before the end of a fault the workers get more operations.
@@ -110,17 +110,26 @@ func (p *play) restart(fault Injection) {
 	p.wait(first, second, p.start(after, everybody))
 }
 
-// absent is inject for a mount that nobody misses. The others go on when it has worked again.
+// absent is inject for a mount that keeps its work. While it is away, the others fill their caches with
+// the state before that work, and change another directory. They go on when it is back.
 func (p *play) absent(fault Injection) {
 	others := func(w int) bool { return !p.isVictim(w) }
-	p.tell("leave", others) // a mount asks for the sizes of its open files by itself
+	aside := p.dir + "-aside"
+	p.tell("leave", others)
 	p.wait(p.start(during, p.isVictim))
 	fault.Begin()
 	waiting := p.start(ending, p.isVictim)
-	time.Sleep(fault.Lasts)
+	over := time.After(fault.Lasts)
+	p.tell("enter", others)
+	outdated, err := p.start(look, others).wait()
+	p.round.Outdated, p.err = outdated, errors.Join(p.err, err)
+	p.tellIn(aside, "make", only(p.script.Victim+1))
+	p.tellIn(aside, "remove", only(p.script.Victim+2))
+	<-over
 	fault.End()
 	p.wait(waiting)
-	p.tell("enter", others)
+	// A mount that was cut off may have answered all that from its cache. This needs the leader.
+	p.tellIn(aside, "miss", p.isVictim)
 	p.wait(p.start(during, others), p.start(ending, others), p.start(after, everybody))
 }
 
@@ -131,9 +140,11 @@ func only(worker int) func(int) bool { return func(w int) bool { return w == wor
 func (p *play) isVictim(worker int) bool { return worker%Mounts == p.script.Victim }
 
 // tell gives some workers a task without operations, and waits for them.
-func (p *play) tell(do string, chosen func(worker int) bool) {
+func (p *play) tell(do string, chosen func(worker int) bool) { p.tellIn(p.dir, do, chosen) }
+
+func (p *play) tellIn(dir, do string, chosen func(worker int) bool) {
 	if p.err == nil {
-		p.wait(p.crew.start(chosen, func(int) task { return task{Do: do, Round: p.dir} }))
+		p.wait(p.crew.start(chosen, func(int) task { return task{Do: do, Round: dir} }))
 	}
 }
 

@@ -41,6 +41,7 @@ type torment struct {
 	crew     *torture.Crew
 	plan     torture.Plan
 	rounds   int
+	absences int // rounds in which a mount has kept its work
 	faults   map[string]int
 	replaced *harness.Node // the node whose disk was replaced last
 	lost     rig.Disk      // its disk before that
@@ -147,6 +148,7 @@ func (s *torment) round(f fault) {
 	s.t.Helper()
 	s.faults[f.name]++
 	s.rounds++
+	s.plan.Absence = f.effect == torture.Absents
 	script := s.plan.Round(s.rounds)
 	injection := torture.Injection{Name: f.name, Lasts: f.lasts, Effect: f.effect}
 	if f.aim != nil {

@@ -53,7 +53,7 @@ func everyFault() []fault {
 		{name: "leader's disk replaced", lasts: time.Second, aim: (*torment).replaceLeader},
 		{name: "mount upgraded", aim: (*torment).upgradeMount, supervised: true},
 		{name: "mount's worker killed", effect: torture.Restarts, aim: (*torment).killWorker, supervised: true},
-		{name: "mount away, not missed", lasts: tortureSession + briefly, effect: torture.Absents, aim: (*torment).stopMount,
+		{name: "mount away, work kept", lasts: tortureSession + briefly, effect: torture.Absents, aim: (*torment).silenceMount,
 			supervised: true},
 		{name: "all mounts upgraded again and again", aim: (*torment).upgradeAll, supervised: true},
 	}
@@ -74,6 +74,15 @@ func (s *torment) stopMount(mount int) (begin, end func()) {
 }
 
 func (s *torment) cutMount(mount int) (begin, end func()) { return s.cut(mountHost(mount)) }
+
+// silenceMount stops a mount or cuts it off, in turn.
+func (s *torment) silenceMount(mount int) (begin, end func()) {
+	s.absences++
+	if s.absences%2 == 0 {
+		return s.cutMount(mount)
+	}
+	return s.stopMount(mount)
+}
 
 // missed makes a silent mount lose its session: another mount changes a file that it has just
 // written. Otherwise it could keep its work, which the others have not seen meanwhile.
