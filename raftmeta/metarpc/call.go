@@ -74,7 +74,11 @@ func (c *Client) retry(ctx context.Context, what string, try attempt) error {
 			return err
 		}
 		inDoubt = inDoubt || fs.CodeOf(err) != fs.CodeNotLeader
-		c.finder.dropLeader(v, hintOf(err), err)
+		if errors.Is(err, fs.ErrStillFlushing) { // the leader is making progress
+			c.finder.recordCause(probeResult{addr: v.addr, err: err})
+		} else {
+			c.finder.dropLeader(v, hintOf(err), err)
+		}
 		if err := wait.Sleep(opctx); err != nil {
 			return ended(err)
 		}

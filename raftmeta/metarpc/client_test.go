@@ -374,3 +374,18 @@ func TestCallThatTimesOut_SaysWhetherItWaitsForAMountThatFlushes(t *testing.T) {
 		}
 	})
 }
+
+func TestCallThatWaitsForAFlush_KeepsItsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t)
+		n.serve("a", leader(func(context.Context, string, ...any) (any, error) { return nil, fs.ErrStillFlushing }))
+		c := n.client("a")
+		before, _ := c.finder.find(t.Context())
+		if _, err := c.Lookup(t.Context(), 1, "f"); !errors.Is(err, fs.ErrStillFlushing) {
+			t.Fatal(err)
+		}
+		if after, err := c.finder.find(t.Context()); err != nil || after != before {
+			t.Errorf("the leader was %v, and is %v: %v", before, after, err)
+		}
+	})
+}
