@@ -43,6 +43,51 @@ func (t *Table) Waiting() iter.Seq2[fs.SessionID, *fs.Lock] {
 	}
 }
 
+// WaitingFor is Waiting with at most one request for each of some sessions: the first that waits for
+// it next. It ends with the first request that waits only for the end of the grace period.
+func (t *Table) WaitingFor(sessions map[fs.SessionID]bool) iter.Seq2[fs.SessionID, *fs.Lock] {
+	return func(yield func(fs.SessionID, *fs.Lock) bool) {
+		inos, seen := map[fs.Ino]bool{}, map[fs.SessionID]bool{}
+		for _, l := range t.Waiting() {
+			inos[l.Ino] = true
+		}
+		for _, ino := range slices.Sorted(maps.Keys(inos)) {
+			for _, w := range t.inodes[ino].queue {
+				next := t.awaited(w)
+				if seen[next] || next == w.session || next != 0 && !sessions[next] {
+					continue
+				}
+				seen[next] = true
+				if !yield(w.session, &w.lock) || next == 0 { // nothing is granted during the grace period
+					return
+				}
+			}
+		}
+	}
+}
+
+// awaited returns a session that is in the way of a request, or 0.
+func (t *Table) awaited(w *waiter) fs.SessionID {
+	if d := t.delegated[w.lock.Ino]; d != nil {
+		return d.Session
+	}
+	if !w.blocker.blocks(w) { // grant does not update it during the grace period
+		w.blocker, _, _ = t.conflict(w.owner, &w.lock)
+	}
+	if w.blocker == nil {
+		return 0
+	}
+	return w.blocker.session
+}
+
+// Count returns the number of locked ranges and waiting requests of a session.
+func (t *Table) Count(s fs.SessionID) int {
+	if e := t.sessions[s]; e != nil {
+		return e.ranges + len(e.waits)
+	}
+	return 0
+}
+
 // Withdraw removes a session's requests from the queues, so that none of them is granted. Its locks
 // stay. If the mount repeats a request with its ticket, that is queued anew.
 func (t *Table) Withdraw(s fs.SessionID) {

@@ -122,6 +122,7 @@ func (t *Table) wait(o owner, at fs.Time, l *fs.Lock, ticket uint64) fs.LockStat
 	if len(e.waits) >= fs.LockWaitsMax {
 		return fs.LockFull
 	}
+	w.blocker, _, _ = t.conflict(o, l)
 	e.waits[ticket] = w
 	t.waits[o] = append(t.waits[o], w)
 	i := t.inode(l.Ino)
@@ -159,7 +160,9 @@ func (t *Table) dequeue(w *waiter) {
 		delete(t.waits, w.owner)
 	}
 	i := t.inodes[w.lock.Ino]
-	i.queue = slices.DeleteFunc(i.queue, func(x *waiter) bool { return x == w })
+	at := slices.Index(i.queue, w)
+	copy(i.queue[1:], i.queue[:at]) // most requests leave near the front
+	i.queue[0], i.queue = nil, i.queue[1:]
 	t.removeUnused(w.lock.Ino)
 }
 

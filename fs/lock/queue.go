@@ -23,12 +23,13 @@ func (t *Table) serve(ino fs.Ino, granted ...owner) {
 	}
 }
 
-// grant grants waiting requests in the order in which they came, and returns their owners.
+// grant grants waiting requests in the order in which they came, and returns their owners. After
+// searchMax steps it wakes the requests that need a search instead, so that each gets its own call.
 func (t *Table) grant(ino fs.Ino) (granted []owner) {
 	if len(t.unreclaimed) > 0 || t.delegated[ino] != nil {
 		return nil
 	}
-	i := t.inodes[ino]
+	i, left := t.inodes[ino], searchMax
 	var last *holder // in the way of the request before; a crowd usually waits for one holder
 	for at := 0; i != nil && at < len(i.queue); {
 		w := i.queue[at]
@@ -36,7 +37,11 @@ func (t *Table) grant(ino fs.Ino) (granted []owner) {
 		case w.blocker.blocks(w):
 		case last.blocks(w):
 			w.blocker = last
+		case left <= 0:
+			t.wake(w)
+			continue
 		default:
+			left -= len(i.holders)
 			w.blocker, _, _ = t.conflict(w.owner, &w.lock)
 		}
 		if w.blocker != nil {
@@ -65,8 +70,7 @@ func (h *holder) blocks(w *waiter) bool {
 	return conflicts
 }
 
-// wake removes w from the queue and lets its mount repeat the call. The reply to that is
-// LockGranted, or LockFull if there are too many locks.
+// wake removes w from the queue and lets its mount repeat the call.
 func (t *Table) wake(w *waiter) {
 	t.dequeue(w)
 	t.woken = append(t.woken, Wake{w.session, w.ticket})

@@ -86,3 +86,36 @@ func TestReclaim_FindsEveryConflictAmongThreeLocks(t *testing.T) {
 		must.Succeed(t, table.check())
 	}
 }
+
+func TestCrowdOfReaders_CostsEachCallABoundedSearch(t *testing.T) {
+	const n = 1024
+	table, seq := NewTable(), uint64(0)
+	do := func(s fs.SessionID, action fs.LockAction, l fs.Lock) fs.LockState {
+		seq++
+		return table.Do(s, 1, &fs.LockCall{Seq: seq, Action: action, Ticket: l.Owner, Lock: l}).State
+	}
+	do(1, fs.LockTry, flock(fs.LockWrite, 1))
+	for owner := range uint64(n) {
+		do(2, fs.LockWait, flock(fs.LockRead, owner+1))
+	}
+	for late, want := range map[fs.SessionID]int{1: 1, 3: 0} {
+		got := 0
+		for range table.WaitingFor(map[fs.SessionID]bool{late: true}) {
+			got++
+		}
+		if got != want {
+			t.Errorf("%d requests stand for those that need session %d", got, late)
+		}
+	}
+	do(1, fs.LockUnlock, flock(fs.LockWrite, 1))
+	woken := table.Take()
+	if len(woken) != n || table.Count(2) == n {
+		t.Fatalf("%d are woken, and %d granted", len(woken), table.Count(2))
+	}
+	for _, w := range woken {
+		if state := do(2, fs.LockWait, flock(fs.LockRead, w.Ticket)); state != fs.LockGranted {
+			t.Fatalf("ticket %d: %v", w.Ticket, state)
+		}
+	}
+	must.Succeed(t, table.check())
+}

@@ -64,7 +64,7 @@ type waiter struct {
 	ticket  uint64
 	since   fs.Time
 	lock    fs.Lock
-	blocker *holder // was in the way at the last look; nil if there was no look
+	blocker *holder // was in the way at the last look; nil if none was
 }
 
 // session is the state of a live session.

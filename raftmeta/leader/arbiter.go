@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -28,6 +29,7 @@ func (a arbiter) run() {
 		}
 		a.checkSilent()
 		a.trimLeases()
+		a.limitMemory()
 		for _, id := range a.t.absent() {
 			a.t.l.reservations.Keepalive(id, true, time.Now()) // the mount may have unflushed changes under them
 		}
@@ -189,7 +191,7 @@ func (a arbiter) checkNeeds(late map[fs.SessionID]bool) {
 	dirs := a.sharedDirs(needs)
 	a.t.mu.Lock()
 	defer a.t.mu.Unlock()
-	overdue, locks := a.t.leases.Overdue(), a.t.locks.neededLocks()
+	overdue, locks := a.t.leases.Overdue(), a.t.locks.neededLocks(late)
 	for id := range late {
 		e := a.t.sessions[id]
 		if e == nil || e.life.Phase() == lifecycle.Ending || e.life.Phase() == lifecycle.Resuming {
@@ -341,4 +343,41 @@ func (a arbiter) makeRoom(limit int, group string, isMember func(*session) bool)
 	}
 	a.t.step(oldest, lifecycle.Expire, "its "+group+" needs room for another session")
 	return nil
+}
+
+// limitMemory bounds the pins, locks and leases that the leader cannot refuse, because mounts report
+// that they use them already.
+func (a arbiter) limitMemory() {
+	a.t.mu.Lock()
+	defer a.t.mu.Unlock()
+	a.endLargest(ownerPinsToldMax, "open files", func(e *session) int { return len(e.pins) })
+	a.endLargest(ownerLocksMax, "locks", func(e *session) int { return a.t.locks.Count(e.ID) })
+	if a.t.leases.IsOverrun() {
+		a.endLargest(ownerLeasesMax, "leases", func(e *session) int {
+			held, _, _ := a.t.leases.Counts(e.ID)
+			return held - len(e.pins)
+		})
+	}
+}
+
+// endLargest ends the largest sessions of each certificate, until the rest fit into a limit. mu is held.
+func (a arbiter) endLargest(limit int, what string, count func(*session) int) {
+	type usage struct {
+		*session
+		count int
+	}
+	var all []usage
+	for _, e := range a.t.sessions {
+		if n := count(e); n > 0 && e.life.Phase() != lifecycle.Ending {
+			all = append(all, usage{e, n})
+		}
+	}
+	slices.SortFunc(all, func(x, y usage) int { return cmp.Compare(x.count, y.count) })
+	sums := map[string]int{}
+	for _, u := range all {
+		sums[u.owner.Name] += u.count
+		if sums[u.owner.Name] > limit {
+			a.t.step(u.session, lifecycle.Expire, fmt.Sprintf("its certificate has more than %d %s", limit, what))
+		}
+	}
 }

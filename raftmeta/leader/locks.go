@@ -312,10 +312,10 @@ type lockNeed struct {
 
 func (n lockNeed) String() string { return fmt.Sprintf("a lock on inode %d", n.ino) }
 
-// neededLocks returns, for each session that lock requests wait for, one of these. mu is held.
-func (ls *lockService) neededLocks() map[fs.SessionID]lockNeed {
+// neededLocks returns, for each late session that lock requests wait for, one of these. mu is held.
+func (ls *lockService) neededLocks(late map[fs.SessionID]bool) map[fs.SessionID]lockNeed {
 	needs := map[fs.SessionID]lockNeed{}
-	for s, l := range ls.Waiting() {
+	for s, l := range ls.WaitingFor(late) {
 		for _, holder := range ls.Obstacles(s, l) {
 			needs[holder] = lockNeed{s, l.Ino}
 		}

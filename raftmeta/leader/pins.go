@@ -59,7 +59,7 @@ func (l *Leader) pin(ctx context.Context, s, from fs.Session, q metacall.Pin) (a
 		if _, reaping := t.pins.reaping[ino]; reaping || removed && !t.pins.mayBeOpenElsewhere(e, ino) {
 			return fs.ErrNotExist
 		}
-		if !t.pins.hasRoom(e, 1, pinsMax) {
+		if len(e.pins) >= pinsMax || t.pins.byOwner[e.owner.Name] >= ownerPinsMax {
 			return fs.ErrTooLarge
 		}
 		t.pins.pin(e, ino)
@@ -158,12 +158,6 @@ func (p *pinTable) isOldOrphan(ino fs.Ino) bool {
 	return found || at == reapRound // the list has ended there
 }
 
-// hasRoom reports whether more pins fit into a limit of the session, and into that of its
-// certificate. mu is held.
-func (p *pinTable) hasRoom(e *session, more, limit int) bool {
-	return len(e.pins)+more <= limit && p.byOwner[e.owner.Name]+more <= ownerPinsMax
-}
-
 // pin registers a pin. mu is held. If the inode's locks are delegated to another session, the
 // leader recalls that.
 func (p *pinTable) pin(e *session, ino fs.Ino) {
@@ -197,7 +191,7 @@ func (p *pinTable) unpin(e *session, ino fs.Ino) {
 // then have more than limit: a session that attaches again and again with different lists, and
 // never sends a keepalive, is refused and expires.
 func (p *pinTable) registerPins(e *session, pins []fs.Ino, limit int) error {
-	if len(pins) > 0 && !p.hasRoom(e, len(pins), limit) {
+	if len(pins) > 0 && len(e.pins)+len(pins) > limit {
 		return fmt.Errorf("%d pins more than %d: %w", len(pins), len(e.pins), fs.ErrTooLarge)
 	}
 	for _, ino := range pins {
@@ -250,7 +244,7 @@ func (l *Leader) pinnable(ctx context.Context, s fs.Session, pins []fs.Ino) (lis
 // not pinned before. DESIGN.md, "Pins and orphans", explains why none of them is being reaped.
 func (p *pinTable) pinCreated(ctx context.Context, s fs.Session, inos []fs.Ino) (fresh []fs.Ino, err error) {
 	err = p.t.withSession(ctx, s, func(e *session) error {
-		if !p.hasRoom(e, len(inos), pinsMax) {
+		if len(e.pins)+len(inos) > pinsMax {
 			// Not ErrTooLarge, which says that the transaction has not been decided: an earlier
 			// attempt may have been.
 			return fmt.Errorf("the session has %d pins: %w", len(e.pins), fs.ErrUnavailable)

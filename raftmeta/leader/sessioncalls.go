@@ -23,6 +23,11 @@ const (
 	ownerPinsMax     = 16 << 20
 	ownerSessionsMax = 8192
 	hostSessionsMax  = 2048 // so that one faulty machine leaves room for others with its certificate
+
+	// The sessions of a certificate end beyond these; see arbiter.limitMemory.
+	ownerPinsToldMax = ownerPinsMax + pinsToldMax
+	ownerLocksMax    = 5 << 20 // fs.LocksTotalMax, and fs.LocksHereMax for each of 4096 mounts
+	ownerLeasesMax   = 8 << 20 // besides one for each pin
 )
 
 // OpenSession implements fs.Sessions.

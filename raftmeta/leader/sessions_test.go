@@ -171,7 +171,7 @@ func TestEndedSession_DoesNotComeBackFromAnOldSnapshot(t *testing.T) {
 	}
 }
 
-func TestOneCertificate_HasLimitedSessionsAndPins(t *testing.T) {
+func TestOneCertificate_HasLimitedSessions(t *testing.T) {
 	table := testTable()
 	for id := range fs.SessionID(ownerSessionsMax) {
 		table.add(&state.SessionRecord{Session: fs.Session{ID: id + 1}, Owner: fs.Owner{Name: "a"}}, true)
@@ -180,13 +180,25 @@ func TestOneCertificate_HasLimitedSessionsAndPins(t *testing.T) {
 		t.Errorf("one more session: %v", err)
 	}
 	must.Succeed(t, table.arbiter.admit("b", ""))
+}
 
-	first, second := table.sessions[1], table.sessions[2]
-	table.pins.byOwner["a"] = ownerPinsMax - 1
-	must.Succeed(t, table.pins.registerPins(first, []fs.Ino{5}, pinsMax))
-	if err := table.pins.registerPins(second, []fs.Ino{5}, pinsMax); !errors.Is(err, fs.ErrTooLarge) {
-		t.Errorf("one more pin: %v", err)
+func TestCertificateBeyondALimit_LosesOnlyItsLargestSessions(t *testing.T) {
+	table := testTable()
+	table.pins.byOwner["a"] = ownerPinsMax // a refused report would end any session
+	for i, owner := range []string{"a", "a", "a", "b"} {
+		id := fs.SessionID(i + 1)
+		table.add(&state.SessionRecord{Session: fs.Session{ID: id}, Owner: fs.Owner{Name: owner}}, true)
+		must.Succeed(t, table.pins.registerPins(table.sessions[id], []fs.Ino{1, 2, 3, 4}[:id], pinsMax))
 	}
-	table.pins.dropAll(first)
-	must.Succeed(t, table.pins.registerPins(second, []fs.Ino{5}, pinsMax))
+	table.arbiter.limitMemory()
+	table.arbiter.endLargest(4, "open files", func(e *session) int { return len(e.pins) })
+	for id, e := range table.sessions {
+		if ends := e.life.Phase() == lifecycle.Ending; ends != (id == 3) {
+			t.Errorf("session %d ends: %v", id, ends)
+		}
+	}
+	table.pins.dropAll(table.sessions[3])
+	if got := table.pins.byOwner["a"] - ownerPinsMax; got != 3 {
+		t.Errorf("%d pins are counted", got)
+	}
 }

@@ -38,6 +38,13 @@ func (m *Manager) Trim() (silent []fs.SessionID) {
 	return silent
 }
 
+// IsOverrun reports whether the leases take far more memory than Trim leaves to mounts that obey it.
+func (m *Manager) IsOverrun() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.table.Bytes() > 3*m.budget
+}
+
 // aboveShare returns how many leases a session may keep, and the sessions that have more.
 func (m *Manager) aboveShare() (share int, present, silent []fs.SessionID) {
 	m.mu.Lock()
