@@ -330,6 +330,10 @@ type Check struct {
 	Version uint64
 }
 
+// VersionWithoutQuota makes a Check fail with ErrBusy if the directory has a quota or policy of its
+// own, which its Version does not show. Before feature level 15 it always fails with ErrConflict.
+const VersionWithoutQuota uint64 = 1 << 63
+
 func (o *Check) Effects() Effects { return Effects{Reads: []Ino{o.Ino}} }
 
 // Remap says that some bytes of a regular file have been copied to a new blob. Those bytes that the

@@ -73,6 +73,19 @@ func (t *Tree) Remove(ctx context.Context, p Path, pre Condition) error {
 	})
 }
 
+// RmdirUnlessQuota is Remove for a directory. From feature level 15 on, it returns ErrBusy if the
+// directory has a quota or policy, even one that was set after pre was checked.
+func (t *Tree) RmdirUnlessQuota(ctx context.Context, p Path, pre Condition) error {
+	return t.retry(ctx, p, pre, func(x Target, _ vfs.Guards) error {
+		g := vfs.Guards{guard(&x.Attr), {Ino: x.Attr.Ino, Version: fs.VersionWithoutQuota}}
+		err := t.FS.RmdirIf(ctx, g, x.Dir.Ino, x.Name)
+		if errors.Is(err, fs.ErrConflict) { // the level is lower, or the first guard will fail again
+			return t.FS.RmdirIf(ctx, g[:1], x.Dir.Ino, x.Name)
+		}
+		return err
+	})
+}
+
 // Mkdir creates a directory.
 func (t *Tree) Mkdir(ctx context.Context, p Path, pre Condition) (fs.Attr, error) {
 	return t.MkdirWith(ctx, p, pre, DirMode, vfs.Metadata{})

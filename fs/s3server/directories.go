@@ -128,7 +128,7 @@ func (t *tree) removeImplicit(names []string) {
 	for ; len(names) > 1; names = names[:len(names)-1] {
 		// It fails if the directory must stay, somebody has put a file there, or the user may not
 		// remove it.
-		if t.Remove(t.life, access.Path{Names: names}, t.checkUnused) != nil {
+		if t.RmdirUnlessQuota(t.life, access.Path{Names: names}, t.checkUnused) != nil {
 			return
 		}
 	}

@@ -105,6 +105,10 @@ func (c *change) applyOp(s *record.SessionRecord, op fs.Op) (posix.OpResult, err
 		return c.access(s, o)
 	case *fs.Remap:
 		return c.remap(o)
+	case *fs.Check:
+		if o.Version == fs.VersionWithoutQuota && c.n.Level >= record.LevelQuotaChecks {
+			return posix.OpResult{}, c.quotas.checkNoTree(o.Ino)
+		}
 	case *fs.HoldSnapshot:
 		return c.holdSnapshot(o)
 	case *fs.Create:
@@ -139,6 +143,15 @@ func (c *change) applyOp(s *record.SessionRecord, op fs.Op) (posix.OpResult, err
 		}
 	}
 	return c.Namespace.Apply(op, home)
+}
+
+// checkNoTree refuses a directory that has a quota or policy.
+func (c *quotaAccounts) checkNoTree(dir fs.Ino) error {
+	a, err := c.account(record.TreeKey(dir))
+	if err == nil && a.Exists {
+		return record.Refuse(fs.ErrBusy)
+	}
+	return err
 }
 
 // access records the atime of a read; see fs.UpdateAtime. The inode keeps its Version, because its

@@ -107,6 +107,8 @@ const (
 	LevelBackups = 15
 	// LevelTails adds fs.SetTail and command.FreeTail.
 	LevelTails = 15
+	// LevelQuotaChecks adds fs.VersionWithoutQuota.
+	LevelQuotaChecks = 15
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelVoidVotes
