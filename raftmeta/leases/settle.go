@@ -36,17 +36,6 @@ func (m *Manager) Settle(ctx context.Context) error {
 	return all.Wait()
 }
 
-// WhileFlushing repeats a call that uses Settle for as long as it times out with progress, because
-// all sessions together may have millions of leases.
-func WhileFlushing(ctx context.Context, call func() error) error {
-	for {
-		err := call()
-		if !errors.Is(err, fs.ErrStillFlushing) || ctx.Err() != nil {
-			return err
-		}
-	}
-}
-
 // Pause is Drain for all sessions. From its success until the call of end, the committed state has each
 // change that a mount has acknowledged. The caller must call end, also after an error.
 func (m *Manager) Pause(ctx context.Context) (end func(), err error) {
@@ -110,6 +99,7 @@ func (m *Manager) settleSession(ctx context.Context, s fs.SessionID) error {
 				return err
 			}
 			progress = true
+			noteProgress(ctx)
 		}
 	}
 	return nil // the rest was changed after the call

@@ -70,13 +70,9 @@ func TestPause_GrantsNoExclusiveLeaseUntilItsEnd(t *testing.T) {
 func TestSettle_TimesOutOnlyWithoutProgress(t *testing.T) {
 	at(t, nil, func(t *testing.T, o *office) {
 		held := o.hold(1, fs.LeaseExclusive, 5)
-		settle := o.later(func(l *later) {
-			l.err = WhileFlushing(t.Context(), func() error {
-				ctx, cancel := context.WithTimeoutCause(t.Context(), 700*time.Millisecond, fs.ErrUnavailable)
-				defer cancel()
-				return o.Settle(ctx)
-			})
-		})
+		ctx, cancel := WithStallTimeout(t.Context(), time.Second, fs.ErrUnavailable)
+		defer cancel()
+		settle := o.later(func(l *later) { l.err = o.Settle(ctx) })
 		for range 5 {
 			time.Sleep(time.Second / 2)
 			next := o.hold(1, fs.LeaseExclusive, held.Ino+1)
@@ -111,6 +107,24 @@ func TestSettle_AsksForAnotherAttemptOnlyAfterProgress(t *testing.T) {
 			if settle.waits() || errors.Is(settle.err, fs.ErrStillFlushing) != progress {
 				t.Errorf("progress is %v: %v", progress, settle.err)
 			}
+		}
+	})
+}
+
+func TestSettle_EndsAlthoughASlowMountGoesOnCreatingFiles(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		held := o.hold(1, fs.LeaseExclusive, 5)
+		ctx, cancel := WithStallTimeout(t.Context(), time.Second, fs.ErrUnavailable)
+		defer cancel()
+		settle := o.later(func(l *later) { l.err = o.Settle(ctx) })
+		for range fs.JournalMax + 2 {
+			time.Sleep(time.Second / 2)
+			next := o.hold(1, fs.LeaseExclusive, held.Ino+1)
+			o.giveBack(1, held, fs.LeaseNone)
+			held = next
+		}
+		if settle.waits() || settle.err != nil {
+			t.Errorf("Settle has not ended well: %v", settle.err)
 		}
 	})
 }

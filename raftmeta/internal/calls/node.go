@@ -4,8 +4,10 @@ package calls
 
 import (
 	"context"
+	"fmt"
 	"time"
 
+	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/internal/membership"
 	"dfs/raftmeta/leader"
@@ -43,16 +45,23 @@ func ask[T any](ctx context.Context, n *Node, fn func(state.View) (T, error)) (r
 func (m *Mounts) at(ctx context.Context, call func(context.Context, *leader.Leader) error) error {
 	ctx, cancel := m.node.bound(ctx)
 	defer cancel()
+	return m.run(ctx, call)
+}
+
+// flushing is at for a call that flushes all mounts, which takes longer the more leases they have.
+func (m *Mounts) flushing(ctx context.Context, call func(context.Context, *leader.Leader) error) error {
+	ctx, cancel := leases.WithStallTimeout(ctx, m.node.Timeout, fmt.Errorf("the call has made no progress for %v, "+
+		"because a majority of the voters or another mount did not answer: %w", m.node.Timeout, fs.ErrUnavailable))
+	defer cancel()
+	return m.run(ctx, call)
+}
+
+func (m *Mounts) run(ctx context.Context, call func(context.Context, *leader.Leader) error) error {
 	l, _, err := m.node.Leading(ctx)
 	if err != nil {
 		return err
 	}
 	return call(ctx, l)
-}
-
-// flushing is at for a call that flushes all mounts, which takes longer the more leases they have.
-func (m *Mounts) flushing(ctx context.Context, call func(context.Context, *leader.Leader) error) error {
-	return leases.WhileFlushing(ctx, func() error { return m.at(ctx, call) })
 }
 
 // The functions below call a method of the Leader with one to three arguments; get returns its result.
