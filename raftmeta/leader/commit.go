@@ -214,7 +214,7 @@ func (m committer) decide(ctx context.Context, tx *fs.Tx, draft encodedTx, squas
 	}
 	if a.Answer.Err == fs.CodeBusy {
 		m.l.sessions.excuseDelay(tx.ID.Session)
-		return nil, nil, fmt.Errorf("commit: wait until the data of a truncated file is freed: %w", fs.ErrUnavailable)
+		return nil, nil, fmt.Errorf("commit: wait until the data of a truncated file is freed: %w", fs.ErrStillFlushing)
 	}
 	result, err := decision(&a.Answer)
 	if err != nil {
