@@ -68,3 +68,38 @@ func TestFlush_DuringADecisionDoesNotSetTheCtimeBack(t *testing.T) {
 		})
 	}
 }
+
+func TestRescue_KnowsTheExtentsAfterADecidedXattr(t *testing.T) {
+	withRescue(t, Config{WriteThrough: true}, func(t *testing.T, m *rescuing) {
+		h := m.create("f")
+		for i := range 20 { // more extents than come with the attributes
+			h.mustWrite(t, pattern(i, 100), uint64(i)*200)
+		}
+		h.mustFlush(t)
+		must.Succeed(t, m.Setxattr(ctxT(t), h.Ino(), "user.a", nil, 0))
+		h.mustWrite(t, []byte("unsynced"), 0)
+		r := m.fence(func() {
+			other := m.w.mount(t, Config{}).open("f", rw)
+			other.mustWrite(t, []byte("other"), 0)
+			other.mustFlush(t)
+		})
+		wantCounts(t, r, 1, 0)
+	})
+}
+
+func TestDecidedXattrs_AreReadWithoutTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{WriteThrough: true})
+		ino := m.stored("f", []byte("a")).Ino()
+		change := func() {
+			must.Succeed(t, m.Setxattr(ctxT(t), ino, "user.a", []byte("b"), 0))
+			m.attr(ino)
+			if value, err := m.Getxattr(ctxT(t), ino, "user.a"); string(value) != "b" {
+				t.Errorf("the value is %q, %v", value, err)
+			}
+		}
+		if n := m.asked(change, "getattr", "getxattr"); n > 0 {
+			t.Errorf("%d requests", n)
+		}
+	})
+}

@@ -11,14 +11,14 @@ import (
 // This file updates the cached metadata after this mount has committed a transaction. The leader may
 // apply transaction A before B, and the reply to B may still arrive first. See DESIGN.md, "Late replies".
 
-// Commit is one attempt to commit a transaction.
+// Commit is a transaction that is being committed.
 type Commit struct {
 	tx      *fs.Tx
 	applied int
 	batch   *journal.Batch // that the transaction commits, or nil
 }
 
-// BeginCommit is called before each attempt to commit a transaction. Its first operations, as many
+// BeginCommit is called before a transaction is first sent. Its first operations, as many
 // as applied says, are the oldest batch of the journal, so the records contain them already.
 func (c *Cache) BeginCommit(tx *fs.Tx, applied int) Commit {
 	c.mu.Lock()
@@ -53,10 +53,8 @@ func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 		switch e := ops[i].Effects(); {
 		case len(e.Names) > 0 || e.Creates != 0 || r.Attr.IsDir():
 			c.follow(ops[i], r)
-		case c.changesXattrs(ops[i]):
-			defer c.forgetRecords(e.Changes[0]) // a later operation on its name needs them
-		case e.Data != 0:
-			c.updateExtents(ops[i], commit.tx.Blobs, result.Index)
+		case e.Data != 0 || c.changesXattrs(ops[i]):
+			c.updateFile(e.Changes[0], ops[i], commit.tx.Blobs, result.Index)
 		}
 		for _, a := range attrsOf(r) {
 			c.learnAttr(*a)
@@ -135,19 +133,22 @@ func (c *Cache) changesXattrs(op fs.Op) bool {
 	return false
 }
 
-// updateExtents puts the extents that the mount has sent into the records, or cuts out a range. It
-// leaves the attributes as they are. The source of a Clone may have changed since, so that is no guide.
-func (c *Cache) updateExtents(op fs.Op, blobs []fs.BlobInfo, index uint64) {
-	ino := fs.Changed(op)
+// updateFile puts the extents or extended attributes that the mount has sent into the records, or removes
+// some. It leaves the attributes as they are. The source of a Clone may have changed since, so that is no guide.
+func (c *Cache) updateFile(ino fs.Ino, op fs.Op, blobs []fs.BlobInfo, index uint64) {
 	before, ok := c.records.Attr(ino)
 	if _, isClone := op.(*fs.Clone); isClone || !ok {
 		c.records.ForgetLayout(ino)
 		return
 	}
-	if err := c.records.FollowData(op, blobs, index); err != nil {
+	switch err := c.records.FollowData(op, blobs, index); {
+	case err == nil:
+		c.records.LearnAttr(&before)
+	case c.changesXattrs(op):
+		c.forgetRecords(ino)
+	default:
 		c.records.ForgetLayout(ino)
 	}
-	c.records.LearnAttr(&before)
 }
 
 // follow repeats a decided operation on a directory or its names. If that is not possible it forgets

@@ -59,9 +59,9 @@ func (c *Client) Commit(ctx context.Context, tx *Tx) Outcome {
 func (c *Client) CommitWith(ctx context.Context, tx *Tx, opts metacall.CommitOptions) Outcome {
 	defer c.Pins.Requested(tx.pins(opts.Open)...)
 	var o Outcome
-	began := time.Now()
+	commit, began := c.cache.BeginCommit(tx.Tx, tx.Applied), time.Now()
 	for wait := Backoff(); ; _ = wait.SleepOr(ctx, tx.Session.Over()) {
-		result, sent, err := c.commitOnce(ctx, tx, opts)
+		result, sent, err := c.commitOnce(ctx, tx, commit, opts)
 		if err == nil {
 			tx.Session.NoteCommitted(result.Index)
 			if result.Err == fs.CodeOK {
@@ -100,14 +100,14 @@ func (c *Client) noteCommit(sent time.Time) {
 }
 
 // commitOnce is one attempt. sent reports whether the transaction may have left this machine.
-func (c *Client) commitOnce(ctx context.Context, tx *Tx,
+func (c *Client) commitOnce(ctx context.Context, tx *Tx, commit cache.Commit,
 	opts metacall.CommitOptions) (result *fs.TxResult, sent bool, err error) {
 	if err := c.cfg.Faults.At(tx.Failpoint + ".before"); err != nil {
 		return nil, false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.OpTimeout)
 	defer cancel()
-	commit, began := c.cache.BeginCommit(tx.Tx, tx.Applied), time.Now()
+	began := time.Now()
 	result, _, err = request[*fs.TxResult]{
 		call: metacall.Commit{Tx: tx.Tx, CommitOptions: opts},
 		learn: func(a cache.Reply, result *fs.TxResult, err error) {

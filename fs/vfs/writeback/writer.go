@@ -69,7 +69,7 @@ type Config struct {
 //
 // Locks are taken in this order: leases (client.Acquire), operation locks (Inode.Lock),
 // reserver.slots, the client's lock for the end of a session, packMu, Inode.mu, journal.mu, the
-// lock of the cache, all others.
+// lock of the cache, all others. The locks of several inodes are taken by ascending number.
 type Writer struct {
 	*shared
 	*inodeTable
