@@ -111,15 +111,16 @@ func search(ctx context.Context, program *runner.Program) error {
 	}
 	if len(failed) == 0 {
 		for _, what := range world.Expected() {
-			fmt.Printf("%10d %s\n", s.Reached[what], what)
+			fmt.Printf("%10d %s, in %d runs\n", s.Reached[what], what, s.Runs[what])
 		}
+		fmt.Print(s.Excuses())
 	}
 	fmt.Printf("%v; searched for %v\n", s, time.Since(began).Round(100*time.Millisecond))
 	if len(failed) > 0 {
 		return explain(ctx, program, world.Draw(failed[0]))
 	}
 	if missed := s.Unreached(); s.Calls >= longRun && *with == "" && len(missed) > 0 {
-		return fmt.Errorf("never reached: %s", strings.Join(missed, ", "))
+		return fmt.Errorf("reached too seldom: %s", strings.Join(missed, ", "))
 	}
 	return nil
 }

@@ -42,12 +42,9 @@ func runSeeds(t *testing.T, program *runner.Program, seeds int) *runner.Summary 
 
 func testFixedSeeds(t *testing.T, program *runner.Program) {
 	s := runSeeds(t, program, 400)
-	contended, _ := program.Trace(must.Get(readPlan("testdata/two-mounts-write-in-turn.plan")))
-	for what, count := range contended.Reached {
-		s.Reached[what] += count
-	}
+	t.Log("\n" + s.Excuses())
 	if missed := s.Unreached(); len(missed) > 0 {
-		t.Errorf("never reached: %q", missed)
+		t.Errorf("reached too seldom: %q", missed)
 	}
 }
 

@@ -183,12 +183,15 @@ func (c *Cluster) Failover() {
 		return
 	}
 	old.deposed, old.kv, old.index = true, c.kv.Clone(), new(c.index)
-	time.AfterFunc(Between(d, time.Millisecond, 2*time.Second), old.end)
+	unaware := Between(d, time.Millisecond, 2*time.Second)
+	time.AfterFunc(unaware, old.end)
 	for _, p := range old.pending[:d.IntN(len(old.pending)+1)] {
 		c.Reached[InDoubt]++
 		c.apply(p.cmd)
 	}
-	if retry.Sleep(c.life, Between(d, time.Millisecond, 2*time.Second)) == nil {
+	election := Between(d, time.Millisecond, 2*time.Second)
+	c.NoteDelay(nil, max(unaware, election)+retryDelay)
+	if retry.Sleep(c.life, election) == nil {
 		c.Notef("led", "term %d begins", old.number+1)
 		c.elect(old.number + 1)
 	}

@@ -14,15 +14,17 @@ import (
 
 // Link is the network of one machine.
 type Link struct {
-	Name      string
-	Owner     fs.Owner                    // of its certificate; zero: there is none
-	CutUntil  time.Time                   // all messages are lost before this time
-	Rejects   bool                        // the sender of a request learns at once that the link is cut
-	NoSpaceAt time.Time                   // when the machine has last been told that the store or the log is full
-	FullSince time.Time                   // when the nodes began to refuse its blobs, without a pause of FullAfter
-	Refused   func()                      // is called when the cluster has refused a transaction or a blob
-	Attaches  func(fs.SessionID, fs.Held) // is called when an Attach reaches the leader
-	Opens     func(*Conn)                 // is called when a process asks for a new session
+	Name         string
+	Owner        fs.Owner                    // of its certificate; zero: there is none
+	CutUntil     time.Time                   // all messages are lost before this time
+	Rejects      bool                        // the sender of a request learns at once that the link is cut
+	NoSpaceAt    time.Time                   // when the machine has last been told that the store or the log is full
+	BlobFailedAt time.Time                   // when a storage node has last been unavailable to it
+	FullSince    time.Time                   // when the nodes began to refuse its blobs, without a pause of FullAfter
+	Refused      func()                      // is called when the cluster has refused a transaction or a blob
+	RefusedOp    func(fs.Op, fs.Code)        // is called, too, if one operation is the reason
+	Attaches     func(fs.SessionID, fs.Held) // is called when an Attach reaches the leader
+	Opens        func(*Conn)                 // is called when a process asks for a new session
 }
 
 // FullAfter is for how long all nodes must be full before a mount may give up work; see docs/guarantees.md.
@@ -34,6 +36,9 @@ type Conn struct {
 
 	c    *Cluster
 	link *Link
+
+	attaches  int     // rises when a leader begins or ends an Attach
+	confirmed *stream // has brought the last reply to a keepalive; may be nil
 }
 
 // Connect returns the connection for a new process.
@@ -55,7 +60,13 @@ func (n *Conn) drops(d *rand.Rand) bool {
 		return false
 	}
 	n.c.Reached[Dropped]++
+	n.c.NoteDelay(n.link, retryDelay)
 	return true
+}
+
+// noteLost records the wait for a reply that will never come.
+func (n *Conn) noteLost(ctx context.Context) {
+	context.AfterFunc(ctx, n.c.NoteDelay(n.link, callTimeout).End)
 }
 
 // Exchange sends one request, and waits for its reply. The request may also be served after an error.
@@ -68,13 +79,14 @@ func Exchange[T any](ctx context.Context, n *Conn, name string, serve func(conte
 		err   error
 	}
 	replies, d := make(chan reply, 2), n.c.Dice(n.link.Name+name)
-	there, back := n.c.Latency(d), n.c.Latency(d)
+	there, back := n.c.latencyOn(n.link, d), n.c.latencyOn(n.link, d)
 	if d.Float64() < n.c.Late {
 		back += Between(d, 5*time.Millisecond, 200*time.Millisecond)
 	}
 	dropsRequest, dropsReply := n.drops(d), n.drops(d)
 	if d.Float64() < n.c.Lossy { // the sender gives up, and the request overlaps with the next attempt
 		n.c.Reached[Repeated]++
+		n.c.NoteDelay(n.link, retryDelay)
 		there += Between(d, time.Millisecond, 100*time.Millisecond)
 		replies <- reply{err: errBroken}
 	}
@@ -84,6 +96,8 @@ func Exchange[T any](ctx context.Context, n *Conn, name string, serve func(conte
 		if n.isCut() {
 			if n.link.Rejects {
 				replies <- reply{err: errBroken}
+			} else {
+				n.noteLost(ctx)
 			}
 			return
 		}
@@ -94,7 +108,9 @@ func Exchange[T any](ctx context.Context, n *Conn, name string, serve func(conte
 		if time.Sleep(back); dropsRequest || dropsReply || n.Dead {
 			r = reply{err: errBroken}
 		}
-		if !n.isCut() {
+		if n.isCut() {
+			n.noteLost(ctx)
+		} else {
 			replies <- r
 		}
 	})

@@ -29,8 +29,9 @@ type Env struct {
 	// Distance is added to the time that each message travels, at most.
 	Distance time.Duration
 
-	began time.Time
-	dice  map[string]*dice
+	began  time.Time
+	dice   map[string]*dice
+	delays []*Delay // by their beginnings
 }
 
 // NewEnv returns an environment without faults.
@@ -74,10 +75,14 @@ func Between(d *rand.Rand, least, most time.Duration) time.Duration {
 }
 
 // Latency returns how long a message travels.
-func (e *Env) Latency(d *rand.Rand) time.Duration {
+func (e *Env) Latency(d *rand.Rand) time.Duration { return e.latencyOn(nil, d) }
+
+func (e *Env) latencyOn(link *Link, d *rand.Rand) time.Duration {
 	switch x := d.Float64(); {
 	case x < e.VerySlow:
-		return Between(d, 200*time.Millisecond, 4*time.Second)
+		long := Between(d, 200*time.Millisecond, 4*time.Second)
+		e.NoteDelay(link, long)
+		return long
 	case x < e.Slow:
 		return Between(d, time.Millisecond, 100*time.Millisecond)
 	}

@@ -125,8 +125,12 @@ func (n *Conn) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 		return nil, err
 	}
 	isVoid := result.Err == fs.CodeConflict && result.Failed >= len(tx.Ops) // the mount must stage again, and lose nothing
+	result = n.receive(tx.ID, result)
 	if result.Err != fs.CodeOK && !isVoid && !fs.LeasesOf(ctx).Direct {
 		n.link.Refused()
+		if result.Failed < len(tx.Ops) {
+			n.link.RefusedOp(tx.Ops[result.Failed], result.Err)
+		}
 	}
-	return n.receive(tx.ID, result), nil
+	return result, nil
 }

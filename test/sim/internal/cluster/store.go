@@ -59,6 +59,9 @@ func atStore[T any](ctx context.Context, n *Conn, name string, id fs.BlobID, ser
 	if errors.Is(err, fs.ErrTimeout) {
 		err = errors.Join(ctx.Err(), errBroken)
 	}
+	if errors.Is(err, errBroken) {
+		n.link.BlobFailedAt = time.Now()
+	}
 	if errors.Is(err, fs.ErrNoSpace) {
 		n.link.NoSpaceAt = time.Now()
 	}

@@ -13,6 +13,9 @@ import (
 // holds messages back while the link is cut, and loses them only when it breaks.
 type stream struct {
 	n          *Conn
+	remote     fs.Stream
+	leader     *leader.Leader
+	attach     int             // see Conn.attaches
 	ctx        context.Context // ends when the mount's end is closed or broken
 	end        context.CancelCauseFunc
 	keepalives chan parcel[fs.Keepalive]
@@ -30,18 +33,28 @@ type parcel[T fs.Keepalive | fs.Event] struct {
 const window = 64
 
 func (n *Conn) Attach(ctx context.Context, session fs.Session, held fs.Held) (fs.Stream, error) {
-	remote, err := Call(ctx, n, "Attach", held, func(ctx context.Context, l *leader.Leader) (fs.Stream, error) {
+	s, err := Call(ctx, n, "Attach", held, func(ctx context.Context, l *leader.Leader) (*stream, error) {
 		n.link.Attaches(session.ID, held)
-		return l.Attach(ctx, session, held)
+		n.attaches++
+		remote, err := l.Attach(ctx, session, held)
+		n.attaches++
+		return &stream{n: n, remote: remote, leader: l, attach: n.attaches}, err
 	})
 	if err != nil {
 		return nil, err
 	}
-	s := &stream{n: n, keepalives: make(chan parcel[fs.Keepalive], window), events: make(chan parcel[fs.Event], window)}
+	s.keepalives, s.events = make(chan parcel[fs.Keepalive], window), make(chan parcel[fs.Event], window)
 	s.ctx, s.end = context.WithCancelCause(n.c.life)
-	go s.carryKeepalives(remote)
-	go s.carryEvents(remote)
+	go s.carryKeepalives()
+	go s.carryEvents()
 	return s, nil
+}
+
+// IsAttached reports whether the latest leader has replied to a keepalive on the latest stream. It then
+// knows all that the mount has reported.
+func (n *Conn) IsAttached() bool {
+	s := n.confirmed
+	return s != nil && s.ctx.Err() == nil && s.attach == n.attaches && s.leader == n.c.Leader()
 }
 
 // post puts a message on its way.
@@ -52,7 +65,7 @@ func post[T fs.Keepalive | fs.Event](s *stream, to chan<- parcel[T], message *T,
 	}
 	if s.ctx.Err() == nil {
 		select {
-		case to <- parcel[T]{message, err, time.Now().Add(s.n.c.Latency(d))}:
+		case to <- parcel[T]{message, err, time.Now().Add(s.n.c.latencyOn(s.n.link, d))}:
 		case <-s.ctx.Done():
 		}
 	}
@@ -69,8 +82,8 @@ func (s *stream) awaitArrival(ctx context.Context, due time.Time) error {
 }
 
 // carryKeepalives may deliver some keepalives after the mount has closed the stream.
-func (s *stream) carryKeepalives(remote fs.Stream) {
-	defer remote.Close()
+func (s *stream) carryKeepalives() {
+	defer s.remote.Close()
 	for {
 		select {
 		case p := <-s.keepalives:
@@ -80,7 +93,7 @@ func (s *stream) carryKeepalives(remote fs.Stream) {
 			if k := p.message; len(k.Pins)+len(k.Unpins)+len(k.Releases) > 0 {
 				s.n.c.Notef("led", "    %s pins %v, unpins %v, releases %v", s.n.link.Name, k.Pins, k.Unpins, k.Releases)
 			}
-			if remote.Send(*p.message) != nil {
+			if s.remote.Send(*p.message) != nil {
 				return
 			}
 		case <-s.ctx.Done():
@@ -89,9 +102,9 @@ func (s *stream) carryKeepalives(remote fs.Stream) {
 	}
 }
 
-func (s *stream) carryEvents(remote fs.Stream) {
+func (s *stream) carryEvents() {
 	for {
-		event, err := remote.Recv()
+		event, err := s.remote.Recv()
 		if post(s, s.events, &event, err) != nil || err != nil {
 			return
 		}
@@ -108,6 +121,9 @@ func (s *stream) Recv() (fs.Event, error) {
 		}
 		if r := p.message.Revocations; len(r) > 0 {
 			s.n.c.Notef(s.n.link.Name, "    must release %v", r)
+		}
+		if p.message.Ack > 0 {
+			s.n.confirmed = s
 		}
 		return *p.message, p.err
 	case <-s.ctx.Done():

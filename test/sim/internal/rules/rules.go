@@ -85,7 +85,8 @@ func Start(ctx context.Context, env *cluster.Env, cfg Config) *Run {
 func (r *Run) addMount(scope fs.Scope, top *node, as users) {
 	m := &mount{name: plan.CallerName(len(r.mounts)), top: top, users: as, readOnly: scope.ReadOnly}
 	m.conn = r.cluster.Connect(&cluster.Link{Name: m.name, Owner: fs.Owner{Name: m.name, Role: "mount", Scope: scope},
-		Refused: func() {}, Attaches: func(fs.SessionID, fs.Held) {}, Opens: func(*cluster.Conn) {}})
+		Refused: func() {}, RefusedOp: func(fs.Op, fs.Code) {},
+		Attaches: func(fs.SessionID, fs.Held) {}, Opens: func(*cluster.Conn) {}})
 	m.vfs = must.Get(vfs.New(r.life, vfs.Config{Mount: fs.Mount{Path: "/" + m.name, Courteous: true},
 		WriteThrough: r.cfg.WriteThrough && scope != fs.Scope{}, Now: r.now, Logger: r.cluster.Logger(m.name),
 		Boottime: func() time.Duration { return time.Hour + r.cluster.Elapsed() }}, m.conn, m.conn))

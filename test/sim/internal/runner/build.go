@@ -2,15 +2,16 @@
 package runner
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"go/version"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 
+	"dfs/test/internal/overlay"
 	"dfs/test/sim/internal/seeded"
 )
 
@@ -29,13 +30,13 @@ func Build(dir, planted string) (*Program, error) {
 	if err := os.Symlink(installed, goroot); err != nil {
 		return nil, err
 	}
-	overlay, err := writeOverlay(dir, goroot, planted)
+	changes, err := writeOverlay(dir, goroot, planted)
 	if err != nil {
 		return nil, fmt.Errorf("write the overlay: %w", err)
 	}
 	p := &Program{dir}
 	cmd := exec.Command(filepath.Join(goroot, "bin", "go"), "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w",
-		"-gcflags=all=-dwarf=false", "-tags", seeded.Tag, "-overlay", overlay, "-o", p.path(), "dfs/test/sim/internal/worker")
+		"-gcflags=all=-dwarf=false", "-tags", seeded.Tag, "-overlay", changes, "-o", p.path(), "dfs/test/sim/internal/worker")
 	cmd.Env = append(os.Environ(), "GOROOT="+goroot, "GOTOOLCHAIN=local", "CGO_ENABLED=0", "GOGC=off", "GOMEMLIMIT=768MiB")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build the simulation: %w\n%s", err, out)
@@ -69,24 +70,19 @@ func findGo() (string, error) {
 func (p *Program) path() string { return filepath.Join(p.dir, "worker") }
 
 func writeOverlay(dir, goroot, planted string) (string, error) {
-	overlay := struct{ Replace map[string]string }{map[string]string{}}
-	if planted != "" {
-		text, err := os.ReadFile(planted)
-		if err := errors.Join(err, json.Unmarshal(text, &overlay)); err != nil {
-			return "", err
-		}
-	}
 	files, err := seeded.Overlay(goroot)
 	if err != nil {
 		return "", err
 	}
-	for path, text := range files {
-		overlay.Replace[path] = filepath.Join(dir, fmt.Sprint(len(overlay.Replace), ".go"))
-		if err := os.WriteFile(overlay.Replace[path], []byte(text), 0o600); err != nil {
+	if planted != "" {
+		faulty, err := overlay.Read(planted)
+		if err != nil {
 			return "", err
 		}
+		maps.Copy(files, faulty)
 	}
-	path := filepath.Join(dir, "overlay.json")
-	text, err := json.Marshal(overlay)
-	return path, errors.Join(err, os.WriteFile(path, text, 0o600))
+	if err := seeded.OpenLimits(files); err != nil {
+		return "", err
+	}
+	return files.Write(dir)
 }

@@ -2,7 +2,10 @@ package runner
 
 import (
 	"fmt"
+	"maps"
 	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,13 +18,14 @@ type Summary struct {
 	Seeds, Calls int
 	CPU          time.Duration
 	Reached      map[string]int
+	Runs         map[string]int    // how many have reached each key of Reached
 	Failures     map[uint64]string // by seed
 }
 
 // Search runs the seeds from first on, on all processors, for as long as more returns true. Unless with
 // is empty, it runs only the seeds that have this feature.
 func (p *Program) Search(first uint64, with plan.Feature, more func(*Summary) bool) *Summary {
-	s := &Summary{Reached: map[string]int{}, Failures: map[uint64]string{}}
+	s := &Summary{Reached: map[string]int{}, Runs: map[string]int{}, Failures: map[uint64]string{}}
 	var mu sync.Mutex
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
@@ -53,20 +57,33 @@ func (s *Summary) add(seed uint64, r *plan.Result) {
 	s.Calls += r.Calls
 	for what, count := range r.Reached {
 		s.Reached[what] += count
+		s.Runs[what]++
 	}
 	if r.Failure != "" {
 		s.Failures[seed] = r.Failure
 	}
 }
 
-// Unreached lists the calls, features, faults and routes that no run has reached.
+// Unreached lists the calls, features, faults and routes that too few runs have reached.
 func (s *Summary) Unreached() (list []string) {
 	for _, what := range world.Expected() {
-		if s.Reached[what] == 0 {
-			list = append(list, what)
+		if want := world.RunsMin(what, s.Seeds); s.Runs[what] < want {
+			list = append(list, fmt.Sprintf("%s (%d runs, want %d)", what, s.Runs[what], want))
 		}
 	}
 	return list
+}
+
+// Excuses returns a table of how often a fault has explained an error or switched off a check.
+func (s *Summary) Excuses() string {
+	var b strings.Builder
+	for _, what := range slices.Sorted(maps.Keys(s.Runs)) {
+		if strings.HasPrefix(what, world.Excused) {
+			fmt.Fprintf(&b, "%10d %s: in %.1f %% of the runs, for %.3f %% of the calls\n", s.Reached[what], what,
+				100*float64(s.Runs[what])/float64(s.Seeds), 100*float64(s.Reached[what])/float64(s.Calls))
+		}
+	}
+	return b.String()
 }
 
 func (s *Summary) String() string {

@@ -11,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"dfs/test/internal/overlay"
 )
 
 // Tag is the build tag that must be set together with the overlay.
@@ -70,8 +72,8 @@ var edits = []edit{
 }
 
 // Overlay returns the changed files of the Go installation in goroot, by their paths.
-func Overlay(goroot string) (map[string]string, error) {
-	files := map[string]string{}
+func Overlay(goroot string) (overlay.Files, error) {
+	files := overlay.Files{}
 	for _, e := range edits {
 		path := filepath.Join(goroot, "src", e.file)
 		if files[path] == "" {

@@ -107,6 +107,9 @@ func call[T, About any](ctx context.Context, r *remote, name string, about About
 		time.Sleep(time.Until(n.link.CutUntil))
 		return value, err
 	})
+	if errors.Is(err, fs.ErrUnavailable) || errors.Is(err, fs.ErrTimeout) {
+		r.c.link.BlobFailedAt = time.Now()
+	}
 	s.Notef(r.c.link.Name, "    %s %v at %s: %v", name, about, r.to, cluster.Verdict(err))
 	return value, err
 }

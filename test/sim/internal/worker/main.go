@@ -31,7 +31,7 @@ func main() {
 }
 
 func serve(t *testing.T) {
-	for in := json.NewDecoder(os.Stdin); in.More(); runtime.GC() {
+	for in := json.NewDecoder(os.Stdin); in.More(); collect(0) {
 		var r plan.Request
 		check(in.Decode(&r))
 		if r.Plan == nil {
@@ -51,6 +51,16 @@ func serve(t *testing.T) {
 		check(os.RemoveAll(dir))
 		reply(result)
 	}
+}
+
+// collect frees the memory of a run. Go starts goroutines with the average stack that its last
+// collection has seen. The large frame raises that, which spares most of them the growth of theirs.
+//
+//go:noinline
+func collect(i int) byte {
+	var frame [96 << 10]byte
+	runtime.GC()
+	return frame[i]
 }
 
 func reply(r plan.Result) { check(json.NewEncoder(os.Stdout).Encode(r)) }

@@ -63,6 +63,7 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 	case *command.RemoveSnapshot:
 		delete(w.snapshots, cmd.Name)
 	case *command.PruneTree:
+		w.notePruned()
 		w.mayHaveMoved = true
 		for _, n := range cmd.Names {
 			w.unproven[n.Dir] = true
@@ -87,12 +88,14 @@ func (w *world) noteEnd(s fs.SessionID) { w.ended[s] = cmp.Or(w.ended[s], w.tick
 func (w *world) sessionEnded(cmd *command.EndSession) {
 	m := w.sessions[cmd.Session]
 	if cmd.Expired && w.ended[cmd.Session] == 0 && m.proc.Session() == cmd.Session {
-		if w.Reached[expiry]++; !w.isDisturbed(time.Now()) && !w.plan.Has(shortSessions) {
+		w.Reached[expiry]++
+		if !w.excuse("end of a session", m.isDisturbed(time.Now())) {
 			w.failf("expiry: session %d of mount %s has ended without a fault", cmd.Session, m.link.Name)
 		}
 		w.checkEndOfSuspension(cmd.Session)
 	}
 	m.noteCause()
+	m.recovers.Announce()
 	w.noteEnd(cmd.Session)
 }
 

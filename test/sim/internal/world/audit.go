@@ -115,7 +115,7 @@ func (w *world) contentDifference(got, want *fs.Layout) string {
 // auditPins checks that the leader has each pin that the mount counts as reported.
 func (m *mount) auditPins(p *process) {
 	began, pins, session := time.Now(), p.Probe().Pins, p.Session()
-	if m.isSubtree() || m.isDisturbed(began) || len(m.losses) > 0 || m.ended[session] != 0 || session == 0 {
+	if m.isSubtree() || !p.conn.IsAttached() || len(m.losses) > 0 || m.ended[session] != 0 || session == 0 {
 		return
 	}
 	for _, ino := range pins.All() {

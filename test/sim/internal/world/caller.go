@@ -51,6 +51,7 @@ type call struct {
 	allCopies   bool        // it refuses to go on with only the minimum of copies
 	contested   bool        // it may fail with EBUSY or a conflict when other calls interfere
 	atQuota     bool        // at some moment, a quota had no room for it
+	missesMount bool        // its snapshot may lack the work of a silent mount
 	linked      fs.Ino      // the file to which it adds a name
 	effect      effect      // of its committed operations
 	applied     func(fs.Op) // gets the committed operations of a call that makes several transactions

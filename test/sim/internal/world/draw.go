@@ -56,6 +56,7 @@ const (
 	fileByFile    plan.Feature = "file-by-file" // every few steps, a caller creates and writes a file
 	kernelCache   plan.Feature = "kernel-cache" // the kernel caches names and attributes
 	inTurn        plan.Feature = "in-turn"      // the steps are those of package rules
+	smallLimits   plan.Feature = "small-limits" // of journals and batches; see seeded/limits.go
 
 	manyNodes plan.Feature = "many-nodes" // the product's storage nodes; the features below need it
 	twoDisks  plan.Feature = "two-disks"
@@ -78,7 +79,7 @@ var features = []chance{
 	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 40}, {eager, 30},
 	{watchful, 40}, {flakyStore, 15}, {lateReplies, 45}, {roaming, 40}, {jobs, 50}, {closeSync, 10},
 	{stormy, 25}, {unreachable, 50}, {briefOpens, 25}, {longStalls, 40}, {flakyLog, 20}, {audited, 80},
-	{forgetful, 25}, {fileByFile, 35}, {manyNodes, 20}, {kernelCache, 50},
+	{forgetful, 25}, {fileByFile, 35}, {manyNodes, 20}, {kernelCache, 50}, {smallLimits, 30},
 }
 
 // Each seed that is a multiple of turnsEvery has the feature inTurn, and only these others.
@@ -141,7 +142,7 @@ var faults = slices.Concat(commonFaults, storeFaults, nodeFaults)
 var commonFaults = []kind{
 	{"failover", 3, (*caller).failover}, {"absence", 3, (*caller).absence}, {"crash", 3, (*caller).crash},
 	{"upgrade", 3, (*caller).upgrade}, {"quota", 3, (*caller).quota}, {"policy", 2, (*caller).policy},
-	{"raise-level", 1, (*caller).raiseLevel},
+	{"raise-level", 1, (*caller).raiseLevel}, {"chain", 1, (*caller).chain},
 }
 
 // storeFaults are the storage faults of runs without manyNodes, which have a single store.
@@ -179,7 +180,7 @@ func Validate(p *plan.Plan) error {
 // Expected lists what a long run must reach.
 func Expected() []string {
 	list := []string{cluster.InDoubt, cluster.Dropped, cluster.Repeated, cluster.Collected, expiry, away, lossReported,
-		cluster.Denied, jobTold, suspendedSession, resumedWork, rescued, auditedRecord, auditedPin, oneMoment}
+		cluster.Denied, jobTold, suspendedSession, resumedWork, rescued, auditedRecord, auditedPin, oneMoment, chained}
 	list = append(list, storage.Expected...)
 	list = append(list, cachedName, cachedMissing, cachedAttr)
 	list = append(list, rules.Expected()...)
@@ -198,6 +199,16 @@ func Expected() []string {
 	slices.Sort(list)
 	return slices.Compact(list)
 }
+
+// rareMeetings says how many of a thousand runs must reach each, at least. That is a quarter of the
+// usual number or less, so that chance alone does not fail a search.
+var rareMeetings = map[string]int{
+	chained: 60, suspendedSession: 50, expiry: 50, lossReported: 100, jobTold: 50, oneMoment: 35, resumedWork: 8, rescued: 15,
+	cluster.InDoubt: 10, "route direct write": 15, "route dropped operations": 15, "route in-doubt transaction": 40,
+}
+
+// RunsMin returns how many of some runs must reach an entry of Expected.
+func RunsMin(what string, runs int) int { return max(1, rareMeetings[what]*runs/1000) }
 
 // Draw returns the plan of a seed. It first draws which features, calls and faults exist at all, and
 // how frequent they are. A run with few kinds of steps reaches states that a run with all of them
@@ -258,7 +269,22 @@ func Draw(seed uint64) *plan.Plan {
 		}
 		p.Steps = append(p.Steps, s)
 	}
+	if p.Has(uncached) && !p.Has(ownDirs) && !p.Has(leisurely) {
+		p.Steps = append(drawContest(d, firstCaller), p.Steps...)
+	}
 	return p
+}
+
+// drawContest returns steps in which two mounts write one file in turn, until they write without a
+// lease. Few random steps get that far.
+func drawContest(d *rand.Rand, first int) []plan.Step {
+	steps := []plan.Step{{Caller: first, Kind: "create"},
+		{Caller: (first + 2) % plan.Callers, Pause: 10 * time.Millisecond, Kind: "create"}}
+	for i := range 60 {
+		steps = append(steps, plan.Step{Caller: steps[i%2].Caller, Pause: 20 * time.Millisecond, Kind: "write",
+			Args: plan.Args{0, d.IntN(argsMax), d.IntN(argsMax)}})
+	}
+	return steps
 }
 
 func drawFeatures(d *rand.Rand, p *plan.Plan, chances []chance) {

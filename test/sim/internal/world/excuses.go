@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"dfs/fs"
@@ -36,7 +37,8 @@ func (c *caller) classify(k *call) {
 	}
 	switch {
 	case k.err == errDied, k.ctx.Err() != nil && (errors.Is(k.err, context.Canceled) || fs.MayRetry(k.err)),
-		code == fs.CodeFenced && c.hasLostSession(k), isTimeout(k.err) && c.isSlow(k.began):
+		code == fs.CodeFenced && c.hasLostSession(k),
+		isTimeout(k.err) && (c.excuse("time-out", c.mayTimeOut(k)) || c.excuse("unreachable blob", c.mayLackBlob(k))):
 		k.Unknown = true
 	case errors.Is(k.err, vfs.ErrJobLost), c.isAboutLoss(k), c.isRefusedByFeature(k):
 		k.Refusal = model.Other
@@ -57,28 +59,56 @@ func isTimeout(err error) bool {
 	return errors.Is(err, fs.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// disturb notes a fault that lasts for some time. Afterwards sessions may have to expire.
-func (w *world) disturb(lasts time.Duration) {
-	w.disturbed = later(w.disturbed, lasts+2*w.sessionTimeout()+5*time.Second)
-}
+// Excused begins the keys of Env.Reached that count the uses of excuses.
+const Excused = "excused "
 
-// noteLongStall excuses time-outs. Only with short sessions can a few such stalls make a mount absent.
-func (w *world) noteLongStall(lasts time.Duration) {
-	if w.stalled = later(w.stalled, lasts); w.plan.Has(shortSessions) {
-		w.disturb(lasts)
+// excuse counts an excuse if it applies.
+func (w *world) excuse(what string, applies bool) bool {
+	if applies {
+		w.Reached[Excused+what]++
 	}
+	return applies
 }
 
-// isSlow reports whether a call that began at some time may have timed out.
-func (w *world) isSlow(since time.Time) bool { return w.isDisturbed(since) || since.Before(w.stalled) }
+// opTimeout is the default of vfs.Config.OpTimeout.
+const opTimeout = 30 * time.Second
+
+// mayTimeOut reports whether a call has waited for its whole time, and faults explain a third of
+// that. The rest may pass in attempts that have begun during a fault. Faults of other mounts count,
+// because the call may need their leases.
+func (w *world) mayTimeOut(k *call) bool {
+	limit := opTimeout
+	if k.step == "compact" { // it has half of the time for its reads
+		limit /= 2
+	}
+	return time.Since(k.began) >= limit && w.Delayed(nil, k.began) >= limit/3
+}
+
+// mayLackBlob reports whether a call has failed for a blob that a fault has kept from the mount. Such
+// calls need not wait. They may share a request that has failed just before a stall.
+func (m *mount) mayLackBlob(k *call) bool {
+	since := k.began.Add(-longStallMax)
+	return strings.Contains(k.err.Error(), " blob ") && m.link.BlobFailedAt.After(since) &&
+		m.Delayed(&m.link, since.Add(-either(m.world, manyNodes, avoidedMax, 0))) > 0
+}
+
+// aftermath is for how long after a fault the leader may still give up on a session.
+func (w *world) aftermath() time.Duration { return 2*w.sessionTimeout() + 5*time.Second }
+
+// isDisturbed reports whether faults have held the mount up for so long that it may have missed a
+// deadline of its session since some time.
+func (m *mount) isDisturbed(since time.Time) bool {
+	return m.Delayed(&m.link, since.Add(-m.aftermath())) >= m.sessionTimeout()/3
+}
+
+// mayBeSilent reports whether the leader may have gone on without the mount since some time.
+func (m *mount) mayBeSilent(since time.Time) bool {
+	isCutOff := !m.proc.conn.IsAttached() || m.Delayed(&m.link, since.Add(-m.sessionTimeout())) >= m.sessionTimeout()/2
+	return isCutOff && m.isDisturbed(since)
+}
 
 // later returns t, or the time after d if that is later.
 func later(t time.Time, d time.Duration) time.Time { return time.Now().Add(max(time.Until(t), d)) }
-
-// isDisturbed reports whether faults may have kept messages from arriving since some time.
-func (w *world) isDisturbed(since time.Time) bool {
-	return since.Before(w.disturbed) || w.outages > 0 || w.Lossy+w.VerySlow > 0
-}
 
 // hasLostSession reports whether the session has ended under which a call began or its file was opened.
 func (m *mount) hasLostSession(k *call) bool {
@@ -116,9 +146,9 @@ func (m *mount) isRefusedByFeature(k *call) bool {
 	case fs.CodeStale: // the next session may not see the file, or the source of a copy is gone
 		return (m.isSubtree() || k.source != nil) && m.hasLostSession(k) || k.source != nil && m.isLostFile(k.source.Ino())
 	case fs.CodeAborted: // the leader has refused an earlier attempt, whose reply is lost
-		return k.contested && m.isSlow(k.began)
+		return k.contested && m.Delayed(&m.link, k.began) > 0
 	case fs.CodeUnavailable:
-		return k.allCopies && m.nodes != nil && m.isSlow(k.began.Add(-avoidedMax))
+		return k.allCopies && m.nodes != nil && m.Delayed(&m.link, k.began.Add(-avoidedMax)) > 0
 	case fs.CodeNotSupported:
 		return m.plan.Has(oldLevel)
 	case fs.CodeConflict, fs.CodeBusy:
@@ -164,6 +194,7 @@ func (m *mount) noteCause() { m.history.Causes[m.id] = append(m.history.Causes[m
 func (m *mount) noteLoss(ino fs.Ino, err error) {
 	m.Notef(m.link.Name, "LOSS of inode %d: %v", ino, err)
 	m.Reached[lossReported]++
+	m.recovers.Announce()
 	now := m.tick()
 	i := slices.IndexFunc(m.calls, func(k *call) bool {
 		return k.Mount == m.id && k.changes && (k.End == 0 || k.End > m.synced) && (k.ino == 0 || k.ino == ino)
@@ -191,7 +222,8 @@ func (m *mount) mayLose(ino fs.Ino, why fs.Code, oldest *call) bool {
 	case fs.CodeNoSpace:
 		isFull := !m.link.FullSince.IsZero() && time.Since(m.link.FullSince) >= cluster.FullAfter
 		isGateway := m.isWriteThrough() && !m.plan.Has(courteous)
-		return (isFull || isGateway || m.plan.Has(flakyLog)) && oldest.began.Before(m.link.NoSpaceAt)
+		return (isFull || isGateway) && oldest.began.Before(m.link.NoSpaceAt) ||
+			slices.ContainsFunc(m.refusedOps, func(r refusedOp) bool { return r.code == why && r.at > oldest.Begin })
 	case fs.CodeQuota, fs.CodeCrossDevice:
 		mayRefuse := why == fs.CodeCrossDevice || m.plan.Has(oldLevel)
 		return mayRefuse && oldest.began.Before(m.limited) && m.isDisturbed(oldest.began) // the mount may have been away
@@ -201,7 +233,26 @@ func (m *mount) mayLose(ino fs.Ino, why fs.Code, oldest *call) bool {
 			return true
 		}
 	}
-	// A change that builds on a lost one may be refused for any reason.
-	return m.isLostFile(ino) || m.hasLostSession(oldest) ||
-		slices.ContainsFunc(m.losses, func(l loss) bool { return l.at > m.synced })
+	isGone := why == fs.CodeStale || why == fs.CodeNotExist || why == fs.CodeAccess && m.isSubtree()
+	return m.excuse("loss after a loss", isGone && (m.isLostFile(ino) || m.hasLostSession(oldest)) ||
+		slices.ContainsFunc(m.refusedOps, func(r refusedOp) bool { return r.code == why && r.at > oldest.Begin && r.followsLoss }))
+}
+
+// refusedOp is an acknowledged operation that the cluster has refused.
+type refusedOp struct {
+	code        fs.Code
+	at          model.Moment
+	followsLoss bool // it uses an inode that has lost changes since the last sync
+}
+
+func (m *mount) noteRefusedOp(op fs.Op, code fs.Code) {
+	e := op.Effects()
+	used := slices.Clone(e.Changes)
+	for _, n := range e.Names {
+		child, _ := m.View().Child(n.Dir, n.Name) // the directory may be lost
+		used = append(used, child)
+	}
+	m.refusedOps = append(m.refusedOps, refusedOp{code, m.tick(), slices.ContainsFunc(m.losses, func(l loss) bool {
+		return l.at > m.synced && (slices.Contains(used, l.ino) || code == fs.CodeLoop) // a loop depends on all ancestors
+	})})
 }

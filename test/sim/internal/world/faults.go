@@ -22,22 +22,48 @@ func setFor(until *time.Time, d time.Duration) {
 	time.Sleep(d)
 }
 
-func (c *caller) failover() {
-	c.disturb(0)
-	c.Failover()
-}
+func (c *caller) failover() { c.Failover() }
 
 // absence cuts the mount's machine off. The leader decides whether its session expires.
 func (c *caller) absence() {
 	d := c.pickDuration()
-	c.disturb(d)
+	c.NoteDelay(&c.link, d)
 	c.link.Rejects = c.plan.Has(unreachable)
 	setFor(&c.link.CutUntil, d)
 }
 
+const chained = "fault during a recovery"
+
+// chain starts with a fault from which the mount must recover. Each further fault hits a step of the
+// recovery from the one before it.
+func (c *caller) chain() {
+	links := []kind{{name: "absence", run: (*caller).absence}, {name: "failover", run: (*caller).failover},
+		{name: "crash", run: (*caller).crash}, {name: "upgrade", run: (*caller).upgrade}}
+	c.startLink(links[max(0, c.pick(5)-2)])
+	for range 1 + c.pick(3) {
+		for range 1 + c.pick(3)/2 {
+			select {
+			case <-c.recovers.Next():
+			case <-time.After(c.aftermath()):
+				return
+			}
+		}
+		time.Sleep(cluster.Between(c.Dice("chain"), 10*time.Microsecond, 10*time.Millisecond))
+		c.Reached[chained]++
+		c.startLink(links[c.pick(6)%len(links)])
+	}
+}
+
+func (c *caller) startLink(fault kind) {
+	c.Notef(c.name, "FAULT %s, in a chain", fault.name)
+	own := *c
+	c.used++ // own takes the next choice
+	c.faults.Go(func() { fault.run(&own) })
+}
+
 func (c *caller) storeDown() {
 	d := c.pickDuration()
-	c.disturb(d)
+	c.NoteDelay(nil, d)
 	setFor(&c.Store.DownUntil, d)
 }
 

@@ -17,7 +17,7 @@ type heldLock struct {
 	state     fs.LockState // 0: the request has failed
 	released  *call        // the first unlock or close; nil: none has begun
 	unlocked  bool         // that call has certainly released the lock
-	disturbed bool         // the mount may have lost its connection to the leader during the request
+	disturbed bool         // the mount has attached anew during the request
 }
 
 // release is called when a call begins that releases the lock. l may be nil.
@@ -53,9 +53,10 @@ func (c *caller) lock() {
 		k.ctx, cancel = context.WithCancel(k.ctx)
 		defer time.AfterFunc(300*time.Millisecond, cancel).Stop()
 	}
+	wasAttached := c.proc.conn.IsAttached()
 	state, err := h.Lock(k.ctx, l.Lock, wait)
 	if c.end(k, err) {
-		l.state, l.disturbed = state, c.isDisturbed(k.began)
+		l.state, l.disturbed = state, c.attached > k.Begin || !wasAttached
 		c.Notef(c.name, "#%d granted: %t", k.ID, state == fs.LockGranted)
 	}
 	if l.state == fs.LockGranted {

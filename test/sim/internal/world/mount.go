@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/broadcast"
 	"dfs/fs/vfs"
 	"dfs/fs/vfs/vfstest"
 	"dfs/test/must"
@@ -38,6 +39,10 @@ type mount struct {
 	losses  []loss
 	crashes []loss // without inodes
 	unsaved []rescuedFile
+
+	refusedOps []refusedOp
+	attached   model.Moment     // when its last Attach reached a leader
+	recovers   broadcast.Change // it attaches, is suspended, resumes, or loses its session or a change
 }
 
 // process is one worker of a mount.
@@ -51,7 +56,8 @@ type process struct {
 
 func newMount(w *world, index int) *mount {
 	m := &mount{world: w, id: model.Mount(index + 1), handles: map[uint64]*handle{}}
-	m.link = cluster.Link{Name: string(rune('a' + index)), Refused: m.noteCause, Attaches: w.noteAttach, Opens: m.auditTurnover}
+	m.link = cluster.Link{Name: string(rune('a' + index)), Refused: m.noteCause, RefusedOp: m.noteRefusedOp,
+		Attaches: m.noteAttach, Opens: m.auditTurnover}
 	return m
 }
 
@@ -133,7 +139,7 @@ func (m *mount) crash() {
 	if p.conn.Dead {
 		return
 	}
-	m.disturb(0)
+	m.NoteDelay(&m.link, m.sessionTimeout()) // others may wait for its leases
 	m.noteCause()
 	m.noteEnd(p.Session())
 	p.conn.Dead, m.crashes = true, append(m.crashes, loss{at: m.tick(), synced: m.synced})

@@ -35,10 +35,8 @@ func atNodes(run func(storage.Fault)) func(*caller) {
 			return
 		}
 		c.awaitUpkeep()
-		c.outages++
+		defer c.NoteDelay(nil, 24*time.Hour).End()
 		run(storage.Fault{Nodes: c.nodes, Pick: c.pick, Lasts: c.pickDuration()})
-		c.outages--
-		c.disturb(0)
 	}
 }
 

@@ -15,11 +15,11 @@ import (
 // rest stops the faults, lets the cluster calm down, and checks what is left.
 func (w *world) rest() {
 	w.Notef("", "the faults stop")
-	if w.Lossy+w.VerySlow > 0 {
-		w.disturb(0)
-	}
 	w.Slow, w.VerySlow, w.Lossy, w.Late, w.Distance, w.Store.Refusals, w.Denials, w.stalls.on = 0, 0, 0, 0, 0, 0, 0, false
-	time.Sleep(max(time.Until(w.disturbed), reapTime))
+	time.Sleep(reapTime)
+	for w.Delayed(nil, time.Now().Add(-w.aftermath())) > 0 {
+		time.Sleep(time.Second)
+	}
 	for _, m := range w.mounts {
 		m.closeFiles()
 	}

@@ -35,7 +35,7 @@ func (c *caller) snapshot() {
 	c.end(k, c.operator.Command(k.ctx, "CreateSnapshot", func(ctx context.Context, l *leader.Leader) error {
 		return l.CreateSnapshot(ctx, name, now)
 	}))
-	if top := c.snapshots[name]; k.OK() && top != nil && !c.isDisturbed(k.began) {
+	if top := c.snapshots[name]; k.OK() && top != nil && !c.excuse("snapshot", k.missesMount) {
 		for _, im := range top.all() {
 			c.sawCommitted(&k.Call, im)
 		}
@@ -55,7 +55,11 @@ const oneMoment = "route snapshot of one moment"
 
 // checkMoment demands that the snapshot of a call has each change that has been acknowledged until now.
 func (w *world) checkMoment(k *call) {
-	if k == nil || w.isDisturbed(k.began) || time.Since(k.began) >= writersPauseMax {
+	if k == nil {
+		return
+	}
+	k.missesMount = slices.ContainsFunc(w.mounts, func(m *mount) bool { return m.mayBeSilent(k.began) })
+	if w.excuse("moment of a snapshot", k.missesMount || time.Since(k.began) >= writersPauseMax) {
 		return
 	}
 	w.Reached[oneMoment]++

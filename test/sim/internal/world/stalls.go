@@ -19,7 +19,6 @@ type staller struct {
 	env      *cluster.Env
 	plan     *plan.Plan
 	record   *plan.Plan // gets the stalls that happen
-	onLong   func(time.Duration)
 	on       bool
 	exempt   uint64           // a goroutine that never stalls
 	visits   []int            // by site.index
@@ -55,17 +54,34 @@ var routes = map[string]string{
 	"client.(*unresolvedTxs).add":                   "route in-doubt transaction",
 }
 
+// recentSites spares most locks the lookup in sites.
+var recentSites [1021]struct {
+	pc   uintptr
+	site *site
+}
+
 func siteAt(pc uintptr) *site {
+	r := &recentSites[pc%uintptr(len(recentSites))]
+	if r.pc != pc {
+		r.pc, r.site = pc, findSite(pc)
+	}
+	return r.site
+}
+
+func findSite(pc uintptr) *site {
 	s, known := sites[pc]
 	if !known {
 		name := runtime.FuncForPC(pc - 1).Name()
 		if slices.ContainsFunc(stalling, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
-			s = &site{len(sites), path.Base(name), routes[path.Base(name)]}
+			function, _, _ := strings.Cut(path.Base(name), ".func") // a planted fault renumbers closures
+			s = &site{len(sites), function, routes[path.Base(name)]}
 		}
 		sites[pc] = s
 	}
 	return s
 }
+
+const longStallMax = time.Second
 
 // beforeLock makes a stall less likely with each visit of a site, so that rare paths get their share.
 func (s *staller) beforeLock(pc uintptr) {
@@ -90,8 +106,8 @@ func (s *staller) beforeLock(pc uintptr) {
 		s.record.Stalls = append(s.record.Stalls, id)
 		delay := cluster.Between(d, 20*time.Microsecond, 20*time.Millisecond)
 		if s.plan.Has(longStalls) && d.IntN(2) == 0 {
-			delay = cluster.Between(d, 50*time.Millisecond, time.Second)
-			s.onLong(delay)
+			delay = cluster.Between(d, 50*time.Millisecond, longStallMax)
+			s.env.NoteDelay(nil, delay)
 		}
 		s.env.Notef("", "    %s stalls for %v", at.function, delay)
 		if d.IntN(4) == 0 {

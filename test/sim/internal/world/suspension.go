@@ -3,9 +3,11 @@ package world
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
 	"dfs/test/sim/internal/model"
 )
 
@@ -16,6 +18,8 @@ const (
 
 // suspension is the time in which others go on without the unsynced work of a session.
 type suspension struct {
+	record  state.SessionRecord
+	began   time.Time
 	since   model.Moment
 	changed map[fs.Ino]bool // by others
 	work    fs.Work         // of its last Attach
@@ -25,8 +29,13 @@ func (w *world) suspended(cmd *command.Suspend) {
 	s, _, _ := w.View().Session(cmd.Session) // it may have ended
 	if s.Suspended && w.suspensions[s.ID] == nil {
 		w.Reached[suspendedSession]++
-		w.sessions[s.ID].noteCause()
-		w.suspensions[s.ID] = &suspension{since: w.tick(), changed: map[fs.Ino]bool{}}
+		m := w.sessions[s.ID]
+		if w.ended[s.ID] == 0 && m.proc.Session() == s.ID && !w.excuse("suspension", m.isDisturbed(time.Now())) {
+			w.failf("suspension: no fault explains that of session %d of mount %s", s.ID, m.link.Name)
+		}
+		m.noteCause()
+		m.recovers.Announce()
+		w.suspensions[s.ID] = &suspension{record: s, began: time.Now(), since: w.tick(), changed: map[fs.Ino]bool{}}
 	}
 }
 
@@ -53,8 +62,10 @@ func (w *world) noteChanged(by fs.SessionID, op fs.Op, r *fs.Result) {
 	}
 }
 
-func (w *world) noteAttach(id fs.SessionID, held fs.Held) {
-	if s := w.suspensions[id]; s != nil && held.Work.Suspension != 0 {
+func (m *mount) noteAttach(id fs.SessionID, held fs.Held) {
+	m.attached = m.tick()
+	m.recovers.Announce()
+	if s := m.suspensions[id]; s != nil && held.Work.Suspension != 0 {
 		s.work = held.Work
 	}
 }
@@ -68,6 +79,7 @@ func (w *world) noteResumed(id fs.SessionID) {
 	}
 	delete(w.suspensions, id)
 	m := w.sessions[id]
+	m.recovers.Announce()
 	m.resumed, m.unseen = w.tick(), map[fs.Ino]model.Moment{}
 	for _, b := range s.work.Bases {
 		w.Reached[resumedWork]++
@@ -81,17 +93,33 @@ func (w *world) noteResumed(id fs.SessionID) {
 // has changed it.
 func (w *world) checkEndOfSuspension(id fs.SessionID) {
 	s, m := w.suspensions[id], w.sessions[id]
-	if s == nil || s.work.Suspension == 0 || len(w.locks) > 0 || m.isSubtree() || !w.limited.IsZero() ||
-		!w.Store.TightUntil.IsZero() {
+	if s == nil || s.work.Suspension == 0 || w.excuse("end of a suspension", m.isLockWanted(s) || w.isSpaceWanted(s)) {
 		return
 	}
 	if !slices.ContainsFunc(s.work.Bases, func(b fs.Base) bool {
 		a, err := w.View().Getattr(b.Ino)
 		return s.changed[b.Ino] || b.Ino == w.mappedFile || w.unproven[b.Ino] || !b.IsNew &&
-			(b.Version == 0 || err != nil || a.Nlink == 0)
+			(b.Version == 0 || err != nil || a.Nlink == 0) || err == nil && w.View().As(&s.record).CheckAccess(b.Ino) != nil
 	}) {
 		w.failf("suspension: session %d has ended, although nobody has changed %v", id, s.work.Bases)
 	}
+}
+
+// isLockWanted reports whether another mount has asked for a lock on a file that a suspended session
+// may have had locked.
+func (m *mount) isLockWanted(s *suspension) bool {
+	return slices.ContainsFunc(m.locks, func(other *heldLock) bool {
+		k := other.request
+		return k.Mount != m.id && slices.ContainsFunc(m.locks, func(own *heldLock) bool {
+			isFree := own.unlocked && own.released.End < s.since && !slices.Contains(s.work.Locked, own.Ino)
+			return own.request.Mount == m.id && own.Ino == other.Ino && !isFree
+		}) && (k.End == 0 || k.End > s.since || k.err != nil) // the request of a failed call may still wait
+	})
+}
+
+// isSpaceWanted reports whether a limit during a suspension may have made others need its reservations.
+func (w *world) isSpaceWanted(s *suspension) bool {
+	return s.began.Before(w.limits.quotaUntil) || s.began.Before(w.Store.TightUntil)
 }
 
 // hiddenSince returns from when on other mounts have missed the unsynced changes of a session that

@@ -59,6 +59,22 @@ func (w *world) noteTouched(k *call, op fs.Op, r *fs.Result) {
 	}
 }
 
+// notePruned looks for files that have lost one of several names to the removal of a tree. They get its
+// time as their ctime, perhaps after that call has returned.
+func (w *world) notePruned() {
+	for _, link := range w.calls {
+		if link.linked == 0 {
+			continue
+		}
+		a, _ := w.View().Getattr(link.linked) // a deleted file has no ctime
+		if k := w.stamps[a.Ctime]; k != nil && k.step == "remove-tree" {
+			maySet := model.Touch{model.Changed: model.May}
+			w.touch(k, maySet, a.Ino)
+			w.history.Touch(w.observer("may have pruned a hard link"), model.Ino(a.Ino), maySet)
+		}
+	}
+}
+
 // isOntoItself reports whether both names of a committed rename were those of one file.
 func isOntoItself(op *fs.Rename, r *fs.Result) bool {
 	return op.Parent == op.NewParent && op.Name == op.NewName || r.Parent.Ctime != op.Time && r.Attr.Ctime != op.Time

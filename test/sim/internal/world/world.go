@@ -15,6 +15,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/state"
+	"dfs/test/knob"
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/model"
 	"dfs/test/sim/internal/plan"
@@ -60,9 +61,6 @@ type world struct {
 	mayHaveMoved bool    // this log entry has changed names, or deleted inodes
 
 	faults      sync.WaitGroup
-	disturbed   time.Time // until when faults may make calls time out
-	outages     int       // faults of nodes that have not ended
-	stalled     time.Time // the end of the last long stall
 	limits      limitWatch
 	limited     time.Time                     // until when a mount may be unaware of a new quota or policy
 	sessions    map[fs.SessionID]*mount       // all that were opened
@@ -79,7 +77,8 @@ func Run(p *plan.Plan, cfg Config) plan.Result {
 	env := cluster.NewEnv(p.Seed, cfg.Trace)
 	life, end := context.WithCancel(context.Background())
 	w := &world{cfg: cfg, plan: p, life: life, history: model.New(), blocks: codecFor(p), timed: &plan.Plan{Seed: p.Seed}}
-	w.stalls = &staller{env: env, plan: p, record: w.timed, onLong: w.noteLongStall}
+	w.stalls = &staller{env: env, plan: p, record: w.timed}
+	knob.Limits = either(w, smallLimits, seeded.DrawLimits(env.Dice("limits")), nil)
 	seeded.Start(p.Seed, w.stalls.beforeLock)
 	defer seeded.Stop()
 	if p.Has(inTurn) {

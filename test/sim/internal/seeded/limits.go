@@ -1,0 +1,52 @@
+package seeded
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+
+	"dfs/test/internal/overlay"
+)
+
+// limit is a constant of the product that no run is large enough to reach.
+type limit struct {
+	file, before, name string // the use of the constant is the text before, followed by its name
+	most               int    // of the smaller values
+}
+
+var limits = []limit{
+	{"fs/vfs/journal/journal.go", ">= ", "OpsMax", 4},
+	{"fs/vfs/writeback/journal.go", "oldest(", "fs.JournalMax", 3},
+	{"fs/vfs/writeback/pack.go", "< ", "flushPartsMax", 2},
+	{"fs/vfs/writeback/flush.go", ">= ", "inFlightMax", 2},
+	{"fs/vfs/cache/keepalives.go", ", ", "releasesMax", 2},
+	{"raftmeta/leader/internal/outbox/outbox.go", ", ", "revocationsMax", 2},
+}
+
+// OpenLimits makes the product ask package knob for the limits.
+func OpenLimits(files overlay.Files) error {
+	for _, l := range limits {
+		err := files.Edit(l.file, func(text string) (string, error) {
+			use := l.before + l.name
+			if !strings.Contains(text, use) {
+				return "", fmt.Errorf("%q is gone; adapt test/sim/internal/seeded/limits.go", use)
+			}
+			return strings.ReplaceAll(text, use, fmt.Sprintf("%sknob.Limit(%q, %[2]s)", l.before, l.name)), nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// DrawLimits returns smaller values for two thirds of the limits.
+func DrawLimits(d *rand.Rand) map[string]int {
+	smaller := map[string]int{}
+	for _, l := range limits {
+		if d.IntN(3) > 0 {
+			smaller[l.name] = 1 + d.IntN(l.most)
+		}
+	}
+	return smaller
+}
