@@ -142,3 +142,12 @@ func TestJudge_GivesUpTheCopyOfARepairWhenItsVoteIsVoid(t *testing.T) {
 		t.Errorf("the repair's command gives %v, want a conflict", got)
 	}
 }
+
+func TestJudge_KeepsAnUnlistedCopyWhileItsBlobLacksCopies(t *testing.T) {
+	w := newWorld(t, "x", "y", "z", "v")
+	defer w.close()
+	p := written(w, w.newWriter(), 1, "y", "z")[0]
+	if got := w.judge(catalog.Position{Index: uint64(w.end()), Term: 1}, 1, blob.Entry{ID: p.id}); got != catalog.Unknown {
+		t.Errorf("%v, want %v", got, catalog.Unknown)
+	}
+}

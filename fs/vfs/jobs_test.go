@@ -50,6 +50,17 @@ func TestLoss_IsToldToItsJobAndToNoOther(t *testing.T) {
 	})
 }
 
+func TestCloseSync_CommitsAWrittenFile(t *testing.T) {
+	runInFakeTime(t, "", func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{CloseSync: true})
+		h := m.create("f")
+		h.mustWrite(t, []byte("data"), 0)
+		if err := h.Flush(ctxT(t)); err != nil || h.n.IsUnflushed() {
+			t.Errorf("the file is not committed: %v", err)
+		}
+	})
+}
+
 func TestCloseSync_CommitsTheAttributesOfADirectory(t *testing.T) {
 	runInFakeTime(t, "", func(t *testing.T) {
 		m := newWorld(t, memleader.Config{}).leased(t, Config{CloseSync: true})

@@ -218,7 +218,7 @@ func TestChange_WaitsUntilOtherKernelsHaveDroppedTheirCaches(t *testing.T) {
 			_, err := b.Setattr(ctxT(t), ino, fs.Setattr{Set: fs.SetMode, Mode: 0o600})
 			end <- err
 		}()
-		<-k.reached
+		must.Happen(t, waitMax, "the kernel is asked to drop the file", func() bool { return len(k.reached) > 0 })
 		synctest.Wait()
 		select {
 		case err := <-end:

@@ -180,6 +180,54 @@ func TestStray_RevokesSharedLeasesWithoutWaiting(t *testing.T) {
 	})
 }
 
+// The holder writes back whole pages, which would undo the stores.
+func TestStray_WaitsForAnExclusiveLease(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		held := o.hold(2, fs.LeaseExclusive, 5)
+		w := o.begin(t.Context(), 1, fs.LeaseCall{Stray: true}, nil, write(5))
+		if !w.waits() {
+			t.Error("it does not wait")
+		}
+		o.giveBack(2, held, fs.LeaseNone)
+		if w.waits() || w.err != nil {
+			t.Fatalf("it still waits, or %v", w.err)
+		}
+		w.work.End(true)
+	})
+}
+
+func TestLateCopyOfACreate_LeavesTheLeaseIfItFails(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		for _, isCarriedOut := range []bool{true, false} {
+			w := o.begin(t.Context(), 1, fs.LeaseCall{Want: fs.LeaseExclusive, Journal: true}, nil,
+				&fs.Create{Parent: 7, Name: "f", Ino: 5})
+			if w.waits() || w.err != nil {
+				t.Fatalf("it waits, or %v", w.err)
+			}
+			w.work.End(isCarriedOut)
+		}
+		if got := o.table.Holds(1, 5); got != fs.LeaseExclusive {
+			t.Errorf("the creator's lease is %v", got)
+		}
+	})
+}
+
+// The read may have seen half of that flush.
+func TestLateRead_IsOvertakenByTheFlushOfALaterHolder(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.hold(1, fs.LeaseExclusive, 5)
+		before := o.table.Overtaken(2, 5)
+		w := o.begin(t.Context(), 1, fs.LeaseCall{}, nil, write(5))
+		if w.waits() || w.err != nil {
+			t.Fatalf("it waits, or %v", w.err)
+		}
+		w.work.End(true)
+		if after := o.table.Overtaken(2, 5); before || !after {
+			t.Errorf("overtaken before the flush: %t, after it: %t", before, after)
+		}
+	})
+}
+
 func TestGivenUpChange_LeavesNothingBehind(t *testing.T) {
 	at(t, nil, func(t *testing.T, o *office) {
 		held := o.hold(2, fs.LeaseShared, 6)

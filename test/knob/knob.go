@@ -21,3 +21,7 @@ const PlantedVariable = "DFS_PLANTED"
 
 // Planted is the value of PlantedVariable.
 var Planted = os.Getenv(PlantedVariable)
+
+// OverlayVariable is the environment variable that names the overlay with the planted faults, for a
+// test that builds a program of its own.
+const OverlayVariable = "DFS_PLANTED_OVERLAY"

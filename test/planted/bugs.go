@@ -37,7 +37,7 @@ var bugs = []bug{
 		"./fs/lease", "."},
 	{"a mount releases a lease before its kernel has dropped what it has cached",
 		"fs/vfs/cache/release.go", "rl.kernel.dropWithPages(ended, ", "rl.kernel.dropWithPages(nil, ",
-		"./fs/vfs", "TestChange_|TestOtherMounts|TestPages"},
+		"./fs/vfs", "TestChange_WaitsUntilOtherKernels"},
 	{"an error while a disk's blobs are listed is ignored",
 		"blob/replica/internal/reconcile/reconcile.go", "return fmt.Errorf(\"list: %w\", err)", "_ = fmt.Sprint(err)\nreturn nil",
 		"./blob/replica", "TestSweep"},

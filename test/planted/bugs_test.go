@@ -5,7 +5,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
+
+	"dfs/test/must"
 )
 
 var testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
@@ -14,15 +17,41 @@ var testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 // renamed the tests that must notice it.
 func TestBugs_StillApply(t *testing.T) {
 	t.Chdir("../..")
-	for _, b := range trials() {
-		if _, err := writeOverlay(t.TempDir(), b.edits); err != nil {
-			t.Errorf("%s: %v", b.what, err)
+	_, err := plant(allFaults())
+	must.Succeed(t, err)
+	seen, tests := map[string]bool{}, map[string][]string{}
+	for _, f := range allFaults() {
+		if seen[f.what] {
+			t.Errorf("two faults have the description %q, which is their switch", f.what)
+		}
+		seen[f.what] = true
+		pkg := f.catcher.pkg
+		if tests[pkg] == nil {
+			tests[pkg] = testsIn(t, pkg)
+		}
+		top, _, _ := strings.Cut(f.catcher.run, "/")
+		if !slices.ContainsFunc(tests[pkg], regexp.MustCompile(top).MatchString) {
+			t.Errorf("%s: no test in %s matches %s; update test/planted", f.what, pkg, top)
 		}
 	}
-	for _, b := range bugs {
-		if !slices.ContainsFunc(testsIn(t, b.pkg), regexp.MustCompile(b.run).MatchString) {
-			t.Errorf("%s: no test in %s matches %s; update bugs.go", b.what, b.pkg, b.run)
+}
+
+func TestStoredPlans_EachHasItsFault(t *testing.T) {
+	unpaired := map[test]bool{}
+	for _, f := range allFaults() {
+		if f.catcher.pkg == fixedSeeds.pkg && f.catcher != fixedSeeds {
+			unpaired[f.catcher] = true
 		}
+	}
+	for _, file := range must.Get(os.ReadDir("../sim/testdata")) {
+		plan := storedPlan(strings.TrimSuffix(file.Name(), ".plan"))
+		if !unpaired[plan] {
+			t.Errorf("nothing shows that %s can fail; add its fault to rare.go", file.Name())
+		}
+		delete(unpaired, plan)
+	}
+	for plan := range unpaired {
+		t.Errorf("there is no plan for %v", plan)
 	}
 }
 

@@ -1,115 +1,79 @@
-// Command planted shows that the tests would notice bugs that lose data. It plants one bug after the
-// other in a copy of a source file, and runs the tests that must fail then. "make planted" runs it.
+// Command planted shows that the tests would notice faults. It builds them with all known faults,
+// switches one after the other on, and runs the test that must fail then. "make planted" runs it.
 //
-// It fails if a bug is not caught, and also if its place in the code has changed.
+// It fails if a fault is not caught, and also if its place in the code has changed.
 package main
 
 import (
-	"cmp"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"strings"
+	"regexp"
+	"slices"
 	"time"
 )
 
+// fault is a change of the code that breaks a promise.
+type fault struct {
+	what    string
+	catcher test
+	edits   []edit
+}
+
+func allFaults() []fault {
+	var list []fault
+	for _, b := range bugs {
+		list = append(list, fault{b.what, test{b.pkg, b.run}, []edit{{b.file, b.code, b.bad}}})
+	}
+	return slices.Concat(list, pastFaults, rareFaults, observedFaults)
+}
+
 func main() {
-	only := flag.String("only", "", "plant only the bugs whose description contains this text")
+	only := flag.String("only", "", "try only the faults whose description or test matches this regular expression")
+	search := flag.Bool("search", false, "demand instead that the fixed seeds of the simulation find the faults in simulated.go")
 	flag.Parse()
-	if err := run(*only); err != nil {
+	if err := run(*only, *search); err != nil {
 		fmt.Fprintln(os.Stderr, "planted:", err)
 		os.Exit(1)
 	}
 }
 
-func run(only string) error {
-	dir, err := os.MkdirTemp("", "planted-")
+func run(only string, search bool) error {
+	wanted, err := regexp.Compile(only)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.RemoveAll(dir) }() // a leftover is harmless
-	planted, caught := 0, 0
-	for _, b := range trials() {
-		if !strings.Contains(b.what, only) {
+	faults := allFaults()
+	if search {
+		faults = nil
+		for _, f := range pastFaults {
+			faults = append(faults, fault{f.what, fixedSeeds, f.edits})
+		}
+	}
+	faults = slices.DeleteFunc(faults, func(f fault) bool { return !wanted.MatchString(f.what + " " + f.catcher.String()) })
+	if len(faults) == 0 {
+		return fmt.Errorf("no fault matches %q", only)
+	}
+	b, err := newBuild(allFaults()) // always the same, so that Go's cache has it
+	if err != nil {
+		return err
+	}
+	defer b.remove()
+	caught := 0
+	for _, f := range faults {
+		began := time.Now()
+		by, err := b.try(f)
+		if err != nil {
+			fmt.Printf("NOT CAUGHT  %s: %v\n", f.what, err)
 			continue
 		}
-		planted++
-		overlay, err := writeOverlay(dir, b.edits)
-		if err != nil {
-			return fmt.Errorf("%s: %w", b.what, err)
-		}
-		found, took, err := b.test(overlay)
-		if err != nil {
-			return fmt.Errorf("%s: %w", b.what, err)
-		}
-		verdict := "NOT CAUGHT"
-		if found {
-			caught++
-			verdict = "caught"
-		}
-		fmt.Printf("%-10s  %s (%s)\n", verdict, b.what, took)
+		caught++
+		fmt.Printf("caught      %s (%s, %v)\n", f.what, by, time.Since(began).Round(time.Second))
 	}
-	fmt.Printf("%d of %d planted bugs were caught\n", caught, planted)
-	if caught < planted {
+	fmt.Printf("%d of %d planted faults were caught\n", caught, len(faults))
+	if caught < len(faults) {
 		return errors.New("the tests have a gap")
 	}
 	return nil
-}
-
-// edit replaces code, which must occur exactly once in a file.
-type edit struct{ file, code, bad string }
-
-// trial is a bug, and the test that must notice it in a build with an overlay.
-type trial struct {
-	what  string
-	edits []edit
-	test  func(overlay string) (caught bool, details string, err error)
-}
-
-func trials() (list []trial) {
-	for _, b := range bugs {
-		list = append(list, trial{b.what, []edit{{b.file, b.code, b.bad}}, b.test})
-	}
-	for _, f := range pastFaults {
-		list = append(list, trial{"sim: " + f.mendedBy + " " + f.what, f.edits, search})
-	}
-	return list
-}
-
-// writeOverlay writes edited copies of source files into dir, and returns the file for "go build -overlay".
-func writeOverlay(dir string, edits []edit) (string, error) {
-	copies := map[string]string{}
-	for i, e := range edits {
-		text, err := os.ReadFile(cmp.Or(copies[e.file], e.file))
-		if err != nil {
-			return "", err
-		}
-		if n := strings.Count(string(text), e.code); n != 1 {
-			return "", fmt.Errorf("%s contains %q %d times, want once; update test/planted", e.file, e.code, n)
-		}
-		copies[e.file] = filepath.Join(dir, fmt.Sprint(i, ".go"))
-		if err := os.WriteFile(copies[e.file], []byte(strings.Replace(string(text), e.code, e.bad, 1)), 0o600); err != nil {
-			return "", err
-		}
-	}
-	path := filepath.Join(dir, "overlay.json")
-	text, err := json.Marshal(struct{ Replace map[string]string }{copies})
-	return path, errors.Join(err, os.WriteFile(path, text, 0o600))
-}
-
-// test reports whether one of the bug's tests fails.
-func (b bug) test(overlay string) (caught bool, took string, err error) {
-	cmd := exec.Command("go", "test", "-count=1", "-failfast", "-vet=off", "-timeout", "5m", "-overlay", overlay,
-		"-run", b.run, b.pkg)
-	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=1") // the source tree stays as it is
-	began := time.Now()
-	out, err := cmd.CombinedOutput()
-	if err != nil && !strings.Contains(string(out), "--- FAIL") && !strings.Contains(string(out), "panic: ") {
-		return false, "", fmt.Errorf("the tests did not run: %w\n%s", err, out)
-	}
-	return err != nil, time.Since(began).Round(time.Second).String(), nil
 }

@@ -2,9 +2,12 @@ package main
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"dfs/test/knob"
 	"dfs/test/must"
 	"dfs/test/sim/internal/plan"
 	"dfs/test/sim/internal/runner"
@@ -13,6 +16,9 @@ import (
 )
 
 func build(t *testing.T) *runner.Program {
+	if planted := os.Getenv(knob.OverlayVariable); planted != "" {
+		return must.Get(runner.BuildOnce(planted))
+	}
 	program, err := runner.Build(t.TempDir(), "")
 	if errors.Is(err, runner.ErrNoToolchain) {
 		t.Skip(err)
@@ -32,7 +38,9 @@ func TestSimulation(t *testing.T) {
 }
 
 func runSeeds(t *testing.T, program *runner.Program, seeds int) *runner.Summary {
-	s := program.Search(1, "", func(s *runner.Summary) bool { return s.Seeds < seeds })
+	s := program.Search(1, "", func(s *runner.Summary) bool {
+		return s.Seeds < seeds && (knob.Planted == "" || len(s.Failures) == 0)
+	})
 	t.Log(s)
 	for seed, failure := range s.Failures {
 		t.Errorf("make sim SEED=%d: %s", seed, failure)
@@ -75,14 +83,18 @@ func testPlans(t *testing.T, program *runner.Program) {
 		t.Fatal("testdata has no plans")
 	}
 	for _, path := range paths {
-		p, err := readPlan(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for end := p.Seed + 20; p.Seed < end; p.Seed++ {
-			if r := w.Run(plan.Request{Plan: p}); r.Failure != "" {
-				t.Errorf("%s with seed %d: %s", path, p.Seed, r.Failure)
+		t.Run(strings.TrimSuffix(filepath.Base(path), ".plan"), func(t *testing.T) {
+			const seeds = 20
+			p, failed := must.Get(readPlan(path)), 0
+			for end := p.Seed + seeds; p.Seed < end; p.Seed++ {
+				if r := w.Run(plan.Request{Plan: p}); r.Failure != "" {
+					failed++
+					t.Logf("with seed %d: %s", p.Seed, r.Failure)
+				}
 			}
-		}
+			if failed > 0 {
+				t.Errorf("%d of %d seeds have failed", failed, seeds)
+			}
+		})
 	}
 }

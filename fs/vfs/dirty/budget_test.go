@@ -16,3 +16,16 @@ func TestBudget_LetsOneLargeRequestPassAlone(t *testing.T) {
 		t.Fatal(err, b.InUse())
 	}
 }
+
+// The writer must then start the next flush.
+func TestBudget_WakesWritersAfterAFlushThatFreesNothing(t *testing.T) {
+	b := NewBudget(1)
+	b.TryTake(1)
+	retry := b.TryTake(1)
+	b.Give(0)
+	select {
+	case <-retry:
+	default:
+		t.Error("the writer keeps waiting")
+	}
+}

@@ -71,3 +71,14 @@ func TestCheck_AcceptsOnlyWhatTheGuaranteesAllow(t *testing.T) {
 		}
 	}
 }
+
+// The suspended mount may have removed the file, and may commit that afterwards.
+func TestLostLink_BesideTheWorkOfASuspendedMountLeavesNothing(t *testing.T) {
+	s := script{History: New()}
+	s.Hidden = []Loss{{Span{0, 10}, 1, file}}
+	s.Link(s.call(2), func(t *Tree) { t.Link(file, Name{Root, "g"}) }, Root, file)
+	s.do("b:loss")
+	if len(s.nameEvents()) > 0 {
+		t.Error("the link still counts")
+	}
+}

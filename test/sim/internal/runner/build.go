@@ -44,6 +44,18 @@ func Build(dir, planted string) (*Program, error) {
 	return p, nil
 }
 
+// BuildOnce is Build for several processes that follow each other. The program lies beside planted.
+func BuildOnce(planted string) (*Program, error) {
+	p := &Program{filepath.Join(filepath.Dir(planted), "simulation")}
+	if _, err := os.Stat(p.path()); err == nil {
+		return p, nil
+	}
+	if err := errors.Join(os.RemoveAll(p.dir), os.Mkdir(p.dir, 0o700)); err != nil {
+		return nil, err
+	}
+	return Build(p.dir, planted)
+}
+
 // ErrNoToolchain means that the simulation does not know the installed Go, and could not download its own.
 var ErrNoToolchain = errors.New("the simulation needs " + seeded.Toolchain + ", which cannot be downloaded")
 
