@@ -433,3 +433,16 @@ func TestResume_FailsIfAnotherMountHasChangedTheFile(t *testing.T) {
 		theirs.mustBe(t, []byte("theirs"))
 	})
 }
+
+// The new leader answers the pins only after each session has sent a keepalive.
+func TestNextSession_OpensAlthoughTheLeaderChangesBeforeItsPins(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, w *world, m, _ *mount) {
+		m.stored("f", nil)
+		m.once("pin", func() { must.Do(w.meta.Failover()) })
+		old := expire(t, w, m)
+		must.Happen(t, old.Timeout()/2, "the next session is open", func() bool {
+			s := m.client.Session()
+			return s != nil && s != old
+		})
+	})
+}

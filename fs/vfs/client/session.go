@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/fs/vfs/session"
 )
 
@@ -173,6 +175,15 @@ func (c keeper) prepareSession(ctx context.Context, s *session.Session) error {
 
 // repinAll pins everything that is open under a new session.
 func (c keeper) repinAll(ctx context.Context, s *session.Session) error {
+	var greeting sync.WaitGroup
+	defer greeting.Wait()
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	greeting.Go(func() {
+		for retry.Sleep(waiting, s.Timeout()/4) == nil {
+			c.greet(waiting, s)
+		}
+	})
 	pinning, ctx := errgroup.WithContext(ctx)
 	pinning.SetLimit(repinsMax)
 	for _, ino := range c.Pins.All() {
@@ -186,9 +197,25 @@ func (c keeper) repinAll(ctx context.Context, s *session.Session) error {
 	return pinning.Wait()
 }
 
+// greet sends one keepalive for a session that is not in use yet. After a change of leader, the calls
+// of all mounts wait for it, and so do the session's own pins. After an error the caller tries again.
+func (c keeper) greet(ctx context.Context, s *session.Session) {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout()/2)
+	defer cancel()
+	stream, err := c.meta.Attach(ctx, s.Session, fs.Held{Pins: c.Pins.All()})
+	if err != nil {
+		return
+	}
+	context.AfterFunc(ctx, func() { _ = stream.Close() }) // the pins stay
+	err = stream.Send(fs.Keepalive{Seq: 1, Courteous: c.cfg.Mount.Courteous})
+	for event := (fs.Event{}); err == nil && event.Ack == 0; {
+		event, err = stream.Recv()
+	}
+}
+
 func (c keeper) repin(ctx context.Context, s *session.Session, ino fs.Ino) error {
 	defer c.Pins.Requested(ino)
-	ctx, cancel := context.WithTimeout(ctx, 2*s.Timeout()) // without keepalives, it may be suspended by then
+	ctx, cancel := context.WithTimeout(ctx, 2*s.Timeout()) // after an outage, it may be suspended by then
 	defer cancel()
 	_, err := Bounded(ctx, c.Client, func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) })
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) {
