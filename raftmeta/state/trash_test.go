@@ -124,6 +124,18 @@ func TestTrash_ARestoredFileLosesThePolicyOfARemovedDirectory(t *testing.T) {
 	}
 }
 
+func TestPruneTree_SetsNoCtimeBack(t *testing.T) {
+	c := withTrash(t)
+	c.dir(10, "top")
+	c.make(fs.TypeRegular, 10, 11, "f")
+	c.ok(&fs.Link{Ino: 11, Parent: 1, Name: "link"}, &fs.RemoveTree{Parent: 1, Name: "top", Time: 100})
+	c.ok(&fs.Setattr{Ino: 11, Set: fs.SetMode, Mode: 0o600, Time: 200})
+	c.do(&command.PruneTree{Top: 10, Names: []fs.Name{{Dir: 10, Name: "f"}}})
+	if a := c.attr(11); a.Nlink != 1 || a.Ctime != 200 {
+		t.Errorf("%d links and the ctime %d, want 1 and 200", a.Nlink, a.Ctime)
+	}
+}
+
 func TestTrash_ARemovedTreeIsIncompleteIfAPartIsNotKept(t *testing.T) {
 	c := withTrash(t)
 	c.dir(10, "top")

@@ -75,7 +75,7 @@ func (c *trash) pruneName(n fs.Name, depth int, removal *record.Removal) error {
 	if err != nil {
 		return err
 	}
-	detached, err := c.Prune(dir, n.Name, removal.Time, depth >= record.PruneDepth(c.n.Level))
+	detached, err := c.Prune(dir, n.Name, removal.Time, depth, c.n.Level)
 	if err != nil || detached == 0 {
 		return err
 	}

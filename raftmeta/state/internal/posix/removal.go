@@ -22,14 +22,14 @@ func (ns *Namespace) Detach(o *fs.RemoveTree) (OpResult, error) {
 // directory with entries. Flags do not stop it: they were checked before Detach, and the tree counts
 // as removed since. The directory keeps its mtime, with which it comes back from the trash.
 //
-// With detach it also removes the name of a directory with entries, and returns that directory.
-func (ns *Namespace) Prune(dir *record.Inode, name string, t fs.Time, detach bool) (detached fs.Ino, _ error) {
+// From record.PruneDepth on it also removes the name of a directory with entries, and returns that directory.
+func (ns *Namespace) Prune(dir *record.Inode, name string, t fs.Time, depth int, level uint64) (detached fs.Ino, _ error) {
 	p := &slot{dir: dir, name: name}
 	if ok, err := record.Get(ns.KV, record.NameKey(dir.Ino, name), &p.Dentry); err != nil || !ok {
 		return 0, err
 	}
 	i, err := ns.MustInode(p.Ino)
-	if err != nil || i.Entries > 0 && !detach {
+	if err != nil || i.Entries > 0 && depth < record.PruneDepth(level) {
 		return 0, err
 	}
 	if i.Entries > 0 {
@@ -42,5 +42,10 @@ func (ns *Namespace) Prune(dir *record.Inode, name string, t fs.Time, detach boo
 		unlinkSubdir(dir, i)
 	}
 	ns.Touch(dir)
-	return detached, ns.dropName(i, p, t)
+	changed := i.Ctime
+	err = ns.dropName(i, p, t)
+	if level >= record.LevelPruneKeepsCtime && i.Nlink > 0 {
+		i.Ctime = max(changed, t)
+	}
+	return detached, err
 }

@@ -90,6 +90,8 @@ const (
 	LevelBoundedSearches = 15
 	// LevelBoundedDepth limits the directories above a name that a rename or a command.PruneTree reads.
 	LevelBoundedDepth = 15
+	// LevelPruneKeepsCtime keeps the ctime of a file that was changed through another name after its tree was removed.
+	LevelPruneKeepsCtime = 15
 	// LevelTreeScans lists the inodes whose policies have changed, and adds SetBlobPolicies.Again.
 	LevelTreeScans = 15
 	// LevelChangeLogs adds the records of type BlobChanges.
