@@ -31,6 +31,7 @@ func (n *node) removeOldLogs() {
 	logs, _ := filepath.Glob(n.logFile("*"))
 	for _, log := range logs {
 		if info, err := os.Stat(log); err == nil && !used[log] && time.Since(info.ModTime()) > logKeep {
+			n.log.Info("removing an old log that no mount uses", "file", log)
 			_ = os.Remove(log)
 		}
 	}

@@ -2,6 +2,7 @@ package csi
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,7 +13,7 @@ import (
 )
 
 func TestOldLogs_AreRemovedUnlessAMountUsesThem(t *testing.T) {
-	n := &node{NodeConfig: NodeConfig{LogDir: t.TempDir(), Mount: []string{"sh"}}}
+	n := &node{log: slog.New(slog.DiscardHandler), NodeConfig: NodeConfig{LogDir: t.TempDir(), Mount: []string{"sh"}}}
 	ages := map[string]time.Duration{n.logFile("gone"): 2 * logKeep, n.logFile("recent"): logKeep / 2,
 		n.logFile("quiet"): 2 * logKeep, filepath.Join(n.LogDir, "other.log"): 2 * logKeep}
 	for log, age := range ages {

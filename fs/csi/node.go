@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"sync"
 
@@ -33,6 +34,7 @@ type NodeConfig struct {
 type node struct {
 	csi.UnimplementedNodeServer
 	NodeConfig
+	log       *slog.Logger
 	running   busy
 	signalled sync.Map // process ids with mount points, of processes that awaitEnd has told to end
 }

@@ -53,7 +53,7 @@ func Serve(ctx context.Context, ln net.Listener, cfg Config) error {
 			}
 			_ = group.Close() // nothing was written to it
 		}
-		n := &node{NodeConfig: *cfg.Node}
+		n := &node{NodeConfig: *cfg.Node, log: cfg.Logger}
 		csi.RegisterNodeServer(server, n)
 		if n.Upgrade != nil {
 			ctx, cancel := context.WithCancel(ctx)
