@@ -178,7 +178,7 @@ deadnode: toolchain ## kill one of five nodes for good while writers work, with 
 kernels: toolchain ## boot Debian's Linux 6.1 and 6.12 in qemu, and run the coherence, mapping, lock, SQLite and takeover tests there
 	.ci/kernels
 
-planted: toolchain ## plant bugs that lose data, one after the other, and see that the tests fail; about a quarter of an hour
+planted: toolchain ## switch on known faults, one after the other, and see that their tests fail
 	$(SCRATCH) go run ./test/planted
 
 # The tests of other programs leave processor time unused, and the analysis gets that.
