@@ -18,7 +18,10 @@ func truncatedFiles(t *testing.T, how fs.SetMask) *world {
 	w, ctx := newWorld(t), t.Context()
 	for name, r := range map[string]fs.Range{"dense": {To: 70_000}, "sparse": {From: 50_000, To: 70_000}, "empty": {}} {
 		ino := w.write(fs.RootIno, name, 0o644, r.From, bytes.Repeat([]byte(name), 40_000))
-		must.Get(w.fs.Setattr(ctx, ino, fs.Setattr{Set: how | fs.SetAtime | fs.SetMtime, Size: r.To, Atime: 1, Mtime: 1}))
+		must.Succeed(t, w.fs.Sync(ctx))
+		// The second truncation of a transaction does not count what is left, like that of a huge file.
+		must.Get(w.fs.Transact(ctx, nil, &fs.Setattr{Ino: ino, Set: how, Size: 150_000},
+			&fs.Setattr{Ino: ino, Set: how | fs.SetAtime | fs.SetMtime, Size: r.To, Atime: 1, Mtime: 1}))
 	}
 	must.Get(w.fs.Setattr(ctx, fs.RootIno, fs.Setattr{Set: fs.SetAtime | fs.SetMtime, Atime: 1, Mtime: 1}))
 	must.Succeed(t, w.fs.Sync(ctx))
