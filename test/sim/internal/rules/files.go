@@ -103,10 +103,16 @@ func (s *step) copy() {
 	}
 	defer h.Release()
 	if n := s.hold(); n != nil && n != src && !s.isSquashedRoot() {
+		s.appends(n)
 		done, err := h.CopyTo(s.ctx, s.handle, fs.Clone{DstOff: uint64(len(n.blocks)) * block, Len: 1 << 30})
 		s.endWrite("copy", n, len(n.blocks), src.blocks, int(done), err)
 		s.accessed(src)
 	}
+}
+
+// appends takes back the refusal of an append-only file, for bytes that the leader adds at its end.
+func (s *step) appends(n *node) {
+	s.reasons = slices.DeleteFunc(s.reasons, func(r reason) bool { return r == frozen && n.flags == fs.AppendOnly })
 }
 
 // isSquashedRoot reports whether the caller has fewer rights than its mount.
@@ -237,7 +243,7 @@ func (s *step) setxattr() {
 	}
 }
 
-// chattr keeps one node frozen at most. No step appends, so both flags forbid the same for a file.
+// chattr keeps one node frozen at most. No step uses O_APPEND, so both flags forbid write(2).
 func (s *step) chattr() {
 	n, flags := s.pickNode(func(n *node) bool { return n.flags != 0 }), fs.InodeFlags(0)
 	if n == nil {

@@ -227,6 +227,9 @@ func (s *step) pickChange(n *node) fs.Op {
 		return &fs.Unlink{Parent: n.parent.ino, Name: n.name()}
 	case way == 1 && isFile(n):
 		s.writes(n)
+		if len(n.blocks) == 0 {
+			s.appends(n)
+		}
 		return &fs.Write{Ino: n.ino, Extents: []fs.Extent{{Len: 1, Data: []byte{1}}}}
 	case way == 2 && n.flags != fs.AppendOnly:
 		s.writes(n)
