@@ -62,6 +62,9 @@ func TestGet_ReturnsComputedBytesUnlessTheCallerWantsTheCopy(t *testing.T) {
 	if len(suspects) != 4 {
 		t.Errorf("the node checks its copies of %v, want those of each blob that it does not have", suspects)
 	}
+	if _, err := c.Verify(t.Context(), new(lost.Info(nil))); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the verification of a blob that can only be computed: %v", err)
+	}
 }
 
 func TestStage_InTheBackgroundIsNotTakenForAUser(t *testing.T) {

@@ -131,6 +131,9 @@ func TestConfirmation_NeedsTheCopyItself(t *testing.T) {
 	if w.nodes["b"].keeper.env.IsConfirmed(t.Context(), &info, nil, 1) || !asked.Load() {
 		t.Errorf("a node without the blob has confirmed it; asked for the copy itself: %v", asked.Load())
 	}
+	if _, err := blob.Verify(t.Context(), ownCopies{&remote{w.nodes["a"]}, t, &asked}, &info); err == nil {
+		t.Error("a node without the blob has verified it")
+	}
 }
 
 // ownCopies demands that each Get asks for the copy on the disk.
