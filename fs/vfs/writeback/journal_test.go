@@ -28,6 +28,9 @@ func TestJournal_KeepsNoFinishedFlushes(t *testing.T) {
 		if !kept[fl] {
 			kept[fl] = true
 			for _, p := range fl.needs {
+				if p.flush != fl {
+					<-p.flush.done // until then, its goroutine owns its needs
+				}
 				follow(p.flush)
 			}
 		}
