@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -22,24 +23,29 @@ import (
 type class int
 
 const (
-	smallRequests class = iota // all requests not listed in methodLimits
-	blobRequests               // file data; held until it is on disk
-	txRequests                 // transactions
-	blobReplies                // file data
-	readReplies                // metadata, for which the leader may wait until another mount has flushed
-	txReplies                  // results of transactions, and until then the decoded transactions
-	otherReplies               // all other replies
-	classCount                 // number of classes
+	smallRequests   class = iota // all requests not listed in methodLimits
+	blobRequests                 // file data; held until it is on disk
+	txRequests                   // transactions
+	keepalives                   // later messages of long streams, while they arrive
+	decodedMessages              // of long streams
+	blobReplies                  // file data
+	readReplies                  // metadata, for which the leader may wait until another mount has flushed
+	txReplies                    // results of transactions, and until then the decoded transactions
+	otherReplies                 // all other replies
+	classCount                   // number of classes
 )
 
 // budgets limit the bytes of requests and replies in memory, per peer and in total. A request
-// counts as receiveMax bytes until it has been received, and then as its real size until the call
+// counts as receiveMax bytes until it has been received, and then as its decoded size until the call
 // ends. A call beyond the budget waits. HTTP/2 flow control then keeps its request in the client,
 // apart from the first requestWindow bytes. Replies are explained at replyBudget.
 var budgets = [classCount]struct{ peer, all int64 }{
 	smallRequests: {64 << 20, 512 << 20},
 	blobRequests:  {64 << 20, 256 << 20},
 	txRequests:    {32 << 20, 256 << 20},
+
+	keepalives:      {64 << 20, 256 << 20},
+	decodedMessages: {receiveMax + attachGrowthMax, 256 << 20},
 
 	blobReplies:  {64 << 20, 256 << 20},
 	readReplies:  {64 << 20, 256 << 20},
@@ -55,6 +61,12 @@ const (
 	// listMax limits a request that is a list of blob ids.
 	listMax = 512 << 10
 
+	// growthMax limits what decoding adds to a request; see growthOf. The largest wish of a commit adds
+	// 1.5 MiB, and the largest hello 50 MiB. Methods that only nodes may call have no such limit.
+	growthMax       = 2 << 20
+	attachGrowthMax = 64<<20 - receiveMax
+	anyGrowth       = math.MaxInt64
+
 	// messageTimeout limits the time to receive an admitted request. A peer whose bytes keep
 	// arriving gets more time; see progressTimeout.
 	messageTimeout = 30 * time.Second
@@ -63,29 +75,32 @@ const (
 	streamSilenceMax = 20 * time.Minute
 )
 
-// methodLimits lists the methods whose requests may be larger than requestMax.
-var methodLimits = map[string]struct {
-	class class
-	max   int
-}{
-	"/dfs.blob.v1.Blobs/Stage":  {blobRequests, receiveMax},
-	"/dfs.meta.v1.Meta/Commit":  {txRequests, receiveMax},
-	metaAttach:                  {smallRequests, receiveMax},
-	"/dfs.blob.v1.Blobs/Commit": {smallRequests, listMax},
-	"/dfs.blob.v1.Blobs/Drop":   {smallRequests, listMax},
-	"/dfs.blob.v1.Blobs/Delete": {smallRequests, listMax},
-
-	"/dfs.blob.v1.Catalog/Judge": {smallRequests, listMax},
-	"/dfs.blob.v1.Work/Do":       {smallRequests, receiveMax},
-
-	chainStage: {blobRequests, pieceMax},
+// requestLimit describes the requests of a method.
+type requestLimit struct {
+	class        class
+	size, growth int64 // at most, in bytes
 }
 
-func limitOf(method string) (class, int) {
+// methodLimits lists the methods whose requests may be larger than requestMax.
+var methodLimits = map[string]requestLimit{
+	"/dfs.blob.v1.Blobs/Stage":  {blobRequests, receiveMax, growthMax},
+	"/dfs.meta.v1.Meta/Commit":  {txRequests, receiveMax, growthMax},
+	metaAttach:                  {smallRequests, receiveMax, attachGrowthMax},
+	"/dfs.blob.v1.Blobs/Commit": {smallRequests, listMax, anyGrowth},
+	"/dfs.blob.v1.Blobs/Drop":   {smallRequests, listMax, anyGrowth},
+	"/dfs.blob.v1.Blobs/Delete": {smallRequests, listMax, anyGrowth},
+
+	"/dfs.blob.v1.Catalog/Judge": {smallRequests, listMax, anyGrowth},
+	"/dfs.blob.v1.Work/Do":       {smallRequests, receiveMax, anyGrowth},
+
+	chainStage: {blobRequests, pieceMax, growthMax},
+}
+
+func limitOf(method string) requestLimit {
 	if l, ok := methodLimits[method]; ok {
-		return l.class, l.max
+		return l
 	}
-	return smallRequests, requestMax
+	return requestLimit{smallRequests, requestMax, growthMax}
 }
 
 // admission decides when the server receives a request, so that peers cannot exhaust the node's
@@ -113,19 +128,19 @@ func newAdmission(log *slog.Logger) *admission {
 type requestBudget struct {
 	admission *admission
 	caller    caller
-	budgets   [2]*semaphore.Weighted
+	budgets   budgetPair
 	held      int64
 	method    string
-	max       int
+	limit     requestLimit
 }
 
 // admit waits until the budgets allow another request.
 func (in *admission) admit(ctx context.Context, method string) (*requestBudget, error) {
-	cl, most := limitOf(method)
+	limit := limitOf(method)
 	from := callerFrom(ctx)
-	t := &requestBudget{admission: in, caller: from, method: method, max: most, held: receiveMax,
-		budgets: [2]*semaphore.Weighted{from.usage.memory[cl], in.total[cl]}}
-	if err := acquire(ctx, t.budgets, t.held); err != nil {
+	t := &requestBudget{admission: in, caller: from, method: method, limit: limit, held: receiveMax,
+		budgets: in.budgetsOf(from, limit.class)}
+	if err := t.budgets.acquire(ctx, t.held); err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
 	return t, nil
@@ -134,21 +149,27 @@ func (in *admission) admit(ctx context.Context, method string) (*requestBudget, 
 // release returns all of it when the call ends.
 func (t *requestBudget) release() { t.shrinkTo(0) }
 
+// shrinkTo returns the budget beyond the given bytes.
 func (t *requestBudget) shrinkTo(to int64) {
-	for _, s := range t.budgets {
-		s.Release(t.held - to)
-	}
+	to = min(to, t.held)
+	t.budgets.release(t.held - to)
 	t.held = to
 }
 
 // receive receives the request and returns the part of the budget that it does not need.
 func (t *requestBudget) receive(ss grpc.ServerStream, msg any) error {
-	request := &boundedRequest{msg: msg, max: t.max}
-	err := t.admission.receive(ss, request, t.method, t.caller, t.admission.messageTimeout, t.caller.received)
+	request := &boundedRequest{msg: msg, limit: t.limit}
+	err := t.receiveBounded(ss, request)
 	if err == nil {
-		t.shrinkTo(int64(min(request.n, receiveMax)))
+		t.shrinkTo(request.decoded)
 	}
 	return err
+}
+
+// receiveBounded receives a message into the memory of the budget.
+func (t *requestBudget) receiveBounded(ss grpc.ServerStream, request *boundedRequest) error {
+	request.admitted = true
+	return t.admission.receive(ss, request, t.method, t.caller, t.admission.messageTimeout, t.caller.received)
 }
 
 // receive receives one message. It closes the peer's connection if the message is not complete
@@ -160,6 +181,7 @@ func (in *admission) receive(ss grpc.ServerStream, request *boundedRequest, meth
 		in.warn(from, "connection closed: a request was not received completely in time", "method", method, "within", limit)
 		from.disconnect()
 	})
+	defer in.limitFrames(ss.Context(), method, from, request.admitted)()
 	err := ss.RecvMsg(request)
 	cut.stop()
 	switch {
@@ -187,7 +209,7 @@ func (in *admission) tap(ctx context.Context, info *tap.Info) (context.Context, 
 	if err == nil {
 		context.AfterFunc(ctx, uncount)
 	}
-	return ctx, err
+	return callerFrom(ctx).frames.withStream(ctx), err
 }
 
 // begin checks whether the peer may make this call now, and counts the call in its usage until uncount. If the role
@@ -241,32 +263,4 @@ func isLongStream(method string) bool {
 		return true
 	}
 	return false
-}
-
-// longStream limits the messages of a long-lived stream. The first message takes memory from the
-// budgets like any request. Later ones do not, because the server waits for them almost all of the
-// time, and their number is limited.
-type longStream struct {
-	grpc.ServerStream
-	admission *admission
-	method    string
-	started   bool // RecvMsg is called by one goroutine only
-}
-
-// Context includes the id of the request that opened the stream.
-func (l *longStream) Context() context.Context { return receiveRequestID(l.ServerStream.Context()) }
-
-func (l *longStream) RecvMsg(msg any) error {
-	if !l.started {
-		l.started = true
-		budget, err := l.admission.admit(l.Context(), l.method)
-		if err != nil {
-			return err
-		}
-		defer budget.release()
-		return budget.receive(l.ServerStream, msg)
-	}
-	_, most := limitOf(l.method)
-	return l.admission.receive(l.ServerStream, &boundedRequest{msg: msg, max: most}, l.method, callerFrom(l.Context()),
-		l.admission.streamSilenceMax, func() int64 { return 0 })
 }

@@ -25,6 +25,7 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cluster/rpcerr"
 	"dfs/fs"
+	"dfs/raftmeta/metapb"
 	"dfs/test/must"
 	"dfs/test/tier"
 )
@@ -35,7 +36,7 @@ const (
 	stageMethod   = "/dfs.blob.v1.Blobs/Stage"
 )
 
-// testServer is a node with the methods Hello, Stage and Get, and gRPC's health service. Stage ends
+// testServer is a node with the methods Hello, Stage, Get and Attach, and gRPC's health service. Stage ends
 // when the test allows it.
 type testServer struct {
 	tr      *Transport
@@ -73,6 +74,7 @@ func newTestServer(t *testing.T, tune func(*admission)) *testServer {
 		Methods: []grpc.MethodDesc{
 			{MethodName: "Stage", Handler: h.stage}, {MethodName: "Get", Handler: h.get}}}, h)
 	healthpb.RegisterHealthServer(h.server, health.NewServer())
+	metapb.RegisterMetaServer(h.server, echoSessions{})
 	done := make(chan error, 1)
 	go func() { done <- h.server.Serve(h.tr.GRPCListener()) }()
 	t.Cleanup(func() {

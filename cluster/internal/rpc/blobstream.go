@@ -46,10 +46,9 @@ type pieceStream struct {
 
 func (p *pieceStream) RecvMsg(msg any) error {
 	b := p.budget
-	err := b.admission.receive(p.ServerStream, &boundedRequest{msg: msg, max: b.max}, b.method, b.caller,
-		b.admission.messageTimeout, b.caller.received)
+	err := b.receiveBounded(p.ServerStream, &boundedRequest{msg: msg, limit: b.limit})
 	if first, ok := msg.(interface{ GetLength() uint32 }); ok && err == nil && !p.started {
-		b.shrinkTo(min(int64(first.GetLength())+pieceMax, b.held))
+		b.shrinkTo(int64(first.GetLength()) + pieceMax)
 	}
 	p.started = true
 	return err

@@ -15,10 +15,11 @@ import (
 
 // caller identifies who makes a call. It is the credentials.AuthInfo of the call's connection.
 type caller struct {
-	peer  *pki.Peer // nil without TLS
-	usage *peerUsage
-	conn  net.Conn // nil if the connection cannot be closed
-	addr  net.Addr // for the log
+	peer   *pki.Peer // nil without TLS
+	usage  *peerUsage
+	conn   net.Conn   // nil if the connection cannot be closed
+	addr   net.Addr   // for the log
+	frames *frameConn // nil for direct calls
 }
 
 // callerOn returns who makes the calls on an accepted connection.
@@ -70,14 +71,16 @@ func (c caller) pendingReplies() *pendingReplies {
 func (caller) AuthType() string { return "dfs" }
 
 // accepted are the gRPC server's transport credentials. The mux has done the handshake already, so
-// they only pass on who is at the other end.
+// they only pass on who is at the other end, and give gRPC a frameConn.
 type accepted struct{}
 
 func (accepted) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	from := caller{usage: newPeerUsage(peerKey{name: "nobody"}), conn: conn}
 	if g, ok := conn.(*peerConn); ok {
-		return conn, callerOn(g), nil
+		from = callerOn(g)
 	}
-	return conn, caller{usage: newPeerUsage(peerKey{name: "nobody"}), conn: conn}, nil
+	from.frames = newFrameConn(conn)
+	return from.frames, from, nil
 }
 
 func (accepted) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
 
@@ -74,7 +73,7 @@ type replyBudget struct {
 	admission *admission
 	caller    caller
 	method    string
-	budgets   [2]*semaphore.Weighted
+	budgets   budgetPair
 
 	mu      sync.Mutex
 	held    int64 // bytes taken; 0 after release
@@ -95,25 +94,11 @@ func (in *admission) reserveReply(ctx context.Context, from caller, method strin
 	case "/dfs.meta.v1.Meta/Layout", "/dfs.meta.v1.Meta/Readdir", "/dfs.meta.v1.Meta/Getxattr", "/dfs.meta.v1.Meta/Listxattr":
 		cl = readReplies
 	}
-	a := &replyBudget{admission: in, caller: from, method: method, held: size,
-		budgets: [2]*semaphore.Weighted{from.usage.memory[cl], in.total[cl]}}
-	if err := acquire(ctx, a.budgets, size); err != nil {
+	a := &replyBudget{admission: in, caller: from, method: method, held: size, budgets: in.budgetsOf(from, cl)}
+	if err := a.budgets.acquire(ctx, size); err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
 	return a, nil
-}
-
-// acquire takes n bytes from both budgets or from neither.
-func acquire(ctx context.Context, sems [2]*semaphore.Weighted, n int64) error {
-	for i, s := range sems {
-		if err := s.Acquire(ctx, n); err != nil {
-			for _, taken := range sems[:i] {
-				taken.Release(n)
-			}
-			return err
-		}
-	}
-	return nil
 }
 
 // send sends the reply. The budget is returned when the peer has taken the reply, or when it has
@@ -148,9 +133,7 @@ func (a *replyBudget) shrinkTo(to int64) {
 	if a.held <= to {
 		return
 	}
-	for _, s := range a.budgets {
-		s.Release(a.held - to)
-	}
+	a.budgets.release(a.held - to)
 	a.held = to
 }
 

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 
@@ -64,13 +65,15 @@ func NewServer(cfg ServerConfig) *Server {
 			grpc.Creds(accepted{}),
 			grpc.InTapHandle(in.tap),
 			grpc.ForceServerCodecV2(boundedCodec{cfg.Codec}),
+			//lint:ignore SA1019 no other option switches a registered compressor off
+			grpc.RPCDecompressor(noGzip{}),
 			grpc.MaxConcurrentStreams(grpcStreamsMax),
 			grpc.MaxHeaderListSize(headersMax),
 			grpc.MaxRecvMsgSize(receiveMax),
 			grpc.MaxSendMsgSize(MessageMax),
 			grpc.InitialWindowSize(requestWindow),
 			grpc.InitialConnWindowSize(connWindow),
-			grpc.ReadBufferSize(ioBuffer),
+			grpc.ReadBufferSize(0), // frameConn has the buffer
 			grpc.WriteBufferSize(ioBuffer),
 			grpc.ConnectionTimeout(preambleTimeout),
 			grpc.KeepaliveParams(keepalive.ServerParameters{Time: serverPings, Timeout: pingTimeout}),
@@ -181,7 +184,10 @@ func (s *Server) longStream(service string, st grpc.StreamDesc) grpc.StreamDesc 
 		if err != nil {
 			return err
 		}
-		return handle(impl, &longStream{ServerStream: &contextStream{ss, ctx}, admission: s.admission, method: name})
+		handling, done := context.WithCancel(context.WithoutCancel(ctx))
+		defer done()
+		return handle(impl, &longStream{ServerStream: &contextStream{ss, ctx}, admission: s.admission, method: name,
+			handling: handling, releaseDecoded: func() {}})
 	}
 	return st
 }
@@ -216,10 +222,13 @@ func (c boundedCodec) Marshal(v any) (mem.BufferSlice, error) {
 
 // boundedRequest is a request to be received, with its largest allowed size.
 type boundedRequest struct {
-	msg any
-	max int
-	n   int   // bytes received
-	err error // why the request was refused
+	msg      any
+	limit    requestLimit
+	admitted bool                           // a requestBudget has memory for its bytes
+	reserve  func(size, growth int64) error // called before it is decoded; may be nil
+
+	decoded int64 // bytes in memory
+	err     error // why the request was refused
 }
 
 // Unmarshal stores the reason of a refusal in the boundedRequest. If it returned the reason, gRPC
@@ -229,10 +238,43 @@ func (c boundedCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	if !ok {
 		return c.CodecV2.Unmarshal(data, v)
 	}
-	if s.n = data.Len(); s.n > s.max {
-		s.err = fmt.Errorf("the request has %d bytes, at most %d are allowed: %w", s.n, s.max, fs.ErrTooLarge)
-	} else if err := c.CodecV2.Unmarshal(data, s.msg); err != nil {
-		s.err = fmt.Errorf("the request cannot be decoded: %w: %w", err, fs.ErrInvalid)
+	s.err = c.decode(data, s)
+	return nil
+}
+
+func (c boundedCodec) decode(data mem.BufferSlice, s *boundedRequest) error {
+	size := int64(data.Len())
+	if size > s.limit.size {
+		return fmt.Errorf("the request has %d bytes, at most %d are allowed: %w", size, s.limit.size, fs.ErrTooLarge)
+	}
+	growth, err := growthOf(data, s.msg)
+	if err != nil {
+		return undecodable(err)
+	}
+	if growth > s.limit.growth {
+		return fmt.Errorf("the lists of the request need %d bytes of memory, at most %d are allowed: %w",
+			growth, s.limit.growth, fs.ErrTooLarge)
+	}
+	if s.reserve != nil {
+		if err := s.reserve(size, growth); err != nil {
+			return fmt.Errorf("wait for memory to decode the request: %w", err)
+		}
+	}
+	s.decoded = size + growth
+	if err := c.CodecV2.Unmarshal(data, s.msg); err != nil {
+		return undecodable(err)
 	}
 	return nil
 }
+
+func undecodable(err error) error {
+	return fmt.Errorf("the request cannot be decoded: %w: %w", err, fs.ErrInvalid)
+}
+
+// noGzip refuses compressed requests, which would grow before any budget counts them. No client sends
+// them, but the exporter of traces registers gzip for the whole process.
+type noGzip struct{}
+
+func (noGzip) Type() string { return "gzip" }
+
+func (noGzip) Do(io.Reader) ([]byte, error) { return nil, fs.ErrNotSupported }
