@@ -19,6 +19,7 @@ func (s *Store) Commit(ctx context.Context, ids []fs.BlobID) error {
 
 // Drop implements blob.Store.
 func (s *Store) Drop(ctx context.Context, staged []blob.Staged) error {
+	s.drops.Add(1)
 	err := changeEach(ctx, s, staged, 2, func(b *batch, d blob.Staged) error {
 		r, ok, err := b.lookup(d.ID)
 		if err == nil && ok && r.tx.ID == d.Tx {
@@ -31,6 +32,9 @@ func (s *Store) Drop(ctx context.Context, staged []blob.Staged) error {
 	}
 	return nil
 }
+
+// Drops returns how many calls of Drop have begun since Open.
+func (s *Store) Drops() uint64 { return s.drops.Load() }
 
 // Delete implements blob.Store. It also works when the disk is full: its few bytes fit into the
 // reserve.

@@ -44,6 +44,7 @@ type Store struct {
 
 	space    space
 	counts   counts
+	drops    atomic.Uint64
 	staged   stagedSet
 	failure  *failure
 	suspects *suspects.List

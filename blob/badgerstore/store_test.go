@@ -183,3 +183,10 @@ func TestSetCluster_IsKeptAndRefusesAnother(t *testing.T) {
 		t.Fatalf("cluster %q after reopening", s.Cluster())
 	}
 }
+
+func TestDrop_IsCounted(t *testing.T) {
+	s := openStore(t, testConfig(t, t.TempDir()))
+	if err := s.Drop(t.Context(), nil); err != nil || s.Drops() != 1 {
+		t.Errorf("%d drops, %v", s.Drops(), err)
+	}
+}

@@ -962,6 +962,7 @@ func (x *Entry) GetDamaged() bool {
 type ListReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Entries       []*Entry               `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
+	Drops         uint64                 `protobuf:"fixed64,2,opt,name=drops,proto3" json:"drops,omitempty"` // see blobrpc.Client.Drops
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1001,6 +1002,13 @@ func (x *ListReply) GetEntries() []*Entry {
 		return x.Entries
 	}
 	return nil
+}
+
+func (x *ListReply) GetDrops() uint64 {
+	if x != nil {
+		return x.Drops
+	}
+	return 0
 }
 
 type UsageReply struct {
@@ -1170,9 +1178,10 @@ const file_blob_blobpb_blob_proto_rawDesc = "" +
 	"\x03sum\x18\x03 \x01(\aR\x03sum\x12\x16\n" +
 	"\x06staged\x18\x04 \x01(\bR\x06staged\x12\x1f\n" +
 	"\x02tx\x18\x05 \x01(\v2\x0f.dfs.blob.v1.TxR\x02tx\x12\x18\n" +
-	"\adamaged\x18\x06 \x01(\bR\adamaged\"9\n" +
+	"\adamaged\x18\x06 \x01(\bR\adamaged\"O\n" +
 	"\tListReply\x12,\n" +
-	"\aentries\x18\x01 \x03(\v2\x12.dfs.blob.v1.EntryR\aentries\"\xd0\x01\n" +
+	"\aentries\x18\x01 \x03(\v2\x12.dfs.blob.v1.EntryR\aentries\x12\x14\n" +
+	"\x05drops\x18\x02 \x01(\x06R\x05drops\"\xd0\x01\n" +
 	"\n" +
 	"UsageReply\x12\x1f\n" +
 	"\vtotal_bytes\x18\x01 \x01(\x04R\n" +

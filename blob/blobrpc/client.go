@@ -200,6 +200,16 @@ func (c *Client) Staged(ctx context.Context) (all []blob.Entry, err error) {
 	}
 }
 
+// Drops returns a number that changes before the node drops a copy, and when the node restarts. It is
+// always 0 for nodes of 0.2.0, and for stores without a method of this name.
+func (c *Client) Drops(ctx context.Context) (uint64, error) {
+	reply, err := c.rpc.List(c.withNode(ctx), &blobpb.ListRequest{Limit: 1}, c.opts...)
+	if err != nil {
+		return 0, c.callError("list", err)
+	}
+	return reply.Drops, nil
+}
+
 func (c *Client) list(ctx context.Context, after fs.BlobID, limit int, staged bool) ([]blob.Entry, error) {
 	if err := blob.CheckLimit(limit); err != nil {
 		return nil, fmt.Errorf("node %s: %w", c.node, err)

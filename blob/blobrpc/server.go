@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 
@@ -51,7 +52,8 @@ type Server struct {
 	store blob.Store
 	cfg   ServerConfig
 
-	inFlight atomic.Int32 // requests
+	inFlight  atomic.Int32 // requests
+	dropsBase uint64       // random, so that the count of drops does not repeat after a restart
 }
 
 // NewServer returns a server for store. The caller closes store, after the gRPC server has stopped.
@@ -59,7 +61,7 @@ func NewServer(store blob.Store, cfg ServerConfig) *Server {
 	if cfg.Served == nil {
 		cfg.Served = func(int, bool) blob.Backoff { return blob.Backoff{} }
 	}
-	return &Server{store: store, cfg: cfg}
+	return &Server{store: store, cfg: cfg, dropsBase: rand.Uint64()}
 }
 
 // Register adds the service to a gRPC server.
@@ -266,6 +268,9 @@ func (s *Server) List(ctx context.Context, req *blobpb.ListRequest) (*blobpb.Lis
 			return nil, err
 		}
 		reply := &blobpb.ListReply{Entries: make([]*blobpb.Entry, len(list))}
+		if store, ok := s.store.(interface{ Drops() uint64 }); ok {
+			reply.Drops = s.dropsBase + store.Drops()
+		}
 		for i, e := range list {
 			e.Damaged = s.cfg.IsDamaged != nil && s.cfg.IsDamaged(e.ID)
 			reply.Entries[i] = EntryToPB(e)

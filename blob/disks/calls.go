@@ -142,6 +142,7 @@ func (s *Set) Commit(ctx context.Context, ids []fs.BlobID) error {
 
 // Drop implements blob.Store.
 func (s *Set) Drop(ctx context.Context, staged []blob.Staged) error {
+	s.drops.Add(1)
 	ids := make([]fs.BlobID, len(staged))
 	for i := range staged {
 		ids[i] = staged[i].ID
@@ -149,6 +150,9 @@ func (s *Set) Drop(ctx context.Context, staged []blob.Staged) error {
 	defer s.locks.share(ids...)()
 	return s.each(ctx, func(store Store) error { return store.Drop(ctx, staged) })
 }
+
+// Drops returns how many calls of Drop have begun since Open.
+func (s *Set) Drops() uint64 { return s.drops.Load() }
 
 // Delete implements blob.Store.
 func (s *Set) Delete(ctx context.Context, ids []fs.BlobID) error {

@@ -376,3 +376,10 @@ func TestDamagedRecord_IsWrittenAnew(t *testing.T) {
 		t.Fatalf("the record has %v, %v", used, err)
 	}
 }
+
+func TestDrop_IsCounted(t *testing.T) {
+	s := newMachine(t, 2, 0).open()
+	if err := s.Drop(t.Context(), nil); err != nil || s.Drops() != 1 {
+		t.Errorf("%d drops, %v", s.Drops(), err)
+	}
+}

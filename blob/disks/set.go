@@ -83,6 +83,7 @@ type Set struct {
 	locks locks         // of blobs; see move
 	lists sync.RWMutex  // held shared by List; see move
 	moved atomic.Uint64 // counts moves
+	drops atomic.Uint64
 
 	twice chan fs.BlobID // blobs that List has found on two disks; limited
 	wake  chan struct{}  // a disk is to be drained

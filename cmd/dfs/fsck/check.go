@@ -3,9 +3,7 @@ package fsck
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"dfs/blob"
@@ -24,6 +22,12 @@ type Metadata interface {
 type Lister interface {
 	List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error)
 	Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error)
+}
+
+// DropCounter is a Lister that tells whether copies have moved away; see blobrpc.Client.Drops.
+type DropCounter interface {
+	Lister
+	Drops(ctx context.Context) (uint64, error)
 }
 
 // Node is a node whose blobs are checked.
@@ -110,15 +114,11 @@ func (c *checker) finish(ctx context.Context) (*Report, error) {
 func (c *checker) compareBlobs(ctx context.Context) error {
 	done := uint64(0)
 	for after, more := (fs.BlobID{}), true; more; {
-		blobs, err := c.Metadata.Blobs(ctx, after, pageSize)
+		p, err := c.observe(ctx, after)
 		if err != nil {
 			return err
 		}
-		p := &page{after: after, last: fs.BlobID{Session: math.MaxUint64, Counter: math.MaxUint64}, blobs: blobs}
-		if more = len(blobs) == pageSize; more {
-			p.last = blobs[len(blobs)-1].ID
-		}
-		if err := c.comparePage(ctx, p); err != nil {
+		if err := c.judge(ctx, p); err != nil {
 			return err
 		}
 		if len(c.awaited) >= awaitedMax {
@@ -126,7 +126,7 @@ func (c *checker) compareBlobs(ctx context.Context) error {
 				return err
 			}
 		}
-		after, done = p.last, done+uint64(len(blobs))
+		after, more, done = p.last, len(p.blobs) == pageSize, done+uint64(len(p.blobs))
 		c.Progress("compare the copies", done, max(done, c.Total))
 	}
 	return nil
@@ -137,6 +137,8 @@ type page struct {
 	after, last fs.BlobID
 	blobs       []fs.BlobOrigin // by id
 	held        []inventory     // by node
+	// now is the metadata after the inventory; nil: there are no differences.
+	now map[fs.BlobID]*fs.BlobOrigin
 }
 
 // inventory is what a node has of a page.
@@ -154,53 +156,6 @@ const (
 	unhealed // its node has found damaged bytes, and could not replace the copy
 	intact
 )
-
-// comparePage asks all nodes for their copies, after the metadata of the page was read. A node has
-// a copy before the metadata lists it, so a copy that is missing now must have been deleted, and
-// then the metadata does not list it any more when it is read again.
-func (c *checker) comparePage(ctx context.Context, p *page) error {
-	p.held = make([]inventory, len(c.Nodes))
-	var nodes sync.WaitGroup
-	for i := range c.Nodes {
-		if c.report.Nodes[i].Error == "" {
-			nodes.Go(func() { p.held[i] = c.takeInventory(ctx, &c.Nodes[i], p) })
-		}
-	}
-	nodes.Wait()
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	for i := range p.held {
-		if err := p.held[i].err; err != nil {
-			c.report.Nodes[i].Error = err.Error()
-		}
-	}
-	if !c.suspicious(p) {
-		return c.judge(ctx, p, nil)
-	}
-	now, err := c.reread(ctx, p)
-	if err != nil {
-		return err
-	}
-	for n := range p.held {
-		c.findReturned(ctx, p, n, now)
-	}
-	return c.judge(ctx, p, now)
-}
-
-// findReturned asks a node again if it has lacked a copy that the metadata lists now. The copy may have
-// moved away and back meanwhile. After an error, the first reply counts.
-func (c *checker) findReturned(ctx context.Context, p *page, node int, now map[fs.BlobID]*fs.BlobOrigin) {
-	again := sync.OnceValue(func() inventory { return c.takeInventory(ctx, &c.Nodes[node], p) })
-	for i, state := range p.held[node].copies {
-		if b := now[p.blobs[i].ID]; state != absent || b == nil || !c.expects(p, node, b) {
-			continue
-		}
-		if second := again(); second.err == nil {
-			p.held[node].copies[i] = second.copies[i]
-		}
-	}
-}
 
 // takeInventory lists a node's copies in the range of a page, and compares them with the metadata.
 func (c *checker) takeInventory(ctx context.Context, n *Node, p *page) inventory {
@@ -291,10 +246,9 @@ func (c *checker) reread(ctx context.Context, p *page) (map[fs.BlobID]*fs.BlobOr
 	}
 }
 
-// judge turns the differences of a page into findings. now is the metadata after the inventory;
-// nil: there are no differences.
-func (c *checker) judge(ctx context.Context, p *page, now map[fs.BlobID]*fs.BlobOrigin) error {
-	replace := make([][]fs.BlobID, len(c.Nodes))
+// judge turns the differences of a page into findings.
+func (c *checker) judge(ctx context.Context, p *page) error {
+	now, replace := p.now, make([][]fs.BlobID, len(c.Nodes))
 	for i := range p.blobs {
 		b := &p.blobs[i]
 		if !b.Needed() || now != nil && (now[b.ID] == nil || !now[b.ID].Needed()) {

@@ -118,19 +118,32 @@ func checkFiles(ctx context.Context, a *admin.Options, c *metarpc.Client, creden
 
 // retryingLister repeats a call to a node until the node responds or the timeout is over.
 type retryingLister struct {
-	store   blob.Store
+	store   *blobrpc.Client
 	timeout time.Duration
 }
 
+var _ fsck.DropCounter = (*retryingLister)(nil)
+
 // List implements fsck.Lister.
 func (l *retryingLister) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.timeout)
+	return untilAvailable(ctx, l.timeout, func(ctx context.Context) ([]blob.Entry, error) {
+		return l.store.List(ctx, after, limit)
+	})
+}
+
+// Drops implements fsck.DropCounter.
+func (l *retryingLister) Drops(ctx context.Context) (uint64, error) {
+	return untilAvailable(ctx, l.timeout, l.store.Drops)
+}
+
+func untilAvailable[T any](ctx context.Context, timeout time.Duration, call func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	wait := retry.Backoff{Min: 100 * time.Millisecond, Max: time.Second}
 	for {
-		list, err := l.store.List(ctx, after, limit)
+		reply, err := call(ctx)
 		if err == nil || !errors.Is(err, fs.ErrUnavailable) || wait.Sleep(ctx) != nil {
-			return list, err
+			return reply, err
 		}
 	}
 }
