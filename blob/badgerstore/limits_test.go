@@ -73,3 +73,33 @@ func TestSpace_EmptyStoreWithFewFilesIsAllFree(t *testing.T) {
 		t.Errorf("got %+v, %v; want 32 MiB, all free", got, err)
 	}
 }
+
+func TestStage_LeavesTheLastDescriptorsToBadger(t *testing.T) {
+	s := openStore(t, testConfig(t, t.TempDir()))
+	t.Run("near the limit", func(t *testing.T) {
+		var old syscall.Rlimit
+		if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old); err != nil {
+			t.Fatal(err)
+		}
+		if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 1024, Max: old.Max}); err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &old) }()
+		err := error(nil)
+		for n := uint64(1); err == nil; n++ { // other parts of the process take one descriptor after the other
+			f, failed := os.Open(os.DevNull)
+			if failed != nil || f.Fd() > 1000 {
+				t.Fatalf("the store still accepts blobs: %v", failed)
+			}
+			t.Cleanup(func() { _ = f.Close() })
+			if f.Fd() > 980 {
+				_, err = s.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: 1, Seq: 1}, Epoch: 1},
+					blob.New(fs.BlobID{Session: 1, Counter: n}, []byte{1}))
+			}
+		}
+		if !errors.Is(err, fs.ErrUnavailable) {
+			t.Errorf("got %v", err)
+		}
+	})
+	fill(t, s, 2, 1, 4096)
+}

@@ -53,8 +53,12 @@ type spaceState struct {
 	vlog     uint64 // taken by value-log files, apart from what lies in the reserve
 }
 
-// admit reserves n bytes for a new blob, or returns ErrNoSpace. The caller must call release.
+// admit reserves n bytes for a new blob, or returns ErrNoSpace or the error of checkDescriptors. The
+// caller must call release.
 func (s *space) admit(n int) error {
+	if err := checkDescriptors(); err != nil {
+		return err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r, err := s.stateLocked()
@@ -180,6 +184,26 @@ func subtract(a, b uint64) uint64 { return a - min(a, b) }
 
 // filesWithin returns how many files the store may have within a limit of the whole process.
 func filesWithin(limit uint64) uint64 { return limit - limit/8 }
+
+// checkDescriptors returns ErrUnavailable if only the last 32nd of the process's descriptors is free.
+// Badger needs those for flushes and compactions, and ends the process if it gets none. Linux assigns
+// the lowest free number, so one new descriptor tells.
+func checkDescriptors() error {
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
+		return fmt.Errorf("get the limit of open files: %w", err)
+	}
+	fd, err := unix.Open("/", unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("look for a free descriptor: %v: %w", err, fs.ErrUnavailable)
+	}
+	_ = unix.Close(fd) // nothing was written
+	if uint64(fd) >= limit.Cur-limit.Cur/32 {
+		return fmt.Errorf("the process is near its limit of %d open files; raise it (ulimit -n, LimitNOFILE): %w",
+			limit.Cur, fs.ErrUnavailable)
+	}
+	return nil
+}
 
 // checkFileLimits returns how many files the store may have. Badger keeps each of them open and
 // mapped, and cannot open a store that has more. It logs a warning for each limit that is too low

@@ -71,6 +71,13 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
+		if err := endpoint.CheckDescriptor(conn); err != nil {
+			if l.logLimit.Allow() {
+				l.log.Warn("HTTP connection refused", "peer", conn.RemoteAddr(), "err", err)
+			}
+			endpoint.Drop(conn)
+			continue
+		}
 		host := endpoint.HostOf(conn.RemoteAddr())
 		if l.add(host) {
 			return &limitedConn{Conn: conn, uncount: sync.OnceFunc(func() { l.remove(host) })}, nil

@@ -110,6 +110,11 @@ func (m *mux) accept() {
 			continue
 		}
 		wait.Reset()
+		if err := endpoint.CheckDescriptor(conn); err != nil {
+			m.warn("connection refused", "peer", conn.RemoteAddr(), "err", err)
+			endpoint.Drop(conn)
+			continue
+		}
 		if !m.addPending(conn) {
 			m.warn("connection refused: too many connections have not completed their handshake",
 				"peer", conn.RemoteAddr(), "max", pendingMax)
