@@ -43,7 +43,7 @@ type growth struct {
 	packed int
 }
 
-// addMessage reads a message of size bytes. No message of ours contains itself, which bounds the
+// addMessage reads a message of size bytes. No part of a request contains itself, which bounds the
 // recursion.
 func (g *growth) addMessage(fields protoreflect.FieldDescriptors, size int) error {
 	g.bytes += int64(messageBytes + fields.Len()*fieldBytes)
