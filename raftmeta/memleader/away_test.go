@@ -37,9 +37,12 @@ type scene struct {
 	dir, file     fs.Ino
 }
 
-func inScene(t *testing.T, test func(t *testing.T, s *scene)) {
+func inScene(t *testing.T, test func(t *testing.T, s *scene)) { inSceneAt(t, 0, test) }
+
+// inSceneAt takes a Config.Level.
+func inSceneAt(t *testing.T, level uint64, test func(t *testing.T, s *scene)) {
 	synctest.Test(t, func(t *testing.T) {
-		c, err := New(Config{Expires: true, ReapDelay: time.Second})
+		c, err := New(Config{Expires: true, ReapDelay: time.Second, Level: level})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // wantGivenWay expects a session that cannot resume to have ended, at the latest when its mount is
@@ -66,4 +68,48 @@ func TestSuspension_GrantsNoWaitingLockBeforeItsFileIsRecorded(t *testing.T) {
 		}
 		s.other.mustLock(s.file, waitLock, fs.LockGranted)
 	})
+}
+
+func TestSuspendedSession_EndsOnlyIfAnotherHasChangedItsWork(t *testing.T) {
+	const old = state.LevelSuspensionNumbers - 1
+	for name, c := range map[string]struct {
+		level         uint64
+		known         int // index of the Version that the mount knows
+		changed, ends bool
+	}{
+		"the record is dropped":         {},
+		"the reply to a rename is lost": {known: 1},
+		"changed":                       {known: 2, changed: true, ends: true},
+		"old level":                     {level: old, known: 2},
+		"old level, changed":            {level: old, known: 2, changed: true, ends: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inSceneAt(t, c.level, func(t *testing.T, s *scene) {
+				s.laptop.sleep()
+				s.laptop.held.CanResume = true
+				s.laptop.wake()
+				before := must.Get(s.laptop.Getattr(t.Context(), fs.RootIno)).Version
+				base := fs.Base{Ino: fs.RootIno, Mode: fs.LeaseExclusive, Version: []uint64{0, before, before + 1}[c.known]}
+				s.laptop.lease(base.Ino, base.Mode)
+				s.laptop.must(&fs.Rename{Parent: base.Ino, Name: "file", NewParent: s.dir, NewName: "file", Time: 2})
+				s.laptop.sleep()
+				time.Sleep(absence)
+				must.Get(s.other.Getattr(t.Context(), base.Ino))
+				if c.changed {
+					s.other.create("theirs")
+				}
+				s.restart()
+				notice := must.Get(s.laptop.wake().Recv())
+				if s.laptop.sleep(); notice.Suspension == 0 {
+					t.Fatal("the session is not suspended")
+				}
+				if s.laptop.held.Work = (fs.Work{Suspension: notice.Suspension, Bases: []fs.Base{base}}); c.ends {
+					s.wantGivenWay(s.laptop)
+					return
+				}
+				s.laptop.wake()
+				s.want(s.laptop, "present")
+			})
+		})
+	}
 }

@@ -416,7 +416,7 @@ func TestApply_ARecordOfANewerVersionStopsTheNode(t *testing.T) {
 		if err != nil || value == nil {
 			t.Fatalf("the sample has no key %q: %v", key, err)
 		}
-		_ = kv.Set(key, append([]byte{5}, value[1:]...))
+		_ = kv.Set(key, append([]byte{6}, value[1:]...))
 		_, err = Apply(kv, 99, tx(&fs.Setattr{Ino: 3, Set: fs.SetSize}, &fs.Unlink{Parent: 2, Name: "f"}))
 		if !errors.Is(err, record.ErrFormat) {
 			t.Errorf("key %q with a record of a newer version: %v", key, err)

@@ -34,7 +34,7 @@ func (p *Partial) Differs(cluster Reader) error {
 			return fmt.Errorf("inode %d is not in the cluster: %w", ino, err)
 		}
 		have := *i
-		have.Version, want.Version, want.NameCookie = 0, 0, 0
+		have.Version, want.Version, want.NameCookie, want.ChangedAfter = 0, 0, 0, 0
 		if a, b := record.Encode(&have), record.Encode(want); !bytes.Equal(a, b) {
 			return fmt.Errorf("the record of inode %d is %x, in the cluster %x", ino, a, b)
 		}

@@ -18,7 +18,7 @@ func (v View) InodeRecords(ino fs.Ino) ([]fs.Record, error) {
 	if i == nil {
 		return nil, err
 	}
-	i.NameCookie, i.Tail = 0, record.Tail{} // older mounts cannot decode them
+	i.NameCookie, i.Tail, i.ChangedAfter = 0, record.Tail{}, 0 // older mounts cannot decode them
 	list := []fs.Record{{Key: record.InodeKey(ino), Value: record.Encode(i)}}
 	for _, kind := range []struct {
 		byte

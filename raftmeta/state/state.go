@@ -100,30 +100,31 @@ var (
 
 // The feature levels that other packages ask for; see DESIGN.md, "Feature levels".
 const (
-	LevelPlacement       = record.LevelPlacement
-	LevelSnapshots       = record.LevelSnapshots
-	LevelStripes         = record.LevelStripes
-	LevelPolicies        = record.LevelPolicies
-	LevelStorageOnly     = record.LevelStorageOnly
-	LevelSnapshotOrigins = record.LevelSnapshotOrigins
-	LevelFlushMounts     = record.LevelFlushMounts
-	LevelAccountRemovals = record.LevelAccountRemovals
-	LevelAbsences        = record.LevelAbsences
-	LevelMirrors         = record.LevelMirrors
-	LevelMirrorChecks    = record.LevelMirrorChecks
-	LevelBackups         = record.LevelBackups
-	LevelVoidVotes       = record.LevelVoidVotes
-	LevelRepair          = record.LevelRepair
-	LevelSuspensions     = record.LevelSuspensions
-	LevelOverdraft       = record.LevelOverdraft
-	LevelTrash           = record.LevelTrash
-	LevelGroupQuotas     = record.LevelGroupQuotas
-	LevelSquash          = record.LevelSquash
-	LevelExtraCharges    = record.LevelExtraCharges
-	LevelFreeingReports  = record.LevelFreeingReports
-	LevelManyLeases      = record.LevelManyLeases
-	LevelSnapshotSlots   = record.LevelSnapshotSlots
-	NewestLevel          = record.NewestLevel
+	LevelPlacement         = record.LevelPlacement
+	LevelSnapshots         = record.LevelSnapshots
+	LevelStripes           = record.LevelStripes
+	LevelPolicies          = record.LevelPolicies
+	LevelStorageOnly       = record.LevelStorageOnly
+	LevelSnapshotOrigins   = record.LevelSnapshotOrigins
+	LevelFlushMounts       = record.LevelFlushMounts
+	LevelAccountRemovals   = record.LevelAccountRemovals
+	LevelAbsences          = record.LevelAbsences
+	LevelMirrors           = record.LevelMirrors
+	LevelMirrorChecks      = record.LevelMirrorChecks
+	LevelBackups           = record.LevelBackups
+	LevelVoidVotes         = record.LevelVoidVotes
+	LevelRepair            = record.LevelRepair
+	LevelSuspensions       = record.LevelSuspensions
+	LevelOverdraft         = record.LevelOverdraft
+	LevelTrash             = record.LevelTrash
+	LevelGroupQuotas       = record.LevelGroupQuotas
+	LevelSquash            = record.LevelSquash
+	LevelExtraCharges      = record.LevelExtraCharges
+	LevelFreeingReports    = record.LevelFreeingReports
+	LevelManyLeases        = record.LevelManyLeases
+	LevelSnapshotSlots     = record.LevelSnapshotSlots
+	LevelSuspensionNumbers = record.LevelSuspensionNumbers
+	NewestLevel            = record.NewestLevel
 )
 
 // CheckKnown returns ErrNotSupported if an older node in the cluster may not know a command. Such a

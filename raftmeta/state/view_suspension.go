@@ -13,6 +13,9 @@ import (
 // LockedInos are the files on which others have asked for locks while a session was suspended.
 type LockedInos = record.LockedInos
 
+// Suspension is the number of a suspension.
+type Suspension = record.Suspension
+
 // ConflictOf says why a suspended session cannot go on with its work. It returns "" if no other
 // session has changed what the work depends on, or may have had one of its locks.
 func (v View) ConflictOf(id fs.SessionID, work *fs.Work) (string, error) {
@@ -35,8 +38,8 @@ func (v View) ConflictOf(id fs.SessionID, work *fs.Work) (string, error) {
 	return "", nil
 }
 
-// isCurrent compares a base with the state. own has the session's last stored result for the inode,
-// if any.
+// isCurrent reports whether the inode of a base is unchanged since the suspension. If that has no number,
+// Versions must prove it. own has the session's last stored result for the inode, if any.
 func (v View) isCurrent(s *SessionRecord, b fs.Base, own fs.Attr) (bool, error) {
 	if s.ReadOnly && b.Mode == fs.LeaseExclusive {
 		return false, nil
@@ -53,7 +56,11 @@ func (v View) isCurrent(s *SessionRecord, b fs.Base, own fs.Attr) (bool, error) 
 	if errors.Is(err, fs.ErrAccess) {
 		return false, nil
 	}
-	return now.Version == max(b.Version, own.Version), err
+	if err != nil || s.Suspension == 0 {
+		return now.Version == max(b.Version, own.Version), err
+	}
+	i, err := record.ReadInode(v.r, b.Ino)
+	return i != nil && i.ChangedAfter < s.Suspension, err
 }
 
 // ownChanges returns the newest attributes in the stored results of a session. Their replies may be

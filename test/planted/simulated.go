@@ -58,7 +58,7 @@ var pastFaults = []fault{
 		{"fs/vfs/internal/losses/jobs.go", "if old.Unsynced.Load() {", "if false {"},
 	}},
 	{"a suspended session resumes although its files have changed", inVFS("TestResume_FailsIf"), []edit{
-		{"raftmeta/state/view_suspension.go", "now.Version == max(", "now.Version >= max("},
+		{"raftmeta/state/view_suspension.go", "i.ChangedAfter < s.Suspension", "i.ChangedAfter <= s.Suspension"},
 	}},
 	{"close does not wait with close_sync", inVFS("TestCloseSync_"), []edit{
 		{"fs/vfs/write.go", "case h.f.cfg.CloseSync, ", "case "},

@@ -31,6 +31,7 @@ type Model struct {
 	storing     map[fs.NodeID]bool
 	removed     map[fs.NodeID]bool
 	level       uint64
+	suspensions state.Suspension
 	tokens      map[string]*token
 	accounts    map[string]fs.Account
 	lastRemoval fs.Time            // of an account
@@ -82,6 +83,7 @@ type session struct {
 	done      uint64
 	absence   command.AbsenceMark
 	suspended bool
+	number    state.Suspension
 	locked    []fs.Ino
 	results   map[uint64]*fs.TxResult
 }
@@ -152,12 +154,16 @@ func (m *Model) apply(cmd command.Command) state.Reply {
 	case *command.MarkAbsence:
 		if s := m.sessions[c.Session]; s != nil && s.Epoch == c.Epoch {
 			if c.Mark > s.absence && !c.Mark.Away() {
-				s.suspended, s.locked = false, nil
+				s.suspended, s.number, s.locked = false, 0, nil
 			}
 			s.absence = max(s.absence, c.Mark)
 		}
 	case *command.Suspend:
 		if s := m.sessions[c.Session]; s != nil && s.Epoch == c.Epoch && c.Mark >= s.absence && c.Mark.Away() {
+			if !s.suspended && m.level >= state.LevelSuspensionNumbers {
+				m.suspensions++
+				s.number = m.suspensions
+			}
 			if s.absence, s.suspended = c.Mark, true; c.Locked != 0 && !slices.Contains(s.locked, c.Locked) {
 				s.locked = append(s.locked, c.Locked)
 			}

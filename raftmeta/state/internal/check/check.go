@@ -153,6 +153,8 @@ func (a *audit) global(key, value []byte) error {
 		return record.Decode(value, a.accounting)
 	case record.KeyPolicies:
 		return record.Decode(value, &a.policies)
+	case record.KeySuspensions:
+		return record.Decode(value, new(record.Suspension))
 	case record.KeyExpiries:
 		return record.Decode(value, &record.Expiries{})
 	case record.KeyLastRemoval:

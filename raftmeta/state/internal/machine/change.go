@@ -14,6 +14,7 @@ type env struct {
 	config      record.Config
 	initialized bool // the cluster has a configuration
 	n           record.Counters
+	suspension  record.Suspension // the last one
 
 	policies        record.Policies
 	policiesChanged bool
@@ -69,13 +70,16 @@ func newChange(kv record.Reader, index uint64) (*change, error) {
 	if err == nil && c.n.Level >= record.LevelPolicies {
 		_, err = record.Get(kv, []byte(record.KeyPolicies), &c.policies)
 	}
+	if err == nil && c.n.Level >= record.LevelSuspensionNumbers {
+		_, err = record.Get(kv, []byte(record.KeySuspensions), &c.suspension)
+	}
 	return c, err
 }
 
 // bumpVersions ends an operation: every inode that it changed gets a new Version.
 func (c *env) bumpVersions() {
 	for _, i := range c.Touched {
-		i.Touched = false
+		i.Touched, i.ChangedAfter = false, c.suspension
 		if c.n.Level >= record.LevelInodeVersions {
 			i.Version++
 			continue

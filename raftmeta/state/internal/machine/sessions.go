@@ -103,7 +103,7 @@ func (c *sessionTable) markAbsence(m *command.MarkAbsence) error {
 		return err
 	}
 	if s.Absence = m.Mark; !m.Mark.Away() {
-		s.Suspended, s.LockedByOthers = false, nil
+		s.Suspended, s.Suspension, s.LockedByOthers = false, 0, nil
 	}
 	return c.KV.Set(record.SessionKey(s.ID), record.Encode(s))
 }
@@ -112,6 +112,12 @@ func (c *sessionTable) suspend(m *command.Suspend) error {
 	s, err := record.ReadSession(c.KV, m.Session)
 	if err != nil || s == nil || s.Epoch != m.Epoch || s.Absence > m.Mark || !m.Mark.Away() {
 		return err
+	}
+	if !s.Suspended && c.n.Level >= record.LevelSuspensionNumbers {
+		s.Suspension = c.suspension + 1
+		if err := c.KV.Set([]byte(record.KeySuspensions), record.Encode(&s.Suspension)); err != nil {
+			return err
+		}
 	}
 	s.Absence, s.Suspended = m.Mark, true
 	s.LockedByOthers.Add(m.Locked)

@@ -28,7 +28,9 @@ func version2If(needed bool) byte {
 func newestVersion(r Value) byte {
 	// partial: the other records have one version
 	switch r.(type) {
-	case *Counters, *SessionRecord, *Accounting, *Inode:
+	case *SessionRecord, *Inode:
+		return 5
+	case *Counters, *Accounting:
 		return 4
 	case *BlobRecord, *Node, *Account:
 		return 3

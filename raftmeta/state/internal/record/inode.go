@@ -30,6 +30,8 @@ type Inode struct {
 	// because that name may be gone. Mounts do not get it.
 	NameCookie fs.Cookie
 	Tail       Tail // mounts do not get it
+	// ChangedAfter is the cluster's last suspension before the inode got its Version. Mounts do not get it.
+	ChangedAfter Suspension
 
 	// What the accounts contain for this inode. If it is not counted yet: what they will contain
 	// first.
@@ -66,7 +68,7 @@ func (r *Inode) wire(c *wire.Coder) {
 	wire.Uint(c, &r.ParentDir)
 	c.Uint64(&r.OrphanCount)
 	if c.Decoding() {
-		r.Counted, r.NameCookie, r.Tail = c.Left() > 0, 0, Tail{}
+		r.Counted, r.NameCookie, r.Tail, r.ChangedAfter = c.Left() > 0, 0, Tail{}, 0
 	}
 	if r.version() >= 2 {
 		wire.Uint(c, &r.Tree)
@@ -80,9 +82,15 @@ func (r *Inode) wire(c *wire.Coder) {
 		c.Uint64(&r.Tail.From)
 		c.Uint64(&r.Tail.Bytes)
 	}
+	if c.Decoding() && c.Left() > 0 || r.version() >= 5 {
+		r.ChangedAfter.wire(c)
+	}
 }
 
 func (i *Inode) version() byte {
+	if i.ChangedAfter != 0 {
+		return 5
+	}
 	if i.Tail.Exists {
 		return 4
 	}

@@ -58,7 +58,8 @@ const (
 	KeyRecompressed = "!recompressed" // !recompressed<index>
 	KeyRezoned      = "!rezoned"      // !rezoned<index>
 	KeySchedule     = "!schedule"
-	KeySkipped      = "!skipped"   // !skipped<snapshot>
+	KeySkipped      = "!skipped" // !skipped<snapshot>
+	KeySuspensions  = "!suspensions"
 	KeyTail         = "!tail"      // !tail<ino>
 	KeyUnscanned    = "!unscanned" // !unscanned<index><ino>
 )

@@ -111,6 +111,8 @@ const (
 	LevelTails = 15
 	// LevelQuotaChecks adds fs.VersionWithoutQuota.
 	LevelQuotaChecks = 15
+	// LevelSuspensionNumbers gives each suspension a number; see Suspension.
+	LevelSuspensionNumbers = 15
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelVoidVotes

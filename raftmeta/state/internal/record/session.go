@@ -27,8 +27,15 @@ type SessionRecord struct {
 	Absence command.AbsenceMark
 	// Suspended says that the leader may have taken its leases; see command.Suspend.
 	Suspended      bool
+	Suspension     Suspension // 0 if it was suspended below LevelSuspensionNumbers
 	LockedByOthers LockedInos
 }
+
+// Suspension numbers the suspensions of all sessions, from 1. KeySuspensions has the last number. It is
+// not among the Counters, because "dfs backup" of older versions must decode these.
+type Suspension uint64
+
+func (r *Suspension) wire(c *wire.Coder) { wire.Uint(c, r) }
 
 // LockedInos is a bounded set of inodes. Once it is full, it counts as containing every inode.
 type LockedInos []fs.Ino
@@ -65,17 +72,27 @@ func (r *SessionRecord) wire(c *wire.Coder) {
 	}
 }
 
-// suspendedMark stands before the Absence of a suspended session. The Squash must stay the last
+// One of these marks stands before the Absence of a suspended session. The Squash must stay the last
 // field.
-const suspendedMark command.AbsenceMark = math.MaxUint64
+const (
+	suspendedMark command.AbsenceMark = math.MaxUint64
+	numberedMark                      = suspendedMark - 1 // the Suspension follows
+)
 
 func (r *SessionRecord) wireAbsence(c *wire.Coder) {
 	first := r.Absence
-	if r.Suspended {
+	if r.Suspension != 0 {
+		first = numberedMark
+	} else if r.Suspended {
 		first = suspendedMark
 	}
 	if wire.Uint(c, &first); c.Decoding() {
-		r.Absence, r.Suspended = first, first == suspendedMark
+		r.Absence, r.Suspended, r.Suspension = first, first >= numberedMark, 0
+	}
+	if first == numberedMark {
+		if r.Suspension.wire(c); r.Suspension == 0 {
+			c.Fail(wire.ErrMalformed)
+		}
 	}
 	if r.Suspended {
 		wire.Uint(c, &r.Absence)
@@ -83,8 +100,11 @@ func (r *SessionRecord) wireAbsence(c *wire.Coder) {
 	}
 }
 
-// version 2 adds the Absence, version 3 the Squash, and version 4 the suspension.
+// version 2 adds the Absence, version 3 the Squash, version 4 the suspension, and version 5 its number.
 func (r *SessionRecord) version() byte {
+	if r.Suspension != 0 {
+		return 5
+	}
 	if r.Suspended {
 		return 4
 	}

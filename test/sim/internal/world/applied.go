@@ -67,6 +67,9 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 		w.mayHaveMoved = true
 		for _, n := range cmd.Names {
 			w.unproven[n.Dir] = true
+			for _, s := range w.suspensions {
+				s.changed[n.Dir] = true
+			}
 			if ino, _ := w.View().Child(n.Dir, n.Name); ino == 0 {
 				w.history.Names(w.observer("prunes "+show(n).String()), func(t *model.Tree) { t.Prune(nameOf(n)) }, model.Ino(n.Dir))
 			}

@@ -98,8 +98,9 @@ func (w *world) checkEndOfSuspension(id fs.SessionID) {
 	}
 	if !slices.ContainsFunc(s.work.Bases, func(b fs.Base) bool {
 		a, err := w.View().Getattr(b.Ino)
-		return s.changed[b.Ino] || b.Ino == w.mappedFile || w.unproven[b.Ino] || !b.IsNew &&
-			(b.Version == 0 || err != nil || a.Nlink == 0) || err == nil && w.View().As(&s.record).CheckAccess(b.Ino) != nil
+		lacksVersion := b.Ino == w.mappedFile || w.unproven[b.Ino] || !b.IsNew && b.Version == 0
+		return s.changed[b.Ino] || lacksVersion && w.plan.Has(oldLevel) && s.record.Suspension == 0 ||
+			!b.IsNew && (err != nil || a.Nlink == 0) || err == nil && w.View().As(&s.record).CheckAccess(b.Ino) != nil
 	}) {
 		w.failf("suspension: session %d has ended, although nobody has changed %v", id, s.work.Bases)
 	}
