@@ -11,6 +11,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/metacall"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/flushes"
 	"dfs/raftmeta/leases"
 	"dfs/raftmeta/state"
 )
@@ -104,9 +105,14 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded encodedTx) (*f
 		return result, nil, err
 	}
 	if holdsSnapshot(tx) {
-		resume, err := m.l.pauseWriters(ctx)
+		end, err := m.l.flushes.Await(ctx, flushes.Request{Tx: tx.ID})
+		defer end()
 		if err != nil {
 			return nil, nil, fmt.Errorf("commit: flush the mounts for a snapshot: %w", err)
+		}
+		resume, err := m.l.pauseWriters(ctx)
+		if err != nil {
+			return nil, nil, fmt.Errorf("commit: pause the mounts for a snapshot: %w", err)
 		}
 		defer resume()
 	}

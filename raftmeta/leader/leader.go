@@ -14,6 +14,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/internal/refusal"
 	"dfs/raftmeta/internal/votewatch"
+	"dfs/raftmeta/leader/internal/flushes"
 	"dfs/raftmeta/leader/internal/freeing"
 	"dfs/raftmeta/leader/internal/trash"
 	"dfs/raftmeta/reservations"
@@ -72,6 +73,7 @@ type Leader struct {
 	reclaimer    reclaimer
 	space        *freeing.Estimator
 	recent       recentBlobs
+	flushes      *flushes.Table
 	removals     trash.Gate
 	votes        votewatch.Table
 	longWaits    *semaphore.Weighted // see limitWait
@@ -85,6 +87,7 @@ type Leader struct {
 func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error) {
 	l := &Leader{cfg: cfg, logger: cfg.Logger, log: log, term: term, ctx: ctx, reservations: reservations.NewTable()}
 	l.sessions, l.treeRemoved = newSessionTable(l), make(chan struct{}, 1)
+	l.flushes = flushes.New(ctx, l.FlushMounts)
 	l.levelHolds = semaphore.NewWeighted(math.MaxInt32)
 	l.longWaits = semaphore.NewWeighted(longWaitsBytes)
 	l.space = &freeing.Estimator{Nodes: log.Nodes, IsOpen: l.sessions.pins.isPinned, Compacts: cfg.Compacts}
@@ -109,6 +112,7 @@ func (l *Leader) Run() {
 	<-l.ctx.Done()
 	l.sessions.close()
 	l.sessions.leases.Close(l.log.NotLeader())
+	l.flushes.Wait()
 	l.loops.Wait()
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/flushes"
 )
 
 // Mirror implements that method of fs.Mirrors.
@@ -20,7 +21,9 @@ func (l *Leader) Mirror(ctx context.Context) (m fs.Mirror, err error) {
 func (l *Leader) SetMirror(ctx context.Context, m fs.Mirror) error {
 	old, err := l.Mirror(ctx)
 	if err == nil && !old.Active() {
-		err = l.FlushMounts(ctx)
+		var end func()
+		end, err = l.flushes.Await(ctx, flushes.Request{MirrorWriter: m.Writer})
+		defer end()
 	}
 	if err == nil {
 		_, err = l.change(ctx, &command.SetMirror{Mirror: m})

@@ -29,12 +29,9 @@ func (l *Leader) FlushMounts(ctx context.Context) error {
 // writersPauseMax bounds how long one slow mount can keep the writers of all others waiting for a snapshot.
 const writersPauseMax = time.Second
 
-// pauseWriters is FlushMounts for a snapshot. Until resume is called, mounts buffer no changes, so the
+// pauseWriters follows FlushMounts for a snapshot. Until resume is called, mounts buffer no changes, so the
 // committed state is one moment of all programs. The first flush leaves little to do during the pause.
 func (l *Leader) pauseWriters(ctx context.Context) (resume func(), err error) {
-	if err := l.FlushMounts(ctx); err != nil {
-		return nil, err
-	}
 	limited, cancel := context.WithTimeout(ctx, writersPauseMax)
 	defer cancel()
 	resume, err = l.sessions.leases.Pause(limited)
@@ -51,6 +48,9 @@ func (l *Leader) pauseWriters(ctx context.Context) (resume func(), err error) {
 
 // CreateSnapshot implements fs.Snapshots.
 func (l *Leader) CreateSnapshot(ctx context.Context, name string, now fs.Time) error {
+	if err := l.FlushMounts(ctx); err != nil {
+		return fmt.Errorf("create snapshot %q: %w", name, err)
+	}
 	resume, err := l.pauseWriters(ctx)
 	if err == nil {
 		err = l.makeSnapshot(ctx, &command.MakeSnapshot{Name: name, Time: now, Origin: fs.OriginManual,

@@ -153,6 +153,15 @@ var rareFaults = []fault{
 	{"a link in the journal crosses the edge of a scan", storedPlan("link-during-the-scan-of-the-root"), []edit{
 		{"raftmeta/state/view_quotas.go", "&a); err != nil || a.Walking != 0 || a.Waiting > 0", "&a); err != nil"},
 	}},
+	{"a suspended session ends because its mount lacks a Version", test{"./raftmeta/memleader", "TestSuspendedSession_Ends"}, []edit{
+		{"raftmeta/state/view_suspension.go", "s.Suspension == 0", "true"},
+	}},
+	{"at an old level, a session resumes with changed files", test{"./raftmeta/memleader", "TestSuspendedSession_Ends"}, []edit{
+		{"raftmeta/state/view_suspension.go", "now.Version == max(", "now.Version >= max("},
+	}},
+	{"each attempt of a clone flushes the mounts anew", test{"./raftmeta/memleader", "TestFlushOfMounts_"}, []edit{
+		{"raftmeta/leader/internal/flushes/flushes.go", "ctx.Err() != nil) }", "false) }"},
+	}},
 	{"the model takes resumed work for durable", storedPlan("two-mounts-resume-and-then-lose-their-work"), []edit{
 		{"test/sim/internal/world/suspension.go", "m.unseen[b.Ino] = s.since", ""},
 	}},
