@@ -138,7 +138,8 @@ func (h *Handle) Release() {
 	h.locks.Record(nil)
 	h.f.locks.Close(&h.locks)
 	h.f.unkeep(h.record)
-	h.f.unhold(h.n)
+	h.n.Unpin()
+	h.n.Release()
 }
 
 // hold pins an inode and returns its attributes. unhold is its opposite. For ifUsed, see

@@ -141,3 +141,33 @@ func TestTmpfile_KeepsWhatIsWrittenWhileItGetsAName(t *testing.T) {
 		m.open("named", rw).mustBe(t, []byte("data"))
 	})
 }
+
+// The leader learns of a close only with the next keepalive.
+func TestRemovedFile_ThatAnotherMountHasJustClosedIsStaleOrWhole(t *testing.T) {
+	for name, known := range map[string]bool{"private": false, "known to others": true} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{TimeoutMillis: 600_000})
+			a, b, ctx := w.leased(t, Config{}), w.leased(t, Config{}), ctxT(t)
+			h := a.create("f")
+			if known {
+				b.open("f", rw).Release()
+			}
+			must.Succeed(t, a.Unlink(ctx, fs.RootIno, "f"), a.Sync(ctx))
+			h.mustWrite(t, []byte("data"), 0)
+			h.Release()
+			_, late, _, err := b.Open(ctx, h.Ino(), rw|OpenIfUsed)
+			if err != nil {
+				mustBeErr(t, err, fs.ErrNotExist)
+				return
+			}
+			defer late.Release()
+			must.Happen(t, waitMax, "the leader knows of the close", func() bool {
+				a.client.Pins.ReportNow()
+				return !a.client.Pins.Has(h.Ino())
+			})
+			late.mustWrite(t, []byte("more"), 4)
+			must.Succeed(t, w.meta.Reap(), b.Sync(ctx))
+			late.mustBe(t, []byte("datamore"))
+		})
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/metacall"
 	"dfs/raftmeta/leader/internal/lifecycle"
+	"dfs/raftmeta/leases"
 )
 
 // Pin implements fs.Sessions. It registers the pin first and then looks whether the inode is there,
@@ -52,6 +53,9 @@ func (l *Leader) pin(ctx context.Context, s, from fs.Session, q metacall.Pin) (a
 		return fs.Attr{}, g, err
 	}
 	removed, err := l.isRemovedFile(q)
+	if removed { // a mount that has closed it may have dropped its data; the release brings the unpin
+		_, err = l.awaitLeases(ctx, leases.Wish{Session: s.ID}, ino)
+	}
 	if err != nil {
 		return fs.Attr{}, g, err
 	}

@@ -85,6 +85,9 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 			e.life.Report()
 			s.t.pins.completePins(e)
 		}
+		for _, ino := range b.Unpins { // before a release lets a Pin ask whether the file is open
+			s.t.pins.unpin(e, ino)
+		}
 		return nil
 	})
 	if err != nil {
@@ -105,9 +108,6 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 		e.barrier, e.tidied = b.Barrier, b.Tidy
 		s.t.confirmation.Announce()
 		s.extend(e, b.Flushed)
-		for _, ino := range b.Unpins {
-			s.t.pins.unpin(e, ino)
-		}
 		return nil
 	})
 }

@@ -55,6 +55,7 @@ var rareFaults = []fault{
 	{"a file loses its data before its create returns", inVFS("TestCreate_KeepsTheData"), []edit{
 		{"fs/vfs/create.go", "n.Open(false)", ""},
 		{"fs/vfs/create.go", "defer n.Close(false)", ""},
+		{"fs/vfs/writeback/orphans.go", "n.w.client.Pins.Users(n.ino) == 1", "true"},
 	}},
 	{"a write keeps waiting after a flush that has freed no memory",
 		test{"./fs/vfs/dirty", "TestBudget_WakesWriters"}, []edit{

@@ -161,11 +161,16 @@ func (p *Pins) IsReported(ino fs.Ino) bool {
 }
 
 // IsHeld reports whether an inode has users.
-func (p *Pins) IsHeld(ino fs.Ino) bool {
+func (p *Pins) IsHeld(ino fs.Ino) bool { return p.Users(ino) > 0 }
+
+// Users returns the number of users of an inode.
+func (p *Pins) Users(ino fs.Ino) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	e := p.pins[ino]
-	return e != nil && e.users > 0
+	if e := p.pins[ino]; e != nil {
+		return e.users
+	}
+	return 0
 }
 
 // Has reports whether an inode has users, or is still to be unpinned.

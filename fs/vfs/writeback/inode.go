@@ -209,10 +209,18 @@ func (n *Inode) Open(writable bool) {
 // Close removes a handle.
 func (n *Inode) Close(writable bool) {
 	n.mu.Lock()
+	defer n.mu.Unlock()
 	n.handles--
 	if writable {
 		n.writers--
 	}
+}
+
+// Unpin follows Close, and releases the pin of the handle. If the file has neither links nor handles,
+// its dirty data may be dropped, and its lease is released.
+func (n *Inode) Unpin() {
+	n.w.client.Pins.Release(n.ino)
+	n.mu.Lock()
 	orphan := n.dropIfOrphan() && n.attr.Ino != 0
 	n.mu.Unlock()
 	if orphan {

@@ -86,10 +86,12 @@ func (n *Inode) isNeededInTrash(dir fs.Ino) bool {
 }
 
 // dropIfOrphan reports whether a file has no links and no handles. It drops the dirty data of such
-// a file, if no other mount knows the file or can find it; mu is held.
+// a file, if no other mount knows the file or can find it; mu is held. Only that data may pin the
+// file: if a pin outlived the lease, another mount could open the file by its file handle.
 func (n *Inode) dropIfOrphan() bool {
 	orphan := n.handles == 0 && n.attr.Nlink == 0
-	if orphan && !n.forTrash && n.isDirty() && n.isPrivate() && n.w.cache.IsAlone(n.ino) && !n.mayHaveCommittedName() {
+	if orphan && !n.forTrash && n.isDirty() && n.isPrivate() && n.w.cache.IsAlone(n.ino) && !n.mayHaveCommittedName() &&
+		n.w.client.Pins.Users(n.ino) == 1 {
 		n.w.dropped.add(n.ino)
 		n.dropDirty()
 	}
