@@ -24,10 +24,11 @@ func (f *handler) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fus
 		if in.ReadFlags&fuse.READ_LOCKOWNER != 0 {
 			n, err := file.h.Read(r, buf, in.Offset)
 			data = [][]byte{buf[:n]}
+			f.cache.ReadDirectly(file.ino, in.Offset, uint64(n))
 			return cmp.Or(err, file.lostBySibling(r))
 		}
 		f.cache.Reading(file.ino, fs.Range{From: in.Offset, To: in.Offset + uint64(len(buf))})
-		pages, covered, err := file.h.ReadPages(r, buf, in.Offset)
+		pages, covered, err := file.h.FillPages(r, buf, in.Offset, f.cache.Filling)
 		data = pages
 		f.reader.NoteRead(&file.random, file.ino, in.Offset, len(buf), time.Since(r.Start))
 		if err == nil && !covered {
@@ -89,6 +90,9 @@ func (f *handler) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.S
 		mode, keepSize, err := allocateMode(in.Mode)
 		if err != nil {
 			return err
+		}
+		if !keepSize {
+			f.cache.Extending(file.ino, in.Offset+in.Length)
 		}
 		err = file.h.Allocate(r, fs.Allocate{Mode: mode, Off: in.Offset, Len: in.Length, KeepSize: keepSize,
 			KillPriv: r.Unprivileged()})
@@ -154,6 +158,7 @@ func (f *handler) copyRange(r *protocol.Request, in *fuse.CopyFileRangeIn, src v
 	if err != nil {
 		return 0, err
 	}
+	f.cache.Extending(dst.ino, in.OffOut+in.Len)
 	n, err := src.CopyTo(r, dst.h, fs.Clone{SrcOff: in.OffIn, DstOff: in.OffOut, Len: min(in.Len, copyMax),
 		KillPriv: r.Unprivileged()})
 	f.cache.Replaced(r, dst.ino, in.OffOut, n)

@@ -158,11 +158,8 @@ func (f *handler) inheritRecords(p *vfs.Predecessor, places []*ledger.Place, los
 
 // resume takes over the handles and the requests, and ends the pause.
 func (s *Server) resume(p *vfs.Predecessor) {
-	f, held := s.handler, [][]byte(nil)
-	if p.Handover != nil {
-		held = p.Handover.Requests
-	}
-	requests := s.fuse.Inherit(held)
+	f, left := s.handler, cmp.Or(p.Handover, &ledger.Handover{})
+	requests := s.fuse.Inherit(left.Requests)
 	f.files.SetProcess(p.Ledger.Process.Load())
 	f.dirs.SetProcess(p.Ledger.Process.Load())
 	for _, record := range p.Handles { // before Resume, which drops pages
@@ -170,6 +167,7 @@ func (s *Server) resume(p *vfs.Predecessor) {
 			f.cache.Inherited(record.Ino, canRead(record.Flags))
 		}
 	}
+	f.cache.Restore(left.Cached)
 	for i, h := range s.cfg.FS.Resume(p, requests.Newest) {
 		switch record := p.Handles[i]; {
 		case requests.Unanswered[record.Request]: // the kernel has never got the handle

@@ -131,7 +131,7 @@ func (s *Server) handOver() {
 		s.replay.Abandon()
 	}
 	h := s.cfg.FS.Leave()
-	h.Requests = s.fuse.Held()
+	h.Requests, h.Cached = s.fuse.Held(), s.handler.cache.Save()
 	l := s.cfg.FS.Ledger()
 	l.Handover.Set(h)
 	l.Close()

@@ -32,13 +32,20 @@ const (
 // that the front end will be told to drop the pages before anybody changes the file. If it is
 // false, the front end must drop them soon by itself.
 func (h *Handle) ReadPages(ctx context.Context, p []byte, off uint64) (data [][]byte, covered bool, err error) {
+	return h.FillPages(ctx, p, off, func(fs.Attr) {})
+}
+
+// FillPages is ReadPages that calls reading before each attempt to read. The bytes are no older than
+// the attributes in the last call.
+func (h *Handle) FillPages(ctx context.Context, p []byte, off uint64,
+	reading func(fs.Attr)) (data [][]byte, covered bool, err error) {
 	if err := h.usable(); err != nil {
 		return nil, false, err
 	}
 	f, ino, dropsBegun := h.f, h.Ino(), h.f.cache.DropsBegun()
 	f.mappings.Refreshed(ino, off, uint64(len(p)))
 	if !h.n.HasWriters() {
-		return h.readCovered(ctx, p, off, dropsBegun)
+		return h.readCovered(ctx, p, off, dropsBegun, reading)
 	}
 	defer f.mappings.BeginRead(ino, dropsBegun)() // before the lease counts, so that an event that arrives then finds the read
 	var s *session.Session
@@ -46,7 +53,7 @@ func (h *Handle) ReadPages(ctx context.Context, p []byte, off uint64) (data [][]
 		if s, err = f.awaitSession(ctx); err != nil {
 			return nil, false, fmt.Errorf("read inode %d: %w", ino, err)
 		}
-		if data, covered, err = h.readCovered(ctx, p, off, dropsBegun); err != nil {
+		if data, covered, err = h.readCovered(ctx, p, off, dropsBegun, reading); err != nil {
 			return nil, false, err
 		}
 	}
@@ -65,7 +72,8 @@ func (e *engine) awaitSession(ctx context.Context) (*session.Session, error) {
 
 // readCovered reads until the mount has had the same lease before and after the read. dropsBegun is
 // from the time when the request came.
-func (h *Handle) readCovered(ctx context.Context, p []byte, off, dropsBegun uint64) (data [][]byte, covered bool, err error) {
+func (h *Handle) readCovered(ctx context.Context, p []byte, off, dropsBegun uint64,
+	reading func(fs.Attr)) (data [][]byte, covered bool, err error) {
 	var lent blobreader.Lender
 	began := time.Now()
 	for try := 1; ; try++ {
@@ -73,7 +81,7 @@ func (h *Handle) readCovered(ctx context.Context, p []byte, off, dropsBegun uint
 		if err != nil {
 			return nil, false, fmt.Errorf("read inode %d: %w", h.Ino(), fs.StaleIfGone(err))
 		}
-		h.n.Observe(a)
+		reading(h.n.Observe(a))
 		k, err := h.read(ctx, p, off, &lent)
 		if err != nil {
 			return nil, false, err

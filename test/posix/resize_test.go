@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -108,5 +109,67 @@ func TestStatDuringATruncation_SeesTheWriteOfAnotherMount(t *testing.T) {
 	must.Succeed(t, <-truncated)
 	if size := <-sizes; size != 48 && size != 40 {
 		t.Errorf("the size is %d", size)
+	}
+}
+
+// The kernel does not limit a direct read to its size of the file. So such a read can see the new bytes
+// before the kernel has the reply to the call that adds them. ftruncate(2) is tested in package
+// kernelcache: its reply has attributes, so here it would sometimes meet limit 10 of that package.
+func TestCachedReadDuringAnExtension_IsNotBehindADirectRead(t *testing.T) {
+	onBothKernels(t, func(t *testing.T, a, _ string) {
+		must.Succeed(t, os.WriteFile(a+"/source", []byte("x"), 0o644))
+		source := openFile(t, a+"/source", os.O_RDONLY)
+		for name, extend := range map[string]func(fd int, end int64) error{
+			"fallocate": func(fd int, end int64) error { return unix.Fallocate(fd, 0, end, 1) },
+			"write": func(fd int, end int64) error {
+				_, err := unix.Pwrite(fd, []byte("x"), end)
+				return err
+			},
+			"copy": func(fd int, end int64) error {
+				_, err := unix.CopyFileRange(int(source.Fd()), new(int64), fd, &end, 1, 0)
+				return err
+			},
+		} {
+			t.Run(name, func(t *testing.T) { readWhileExtending(t, a+"/"+name, extend) })
+		}
+	})
+}
+
+// readWhileExtending adds one byte after the other to a new file, and reads each in both ways.
+func readWhileExtending(t *testing.T, path string, extend func(fd int, end int64) error) {
+	writer := openFile(t, path, os.O_RDWR|os.O_CREATE)
+	direct, cached := openFile(t, path, os.O_RDWR|os.O_APPEND), openFile(t, path, os.O_RDONLY)
+	byteAt := func(f *os.File, off int64) string {
+		p := make([]byte, 1)
+		n, err := unix.Pread(int(f.Fd()), p, off)
+		must.Succeed(t, err)
+		return string(p[:n])
+	}
+	for end := range int64(rounds(1000)) {
+		byteAt(cached, max(end-1, 0)) // now the kernel has valid attributes, and the last page
+		extended, first := make(chan error, 1), ""
+		go func() { extended <- extend(int(writer.Fd()), end) }()
+		for over := false; !over && first == ""; {
+			over = len(extended) > 0
+			first = byteAt(direct, end)
+		}
+		second := byteAt(cached, end)
+		if must.Succeed(t, <-extended); first == "" || second != first {
+			t.Fatalf("at %d a direct read gets %q, and then a cached read gets %q", end, first, second)
+		}
+	}
+}
+
+// The mount learns of the truncation in the background, and the kernel does not. So the file grows for
+// the mount, but shrinks for the kernel.
+func TestSeekEnd_SeesATruncationAndASmallerExtension(t *testing.T) {
+	a, b := two(t)
+	must.Succeed(t, os.WriteFile(b+"/f", make([]byte, 100), 0o644))
+	f := openFile(t, a+"/f", os.O_RDONLY)
+	must.Succeed(t, os.Truncate(b+"/f", 10))
+	time.Sleep(1500 * time.Millisecond) // a call that waited for the mount would tell the kernel, too
+	must.Succeed(t, os.Truncate(b+"/f", 20))
+	if end, err := f.Seek(0, io.SeekEnd); err != nil || end != 20 {
+		t.Errorf("the file ends at %d, %v; want 20", end, err)
 	}
 }

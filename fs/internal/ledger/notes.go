@@ -69,6 +69,19 @@ type Handover struct {
 	PinRequests []fs.Ino `json:",omitempty"` // inodes that a late request may still pin
 	HasCursors  bool     `json:",omitempty"` // the Handles have LossesSeen and LostStores, which replace Late
 	Requests    [][]byte // that were read, but not served, in order
+
+	Cached []CachedFile `json:",omitempty"` // of other open files, the kernel may have anything
+}
+
+// CachedFile says what the kernel has cached of an open file; see package kernelcache.
+type CachedFile struct {
+	Ino        fs.Ino
+	Version    uint64  // no page is older
+	Mtime      fs.Time // in the last reply, like Size
+	Size       uint64
+	NewestSize uint64 // that the mount has seen
+	SizeMax    uint64 // that the kernel may have
+	Grown      bool   // the pages must be dropped before the kernel's size is raised
 }
 
 // NumbersSkipped is added to each counter of calls in a Handover. A background task of the process that

@@ -75,6 +75,36 @@ func TestMountUpgrade_TheFirstCallSeesATruncation(t *testing.T) {
 	s.a.gets("con", preadOf("f"))
 }
 
+// The file is longer than the read-ahead, so no short READ tells the kernel of the truncation.
+func TestTakeover_ASeekAfterAPageFaultSeesATruncation(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 1, endlessSession)
+	const size = 32 << 20
+	upgrade := func(s *scene) { s.upgrade() }
+	crash := func(s *scene) { s.a.KillWorker() }
+	truncateAndFault := func(s *scene) {
+		s.b.must(agent.Request{Do: "truncate", Path: "f", Off: size})
+		s.a.gets("content", peekOf("f", 0, 7))
+	}
+	for name, steps := range map[string][]func(*scene){
+		"after an upgrade":  {upgrade, truncateAndFault},
+		"before an upgrade": {truncateAndFault, upgrade},
+		"after a crash":     {crash, truncateAndFault},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t, c, nil)
+			s.b.write("f", "content")
+			s.b.must(agent.Request{Do: "truncate", Path: "f", Off: 2 * size})
+			s.a.open("f", "f", unix.O_RDONLY)
+			s.a.must(agent.Request{Do: "mmap", Handle: "f", To: "f", Len: 7})
+			for _, step := range steps {
+				step(s)
+			}
+			s.a.gets(fmt.Sprint(size), agent.Request{Do: "seekend", Handle: "f"})
+		})
+	}
+}
+
 func TestWorkerCrash_ProgramsKeepWhatWasSynced(t *testing.T) {
 	keepsHoldings(t, true, holdings, func(s *scene) {
 		s.a.sync()

@@ -7,29 +7,48 @@ import (
 	"dfs/fs"
 )
 
-func TestInherited_TheFirstReplyDropsPagesOnlyIfThereCanBeAny(t *testing.T) {
-	page := fs.Range{To: pageSize}
+func TestInherited_TheFirstReplyDropsPagesOnlyIfTheyCanBeOld(t *testing.T) {
+	type step = func(*Cache, fs.Attr)
+	drop := func(c *Cache, a fs.Attr) { c.DropPages(a.Ino) }
+	read := (*Cache).Filling
+	readOld := func(c *Cache, a fs.Attr) { a.Version--; c.Filling(a) }
+	write := func(c *Cache, a fs.Attr) { c.wrote(a.Ino, true) }
+	writeBack := func(c *Cache, a fs.Attr) { c.WroteBack(a.Ino) }
+	duringDrop := func(s step) step {
+		return func(c *Cache, a fs.Attr) { defer c.beginEmptying(a.Ino)(); s(c, a) }
+	}
+	handOver := func(change func(*fileState)) step {
+		return func(c *Cache, a fs.Attr) {
+			var earlier pages
+			earlier.Opened(&a, true)
+			earlier.withOpen(a.Ino, change)
+			c.Restore(earlier.Save())
+		}
+	}
 	for name, test := range map[string]struct {
-		before func(*Cache, fs.Ino)
+		before []step
 		drops  bool
 	}{
-		"no drop":             {func(*Cache, fs.Ino) {}, true},
-		"a drop":              {func(c *Cache, ino fs.Ino) { c.DropPages(ino) }, false},
-		"a read, then a drop": {func(c *Cache, ino fs.Ino) { c.Reading(ino, page); c.DropPages(ino) }, false},
-		"a drop, then a read": {func(c *Cache, ino fs.Ino) { c.DropPages(ino); c.Reading(ino, page) }, true},
-		"a drop, then a cached write": {func(c *Cache, ino fs.Ino) {
-			c.DropPages(ino)
-			c.wrote(ino, true)
-		}, true},
-		"a read during the drop": {func(c *Cache, ino fs.Ino) {
-			emptied := c.beginEmptying(ino)
-			c.Reading(ino, page)
-			emptied()
-		}, true},
+		"no drop":                     {nil, true},
+		"only a read":                 {[]step{read}, true},
+		"a drop":                      {[]step{drop}, false},
+		"an old read, then a drop":    {[]step{readOld, drop}, false},
+		"a drop, then reads":          {[]step{drop, read, read}, false},
+		"a drop, then an old read":    {[]step{drop, readOld}, true},
+		"an old and a new read":       {[]step{drop, readOld, read}, true},
+		"a cached write":              {[]step{drop, write, read}, true},
+		"a write-back":                {[]step{drop, read, writeBack, read}, true},
+		"a read during the drop":      {[]step{duringDrop(read)}, false},
+		"an old read during the drop": {[]step{duringDrop(readOld)}, true},
+		"a handover":                  {[]step{handOver(func(*fileState) {})}, false},
+		"a handover after growth":     {[]step{handOver(func(t *fileState) { t.kernel.grown = true })}, true},
+		"a handover during a drop":    {[]step{handOver(func(t *fileState) { t.cached.uncovered = make(chan struct{}) })}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, k, a := inheritedFile(t)
-			test.before(c, a.Ino)
+			for _, step := range test.before {
+				step(c, a)
+			}
 			before := k.count(a.Ino)
 			c.BeforeReply(&a)
 			c.raiseSize(&a, func() {})

@@ -19,9 +19,10 @@ type pages struct {
 type fileState struct {
 	opens   int
 	readers int    // how many of the opens can read
-	attrs   uint64 // number of replies with attributes
+	attrs   uint64 // number of replies with attributes; those before the first OPEN count as one
 	dropped uint64 // how many of these replies have certainly been invalidated
 	written uint64 // number of WRITEs of pages of shared mappings
+	writing int    // number of other WRITEs in progress
 
 	version uint64  // the kernel has no older pages
 	mtime   fs.Time // in the last reply, like size
@@ -32,8 +33,9 @@ type fileState struct {
 	kernel  kernelSize
 	cached  cachedPages
 	follow  sizeFollowing
-	// inherited is not nil while version, mtime and size are not known.
-	inherited *inheritance
+	fills   fills
+	// unknown is true after a takeover, while version, mtime and size are not known.
+	unknown bool
 }
 
 // withOpen calls fn under the lock, if the file is open. It reports whether it has.
@@ -57,7 +59,8 @@ func (p *pages) Opened(a *fs.Attr, reads bool) {
 	t := p.open[a.Ino]
 	if t == nil {
 		t = &fileState{version: a.Version, mtime: a.Mtime, size: a.Size, cached: cachedPages{older: true},
-			kernel: kernelSize{version: a.Version, size: a.Size, access: accessOf(a)}}
+			attrs: 1, fills: fills{count: 1},
+			kernel: kernelSize{version: a.Version, size: a.Size, sizeMax: a.Size, access: accessOf(a)}}
 		p.open[a.Ino] = t
 	}
 	t.opens++
@@ -82,22 +85,13 @@ func (p *pages) Released(ino fs.Ino, reads bool) {
 // IsOpen reports whether a program has a file open.
 func (p *pages) IsOpen(ino fs.Ino) bool { return p.withOpen(ino, func(*fileState) {}) }
 
-// Extended records that fallocate(2) or copy_file_range(2) on this mount has filled n bytes at off.
-// The kernel raises its size to their end.
-func (p *pages) Extended(ino fs.Ino, off, n uint64) {
-	p.withOpen(ino, func(t *fileState) { t.kernel.extended = t.kernel.extended || n > 0 && off+n > t.sizeMin })
-	p.filled(ino, off, n)
-}
-
-// filled is Extended for a WRITE, during which the kernel does not limit stat(2) to its size.
-func (p *pages) filled(ino fs.Ino, off, n uint64) {
-	if n > 0 {
-		p.withOpen(ino, func(t *fileState) { t.sizeMin = max(t.sizeMin, off+n) })
-	}
-}
-
 // WroteBack counts a WRITE of pages of a shared mapping.
-func (p *pages) WroteBack(ino fs.Ino) { p.withOpen(ino, func(t *fileState) { t.written++ }) }
+func (p *pages) WroteBack(ino fs.Ino) {
+	p.withOpen(ino, func(t *fileState) {
+		t.written++
+		t.fills.latest = content{} // write-back may zero the last page beyond the kernel's size
+	})
+}
 
 // writtenBack returns the number of such WRITEs since the file was opened.
 func (p *pages) writtenBack(ino fs.Ino) (n uint64) {
@@ -159,10 +153,10 @@ func (c *Cache) dropOldPages(a *fs.Attr) {
 func (p *pages) needsDrop(a *fs.Attr) (drop bool) {
 	p.withOpen(a.Ino, func(t *fileState) {
 		t.sizeMin = min(t.sizeMin, a.Size)
-		if t.inherited != nil {
+		if t.unknown {
 			t.mtime, t.size = a.Mtime, a.Size
-			if drop = !t.inherited.hasNoPages(); !drop {
-				t.version, t.inherited = a.Version, nil
+			if drop = !t.fills.areCurrent(a); !drop {
+				t.version, t.unknown = a.Version, false
 			}
 			return
 		}
@@ -178,7 +172,7 @@ func (p *pages) needsDrop(a *fs.Attr) (drop bool) {
 
 // dropped records that the pages older than version are gone.
 func (p *pages) dropped(ino fs.Ino, version uint64) {
-	p.withOpen(ino, func(t *fileState) { t.version, t.inherited = max(t.version, version), nil })
+	p.withOpen(ino, func(t *fileState) { t.version, t.unknown = max(t.version, version), false })
 }
 
 // KeepCache returns whether the kernel may keep its cached pages at an OPEN. keep is what vfs says.

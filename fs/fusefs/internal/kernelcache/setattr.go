@@ -14,6 +14,9 @@ const lastPageWait = dropPagesTimeout / 10
 // the last cached page, if memory mappings could otherwise show bytes beyond the new end of the file.
 func (c *Cache) Setattr(r *protocol.Request, set fs.Setattr) (fs.Attr, error) {
 	before, _ := c.kernelSize(r.Ino())
+	if set.Set&fs.SetSize != 0 && set.Size > 0 {
+		c.Extending(r.Ino(), set.Size)
+	}
 	a, err := c.conn.FS.Setattr(r, r.Ino(), set)
 	if err != nil {
 		return a, err
@@ -46,7 +49,7 @@ func (p *pages) changed(a *fs.Attr) {
 	p.withOpen(a.Ino, func(t *fileState) {
 		t.kernel.extended = t.kernel.extended || a.Size > t.sizeMin
 		t.mtime, t.size, t.sizeMin = a.Mtime, a.Size, a.Size
-		t.kernel.access = accessOf(a)
+		t.kernel.sizeMax, t.kernel.access = a.Size, accessOf(a)
 	})
 }
 

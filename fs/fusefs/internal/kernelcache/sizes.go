@@ -20,10 +20,11 @@ const (
 type kernelSize struct {
 	version uint64 // of the newest attributes in any reply
 	size    uint64 // in these attributes
+	sizeMax uint64 // the largest size since the last SETATTR, which the kernel may still have
 	grown   bool   // the size has grown, and raiseSize has not dropped the pages since then
 	shrunk  bool   // the size has fallen below the kernel's, and has not grown since then
 	// extended is true if a resize by this mount has increased sizeMin since the last raise. The kernel may
-	// not have processed the reply yet.
+	// not have processed the reply yet. For WRITEs, see extend.go.
 	extended bool
 
 	// current is true if no other mount has changed the file since this mount gave the kernel its size.
@@ -104,7 +105,7 @@ func (p *pages) endRaise(ino fs.Ino, size uint64, leased bool, invalidations uin
 		s := &t.kernel
 		s.current = leased && s.invalidations == invalidations
 		s.grown = s.grown && s.size > size
-		s.extended = s.extended && t.sizeMin > size
+		s.extended = s.extended && (t.sizeMin > size || t.writing > 0)
 		t.sizeMin = max(t.sizeMin, min(size, s.size))
 		if s.raises--; s.raises == 0 {
 			s.raisingTo = 0
@@ -134,10 +135,11 @@ func (p *pages) recordSize(a *fs.Attr) (raising bool) {
 			return
 		}
 		if a.Size != s.size { // also by a WRITE of this mount, whose reply the kernel may not have yet
-			s.grown = a.Size > s.size && !t.inherited.hasNoPages()
+			needsReply := t.unknown || a.Size < s.sizeMax // no raise can take its place
+			s.grown = a.Size > s.size && !(needsReply && t.writing == 0 && t.fills.areCurrent(a))
 		}
 		s.shrunk = a.Size < t.sizeMin || s.shrunk && a.Size <= s.size
-		s.version, s.size = a.Version, a.Size
+		s.version, s.size, s.sizeMax = a.Version, a.Size, max(s.sizeMax, a.Size)
 		raising = s.raisingTo > a.Size
 	})
 	return raising

@@ -32,7 +32,7 @@ type cachedPages struct {
 
 // Write does the WRITE of a write(2). Afterwards the kernel has no older pages or
 // attributes. flags are those of the OPEN.
-func (c *Cache) Write(r *protocol.Request, h *vfs.Handle, flags uint32, in *fuse.WriteIn, data []byte) (int, error) {
+func (c *Cache) Write(r *protocol.Request, h *vfs.Handle, flags uint32, in *fuse.WriteIn, data []byte) (n int, err error) {
 	ino := r.Ino()
 	written := fs.Range{From: in.Offset, To: in.Offset + uint64(len(data))}
 	appends := in.Flags&unix.O_APPEND != 0
@@ -48,11 +48,12 @@ func (c *Cache) Write(r *protocol.Request, h *vfs.Handle, flags uint32, in *fuse
 	if in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0 {
 		write = h.WriteKillPriv
 	}
-	n, err := write(r, data, in.Offset)
+	c.beginWrite(ino)
+	defer func() { c.endWrite(ino, in.Offset, uint64(n), cached) }()
+	n, err = write(r, data, in.Offset)
 	if n == 0 {
 		return 0, err
 	}
-	c.filled(ino, in.Offset, uint64(n))
 	if appends {
 		written = c.appendedRange(ino, written)
 	}
@@ -139,19 +140,24 @@ func (c *Cache) dropOverwritten(r *protocol.Request, ino fs.Ino, written fs.Rang
 func (c *Cache) awaitOverwritten(ctx context.Context, ino fs.Ino) error {
 	var dropping <-chan struct{}
 	c.withOpen(ino, func(t *fileState) { dropping = t.cached.dropping })
-	if dropping == nil {
+	if !isPending(dropping) { // ctx.Done costs a thread
 		return nil
-	}
-	select {
-	case <-dropping:
-		return nil
-	default: // ctx.Done costs a thread
 	}
 	select {
 	case <-dropping:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
+	}
+}
+
+// isPending reports whether there is a drop, and it has not ended.
+func isPending(drop <-chan struct{}) bool {
+	select {
+	case <-drop:
+		return false
+	default:
+		return drop != nil
 	}
 }
 
@@ -176,7 +182,6 @@ func (p *pages) Reading(ino fs.Ino, r fs.Range) {
 			r = fs.Range{From: min(r.From, c.read.From), To: max(r.To, c.read.To)}
 		}
 		c.filled, c.read = true, r
-		t.inherited.fill()
 	})
 }
 
@@ -186,14 +191,16 @@ func (p *pages) wrote(ino fs.Ino, cached bool) (before cachedPages) {
 		before = t.cached
 		t.cached.filled, t.cached.read = before.filled || cached, fs.Range{}
 		if cached {
-			t.inherited.fill()
+			t.fills.add(content{})
 		}
 	})
 	return before
 }
 
-// Emptied records that the kernel has no pages from before the file was opened.
-func (p *pages) Emptied(ino fs.Ino) { p.withOpen(ino, func(t *fileState) { t.cached.older = false }) }
+// Emptied records that the kernel has no pages or attributes from before the file was opened.
+func (p *pages) Emptied(ino fs.Ino) {
+	p.withOpen(ino, func(t *fileState) { t.cached.older, t.dropped = false, max(t.dropped, 1) })
+}
 
 // setLocked records the page that a cached WRITE may have locked. The kernel sends one such WRITE at
 // a time for each file.
