@@ -21,6 +21,7 @@ type Link struct {
 	NoSpaceAt    time.Time                   // when the machine has last been told that the store or the log is full
 	BlobFailedAt time.Time                   // when a storage node has last been unavailable to it
 	FullSince    time.Time                   // when the nodes began to refuse its blobs, without a pause of FullAfter
+	FullAt       time.Time                   // when they last did so
 	Refused      func()                      // is called when the cluster has refused a transaction or a blob
 	RefusedOp    func(fs.Op, fs.Code)        // is called, too, if one operation is the reason
 	Attaches     func(fs.SessionID, fs.Held) // is called when an Attach reaches the leader

@@ -142,10 +142,10 @@ func (r *remote) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.Node
 func (c *Client) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
 	voters, err := c.Set.Stage(ctx, tx, b)
 	if errors.Is(err, fs.ErrNoSpace) {
-		if time.Since(c.link.NoSpaceAt) > cluster.FullAfter {
+		if time.Since(c.link.FullAt) > cluster.FullAfter {
 			c.link.FullSince = time.Now()
 		}
-		c.link.NoSpaceAt = time.Now()
+		c.link.FullAt, c.link.NoSpaceAt = time.Now(), time.Now()
 		c.link.Refused()
 	}
 	return voters, err
