@@ -173,7 +173,7 @@ func (p *Partial) checkKnown(key []byte) error {
 		switch {
 		case i == nil:
 		case key[0] == record.KeyXattr:
-			known = i.XattrBytes <= XattrsBundled
+			known = i.XattrBytes == 0 || i.XattrBytes <= XattrsBundled && (isPublicXattr(string(key[9:])) || p.hasAllXattrs(i))
 		case key[0] == record.KeyParent:
 			known = i.Nlink <= 1 || i.IsDir() || p.hasParents(ino)
 		case i.Used == 0:
@@ -198,6 +198,19 @@ func (p *Partial) hasParents(ino fs.Ino) (found bool) {
 		return false
 	})
 	return found
+}
+
+// hasAllXattrs is false if the leader has left out extended attributes that a Squash may not read.
+func (p *Partial) hasAllXattrs(i *record.Inode) bool {
+	prefix, sum := record.Key1(record.KeyXattr, uint64(i.Ino)), 0
+	p.tree.AscendRange(onlyKey(prefix), onlyKey(record.PrefixEnd(prefix)), func(r packed) bool {
+		var x record.Xattr
+		if record.Decode(r.value(), &x) == nil {
+			sum += len(r.key()) - len(prefix) + len(x.Value)
+		}
+		return true
+	})
+	return uint64(sum) == i.XattrBytes
 }
 
 // Set implements [KV].

@@ -193,10 +193,15 @@ func (b ScopedView) InodeRecords(ino fs.Ino) ([]fs.Record, error) {
 // xattrNeeds returns the permissions that the session needs to read an extended attribute, and whether
 // it may see the attribute at all; see xattr(7).
 func (b ScopedView) xattrNeeds(name string) (want uint32, visible bool) {
-	if strings.HasPrefix(name, "system.") || strings.HasPrefix(name, "security.") {
+	if isPublicXattr(name) {
 		return 0, true
 	}
 	return PermRead, !b.s.Squash.On() || !strings.HasPrefix(name, "trusted.")
+}
+
+// isPublicXattr reports whether each session that can look up an inode sees an extended attribute.
+func isPublicXattr(name string) bool {
+	return strings.HasPrefix(name, "system.") || strings.HasPrefix(name, "security.")
 }
 
 // ExtentRecords is View.ExtentRecords. A session that is bound to a subtree gets none: to read a blob

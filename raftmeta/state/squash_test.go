@@ -8,6 +8,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 var (
@@ -334,4 +335,18 @@ func TestSquash_GainsNothingByTheTrash(t *testing.T) {
 		c.refused(fs.CodeAccess, &fs.RemoveTree{Parent: home, Name: "d", By: fs.Remover{Root: true}})
 		c.refused(fs.CodePermission, &fs.Setxattr{Ino: home, Name: fs.XattrEmptyTrash})
 	})
+}
+
+func TestPartial_DoesNotTakeAHiddenXattrForAMissingOne(t *testing.T) {
+	c := shared(t)
+	c.ok(&fs.Setxattr{Ino: dropBox, Name: "user.a"})
+	s, _ := c.squashed(onlyAlice)
+	p := state.NewPartial()
+	must.Succeed(t, p.Learn(must.Get(c.seenBy(s).InodeRecords(dropBox)), func(fs.Ino, bool) bool { return true }))
+	if _, err := p.Apply([]fs.Op{&fs.Removexattr{Ino: dropBox, Name: "user.a"}}); !errors.Is(err, state.ErrUnknown) {
+		t.Errorf("removal of the hidden attribute: %v", err)
+	}
+	if _, err := state.NewView(p).Getxattr(dropBox, fs.XattrACLAccess); !errors.Is(err, fs.ErrNoXattr) {
+		t.Errorf("the ACL, which is never hidden: %v", err)
+	}
 }
