@@ -72,6 +72,11 @@ func (at attributes) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.
 			return fs.Attr{}, err
 		}
 	}
+	s.Ino = ino
+	if dir, ok := at.dirWithNewRights(ctx, &s); ok {
+		s.Time = at.now()
+		return at.changeDirRights(ctx, dir, &s)
+	}
 	a, err := at.setattr(ctx, ino, &s)
 	if errors.Is(err, fs.ErrTooManyExtents) && s.Set&fs.SetSize != 0 {
 		return at.truncateInSteps(writeback.Urgent(ctx), s)
@@ -251,6 +256,10 @@ func (at attributes) Removexattr(ctx context.Context, ino fs.Ino, name string) e
 
 func (at attributes) changeXattr(ctx context.Context, ino fs.Ino, name string, op fs.Op) (err error) {
 	if err := at.writer.Permit(ctx, op); err != nil {
+		return err
+	}
+	if dir, ok := at.dirWithNewRights(ctx, op); ok {
+		_, err = at.changeDirRights(ctx, dir, op)
 		return err
 	}
 	var r fs.Result

@@ -413,14 +413,14 @@ func TestJournal_WhenFullIsCommittedWhateverFillsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
 		m := w.leased(t, Config{})
-		dir, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
+		link, err := m.Symlink(ctxT(t), Caller{}, fs.RootIno, "l", "target")
 		if err != nil {
 			t.Fatal(err)
 		}
 		for range journal.OpsMax - 1 {
-			setattr(t, m, dir.Ino, fs.Setattr{Set: fs.SetMode, Mode: 0o700})
+			setattr(t, m, link.Ino, fs.Setattr{Set: fs.SetUID, UID: 7})
 		}
-		must.Happen(t, waitMax, "the journal is committed", func() bool { return m.cache.Pending(dir.Ino) == nil })
+		must.Happen(t, waitMax, "the journal is committed", func() bool { return m.cache.Pending(link.Ino) == nil })
 	})
 }
 

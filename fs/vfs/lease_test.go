@@ -571,7 +571,7 @@ func TestChmodOfADirectory_CountsWhileAFileIsCreatedThere(t *testing.T) {
 		m := w.leased(t, Config{})
 		mkdir := func(parent fs.Ino, name string) fs.Ino {
 			t.Helper()
-			a, err := m.Mkdir(ctxT(t), Caller{}, parent, name, 0o700)
+			a, err := m.Mkdir(ctxT(t), Caller{}, parent, name, 0o755)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -583,7 +583,7 @@ func TestChmodOfADirectory_CountsWhileAFileIsCreatedThere(t *testing.T) {
 			t.Fatal(err)
 		}
 		// Only the leader can decide this rename. The mount then does not know the attributes of d any
-		// more, and so the leader also decides the mode.
+		// more. The leader also decides the mode, which closes d.
 		if err := m.Rename(ctxT(t), d, "sub", e, "sub", 0); err != nil {
 			t.Fatal(err)
 		}
@@ -595,10 +595,10 @@ func TestChmodOfADirectory_CountsWhileAFileIsCreatedThere(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := m.Setattr(ctxT(t), d, fs.Setattr{Set: fs.SetMode, Mode: 0o755}); err != nil {
+		if _, err := m.Setattr(ctxT(t), d, fs.Setattr{Set: fs.SetMode, Mode: 0o700}); err != nil {
 			t.Fatal(err)
 		}
-		if a, err := m.Getattr(ctxT(t), d); err != nil || a.Mode != 0o755 || !created {
+		if a, err := m.Getattr(ctxT(t), d); err != nil || a.Mode != 0o700 || !created {
 			t.Errorf("mode %o, %v, created %v", a.Mode, err, created)
 		}
 	})

@@ -295,8 +295,9 @@ func (v View) Ancestors(ino fs.Ino) ([]fs.Ino, error) {
 
 // Move says what a rename changes for the files below the directories that it moves.
 type Move struct {
-	Leaves      []fs.Ino // the directories that are no longer above them
-	StartsTrash bool     // the trash was off at the old place, and is on at the new one
+	Leaves      []fs.Ino  // the directories that are no longer above them
+	StartsTrash bool      // the trash was off at the old place, and is on at the new one
+	Closings    []Closing // one for each directory
 }
 
 // MoveBy returns the effect of a rename. It leaves errors to the rename itself.
@@ -318,6 +319,7 @@ func (v View) addMove(m *Move, from fs.Ino, name string, to fs.Ino) {
 	after, _ := v.Ancestors(to)
 	stays := func(dir fs.Ino) bool { return dir == to || slices.Contains(after, dir) }
 	m.Leaves = append(m.Leaves, slices.DeleteFunc(before, stays)...)
+	m.Closings = append(m.Closings, Closing{dir: from, into: to})
 	old, _ := record.TrashTime(v.r, from, v.ancestry().Inode)
 	now, _ := record.TrashTime(v.r, to, v.ancestry().Inode)
 	m.StartsTrash = m.StartsTrash || old == 0 && now > 0

@@ -34,6 +34,7 @@ func (c *Cache) Apply(ops []fs.Op, reserved *reservation.Table, open func() *jou
 		return nil, obstacle, nil
 	}
 	if slices.ContainsFunc(ops, c.needsLeader) || slices.ContainsFunc(ops, fs.MaySwitchTrashOn) ||
+		slices.ContainsFunc(ops, c.records.MayClose) || // other mounts must commit their work below first
 		slices.ContainsFunc(inos, c.isUnnamed) { // no lease keeps the leader from deleting it, once it is closed
 		return nil, &Obstacle{}, nil
 	}

@@ -15,6 +15,7 @@ import (
 	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/reservation"
 	"dfs/fs/vfs/session"
+	"dfs/raftmeta/state"
 )
 
 // applyTries bounds how often an operation fetches missing leases and records before the leader
@@ -23,7 +24,7 @@ const applyTries = 16
 
 // renameHold is how long a rename may delay the revocation of its leases. Without a limit, two
 // mounts could deadlock, each waiting for the other's lease. The limit also applies to a call that
-// switches the trash on, because the leader then waits for other mounts to flush.
+// switches the trash on or closes a directory, because the leader then waits for other mounts to flush.
 const renameHold = 500 * time.Millisecond
 
 // Do runs operations atomically, and returns their results, or the refusal as an error. If
@@ -58,7 +59,7 @@ func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Re
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(ops, isRename) && !slices.ContainsFunc(ops, fs.MaySwitchTrashOn) {
+	if !slices.ContainsFunc(ops, mayWaitForOthers) {
 		defer done()
 		return w.doAcquired(ctx, needs, ops)
 	}
@@ -68,12 +69,17 @@ func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Re
 	if inTime {
 		defer done()
 	}
-	if !held || !inTime {
+	if (!held || !inTime) && slices.ContainsFunc(ops, isRename) {
 		// The kernel keeps a moved dentry for the time-out that it had in the old directory.
 		// Without a lease on the new directory, no revocation would invalidate it.
 		w.cache.Kernel().DropNames()
 	}
 	return results, err
+}
+
+// mayWaitForOthers reports whether the leader may revoke leases for an operation that AcquireFor does not get.
+func mayWaitForOthers(op fs.Op) bool {
+	return isRename(op) || fs.MaySwitchTrashOn(op) || state.ChangesRightsOf(op) != 0
 }
 
 func isRename(op fs.Op) bool {

@@ -69,6 +69,11 @@ func TestSquash_IsEnforcedAtTheSystemCallAndOverHTTP(t *testing.T) {
 		expect(t, trusted, "cat log; cmp -i 1 -n 49999 public biglog; head -c 1 biglog", "First\nsecond\nF")
 		expect(t, m, "mkdir tmp/gone; exec 3> tmp/gone/f 4< tmp/gone/f; rm -r tmp/gone; cat public >&3; "+
 			dfs+" sync . >/dev/null; cmp public - <&4", "")
+		// Root closes a directory above unsynced work, by its mode and by a move.
+		for _, shut := range []string{"chmod 700 up", "mv up private/"} {
+			trusted.Sh(time.Minute, "mkdir -m 777 up up/down")
+			expect(t, m, "echo work > up/down/f; cd "+trusted.Path("")+"; "+shut+"; up=$(find . -name up); cat $up/down/f; rm -r $up", "work\n")
+		}
 		trusted.Sh(time.Minute, "chmod 6777 program")
 		expect(t, m, "echo new > program; stat -c %a program", "777\n")
 		if err := m.Upgrade(); err != nil {
@@ -100,6 +105,8 @@ func TestSquash_IsEnforcedAtTheSystemCallAndOverHTTP(t *testing.T) {
 		expect(t, m, as("1000:50", "cat alice/f; echo x > alice/g; stat -c %u:%g alice/g"), "hers\n1000:50\n")
 		expect(t, m, as("1001:0", "cmp public bob/f; echo x > bob/g; stat -c %u:%g bob/g"), "1001:65534\n")
 		refused(t, m, "Permission denied", "cat alice/f", as("1001:60", "cat alice/f"))
+		// The kernel lets root follow cached names, so a chmod on the same mount must drop them.
+		refused(t, m, "Permission denied", as("1000:50", "mkdir tmp/shut; echo x > tmp/shut/f; chmod 700 tmp/shut")+"; stat tmp/shut/f")
 		noRoot(t, m, dir, "65534:65534")
 		trusted.Sh(time.Minute, "cp public tmp/lost")
 		must.Succeed(c.t, c.dfs("snapshot", "create", "s").Failure())

@@ -158,7 +158,6 @@ func (s *step) rename() {
 func (s *step) moves(n, to *node) *node {
 	s.removes(n)
 	if n.isDir() && n.parent != to {
-		s.syncSquashedBelow(n)
 		s.refuseIf(!s.as.mayOpen(n, mayWrite), forbidden)
 		s.refuseIf(n.parent.tree() != to.tree(), border)
 	}

@@ -102,18 +102,7 @@ func (s *step) writes(n *node) {
 	s.refuseIf(!s.as.mayUse(n, mayWrite), forbidden)
 }
 
-// syncSquashedBelow comes before a change that may close a directory to a mount with a Squash. The
-// cluster would refuse its unsynced work below; see "Known gaps" in test/sim/DESIGN.md.
-func (r *Run) syncSquashedBelow(dir *node) {
-	for _, m := range r.mounts {
-		if m.users != nil && dir.isDir() {
-			r.must("sync", m.vfs.Sync(r.life))
-		}
-	}
-}
-
 func (s *step) changesAsOwner(n *node) {
-	s.syncSquashedBelow(n)
 	s.changes(n)
 	s.refuseIf(!s.as.own(n), notOwner)
 }

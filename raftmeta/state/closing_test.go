@@ -1,0 +1,65 @@
+package state_test
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/fs"
+)
+
+// Compares the prediction with the real check of access, for all changes between 48 sets of rights.
+func TestClosingBy_ForeseesEachLossOfReach(t *testing.T) {
+	c := shared(t)
+	var all []*fs.Setattr
+	for _, mode := range []uint32{0, 0o700, 0o701, 0o710, 0o741, 0o755} {
+		for _, uid := range []uint32{0, alice, bob, fs.Nobody} {
+			for _, gid := range []uint32{0, staff} {
+				all = append(all, &fs.Setattr{Ino: private, Set: fs.SetMode | fs.SetUID | fs.SetGID, Mode: mode, UID: uid, GID: gid})
+			}
+		}
+	}
+	for _, squash := range []fs.Squash{noRoot, onlyAlice} {
+		s, _ := c.squashed(squash)
+		reaches := func() bool { return c.seenBy(s).CheckAccess(inPrivate) == nil }
+		for _, acl := range []string{"u::rwx g::r-x o::r-x", "u::rwx u:1000:r-- g::r-x m::r-x o::r-x"} {
+			c.setACL(private, fs.XattrACLAccess, acl)
+			for _, before := range all {
+				for _, op := range all {
+					c.ok(before)
+					closing, closes := c.view().ClosingBy(op)
+					isSafe := reaches() && !(closes && c.seenBy(s).MayLoseFiles(closing))
+					c.ok(op)
+					if isSafe && !reaches() {
+						t.Fatalf("%v with the ACL %q: %+v after %+v has closed the directory", squash, acl, op, before)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestClosingBy_SparesTheStepsOfACopy(t *testing.T) {
+	c := shared(t)
+	for _, op := range []fs.Op{
+		&fs.Setattr{Ino: private, Set: fs.SetUID | fs.SetGID, UID: alice, GID: staff},
+		&fs.Setattr{Ino: private, Set: fs.SetMode, Mode: 0o750},
+		&fs.Setxattr{Ino: private, Name: fs.XattrACLAccess},
+		&fs.Setattr{Ino: home, Set: fs.SetUID | fs.SetGID, UID: bob, GID: guests},
+		&fs.Setattr{Ino: program, Set: fs.SetMode, Mode: 0o700},
+	} {
+		if _, closes := c.view().ClosingBy(op); closes {
+			t.Errorf("%+v counts as a closing", op)
+		}
+	}
+}
+
+func TestMoveBy_ClosesOnlyBehindAClosedDirectory(t *testing.T) {
+	c := shared(t)
+	s, _ := c.squashed(onlyAlice)
+	for into, want := range map[fs.Ino]bool{tmp: false, private: true, openInside: true} {
+		move := c.view().MoveBy(&fs.Rename{Parent: fs.RootIno, Name: "alice", NewParent: into, NewName: "x"})
+		if got := slices.ContainsFunc(move.Closings, c.seenBy(s).MayLoseFiles); got != want {
+			t.Errorf("a move into directory %d may lose files: %v", into, got)
+		}
+	}
+}
