@@ -41,14 +41,13 @@ func permissionsFor(flags uint32) (want uint32) {
 	return want
 }
 
-const everybodySearches = 0o111
-
 // hidesFromRoot reports whether a squashed root may be unable to search a directory. A front end must
 // not cache its names then: the kernel lets root follow every cached name.
 func (e *engine) hidesFromRoot(dir fs.Ino) bool {
 	if s := e.client.Squash(); !s.On() || s.All {
 		return false
 	}
+	const everybodySearches = 0o111
 	a, _, ok := e.cache.Attr(dir)
 	_, err := cache.Read(e.cache, dir, func(v state.View) ([]byte, error) { return v.Getxattr(dir, fs.XattrACLAccess) })
 	return !ok || a.Mode&everybodySearches != everybodySearches || !errors.Is(err, fs.ErrNoXattr) // an ACL may exclude anybody

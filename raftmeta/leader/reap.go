@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -58,6 +59,26 @@ func (r reaper) orphans(past fs.Ino) (list []fs.Ino, err error) {
 		return err
 	})
 	return list, err
+}
+
+// reapBottomUp frees orphans, which are sorted, until ctx ends. Directories follow the orphans in them.
+func (r reaper) reapBottomUp(ctx context.Context, orphans []fs.Ino) error {
+	for {
+		ready, err := r.stillOrphans(orphans)
+		if err != nil || len(ready) == 0 {
+			return err
+		}
+		for piece := range slices.Chunk(ready, reapInos) {
+			if ctx.Err() != nil {
+				return nil
+			}
+			r.reapPiece(piece)
+		}
+		orphans = slices.DeleteFunc(orphans, func(ino fs.Ino) bool {
+			_, tried := slices.BinarySearch(ready, ino)
+			return tried
+		})
+	}
 }
 
 // reapPiece frees those orphans that no session pins, with as many commands as it takes. It repeats

@@ -71,15 +71,16 @@ func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account
 	if orphans = slices.DeleteFunc(orphans, rs.l.sessions.pins.isPinned); err != nil || len(orphans) == 0 {
 		return false, err
 	}
+	if ready, _ := reaper(rs).stillOrphans(orphans); len(ready) < len(orphans) {
+		// A directory waits for the orphans in it, which may be charged to other accounts.
+		if orphans, err = reaper(rs).orphans(0); err != nil {
+			return false, err
+		}
+	}
 	if !rs.l.tidy(ctx) { // this takes the place of Config.Reap: it brings the pins of opens that raced with the removal
 		return true, nil
 	}
-	for piece := range slices.Chunk(orphans, reapInos) {
-		if ctx.Err() == nil {
-			reaper(rs).reapPiece(piece)
-		}
-	}
-	return false, nil
+	return false, reaper(rs).reapBottomUp(ctx, orphans)
 }
 
 // grantWithDeleted reserves space, and reclaims deleted files if a quota is exhausted. If their

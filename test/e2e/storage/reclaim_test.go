@@ -18,6 +18,15 @@ func TestDeletedFile_FreesItsQuotaAtOnce(t *testing.T) {
 		exec 3<q/mine/g; rm q/mine/g; if write q/mine/h; then exit 1; fi`, c.Addrs(), harness.Program(t, "dfs"), b.Path("q/theirs/f")))
 }
 
+func TestDeletedTree_FreesItsInodesAtOnce(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 1)
+	c.Mount("-o", "allow_other").Sh(time.Minute, fmt.Sprintf(`mkdir q; export DFS_ADDR=%s; dfs=%s
+		$dfs quota set --group 77 --inodes 1; while $dfs quota ls | grep -q counting; do sleep .1; done
+		chmod 777 q; cd q; as() { setpriv --regid=77 --clear-groups "$@"; }
+		for round in 1 2 3; do as mkdir a; mkdir -p a/b/c/d/e/f/g; $dfs sync .; rm -r a; done`, c.Addrs(), harness.Program(t, "dfs")))
+}
+
 func TestUndelete_LeavesOutEarlierFilesAndSearchesEarlierDirectories(t *testing.T) {
 	harness.Parallel(t)
 	harness.StartCluster(t, 1).Mount().Sh(time.Minute, "dfs="+harness.Program(t, "dfs")+`
