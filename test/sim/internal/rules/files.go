@@ -17,7 +17,11 @@ func (s *step) open(n *node, flags uint32) *vfs.Handle {
 	}
 	s.refuseIf(!n.isIn(s.top), outside)
 	s.refuseIf(!s.as.mayOpen(n, want), forbidden)
+	_, _, isCached := s.vfs.Known(n.ino)
 	a, h, _, err := s.vfs.Open(s.ctx, n.ino, flags)
+	if isCached && err == nil { // its directory has left the subtree; a write must still fail
+		s.reasons = slices.DeleteFunc(s.reasons, func(r reason) bool { return r == outside })
+	}
 	if s.judge(err, "open %d, flags %d", n.ino, flags) {
 		s.compare(n, a)
 	}
@@ -92,7 +96,7 @@ func (s *step) endWrite(verb string, n *node, off int, blocks []byte, done int, 
 
 // copy appends a whole file to another. The source has no holes, which a copy may keep or fill.
 func (s *step) copy() {
-	s.awaitDeletions()
+	s.mayNotReserve()
 	src := s.find(func(n *node) bool { return len(n.blocks) > 0 && len(n.blocks) < 16 && !slices.Contains(n.blocks, 0) })
 	if src == nil || !src.isIn(s.top) {
 		return
@@ -169,7 +173,7 @@ func (s *step) chmodTo(n *node, mode uint32) {
 }
 
 func (s *step) chown() {
-	s.awaitDeletions()
+	s.mayNotReserve()
 	n, to := s.find(isAny), s.pickUser()
 	if n == nil {
 		return

@@ -2,6 +2,7 @@ package rules
 
 import (
 	"syscall"
+	"time"
 
 	"dfs/fs"
 )
@@ -65,8 +66,8 @@ func (s *step) add(dir *node, name string, n *node, create func() (fs.Attr, erro
 	if dir.mode&fs.ModeSetgid != 0 {
 		n.owner.gid = dir.owner.gid
 	}
-	if s.cfg.WriteThrough {
-		s.awaitDeletions()
+	if s.cfg.WriteThrough || time.Since(s.quotaSetAt) < barrierMax {
+		s.mayNotReserve()
 	}
 	s.changesNames(dir)
 	s.charges(n)
@@ -121,7 +122,7 @@ func (s *step) remove() {
 }
 
 func (s *step) rename() {
-	s.awaitDeletions()
+	s.mayNotReserve()
 	n, to, name := s.find(s.isMovable), s.find((*node).isDir), s.pickName()
 	if n == nil || to == nil || to.isIn(n) {
 		return

@@ -72,10 +72,16 @@ func (r *Run) exceeded(before []*node, after ...*node) (list []reason) {
 func (s *step) recharges(before []*node, after ...*node) {
 	for _, r := range s.exceeded(before, after...) {
 		s.refuseIf(true, r)
+		if s.isUnreserved {
+			s.syncAll()
+		}
 	}
 }
 
 func (s *step) charges(n *node) { s.recharges(nil, n) }
+
+// barrierMax is for how long a mount may not know that a new limit is in force, and reserve nothing.
+const barrierMax = time.Second
 
 // setQuota sets a limit near the present usage, or removes one. It waits until the files are counted.
 func (s *step) setQuota() {
@@ -94,6 +100,7 @@ func (s *step) setQuota() {
 		}
 		return l.SetQuota(ctx, of, fs.LimitChange{SetBytes: true, SetInodes: true, Limits: limits})
 	}), "set the quota of %v, number %d, with %+v, to %+v", of, id.Number, used, limits)
+	s.quotaSetAt = time.Now()
 	switch {
 	case id.IsTree():
 		dir.quota = limits
@@ -125,11 +132,12 @@ func (r *Run) settle() {
 	}
 }
 
-// awaitDeletions comes before calls that move usage. A removal makes room at once only for writes, and
-// for new files in a journal.
-func (r *Run) awaitDeletions() {
-	if r.hasOrphans && len(r.quotas(r.root.all())) > 0 {
-		r.settle()
+// mayNotReserve comes before calls that the leader may decide without a reservation. It then counts
+// removed files until they are deleted, and no uncommitted work; see docs/quotas.md.
+func (s *step) mayNotReserve() {
+	s.isUnreserved = true
+	if s.hasOrphans && len(s.quotas(s.root.all())) > 0 {
+		s.settle()
 	}
 }
 

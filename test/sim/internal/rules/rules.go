@@ -44,6 +44,7 @@ type Run struct {
 	limits    map[fs.QuotaID]fs.Limits // of users and groups
 	snapshots []*node
 
+	quotaSetAt time.Time
 	hasOrphans bool // removed files may still count for quotas
 }
 

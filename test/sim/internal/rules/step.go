@@ -50,6 +50,8 @@ type step struct {
 	as      users
 	reasons []reason
 	during  period // of the last call
+
+	isUnreserved bool // see mayNotReserve
 }
 
 func (r *Run) newStep(of plan.Step) *step {
