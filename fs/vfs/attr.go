@@ -73,9 +73,9 @@ func (at attributes) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.
 		}
 	}
 	s.Ino = ino
-	if dir, ok := at.dirWithNewRights(ctx, &s); ok {
+	if at.changesDirRights(ctx, &s) {
 		s.Time = at.now()
-		return at.changeDirRights(ctx, dir, &s)
+		return at.setDirRights(ctx, ino, &s)
 	}
 	a, err := at.setattr(ctx, ino, &s)
 	if errors.Is(err, fs.ErrTooManyExtents) && s.Set&fs.SetSize != 0 {
@@ -258,8 +258,8 @@ func (at attributes) changeXattr(ctx context.Context, ino fs.Ino, name string, o
 	if err := at.writer.Permit(ctx, op); err != nil {
 		return err
 	}
-	if dir, ok := at.dirWithNewRights(ctx, op); ok {
-		_, err = at.changeDirRights(ctx, dir, op)
+	if at.changesDirRights(ctx, op) {
+		_, err = at.setDirRights(ctx, ino, op)
 		return err
 	}
 	var r fs.Result

@@ -52,3 +52,29 @@ func (e *engine) hidesFromRoot(dir fs.Ino) bool {
 	_, err := cache.Read(e.cache, dir, func(v state.View) ([]byte, error) { return v.Getxattr(dir, fs.XattrACLAccess) })
 	return !ok || a.Mode&everybodySearches != everybodySearches || !errors.Is(err, fs.ErrNoXattr) // an ACL may exclude anybody
 }
+
+// changesDirRights reports whether an operation changes the rights of a directory.
+func (at attributes) changesDirRights(ctx context.Context, op fs.Op) bool {
+	ino := state.ChangesRightsOf(op)
+	if ino == 0 {
+		return false
+	}
+	a, ok := at.cache.Cached(ino)
+	if !ok {
+		a, _ = at.Getattr(ctx, ino) // the operation reports an error
+	}
+	return a.IsDir()
+}
+
+// setDirRights runs such an operation. The leader may wait for other mounts, so the operation
+// must not keep its lease for longer than Writer.Do does.
+func (at attributes) setDirRights(ctx context.Context, dir fs.Ino, op fs.Op) (fs.Attr, error) {
+	isOpen := func() bool { return at.writer.PermitSearch(FromRoot(ctx), dir) == nil }
+	wasOpen := isOpen()
+	r, err := writeback.Last(at.writer.Do(ctx, op))
+	if wasOpen && !isOpen() { // the kernel knows nothing of a Squash, and would follow its cached names
+		at.cache.Kernel().DropNames()
+	}
+	at.atimes.Show(&r.Attr)
+	return r.Attr, err
+}

@@ -1,6 +1,9 @@
 package state
 
-import "dfs/raftmeta/state/internal/posix"
+import (
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/posix"
+)
 
 // The permissions of one class of users, with the same bits as in the mode.
 const (
@@ -18,3 +21,87 @@ type (
 	Squashed = posix.Squashed // all users that a certificate may act as
 	Files    = posix.Files    // what Squashed reads
 )
+
+// A session with a Squash reaches a file only through directories that it may search, and no lease
+// covers those. So the session must commit its work before an operation *closes* one of them.
+
+// ChangesRightsOf returns the inode whose mode, owner, group or access ACL an operation sets, or 0.
+func ChangesRightsOf(op fs.Op) fs.Ino {
+	// partial: the other operations change none of these
+	switch o := op.(type) {
+	case *fs.Setattr:
+		if o.Set&(fs.SetMode|fs.SetUID|fs.SetGID) != 0 {
+			return o.Ino
+		}
+	case *fs.Setxattr:
+		if o.Name == fs.XattrACLAccess {
+			return o.Ino
+		}
+	case *fs.Removexattr:
+		if o.Name == fs.XattrACLAccess {
+			return o.Ino
+		}
+	}
+	return 0
+}
+
+// mayClose reports whether a change of rights may take the permission to search a directory from some
+// Squash. It is false for the usual steps of tar, rsync and cp -a, which begin with a private directory.
+func mayClose(op fs.Op, before fs.Attr, mayHaveACL bool) bool {
+	const groupAndOthers = PermExecute<<3 | PermExecute // with an ACL, the group's bit is the mask
+	after := attrAfter(op, before)
+	_, setsACL := op.(*fs.Setxattr)
+	losesOwner := before.UID != 0 && after.UID != before.UID // the mode does not bind the owner
+	switch {
+	case !before.IsDir():
+		return false
+	case before.Mode&groupAndOthers == 0:
+		return losesOwner
+	case mayHaveACL || setsACL:
+		return true
+	case after.Mode&groupAndOthers == groupAndOthers:
+		return false
+	}
+	return losesOwner || after.GID != before.GID || before.Mode&^after.Mode&groupAndOthers != 0
+}
+
+func attrAfter(op fs.Op, a fs.Attr) fs.Attr {
+	if set, ok := op.(*fs.Setattr); ok {
+		set.Apply(&a)
+	}
+	return a
+}
+
+// MayClose reports whether an operation changes the rights of a directory so that some Squash may be
+// unable to search it. The directory's record must be here.
+func (p *Partial) MayClose(op fs.Op) bool {
+	i := p.inodes[ChangesRightsOf(op)]
+	return i != nil && mayClose(op, i.Attr, i.XattrBytes > 0)
+}
+
+// Closing is a change that may put the files below a directory out of the reach of a Squash.
+type Closing struct {
+	dir   fs.Ino // its rights change, or a directory moves out of it
+	into  fs.Ino // where that directory moves; 0 for a change of rights
+	owner uint32 // of dir, after a change of rights
+}
+
+// ClosingBy is Partial.MayClose for the committed state. It leaves errors to the operation itself.
+func (v View) ClosingBy(op fs.Op) (c Closing, ok bool) {
+	i, err := v.inode(ChangesRightsOf(op))
+	if err != nil {
+		return c, false
+	}
+	return Closing{dir: i.Ino, owner: attrAfter(op, i.Attr).UID}, mayClose(op, i.Attr, i.XattrBytes > 0)
+}
+
+// MayLoseFiles reports whether a Closing may put files out of the reach of a session with a Squash.
+func (b ScopedView) MayLoseFiles(c Closing) bool {
+	switch {
+	case b.check(c.dir, PermExecute) != nil:
+		return false
+	case c.into != 0:
+		return b.check(c.into, PermExecute) != nil
+	}
+	return !b.s.Squash.AllowsUser(c.owner)
+}

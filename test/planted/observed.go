@@ -41,7 +41,7 @@ var observedFaults = []fault{
 		{"raftmeta/state/scope.go", "t.Within(ino, b.s.Root)", "t.Within(ino, fs.RootIno)"},
 	}},
 	{"rights: a directory is closed over unsynced work", fixedSeeds, []edit{
-		{"raftmeta/state/closing.go", "return !b.s.Squash.AllowsUser(c.owner)", "return false"},
+		{"raftmeta/state/permission.go", "return !b.s.Squash.AllowsUser(c.owner)", "return false"},
 	}},
 	{"rights: a sticky directory protects nothing", fixedSeeds, []edit{
 		{"raftmeta/state/internal/posix/squash.go", "onlyRoot(d.Mode&fs.ModeSticky != 0 && !s.owns(d) && !s.owns(victim))",
