@@ -108,6 +108,11 @@ func (s *step) copy() {
 	defer h.Release()
 	if n := s.hold(); n != nil && n != src && !s.isSquashedRoot() {
 		s.appends(n)
+		longer := n.clone(n.parent)
+		longer.write(len(n.blocks), src.blocks)
+		if len(s.exceeded([]*node{n}, longer)) > 0 { // see mayNotReserve
+			s.syncAll()
+		}
 		done, err := h.CopyTo(s.ctx, s.handle, fs.Clone{DstOff: uint64(len(n.blocks)) * block, Len: 1 << 30})
 		s.endWrite("copy", n, len(n.blocks), src.blocks, int(done), err)
 		s.accessed(src)
