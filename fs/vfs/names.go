@@ -203,6 +203,11 @@ func (ns namespace) RenameOp(ctx context.Context, g Guards, op fs.Rename, then .
 	if err != nil {
 		return fs.Result{}, err
 	}
+	// The kernel keeps a moved name for the time that it had in the old directory.
+	if op.Parent != op.NewParent && (!ns.isOpenToRoot(ctx, op.NewParent) ||
+		op.Flags&fs.RenameExchange != 0 && !ns.isOpenToRoot(ctx, op.Parent)) {
+		ns.cache.Kernel().DropNames()
+	}
 	r := results[len(results)-1-len(then)]
 	ns.writer.ObserveChange(r.Attr)
 	if r.Replaced.Ino != 0 {

@@ -53,6 +53,12 @@ func (e *engine) hidesFromRoot(dir fs.Ino) bool {
 	return !ok || a.Mode&everybodySearches != everybodySearches || !errors.Is(err, fs.ErrNoXattr) // an ACL may exclude anybody
 }
 
+// isOpenToRoot reports whether root may search a directory. If not, the kernel must have none of its
+// names: it knows nothing of a Squash.
+func (e *engine) isOpenToRoot(ctx context.Context, dir fs.Ino) bool {
+	return !e.client.Squash().On() || e.writer.PermitSearch(FromRoot(ctx), dir) == nil
+}
+
 // changesDirRights reports whether an operation changes the rights of a directory.
 func (at attributes) changesDirRights(ctx context.Context, op fs.Op) bool {
 	ino := state.ChangesRightsOf(op)
@@ -69,10 +75,9 @@ func (at attributes) changesDirRights(ctx context.Context, op fs.Op) bool {
 // setDirRights runs such an operation. The leader may wait for other mounts, so the operation
 // must not keep its lease for longer than Writer.Do does.
 func (at attributes) setDirRights(ctx context.Context, dir fs.Ino, op fs.Op) (fs.Attr, error) {
-	isOpen := func() bool { return at.writer.PermitSearch(FromRoot(ctx), dir) == nil }
-	wasOpen := isOpen()
+	wasOpen := at.isOpenToRoot(ctx, dir)
 	r, err := writeback.Last(at.writer.Do(ctx, op))
-	if wasOpen && !isOpen() { // the kernel knows nothing of a Squash, and would follow its cached names
+	if wasOpen && !at.isOpenToRoot(ctx, dir) {
 		at.cache.Kernel().DropNames()
 	}
 	at.atimes.Show(&r.Attr)

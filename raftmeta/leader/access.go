@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/leases"
@@ -134,7 +136,7 @@ func (l *Leader) RevokeCertificate(ctx context.Context, name string) error {
 // they commit first. No names are locked meanwhile.
 func (m committer) beginDrained(ctx context.Context, tx *fs.Tx, drained []fs.SessionID) (*leases.Transaction, error) {
 	work, err := m.begin(ctx, tx)
-	if err != nil || m.opts.Journal { // a journal neither closes a directory, nor moves one into another
+	if err != nil || m.opts.Journal { // a journal moves no directory into another, and only that of 0.2.0 closes one
 		return work, err
 	}
 	losers, startsTrash, err := m.effectsBelow(tx, drained)
@@ -148,18 +150,9 @@ func (m committer) beginDrained(ctx context.Context, tx *fs.Tx, drained []fs.Ses
 	if err != nil {
 		return nil, err
 	}
-	return m.drainAndBegin(ctx, tx, losers, drained)
-}
-
-// drainAndBegin keeps the losers from acknowledging new work until the transaction has ended.
-func (m committer) drainAndBegin(ctx context.Context, tx *fs.Tx, losers, drained []fs.SessionID) (*leases.Transaction, error) {
-	if len(losers) == 0 {
-		return m.beginDrained(ctx, tx, drained)
-	}
-	var work *leases.Transaction
-	end, err := m.l.sessions.leases.Drain(ctx, losers[0])
+	end, err := m.drain(ctx, losers)
 	if err == nil {
-		work, err = m.drainAndBegin(ctx, tx, losers[1:], append(drained, losers[0]))
+		work, err = m.beginDrained(ctx, tx, append(drained, losers...))
 	}
 	if err != nil {
 		end()
@@ -167,6 +160,23 @@ func (m committer) drainAndBegin(ctx context.Context, tx *fs.Tx, losers, drained
 	}
 	work.AtEnd(end)
 	return work, nil
+}
+
+// drain is leases.Manager.Drain for several sessions at once.
+func (m committer) drain(ctx context.Context, sessions []fs.SessionID) (end func(), err error) {
+	var all errgroup.Group
+	ends := make([]func(), len(sessions))
+	for i, s := range sessions {
+		all.Go(func() (err error) {
+			ends[i], err = m.l.sessions.leases.Drain(ctx, s)
+			return err
+		})
+	}
+	return func() {
+		for _, end := range ends {
+			end()
+		}
+	}, all.Wait()
 }
 
 // effectsBelow returns the other sessions that may lose files by a transaction and are not drained.

@@ -71,11 +71,10 @@ func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account
 	if orphans = slices.DeleteFunc(orphans, rs.l.sessions.pins.isPinned); err != nil || len(orphans) == 0 {
 		return false, err
 	}
-	if ready, _ := reaper(rs).stillOrphans(orphans); len(ready) < len(orphans) {
-		// A directory waits for the orphans in it, which may be charged to other accounts.
-		if orphans, err = reaper(rs).orphans(0); err != nil {
-			return false, err
-		}
+	// A directory waits for the orphans in it, which may be charged to other accounts.
+	orphans, err = localValue(rs.l, func(v state.View) ([]fs.Ino, error) { return v.WithOrphansBelow(orphans, reapRound) })
+	if err != nil {
+		return false, err
 	}
 	if !rs.l.tidy(ctx) { // this takes the place of Config.Reap: it brings the pins of opens that raced with the removal
 		return true, nil

@@ -40,7 +40,9 @@ func TestClosingBy_ForeseesEachLossOfReach(t *testing.T) {
 
 func TestClosingBy_SparesTheStepsOfACopy(t *testing.T) {
 	c := shared(t)
+	c.ok(&fs.Setxattr{Ino: home, Name: "security.selinux"})
 	for _, op := range []fs.Op{
+		&fs.Setattr{Ino: rootsDir, Set: fs.SetMode, Mode: 0o700}, // it is empty
 		&fs.Setattr{Ino: private, Set: fs.SetUID | fs.SetGID, UID: alice, GID: staff},
 		&fs.Setattr{Ino: private, Set: fs.SetMode, Mode: 0o750},
 		&fs.Setxattr{Ino: private, Name: fs.XattrACLAccess},

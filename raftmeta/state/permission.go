@@ -3,6 +3,7 @@ package state
 import (
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/posix"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // The permissions of one class of users, with the same bits as in the mode.
@@ -47,7 +48,7 @@ func ChangesRightsOf(op fs.Op) fs.Ino {
 
 // mayClose reports whether a change of rights may take the permission to search a directory from some
 // Squash. It is false for the usual steps of tar, rsync and cp -a, which begin with a private directory.
-func mayClose(op fs.Op, before fs.Attr, mayHaveACL bool) bool {
+func mayClose(r Reader, op fs.Op, before fs.Attr) bool {
 	const groupAndOthers = PermExecute<<3 | PermExecute // with an ACL, the group's bit is the mask
 	after := attrAfter(op, before)
 	_, setsACL := op.(*fs.Setxattr)
@@ -57,12 +58,17 @@ func mayClose(op fs.Op, before fs.Attr, mayHaveACL bool) bool {
 		return false
 	case before.Mode&groupAndOthers == 0:
 		return losesOwner
-	case mayHaveACL || setsACL:
+	case setsACL || mayHaveACL(r, before.Ino):
 		return true
 	case after.Mode&groupAndOthers == groupAndOthers:
 		return false
 	}
 	return losesOwner || after.GID != before.GID || before.Mode&^after.Mode&groupAndOthers != 0
+}
+
+func mayHaveACL(r Reader, ino fs.Ino) bool {
+	value, err := r.Get(record.XattrKey(ino, fs.XattrACLAccess))
+	return value != nil || err != nil
 }
 
 func attrAfter(op fs.Op, a fs.Attr) fs.Attr {
@@ -76,7 +82,7 @@ func attrAfter(op fs.Op, a fs.Attr) fs.Attr {
 // unable to search it. The directory's record must be here.
 func (p *Partial) MayClose(op fs.Op) bool {
 	i := p.inodes[ChangesRightsOf(op)]
-	return i != nil && mayClose(op, i.Attr, i.XattrBytes > 0)
+	return i != nil && mayClose(p, op, i.Attr)
 }
 
 // Closing is a change that may put the files below a directory out of the reach of a Squash.
@@ -89,10 +95,10 @@ type Closing struct {
 // ClosingBy is Partial.MayClose for the committed state. It leaves errors to the operation itself.
 func (v View) ClosingBy(op fs.Op) (c Closing, ok bool) {
 	i, err := v.inode(ChangesRightsOf(op))
-	if err != nil {
+	if err != nil || i.Entries+i.OrphanCount == 0 {
 		return c, false
 	}
-	return Closing{dir: i.Ino, owner: attrAfter(op, i.Attr).UID}, mayClose(op, i.Attr, i.XattrBytes > 0)
+	return Closing{dir: i.Ino, owner: attrAfter(op, i.Attr).UID}, mayClose(v.r, op, i.Attr)
 }
 
 // MayLoseFiles reports whether a Closing may put files out of the reach of a session with a Squash.

@@ -107,6 +107,7 @@ func TestSquash_IsEnforcedAtTheSystemCallAndOverHTTP(t *testing.T) {
 		refused(t, m, "Permission denied", "cat alice/f", as("1001:60", "cat alice/f"))
 		// The kernel lets root follow cached names, so a chmod on the same mount must drop them.
 		refused(t, m, "Permission denied", as("1000:50", "mkdir tmp/shut; echo x > tmp/shut/f; chmod 700 tmp/shut")+"; stat tmp/shut/f")
+		refused(t, m, "Permission denied", as("1000:50", "echo x > tmp/moved; mv tmp/moved tmp/shut/")+"; stat tmp/shut/moved")
 		noRoot(t, m, dir, "65534:65534")
 		trusted.Sh(time.Minute, "cp public tmp/lost")
 		must.Succeed(c.t, c.dfs("snapshot", "create", "s").Failure())

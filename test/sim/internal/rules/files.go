@@ -19,7 +19,7 @@ func (s *step) open(n *node, flags uint32) *vfs.Handle {
 	s.refuseIf(!s.as.mayOpen(n, want), forbidden)
 	_, _, isCached := s.vfs.Known(n.ino)
 	a, h, _, err := s.vfs.Open(s.ctx, n.ino, flags)
-	if isCached && err == nil { // its directory has left the subtree; a write must still fail
+	if isCached && n.isCarried && err == nil { // no lease covers the directories above; a write must still fail
 		s.reasons = slices.DeleteFunc(s.reasons, func(r reason) bool { return r == outside })
 	}
 	if s.judge(err, "open %d, flags %d", n.ino, flags) {

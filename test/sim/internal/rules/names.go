@@ -149,9 +149,19 @@ func (s *step) rename() {
 	}
 	err := s.vfs.Rename(s.ctx, from.ino, oldName, to.ino, name, flags)
 	if s.judge(err, "rename %d/%s, inode %d, to %d/%s, flags %d", from.ino, oldName, n.ino, to.ino, name, flags) {
+		n.noteMove()
+		if back != nil {
+			back.noteMove()
+		}
 		s.setName(from, oldName, back)
 		s.setName(to, name, n)
 		s.recent = n
+	}
+}
+
+func (n *node) noteMove() {
+	for _, moved := range n.all() {
+		moved.isCarried = moved != n
 	}
 }
 

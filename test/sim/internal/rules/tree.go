@@ -26,6 +26,7 @@ type node struct {
 
 	atime, mtime, ctime, btime period
 	isUnread                   bool
+	isCarried                  bool // its last move was that of a directory above it
 }
 
 // period has the values that a time may have, with both ends.
