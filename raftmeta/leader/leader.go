@@ -87,7 +87,7 @@ type Leader struct {
 func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error) {
 	l := &Leader{cfg: cfg, logger: cfg.Logger, log: log, term: term, ctx: ctx, reservations: reservations.NewTable()}
 	l.sessions, l.treeRemoved = newSessionTable(l), make(chan struct{}, 1)
-	l.flushes = flushes.New(ctx, l.FlushMounts)
+	l.flushes = flushes.New(ctx, l.flushFor)
 	l.levelHolds = semaphore.NewWeighted(math.MaxInt32)
 	l.longWaits = semaphore.NewWeighted(longWaitsBytes)
 	l.space = &freeing.Estimator{Nodes: log.Nodes, IsOpen: l.sessions.pins.isPinned, Compacts: cfg.Compacts}

@@ -33,3 +33,14 @@ func (l *Leader) SetMirror(ctx context.Context, m fs.Mirror) error {
 	}
 	return l.sessions.sync(true)
 }
+
+// flushFor flushes the mounts for a request. For a mirror they buffer no changes until ctx ends, because
+// they could not commit them.
+func (l *Leader) flushFor(ctx context.Context, r flushes.Request) error {
+	if r.Tx != (fs.TxID{}) {
+		return l.FlushMounts(ctx)
+	}
+	resume, err := l.sessions.leases.Pause(ctx)
+	context.AfterFunc(ctx, resume)
+	return err
+}

@@ -28,7 +28,7 @@ type Request struct {
 // Table has the flushes of one leader term. Its methods may be called from any goroutine.
 type Table struct {
 	term        context.Context
-	flushMounts func(context.Context) error
+	flushMounts func(context.Context, Request) error
 	running     sync.WaitGroup
 
 	mu   sync.Mutex
@@ -43,8 +43,9 @@ type flush struct {
 	expiry   *time.Timer // set when the last attempt has timed out
 }
 
-// New returns a Table whose flushes end with term.
-func New(term context.Context, flushMounts func(context.Context) error) *Table {
+// New returns a Table whose flushes end with term. The context of flushMounts lasts until the request
+// is over, also after flushMounts has returned.
+func New(term context.Context, flushMounts func(context.Context, Request) error) *Table {
 	return &Table{term: term, flushMounts: flushMounts, kept: map[Request]*flush{}}
 }
 
@@ -53,7 +54,8 @@ func New(term context.Context, flushMounts func(context.Context) error) *Table {
 func (t *Table) Await(ctx context.Context, r Request) (end func(), err error) {
 	f := t.join(r)
 	if f == nil {
-		return func() {}, t.flushMounts(ctx)
+		ctx, end = context.WithCancel(ctx)
+		return end, t.flushMounts(ctx, r)
 	}
 	end = func() { t.leave(r, f, ctx.Err() != nil) }
 	select {
@@ -90,7 +92,7 @@ func (t *Table) join(r Request) *flush {
 	t.kept[r] = f
 	t.running.Go(func() {
 		defer close(f.done)
-		if f.err = t.flushMounts(ctx); ctx.Err() != nil {
+		if f.err = t.flushMounts(ctx, r); ctx.Err() != nil {
 			f.err = fmt.Errorf("the leader's term has ended: %w", fs.ErrUnavailable)
 		}
 	})

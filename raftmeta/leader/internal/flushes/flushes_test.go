@@ -22,7 +22,7 @@ func attempt(table *Table, seq uint64, timeout time.Duration) error {
 
 func TestFlush_CountsOnlyForItsRequestUntilThatIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		table := New(t.Context(), func(ctx context.Context) error { return retry.Sleep(ctx, 3*time.Second) })
+		table := New(t.Context(), func(ctx context.Context, _ Request) error { return retry.Sleep(ctx, 3*time.Second) })
 		for i, step := range []struct {
 			seq  uint64
 			want error
@@ -37,7 +37,7 @@ func TestFlush_CountsOnlyForItsRequestUntilThatIsAnswered(t *testing.T) {
 func TestAbandonedFlushes_AreBoundedAndStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var running atomic.Int64
-		table := New(t.Context(), func(ctx context.Context) error {
+		table := New(t.Context(), func(ctx context.Context, _ Request) error {
 			running.Add(1)
 			defer running.Add(-1)
 			return retry.Sleep(ctx, time.Hour)
@@ -57,7 +57,7 @@ func TestAbandonedFlushes_AreBoundedAndStop(t *testing.T) {
 func TestEndOfTerm_SendsTheCallerToTheNextLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		term, end := context.WithCancel(t.Context())
-		table := New(term, func(ctx context.Context) error { return retry.Sleep(ctx, time.Hour) })
+		table := New(term, func(ctx context.Context, _ Request) error { return retry.Sleep(ctx, time.Hour) })
 		time.AfterFunc(time.Second, end)
 		if err := attempt(table, 1, time.Minute); !errors.Is(err, fs.ErrUnavailable) || errors.Is(err, fs.ErrStillFlushing) {
 			t.Error(err)
