@@ -131,13 +131,14 @@ type pinTable struct {
 }
 
 // mayBeOpenElsewhere reports whether a session other than e has pinned an inode, or may still tell
-// that it has. mu is held.
+// that it has. A session with stale pins may have closed the file and dropped its data. mu is held.
 func (p *pinTable) mayBeOpenElsewhere(e *session, ino fs.Ino) bool {
-	others := p.counts[ino]
-	if _, own := e.pins[ino]; own { // a handle that was closed a moment ago
-		others--
+	for _, other := range p.t.sessions {
+		if _, pinned := other.pins[ino]; other != e && !other.pinsStale && (pinned || !other.life.HasReported()) {
+			return true
+		}
 	}
-	return others > 0 || !p.arePinsKnown()
+	return false
 }
 
 // arePinsKnown reports whether every live session has told its pins. mu is held.
@@ -208,6 +209,7 @@ func (p *pinTable) registerPins(e *session, pins []fs.Ino, limit int) error {
 // told all its pins. Pins from before this stream that it has not told again are removed. mu is
 // held.
 func (p *pinTable) completePins(e *session) {
+	e.pinsStale = false
 	for ino, generation := range e.pins {
 		if generation < e.generation {
 			p.unpin(e, ino)

@@ -57,6 +57,7 @@ type session struct {
 	life       lifecycle.Machine // events go through sessionTable.step
 	generation uint64            // number of streams that it has had in this term
 	pins       map[fs.Ino]uint64 // by inode: the generation in which the pin was last registered
+	pinsStale  bool              // it has lost its leases, and has not told its pins since
 	stream     *stream           // the newest one; nil if there is none
 	activity   fs.Activity       // from the last keepalive
 	flushed    uint64            // from the last keepalive: fs.Keepalive.Flushed

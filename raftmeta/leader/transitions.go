@@ -47,6 +47,7 @@ func (t *sessionTable) carryOut(e *session, effect lifecycle.Effects) {
 			e.stream = nil
 		}
 	case lifecycle.TakeLeases:
+		e.pinsStale = true
 		t.leases.TakeAll(e.ID)
 	case lifecycle.AwaitLocks:
 		t.locks.Owe(e.ID)

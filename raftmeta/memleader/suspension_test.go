@@ -1,6 +1,7 @@
 package memleader
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -110,6 +111,29 @@ func TestSuspendedSession_EndsOnlyIfAnotherHasChangedItsWork(t *testing.T) {
 				s.laptop.wake()
 				s.want(s.laptop, "present")
 			})
+		})
+	}
+}
+
+// The laptop may have closed the file, and dropped its data.
+func TestRemovedFile_ThatOnlyASuspendedSessionPinsCannotBeOpened(t *testing.T) {
+	for _, failover := range []bool{false, true} {
+		inScene(t, func(t *testing.T, s *scene) {
+			ino := s.laptop.newIno()
+			s.laptop.must(&fs.Create{Near: s.dir, Ino: ino, Type: fs.TypeRegular, Pin: true, Time: 1})
+			s.laptop.pin(ino)
+			s.laptop.sleep()
+			s.laptop.held.CanResume = true
+			s.laptop.wake()
+			s.laptop.lease(ino, fs.LeaseExclusive)
+			if s.laptop.sleep(); failover {
+				s.restart()
+			}
+			time.Sleep(absence)
+			if _, err := s.other.Pin(s.other.wanting(&fs.LeaseCall{FirstOpen: true}), s.other.s, ino); !errors.Is(err, fs.ErrNotExist) {
+				t.Errorf("failover %v: got %v", failover, err)
+			}
+			s.want(s.laptop, "away")
 		})
 	}
 }

@@ -69,7 +69,8 @@ func (c keeper) attach(ctx context.Context, s *session.Session) (fs.Stream, erro
 	ctx, cancel := context.WithTimeout(ctx, min(s.Timeout()/2, attachMax))
 	defer cancel()
 	c.releaseLapsed()
-	held := fs.Held{Pins: c.Pins.List(), Leases: c.cache.Reclaim(), Flushed: c.hooks.Flushed()}
+	// Leases come first: a file that is closed meanwhile must not be listed without its lease.
+	held := fs.Held{Leases: c.cache.Reclaim(), Pins: c.Pins.List(), Flushed: c.hooks.Flushed()}
 	if held.CanResume = c.hooks.Bases != nil; c.suspension != 0 {
 		held.Work = fs.Work{Suspension: c.suspension, Bases: c.hooks.Bases(held.Leases), Locked: c.cfg.Locks.Locked(s)}
 	}
@@ -159,7 +160,7 @@ func (c keeper) sendKeepalive(st *stream) error {
 	// Releases come first: what is opened from now on is opened under leases that are not among
 	// them.
 	k := fs.Keepalive{Seq: st.seq, Releases: c.cache.BeginKeepalive(st.seq), Barrier: c.Nodes.Barrier(), Tidy: c.tidied.Load()}
-	k.Unpins = c.Pins.TakeUnpins(k.Seq)
+	k.Unpins = c.Pins.TakeUnpins(k.Seq, k.Releases...)
 	k.Activity, k.Flushed, k.Late = c.cfg.Activity(), c.hooks.Flushed(), c.Nodes.Limited() && c.hooks.Late()
 	c.cfg.Locks.Unpinning(k.Seq, k.Unpins)
 	if k.Pins = c.Pins.TakeUnreported(); k.Seq == 1 {

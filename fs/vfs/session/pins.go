@@ -9,7 +9,7 @@ import (
 	"dfs/fs/broadcast"
 )
 
-// unpinsMax bounds the inodes that one keepalive unpins.
+// unpinsMax bounds the inodes that one keepalive unpins, unless it releases more leases.
 const unpinsMax = 8192
 
 // Pins is the set of inodes that this mount has open. The leader has a copy, and does not delete the
@@ -191,17 +191,24 @@ func (p *Pins) Len() int {
 func (p *Pins) ReportNow() { broadcast.Notify(p.Due) }
 
 // TakeUnpins begins the version for the keepalive with a Seq, and returns the inodes that it removes.
-func (p *Pins) TakeUnpins(seq uint64) (list []fs.Ino) {
+// The inodes of its releases never wait for a later one. Otherwise another mount could open a removed
+// file whose data this mount has dropped.
+func (p *Pins) TakeUnpins(seq uint64, releases ...fs.LeaseRelease) (list []fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.sent = seq
 	p.unpinLateRequests()
-	for ; len(p.toUnpin) > 0 && len(list) < unpinsMax; p.toUnpin = p.toUnpin[1:] {
-		ino := p.toUnpin[0]
+	take := func(ino fs.Ino) {
 		if e := p.pins[ino]; e != nil && e.users == 0 && !p.isUnpinning(e) {
 			e.member, e.since = false, seq
 			list = append(list, ino)
 		}
+	}
+	for _, r := range releases {
+		take(r.Ino)
+	}
+	for ; len(p.toUnpin) > 0 && len(list) < unpinsMax; p.toUnpin = p.toUnpin[1:] {
+		take(p.toUnpin[0])
 	}
 	if len(p.toUnpin) > 0 {
 		p.ReportNow()

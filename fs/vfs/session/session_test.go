@@ -1,6 +1,7 @@
 package session
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -133,5 +134,22 @@ func TestPins_AUserThatComesDuringAnUnpinIsReported(t *testing.T) {
 	p.TakeUnpins(2)
 	if got := p.TakeUnreported(); len(got) != 1 {
 		t.Fatalf("reported %v", got)
+	}
+}
+
+func TestPins_AnUnpinIsNotOvertakenByTheReleaseOfItsLease(t *testing.T) {
+	const last, open = 2 * unpinsMax, 3 * unpinsMax
+	p := NewPins()
+	p.HoldAgain(open)
+	for ino := fs.Ino(1); ino <= last; ino++ {
+		p.HoldAgain(ino)
+		p.Release(ino)
+	}
+	got := p.TakeUnpins(1, fs.LeaseRelease{Ino: last}, fs.LeaseRelease{Ino: open})
+	if !slices.Contains(got, last) || slices.Contains(got, open) {
+		t.Error("of the released inodes, exactly the closed one must be unpinned")
+	}
+	if n := len(got) + len(p.TakeUnpins(2)) + len(p.TakeUnpins(3)); n != last {
+		t.Errorf("%d unpins, want %d", n, last)
 	}
 }
