@@ -23,16 +23,17 @@ import (
 type class int
 
 const (
-	smallRequests   class = iota // all requests not listed in methodLimits
-	blobRequests                 // file data; held until it is on disk
-	txRequests                   // transactions
-	keepalives                   // later messages of long streams, while they arrive
-	decodedMessages              // of long streams
-	blobReplies                  // file data
-	readReplies                  // metadata, for which the leader may wait until another mount has flushed
-	txReplies                    // results of transactions, and until then the decoded transactions
-	otherReplies                 // all other replies
-	classCount                   // number of classes
+	smallRequests     class = iota // all requests not listed in methodLimits
+	blobRequests                   // file data; held until it is on disk
+	txRequests                     // transactions
+	keepalives                     // later messages of long streams, while they arrive
+	decodedHellos                  // first messages of long streams
+	decodedKeepalives              // later ones; a hello may wait for the releases in them
+	blobReplies                    // file data
+	readReplies                    // metadata, for which the leader may wait until another mount has flushed
+	txReplies                      // results of transactions, and until then the decoded transactions
+	otherReplies                   // all other replies
+	classCount                     // number of classes
 )
 
 // budgets limit the bytes of requests and replies in memory, per peer and in total. A request
@@ -44,8 +45,9 @@ var budgets = [classCount]struct{ peer, all int64 }{
 	blobRequests:  {64 << 20, 256 << 20},
 	txRequests:    {32 << 20, 256 << 20},
 
-	keepalives:      {64 << 20, 256 << 20},
-	decodedMessages: {receiveMax + attachGrowthMax, 256 << 20},
+	keepalives:        {64 << 20, 256 << 20},
+	decodedHellos:     {receiveMax + attachGrowthMax, 256 << 20},
+	decodedKeepalives: {receiveMax + attachGrowthMax, 256 << 20},
 
 	blobReplies:  {64 << 20, 256 << 20},
 	readReplies:  {64 << 20, 256 << 20},
@@ -62,7 +64,7 @@ const (
 	listMax = 512 << 10
 
 	// growthMax limits what decoding adds to a request; see growthOf. The largest wish of a commit adds
-	// 1.5 MiB, and the largest hello 50 MiB. Methods that only nodes may call have no such limit.
+	// under 1.5 MiB, and the largest hello under 50 MiB. Methods that only nodes may call have no limit.
 	growthMax       = 2 << 20
 	attachGrowthMax = 64<<20 - receiveMax
 	anyGrowth       = math.MaxInt64

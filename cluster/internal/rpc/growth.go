@@ -93,10 +93,25 @@ func (g *growth) addField(field protoreflect.FieldDescriptor, encoding protowire
 		if g.packed++; g.packed > packedMax {
 			return fmt.Errorf("it has more than %d lists of numbers", packedMax)
 		}
-		g.bytes += int64(size) * numberBytes
+		return g.addNumbers(size)
 	case field.IsList():
 		g.bytes += 2 * fieldBytes // append leaves spare capacity
 	}
 	_, err := g.input.Discard(size)
 	return err
+}
+
+// addNumbers reads a packed list of size bytes, and counts the last byte of each varint. Numbers of a
+// fixed size do not grow, so any count covers them.
+func (g *growth) addNumbers(size int) error {
+	for range size {
+		b, err := g.input.ReadByte()
+		if err != nil {
+			return err
+		}
+		if b < 0x80 {
+			g.bytes += numberBytes
+		}
+	}
+	return nil
 }

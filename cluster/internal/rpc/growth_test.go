@@ -32,3 +32,13 @@ func FuzzGrowth_CoversTheDecodedLists(f *testing.F) {
 		}
 	})
 }
+
+func TestGrowth_OfAListDependsOnlyOnItsLength(t *testing.T) {
+	for _, ino := range []uint64{1, 1 << 63} {
+		h := &metapb.Hello{Pins: slices.Repeat([]uint64{ino}, 1000)}
+		data, _ := proto.Marshal(h)
+		if got, err := growthOf(mem.BufferSlice{mem.SliceBuffer(data)}, h); err != nil || got < 8000 || got > 9000 {
+			t.Errorf("1000 times %d: %d bytes, %v", ino, got, err)
+		}
+	}
+}

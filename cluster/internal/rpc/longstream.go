@@ -59,7 +59,11 @@ func (l *longStream) reserveDecoded(size, growth int64) error {
 	if n <= requestWindow {
 		return nil
 	}
-	budgets := l.admission.budgetsOf(callerFrom(l.Context()), decodedMessages)
+	c := decodedKeepalives
+	if l.received == 1 {
+		c = decodedHellos
+	}
+	budgets := l.admission.budgetsOf(callerFrom(l.Context()), c)
 	if err := budgets.acquire(l.Context(), n); err != nil {
 		return err
 	}

@@ -114,16 +114,24 @@ func TestLargestHello_HoldsMemoryUntilTheFirstKeepalive(t *testing.T) {
 		metapb.Meta_AttachClient.CloseSend,
 	} {
 		stream := h.attach(t, d)
-		if err := exchange(stream, hello); err != nil || h.isUnused(decodedMessages) {
+		if err := exchange(stream, hello); err != nil || h.isUnused(decodedHellos) {
 			t.Fatalf("the hello holds no memory: %v", err)
 		}
 		if err := end(stream); err != nil {
 			t.Fatal(err)
 		}
 		must.Happen(t, 30*time.Second, "the memory is returned", func() bool {
-			return h.isUnused(decodedMessages) && h.isUnused(keepalives)
+			return h.isUnused(decodedHellos) && h.isUnused(decodedKeepalives) && h.isUnused(keepalives)
 		})
 	}
+}
+
+func TestLargeKeepalive_DoesNotWaitForHellos(t *testing.T) {
+	h := newTestServer(t, nil)
+	stream := h.attach(t, h.peer(t, pki.RoleMount, "m"))
+	must.Succeed(t, exchange(stream, helloOf(&metapb.Hello{})),
+		h.server.admission.total[decodedHellos].Acquire(t.Context(), budgets[decodedHellos].all),
+		exchange(stream, &metapb.FromMount{Kind: &metapb.FromMount_Beat{Beat: &metapb.Beat{Unpins: make([]uint64, 1<<14)}}}))
 }
 
 func TestLongLists_AreRefusedBeforeTheyAreDecoded(t *testing.T) {
