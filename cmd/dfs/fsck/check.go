@@ -145,6 +145,7 @@ type page struct {
 type inventory struct {
 	copies   []copyState // for each blob of the page
 	unlisted []fs.BlobID // live copies that the metadata does not list on the node
+	dropping bool        // its absent copies may have moved away and back
 	err      error
 }
 
@@ -321,6 +322,10 @@ func (c *checker) judgeBlob(ctx context.Context, p *page, i int, now *fs.BlobOri
 			rotten = true
 		case p.held[n].copies[i] == damaged:
 			r.Damaged++
+		case p.held[n].dropping:
+			r.Uncertain++
+			silent++
+			continue
 		default:
 			r.Missing++
 		}

@@ -2,7 +2,6 @@ package fsck
 
 import (
 	"context"
-	"errors"
 	"math"
 	"sync"
 	"time"
@@ -14,11 +13,10 @@ import (
 // droppingPause is the time between two looks at a node that is dropping copies.
 const droppingPause = 50 * time.Millisecond
 
-var errKeepsDropping = errors.New("some seem to be missing, but copies are moving away from it all the time; check again later")
-
 // observe returns the page behind after, with what the nodes have of it. If a node lacks a listed copy,
 // that copy may have moved away and back. So observe looks again, until no such node has dropped
-// anything during a whole look. A node that is not that quiet within Patience counts as silent.
+// anything during a whole look. If a node is not that quiet within Patience, its absent copies are
+// uncertain, and later pages do not wait for it.
 func (c *checker) observe(ctx context.Context, after fs.BlobID) (*page, error) {
 	drops := map[int]uint64{} // by node, before the present look
 	for began := time.Now(); ; {
@@ -38,8 +36,9 @@ func (c *checker) observe(ctx context.Context, after fs.BlobID) (*page, error) {
 			case !known:
 			case drops[n] == before:
 				continue
-			case time.Since(began) > c.Patience:
-				c.report.Nodes[n].Error = errKeepsDropping.Error()
+			case time.Since(began) > c.Patience || c.report.Nodes[n].Uncertain > 0:
+				p.held[n].dropping = true
+				continue
 			default:
 				pause = droppingPause
 			}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"dfs/blob"
 	"dfs/fs"
@@ -32,7 +33,7 @@ func TestCopyThatLeavesAgainAndAgain_IsNeverCalledMissing(t *testing.T) {
 		for moves, want := range map[uint64]NodeReport{
 			2:              {ID: "a", Copies: 9, Missing: 1},
 			20:             {ID: "a", Copies: 9, Missing: 1},
-			math.MaxUint64: {ID: "a", Error: errKeepsDropping.Error()},
+			math.MaxUint64: {ID: "a", Copies: 8, Uncertain: 2},
 		} {
 			w := newWorld(t, 3, 10)
 			w.drop(0, 3) // this one is missing
@@ -40,6 +41,23 @@ func TestCopyThatLeavesAgainAndAgain_IsNeverCalledMissing(t *testing.T) {
 			if got := w.check().Nodes[0]; got != want {
 				t.Errorf("%d moves: got %+v, want %+v", moves, got, want)
 			}
+		}
+	})
+}
+
+func TestNodeThatKeepsDropping_IsCheckedToTheEndAndAwaitedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3, pageSize+10)
+		w.drop(0, pageSize+3)
+		w.nodes[0].Blobs = &restless{lister: w.nodes[0].Blobs.(lister), moves: math.MaxUint64}
+		cfg, began := w.config(), time.Now()
+		cfg.Patience = 10 * droppingPause
+		r, err := Repair(t.Context(), cfg)
+		if err != nil || r.Clean() || r.GivenUp != 0 || r.Nodes[0] != (NodeReport{ID: "a", Copies: pageSize + 8, Uncertain: 2}) {
+			t.Errorf("got %+v, %v", r, err)
+		}
+		if took := time.Since(began); took >= 2*cfg.Patience {
+			t.Errorf("it took %v", took)
 		}
 	})
 }

@@ -27,6 +27,8 @@ type NodeReport struct {
 	Copies  uint64 // that the node has and should have
 	Missing uint64
 	Damaged uint64 // with another length or checksum than the metadata says, or with damaged bytes
+	// Uncertain counts copies that the node lacked while it kept dropping others. They may only have moved.
+	Uncertain uint64
 	// Unlisted counts copies that are not needed on the node any more. That is no problem: the node
 	// deletes them within some minutes.
 	Unlisted uint64
@@ -35,7 +37,7 @@ type NodeReport struct {
 // Clean reports whether there are no problems.
 func (r *Report) Clean() bool {
 	for i := range r.Nodes {
-		if n := &r.Nodes[i]; n.Error != "" || n.Missing+n.Damaged > 0 {
+		if n := &r.Nodes[i]; n.Error != "" || n.Missing+n.Damaged+n.Uncertain > 0 {
 			return false
 		}
 	}

@@ -176,6 +176,10 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 		if n.Error != "" {
 			line("node %s: its copies could not be checked: %s", n.ID, n.Error)
 		}
+		if n.Uncertain > 0 {
+			line("node %s: %s copies seem to be missing, but copies are moving away from it all the time; check again later",
+				n.ID, output.Count(n.Uncertain))
+		}
 		if n.Unlisted > 0 {
 			line("node %s: %s copies are not needed there; the node deletes them within some minutes",
 				n.ID, output.Count(n.Unlisted))
