@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"errors"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -444,5 +445,24 @@ func TestNextSession_OpensAlthoughTheLeaderChangesBeforeItsPins(t *testing.T) {
 			s := m.client.Session()
 			return s != nil && s != old
 		})
+	})
+}
+
+func TestChmod_OutlastsAnOlderBatchUnderALapsedLease(t *testing.T) {
+	var slept atomic.Int64
+	cfg := Config{FlushAge: time.Hour, Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }}
+	race(t, cfg, func(t *testing.T, _ *world, m, _ *mount) {
+		h := m.create("f")
+		sent := make(chan struct{})
+		m.sw.hook("flush.decide.before", func() error { <-sent; return nil })
+		go func() { must.Succeed(t, m.writer.CommitJournal(ctxT(t), h.Ino())) }()
+		synctest.Wait()
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o123})
+		slept.Store(int64(time.Minute))
+		close(sent)
+		synctest.Wait()
+		if got := h.n.Attr(); got.Mode != 0o123 || got.Version == 0 {
+			t.Errorf("after the commit of its creation, the file has the mode %o and the Version %d", got.Mode, got.Version)
+		}
 	})
 }

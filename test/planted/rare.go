@@ -22,6 +22,9 @@ var rareFaults = []fault{
 	{"the reply to a flush sets the ctime of the journal back", inVFS("TestCtime_IsNotSetBack"), []edit{
 		{"fs/vfs/cache/commit.go", "a.Nlink, a.Ctime = old.Nlink, old.Ctime", "a.Nlink = old.Nlink"},
 	}},
+	{"a lapsed lease lets an older batch undo a chmod", inVFS("TestChmod_OutlastsAnOlderBatch"), []edit{
+		{"fs/vfs/writeback/inode.go", "n.w.cache.CachedOrJournaled(n.ino)", "n.w.cache.Cached(n.ino)"},
+	}},
 	{"the late reply to a create undoes a chmod", inVFS("TestDecision_Covers"), []edit{
 		{"fs/vfs/cache/decision.go", "e.Creates != 0", "false"},
 	}},

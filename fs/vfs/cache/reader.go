@@ -45,6 +45,15 @@ func (rd *reader) Cached(ino fs.Ino) (fs.Attr, bool) {
 	return rd.cached(ino)
 }
 
+// CachedOrJournaled is Cached, but also answers under a lapsed lease while the journal has changes of the
+// inode. No reply of the leader has those.
+func (rd *reader) CachedOrJournaled(ino fs.Ino) (fs.Attr, bool) {
+	rd.mu.Lock()
+	defer rd.mu.Unlock()
+	a, ok := rd.records.Attr(ino)
+	return a, ok && (rd.usable(ino) != nil || rd.pending[ino] != nil && !rd.mayBeOvertaken(ino))
+}
+
 func (rd *reader) cached(ino fs.Ino) (fs.Attr, bool) {
 	a, ok := rd.records.Attr(ino)
 	return a, ok && rd.usable(ino) != nil

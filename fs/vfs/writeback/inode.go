@@ -93,7 +93,7 @@ func (n *Inode) Observe(a fs.Attr) fs.Attr {
 // observe prefers the cached attributes, even to a higher Version. Those of the leader lack the
 // operations in the journal. mu is held.
 func (n *Inode) observe(a fs.Attr) {
-	if cached, ok := n.w.cache.Cached(n.ino); ok {
+	if cached, ok := n.w.cache.CachedOrJournaled(n.ino); ok {
 		n.setAttr(cached)
 	} else {
 		n.keepIfNewest(a)
