@@ -173,6 +173,7 @@ type LockStatus struct {
 	Session SessionID
 	Host    string // the mount's machine
 	Path    string // the mount point
+	File    string // a path of the inode in the cluster; empty if it has none, or the search took too long
 }
 
 // LockList is the reply of a LockLister.

@@ -2,6 +2,7 @@ package fs
 
 import (
 	"context"
+	"strings"
 	"time"
 )
 
@@ -45,6 +46,12 @@ type Sessions interface {
 // mount. The node's name follows.
 const RestPath = "rest of "
 
+// The Mount.Path of the other gateways.
+const (
+	S3Path     = "dfs serve s3"
+	WebDAVPath = "dfs serve webdav"
+)
+
 // BackupPath is the Mount.Path of the session of "dfs backup". While the disks have room, the cluster
 // keeps the blobs that become garbage during such a session.
 const BackupPath = "dfs backup"
@@ -72,6 +79,11 @@ type Mount struct {
 	// whenever its lease time has lapsed. The session's record does not store this field: the leader
 	// learns it from OpenSession, and a later leader from Keepalive.Courteous.
 	Courteous bool
+}
+
+// IsGateway reports whether a session serves accounts.
+func (m *Mount) IsGateway() bool {
+	return strings.HasPrefix(m.Path, RestPath) || m.Path == S3Path || m.Path == WebDAVPath
 }
 
 // AwayMax is how long one leader keeps a courteous session that is silent.
@@ -163,6 +175,8 @@ type Keepalive struct {
 	Releases []LeaseRelease // leases that the mount has released
 	// Activity counts the mount's requests so far, for operators.
 	Activity Activity
+	// Load says who has made the latest of them; nil: no news.
+	Load *LoadReport
 	// Locks lists all file locks of the session. Only the first keepalive of a stream has it, for a
 	// leader that does not know the locks.
 	Locks LockReclaim
@@ -217,6 +231,8 @@ type Event struct {
 	// ReservesInodes, sent with Limits, says that the disks have enough space, and that the
 	// leader reserves inodes, too. Then mounts may go on applying operations themselves.
 	ReservesInodes bool
+	// RateLimits, sent with Nodes, are the limits that the session must enforce.
+	RateLimits []RateLimit
 	// Index is the Raft index of a recently committed entry, for Tx.StagedAfter. It is sent with Nodes.
 	Index uint64
 	// Journal says that the leader supports LeaseCall.Journal. Every event has it.

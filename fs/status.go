@@ -67,8 +67,12 @@ type Status struct {
 	// These describe only the responding node: its clock, and its work since it was started.
 	Time     Time
 	Activity Activity
-	Upkeep   Upkeep
-	Disks    []DiskStatus `json:"Disks"`
+	// Consumers are the busiest ones of all sessions, and only the leader knows them. They and RateLimits
+	// are for operators, but others get the status as JSON, too.
+	Consumers  []ConsumerLoad `json:"-"`
+	RateLimits []RateLimit    `json:"-"`
+	Upkeep     Upkeep
+	Disks      []DiskStatus `json:"Disks"`
 	// Certificates lists the names in the certificates that the responding node has seen since it was
 	// started. Only operators get it; it is empty without TLS and from nodes of older versions.
 	Certificates []string `json:",omitempty"`
@@ -146,8 +150,8 @@ type BlobsStatus struct {
 // Activity counts the requests that a node or a mount has served since it was started.
 type Activity struct {
 	Ops        uint64
-	Errors     uint64 // requests that ended with an error, including "no such file"
-	BusyNanos  uint64 // total time that the requests took, nanoseconds
+	Errors     uint64 // requests that failed; "no such name" is no failure
+	BusyNanos  uint64 // total time that the requests took, without waits for locks and limits, nanoseconds
 	InFlight   uint64 // requests that are being served now
 	ReadBytes  uint64 // file data
 	WriteBytes uint64 // file data

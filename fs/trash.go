@@ -1,6 +1,7 @@
 package fs
 
 import (
+	"encoding/json"
 	"fmt"
 	"time"
 )
@@ -105,4 +106,42 @@ func MaySwitchTrashOn(op Op) bool {
 	}
 	remove, ok := op.(*Removexattr)
 	return ok && remove.Name == XattrTrash
+}
+
+// Deleter is who has deleted a name. All of it is unknown for deletions below feature level 15, and the
+// Actor for those by a mount of 0.2.0 or older.
+type Deleter struct {
+	Actor
+	Host string
+}
+
+// XattrTrashDeleters, followed by a Cookie, is an unlisted attribute of each directory in the trash. It has
+// the Deletions of some entries after that cookie, as JSON. The list is empty only at the end.
+const XattrTrashDeleters = "user.dfs.trash-deleters."
+
+// Deletion says who has deleted an entry of a directory in the trash.
+type Deletion struct {
+	Name   []byte
+	Cookie Cookie
+	By     Deleter
+}
+
+// ReadDeleters returns who has deleted the entries of a directory in the trash, by their names. It
+// covers at least the cookies above after, up to last. getxattr reads the directory's attributes.
+func ReadDeleters(after, last Cookie, getxattr func(name string) ([]byte, error)) (map[string]Deleter, error) {
+	found := map[string]Deleter{}
+	for after < last {
+		var page []Deletion
+		text, err := getxattr(fmt.Sprintf("%s%d", XattrTrashDeleters, after))
+		if err == nil {
+			err = json.Unmarshal(text, &page)
+		}
+		if err != nil || len(page) == 0 || page[len(page)-1].Cookie <= after {
+			return found, err
+		}
+		for _, d := range page {
+			found[string(d.Name)], after = d.By, d.Cookie
+		}
+	}
+	return found, nil
 }

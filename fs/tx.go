@@ -17,6 +17,8 @@ type Tx struct {
 	// votes of one of their nodes were voided after that entry, the result is CodeConflict, and the
 	// blobs must be staged again. It is 0 without blobs and from older mounts, and then not checked.
 	StagedAfter uint64
+	// Actors are for the trash and the audit log. The leader drops them below feature level 15.
+	Actors Actors
 }
 
 // TxResult is the outcome of a Tx. It stays the same when the Tx is sent again.
@@ -54,12 +56,13 @@ const (
 
 // TxStatus describes one transaction for `dfs tx`.
 type TxStatus struct {
-	ID     TxID
-	State  TxState
-	Index  uint64 // Raft index of the decision
-	Err    Code   // why a decided transaction was refused; CodeOK if it was applied
-	Ops    []string
-	Blobs  []BlobInfo
-	Staged []NodeID // nodes on which blobs of the transaction are still staged
-	Time   Time     // when the responding node learned of the transaction
+	ID      TxID
+	State   TxState
+	Index   uint64   // Raft index of the decision
+	Err     Code     // why a decided transaction was refused; CodeOK if it was applied
+	Ops     []string // the first ones
+	OpCount int      // of all; nodes of 0.2.0 send 0
+	Blobs   []BlobInfo
+	Staged  []NodeID // nodes on which blobs of the transaction are still staged
+	Time    Time     // when the responding node learned of the transaction
 }

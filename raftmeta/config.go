@@ -18,11 +18,12 @@ import (
 
 // Config configures a Node. Zero values mean the defaults.
 type Config struct {
-	ID      fs.NodeID
-	Dir     string // for the log, the state and the snapshots; no other node may use it
-	Addr    string // host:port at which nodes and mounts reach this one; must be the transport's address
-	Zone    string
-	Version string // of dfsnode, for the status
+	ID       fs.NodeID
+	Dir      string // for the log, the state and the snapshots; no other node may use it
+	AuditLog string // the path of a file, or "journal"; empty: there is none
+	Addr     string // host:port at which nodes and mounts reach this one; must be the transport's address
+	Zone     string
+	Version  string // of dfsnode, for the status
 
 	// RootUID and RootGID own the root directory of a cluster that this node forms.
 	RootUID, RootGID uint32

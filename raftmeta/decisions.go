@@ -103,7 +103,8 @@ func (d *decisions) send(e Decision) {
 }
 
 func describe(index uint64, cmd *command.Tx, reply *state.Reply) fs.TxStatus {
-	s := fs.TxStatus{ID: cmd.ID, State: fs.TxDecided, Index: index, Err: reply.Err, Time: fs.TimeOf(time.Now())}
+	s := fs.TxStatus{ID: cmd.ID, State: fs.TxDecided, Index: index, Err: reply.Err, OpCount: len(cmd.Ops),
+		Time: fs.TimeOf(time.Now())}
 	if reply.Tx != nil {
 		s.Index, s.Err = reply.Tx.Index, reply.Tx.Err
 	}

@@ -17,6 +17,7 @@ import (
 	"dfs/fs/durable"
 	"dfs/raftmeta/changes"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/audit"
 	"dfs/raftmeta/internal/calls"
 	"dfs/raftmeta/internal/inspect"
 	"dfs/raftmeta/internal/machine"
@@ -45,6 +46,7 @@ type Node struct {
 	divergence  *divergence
 	proposer    *proposer
 	changes     *changes.Feed
+	audit       *audit.Log // nil: there is none
 	cluster     *clusterID
 
 	directory string        // the identity of cfg.Dir; see identify
@@ -156,6 +158,12 @@ func (n *Node) openDir() (err error) {
 		return err
 	}
 	n.cfg.fit(n.store.Disk.Unit())
+	if n.cfg.AuditLog != "" {
+		n.audit, err = audit.Open(n.cfg.AuditLog, filepath.Join(n.cfg.Dir, "audited"), n.store.State.Applied(), n.logger)
+		if err != nil {
+			return err
+		}
+	}
 	n.fsm = newFSM(n)
 	n.progress.Advance(n.store.State.Applied())
 	n.checkpoints.Add(n.store.State.Checkpoint())
@@ -168,6 +176,15 @@ func (n *Node) openDir() (err error) {
 	return errors.Join(correctErr, n.divergence.suspected())
 }
 
+// NoteAct adds an operator's act that concerns only this node to its audit log, if there is one.
+func (n *Node) NoteAct(ctx context.Context, event, name string) {
+	if n.audit != nil {
+		line := audit.OfAct(fs.OperatorOf(ctx), event, name, "on node "+string(n.cfg.ID))
+		line.Time = time.Now()
+		n.audit.Add(0, line)
+	}
+}
+
 func (n *Node) isRaftLeader() bool {
 	r := n.raft.Load()
 	return r != nil && r.State() == raft.Leader
@@ -177,6 +194,9 @@ func (n *Node) closeDir() error {
 	var errs []error
 	if n.fsm != nil {
 		n.fsm.ApplyPostponed()
+	}
+	if n.audit != nil {
+		n.audit.Close()
 	}
 	if n.store != nil {
 		errs = append(errs, n.store.Close())

@@ -95,6 +95,11 @@ func (p *proposer) submit(ctx context.Context, one *proposal) (a leader.Outcome)
 
 // enqueue passes a proposal to the packing goroutine. After an error it has not done so.
 func (p *proposer) enqueue(ctx context.Context, one *proposal) error {
+	if by := fs.OperatorOf(ctx); by != (fs.Operator{}) {
+		if level, err := machine.Level(p.n.store.State); err == nil && level >= state.LevelActors {
+			one.data = command.WithOperator(by, one.data)
+		}
+	}
 	if len(one.data) > fs.TxBytesMax {
 		return fmt.Errorf("a command of %d bytes, at most %d: %w", len(one.data), fs.TxBytesMax, fs.ErrTooLarge)
 	}

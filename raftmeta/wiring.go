@@ -19,7 +19,7 @@ import (
 // newFSM returns the state machine of a node whose store is open.
 func newFSM(n *Node) *machine.FSM {
 	return machine.New(n.ctx, machine.Config{
-		DB: n.store.State, Progress: n.progress, Checkpoints: n.checkpoints, Feed: n.changes,
+		DB: n.store.State, Progress: n.progress, Checkpoints: n.checkpoints, Feed: n.changes, Audit: n.audit,
 		Faults: n.cfg.Faults, Logger: n.logger, Fail: n.fail,
 		Synced: n.store.Log.WaitSynced, Reached: n.store.History.Advance, Newest: n.store.Snapshots.List,
 		Awaited: func() bool { return n.isRaftLeader() || n.proposer.waiting() },

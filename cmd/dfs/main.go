@@ -47,7 +47,7 @@ func command(env []string) *cobra.Command {
 	a := admin.NewOptions(root, env)
 	addGroup(root, "Check the cluster:",
 		inspect.StatusCommand(a), doctor.Command(a), inspect.TopCommand(a), mounts.Command(a),
-		inspect.RaftCommand(a), inspect.TxCommand(a), doctor.DebugCommand(a))
+		mounts.TraceCommand(), inspect.RaftCommand(a), inspect.TxCommand(a), doctor.DebugCommand(a))
 	addGroup(root, "Work with files:", append(files.Commands(a),
 		inspect.ExplainCommand(a), inspect.WatchCommand(a), inspect.LockCommand(a), gateways.Command(a),
 		mounts.SyncCommand(a), mounts.BenchCommand(a))...)
@@ -56,7 +56,8 @@ func command(env []string) *cobra.Command {
 		protect.FsckCommand(a), protect.ScrubCommand(a), protect.BackupCommand(a), protect.RestoreCommand(a),
 		protect.MirrorCommand(a), protect.RecoverCommand(a))
 	addGroup(root, "Manage nodes, quotas and policies:",
-		nodes.Command(a), nodes.RepairCommand(a), limits.QuotaCommand(a), limits.PolicyCommand(a), nodes.LBCommand(a))
+		nodes.Command(a), nodes.RepairCommand(a), limits.QuotaCommand(a), mounts.LimitCommand(a),
+		limits.PolicyCommand(a), nodes.LBCommand(a))
 	addGroup(root, "Give access to people and machines:",
 		identity.AccountCommand(a), identity.CACommand(a), identity.JoinTokenCommand(a))
 	const other = "Other commands:"

@@ -64,7 +64,7 @@ second, and restart one node after the other. Then remove the old key. This does
 anew. If somebody may have both the old key and a copy of the disk, replace the nodes as above.
 
 Not encrypted are the sizes and the number of stored pieces, the names of the node and the cluster,
-logs, the files in --tls-dir, the --cache-dir of mounts, and what "dfs backup" writes. The node's
+logs, the files in --tls-dir, the --cache-dir of mounts, and backups without a key of their own. The node's
 memory and its swap space contain data and keys. TLS protects the network.
 
 OPTIONS IN FILES AND THE ENVIRONMENT

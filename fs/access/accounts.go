@@ -23,9 +23,25 @@ type Account struct {
 	NoFiles   bool // may see the state of the cluster, but no files
 	Squashed  bool // a certificate with an fs.Squash, which may not see the other mounts
 
+	certificate      string  // of a machine, if Name is empty
 	certificatesFrom fs.Time // of the fs.Account
 
 	valid func(context.Context) error // returns an error once the fs.Account is removed or changed; nil without one
+}
+
+// Consumer returns the account as operators see it in the load of a gateway.
+func (a *Account) Consumer() fs.Consumer { return fs.Consumer{UID: a.User.UID, Account: a.label()} }
+
+// Acting returns the context for the account's changes, which the trash and the audit log ascribe to it.
+func (a *Account) Acting(ctx context.Context) context.Context {
+	return vfs.WithActor(ctx, fs.Actor{Known: true, UID: a.User.UID, Account: a.label()})
+}
+
+func (a *Account) label() string {
+	if a.certificate == "" {
+		return a.Name
+	}
+	return "certificate " + a.certificate[:min(len(a.certificate), fs.AccountNameMax)]
 }
 
 // Tree returns the files of the account. ErrNotExist, ErrNotDir: its directory is missing.

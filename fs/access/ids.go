@@ -17,6 +17,20 @@ func UserID(name string) (uint32, error) {
 	})
 }
 
+// UserNames remembers the names of users during one listing.
+type UserNames map[uint32]string
+
+// Of returns the name by which this machine knows a user, or else the number.
+func (names UserNames) Of(uid uint32) string {
+	if names[uid] == "" {
+		names[uid] = strconv.FormatUint(uint64(uid), 10)
+		if u, err := user.LookupId(names[uid]); err == nil {
+			names[uid] = u.Username
+		}
+	}
+	return names[uid]
+}
+
 // GroupID is UserID for a group.
 func GroupID(name string) (uint32, error) {
 	return idOf("group", name, func() (string, error) {

@@ -118,7 +118,7 @@ func (l *Login) byCertificate(r *http.Request) (*Account, error) {
 	if s := peer.Scope.Squash; s.On() { // a request names no user, so it is one of root
 		user = User{UID: s.UID, GID: s.GID, Groups: []uint32{s.GID}}
 	}
-	return &Account{Directory: peer.Scope.Subtree, ReadOnly: peer.Scope.ReadOnly, User: user,
+	return &Account{Directory: peer.Scope.Subtree, ReadOnly: peer.Scope.ReadOnly, User: user, certificate: peer.Name,
 		NoFiles: peer.Role == pki.RoleAdmin, Squashed: peer.Scope.Squash.On()}, nil
 }
 

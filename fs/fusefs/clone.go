@@ -19,7 +19,6 @@ import (
 	"dfs/fs/fusefs/internal/kernelcache"
 	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
-	"dfs/fs/vfs"
 
 	"golang.org/x/sys/unix"
 )
@@ -125,7 +124,7 @@ func awaitClone(ctx context.Context, src *os.File, begun cloneMessage, progress 
 }
 
 // ioctl sends a message to the mount of a file, and replaces it with the reply.
-func ioctl[T cloneMessage | warmMessage | replaceMessage](f *os.File, cmd uint32, m *T) error {
+func ioctl[T cloneMessage | warmMessage | replaceMessage | traceMessage](f *os.File, cmd uint32, m *T) error {
 	if _, _, e := unix.Syscall(unix.SYS_IOCTL, f.Fd(), uintptr(cmd), uintptr(unsafe.Pointer(m))); e != 0 {
 		return e
 	}
@@ -234,7 +233,7 @@ func (c *cloner) setDestination(r *protocol.Request, token, name string) error {
 }
 
 func (c *cloner) run(r *protocol.Request, token string, reply *cloneMessage) error {
-	ctx, stop := context.WithCancel(vfs.WithJob(context.Background(), r.Job))
+	ctx, stop := context.WithCancel(r.Background())
 	defer stop()
 	var job *cloneJob
 	err := c.with(token, func(j *cloneJob) error {

@@ -23,13 +23,13 @@ func (f *handler) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fus
 		// A read(2) that bypasses the page cache; other READs fill pages.
 		if in.ReadFlags&fuse.READ_LOCKOWNER != 0 {
 			n, err := file.h.Read(r, buf, in.Offset)
-			data = [][]byte{buf[:n]}
+			data, r.Bytes = [][]byte{buf[:n]}, n
 			f.cache.ReadDirectly(file.ino, in.Offset, uint64(n))
 			return cmp.Or(err, file.lostBySibling(r))
 		}
 		f.cache.Reading(file.ino, fs.Range{From: in.Offset, To: in.Offset + uint64(len(buf))})
 		pages, covered, err := file.h.FillPages(r, buf, in.Offset, f.cache.Filling)
-		data = pages
+		data, r.Bytes = pages, fuse.ReadResultVector(pages).Size()
 		f.reader.NoteRead(&file.random, file.ino, in.Offset, len(buf), time.Since(r.Start))
 		if err == nil && !covered {
 			f.cache.Uncovered(file.ino)
@@ -59,7 +59,7 @@ func (f *handler) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (
 		} else if err = file.lostBySibling(r); err == nil {
 			n, err = f.cache.Write(r, h, file.flags, in, data)
 		}
-		written = uint32(n)
+		written, r.Bytes = uint32(n), n
 		f.Stats.Written.Add(uint64(n))
 		if err != nil {
 			return err

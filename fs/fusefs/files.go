@@ -84,6 +84,7 @@ func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOu
 // OPEN, for which it checks permissions. For CREATE it does not.
 func (f *handler) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	return f.Do(OpCreate, cancel, &in.InHeader, func(r *protocol.Request) error {
+		r.Name = name
 		flags := f.vfsFlags(in.Flags) | unix.O_EXCL
 		a, h, err := f.FS.Create(r, r.Caller(in.Umask), r.Ino(), name, in.Mode&fs.ModeMask, flags)
 		if errors.Is(err, fs.ErrExist) && in.Flags&unix.O_EXCL == 0 {

@@ -29,6 +29,10 @@ var xflags = []struct {
 // Ioctl implements fuse.RawFileSystem, for chattr(1) and lsattr(1). FICLONE never gets here: the
 // kernel refuses it itself.
 func (f *handler) Ioctl(cancel <-chan struct{}, in *fuse.IoctlIn, arg []byte, _ *fuse.IoctlOut, reply []byte) fuse.Status {
+	if in.Cmd == traceIoctl {
+		uid, _ := protocol.IDs(&in.InHeader)
+		return fuse.Status(f.trace(uid, arg, reply))
+	}
 	return f.Do(OpIoctl, cancel, &in.InHeader, func(r *protocol.Request) error {
 		switch {
 		case protocol.IsVirtual(in.NodeId):

@@ -12,6 +12,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/fusefs/dispatch"
+	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/internal/ledger"
 	"dfs/fs/retry"
 )
@@ -108,6 +109,7 @@ func (s *Server) Leave(ctx context.Context) error {
 
 // pause returns when no request is being served, and everything is committed.
 func (s *Server) pause(ctx context.Context, limit time.Duration) error {
+	defer s.handler.Delays.Hurry(protocol.AllFiles)()
 	step := func(p dispatch.Pause, limit time.Duration) error {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()

@@ -17,6 +17,7 @@ import (
 // cache that a name does not exist.
 func (f *handler) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	return f.Do(OpLookup, cancel, in, func(r *protocol.Request) error {
+		r.Name = name
 		if err := f.moves.CheckRepeated(r, name); err != nil {
 			return err
 		}
@@ -25,6 +26,7 @@ func (f *handler) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string,
 			f.moves.NotFound(r, name)
 			if keep := f.EntryTimeout(valid); keep > 0 {
 				out.SetEntryTimeout(keep)
+				r.IsMissing = true
 				return nil // node id 0 means "no such name"
 			}
 		}
@@ -70,6 +72,7 @@ func (f *handler) Forget(node, lookups uint64) { f.moves.Forget(node, lookups) }
 func (f *handler) doCreate(op Op, cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut,
 	create func(*protocol.Request) (fs.Attr, error)) fuse.Status {
 	return f.Do(op, cancel, in, func(r *protocol.Request) error {
+		r.Name = name
 		a, err := create(r)
 		if err == nil {
 			f.fillCreated(r, name, out, &a)
@@ -121,16 +124,23 @@ func (f *handler) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out
 }
 
 func (f *handler) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
-	return f.Do(OpUnlink, cancel, in, func(r *protocol.Request) error { return f.FS.Unlink(r, r.Ino(), name) })
+	return f.Do(OpUnlink, cancel, in, func(r *protocol.Request) error {
+		r.Name = name
+		return f.FS.Unlink(r, r.Ino(), name)
+	})
 }
 
 func (f *handler) Rmdir(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
-	return f.Do(OpRmdir, cancel, in, func(r *protocol.Request) error { return f.rmdir(r, name) })
+	return f.Do(OpRmdir, cancel, in, func(r *protocol.Request) error {
+		r.Name = name
+		return f.rmdir(r, name)
+	})
 }
 
 // Rename implements fuse.RawFileSystem, for RENAME and RENAME2.
 func (f *handler) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newName string) fuse.Status {
 	return f.Do(OpRename, cancel, &in.InHeader, func(r *protocol.Request) error {
+		r.Name, r.To = name, fs.Name{Dir: f.InoOf(in.Newdir), Name: newName}
 		flags, err := renameFlags(in.Flags &^ unix.RENAME_WHITEOUT)
 		if err != nil {
 			return err

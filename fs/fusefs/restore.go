@@ -139,7 +139,7 @@ func (s *restorer) prepare(r *protocol.Request, value string) error {
 		return fmt.Errorf("inode %q is in no snapshot: %w", number, fs.ErrInvalid)
 	}
 	x := &restoration{from: fs.Ino(ino), name: name}
-	x.ctx, x.stop = context.WithCancel(vfs.WithJob(context.Background(), r.Job))
+	x.ctx, x.stop = context.WithCancel(r.Background())
 	s.running.Store(r.Ino(), x)
 	return nil
 }

@@ -107,8 +107,8 @@ func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFil
 	if err != nil {
 		return errors.Join(fmt.Errorf("start serving %s: %w", s.point.Dir, err), s.closeDevice())
 	}
-	conn.MayWait = s.fuse.MayWait
-	s.cfg.FS.SetQueue(s.fuse)
+	conn.MayWait, conn.PathOf, conn.Delays.Crowd = s.fuse.MayWait, s.handler.pathOf, s.cfg.MaxBackground/2
+	s.cfg.FS.SetQueue(hurriedQueue{s.fuse, &conn.Delays})
 	if s.cfg.Helper != nil {
 		hello := mounthelper.Hello{Mount: s.point.Dir, Dev: s.point.Dev(), Generation: s.handler.Generation}
 		s.helpers = []*mounthelper.Helper{mounthelper.New(s.cfg.Helper, hello), mounthelper.New(s.cfg.Helper, hello)}
@@ -134,6 +134,17 @@ func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFil
 	s.cfg.FS.SetPaths(s.handler.pathOf)
 	s.cfg.FS.Ledger().SetNamer(s.handler.moves.Name)
 	return nil
+}
+
+// hurriedQueue keeps a rate limit from delaying the answer to another mount's request for a lock.
+type hurriedQueue struct {
+	*dispatch.Server
+	delays *protocol.Delays
+}
+
+func (q hurriedQueue) AwaitReleases(ctx context.Context, ino fs.Ino) error {
+	defer q.delays.Hurry(ino)()
+	return q.Server.AwaitReleases(ctx, ino)
 }
 
 func (s *Server) closeDevice() error {
@@ -214,9 +225,21 @@ func (s *Server) statusFiles() map[string]func() string {
 	}
 	files[SyncFile] = func() string { return "fsync of this file commits all changes of the mount\n" }
 	if status := files["status"]; status != nil {
-		files["status"] = func() string { return status() + describeLimits(s.limits()) }
+		files["status"] = func() string { return status() + s.describeRates() + describeLimits(s.limits()) }
 	}
 	return files
+}
+
+func (s *Server) describeRates() (text string) {
+	for _, l := range s.cfg.FS.Gate().Limits() {
+		if l.Bytes > 0 {
+			text += fmt.Sprintf("rate limit: %d bytes a second, set by \"dfs limit\"\n", l.Bytes)
+		}
+		if l.Calls > 0 {
+			text += fmt.Sprintf("rate limit: %d calls a second, set by \"dfs limit\"\n", l.Calls)
+		}
+	}
+	return text
 }
 
 // busyPoll is the time between two attempts to unmount a busy mount.

@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/fs/internal/load"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/state"
 )
@@ -122,6 +123,9 @@ func (c *call) stream(s *vfs.FileReader, part span) error {
 		}
 		if n == 0 {
 			return fmt.Errorf("the snapshot ends at byte %d of %d: %w", off, part.to, fs.ErrInternal)
+		}
+		if err := c.load.Pass(c.ctx, load.Use{Read: uint64(n)}); err != nil {
+			return err
 		}
 		if !c.w.begun {
 			c.w.WriteHeader(status)

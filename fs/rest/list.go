@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -33,14 +34,41 @@ type Listing struct {
 
 // Entry is one entry of a directory.
 type Entry struct {
-	Name  string    `json:"name"` // invalid UTF-8 is replaced by U+FFFD; Href has the exact name
-	Href  string    `json:"href"` // URL path of the entry
-	Type  string    `json:"type"` // file, directory, symlink, fifo, socket, char, block
-	Size  uint64    `json:"size"` // bytes
-	Mode  string    `json:"mode"` // permissions, octal
-	Mtime time.Time `json:"mtime"`
-	Ctime time.Time `json:"ctime"` // of the last change of the inode; in the trash, of the deletion
-	Etag  string    `json:"etag"`
+	Name      string    `json:"name"` // invalid UTF-8 is replaced by U+FFFD; Href has the exact name
+	Href      string    `json:"href"` // URL path of the entry
+	Type      string    `json:"type"` // file, directory, symlink, fifo, socket, char, block
+	Size      uint64    `json:"size"` // bytes
+	Mode      string    `json:"mode"` // permissions, octal
+	Mtime     time.Time `json:"mtime"`
+	Ctime     time.Time `json:"ctime"` // of the last change of the inode; in the trash, of the deletion
+	Etag      string    `json:"etag"`
+	DeletedBy Deleter   `json:"deleted_by,omitzero"` // only in the trash
+}
+
+// Deleter is who has deleted an entry, as far as that is known.
+type Deleter struct {
+	User    string `json:"user,omitempty"` // the name that this machine knows, or the number
+	Account string `json:"account,omitempty"`
+	Host    string `json:"host,omitempty"`
+}
+
+// addDeleters completes a page of a directory in the trash. listed begins with the entries of the page.
+func (c *call) addDeleters(dir fs.Ino, listed []fs.Dirent, page []Entry) error {
+	found, err := fs.ReadDeleters(listed[0].Cookie-1, listed[len(page)-1].Cookie, func(name string) ([]byte, error) {
+		return c.fs.Getxattr(c.ctx, dir, name)
+	})
+	if errors.Is(err, fs.ErrNoXattr) { // the leader runs an older version
+		return nil
+	}
+	users := access.UserNames{}
+	for i := range page {
+		by := found[listed[i].Name]
+		page[i].DeletedBy = Deleter{Account: by.Account, Host: by.Host}
+		if by.Known {
+			page[i].DeletedBy.User = users.Of(by.UID)
+		}
+	}
+	return err
 }
 
 // list sends one page of a directory. Entries that are created after the first page was read do not
@@ -68,6 +96,11 @@ func (c *call) list() error {
 	}
 	at.end = cmp.Or(at.end, l.End)
 	page := c.listing(l, at, limit)
+	if t.Attr.Ino.InTrash() && len(page.Entries) > 0 {
+		if err := c.addDeleters(t.Attr.Ino, l.Entries, page.Entries); err != nil {
+			return err
+		}
+	}
 	page.Writable = c.tree.MayAdd(c.ctx, &t.Attr) == nil
 	body, err := json.Marshal(page)
 	if err != nil {

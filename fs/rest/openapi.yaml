@@ -310,4 +310,11 @@ components:
         mode: {type: string, description: Permissions, octal}
         mtime: {type: string, format: date-time}
         ctime: {type: string, format: date-time, description: "The last change of the content or the attributes; in the trash, the deletion"}
+        deleted_by:
+          type: object
+          description: Only in the trash. What is not known is left out
+          properties:
+            user: {type: string, description: "The name that the node knows, or the number"}
+            account: {type: string}
+            host: {type: string}
         etag: {type: string}

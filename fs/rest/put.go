@@ -28,7 +28,7 @@ func (c *call) put() error {
 	if err != nil {
 		return err
 	}
-	if in.r, err = access.VerifiedBody(c.r.Header, in.r); err != nil {
+	if in.r, err = access.VerifiedBody(c.r.Header, c.load.Upload(c.ctx, in.r)); err != nil {
 		return err
 	}
 	if c.path.Dir {

@@ -13,6 +13,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/fs/internal/load"
 	"dfs/fs/vfs"
 )
 
@@ -99,6 +100,7 @@ type call struct {
 	path access.Path
 	pre  access.Preconditions
 	done Done
+	load *load.Request // nil until the sender is known
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, rawPath string) {
@@ -117,12 +119,15 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, rawPath string) {
 			s.cfg.Observe(c.done)
 		}()
 	}
+	status := http.StatusInternalServerError
+	defer func() { c.load.End(status) }()
 	err := c.run(rawPath)
 	if err == nil {
-		c.done.Code = ""
+		c.done.Code, status = "", http.StatusOK
 		return
 	}
 	e := errorOf(err)
+	status = e.Status
 	if c.done.Code = e.Code; e.Status == http.StatusNotModified {
 		c.done.Code = ""
 	}
@@ -177,6 +182,10 @@ func (c *call) run(rawPath string) (err error) {
 	if c.fs.FS, err = c.s.cfg.FS(c.ctx); err != nil {
 		return fmt.Errorf("open a session with the cluster: %w", err)
 	}
+	if c.load, err = c.fs.Gate().Begin(c.ctx, account.Consumer()); err != nil {
+		return err
+	}
+	c.ctx = account.Acting(c.ctx)
 	if c.tree, err = account.Tree(c.ctx, c.fs.FS); err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@ func (f *files) bucket(ctx context.Context, name string) (*tree, fs.Attr, error)
 	if !isBucket(name) {
 		return nil, fs.Attr{}, s3err.GetBucketErr(s3err.ErrNoSuchBucket, name)
 	}
-	x, err := t.Resolve(f.life, access.Path{Names: []string{name}}, true)
+	x, err := t.Resolve(t.life, access.Path{Names: []string{name}}, true)
 	if err == nil && !x.Attr.IsDir() { // including Ino 0
 		return nil, fs.Attr{}, s3err.GetBucketErr(s3err.ErrNoSuchBucket, name)
 	}
@@ -126,7 +126,7 @@ func (f *files) CreateBucket(ctx context.Context, in *s3.CreateBucketInput, _ []
 	if err := f.checkStyle(ctx, *in.Bucket); err != nil {
 		return err
 	}
-	_, err = t.Mkdir(f.life, access.Path{Names: []string{*in.Bucket}}, nil)
+	_, err = t.Mkdir(t.life, access.Path{Names: []string{*in.Bucket}}, nil)
 	if errors.Is(err, fs.ErrExist) {
 		if _, _, err = f.bucket(ctx, *in.Bucket); err != nil { // such as a file
 			return s3err.GetBucketErr(s3err.ErrBucketAlreadyExists, *in.Bucket)
@@ -142,7 +142,7 @@ func (f *files) DeleteBucket(ctx context.Context, name string) error {
 		return err
 	}
 	hasUploads := false
-	err = t.Each(f.life, &dir, func(e fs.Dirent) error {
+	err = t.Each(t.life, &dir, func(e fs.Dirent) error {
 		if hasUploads = e.Name == uploadsDir; !hasUploads {
 			return fs.ErrNotEmpty
 		}
@@ -151,11 +151,11 @@ func (f *files) DeleteBucket(ctx context.Context, name string) error {
 	// The bucket goes by rmdir, which fails if an object has appeared since. The first attempt also
 	// shows that the user may remove it.
 	if err == nil {
-		err = t.Remove(f.life, pathTo(name), nil)
+		err = t.Remove(t.life, pathTo(name), nil)
 	}
 	if errors.Is(err, fs.ErrNotEmpty) && hasUploads {
 		if err = t.removeUploads(&dir); err == nil || errors.Is(err, fs.ErrNotExist) {
-			err = t.Remove(f.life, pathTo(name), nil)
+			err = t.Remove(t.life, pathTo(name), nil)
 		}
 	}
 	if errors.Is(err, fs.ErrNotEmpty) {

@@ -103,7 +103,7 @@ func (t *tree) checksumOf(ino fs.Ino, from, length uint64, algorithm utils.HashT
 	}
 	defer s.Release()
 	s.Until(from + length)
-	body := &content{life: t.life, log: t.log, file: s, from: from, to: min(from+length, s.Attr().Size)}
+	body := &content{life: t.life, log: t.log, load: t.load, file: s, from: from, to: min(from+length, s.Attr().Size)}
 	r, err := utils.NewHashReader(body, "", algorithm)
 	if err != nil {
 		return checksum{}, err

@@ -32,12 +32,12 @@ func (f *files) DeleteObject(ctx context.Context, in *s3.DeleteObjectInput) (*s3
 	if err != nil {
 		return nil, err
 	}
-	x, err := t.Resolve(f.life, p, false)
+	x, err := t.Resolve(t.life, p, false)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrNotDir) || err == nil && (!x.Exists() || x.Attr.IsDir() != p.Dir) {
 		return out, nil
 	}
 	if err == nil {
-		err = t.Remove(f.life, p, t.deleteCondition(in))
+		err = t.Remove(t.life, p, t.deleteCondition(in))
 	}
 	emptied := p.Names[:len(p.Names)-1]
 	if errors.Is(err, fs.ErrNotEmpty) {

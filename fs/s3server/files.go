@@ -13,6 +13,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/fs/internal/load"
 	"dfs/fs/vfs"
 )
 
@@ -47,6 +48,7 @@ type tree struct {
 	*access.Tree
 	life context.Context // see files.life
 	log  *slog.Logger
+	load *load.Request
 }
 
 // tree returns the files of the account that sent a request.
@@ -59,8 +61,14 @@ func (f *files) tree(ctx context.Context) (*tree, error) {
 	if a == nil || string(a.Secret) != who.Secret { // it was reset since the library asked for the secret
 		return nil, s3err.GetAPIError(s3err.ErrAccessDenied)
 	}
+	x := extrasOf(ctx)
+	if x.load == nil { // the library makes several calls for one request
+		if x.load, err = f.fs.Gate().Begin(f.life, a.Consumer()); err != nil {
+			return nil, f.failed(err)
+		}
+	}
 	t, err := a.Tree(f.life, f.fs)
-	return &tree{t, f.life, f.log}, f.failed(err)
+	return &tree{t, a.Acting(f.life), f.log, x.load}, f.failed(err)
 }
 
 // uploadsDir is the directory in each bucket that has the parts of unfinished uploads. It is hidden

@@ -24,6 +24,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/fs/internal/load"
 	"dfs/fs/retry"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/state"
@@ -82,6 +83,11 @@ func receive(body io.Reader, length *int64, given []checksum, wanted utils.HashT
 	}
 	m.ETag, m.Checksum = hex.EncodeToString(sum.Sum(nil)), stored()
 	return m, nil
+}
+
+// counted returns a store for receive that counts the body, and reads it no faster than limits allow.
+func (t *tree) counted(store func(io.Reader) (uint64, error)) func(io.Reader) (uint64, error) {
+	return func(body io.Reader) (uint64, error) { return store(t.load.Upload(t.life, body)) }
 }
 
 // into returns a store for receive that writes to a new file.
@@ -156,7 +162,7 @@ func (f *files) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3
 		defer h.Release()
 		store = f.into(h, length)
 	}
-	m, err := receive(in.Body, length, checksumsIn(&in), "", store)
+	m, err := receive(in.Body, length, checksumsIn(&in), "", t.counted(store))
 	if err != nil {
 		return none, f.failed(err)
 	}
@@ -212,7 +218,7 @@ func (f *files) GetObject(ctx context.Context, in *s3.GetObjectInput) (out *s3.G
 		if err != nil {
 			return err
 		}
-		body, version := &content{life: f.life, log: f.log, file: s}, s.Attr()
+		body, version := &content{life: f.life, log: f.log, load: t.load, file: s}, s.Attr()
 		if out, body.from, err = t.describe(ctx, &version, in); err != nil {
 			s.Release()
 			return err
@@ -314,6 +320,7 @@ func (f *files) HeadObject(ctx context.Context, in *s3.HeadObjectInput) (*s3.Hea
 type content struct {
 	life     context.Context
 	log      *slog.Logger
+	load     *load.Request
 	file     *vfs.FileReader
 	from, to uint64
 }
@@ -323,6 +330,9 @@ func (c *content) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	n, err := c.file.Read(c.life, p[:min(uint64(len(p)), c.to-c.from)], c.from)
+	if err == nil {
+		err = c.load.Pass(c.life, load.Use{Read: uint64(n)})
+	}
 	if c.from += uint64(n); err != nil {
 		c.log.Warn("an S3 download was cut off", "err", err)
 	}

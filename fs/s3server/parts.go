@@ -125,7 +125,8 @@ func (f *files) UploadPart(ctx context.Context, in *s3.UploadPartInput) (*s3.Upl
 		return nil, f.failed(u.failed(err))
 	}
 	defer h.Release()
-	m, err := receive(in.Body, in.ContentLength, checksumsIn(in), u.object.Checksum.Algorithm, f.into(h, in.ContentLength))
+	store := u.tree.counted(f.into(h, in.ContentLength))
+	m, err := receive(in.Body, in.ContentLength, checksumsIn(in), u.object.Checksum.Algorithm, store)
 	if err == nil {
 		_, err = u.publishPart(h, *in.PartNumber, m)
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/versity/versitygw/s3api/middlewares"
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
+
+	"dfs/fs/internal/load"
 )
 
 // The library ignores the headers and query parameters that it does not know, and conditions that
@@ -30,6 +32,7 @@ type extras struct {
 	host                 host
 	deletion             fiber.Ctx // of a DeleteObjects, else nil
 	request              fiber.Ctx
+	load                 *load.Request // nil until the sender is known
 
 	amendments []func(fiber.Ctx) // for the parts of a reply that the library does not take from its backend
 }
@@ -59,6 +62,7 @@ func middleware(domain string, accounts *iam) fiber.Handler {
 	return func(c fiber.Ctx) error {
 		x := &extras{user: map[string]string{}, request: c}
 		c.Locals(extrasKey{}, x)
+		defer func() { x.load.End(c.Response().StatusCode()) }()
 		err := screened(c)
 		for _, change := range x.amendments {
 			change(c)

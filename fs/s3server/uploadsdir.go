@@ -79,7 +79,7 @@ func uploadsXattrs(fs.Time) []vfs.Xattr {
 func (f *files) prepareUploads(t *tree, bucket *fs.Attr) (*uploads, error) {
 	f.making.Lock()
 	defer f.making.Unlock()
-	_, err := t.asServer(bucket.Ino).MkdirWith(f.life, pathTo(uploadsDir), nil, uploadsMode, vfs.Metadata{
+	_, err := t.asServer(bucket.Ino).MkdirWith(t.life, pathTo(uploadsDir), nil, uploadsMode, vfs.Metadata{
 		Xattrs: uploadsXattrs,
 		Attr:   fs.Setattr{Set: fs.SetMode | fs.SetUID | fs.SetGID, Mode: uploadsMode, UID: bucket.UID, GID: bucket.GID},
 	})
@@ -93,15 +93,15 @@ func (f *files) prepareUploads(t *tree, bucket *fs.Attr) (*uploads, error) {
 	// The mode comes last, so that an interrupted change is repeated.
 	for _, x := range uploadsXattrs(0) {
 		if x.Remove {
-			err = t.FS.Removexattr(f.life, u.dir.Ino, x.Name)
+			err = t.FS.Removexattr(t.life, u.dir.Ino, x.Name)
 		} else {
-			err = t.FS.Setxattr(f.life, u.dir.Ino, x.Name, x.Value, 0)
+			err = t.FS.Setxattr(t.life, u.dir.Ino, x.Name, x.Value, 0)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNoXattr) {
 			return nil, err
 		}
 	}
-	if _, err := t.FS.Setattr(f.life, u.dir.Ino, fs.Setattr{Set: fs.SetMode, Mode: uploadsMode}); err != nil {
+	if _, err := t.FS.Setattr(t.life, u.dir.Ino, fs.Setattr{Set: fs.SetMode, Mode: uploadsMode}); err != nil {
 		return nil, err
 	}
 	return t.uploadsOf(bucket)

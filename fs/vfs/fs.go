@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
+	"dfs/fs/internal/load"
 	"dfs/fs/vfs/atime"
 	"dfs/fs/vfs/blobreader"
 	"dfs/fs/vfs/cache"
@@ -116,6 +117,9 @@ func (f *FS) start(awaitDrops func()) {
 		CommitDeletions: f.writer.CommitDeletions})
 	f.tasks.Loop(f.writer.FlushLoop, f.writer.PruneLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage, f.rescuer.watchRefusal)
 }
+
+// Gate returns what a front end needs to count its calls, and to delay them as rate limits demand.
+func (f *FS) Gate() *load.Gate { return &f.client.Gate }
 
 // endSession implements client.Hooks.EndSession. Cached blobs go, too: if the cluster was reset to
 // an earlier state, their ids are given out again.

@@ -693,3 +693,20 @@ func TestLookupAtTheLeader_SeesTheJournal(t *testing.T) {
 		})
 	}
 }
+
+// An operation has one actor, so only the changes of one user may wait together.
+func TestChmodOfADirtyFile_WaitsOnlyForTheRightsOfAnotherUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{FlushAge: time.Hour})
+		h := m.createKnown("f")
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		must.Succeed(t, m.Rename(ctxT(t), fs.RootIno, "f", fs.RootIno, "g", 0))
+		for _, uid := range []uint32{7, 7, 8} {
+			ctx := WithActor(ctxT(t), fs.Actor{Known: true, UID: uid})
+			must.Get(m.Setattr(ctx, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: uid}))
+			if flushed := !h.n.IsUnflushed(); flushed != (uid == 8) {
+				t.Errorf("after a chmod by user %d, the file is flushed: %v", uid, flushed)
+			}
+		}
+	})
+}

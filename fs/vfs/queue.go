@@ -84,3 +84,6 @@ func (e *engine) orJobError(ctx context.Context, err error) error {
 	}
 	return err
 }
+
+// WithActor returns the context for a request whose changes the trash and the audit log ascribe to somebody.
+func WithActor(ctx context.Context, by fs.Actor) context.Context { return session.WithActor(ctx, by) }

@@ -106,6 +106,7 @@ func (s *Stage) commit(ctx context.Context, ops ...fs.Op) ([]fs.Result, error) {
 	}
 	// The caller gives the stage up after an error, so the outcome does not matter then.
 	tx := under.Tx(under.Begin(), ops, nil)
+	tx.Actors.Add(0, session.ActorOf(ctx))
 	defer under.End(tx.ID)
 	o, err := client.Bounded(ctx, c, func(ctx context.Context) (client.Outcome, error) {
 		o := c.Commit(ctx, &client.Tx{Tx: tx, Session: under, Failpoint: "stage.decide"})

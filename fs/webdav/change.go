@@ -58,7 +58,7 @@ func (q *request) write(p access.Path, content io.Reader, length int64, put acce
 	if err := h.CheckRoom(ctx, length); err != nil {
 		return fs.Attr{}, err
 	}
-	if _, err := access.Receive(ctx, h, content); err != nil {
+	if _, err := access.Receive(ctx, h, q.response.load.Upload(ctx, content)); err != nil {
 		return fs.Attr{}, err
 	}
 	done, err := q.tree.PublishWith(ctx, h, p, put)

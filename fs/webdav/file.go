@@ -11,6 +11,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/fs/internal/load"
 	"dfs/fs/vfs"
 )
 
@@ -63,6 +64,9 @@ func (f *download) Read(p []byte) (int, error) {
 		return 0, fs.ErrIsDir
 	}
 	n, err := f.content.Read(f.ctx, p, uint64(f.off))
+	if err == nil {
+		err = f.request.response.load.Pass(f.ctx, load.Use{Read: uint64(n)})
+	}
 	if f.off += int64(n); err == nil && n == 0 && len(p) > 0 {
 		err = io.EOF
 	}

@@ -12,6 +12,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/fs/internal/load"
 )
 
 // response corrects the status of the library's replies. golang.org/x/net/webdav reports most
@@ -21,6 +22,7 @@ type response struct {
 	http.ResponseWriter
 	idle      time.Duration
 	deadlines *http.ResponseController
+	load      *load.Request // nil until the sender is known
 
 	err     error // the last error of the filesystem, other than that a file does not exist
 	status  int   // 0: not sent yet

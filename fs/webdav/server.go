@@ -56,6 +56,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, xmlMax)
 	}
 	defer func() { // also if the reply is aborted
+		a.load.End(a.status)
 		// else the client has disconnected
 		if a.err != nil && (isFailure(a.status) || a.status < http.StatusBadRequest) && r.Context().Err() == nil {
 			s.cfg.Logger.Warn("a WebDAV request failed", "method", r.Method, "path", r.URL.Path, "status", a.status, "err", a.err)
@@ -78,6 +79,9 @@ func (s *Server) admit(a *response, r *http.Request) (*request, error) {
 		return nil, &refusal{http.StatusForbidden, "a browser sent this request for a page of another origin"}
 	}
 	account, err := s.cfg.Login.Account(r)
+	if err == nil {
+		a.load, err = s.cfg.FS.Gate().Begin(r.Context(), account.Consumer())
+	}
 	var tree *access.Tree
 	if err == nil {
 		tree, err = account.Tree(r.Context(), s.cfg.FS)
@@ -93,7 +97,7 @@ func (s *Server) admit(a *response, r *http.Request) (*request, error) {
 		return nil, &refusal{http.StatusForbidden, err.Error()}
 	}
 	q := &request{tree: tree, locks: s.locks, by: principal{account.Name, account.Directory, account.User.UID}, response: a,
-		r: r, log: s.cfg.Logger}
+		r: r.WithContext(account.Acting(r.Context())), log: s.cfg.Logger}
 	q.path, err = parse(r.URL.Path)
 	return q, err
 }

@@ -54,6 +54,15 @@ func (n *nameCache) drop(dir, ino fs.Ino, name string) {
 }
 
 func (n *nameCache) lookup(v state.View, dir, ino fs.Ino) (string, error) {
+	if _, ok := n.names[nameKey{dir, ino}]; !ok {
+		name, err := v.HintedName(dir, ino)
+		if err != nil {
+			return "", err
+		}
+		if name != "" {
+			n.put(dir, ino, name)
+		}
+	}
 	for {
 		if name, ok := n.names[nameKey{dir, ino}]; ok {
 			return name, nil

@@ -23,6 +23,23 @@ type Recorder struct {
 	feed       *Feed
 	generation uint64 // the Feed's generation that names is valid for
 	names      *nameCache
+	observe    func(*Observation) // may be nil
+}
+
+// Observation is a change with its cause. Its paths are empty if none leads to the inode.
+type Observation struct {
+	fs.Change
+	Op          fs.Op
+	Attr        *fs.Attr // after the operation
+	By          fs.Actor
+	Certificate string // of the session
+}
+
+// Observe makes the Recorder follow the log from the entry after applied on, and pass each change to fn,
+// which must not keep it. It is called before the first watch.
+func (t *Recorder) Observe(applied uint64, fn func(*Observation)) {
+	t.observe = fn
+	_, _ = t.feed.addWatcher(func() uint64 { return applied }) // the first one has room
 }
 
 // NewRecorder returns a Recorder that publishes to f.
@@ -62,6 +79,8 @@ type Step struct {
 	tx      *fs.Tx
 	entries entries
 	mount   fs.Mount
+	owner   fs.Owner
+	cause   Observation // of the current operation
 
 	// of inodes, before the current operation; used to recognize renames that do nothing
 	versions map[fs.Ino]uint64
@@ -79,7 +98,7 @@ func (e *Entry) Before(v state.View, tx *fs.Tx) (*Step, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Step{e: e, tx: tx, entries: entries{}, mount: session.Mount, versions: map[fs.Ino]uint64{}}
+	s := &Step{e: e, tx: tx, entries: entries{}, mount: session.Mount, owner: session.Owner, versions: map[fs.Ino]uint64{}}
 	e.t.names.scansLeft = scanMax
 	for _, op := range tx.Ops {
 		for _, ino := range op.Effects().Changes { // inodes that it finds by name are known from its result
@@ -119,6 +138,8 @@ func (s *Step) After(r *fs.TxResult) {
 	}
 	written := map[fs.Ino]bool{}
 	for i, op := range s.tx.Ops {
+		by := s.tx.Actors.Of(i).Under(s.owner.Scope.Squash)
+		s.cause = Observation{Op: op, Attr: &r.Results[i].Attr, By: by, Certificate: s.owner.Name}
 		s.emitOp(op, &r.Results[i], written)
 	}
 }
@@ -132,4 +153,16 @@ func (s *Step) emit(c fs.Change, at, to []*location) {
 	if len(at)+len(to) > 0 {
 		s.e.list = append(s.e.list, &event{c, at, to})
 	}
+	if observe := s.e.t.observe; observe != nil {
+		c.Path, c.To = firstPath(at), firstPath(to)
+		s.cause.Change = c
+		observe(&s.cause)
+	}
+}
+
+func firstPath(list []*location) string {
+	if len(list) == 0 {
+		return ""
+	}
+	return list[0].path
 }

@@ -242,6 +242,8 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		wire.Int(c, &m.Blobs)
 	case *SetMirror:
 		WireMirror(c, &m.Mirror)
+	case *SetRateLimit:
+		WireRateLimit(c, &m.RateLimit)
 	case *NoteBackup:
 		WireBackup(c, &m.BackupStatus)
 		c.Bool(&m.Remove)
@@ -343,7 +345,8 @@ func wireTx(c *wire.Coder, t *fs.Tx) {
 
 // wireTxOptions handles the fields that older versions lack. The encoding ends with the last one that is set.
 func wireTxOptions(c *wire.Coder, m *Tx) {
-	hasMore := func() bool { return m.StagedAfter != 0 || c.Decoding() && c.Left() > 0 }
+	hasActors := func() bool { return len(m.Actors) > 0 || c.Decoding() && c.Left() > 0 }
+	hasMore := func() bool { return m.StagedAfter != 0 || hasActors() }
 	if !m.Acknowledged && !hasMore() {
 		return
 	}
@@ -352,6 +355,10 @@ func wireTxOptions(c *wire.Coder, m *Tx) {
 	if hasMore() {
 		c.Uint64(&m.StagedAfter)
 		lastIsSet = m.StagedAfter != 0
+	}
+	if hasActors() {
+		wire.Slice(c, (*[]fs.ActorRun)(&m.Actors), wireActorRun)
+		lastIsSet = len(m.Actors) > 0
 	}
 	if !lastIsSet {
 		c.Fail(wire.ErrMalformed)
@@ -402,4 +409,13 @@ func WireBackup(c *wire.Coder, b *fs.BackupStatus) {
 	wire.Int(c, &b.Every)
 	c.Bool(&b.Complete)
 	wire.Int(c, &b.Time)
+}
+
+// WireRateLimit codes a rate limit.
+func WireRateLimit(c *wire.Coder, l *fs.RateLimit) {
+	c.String(&l.Account)
+	c.String(&l.Host)
+	c.String(&l.Path)
+	c.Uint64(&l.Bytes)
+	c.Uint64(&l.Calls)
 }

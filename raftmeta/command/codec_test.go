@@ -88,6 +88,7 @@ func filled(t *testing.T, v reflect.Value, path string) {
 		"*command.MakeStripe.CheckedAfter":        true,
 		"*command.DissolveStripe.CheckedAfter":    true,
 		"*command.Tx.Tx.StagedAfter":              true,
+		"*command.Tx.Tx.Actors":                   true,
 		"*command.Tx.Acknowledged":                true,
 		"*command.OpenSession.Owner.Scope.Squash": true, "*command.SetQuota.Of.Group": true, "*command.SetQuota.Of.GID": true,
 		"*command.PutAccount.Account.CertificatesFrom": true}
@@ -107,6 +108,7 @@ func TestCommand_OptionalFieldsOnlyExtendTheEncoding(t *testing.T) {
 	for _, c := range []struct{ plain, extended Command }{
 		{&SetQuota{Remove: true}, &SetQuota{Remove: true, Of: fs.QuotaOf{Group: true}}},
 		{&Tx{}, &Tx{Acknowledged: true}},
+		{&Tx{}, &Tx{Tx: fs.Tx{Actors: fs.Actors{{From: 1, Actor: fs.Actor{Known: true, UID: 2, Account: "a"}}}}}},
 		{&SetBlobPolicies{}, &SetBlobPolicies{Again: true}},
 		{&SetMirror{}, &SetMirror{fs.Mirror{Checked: 1, BackupMark: 2,
 			Damaged: &[]fs.UncopiedFile{{Path: "/f", Ino: 3, Blob: fs.BlobID{Session: 4, Counter: 5}, Before: 6}}}}},
@@ -187,6 +189,7 @@ var goldenCommands = []string{
 	"2d016e",
 	"2e017002010401",
 	"2f02",
+	"3001610168022f700102",
 }
 
 const zeros31 = "00000000000000000000000000000000000000000000000000000000000000"
@@ -325,4 +328,17 @@ func FuzzDecodeResult(f *testing.F) {
 			t.Fatalf("%+v becomes %+v, %v", r, again, err)
 		}
 	})
+}
+
+func TestOperator_ComesOnlyBeforeCommandsOfTheLog(t *testing.T) {
+	by := fs.Operator{Certificate: "ops", Peer: "10.0.0.1:5", User: "alice"}
+	for _, cmd := range commands() {
+		data := WithOperator(by, Encode(cmd))
+		if got, who, err := DecodeWithOperator(data); err != nil || who != by || !reflect.DeepEqual(got, cmd) {
+			t.Errorf("%+v becomes %+v by %+v, %v", cmd, got, who, err)
+		}
+		if _, err := Decode(data); !errors.Is(err, ErrUnknown) { // so a client cannot send one
+			t.Errorf("Decode of a %T with an operator: %v", cmd, err)
+		}
+	}
 }

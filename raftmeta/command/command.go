@@ -300,6 +300,9 @@ type SetMirror struct{ fs.Mirror }
 // needs feature level 15.
 type VoidVotes struct{ Node fs.NodeID }
 
+// SetRateLimit replaces the limit of a mount or an account, or removes it if both rates are 0.
+type SetRateLimit struct{ fs.RateLimit }
+
 // NoteBackup records a complete backup to a place, or only its schedule, or removes the place. Without
 // Every the schedule stays. It needs feature level 15.
 type NoteBackup struct {
@@ -359,6 +362,7 @@ var commandTypes = []reflect.Type{
 	45: reflect.TypeFor[VoidVotes](),
 	46: reflect.TypeFor[NoteBackup](),
 	47: reflect.TypeFor[FreeTail](),
+	48: reflect.TypeFor[SetRateLimit](),
 }
 
 func (*Tx) isCommand()                 {}
@@ -402,6 +406,7 @@ func (*IndexReplicas) isCommand()      {}
 func (*VoidVotes) isCommand()          {}
 func (*SetMirror) isCommand()          {}
 func (*FreeTail) isCommand()           {}
+func (*SetRateLimit) isCommand()       {}
 func (*NoteBackup) isCommand()         {}
 func (*SetRepair) isCommand()          {}
 func (*Suspend) isCommand()            {}

@@ -96,6 +96,7 @@ func commands() []Command {
 		&VoidVotes{Node: "n"},
 		&NoteBackup{fs.BackupStatus{Place: "p", Every: 1, Complete: true, Time: 2}, true},
 		&FreeTail{Extents: 1},
+		&SetRateLimit{fs.RateLimit{RateLimitOf: fs.RateLimitOf{Account: "a", Host: "h", Path: "/p"}, Bytes: 1, Calls: 2}},
 	}
 }
 

@@ -53,7 +53,11 @@ func (a *announcer) greet(s *stream) {
 func (a *announcer) event() fs.Event {
 	event := a.l.log.Nodes()
 	reserver{a.l}.limits(&event)
-	_ = a.l.local(func(s *readView) error { event.Index = s.index; return nil }) // without it, mounts keep an older one
+	_ = a.l.local(func(s *readView) (err error) { // without the index, mounts keep an older one
+		event.Index = s.index
+		event.RateLimits, err = s.RateLimits()
+		return err
+	})
 	event.Tidy = a.l.tidyNumber()
 	return event
 }
@@ -71,7 +75,7 @@ func lacksStorage(event *fs.Event) bool {
 
 func sameEvent(a, b fs.Event) bool {
 	return a.MinReplicas == b.MinReplicas && a.Limits == b.Limits && a.ReservesInodes == b.ReservesInodes &&
-		slices.EqualFunc(a.Nodes, b.Nodes, sameNode)
+		slices.EqualFunc(a.Nodes, b.Nodes, sameNode) && slices.Equal(a.RateLimits, b.RateLimits)
 }
 
 // sameNode compares two states of a node. Of the load it compares only whether the node takes

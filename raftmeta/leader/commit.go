@@ -56,6 +56,9 @@ func (m committer) commandFor(tx *fs.Tx, level uint64) *command.Tx {
 	if level < state.LevelVoidVotes {
 		cmd.StagedAfter = 0
 	}
+	if level < state.LevelActors {
+		cmd.Actors = nil
+	}
 	return cmd
 }
 

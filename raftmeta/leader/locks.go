@@ -232,7 +232,27 @@ func (l *Leader) Locks(ctx context.Context, ino fs.Ino, limit int) (*fs.LockList
 	if err := l.log.ProveLeader(ctx, arrival); err != nil {
 		return nil, fmt.Errorf("list the locks: %w", err)
 	}
-	return list, nil
+	return list, l.local(func(v *readView) error {
+		nameFiles(v, list.Locks)
+		return nil
+	})
+}
+
+// The search for the paths in one list of locks ends at these bounds. Names from before feature level 15
+// need a scan of their directory.
+const lockPathsTime, lockPathsBytes = time.Second, 1 << 20
+
+// nameFiles sets the paths of locks, which are sorted by inode.
+func nameFiles(v *readView, locks []fs.LockStatus) {
+	began, path := time.Now(), ""
+	for i, text := 0, 0; i < len(locks) && time.Since(began) < lockPathsTime; i++ {
+		if i == 0 || locks[i].Ino != locks[i-1].Ino {
+			path, _ = v.Path(locks[i].Ino) // a removed file has none
+		}
+		if text+len(path) <= lockPathsBytes {
+			locks[i].File, text = path, text+len(path)
+		}
+	}
 }
 
 // awaitDelegations has the sessions return their delegations of ino, or all if ino is 0, and waits

@@ -86,6 +86,32 @@ func (l *Leader) CloseSession(ctx context.Context, s fs.Session) error {
 	return nil
 }
 
+// lastFlushMax is how long a mount gets to commit its work before an operator ends its session.
+const lastFlushMax = 3 * time.Second
+
+// EndSession begins to end a session for an operator. The mount may not hear of that. So the leader
+// refuses its calls and keepalives at once, but others get its leases and locks only when these have
+// run out. ErrFenced: the session has ended.
+func (l *Leader) EndSession(ctx context.Context, s fs.Session) error {
+	t := l.sessions
+	e, err := t.find(ctx, s)
+	if err != nil {
+		return err
+	}
+	if t.checkActive(s.ID) == nil {
+		flushing, cancel := context.WithTimeout(ctx, lastFlushMax)
+		defer cancel()
+		end, _ := t.leases.Drain(flushing, s.ID) // the mount saves and reports what it could not commit
+		defer end()
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e.endDelay = t.arbiter.expiry(e) - (t.clock.Now() - e.heard)
+	e.endedBy = fs.OperatorOf(ctx)
+	t.step(e, lifecycle.Expire, "an operator has ended it")
+	return nil
+}
+
 // AllocInos implements fs.Sessions.
 func (l *Leader) AllocInos(ctx context.Context, s fs.Session, count int) (fs.InoRange, error) {
 	if err := l.mayUse(ctx, s); err != nil {
@@ -142,7 +168,7 @@ func (l *Leader) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Str
 		if e.stream != nil {
 			e.stream.out.End(fmt.Errorf("session %d has attached anew: %w", s.ID, fs.ErrUnavailable))
 		}
-		e.stream, e.confirms = st, held.CanResume
+		e.stream, e.confirms, st.mount = st, held.CanResume, e.mount
 		return nil
 	})
 	if err != nil {

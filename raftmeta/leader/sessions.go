@@ -60,6 +60,9 @@ type session struct {
 	pinsStale  bool              // it has lost its leases, and has not told its pins since
 	stream     *stream           // the newest one; nil if there is none
 	activity   fs.Activity       // from the last keepalive
+	consumers  []fs.ConsumerLoad // from the last fs.LoadReport
+	endDelay   time.Duration     // for how long its mount may use leases after an operator has ended it
+	endedBy    fs.Operator       // that operator
 	flushed    uint64            // from the last keepalive: fs.Keepalive.Flushed
 	flushing   time.Duration     // when flushed last grew, by sessionTable.clock
 
@@ -300,6 +303,23 @@ func (l *Leader) Sessions() []fs.SessionStatus {
 				now-e.flushing < min(oldest, revokeTimeout(&e.Session))})
 	}
 	return list
+}
+
+// Consumers lists the busiest consumers of all sessions that still send keepalives.
+func (l *Leader) Consumers() (list []fs.ConsumerLoad) {
+	t := l.sessions
+	t.mu.Lock()
+	for _, e := range t.sessions {
+		if e.stream != nil && !e.life.IsAway() {
+			for _, c := range e.consumers {
+				c.Session = e.ID
+				list = append(list, c)
+			}
+		}
+	}
+	t.mu.Unlock()
+	slices.SortFunc(list, fs.Heavier)
+	return list[:min(len(list), fs.ConsumersListedMax)]
 }
 
 // absent lists the sessions that are away.

@@ -3,6 +3,7 @@ package leader
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"dfs/fs"
@@ -16,6 +17,7 @@ import (
 type stream struct {
 	t         *sessionTable
 	session   fs.Session
+	mount     fs.Mount // as it was at the Attach
 	out       *outbox.Outbox
 	confirmed bool       // the first keepalive has arrived; guarded by t.mu
 	held      []fs.Lease // what the session has listed in Attach; nil after the first keepalive
@@ -67,6 +69,9 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 	err = s.withSession(ctx, func(e *session) error {
 		s.t.step(e, lifecycle.Keepalive, "")
 		e.heard, e.activity = heard, b.Activity
+		if b.Load != nil {
+			e.consumers = b.Load.Consumers
+		}
 		limit := pinsMax
 		if !s.confirmed {
 			limit = pinsToldMax
@@ -160,6 +165,9 @@ func (s *stream) Recv() (fs.Event, error) {
 		return event, err
 	}
 	event.Term, event.Journal = s.t.l.term, true
+	event.RateLimits = slices.DeleteFunc(slices.Clone(event.RateLimits), func(l fs.RateLimit) bool {
+		return !l.Binds(&s.mount) || l.Account != "" && s.session.HidesFiles() // it may not know the accounts
+	})
 	backlog := s.t.l.cfg.Backlog
 	event.Compacts = backlog != nil && s.t.level.Load() >= state.LevelPlacement && backlog.HasRoom()
 	event.ManyLeases = s.t.level.Load() >= state.LevelManyLeases

@@ -59,7 +59,13 @@ func (t *sessionTable) carryOut(e *session, effect lifecycle.Effects) {
 	case lifecycle.ProposeSuspend:
 		t.insist(e, func() error { return t.recordSuspension(e, mark) })
 	case lifecycle.ProposeEnd:
-		t.insist(e, func() error { return t.end(t.l.ctx, e.Session, true) })
+		due, ctx := time.Now().Add(e.endDelay), fs.WithOperator(t.l.ctx, e.endedBy)
+		t.insist(e, func() error {
+			if wait := time.Until(due); wait > 0 && retry.Sleep(t.l.ctx, wait) != nil {
+				return t.l.ctx.Err()
+			}
+			return t.end(ctx, e.Session, true)
+		})
 	}
 }
 

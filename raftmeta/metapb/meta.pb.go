@@ -849,6 +849,7 @@ type CommitRequest struct {
 	Command       []byte                 `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"` // command.Encode of a *command.Tx
 	Wish          *Wish                  `protobuf:"bytes,2,opt,name=wish,proto3" json:"wish,omitempty"`
 	StagedAfter   uint64                 `protobuf:"varint,3,opt,name=staged_after,json=stagedAfter,proto3" json:"staged_after,omitempty"` // not in the command, which older leaders could not decode then
+	Actors        []*ActorRun            `protobuf:"bytes,4,rep,name=actors,proto3" json:"actors,omitempty"`                               // likewise
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -902,6 +903,13 @@ func (x *CommitRequest) GetStagedAfter() uint64 {
 		return x.StagedAfter
 	}
 	return 0
+}
+
+func (x *CommitRequest) GetActors() []*ActorRun {
+	if x != nil {
+		return x.Actors
+	}
+	return nil
 }
 
 type CommitReply struct {
@@ -3393,11 +3401,12 @@ type Beat struct {
 	Late        bool                   `protobuf:"varint,8,opt,name=late,proto3" json:"late,omitempty"`
 	ChecksLocks bool                   `protobuf:"varint,9,opt,name=checks_locks,json=checksLocks,proto3" json:"checks_locks,omitempty"` // the mount answers Notice.lock_checks
 	// These fields of Mount describe the process that continues the session. Only the first Beat has them.
-	Version       []byte `protobuf:"bytes,10,opt,name=version,proto3" json:"version,omitempty"`
-	Pid           int64  `protobuf:"varint,11,opt,name=pid,proto3" json:"pid,omitempty"`
-	Courteous     bool   `protobuf:"varint,12,opt,name=courteous,proto3" json:"courteous,omitempty"`
-	Barrier       uint64 `protobuf:"varint,13,opt,name=barrier,proto3" json:"barrier,omitempty"`
-	Tidy          uint64 `protobuf:"varint,14,opt,name=tidy,proto3" json:"tidy,omitempty"`
+	Version       []byte      `protobuf:"bytes,10,opt,name=version,proto3" json:"version,omitempty"`
+	Pid           int64       `protobuf:"varint,11,opt,name=pid,proto3" json:"pid,omitempty"`
+	Courteous     bool        `protobuf:"varint,12,opt,name=courteous,proto3" json:"courteous,omitempty"`
+	Barrier       uint64      `protobuf:"varint,13,opt,name=barrier,proto3" json:"barrier,omitempty"`
+	Tidy          uint64      `protobuf:"varint,14,opt,name=tidy,proto3" json:"tidy,omitempty"`
+	Load          *LoadReport `protobuf:"bytes,15,opt,name=load,proto3" json:"load,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3530,6 +3539,13 @@ func (x *Beat) GetTidy() uint64 {
 	return 0
 }
 
+func (x *Beat) GetLoad() *LoadReport {
+	if x != nil {
+		return x.Load
+	}
+	return nil
+}
+
 // Notice is an event for a mount.
 type Notice struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -3553,6 +3569,7 @@ type Notice struct {
 	Compacts        bool                   `protobuf:"varint,18,opt,name=compacts,proto3" json:"compacts,omitempty"`
 	Index           uint64                 `protobuf:"varint,19,opt,name=index,proto3" json:"index,omitempty"`
 	ManyLeases      bool                   `protobuf:"varint,20,opt,name=many_leases,json=manyLeases,proto3" json:"many_leases,omitempty"`
+	RateLimits      []*RateLimit           `protobuf:"bytes,21,rep,name=rate_limits,json=rateLimits,proto3" json:"rate_limits,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3725,6 +3742,13 @@ func (x *Notice) GetManyLeases() bool {
 		return x.ManyLeases
 	}
 	return false
+}
+
+func (x *Notice) GetRateLimits() []*RateLimit {
+	if x != nil {
+		return x.RateLimits
+	}
+	return nil
 }
 
 // Lock is a file lock. Kind and type are an fs.LockKind and an fs.LockType.
@@ -4184,6 +4208,7 @@ type LockStatus struct {
 	Session       uint64                 `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"`
 	Host          []byte                 `protobuf:"bytes,5,opt,name=host,proto3" json:"host,omitempty"`
 	Path          []byte                 `protobuf:"bytes,6,opt,name=path,proto3" json:"path,omitempty"`
+	File          []byte                 `protobuf:"bytes,7,opt,name=file,proto3" json:"file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4256,6 +4281,13 @@ func (x *LockStatus) GetHost() []byte {
 func (x *LockStatus) GetPath() []byte {
 	if x != nil {
 		return x.Path
+	}
+	return nil
+}
+
+func (x *LockStatus) GetFile() []byte {
+	if x != nil {
+		return x.File
 	}
 	return nil
 }
@@ -4974,6 +5006,8 @@ type StatusReply struct {
 	Encrypted         bool                   `protobuf:"varint,30,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
 	Mirror            *Mirror                `protobuf:"bytes,31,opt,name=mirror,proto3" json:"mirror,omitempty"`
 	Backups           []*BackupStatus        `protobuf:"bytes,32,rep,name=backups,proto3" json:"backups,omitempty"`
+	Consumers         []*ConsumerLoad        `protobuf:"bytes,33,rep,name=consumers,proto3" json:"consumers,omitempty"`
+	RateLimits        []*RateLimit           `protobuf:"bytes,34,rep,name=rate_limits,json=rateLimits,proto3" json:"rate_limits,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -5228,6 +5262,20 @@ func (x *StatusReply) GetMirror() *Mirror {
 func (x *StatusReply) GetBackups() []*BackupStatus {
 	if x != nil {
 		return x.Backups
+	}
+	return nil
+}
+
+func (x *StatusReply) GetConsumers() []*ConsumerLoad {
+	if x != nil {
+		return x.Consumers
+	}
+	return nil
+}
+
+func (x *StatusReply) GetRateLimits() []*RateLimit {
+	if x != nil {
+		return x.RateLimits
 	}
 	return nil
 }
@@ -6404,6 +6452,7 @@ type TxStatus struct {
 	Blobs         []*BlobInfo            `protobuf:"bytes,6,rep,name=blobs,proto3" json:"blobs,omitempty"`
 	Staged        []string               `protobuf:"bytes,7,rep,name=staged,proto3" json:"staged,omitempty"`
 	Time          int64                  `protobuf:"fixed64,8,opt,name=time,proto3" json:"time,omitempty"`
+	OpCount       int64                  `protobuf:"varint,9,opt,name=op_count,json=opCount,proto3" json:"op_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6490,6 +6539,13 @@ func (x *TxStatus) GetStaged() []string {
 func (x *TxStatus) GetTime() int64 {
 	if x != nil {
 		return x.Time
+	}
+	return 0
+}
+
+func (x *TxStatus) GetOpCount() int64 {
+	if x != nil {
+		return x.OpCount
 	}
 	return 0
 }
@@ -9123,6 +9179,286 @@ func (x *BackupStatus) GetTime() int64 {
 	return 0
 }
 
+type RateLimit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Account       []byte                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
+	Host          []byte                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	Path          []byte                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Calls         uint64                 `protobuf:"varint,5,opt,name=calls,proto3" json:"calls,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RateLimit) Reset() {
+	*x = RateLimit{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RateLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RateLimit) ProtoMessage() {}
+
+func (x *RateLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
+func (*RateLimit) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{119}
+}
+
+func (x *RateLimit) GetAccount() []byte {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
+func (x *RateLimit) GetHost() []byte {
+	if x != nil {
+		return x.Host
+	}
+	return nil
+}
+
+func (x *RateLimit) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *RateLimit) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *RateLimit) GetCalls() uint64 {
+	if x != nil {
+		return x.Calls
+	}
+	return 0
+}
+
+type ConsumerLoad struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Uid           uint32                 `protobuf:"varint,1,opt,name=uid,proto3" json:"uid,omitempty"`
+	Program       []byte                 `protobuf:"bytes,2,opt,name=program,proto3" json:"program,omitempty"`
+	Account       []byte                 `protobuf:"bytes,3,opt,name=account,proto3" json:"account,omitempty"`
+	Session       uint64                 `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"`
+	Calls         float64                `protobuf:"fixed64,5,opt,name=calls,proto3" json:"calls,omitempty"`
+	Read          float64                `protobuf:"fixed64,6,opt,name=read,proto3" json:"read,omitempty"`
+	Written       float64                `protobuf:"fixed64,7,opt,name=written,proto3" json:"written,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConsumerLoad) Reset() {
+	*x = ConsumerLoad{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConsumerLoad) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConsumerLoad) ProtoMessage() {}
+
+func (x *ConsumerLoad) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConsumerLoad.ProtoReflect.Descriptor instead.
+func (*ConsumerLoad) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{120}
+}
+
+func (x *ConsumerLoad) GetUid() uint32 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *ConsumerLoad) GetProgram() []byte {
+	if x != nil {
+		return x.Program
+	}
+	return nil
+}
+
+func (x *ConsumerLoad) GetAccount() []byte {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
+func (x *ConsumerLoad) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *ConsumerLoad) GetCalls() float64 {
+	if x != nil {
+		return x.Calls
+	}
+	return 0
+}
+
+func (x *ConsumerLoad) GetRead() float64 {
+	if x != nil {
+		return x.Read
+	}
+	return 0
+}
+
+func (x *ConsumerLoad) GetWritten() float64 {
+	if x != nil {
+		return x.Written
+	}
+	return 0
+}
+
+type LoadReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Consumers     []*ConsumerLoad        `protobuf:"bytes,1,rep,name=consumers,proto3" json:"consumers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoadReport) Reset() {
+	*x = LoadReport{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoadReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoadReport) ProtoMessage() {}
+
+func (x *LoadReport) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoadReport.ProtoReflect.Descriptor instead.
+func (*LoadReport) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{121}
+}
+
+func (x *LoadReport) GetConsumers() []*ConsumerLoad {
+	if x != nil {
+		return x.Consumers
+	}
+	return nil
+}
+
+type ActorRun struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          uint32                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	Known         bool                   `protobuf:"varint,2,opt,name=known,proto3" json:"known,omitempty"`
+	Uid           uint32                 `protobuf:"varint,3,opt,name=uid,proto3" json:"uid,omitempty"`
+	Account       []byte                 `protobuf:"bytes,4,opt,name=account,proto3" json:"account,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ActorRun) Reset() {
+	*x = ActorRun{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ActorRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ActorRun) ProtoMessage() {}
+
+func (x *ActorRun) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ActorRun.ProtoReflect.Descriptor instead.
+func (*ActorRun) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{122}
+}
+
+func (x *ActorRun) GetFrom() uint32 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *ActorRun) GetKnown() bool {
+	if x != nil {
+		return x.Known
+	}
+	return false
+}
+
+func (x *ActorRun) GetUid() uint32 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *ActorRun) GetAccount() []byte {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
 var File_raftmeta_metapb_meta_proto protoreflect.FileDescriptor
 
 const file_raftmeta_metapb_meta_proto_rawDesc = "" +
@@ -9177,11 +9513,12 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\"<\n" +
 	"\x06BlobID\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x18\n" +
-	"\acounter\x18\x02 \x01(\x04R\acounter\"s\n" +
+	"\acounter\x18\x02 \x01(\x04R\acounter\"\xa2\x01\n" +
 	"\rCommitRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\x12%\n" +
 	"\x04wish\x18\x02 \x01(\v2\x11.dfs.meta.v1.WishR\x04wish\x12!\n" +
-	"\fstaged_after\x18\x03 \x01(\x04R\vstagedAfter\"R\n" +
+	"\fstaged_after\x18\x03 \x01(\x04R\vstagedAfter\x12-\n" +
+	"\x06actors\x18\x04 \x03(\v2\x15.dfs.meta.v1.ActorRunR\x06actors\"R\n" +
 	"\vCommitReply\x12\x16\n" +
 	"\x06result\x18\x01 \x01(\fR\x06result\x12+\n" +
 	"\x06leases\x18\x02 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\"\xb1\x04\n" +
@@ -9394,7 +9731,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x15\n" +
-	"\x06is_new\x18\x04 \x01(\bR\x05isNew\"\x97\x03\n" +
+	"\x06is_new\x18\x04 \x01(\bR\x05isNew\"\xc4\x03\n" +
 	"\x04Beat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06unpins\x18\x02 \x03(\x04R\x06unpins\x12\x12\n" +
@@ -9410,7 +9747,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03pid\x18\v \x01(\x03R\x03pid\x12\x1c\n" +
 	"\tcourteous\x18\f \x01(\bR\tcourteous\x12\x18\n" +
 	"\abarrier\x18\r \x01(\x04R\abarrier\x12\x12\n" +
-	"\x04tidy\x18\x0e \x01(\x04R\x04tidy\"\x82\x05\n" +
+	"\x04tidy\x18\x0e \x01(\x04R\x04tidy\x12+\n" +
+	"\x04load\x18\x0f \x01(\v2\x17.dfs.meta.v1.LoadReportR\x04load\"\xbb\x05\n" +
 	"\x06Notice\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12+\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\x12!\n" +
@@ -9437,7 +9775,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\bcompacts\x18\x12 \x01(\bR\bcompacts\x12\x14\n" +
 	"\x05index\x18\x13 \x01(\x04R\x05index\x12\x1f\n" +
 	"\vmany_leases\x18\x14 \x01(\bR\n" +
-	"manyLeases\"\x90\x01\n" +
+	"manyLeases\x127\n" +
+	"\vrate_limits\x18\x15 \x03(\v2\x16.dfs.meta.v1.RateLimitR\n" +
+	"rateLimits\"\x90\x01\n" +
 	"\x04Lock\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -9473,7 +9813,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05locks\x18\x01 \x03(\v2\x17.dfs.meta.v1.LockStatusR\x05locks\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\x04R\x04more\x12\x14\n" +
 	"\x05owing\x18\x03 \x01(\x04R\x05owing\x12\x12\n" +
-	"\x04time\x18\x04 \x01(\x10R\x04time\"\xa5\x01\n" +
+	"\x04time\x18\x04 \x01(\x10R\x04time\"\xb9\x01\n" +
 	"\n" +
 	"LockStatus\x12%\n" +
 	"\x04lock\x18\x01 \x01(\v2\x11.dfs.meta.v1.LockR\x04lock\x12\x18\n" +
@@ -9481,7 +9821,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05since\x18\x03 \x01(\x10R\x05since\x12\x18\n" +
 	"\asession\x18\x04 \x01(\x04R\asession\x12\x12\n" +
 	"\x04host\x18\x05 \x01(\fR\x04host\x12\x12\n" +
-	"\x04path\x18\x06 \x01(\fR\x04path\"\xff\x01\n" +
+	"\x04path\x18\x06 \x01(\fR\x04path\x12\x12\n" +
+	"\x04file\x18\a \x01(\fR\x04file\"\xff\x01\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x12\n" +
@@ -9537,7 +9878,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x15GiveUpReplicasRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
 	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\x12\x14\n" +
-	"\x05votes\x18\x03 \x01(\bR\x05votes\"\x9d\t\n" +
+	"\x05votes\x18\x03 \x01(\bR\x05votes\"\x8f\n" +
+	"\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -9573,7 +9915,10 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\brestores\x18\x1d \x03(\fR\brestores\x12\x1c\n" +
 	"\tencrypted\x18\x1e \x01(\bR\tencrypted\x12+\n" +
 	"\x06mirror\x18\x1f \x01(\v2\x13.dfs.meta.v1.MirrorR\x06mirror\x123\n" +
-	"\abackups\x18  \x03(\v2\x19.dfs.meta.v1.BackupStatusR\abackups\"Z\n" +
+	"\abackups\x18  \x03(\v2\x19.dfs.meta.v1.BackupStatusR\abackups\x127\n" +
+	"\tconsumers\x18! \x03(\v2\x19.dfs.meta.v1.ConsumerLoadR\tconsumers\x127\n" +
+	"\vrate_limits\x18\" \x03(\v2\x16.dfs.meta.v1.RateLimitR\n" +
+	"rateLimits\"Z\n" +
 	"\bIncident\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -9688,7 +10033,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x13TransactionsRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\rR\x05limit\"N\n" +
 	"\x11TransactionsReply\x129\n" +
-	"\ftransactions\x18\x01 \x03(\v2\x15.dfs.meta.v1.TxStatusR\ftransactions\"\xd6\x01\n" +
+	"\ftransactions\x18\x01 \x03(\v2\x15.dfs.meta.v1.TxStatusR\ftransactions\"\xf1\x01\n" +
 	"\bTxStatus\x12!\n" +
 	"\x02id\x18\x01 \x01(\v2\x11.dfs.meta.v1.TxIDR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -9697,7 +10042,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03ops\x18\x05 \x03(\fR\x03ops\x12+\n" +
 	"\x05blobs\x18\x06 \x03(\v2\x15.dfs.meta.v1.BlobInfoR\x05blobs\x12\x16\n" +
 	"\x06staged\x18\a \x03(\tR\x06staged\x12\x12\n" +
-	"\x04time\x18\b \x01(\x10R\x04time\"\xbb\x03\n" +
+	"\x04time\x18\b \x01(\x10R\x04time\x12\x19\n" +
+	"\bop_count\x18\t \x01(\x03R\aopCount\"\xbb\x03\n" +
 	"\tRaftReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -9909,7 +10255,29 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05place\x18\x01 \x01(\fR\x05place\x12\x14\n" +
 	"\x05every\x18\x02 \x01(\x03R\x05every\x12\x1a\n" +
 	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x12\n" +
-	"\x04time\x18\x04 \x01(\x10R\x04time2\x9f\b\n" +
+	"\x04time\x18\x04 \x01(\x10R\x04time\"y\n" +
+	"\tRateLimit\x12\x18\n" +
+	"\aaccount\x18\x01 \x01(\fR\aaccount\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\fR\x04host\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\fR\x04path\x12\x14\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x14\n" +
+	"\x05calls\x18\x05 \x01(\x04R\x05calls\"\xb2\x01\n" +
+	"\fConsumerLoad\x12\x10\n" +
+	"\x03uid\x18\x01 \x01(\rR\x03uid\x12\x18\n" +
+	"\aprogram\x18\x02 \x01(\fR\aprogram\x12\x18\n" +
+	"\aaccount\x18\x03 \x01(\fR\aaccount\x12\x18\n" +
+	"\asession\x18\x04 \x01(\x04R\asession\x12\x14\n" +
+	"\x05calls\x18\x05 \x01(\x01R\x05calls\x12\x12\n" +
+	"\x04read\x18\x06 \x01(\x01R\x04read\x12\x18\n" +
+	"\awritten\x18\a \x01(\x01R\awritten\"E\n" +
+	"\n" +
+	"LoadReport\x127\n" +
+	"\tconsumers\x18\x01 \x03(\v2\x19.dfs.meta.v1.ConsumerLoadR\tconsumers\"`\n" +
+	"\bActorRun\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\rR\x04from\x12\x14\n" +
+	"\x05known\x18\x02 \x01(\bR\x05known\x12\x10\n" +
+	"\x03uid\x18\x03 \x01(\rR\x03uid\x12\x18\n" +
+	"\aaccount\x18\x04 \x01(\fR\aaccount2\x9f\b\n" +
 	"\x04Meta\x12>\n" +
 	"\x06Commit\x12\x1a.dfs.meta.v1.CommitRequest\x1a\x18.dfs.meta.v1.CommitReply\x12<\n" +
 	"\x05Abort\x12\x19.dfs.meta.v1.AbortRequest\x1a\x18.dfs.meta.v1.CommitReply\x12<\n" +
@@ -9981,7 +10349,12 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05Delta\x12\x19.dfs.meta.v1.DeltaRequest\x1a\x15.dfs.meta.v1.DumpPart0\x012z\n" +
 	"\aBackups\x125\n" +
 	"\x04Note\x12\x19.dfs.meta.v1.BackupStatus\x1a\x12.dfs.meta.v1.Empty\x128\n" +
-	"\aUnwatch\x12\x19.dfs.meta.v1.BackupStatus\x1a\x12.dfs.meta.v1.EmptyB\x15Z\x13dfs/raftmeta/metapbb\x06proto3"
+	"\aUnwatch\x12\x19.dfs.meta.v1.BackupStatus\x1a\x12.dfs.meta.v1.Empty2\x80\x01\n" +
+	"\n" +
+	"Restraints\x12:\n" +
+	"\fSetRateLimit\x12\x16.dfs.meta.v1.RateLimit\x1a\x12.dfs.meta.v1.Empty\x126\n" +
+	"\n" +
+	"EndSession\x12\x14.dfs.meta.v1.Session\x1a\x12.dfs.meta.v1.EmptyB\x15Z\x13dfs/raftmeta/metapbb\x06proto3"
 
 var (
 	file_raftmeta_metapb_meta_proto_rawDescOnce sync.Once
@@ -9995,7 +10368,7 @@ func file_raftmeta_metapb_meta_proto_rawDescGZIP() []byte {
 	return file_raftmeta_metapb_meta_proto_rawDescData
 }
 
-var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 119)
+var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 123)
 var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*Empty)(nil),                    // 0: dfs.meta.v1.Empty
 	(*JoinToken)(nil),                // 1: dfs.meta.v1.JoinToken
@@ -10116,6 +10489,10 @@ var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*UncopiedFile)(nil),             // 116: dfs.meta.v1.UncopiedFile
 	(*DeltaRequest)(nil),             // 117: dfs.meta.v1.DeltaRequest
 	(*BackupStatus)(nil),             // 118: dfs.meta.v1.BackupStatus
+	(*RateLimit)(nil),                // 119: dfs.meta.v1.RateLimit
+	(*ConsumerLoad)(nil),             // 120: dfs.meta.v1.ConsumerLoad
+	(*LoadReport)(nil),               // 121: dfs.meta.v1.LoadReport
+	(*ActorRun)(nil),                 // 122: dfs.meta.v1.ActorRun
 }
 var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	1,   // 0: dfs.meta.v1.PutTokenRequest.token:type_name -> dfs.meta.v1.JoinToken
@@ -10123,236 +10500,246 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	6,   // 2: dfs.meta.v1.AccountsReply.accounts:type_name -> dfs.meta.v1.Account
 	11,  // 3: dfs.meta.v1.RevokedCertificatesReply.certificates:type_name -> dfs.meta.v1.RevokedCertificate
 	17,  // 4: dfs.meta.v1.CommitRequest.wish:type_name -> dfs.meta.v1.Wish
-	18,  // 5: dfs.meta.v1.CommitReply.leases:type_name -> dfs.meta.v1.Leases
-	19,  // 6: dfs.meta.v1.Leases.listings:type_name -> dfs.meta.v1.DirListing
-	26,  // 7: dfs.meta.v1.DirListing.entries:type_name -> dfs.meta.v1.Dirent
-	13,  // 8: dfs.meta.v1.AbortRequest.tx:type_name -> dfs.meta.v1.TxID
-	21,  // 9: dfs.meta.v1.AttrReply.attr:type_name -> dfs.meta.v1.Attr
-	18,  // 10: dfs.meta.v1.AttrReply.leases:type_name -> dfs.meta.v1.Leases
-	17,  // 11: dfs.meta.v1.LookupRequest.wish:type_name -> dfs.meta.v1.Wish
-	17,  // 12: dfs.meta.v1.InoRequest.wish:type_name -> dfs.meta.v1.Wish
-	17,  // 13: dfs.meta.v1.ReaddirRequest.wish:type_name -> dfs.meta.v1.Wish
-	21,  // 14: dfs.meta.v1.Dirent.attr:type_name -> dfs.meta.v1.Attr
-	26,  // 15: dfs.meta.v1.ReaddirReply.entries:type_name -> dfs.meta.v1.Dirent
-	18,  // 16: dfs.meta.v1.ReaddirReply.leases:type_name -> dfs.meta.v1.Leases
-	17,  // 17: dfs.meta.v1.LayoutRequest.wish:type_name -> dfs.meta.v1.Wish
-	14,  // 18: dfs.meta.v1.Extent.blob:type_name -> dfs.meta.v1.BlobID
-	14,  // 19: dfs.meta.v1.BlobInfo.id:type_name -> dfs.meta.v1.BlobID
-	21,  // 20: dfs.meta.v1.LayoutReply.attr:type_name -> dfs.meta.v1.Attr
-	30,  // 21: dfs.meta.v1.LayoutReply.extents:type_name -> dfs.meta.v1.Extent
-	31,  // 22: dfs.meta.v1.LayoutReply.blobs:type_name -> dfs.meta.v1.BlobInfo
-	18,  // 23: dfs.meta.v1.LayoutReply.leases:type_name -> dfs.meta.v1.Leases
-	17,  // 24: dfs.meta.v1.XattrRequest.wish:type_name -> dfs.meta.v1.Wish
-	18,  // 25: dfs.meta.v1.XattrReply.leases:type_name -> dfs.meta.v1.Leases
-	18,  // 26: dfs.meta.v1.ListxattrReply.leases:type_name -> dfs.meta.v1.Leases
-	39,  // 27: dfs.meta.v1.Session.squash:type_name -> dfs.meta.v1.Squash
-	38,  // 28: dfs.meta.v1.PinRequest.session:type_name -> dfs.meta.v1.Session
-	17,  // 29: dfs.meta.v1.PinRequest.wish:type_name -> dfs.meta.v1.Wish
-	38,  // 30: dfs.meta.v1.AllocInosRequest.session:type_name -> dfs.meta.v1.Session
-	38,  // 31: dfs.meta.v1.RoomRequest.session:type_name -> dfs.meta.v1.Session
-	46,  // 32: dfs.meta.v1.FromMount.hello:type_name -> dfs.meta.v1.Hello
-	48,  // 33: dfs.meta.v1.FromMount.beat:type_name -> dfs.meta.v1.Beat
-	38,  // 34: dfs.meta.v1.Hello.session:type_name -> dfs.meta.v1.Session
-	18,  // 35: dfs.meta.v1.Hello.leases:type_name -> dfs.meta.v1.Leases
-	47,  // 36: dfs.meta.v1.Hello.bases:type_name -> dfs.meta.v1.Base
-	75,  // 37: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
-	18,  // 38: dfs.meta.v1.Beat.acks:type_name -> dfs.meta.v1.Leases
-	53,  // 39: dfs.meta.v1.Beat.locks:type_name -> dfs.meta.v1.LockClaim
-	57,  // 40: dfs.meta.v1.Notice.nodes:type_name -> dfs.meta.v1.NodeInfo
-	18,  // 41: dfs.meta.v1.Notice.recalls:type_name -> dfs.meta.v1.Leases
-	18,  // 42: dfs.meta.v1.Notice.optional_recalls:type_name -> dfs.meta.v1.Leases
-	38,  // 43: dfs.meta.v1.LockRequest.session:type_name -> dfs.meta.v1.Session
-	50,  // 44: dfs.meta.v1.LockRequest.lock:type_name -> dfs.meta.v1.Lock
-	50,  // 45: dfs.meta.v1.LockRequest.held:type_name -> dfs.meta.v1.Lock
-	50,  // 46: dfs.meta.v1.LockReply.conflict:type_name -> dfs.meta.v1.Lock
-	50,  // 47: dfs.meta.v1.LockClaim.locks:type_name -> dfs.meta.v1.Lock
-	56,  // 48: dfs.meta.v1.LocksReply.locks:type_name -> dfs.meta.v1.LockStatus
-	50,  // 49: dfs.meta.v1.LockStatus.lock:type_name -> dfs.meta.v1.Lock
-	58,  // 50: dfs.meta.v1.NodeInfo.load:type_name -> dfs.meta.v1.Load
-	57,  // 51: dfs.meta.v1.JoinRequest.node:type_name -> dfs.meta.v1.NodeInfo
-	14,  // 52: dfs.meta.v1.GiveUpReplicasRequest.blobs:type_name -> dfs.meta.v1.BlobID
-	76,  // 53: dfs.meta.v1.StatusReply.nodes:type_name -> dfs.meta.v1.NodeStatus
-	77,  // 54: dfs.meta.v1.StatusReply.sessions:type_name -> dfs.meta.v1.SessionStatus
-	78,  // 55: dfs.meta.v1.StatusReply.blobs:type_name -> dfs.meta.v1.BlobsStatus
-	75,  // 56: dfs.meta.v1.StatusReply.activity:type_name -> dfs.meta.v1.Activity
-	74,  // 57: dfs.meta.v1.StatusReply.upkeep:type_name -> dfs.meta.v1.Upkeep
-	72,  // 58: dfs.meta.v1.StatusReply.relocation:type_name -> dfs.meta.v1.Relocation
-	70,  // 59: dfs.meta.v1.StatusReply.disks:type_name -> dfs.meta.v1.DiskStatus
-	67,  // 60: dfs.meta.v1.StatusReply.incidents:type_name -> dfs.meta.v1.Incident
-	68,  // 61: dfs.meta.v1.StatusReply.snapshots:type_name -> dfs.meta.v1.SnapshotsStatus
-	73,  // 62: dfs.meta.v1.StatusReply.repair:type_name -> dfs.meta.v1.RepairSettings
-	115, // 63: dfs.meta.v1.StatusReply.mirror:type_name -> dfs.meta.v1.Mirror
-	118, // 64: dfs.meta.v1.StatusReply.backups:type_name -> dfs.meta.v1.BackupStatus
-	69,  // 65: dfs.meta.v1.SnapshotsStatus.expired:type_name -> dfs.meta.v1.ExpiredSnapshot
-	57,  // 66: dfs.meta.v1.NodeStatus.info:type_name -> dfs.meta.v1.NodeInfo
-	38,  // 67: dfs.meta.v1.SessionStatus.session:type_name -> dfs.meta.v1.Session
-	37,  // 68: dfs.meta.v1.SessionStatus.mount:type_name -> dfs.meta.v1.Mount
-	75,  // 69: dfs.meta.v1.SessionStatus.activity:type_name -> dfs.meta.v1.Activity
-	81,  // 70: dfs.meta.v1.TransactionsReply.transactions:type_name -> dfs.meta.v1.TxStatus
-	13,  // 71: dfs.meta.v1.TxStatus.id:type_name -> dfs.meta.v1.TxID
-	31,  // 72: dfs.meta.v1.TxStatus.blobs:type_name -> dfs.meta.v1.BlobInfo
-	84,  // 73: dfs.meta.v1.RaftReply.servers:type_name -> dfs.meta.v1.RaftServer
-	21,  // 74: dfs.meta.v1.ExplainReply.attr:type_name -> dfs.meta.v1.Attr
-	30,  // 75: dfs.meta.v1.ExplainReply.extents:type_name -> dfs.meta.v1.Extent
-	87,  // 76: dfs.meta.v1.ExplainReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
-	57,  // 77: dfs.meta.v1.ExplainReply.nodes:type_name -> dfs.meta.v1.NodeInfo
-	31,  // 78: dfs.meta.v1.BlobOrigin.info:type_name -> dfs.meta.v1.BlobInfo
-	13,  // 79: dfs.meta.v1.BlobOrigin.tx:type_name -> dfs.meta.v1.TxID
-	14,  // 80: dfs.meta.v1.BlobOrigin.stripe:type_name -> dfs.meta.v1.BlobID
-	88,  // 81: dfs.meta.v1.SetQuotaRequest.of:type_name -> dfs.meta.v1.QuotaOf
-	89,  // 82: dfs.meta.v1.SetQuotaRequest.limits:type_name -> dfs.meta.v1.Limits
-	91,  // 83: dfs.meta.v1.QuotasRequest.after:type_name -> dfs.meta.v1.QuotaID
-	91,  // 84: dfs.meta.v1.Quota.id:type_name -> dfs.meta.v1.QuotaID
-	89,  // 85: dfs.meta.v1.Quota.limits:type_name -> dfs.meta.v1.Limits
-	94,  // 86: dfs.meta.v1.Quota.policy:type_name -> dfs.meta.v1.Policy
-	94,  // 87: dfs.meta.v1.SetPolicyRequest.policy:type_name -> dfs.meta.v1.Policy
-	93,  // 88: dfs.meta.v1.QuotasReply.quotas:type_name -> dfs.meta.v1.Quota
-	98,  // 89: dfs.meta.v1.WatchRequest.after:type_name -> dfs.meta.v1.Position
-	98,  // 90: dfs.meta.v1.Changes.from:type_name -> dfs.meta.v1.Position
-	98,  // 91: dfs.meta.v1.Changes.upto:type_name -> dfs.meta.v1.Position
-	100, // 92: dfs.meta.v1.Changes.list:type_name -> dfs.meta.v1.Change
-	98,  // 93: dfs.meta.v1.Change.at:type_name -> dfs.meta.v1.Position
-	14,  // 94: dfs.meta.v1.BlobsRequest.after:type_name -> dfs.meta.v1.BlobID
-	87,  // 95: dfs.meta.v1.BlobsReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
-	14,  // 96: dfs.meta.v1.CheckRequest.lost:type_name -> dfs.meta.v1.BlobID
-	105, // 97: dfs.meta.v1.CheckReply.report:type_name -> dfs.meta.v1.MetadataReport
-	108, // 98: dfs.meta.v1.SnapshotsReply.snapshots:type_name -> dfs.meta.v1.Snapshot
-	109, // 99: dfs.meta.v1.SnapshotsReply.schedule:type_name -> dfs.meta.v1.SnapshotSchedule
-	111, // 100: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
-	113, // 101: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
-	111, // 102: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
-	116, // 103: dfs.meta.v1.Mirror.damaged:type_name -> dfs.meta.v1.UncopiedFile
-	15,  // 104: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
-	20,  // 105: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
-	23,  // 106: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
-	24,  // 107: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
-	25,  // 108: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
-	24,  // 109: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
-	29,  // 110: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
-	33,  // 111: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
-	24,  // 112: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
-	24,  // 113: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
-	37,  // 114: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
-	38,  // 115: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
-	45,  // 116: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
-	40,  // 117: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
-	41,  // 118: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
-	51,  // 119: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
-	42,  // 120: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
-	59,  // 121: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
-	61,  // 122: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
-	63,  // 123: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
-	64,  // 124: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
-	65,  // 125: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
-	2,   // 126: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
-	0,   // 127: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
-	4,   // 128: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
-	5,   // 129: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
-	6,   // 130: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
-	7,   // 131: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
-	8,   // 132: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
-	0,   // 133: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
-	0,   // 134: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
-	10,  // 135: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
-	10,  // 136: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
-	0,   // 137: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
-	0,   // 138: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
-	0,   // 139: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
-	71,  // 140: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
-	83,  // 141: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
-	79,  // 142: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
-	13,  // 143: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
-	0,   // 144: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
-	85,  // 145: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
-	54,  // 146: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
-	90,  // 147: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
-	88,  // 148: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
-	92,  // 149: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
-	95,  // 150: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
-	107, // 151: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	107, // 152: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	0,   // 153: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
-	109, // 154: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
-	112, // 155: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
-	97,  // 156: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
-	101, // 157: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
-	103, // 158: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
-	0,   // 159: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
-	0,   // 160: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
-	73,  // 161: dfs.meta.v1.Repair.Set:input_type -> dfs.meta.v1.RepairSettings
-	0,   // 162: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
-	115, // 163: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
-	117, // 164: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
-	118, // 165: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
-	118, // 166: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
-	16,  // 167: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
-	16,  // 168: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
-	22,  // 169: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
-	22,  // 170: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
-	27,  // 171: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
-	28,  // 172: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
-	32,  // 173: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
-	34,  // 174: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
-	35,  // 175: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
-	36,  // 176: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
-	38,  // 177: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
-	0,   // 178: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
-	49,  // 179: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
-	22,  // 180: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
-	44,  // 181: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
-	52,  // 182: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
-	43,  // 183: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
-	60,  // 184: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
-	62,  // 185: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
-	0,   // 186: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
-	0,   // 187: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
-	0,   // 188: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
-	0,   // 189: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
-	3,   // 190: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
-	0,   // 191: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
-	0,   // 192: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
-	0,   // 193: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 194: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 195: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
-	9,   // 196: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
-	9,   // 197: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
-	0,   // 198: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
-	0,   // 199: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
-	12,  // 200: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
-	66,  // 201: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
-	0,   // 202: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
-	0,   // 203: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
-	0,   // 204: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
-	80,  // 205: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
-	81,  // 206: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
-	82,  // 207: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
-	86,  // 208: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
-	55,  // 209: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
-	0,   // 210: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
-	0,   // 211: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
-	96,  // 212: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
-	0,   // 213: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
-	0,   // 214: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
-	0,   // 215: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
-	110, // 216: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
-	0,   // 217: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
-	114, // 218: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
-	99,  // 219: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
-	102, // 220: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
-	104, // 221: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
-	106, // 222: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
-	0,   // 223: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
-	0,   // 224: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
-	115, // 225: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
-	0,   // 226: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
-	106, // 227: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
-	0,   // 228: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
-	0,   // 229: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
-	167, // [167:230] is the sub-list for method output_type
-	104, // [104:167] is the sub-list for method input_type
-	104, // [104:104] is the sub-list for extension type_name
-	104, // [104:104] is the sub-list for extension extendee
-	0,   // [0:104] is the sub-list for field type_name
+	122, // 5: dfs.meta.v1.CommitRequest.actors:type_name -> dfs.meta.v1.ActorRun
+	18,  // 6: dfs.meta.v1.CommitReply.leases:type_name -> dfs.meta.v1.Leases
+	19,  // 7: dfs.meta.v1.Leases.listings:type_name -> dfs.meta.v1.DirListing
+	26,  // 8: dfs.meta.v1.DirListing.entries:type_name -> dfs.meta.v1.Dirent
+	13,  // 9: dfs.meta.v1.AbortRequest.tx:type_name -> dfs.meta.v1.TxID
+	21,  // 10: dfs.meta.v1.AttrReply.attr:type_name -> dfs.meta.v1.Attr
+	18,  // 11: dfs.meta.v1.AttrReply.leases:type_name -> dfs.meta.v1.Leases
+	17,  // 12: dfs.meta.v1.LookupRequest.wish:type_name -> dfs.meta.v1.Wish
+	17,  // 13: dfs.meta.v1.InoRequest.wish:type_name -> dfs.meta.v1.Wish
+	17,  // 14: dfs.meta.v1.ReaddirRequest.wish:type_name -> dfs.meta.v1.Wish
+	21,  // 15: dfs.meta.v1.Dirent.attr:type_name -> dfs.meta.v1.Attr
+	26,  // 16: dfs.meta.v1.ReaddirReply.entries:type_name -> dfs.meta.v1.Dirent
+	18,  // 17: dfs.meta.v1.ReaddirReply.leases:type_name -> dfs.meta.v1.Leases
+	17,  // 18: dfs.meta.v1.LayoutRequest.wish:type_name -> dfs.meta.v1.Wish
+	14,  // 19: dfs.meta.v1.Extent.blob:type_name -> dfs.meta.v1.BlobID
+	14,  // 20: dfs.meta.v1.BlobInfo.id:type_name -> dfs.meta.v1.BlobID
+	21,  // 21: dfs.meta.v1.LayoutReply.attr:type_name -> dfs.meta.v1.Attr
+	30,  // 22: dfs.meta.v1.LayoutReply.extents:type_name -> dfs.meta.v1.Extent
+	31,  // 23: dfs.meta.v1.LayoutReply.blobs:type_name -> dfs.meta.v1.BlobInfo
+	18,  // 24: dfs.meta.v1.LayoutReply.leases:type_name -> dfs.meta.v1.Leases
+	17,  // 25: dfs.meta.v1.XattrRequest.wish:type_name -> dfs.meta.v1.Wish
+	18,  // 26: dfs.meta.v1.XattrReply.leases:type_name -> dfs.meta.v1.Leases
+	18,  // 27: dfs.meta.v1.ListxattrReply.leases:type_name -> dfs.meta.v1.Leases
+	39,  // 28: dfs.meta.v1.Session.squash:type_name -> dfs.meta.v1.Squash
+	38,  // 29: dfs.meta.v1.PinRequest.session:type_name -> dfs.meta.v1.Session
+	17,  // 30: dfs.meta.v1.PinRequest.wish:type_name -> dfs.meta.v1.Wish
+	38,  // 31: dfs.meta.v1.AllocInosRequest.session:type_name -> dfs.meta.v1.Session
+	38,  // 32: dfs.meta.v1.RoomRequest.session:type_name -> dfs.meta.v1.Session
+	46,  // 33: dfs.meta.v1.FromMount.hello:type_name -> dfs.meta.v1.Hello
+	48,  // 34: dfs.meta.v1.FromMount.beat:type_name -> dfs.meta.v1.Beat
+	38,  // 35: dfs.meta.v1.Hello.session:type_name -> dfs.meta.v1.Session
+	18,  // 36: dfs.meta.v1.Hello.leases:type_name -> dfs.meta.v1.Leases
+	47,  // 37: dfs.meta.v1.Hello.bases:type_name -> dfs.meta.v1.Base
+	75,  // 38: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
+	18,  // 39: dfs.meta.v1.Beat.acks:type_name -> dfs.meta.v1.Leases
+	53,  // 40: dfs.meta.v1.Beat.locks:type_name -> dfs.meta.v1.LockClaim
+	121, // 41: dfs.meta.v1.Beat.load:type_name -> dfs.meta.v1.LoadReport
+	57,  // 42: dfs.meta.v1.Notice.nodes:type_name -> dfs.meta.v1.NodeInfo
+	18,  // 43: dfs.meta.v1.Notice.recalls:type_name -> dfs.meta.v1.Leases
+	18,  // 44: dfs.meta.v1.Notice.optional_recalls:type_name -> dfs.meta.v1.Leases
+	119, // 45: dfs.meta.v1.Notice.rate_limits:type_name -> dfs.meta.v1.RateLimit
+	38,  // 46: dfs.meta.v1.LockRequest.session:type_name -> dfs.meta.v1.Session
+	50,  // 47: dfs.meta.v1.LockRequest.lock:type_name -> dfs.meta.v1.Lock
+	50,  // 48: dfs.meta.v1.LockRequest.held:type_name -> dfs.meta.v1.Lock
+	50,  // 49: dfs.meta.v1.LockReply.conflict:type_name -> dfs.meta.v1.Lock
+	50,  // 50: dfs.meta.v1.LockClaim.locks:type_name -> dfs.meta.v1.Lock
+	56,  // 51: dfs.meta.v1.LocksReply.locks:type_name -> dfs.meta.v1.LockStatus
+	50,  // 52: dfs.meta.v1.LockStatus.lock:type_name -> dfs.meta.v1.Lock
+	58,  // 53: dfs.meta.v1.NodeInfo.load:type_name -> dfs.meta.v1.Load
+	57,  // 54: dfs.meta.v1.JoinRequest.node:type_name -> dfs.meta.v1.NodeInfo
+	14,  // 55: dfs.meta.v1.GiveUpReplicasRequest.blobs:type_name -> dfs.meta.v1.BlobID
+	76,  // 56: dfs.meta.v1.StatusReply.nodes:type_name -> dfs.meta.v1.NodeStatus
+	77,  // 57: dfs.meta.v1.StatusReply.sessions:type_name -> dfs.meta.v1.SessionStatus
+	78,  // 58: dfs.meta.v1.StatusReply.blobs:type_name -> dfs.meta.v1.BlobsStatus
+	75,  // 59: dfs.meta.v1.StatusReply.activity:type_name -> dfs.meta.v1.Activity
+	74,  // 60: dfs.meta.v1.StatusReply.upkeep:type_name -> dfs.meta.v1.Upkeep
+	72,  // 61: dfs.meta.v1.StatusReply.relocation:type_name -> dfs.meta.v1.Relocation
+	70,  // 62: dfs.meta.v1.StatusReply.disks:type_name -> dfs.meta.v1.DiskStatus
+	67,  // 63: dfs.meta.v1.StatusReply.incidents:type_name -> dfs.meta.v1.Incident
+	68,  // 64: dfs.meta.v1.StatusReply.snapshots:type_name -> dfs.meta.v1.SnapshotsStatus
+	73,  // 65: dfs.meta.v1.StatusReply.repair:type_name -> dfs.meta.v1.RepairSettings
+	115, // 66: dfs.meta.v1.StatusReply.mirror:type_name -> dfs.meta.v1.Mirror
+	118, // 67: dfs.meta.v1.StatusReply.backups:type_name -> dfs.meta.v1.BackupStatus
+	120, // 68: dfs.meta.v1.StatusReply.consumers:type_name -> dfs.meta.v1.ConsumerLoad
+	119, // 69: dfs.meta.v1.StatusReply.rate_limits:type_name -> dfs.meta.v1.RateLimit
+	69,  // 70: dfs.meta.v1.SnapshotsStatus.expired:type_name -> dfs.meta.v1.ExpiredSnapshot
+	57,  // 71: dfs.meta.v1.NodeStatus.info:type_name -> dfs.meta.v1.NodeInfo
+	38,  // 72: dfs.meta.v1.SessionStatus.session:type_name -> dfs.meta.v1.Session
+	37,  // 73: dfs.meta.v1.SessionStatus.mount:type_name -> dfs.meta.v1.Mount
+	75,  // 74: dfs.meta.v1.SessionStatus.activity:type_name -> dfs.meta.v1.Activity
+	81,  // 75: dfs.meta.v1.TransactionsReply.transactions:type_name -> dfs.meta.v1.TxStatus
+	13,  // 76: dfs.meta.v1.TxStatus.id:type_name -> dfs.meta.v1.TxID
+	31,  // 77: dfs.meta.v1.TxStatus.blobs:type_name -> dfs.meta.v1.BlobInfo
+	84,  // 78: dfs.meta.v1.RaftReply.servers:type_name -> dfs.meta.v1.RaftServer
+	21,  // 79: dfs.meta.v1.ExplainReply.attr:type_name -> dfs.meta.v1.Attr
+	30,  // 80: dfs.meta.v1.ExplainReply.extents:type_name -> dfs.meta.v1.Extent
+	87,  // 81: dfs.meta.v1.ExplainReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
+	57,  // 82: dfs.meta.v1.ExplainReply.nodes:type_name -> dfs.meta.v1.NodeInfo
+	31,  // 83: dfs.meta.v1.BlobOrigin.info:type_name -> dfs.meta.v1.BlobInfo
+	13,  // 84: dfs.meta.v1.BlobOrigin.tx:type_name -> dfs.meta.v1.TxID
+	14,  // 85: dfs.meta.v1.BlobOrigin.stripe:type_name -> dfs.meta.v1.BlobID
+	88,  // 86: dfs.meta.v1.SetQuotaRequest.of:type_name -> dfs.meta.v1.QuotaOf
+	89,  // 87: dfs.meta.v1.SetQuotaRequest.limits:type_name -> dfs.meta.v1.Limits
+	91,  // 88: dfs.meta.v1.QuotasRequest.after:type_name -> dfs.meta.v1.QuotaID
+	91,  // 89: dfs.meta.v1.Quota.id:type_name -> dfs.meta.v1.QuotaID
+	89,  // 90: dfs.meta.v1.Quota.limits:type_name -> dfs.meta.v1.Limits
+	94,  // 91: dfs.meta.v1.Quota.policy:type_name -> dfs.meta.v1.Policy
+	94,  // 92: dfs.meta.v1.SetPolicyRequest.policy:type_name -> dfs.meta.v1.Policy
+	93,  // 93: dfs.meta.v1.QuotasReply.quotas:type_name -> dfs.meta.v1.Quota
+	98,  // 94: dfs.meta.v1.WatchRequest.after:type_name -> dfs.meta.v1.Position
+	98,  // 95: dfs.meta.v1.Changes.from:type_name -> dfs.meta.v1.Position
+	98,  // 96: dfs.meta.v1.Changes.upto:type_name -> dfs.meta.v1.Position
+	100, // 97: dfs.meta.v1.Changes.list:type_name -> dfs.meta.v1.Change
+	98,  // 98: dfs.meta.v1.Change.at:type_name -> dfs.meta.v1.Position
+	14,  // 99: dfs.meta.v1.BlobsRequest.after:type_name -> dfs.meta.v1.BlobID
+	87,  // 100: dfs.meta.v1.BlobsReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
+	14,  // 101: dfs.meta.v1.CheckRequest.lost:type_name -> dfs.meta.v1.BlobID
+	105, // 102: dfs.meta.v1.CheckReply.report:type_name -> dfs.meta.v1.MetadataReport
+	108, // 103: dfs.meta.v1.SnapshotsReply.snapshots:type_name -> dfs.meta.v1.Snapshot
+	109, // 104: dfs.meta.v1.SnapshotsReply.schedule:type_name -> dfs.meta.v1.SnapshotSchedule
+	111, // 105: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
+	113, // 106: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
+	111, // 107: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
+	116, // 108: dfs.meta.v1.Mirror.damaged:type_name -> dfs.meta.v1.UncopiedFile
+	120, // 109: dfs.meta.v1.LoadReport.consumers:type_name -> dfs.meta.v1.ConsumerLoad
+	15,  // 110: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
+	20,  // 111: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
+	23,  // 112: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
+	24,  // 113: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
+	25,  // 114: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
+	24,  // 115: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
+	29,  // 116: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
+	33,  // 117: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
+	24,  // 118: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
+	24,  // 119: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
+	37,  // 120: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
+	38,  // 121: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
+	45,  // 122: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
+	40,  // 123: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
+	41,  // 124: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
+	51,  // 125: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
+	42,  // 126: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
+	59,  // 127: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
+	61,  // 128: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
+	63,  // 129: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
+	64,  // 130: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
+	65,  // 131: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
+	2,   // 132: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
+	0,   // 133: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
+	4,   // 134: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
+	5,   // 135: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
+	6,   // 136: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
+	7,   // 137: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
+	8,   // 138: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
+	0,   // 139: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
+	0,   // 140: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
+	10,  // 141: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
+	10,  // 142: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
+	0,   // 143: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
+	0,   // 144: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
+	0,   // 145: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
+	71,  // 146: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
+	83,  // 147: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
+	79,  // 148: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
+	13,  // 149: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
+	0,   // 150: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
+	85,  // 151: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
+	54,  // 152: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
+	90,  // 153: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
+	88,  // 154: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
+	92,  // 155: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
+	95,  // 156: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
+	107, // 157: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	107, // 158: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	0,   // 159: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
+	109, // 160: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
+	112, // 161: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
+	97,  // 162: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
+	101, // 163: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
+	103, // 164: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
+	0,   // 165: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
+	0,   // 166: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
+	73,  // 167: dfs.meta.v1.Repair.Set:input_type -> dfs.meta.v1.RepairSettings
+	0,   // 168: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
+	115, // 169: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
+	117, // 170: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
+	118, // 171: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
+	118, // 172: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
+	119, // 173: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
+	38,  // 174: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
+	16,  // 175: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
+	16,  // 176: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
+	22,  // 177: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
+	22,  // 178: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
+	27,  // 179: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
+	28,  // 180: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
+	32,  // 181: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
+	34,  // 182: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
+	35,  // 183: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
+	36,  // 184: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
+	38,  // 185: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
+	0,   // 186: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
+	49,  // 187: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
+	22,  // 188: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
+	44,  // 189: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
+	52,  // 190: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
+	43,  // 191: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
+	60,  // 192: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
+	62,  // 193: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
+	0,   // 194: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
+	0,   // 195: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
+	0,   // 196: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
+	0,   // 197: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
+	3,   // 198: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
+	0,   // 199: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
+	0,   // 200: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
+	0,   // 201: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 202: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 203: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
+	9,   // 204: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
+	9,   // 205: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
+	0,   // 206: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
+	0,   // 207: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
+	12,  // 208: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
+	66,  // 209: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
+	0,   // 210: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
+	0,   // 211: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
+	0,   // 212: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
+	80,  // 213: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
+	81,  // 214: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
+	82,  // 215: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
+	86,  // 216: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
+	55,  // 217: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
+	0,   // 218: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
+	0,   // 219: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
+	96,  // 220: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
+	0,   // 221: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
+	0,   // 222: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
+	0,   // 223: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
+	110, // 224: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
+	0,   // 225: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
+	114, // 226: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
+	99,  // 227: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
+	102, // 228: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
+	104, // 229: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
+	106, // 230: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
+	0,   // 231: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
+	0,   // 232: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
+	115, // 233: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
+	0,   // 234: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
+	106, // 235: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
+	0,   // 236: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
+	0,   // 237: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
+	0,   // 238: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
+	0,   // 239: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
+	175, // [175:240] is the sub-list for method output_type
+	110, // [110:175] is the sub-list for method input_type
+	110, // [110:110] is the sub-list for extension type_name
+	110, // [110:110] is the sub-list for extension extendee
+	0,   // [0:110] is the sub-list for field type_name
 }
 
 func init() { file_raftmeta_metapb_meta_proto_init() }
@@ -10372,9 +10759,9 @@ func file_raftmeta_metapb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftmeta_metapb_meta_proto_rawDesc), len(file_raftmeta_metapb_meta_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   119,
+			NumMessages:   123,
 			NumExtensions: 0,
-			NumServices:   6,
+			NumServices:   7,
 		},
 		GoTypes:           file_raftmeta_metapb_meta_proto_goTypes,
 		DependencyIndexes: file_raftmeta_metapb_meta_proto_depIdxs,

@@ -2824,3 +2824,147 @@ var Backups_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "raftmeta/metapb/meta.proto",
 }
+
+const (
+	Restraints_SetRateLimit_FullMethodName = "/dfs.meta.v1.Restraints/SetRateLimit"
+	Restraints_EndSession_FullMethodName   = "/dfs.meta.v1.Restraints/EndSession"
+)
+
+// RestraintsClient is the client API for Restraints service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Restraints has the calls by which operators slow a client down, or end its session.
+type RestraintsClient interface {
+	SetRateLimit(ctx context.Context, in *RateLimit, opts ...grpc.CallOption) (*Empty, error)
+	EndSession(ctx context.Context, in *Session, opts ...grpc.CallOption) (*Empty, error)
+}
+
+type restraintsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewRestraintsClient(cc grpc.ClientConnInterface) RestraintsClient {
+	return &restraintsClient{cc}
+}
+
+func (c *restraintsClient) SetRateLimit(ctx context.Context, in *RateLimit, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Restraints_SetRateLimit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *restraintsClient) EndSession(ctx context.Context, in *Session, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Restraints_EndSession_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// RestraintsServer is the server API for Restraints service.
+// All implementations must embed UnimplementedRestraintsServer
+// for forward compatibility.
+//
+// Restraints has the calls by which operators slow a client down, or end its session.
+type RestraintsServer interface {
+	SetRateLimit(context.Context, *RateLimit) (*Empty, error)
+	EndSession(context.Context, *Session) (*Empty, error)
+	mustEmbedUnimplementedRestraintsServer()
+}
+
+// UnimplementedRestraintsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedRestraintsServer struct{}
+
+func (UnimplementedRestraintsServer) SetRateLimit(context.Context, *RateLimit) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetRateLimit not implemented")
+}
+func (UnimplementedRestraintsServer) EndSession(context.Context, *Session) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method EndSession not implemented")
+}
+func (UnimplementedRestraintsServer) mustEmbedUnimplementedRestraintsServer() {}
+func (UnimplementedRestraintsServer) testEmbeddedByValue()                    {}
+
+// UnsafeRestraintsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to RestraintsServer will
+// result in compilation errors.
+type UnsafeRestraintsServer interface {
+	mustEmbedUnimplementedRestraintsServer()
+}
+
+func RegisterRestraintsServer(s grpc.ServiceRegistrar, srv RestraintsServer) {
+	// If the following call panics, it indicates UnimplementedRestraintsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Restraints_ServiceDesc, srv)
+}
+
+func _Restraints_SetRateLimit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RateLimit)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RestraintsServer).SetRateLimit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Restraints_SetRateLimit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RestraintsServer).SetRateLimit(ctx, req.(*RateLimit))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Restraints_EndSession_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(Session)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RestraintsServer).EndSession(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Restraints_EndSession_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RestraintsServer).EndSession(ctx, req.(*Session))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Restraints_ServiceDesc is the grpc.ServiceDesc for Restraints service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Restraints_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "dfs.meta.v1.Restraints",
+	HandlerType: (*RestraintsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "SetRateLimit",
+			Handler:    _Restraints_SetRateLimit_Handler,
+		},
+		{
+			MethodName: "EndSession",
+			Handler:    _Restraints_EndSession_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "raftmeta/metapb/meta.proto",
+}

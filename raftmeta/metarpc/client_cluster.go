@@ -65,6 +65,24 @@ func (c *Client) UnwatchBackups(ctx context.Context, place string) error {
 	})
 }
 
+// SetRateLimit replaces the limit of a mount or an account, or removes it if both rates are 0. It needs
+// feature level 15. ErrTooLarge: there are fs.RateLimitsMax limits already.
+func (c *Client) SetRateLimit(ctx context.Context, l fs.RateLimit) error {
+	return c.retry(ctx, "set a rate limit", func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) error {
+		_, err := metapb.NewRestraintsClient(conn).SetRateLimit(ctx, toRateLimit(l), callOptions()...)
+		return err
+	})
+}
+
+// EndSession begins to end the session of another client. The caller repeats it until it returns
+// fs.ErrFenced, because a new leader does not know of the request.
+func (c *Client) EndSession(ctx context.Context, s fs.Session) error {
+	return c.retry(ctx, "end a session", func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) error {
+		_, err := metapb.NewRestraintsClient(conn).EndSession(ctx, toSession(s), callOptions()...)
+		return err
+	})
+}
+
 // GiveUpReplicas implements fs.Membership, at the leader.
 func (c *Client) GiveUpReplicas(ctx context.Context, node fs.NodeID, blobs []fs.BlobID) error {
 	req := &metapb.GiveUpReplicasRequest{Node: string(node), Blobs: each(blobs, toBlobID)}

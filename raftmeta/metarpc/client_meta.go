@@ -13,8 +13,9 @@ import (
 // bytes.
 func (c *Client) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	cmd := command.Tx{Tx: *tx}
-	cmd.StagedAfter = 0
-	req := &metapb.CommitRequest{Command: command.Encode(&cmd), StagedAfter: tx.StagedAfter, Wish: toWish(ctx)}
+	cmd.StagedAfter, cmd.Actors = 0, nil
+	req := &metapb.CommitRequest{Command: command.Encode(&cmd), StagedAfter: tx.StagedAfter, Wish: toWish(ctx),
+		Actors: each(tx.Actors, toActorRun)}
 	rep, err := unary(ctx, c, "commit "+tx.ID.String(), req, checkCommit, metapb.MetaClient.Commit)
 	return decodeResult(rep, err)
 }

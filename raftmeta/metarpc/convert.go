@@ -174,7 +174,7 @@ func fromInoRange(r *metapb.InoRange) fs.InoRange {
 func toBeat(b fs.Keepalive) *metapb.Beat {
 	return &metapb.Beat{Seq: b.Seq, Pins: each(b.Pins, toIno), Unpins: each(b.Unpins, toIno),
 		Acks: toAcks(b.Releases), Activity: toActivity(b.Activity), Locks: toLockClaim(b.Locks),
-		Flushed: b.Flushed, Late: b.Late,
+		Flushed: b.Flushed, Late: b.Late, Load: toLoadReport(b.Load),
 		Barrier: b.Barrier, Tidy: b.Tidy, ChecksLocks: b.ChecksLocks,
 		Version: []byte(b.Version), Pid: int64(b.PID), Courteous: b.Courteous}
 }
@@ -183,7 +183,7 @@ func fromBeat(b *metapb.Beat) fs.Keepalive {
 	return fs.Keepalive{Seq: b.GetSeq(), Pins: each(b.GetPins(), fromIno), Unpins: each(b.GetUnpins(), fromIno),
 		Releases: fromAcks(b.GetAcks()), Activity: fromActivity(b.GetActivity()), Locks: fromLockClaim(b.GetLocks()),
 		Flushed: b.GetFlushed(), Late: b.GetLate(), Barrier: b.GetBarrier(), Tidy: b.GetTidy(), ChecksLocks: b.GetChecksLocks(),
-		Version: string(b.GetVersion()), PID: int(b.GetPid()), Courteous: b.GetCourteous()}
+		Version: string(b.GetVersion()), PID: int(b.GetPid()), Courteous: b.GetCourteous(), Load: fromLoadReport(b.GetLoad())}
 }
 
 func toNotice(n fs.Event) *metapb.Notice {
@@ -191,7 +191,7 @@ func toNotice(n fs.Event) *metapb.Notice {
 		Term: n.Term, Recalls: toRecalls(n.Revocations, false), OptionalRecalls: toRecalls(n.Revocations, true),
 		Tickets: n.Tickets, Extended: n.Extended, Journal: n.Journal, Compacts: n.Compacts, ManyLeases: n.ManyLeases,
 		LockRecalls: each(n.LockRecalls, toIno), ReservesInodes: n.ReservesInodes, Suspension: n.Suspension,
-		Index:   n.Index,
+		Index: n.Index, RateLimits: each(n.RateLimits, toRateLimit),
 		Barrier: n.Barrier, Tidy: n.Tidy,
 		LockChecks: each(n.LockChecks, toIno), LockCheck: n.LockCheck}
 }
@@ -203,7 +203,7 @@ func fromNotice(n *metapb.Notice) fs.Event {
 		LockRecalls: each(n.GetLockRecalls(), fromIno),
 		Suspension:  n.GetSuspension(), Barrier: n.GetBarrier(), Tidy: n.GetTidy(),
 		ReservesInodes: n.GetReservesInodes(), LockChecks: each(n.GetLockChecks(), fromIno), LockCheck: n.GetLockCheck(),
-		Index: n.GetIndex()}
+		Index: n.GetIndex(), RateLimits: each(n.GetRateLimits(), fromRateLimit)}
 }
 
 func toBase(b fs.Base) *metapb.Base {
@@ -213,4 +213,13 @@ func toBase(b fs.Base) *metapb.Base {
 func fromBase(b *metapb.Base) fs.Base {
 	return fs.Base{Ino: fs.Ino(b.GetIno()), Mode: fs.LeaseMode(min(b.GetMode(), uint32(fs.LeaseExclusive))),
 		Version: b.GetVersion(), IsNew: b.GetIsNew()}
+}
+
+func toActorRun(r fs.ActorRun) *metapb.ActorRun {
+	return &metapb.ActorRun{From: uint32(r.From), Known: r.Known, Uid: r.UID, Account: []byte(r.Account)}
+}
+
+func fromActorRun(r *metapb.ActorRun) fs.ActorRun {
+	return fs.ActorRun{From: int(r.GetFrom()),
+		Actor: fs.Actor{Known: r.GetKnown(), UID: r.GetUid(), Account: string(r.GetAccount())}}
 }

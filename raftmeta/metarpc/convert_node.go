@@ -71,6 +71,7 @@ func toStatus(s *fs.Status) *metapb.StatusReply {
 		Incidents: each(s.Incidents, toIncident), Snapshots: toSnapshotsStatus(&s.Snapshots), Repair: toRepairSettings(s.Repair),
 		Restores: each(s.Restores, func(path string) []byte { return []byte(path) }), Encrypted: s.Encrypted,
 		Mirror: toMirror(s.Mirror), Backups: each(s.Backups, toBackupStatus),
+		Consumers: each(s.Consumers, toConsumerLoad), RateLimits: each(s.RateLimits, toRateLimit),
 	}
 }
 
@@ -93,6 +94,7 @@ func fromStatus(s *metapb.StatusReply) *fs.Status {
 		Snapshots: fromSnapshotsStatus(s.GetSnapshots()), Repair: fromRepairSettings(s.GetRepair()),
 		Restores: each(s.GetRestores(), func(path []byte) string { return string(path) }), Encrypted: s.GetEncrypted(),
 		Mirror: fromMirror(s.GetMirror()), Backups: each(s.GetBackups(), fromBackupStatus),
+		Consumers: each(s.GetConsumers(), fromConsumerLoad), RateLimits: each(s.GetRateLimits(), fromRateLimit),
 	}
 }
 
@@ -177,13 +179,14 @@ func fromSessionStatus(s *metapb.SessionStatus) fs.SessionStatus {
 
 func toTxStatus(t fs.TxStatus) *metapb.TxStatus {
 	return &metapb.TxStatus{Id: toTxID(t.ID), State: string(t.State), Index: t.Index, Err: uint32(t.Err),
-		Ops: each(t.Ops, toBytes), Blobs: each(t.Blobs, toBlobInfo), Staged: each(t.Staged, toNodeID), Time: int64(t.Time)}
+		OpCount: int64(t.OpCount),
+		Ops:     each(t.Ops, toBytes), Blobs: each(t.Blobs, toBlobInfo), Staged: each(t.Staged, toNodeID), Time: int64(t.Time)}
 }
 
 func fromTxStatus(t *metapb.TxStatus) fs.TxStatus {
 	return fs.TxStatus{ID: fromTxID(t.GetId()), State: fs.TxState(t.GetState()), Index: t.GetIndex(), Err: fs.Code(t.GetErr()),
 		Ops: each(t.GetOps(), fromBytes), Blobs: each(t.GetBlobs(), fromBlobInfo), Staged: each(t.GetStaged(), fromNodeID),
-		Time: fs.Time(t.GetTime())}
+		Time: fs.Time(t.GetTime()), OpCount: int(t.GetOpCount())}
 }
 
 func toActivity(a fs.Activity) *metapb.Activity {
@@ -261,4 +264,39 @@ func toBackupStatus(b fs.BackupStatus) *metapb.BackupStatus {
 func fromBackupStatus(b *metapb.BackupStatus) fs.BackupStatus {
 	return fs.BackupStatus{Place: string(b.GetPlace()), Every: time.Duration(b.GetEvery()), Complete: b.GetComplete(),
 		Time: fs.Time(b.GetTime())}
+}
+
+func toRateLimit(l fs.RateLimit) *metapb.RateLimit {
+	return &metapb.RateLimit{Account: []byte(l.Account), Host: []byte(l.Host), Path: []byte(l.Path),
+		Bytes: l.Bytes, Calls: l.Calls}
+}
+
+func fromRateLimit(l *metapb.RateLimit) fs.RateLimit {
+	of := fs.RateLimitOf{Account: string(l.GetAccount()), Host: string(l.GetHost()), Path: string(l.GetPath())}
+	return fs.RateLimit{RateLimitOf: of, Bytes: l.GetBytes(), Calls: l.GetCalls()}
+}
+
+func toConsumerLoad(l fs.ConsumerLoad) *metapb.ConsumerLoad {
+	return &metapb.ConsumerLoad{Uid: l.UID, Program: []byte(l.Program), Account: []byte(l.Account), Session: uint64(l.Session),
+		Calls: l.Calls, Read: l.Read, Written: l.Written}
+}
+
+func fromConsumerLoad(l *metapb.ConsumerLoad) fs.ConsumerLoad {
+	who := fs.Consumer{UID: l.GetUid(), Program: string(l.GetProgram()), Account: string(l.GetAccount())}
+	return fs.ConsumerLoad{Consumer: who, Session: fs.SessionID(l.GetSession()), Calls: l.GetCalls(), Read: l.GetRead(),
+		Written: l.GetWritten()}
+}
+
+func toLoadReport(r *fs.LoadReport) *metapb.LoadReport {
+	if r == nil {
+		return nil
+	}
+	return &metapb.LoadReport{Consumers: each(r.Consumers, toConsumerLoad)}
+}
+
+func fromLoadReport(r *metapb.LoadReport) *fs.LoadReport {
+	if r == nil {
+		return nil
+	}
+	return &fs.LoadReport{Consumers: each(r.GetConsumers(), fromConsumerLoad)}
 }

@@ -98,12 +98,12 @@ func fromLockList(l *metapb.LocksReply) *fs.LockList {
 
 func toLockStatus(s fs.LockStatus) *metapb.LockStatus {
 	return &metapb.LockStatus{Lock: toLock(s.Lock), Waiting: s.Waiting, Since: int64(s.Since), Session: uint64(s.Session),
-		Host: []byte(s.Host), Path: []byte(s.Path)}
+		Host: []byte(s.Host), Path: []byte(s.Path), File: []byte(s.File)}
 }
 
 func fromLockStatus(s *metapb.LockStatus) fs.LockStatus {
 	return fs.LockStatus{Lock: fromLock(s.GetLock()), Waiting: s.GetWaiting(), Since: fs.Time(s.GetSince()),
-		Session: fs.SessionID(s.GetSession()), Host: string(s.GetHost()), Path: string(s.GetPath())}
+		Session: fs.SessionID(s.GetSession()), Host: string(s.GetHost()), Path: string(s.GetPath()), File: string(s.GetFile())}
 }
 
 func checkLockRequest(r *metapb.LockRequest) error {

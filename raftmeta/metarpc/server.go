@@ -43,6 +43,10 @@ type Services struct {
 	SetRepair    func(context.Context, fs.RepairSettings) error // see Client.SetRepair
 	VoidVotes    func(context.Context, fs.NodeID) error         // see Client.VoidVotes
 	Logger       *slog.Logger                                   // nil: no logging
+	SetRateLimit func(context.Context, fs.RateLimit) error      // see Client.SetRateLimit
+	EndSession   func(context.Context, fs.Session) error        // see Client.EndSession
+	// NoteAct is told of each act of an operator that passes through no log entry. It may be nil.
+	NoteAct func(ctx context.Context, event, name string)
 	// NoteBackup serves Client.NoteBackup and Client.UnwatchBackups.
 	NoteBackup func(ctx context.Context, b fs.BackupStatus, remove bool) error
 }
@@ -61,6 +65,7 @@ func Register(r grpc.ServiceRegistrar, s Services) *Server {
 		metapb.RegisterRepairServer(r, repairServer{cluster: cluster})
 		metapb.RegisterMirrorsServer(r, mirrorsServer{cluster: cluster})
 		metapb.RegisterBackupsServer(r, backupsServer{cluster: cluster})
+		metapb.RegisterRestraintsServer(r, restraintsServer{cluster: cluster})
 		metapb.RegisterMountsServer(r, mountsServer{cluster: cluster})
 	}
 	return srv

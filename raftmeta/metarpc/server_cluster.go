@@ -82,20 +82,29 @@ func (s *clusterServer) Status(ctx context.Context, r *metapb.Empty) (*metapb.St
 func (s *clusterServer) Scrub(ctx context.Context, r *metapb.Empty) (*metapb.Empty, error) {
 	return s.change(ctx, nil, s.to.Scrub != nil, "checks of blobs", func() error {
 		s.to.Scrub()
-		return nil
+		return s.noteAct(ctx, "scrub", "", nil)
 	})
 }
 
 func (s *clusterServer) ChangeDisk(ctx context.Context, r *metapb.ChangeDiskRequest) (*metapb.Empty, error) {
 	return s.change(ctx, nil, s.to.ChangeDisk != nil, "disks", func() error {
-		return s.to.ChangeDisk(r.GetPath(), fs.DiskChange(r.GetChange()))
+		change := fs.DiskChange(r.GetChange())
+		return s.noteAct(ctx, "disk-"+string(change), r.GetPath(), s.to.ChangeDisk(r.GetPath(), change))
 	})
 }
 
 func (s *clusterServer) Recover(ctx context.Context, r *metapb.RecoverRequest) (*metapb.Empty, error) {
 	return s.change(ctx, nil, s.to.Recover != nil, "recoveries", func() error {
-		return s.to.Recover(ctx, fs.LogEnd{Last: r.GetLast(), LastTerm: r.GetLastTerm()})
+		return s.noteAct(ctx, "recover", "", s.to.Recover(ctx, fs.LogEnd{Last: r.GetLast(), LastTerm: r.GetLastTerm()}))
 	})
+}
+
+// noteAct calls Services.NoteAct if an act has succeeded, and returns its result.
+func (s *clusterServer) noteAct(ctx context.Context, event, name string, result error) error {
+	if result == nil && s.to.NoteAct != nil {
+		s.to.NoteAct(ctx, event, name)
+	}
+	return result
 }
 
 func (s *clusterServer) Transactions(ctx context.Context, r *metapb.TransactionsRequest) (*metapb.TransactionsReply, error) {
@@ -147,4 +156,20 @@ func (s backupsServer) Note(ctx context.Context, r *metapb.BackupStatus) (*metap
 func (s backupsServer) Unwatch(ctx context.Context, r *metapb.BackupStatus) (*metapb.Empty, error) {
 	note := s.cluster.to.NoteBackup
 	return s.cluster.change(ctx, nil, note != nil, "backups", func() error { return note(ctx, fromBackupStatus(r), true) })
+}
+
+type restraintsServer struct {
+	metapb.UnimplementedRestraintsServer
+	cluster *clusterServer
+}
+
+func (s restraintsServer) SetRateLimit(ctx context.Context, r *metapb.RateLimit) (*metapb.Empty, error) {
+	set := s.cluster.to.SetRateLimit
+	return s.cluster.change(ctx, nil, set != nil, "rate limits", func() error { return set(ctx, fromRateLimit(r)) })
+}
+
+func (s restraintsServer) EndSession(ctx context.Context, r *metapb.Session) (*metapb.Empty, error) {
+	end := s.cluster.to.EndSession
+	return s.cluster.change(ctx, checkSession(r), end != nil, "ends of sessions",
+		func() error { return end(ctx, fromSession(r)) })
 }

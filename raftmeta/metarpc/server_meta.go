@@ -12,11 +12,13 @@ import (
 func (s *Server) Commit(ctx context.Context, r *metapb.CommitRequest) (*metapb.CommitReply, error) {
 	var tx *fs.Tx
 	check := func(r *metapb.CommitRequest) (err error) {
-		tx, err = decodeTx(r.GetCommand())
-		return err
+		if tx, err = decodeTx(r.GetCommand()); err != nil {
+			return err
+		}
+		tx.StagedAfter, tx.Actors = r.GetStagedAfter(), each(r.GetActors(), fromActorRun)
+		return checkActors(tx)
 	}
 	return serve(ctx, s.limit, r, check, func(ctx context.Context) ([]byte, error) {
-		tx.StagedAfter = r.GetStagedAfter()
 		res, err := s.meta.Commit(ctx, tx)
 		return encodeResult(res, err)
 	}, toCommitReply)

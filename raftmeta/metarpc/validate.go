@@ -126,7 +126,24 @@ func checkBeat(b *metapb.Beat) error {
 	if err := checkLocks(b.GetLocks().GetLocks()); err != nil {
 		return err
 	}
+	if err := checkLoadReport(b.GetLoad()); err != nil {
+		return err
+	}
 	return checkLeases(b.GetAcks(), fs.LeasesMax)
+}
+
+func checkLoadReport(r *metapb.LoadReport) error {
+	if n := len(r.GetConsumers()); n > fs.ConsumersMax {
+		return invalid("the load of %d consumers", n)
+	}
+	isRate := func(x float64) bool { return x >= 0 && x < 1<<50 } // JSON has no NaN and no infinity
+	for _, l := range r.GetConsumers() {
+		if len(l.GetProgram())+len(l.GetAccount()) > fs.NameMax ||
+			!isRate(l.GetCalls()) || !isRate(l.GetRead()) || !isRate(l.GetWritten()) {
+			return invalid("the load of user %d", l.GetUid())
+		}
+	}
+	return nil
 }
 
 func checkPin(r *metapb.PinRequest) error {
@@ -311,4 +328,13 @@ func knownFlags(op fs.Op) bool {
 		return o.Flags&^xattrAll == 0
 	}
 	return true
+}
+
+func checkActors(tx *fs.Tx) error {
+	for i, r := range tx.Actors {
+		if r.From > len(tx.Ops) || i > 0 && r.From <= tx.Actors[i-1].From || len(r.Account) > fs.ActorNameMax {
+			return invalid("the actor of operation %d", r.From)
+		}
+	}
+	return nil
 }

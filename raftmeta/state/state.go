@@ -118,6 +118,7 @@ const (
 	LevelOverdraft         = record.LevelOverdraft
 	LevelTrash             = record.LevelTrash
 	LevelGroupQuotas       = record.LevelGroupQuotas
+	LevelActors            = record.LevelActors
 	LevelSquash            = record.LevelSquash
 	LevelExtraCharges      = record.LevelExtraCharges
 	LevelFreeingReports    = record.LevelFreeingReports

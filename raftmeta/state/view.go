@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/record"
@@ -219,6 +220,9 @@ func (v View) Getxattr(ino fs.Ino, name string) ([]byte, error) {
 	if v.snapshot == fs.Trash && name == fs.XattrTrashState && i.IsDir() {
 		return v.trashState(ino)
 	}
+	if after, ok := strings.CutPrefix(name, fs.XattrTrashDeleters); ok && v.snapshot == fs.Trash && i.IsDir() {
+		return v.deleters(ino, after)
+	}
 	var x record.Xattr
 	ok := false
 	if i.XattrBytes > 0 {
@@ -343,7 +347,8 @@ func (v View) Path(ino fs.Ino) (string, error) {
 	return cmp.Or(path, "/"), nil
 }
 
-func (v View) nameIn(dir, ino fs.Ino) (string, error) {
+// HintedName returns a name of an inode in a directory, or "" if only a scan can find it.
+func (v View) HintedName(dir, ino fs.Ino) (string, error) {
 	i, err := v.namedInode(ino)
 	if err != nil {
 		return "", err
@@ -351,7 +356,11 @@ func (v View) nameIn(dir, ino fs.Ino) (string, error) {
 	if i.Nlink == 0 {
 		return "", fmt.Errorf("directory %d has been removed: %w", ino, fs.ErrNotExist)
 	}
-	name, err := i.HintedName(v.r, dir)
+	return i.HintedName(v.r, dir)
+}
+
+func (v View) nameIn(dir, ino fs.Ino) (string, error) {
+	name, err := v.HintedName(dir, ino)
 	if err != nil || name != "" {
 		return name, err
 	}

@@ -159,6 +159,32 @@ func (v View) trashState(dir fs.Ino) ([]byte, error) {
 	return json.Marshal(s)
 }
 
+// deleters returns the value of fs.XattrTrashDeleters.
+func (v View) deleters(dir fs.Ino, after string) ([]byte, error) {
+	cookie, err := strconv.ParseUint(after, 10, 63)
+	if err != nil {
+		return nil, fs.ErrNoXattr
+	}
+	t, err := v.openTrashDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	page, size := []json.RawMessage{}, 0
+	err = record.EachDeleted(v.r, dir, fs.Cookie(cookie), func(c fs.Cookie, d *record.Deleted) (bool, error) {
+		name, err := t.listedName(c, d)
+		if name == "" {
+			return true, err
+		}
+		text, err := json.Marshal(fs.Deletion{Name: []byte(name), Cookie: c, By: d.By})
+		page, size = append(page, text), size+len(text)
+		return size < fs.XattrMax*3/4, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(page)
+}
+
 // TrashedName is a name in the trash.
 type TrashedName struct {
 	command.TrashedName

@@ -14,7 +14,7 @@ import (
 
 // mountFault is a bug that makes the dfsmount of a release return wrong data, with old and new nodes
 // alike. It names the source lines that cause the bug. Deleting them changes neither the protocol
-// nor stored data. docs/upgrades.md warns of each bug, and test/compat reproduces it.
+// nor stored data. the manual warns of each bug, and test/compat reproduces it.
 type mountFault struct {
 	file, lines string
 	provokedBy  []torture.Kind

@@ -43,6 +43,9 @@ var observedFaults = []fault{
 	{"rights: a directory is closed over unsynced work", fixedSeeds, []edit{
 		{"raftmeta/state/permission.go", "return !b.s.Squash.AllowsUser(c.owner)", "return false"},
 	}},
+	{"sessions: an operator's end does not wait for the leases", fixedSeeds, []edit{
+		{"raftmeta/leader/transitions.go", "time.Now().Add(e.endDelay)", "time.Now()"},
+	}},
 	{"rights: a sticky directory protects nothing", fixedSeeds, []edit{
 		{"raftmeta/state/internal/posix/squash.go", "onlyRoot(d.Mode&fs.ModeSticky != 0 && !s.owns(d) && !s.owns(victim))",
 			"onlyRoot(victim == nil)"},

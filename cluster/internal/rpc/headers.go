@@ -71,7 +71,7 @@ func receiveCaller(ctx context.Context, req any, info *grpc.UnaryServerInfo, han
 	if name := relayedFor(ctx, info.FullMethod); name != "" {
 		ctx = fs.WithCaller(ctx, fs.Caller{Owner: fs.Owner{Name: name, Role: string(pki.RoleAdmin)}})
 	}
-	return handler(ctx, req)
+	return handler(withOperator(ctx, info.FullMethod), req)
 }
 
 type contextStream struct {
@@ -155,7 +155,7 @@ func withOriginHeaders(ctx context.Context) context.Context {
 func sendOriginUnary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	opts ...grpc.CallOption) error {
 	ctx, s := spans.Start(ctx, method, trace.SpanKindClient)
-	err := invoke(withOriginHeaders(ctx), method, req, reply, cc, opts...)
+	err := invoke(withUserHeader(withOriginHeaders(ctx), method), method, req, reply, cc, opts...)
 	s.End(rpcerr.FromStatus(err))
 	return err
 }

@@ -56,13 +56,14 @@ var (
 			"AccountSecrets": forClients, // they serve HTTP
 			"DumpMetadata":   forClients, // it contains data of files
 		},
-		"dfs.meta.v1.DiskUsage": {"Count": forAll}, // it shows less than Readdir
-		"dfs.meta.v1.Backups":   {"Note": forClients, "Unwatch": forAdmins},
-		"dfs.meta.v1.Repair":    {"Set": forAdmins},
-		"dfs.meta.v1.Mirrors":   {"Get": forAdmins, "Set": forAdmins, "Delta": forClients},
-		"dfs.blob.v1.Work":      {"Do": forNodes},
-		"dfs.meta.v1.Mounts":    {"Flush": forNodes},
-		"grpc.health.v1.Health": {"Check": forAll, "List": forAll, "Watch": forAll},
+		"dfs.meta.v1.DiskUsage":  {"Count": forAll}, // it shows less than Readdir
+		"dfs.meta.v1.Backups":    {"Note": forClients, "Unwatch": forAdmins},
+		"dfs.meta.v1.Restraints": {"SetRateLimit": forAdmins, "EndSession": forAdmins},
+		"dfs.meta.v1.Repair":     {"Set": forAdmins},
+		"dfs.meta.v1.Mirrors":    {"Get": forAdmins, "Set": forAdmins, "Delta": forClients},
+		"dfs.blob.v1.Work":       {"Do": forNodes},
+		"dfs.meta.v1.Mounts":     {"Flush": forNodes},
+		"grpc.health.v1.Health":  {"Check": forAll, "List": forAll, "Watch": forAll},
 		"dfs.blob.v1.Blobs": {
 			"Stage": forClients, "Get": forClients, "Usage": forClients, "List": forOperators,
 			"Commit": forNodes, "Drop": forNodes, "Delete": forNodes, "Compress": forNodes,

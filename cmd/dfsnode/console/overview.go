@@ -11,10 +11,11 @@ import (
 
 // overview is what the first page shows.
 type overview struct {
-	Node     fs.NodeID  // that replies
-	Status   *fs.Status // of the node that knows most about the cluster
-	Findings []diagnosis.Finding
-	Nodes    []nodeView
+	Node      fs.NodeID  // that replies
+	Status    *fs.Status // of the node that knows most about the cluster
+	Findings  []diagnosis.Finding
+	Nodes     []nodeView
+	Consumers []diagnosis.Consumer
 }
 
 // nodeView is what only a node itself knows.
@@ -31,7 +32,7 @@ func (c *Console) examine(ctx context.Context) (overview, error) {
 	if err != nil {
 		return overview{}, err
 	}
-	o := overview{Node: c.cfg.Node, Status: x.Status, Findings: x.Findings()}
+	o := overview{Node: c.cfg.Node, Status: x.Status, Findings: x.Findings(), Consumers: diagnosis.Consumers(x.Status)}
 	for i := range x.Nodes {
 		n, v := &x.Nodes[i], nodeView{ID: x.Nodes[i].ID}
 		if n.Err != nil {
@@ -44,11 +45,12 @@ func (c *Console) examine(ctx context.Context) (overview, error) {
 	return o, nil
 }
 
-// overviewFor returns the overview for the sender of a request. Only operators may list quotas, so
-// only they learn of full ones.
+// overviewFor returns the overview for the sender of a request. Only operators may list quotas and
+// accounts, so only they learn of full quotas, and of who causes load.
 func (c *Console) overviewFor(ctx context.Context) (overview, error) {
 	o, err := c.overview.get(ctx)
 	if _, ok := operatorOf(ctx); !ok {
+		o.Consumers = nil
 		o.Findings = slices.DeleteFunc(slices.Clone(o.Findings), func(f diagnosis.Finding) bool {
 			return strings.HasPrefix(f.Name, "quota-")
 		})

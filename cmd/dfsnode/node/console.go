@@ -92,6 +92,7 @@ func (h *httpPorts) forCluster(files *rest.Server, next http.Handler) http.Handl
 		}
 		if name, ok := operatorOf(r, a); ok {
 			ctx := console.WithOperator(r.Context(), name)
+			ctx = fs.WithOperator(ctx, fs.Operator{User: name + " in the console from " + r.RemoteAddr})
 			if r.TLS != nil {
 				if !h.n.certs.knowsRevoked.Load() {
 					return errRevokedUnknown

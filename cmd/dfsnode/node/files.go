@@ -78,18 +78,13 @@ func (s *filesSession) enable(ctx context.Context) error {
 // openSession opens a session like a mount, but uses this node's connections and its own disk.
 func (s *filesSession) openSession(ctx context.Context) (*mount.Client, error) {
 	n := s.n
-	c, err := mount.Open(ctx, mount.Config{
+	return mount.Open(ctx, mount.Config{
 		Hosts: n.transport.Addr(), Dir: fs.RestPath + string(n.dir.ID), WritePolicy: n.cfg.Placement,
 		ReadPolicy: "p2c", Zone: n.cfg.Zone, DirtyMax: 64 << 20, FlushAge: time.Second, ConnectTimeout: filesConnect,
 		OpTimeout: filesOp, Insecure: n.cfg.Insecure,
 	}, mount.Deps{Version: n.deps.Version, Faults: n.deps.Faults, Logger: n.log, Dialer: n.transport.Dialer,
 		OpenStore:    n.openPeer,
 		WriteThrough: true}) // a write is durable before the client gets the reply
-	if err != nil {
-		return nil, err
-	}
-	c.CountBy(n.metrics.REST.Activity)
-	return c, nil
 }
 
 func (s *filesSession) close() error {

@@ -93,7 +93,7 @@ func (n *Node) openMeta(ctx context.Context) (err error) {
 		},
 		Space: n.space, Keys: n.keys, Voters: n.cfg.Voters, Metadata: n.cfg.Metadata, Reach: n.peers.Reach,
 		Timings: n.deps.Timings, Faults: n.deps.Faults, Logger: n.log, RunsAt: n.peers.RunsAt, NoLease: n.cfg.NoReadLease,
-		MaxLevel: n.cfg.MaxFeatureLevel, RootUID: uid, RootGID: gid,
+		MaxLevel: n.cfg.MaxFeatureLevel, RootUID: uid, RootGID: gid, AuditLog: n.cfg.AuditTarget(),
 		LeaseBytes: min(int64(n.cfg.Memory)/8, 512<<20), // more would delay a new leader, which must learn them all
 	})
 	if errors.Is(err, fs.ErrExist) {
@@ -132,10 +132,11 @@ func (n *Node) serve(context.Context) error {
 	meta := metarpc.Register(n.grpc, metarpc.Services{
 		Meta: n.meta, Membership: n.meta, Tokens: n.meta, Accounts: n.meta, Locks: n.meta, Quotas: n.meta,
 		Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta, SetRepair: n.meta.SetRepair,
-		VoidVotes: n.meta.VoidVotes, NoteBackup: n.meta.NoteBackup,
-		Admin: n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
+		VoidVotes: n.meta.VoidVotes, NoteBackup: n.meta.NoteBackup, SetRateLimit: n.meta.SetRateLimit,
+		EndSession: n.meta.EndSession,
+		Admin:      n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
 		Scrub: n.keeper.scrub, ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
-		Mirrors: nodeAuditor{keeperMeta{n.meta, n}},
+		Mirrors: nodeAuditor{keeperMeta{n.meta, n}}, NoteAct: n.meta.NoteAct,
 	})
 	metarpc.RegisterDiskUsage(n.grpc, nodeAuditor{keeperMeta{n.meta, n}})
 	blobs := blobrpc.NewServer(n.store, blobrpc.ServerConfig{Node: n.dir.ID, MayStage: n.certs.authorizeStage,

@@ -69,6 +69,7 @@ var allowed = map[pki.Role]string{
 		/dfs.meta.v1.Cluster/Watch /dfs.meta.v1.Cluster/Blobs /dfs.meta.v1.Cluster/CheckMetadata
 		/dfs.meta.v1.Cluster/GiveUpReplicas /dfs.blob.v1.Blobs/List /dfs.meta.v1.Repair/Set
 		/dfs.meta.v1.Mirrors/Get /dfs.meta.v1.Mirrors/Set /dfs.meta.v1.Backups/Unwatch
+		/dfs.meta.v1.Restraints/SetRateLimit /dfs.meta.v1.Restraints/EndSession
 		/grpc.health.v1.Health/Check /grpc.health.v1.Health/List /grpc.health.v1.Health/Watch`,
 }
 

@@ -27,6 +27,7 @@ type Node struct {
 	Gossip    string
 	HTTP      string
 	Metrics   string
+	AuditLog  string
 	Advertise string
 	PIDFile   string
 
@@ -82,6 +83,8 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&n.Gossip, "gossip", "", "address for gossip, TCP and UDP (default: port 7401 on the host of --listen)")
 	flags.StringVar(&n.HTTP, "http", "", "address for files over HTTP (/v1/fs/), /livez, /readyz and /v1/status, "+
 		"or \"off\" (default: port 7480 on the host of --listen)")
+	flags.StringVar(&n.AuditLog, "audit-log", "off",
+		"log who changes names and rights, and what operators do: a `file`, \"journal\", or \"off\"")
 	flags.StringVar(&n.Metrics, "metrics", "",
 		"address for Prometheus /metrics, /livez and /readyz, or \"off\" (default 127.0.0.1:7490)")
 	flags.StringVar(&n.Advertise, "advertise", "",
@@ -107,7 +110,7 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.Uint64Var(&n.MaxFeatureLevel, "max-feature-level", 0,
 		"do not let the cluster rise above this feature level, so that the nodes can go back to the older version; "+
 			"set it to the level in \"dfs status\" before an upgrade, and remove it afterwards (0: no limit)")
-	flags.IntVar(&n.Replicas, "replicas", 3, "copies of all file data; only used when the cluster is formed")
+	flags.IntVar(&n.Replicas, "replicas", 3, "copies of all file data, 1 to 9; only used when the cluster is formed")
 	flags.IntVar(&n.MinReplicas, "min-replicas", 0, "copies that must be on disk before fsync returns, "+
 		"at most one for each node; only used when the cluster is formed (default: a majority of --replicas)")
 	flags.DurationVar(&n.SessionTimeout, "session-timeout", 10*time.Second,
@@ -131,7 +134,7 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.DurationVar(&n.ScrubInterval, "scrub-interval", 7*24*time.Hour,
 		"how often this node reads all its file data and replaces damaged copies")
 	flags.Var(&n.Memory, "memory", "memory that this process tries not to exceed, at least 512MiB; the kernel's cache "+
-		"of its files comes on top (default: no limit; it needs up to about 1GiB, whatever the number of files is)")
+		"of its files comes on top (default: no limit; plan 1.2GB for ten million files, and more for dfs du)")
 	flags.Var(&n.Reserve, "reserve",
 		"disk space that file data never uses (default: 5% of the disk, and at least 1GiB if the disk is large enough)")
 	flags.Var(&n.MaxBytes, "max-bytes", "most disk space that file data may use (default: the whole disk)")
@@ -148,7 +151,7 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&n.Encryption.File, "encryption-key", "",
 		"file with the key that encrypts all data on this node's disk (see ENCRYPTION above)")
 	flags.StringVar(&n.Encryption.Command, "encryption-key-command", "", "shell command that prints this key")
-	AcceptOnOff(flags, "http", "metrics", "code")
+	AcceptOnOff(flags, "http", "metrics", "code", "audit-log")
 	n.REST.register(flags)
 	n.Trace.register(flags)
 	n.Log.register(flags)
@@ -231,6 +234,8 @@ func (n *Node) Validate() error {
 	switch {
 	case n.Encryption.File != "" && n.Encryption.Command != "":
 		return usagef("give --encryption-key or --encryption-key-command, not both")
+	case n.AuditTarget() != "" && n.AuditLog != "journal" && !strings.Contains(n.AuditLog, "/"):
+		return usagef("--audit-log %s: want journal, off, or a path with a slash, such as ./audit.log", n.AuditLog)
 	case n.Dir == "":
 		return usagef("--dir must not be empty")
 	case slices.ContainsFunc(n.Stores, func(d string) bool { return !filepath.IsAbs(d) || filepath.Clean(d) != d }):
@@ -307,4 +312,12 @@ func policy(flag, name string) error {
 		return nil
 	}
 	return usagef("%s %q: want random, round-robin, weighted or p2c", flag, name)
+}
+
+// AuditTarget returns where the audit log goes, or "" if there is none.
+func (n *Node) AuditTarget() string {
+	if n.AuditLog == "off" {
+		return ""
+	}
+	return n.AuditLog
 }

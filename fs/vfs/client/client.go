@@ -11,6 +11,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
+	"dfs/fs/internal/load"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/locktable"
 	"dfs/fs/vfs/session"
@@ -73,6 +74,8 @@ type Hooks struct {
 
 // Client is the client of one mount. Its methods may be called from any goroutine.
 type Client struct {
+	Gate load.Gate // front ends use it; keepalives report its load, and events bring its limits
+
 	Pins    *session.Pins
 	Origins *session.Origins
 	Nodes   Nodes

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -161,7 +162,8 @@ func (c keeper) sendKeepalive(st *stream) error {
 	// them.
 	k := fs.Keepalive{Seq: st.seq, Releases: c.cache.BeginKeepalive(st.seq), Barrier: c.Nodes.Barrier(), Tidy: c.tidied.Load()}
 	k.Unpins = c.Pins.TakeUnpins(k.Seq, k.Releases...)
-	k.Activity, k.Flushed, k.Late = c.cfg.Activity(), c.hooks.Flushed(), c.Nodes.Limited() && c.hooks.Late()
+	k.Activity, k.Load = cmp.Or(c.cfg.Activity(), c.Gate.Activity()), c.Gate.Report(time.Now())
+	k.Flushed, k.Late = c.hooks.Flushed(), c.Nodes.Limited() && c.hooks.Late()
 	c.cfg.Locks.Unpinning(k.Seq, k.Unpins)
 	if k.Pins = c.Pins.TakeUnreported(); k.Seq == 1 {
 		k.Pins = journal.Distinct(append(k.Pins, c.Pins.Unlisted()...))
@@ -174,6 +176,9 @@ func (c keeper) sendKeepalive(st *stream) error {
 func (c keeper) handleEvent(s *session.Session, event *fs.Event) {
 	s.NoteCommitted(event.Index)
 	c.Nodes.update(event) // before the leases can be used
+	if event.Nodes != nil {
+		c.Gate.SetLimits(event.RateLimits)
+	}
 	if event.Barrier != 0 && c.Nodes.barrier.Swap(event.Barrier) != event.Barrier && c.hooks.DropReservations != nil {
 		c.hooks.DropReservations()
 		c.Pins.ReportNow()

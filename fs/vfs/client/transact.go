@@ -38,7 +38,9 @@ func (c *Client) Transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 	if slices.ContainsFunc(journal.InosOf(ops...), c.cache.Contention().IsDirect) {
 		c.cache.Contention().DirectChanges.Add(1)
 	}
-	switch o := c.CommitOrAbort(ctx, s, s.Tx(s.Begin(), ops, nil)); {
+	tx := s.Tx(s.Begin(), ops, nil)
+	tx.Actors.Add(0, session.ActorOf(ctx))
+	switch o := c.CommitOrAbort(ctx, s, tx); {
 	case o.Err != nil:
 		return nil, o.Err
 	case o.Result.Err != fs.CodeOK:

@@ -34,6 +34,7 @@ const (
 type attempt struct {
 	parts   []*attemptPart
 	ops     []fs.Op
+	actors  fs.Actors
 	owners  []*part    // the part that each operation belongs to; nil for those of the journal
 	applied int        // how many operations come from the journal; they are the first ones
 	blob    *blob.Blob // nil if all data is inline
@@ -54,7 +55,7 @@ type attemptPart struct {
 // it.
 func (c *committer) build(fl *flush) *attempt {
 	ops := c.journal.opsOf(fl)
-	a := &attempt{parts: fl.nextParts(), applied: len(ops)}
+	a := &attempt{parts: fl.nextParts(), applied: len(ops), actors: c.journal.actorsOf(fl, ops)}
 	for _, op := range ops {
 		a.add(nil, op)
 	}
@@ -68,9 +69,13 @@ func (c *committer) build(fl *flush) *attempt {
 		}
 		if p.whole && p.set != nil {
 			set := *p.set // encoding changes the copy, while readers look at the original
+			if set.Set&^times != 0 {
+				a.actors.Add(len(a.ops), p.rightsBy)
+			}
 			a.add(p.part, &set)
 		}
 	}
+	a.actors.Add(len(a.ops), fs.Actor{}) // the leader may add operations
 	if len(b.data) > 0 {
 		a.blob = blob.New(b.id, b.data)
 		if fl.opsMax == 0 {

@@ -16,6 +16,7 @@ type changes struct {
 	attr       fs.Attr        // as cached, or else the newest seen; Ino is 0 before the first reply
 	dirty      dirty.Segments // written, and not packed into a flush yet
 	pending    *fs.Setattr    // attributes that were set after the dirty data was written
+	rightsBy   fs.Actor       // has set the mode and the owner in pending
 	inFlight   []*part        // in the order of their flushes
 	removes    Privileges     // that the commit of the dirty data removes from the file
 	mtime      fs.Time        // of the last write, while something is unflushed
@@ -109,6 +110,12 @@ func (c *changes) bytes() int64 {
 		bytes += p.segs.Bytes()
 	}
 	return bytes
+}
+
+// hasRightsOfOthers reports whether somebody else has set a pending mode or owner. That must become an
+// operation of its own, because an operation has one actor.
+func (c *changes) hasRightsOfOthers(by fs.Actor) bool {
+	return c.pending != nil && c.pending.Set&^times != 0 && c.rightsBy != by
 }
 
 // setPending merges s into pending. A chown can clear the setuid and setgid bits, so the merged

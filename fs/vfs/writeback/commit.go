@@ -247,6 +247,11 @@ func (p *part) retryAttributes() {
 		again.Set &^= n.pending.Set
 	}
 	if again.Set != 0 {
+		if n.hasRightsOfOthers(p.rightsBy) {
+			n.rightsBy = fs.Actor{} // the operation has the changes of two users
+		} else {
+			n.rightsBy = p.rightsBy
+		}
 		n.setPending(again)
 		n.w.losses.AddAuthors(&n.authors, p.authors...)
 	}

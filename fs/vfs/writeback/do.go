@@ -189,7 +189,7 @@ func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Re
 		fl.needs = append(fl.needs, needs...)
 		w.losses.AddAuthors(&fl.authors, author)
 		for _, op := range ops {
-			fl.madeBy[op] = author
+			fl.madeBy[op] = maker{author, session.ActorOf(ctx)}
 		}
 		return fl.batch
 	})

@@ -26,7 +26,7 @@ func (sh *shared) openFlush(s *session.Session) *flush {
 	q := &sh.journal
 	if q.open == nil {
 		q.open = newFlush(s)
-		q.open.batch, q.open.openedAt, q.open.madeBy = new(journal.Batch), sh.cfg.Now(), map[fs.Op]losses.Job{}
+		q.open.batch, q.open.openedAt, q.open.madeBy = new(journal.Batch), sh.cfg.Now(), map[fs.Op]maker{}
 		if k := len(q.flushes); k > 0 {
 			q.open.after = []*flush{q.flushes[k-1]}
 		}
@@ -195,14 +195,29 @@ func (sh *shared) removeFromJournal(fl *flush) {
 	q.flushes = slices.DeleteFunc(q.flushes, func(other *flush) bool { return other == fl })
 }
 
+// maker is the origin of an operation in the journal.
+type maker struct {
+	job   losses.Job
+	actor fs.Actor
+}
+
+func (q *journalFlushes) actorsOf(fl *flush, ops []fs.Op) (actors fs.Actors) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for i, op := range ops {
+		actors.Add(i, fl.madeBy[op].actor)
+	}
+	return actors
+}
+
 // authorsOf returns who has made some operations of unfinished flushes.
 func (q *journalFlushes) authorsOf(ops []fs.Op) (by losses.Authors) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, fl := range q.flushes {
 		for _, op := range ops {
-			if author, ok := fl.madeBy[op]; ok && !slices.Contains(by, author) {
-				by = append(by, author)
+			if m, ok := fl.madeBy[op]; ok && !slices.Contains(by, m.job) {
+				by = append(by, m.job)
 			}
 		}
 	}

@@ -103,7 +103,7 @@ func (n *Inode) moveDirtyToFlushes(pick picker, into func(bytes int64, size uint
 	if n.pending != nil && len(n.dirty) == 0 {
 		fl, _ := into(0, size)
 		p := fl.partOf(n, size)
-		p.set, n.pending = n.pending, nil
+		p.set, p.rightsBy, n.pending = n.pending, n.rightsBy, nil
 		fl.ops++
 	}
 	n.updateRecord()

@@ -49,10 +49,10 @@ type flush struct {
 	batch    *journal.Batch // the operations, which come before the data
 	openedAt time.Time
 	sealed   bool
-	authors  losses.Authors       // of the operations; guarded by journal.mu
-	madeBy   map[fs.Op]losses.Job // the same
-	needs    Data                 // must be durable before the operations
-	lost     error                // why operations were lost; read it only when done is closed
+	authors  losses.Authors  // of the operations; guarded by journal.mu
+	madeBy   map[fs.Op]maker // the same
+	needs    Data            // must be durable before the operations
+	lost     error           // why operations were lost; read it only when done is closed
 
 	// These fields are for shortage.go.
 	waitsFor    atomic.Pointer[flush]     // the earlier flush for which this one is waiting
@@ -77,6 +77,7 @@ type part struct {
 	mtime     fs.Time        // of the last write in segs
 	removes   Privileges     // that the commit of segs removes from the file
 	set       *fs.Setattr    // attributes set after segs were written, for the same transaction; may be nil
+	rightsBy  fs.Actor       // has set the mode and the owner in set
 	dirtiedAt time.Time      // of the oldest change in the part
 	size      uint64         // of the file when the part was packed
 	small     bool           // the data goes into the transaction instead of a blob

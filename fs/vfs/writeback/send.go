@@ -46,7 +46,9 @@ func (c *committer) send(ctx context.Context, fl *flush, a *attempt) (o client.O
 	}
 
 	ctx, span = spans.Start(ctx, "decide", trace.SpanKindInternal)
-	o = c.decide(ctx, &client.Tx{Tx: fl.session.Tx(id, a.ops, blobs), Session: fl.session,
+	tx := fl.session.Tx(id, a.ops, blobs)
+	tx.Actors = a.actors
+	o = c.decide(ctx, &client.Tx{Tx: tx, Session: fl.session,
 		Applied: a.applied, Failpoint: "flush.decide", Delayed: func(err error) { c.noteRetry(fl, err) }}, c.leasesFor(fl, a))
 	span.End(o.Err)
 	return o, true

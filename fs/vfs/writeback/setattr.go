@@ -185,7 +185,8 @@ func (n *Inode) changeACLInJournal(ctx context.Context, op fs.Op) (r fs.Result, 
 		mode.Ino, mode.Set, later.Set = n.ino, p.Set&^times, p.Set&times
 		ops, rest = []fs.Op{&mode, op}, &later
 	}
-	if len(n.inFlight) > 0 || len(ops) > 1 && n.removes&SetID != 0 || !n.w.mayJournal(ops...) {
+	if len(n.inFlight) > 0 || len(ops) > 1 && n.removes&SetID != 0 || !n.w.mayJournal(ops...) ||
+		n.hasRightsOfOthers(session.ActorOf(ctx)) {
 		return fs.Result{}, false, nil
 	}
 	results, obstacle, err := n.w.tryApply(ctx, ops, nil)
@@ -226,6 +227,12 @@ func (n *Inode) deferSetattr(ctx context.Context, s fs.Setattr) (a fs.Attr, ok b
 	defer n.mu.Unlock()
 	if n.gone || !n.unflushed() || session.OriginOf(ctx).MayChange() != nil {
 		return fs.Attr{}, false
+	}
+	if by := session.ActorOf(ctx); s.Set&^times != 0 {
+		if n.hasRightsOfOthers(by) {
+			return fs.Attr{}, false
+		}
+		n.rightsBy = by
 	}
 	n.addPending(s, losses.JobOf(ctx))
 	return n.mergedAttr(), true

@@ -57,6 +57,9 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 		if s.Backups, err = v.Backups(); err != nil {
 			return err
 		}
+		if s.RateLimits, err = v.RateLimits(); err != nil {
+			return err
+		}
 		if s.Restores, err = unfinishedRestores(v.View); err != nil {
 			return err
 		}
@@ -68,7 +71,7 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 		}
 		if _, l, _ := in.n.Leading(); l != nil {
 			s.Differing = in.n.Adapter.Differing()
-			s.Sessions = l.Sessions()
+			s.Sessions, s.Consumers = l.Sessions(), l.Consumers()
 			return nil
 		}
 		records, err := v.Sessions()
@@ -81,6 +84,9 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 	})
 	if err != nil {
 		return nil, fmt.Errorf("status: %w", err)
+	}
+	if role := fs.CallerOf(ctx).Owner.Role; role != "" && role != "admin" && role != "node" {
+		s.Consumers, s.RateLimits = nil, nil // they name users and accounts
 	}
 	if fs.CallerOf(ctx).Owner.Scope.HidesFiles() {
 		s.Sessions, s.Restores, s.Mirror.Path = nil, nil, "" // this caller must not see other mounts and paths

@@ -17,6 +17,7 @@ import (
 	"dfs/raftmeta/changes"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/audit"
 	"dfs/raftmeta/internal/longlock"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
@@ -47,6 +48,7 @@ type Config struct {
 	Progress    *Progress
 	Checkpoints *consensus.Checkpoints
 	Feed        *changes.Feed
+	Audit       *audit.Log // nil: there is none
 	Faults      fs.Faults
 	Logger      *slog.Logger
 
@@ -84,8 +86,7 @@ type FSM struct {
 
 // New returns the FSM of a node that stops when ctx ends.
 func New(ctx context.Context, cfg Config) *FSM {
-	recorder := &changeRecorder{feed: cfg.Feed, recorder: changes.NewRecorder(cfg.Feed), logger: cfg.Logger}
-	return &FSM{cfg: cfg, ctx: ctx, recorder: recorder}
+	return &FSM{cfg: cfg, ctx: ctx, recorder: newChangeRecorder(&cfg)}
 }
 
 // Resume says where Raft begins to replay the log. It is called before Raft starts.
@@ -216,16 +217,17 @@ func (f *FSM) applyEntry(g *group, l *raft.Log) (*Applied, error) {
 		return a, nil
 	}
 	cmds := make([]command.Command, len(batch))
-	f.recorder.begin(l.Index)
+	f.recorder.begin(l)
 	for i, data := range batch {
-		if cmds[i], err = command.Decode(data); err != nil {
+		var by fs.Operator
+		if cmds[i], by, err = command.DecodeWithOperator(data); err != nil {
 			return nil, fmt.Errorf("log entry %d: %w", l.Index, err)
 		}
 		f.recorder.before(g, cmds[i])
 		if a.Replies[i], err = state.Apply(g, l.Index, cmds[i]); err != nil {
 			return nil, fmt.Errorf("log entry %d: %w", l.Index, err)
 		}
-		f.recorder.after(&a.Replies[i])
+		f.recorder.after(cmds[i], by, &a.Replies[i])
 	}
 	g.add(l, cmds)
 	return a, nil
@@ -362,7 +364,7 @@ func (f *FSM) Restore(from io.ReadCloser) error {
 		return f.stop(err)
 	}
 	f.cfg.Restored()
-	f.recorder.feed.Lose(next.Index)
+	f.recorder.lose(next.Index, "this node has caught up from a snapshot; other nodes have the lines")
 	f.handed, f.members = next.Index, nil
 	if list, err := f.cfg.Newest(); err == nil && len(list) > 0 { // otherwise the next start reads more of the log
 		f.members = storage.MembersIn(list[0])

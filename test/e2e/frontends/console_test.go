@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 
 	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // action is something that a user does in a browser.
@@ -202,4 +204,27 @@ func TestConsole_PreviewHasNotItsOrigin(t *testing.T) {
 	})()`
 	do("look at the picture", chromedp.Navigate(c.Nodes[0].URL("/#/files/")), click(with("th/button", "picture.svg")),
 		chromedp.WaitVisible("//dialog//img"), chromedp.Evaluate[chromedp.Void](check, chromedp.EvalAwaitPromise))
+}
+
+func TestConsole_ShowsWhoCausesLoadAndWhoHasDeletedAFile(t *testing.T) {
+	harness.Parallel(t)
+	do := browse(t)
+	c := harness.StartCluster(t, 1)
+	m, stop := c.Mount(), filepath.Join(t.TempDir(), "stop")
+	const program = "<b>hog & co"
+	busy := rig.InBackground(func() error {
+		script := `printf '` + program + `' >/proc/self/comm; until [ -e "$0" ]; do echo x >>log; sleep .1; done`
+		return harness.Command{Argv: harness.InDir(m.Dir, "sh", "-ec", script, stop), Timeout: 3 * time.Minute}.Exec().Failure()
+	})
+	rig.Operate(t, c, 0, "limit", "set", m.Dir, "--calls", "1000")
+	do("see the program", chromedp.Navigate(c.Nodes[0].URL("/")),
+		chromedp.WaitVisible(with("section[@aria-label='Programs and accounts']//th", program+"has a rate limit")))
+	secret := rig.AddAccount(t, c, "add", "alice")
+	if text := harness.Run(t, "curl", "-fsS", "-u", "alice:"+secret, c.Nodes[0].URL("/console/overview.json")); strings.Contains(text, "hog") {
+		t.Errorf("an account sees the programs of others: %s", text)
+	}
+	must.Succeed(t, os.WriteFile(stop, nil, 0o600), <-busy)
+	user := m.Sh(time.Minute, "rm log; id -un")
+	do("see who has deleted it", click(with("nav/a", "Files")), click(with("button", "Deleted files")),
+		chromedp.WaitVisible(with("td/small", "by "+strings.TrimSpace(user)+" on ")))
 }

@@ -75,8 +75,8 @@ func bundleCommand(a *admin.Options) *cobra.Command {
 		Use:   "bundle FILE",
 		Short: "Collect status, metrics, configuration and logs in a tar.gz file",
 		Long:  bundleLong,
-		Example: "  dfs debug bundle dfs.tar.gz\n  dfs debug bundle - --log /var/log/dfs/node.log --node-config " +
-			"/etc/dfs/node.yaml > dfs.tar.gz",
+		Example: "  dfs debug bundle dfs.tar.gz\n  dfs debug bundle - --log /var/log/dfs/MOUNT.log --node-config " +
+			"/etc/dfs/dfsnode.yaml > dfs.tar.gz",
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return bundleInto(cmd.Context(), a, b, args[0], cmd.OutOrStdout())

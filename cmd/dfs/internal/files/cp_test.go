@@ -116,7 +116,7 @@ func TestCp_GoesOnAfterAFileThatFails(t *testing.T) {
 		return true
 	}
 	n.fails("2 paths could not be copied", "cp", "-r", "--parallel", "1", src, "dfs:/up")
-	n.lists("/up", "sub/ a z")
+	n.lists("/up", "a sub/ z")
 	refused = "/sub"
 	back := t.TempDir()
 	n.fails("not copied: dfs:/up/sub", "cp", "-r", "dfs:/up", back)

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -59,7 +61,7 @@ func lsCommand(a *admin.Options) *cobra.Command {
 	return cmd
 }
 
-// ls prints the entries of a directory, or one line for a file.
+// ls prints the entries of a directory, sorted by name, or one line for a file.
 func ls(ctx context.Context, c *remote.Client, path string, long bool, w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	show := func(e rest.Entry) error {
@@ -72,7 +74,16 @@ func ls(ctx context.Context, c *remote.Client, path string, long bool, w io.Writ
 		}
 		return output.Printf(t, "%s\t%s\t%d\t%s\t%s\n", e.Type, e.Mode, e.Size, e.Mtime.Local().Format(time.DateTime), name)
 	}
-	err := c.List(ctx, remote.Href(path), show)
+	var entries []rest.Entry
+	err := c.List(ctx, remote.Href(path), func(e rest.Entry) error {
+		e.Href, e.Etag = "", "" // they would take most of the memory
+		entries = append(entries, e)
+		return nil
+	})
+	slices.SortFunc(entries, func(a, b rest.Entry) int { return strings.Compare(a.Name, b.Name) })
+	for i := 0; i < len(entries) && err == nil; i++ {
+		err = show(entries[i])
+	}
 	if remote.HasCode(err, "not_a_directory") {
 		err = lsFile(ctx, c, path, output.ListedName(w, path), long, t)
 	}

@@ -89,7 +89,7 @@ func TestCp_CopiesBothWays(t *testing.T) {
 	if got := n.mustDfs("cat", "/x", "dfs:/a b%"); got != "contentcontent" {
 		t.Errorf("cat: %q", got)
 	}
-	if got := n.mustDfs("ls"); got != "x\na b%\n" {
+	if got := n.mustDfs("ls"); got != "a b%\nx\n" {
 		t.Errorf("ls: %q", got)
 	}
 	if got := n.mustDfs("ls", "-l", "/x"); !strings.Contains(got, "file") || !strings.Contains(got, " 7 ") {

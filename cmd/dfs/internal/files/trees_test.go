@@ -143,7 +143,7 @@ func TestCpAndMv_NeedNotListTheTarget(t *testing.T) {
 	n.mustDfs("cp", "/proc/self/status", "dfs:/drop")
 	n.mustDfs("mv", "/d", "/drop")
 	n.intercept = nil
-	n.lists("/drop", "status d/")
+	n.lists("/drop", "d/ status")
 }
 
 func TestCp_TakesOnlyATypedDashForAStream(t *testing.T) {

@@ -25,6 +25,7 @@ import (
 	"dfs/cmd/internal/logfile"
 	"dfs/cmd/internal/profiles"
 	"dfs/cmd/internal/repeatlog"
+	"dfs/fs"
 	"dfs/fs/access"
 	"dfs/fs/s3server"
 	"dfs/fs/vfs"
@@ -122,7 +123,7 @@ func serveWebDAVCommand(a *admin.Options) *cobra.Command {
   dfs serve webdav --listen :443 --cert web.crt --key web.key`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return serve(a, cmd, o, "dfs serve webdav", func(ctx context.Context, s *serving) error {
+			return serve(a, cmd, o, fs.WebDAVPath, func(ctx context.Context, s *serving) error {
 				ctx, stop := context.WithCancelCause(ctx)
 				defer stop(nil)
 				server, err := httpport.Serve(ctx, httpport.Config{
@@ -164,7 +165,7 @@ func serveS3Command(a *admin.Options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return serve(a, cmd, o, "dfs serve s3", func(ctx context.Context, s *serving) error {
+			return serve(a, cmd, o, fs.S3Path, func(ctx context.Context, s *serving) error {
 				// The server opens the port itself. This checks the address first.
 				port, err := cluster.ListenHTTP(ctx, o.listen, a.Insecure || s.public != nil, nil, "--listen", s.log)
 				if err != nil {

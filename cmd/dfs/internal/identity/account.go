@@ -25,7 +25,7 @@ const accountLong = `Accounts let people and programs use the files over HTTP, f
 with REST, the web console, WebDAV and S3, on all machines at once:
 
     REST, "dfs cp"    the secret is the bearer token, or the password
-    web console       the secret is the access token
+    web console       log in with the secret
     WebDAV            user name and password
     S3                access key and secret key
     certificate       "dfs ca issue --role account --name NAME" (for REST and the console)

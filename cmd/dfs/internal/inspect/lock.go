@@ -25,7 +25,8 @@ const lockLsLong = `Lists the file locks on PATH, or all of them, with the proce
 ` + paths.Help + `
 
 PID is the process id on the mount's machine, in the PID namespace of the mount. AGE is the time
-since the process requested the lock, or since a new leader learned about it.`
+since the process requested the lock, or since a new leader learned about it. FILE is a path in the
+cluster; a removed file has none.`
 
 // LockCommand returns the command "dfs lock".
 func LockCommand(a *admin.Options) *cobra.Command {
@@ -76,11 +77,11 @@ func inodeOf(ctx context.Context, c *metarpc.Client, args []string) (fs.Ino, err
 
 func writeLocks(w io.Writer, list *fs.LockList) error {
 	out := &strings.Builder{}
-	t := output.NewTable(out, "INODE\tKIND\tTYPE\tBYTES\tSTATE\tAGE\tPID\tSESSION\tMOUNT")
+	t := output.NewTable(out, "INODE\tKIND\tTYPE\tBYTES\tSTATE\tAGE\tPID\tSESSION\tMOUNT\tFILE")
 	for i := range list.Locks {
 		l := &list.Locks[i]
-		output.Printf(t, "%d\t%v\t%v\t%s\t%s\t%s\t%s\t%d\t%s\n", l.Ino, l.Kind, l.Type, lockBytes(l), lockState(l),
-			lockAge(l, list.Time), output.NumberOrUnknown(uint64(l.PID)), l.Session, l.Host+":"+l.Path)
+		output.Printf(t, "%d\t%v\t%v\t%s\t%s\t%s\t%s\t%d\t%s\t%s\n", l.Ino, l.Kind, l.Type, lockBytes(l), lockState(l),
+			lockAge(l, list.Time), output.NumberOrUnknown(uint64(l.PID)), l.Session, l.Host+":"+l.Path, output.Dash(l.File))
 	}
 	_ = t.Flush() // a strings.Builder does not fail
 	if list.More > 0 {

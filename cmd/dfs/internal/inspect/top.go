@@ -23,7 +23,12 @@ import (
 
 const topLong = `Shows the activity of nodes and mounts at regular intervals: operations and errors per second, the
 mean duration of an operation, operations in flight, and file data per second. For a node,
-operations are RPCs for metadata and blobs. For a mount, they are requests of the kernel.
+operations are RPCs for metadata and blobs. For a mount, they are requests of the kernel, and for a gateway
+those of its clients. A name that does not exist is no error, and a wait for a lock or a limit takes no time.
+
+The last table says who causes the load: programs and their users on mounts, and accounts on gateways.
+It has the mean of the five seconds before each keepalive. Users have the names that this machine knows.
+"dfs trace" shows the single calls, and "dfs limit" slows a mount or an account down.
 
 Mounts report their activity with their keepalives, a few times per session timeout. With a shorter
 --interval, the values of a mount alternate between 0 and the sum since the last keepalive. Without
@@ -33,6 +38,7 @@ show dashes, and so do mounts that have not reported any activity yet.`
 // top holds the options of "dfs top".
 type top struct {
 	interval time.Duration
+	by       string // a key of groupings, or empty
 	once     bool
 	asJSON   bool
 	clear    bool // clear the screen before each output
@@ -43,19 +49,23 @@ func TopCommand(a *admin.Options) *cobra.Command {
 	t := &top{}
 	cmd := &cobra.Command{
 		Use:     "top",
-		Short:   "Show operations, latencies and throughput of nodes and mounts",
+		Short:   "Show the load of nodes and mounts, and who causes it",
 		Long:    topLong,
-		Example: "  dfs top\n  dfs top --once --interval 10s\n  dfs top --json | jq .Mounts",
+		Example: "  dfs top\n  dfs top --by user\n  dfs top --once --interval 10s\n  dfs top --json | jq .Mounts",
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if t.interval < 100*time.Millisecond || t.interval > time.Hour {
 				return admin.UsageError("--interval %s: want 100ms to 1h", t.interval)
+			}
+			if t.by != "" && (groupings[t.by] == nil || t.asJSON) {
+				return admin.UsageError("--by %s: want machine, user, program or account, without --json", t.by)
 			}
 			t.clear = !t.asJSON && !t.once && printable.IsTerminal(cmd.OutOrStdout())
 			return runTop(cmd.Context(), a, t, cmd.OutOrStdout())
 		},
 	}
 	cmd.Flags().DurationVar(&t.interval, "interval", 5*time.Second, "time between two samples")
+	cmd.Flags().StringVar(&t.by, "by", "", "sum up the last table by `machine`, user, program or account")
 	cmd.Flags().BoolVar(&t.once, "once", false, "show the activity of one interval and exit")
 	cmd.Flags().BoolVar(&t.asJSON, "json", false, "print JSON for programs, one line per interval")
 	return cmd
@@ -117,13 +127,14 @@ func takeSample(ctx context.Context, a *admin.Options) (l *sample, err error) {
 
 // activity is what happened between two samples. All rates are per second.
 type activity struct {
-	At      time.Time
-	Seconds float64
-	Cluster string
-	Quorum  bool
-	Leader  fs.NodeID
-	Nodes   []rate
-	Mounts  []rate
+	At        time.Time
+	Seconds   float64
+	Cluster   string
+	Quorum    bool
+	Leader    fs.NodeID
+	Nodes     []rate
+	Mounts    []rate
+	Consumers []diagnosis.Consumer
 }
 
 // rate is the activity of one node or mount.
@@ -144,7 +155,7 @@ type rate struct {
 func compare(last, next *sample) *activity {
 	seconds := next.at.Sub(last.at).Seconds()
 	f := &activity{At: next.at, Seconds: seconds, Cluster: next.status.Cluster, Quorum: next.status.Quorum,
-		Leader: next.status.Leader}
+		Leader: next.status.Leader, Consumers: diagnosis.Consumers(next.status)}
 	for i := range next.nodes {
 		n := &next.nodes[i]
 		r := rate{Name: string(n.ID)}
@@ -212,6 +223,7 @@ func (t *top) show(w io.Writer, f *activity) error {
 	}
 	_ = columns.Flush() // a strings.Builder does not fail
 	out.WriteByte('\n')
+	writeConsumers(out, f.Consumers, t.by)
 	return output.Write(w, out.String())
 }
 

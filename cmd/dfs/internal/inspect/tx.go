@@ -69,7 +69,7 @@ func writeTxList(w io.Writer, list []fs.TxStatus) error {
 			first = tx.Ops[0]
 		}
 		output.Printf(t, "%s\t%s\t%d\t%s\t%d\t%d\t%s\t%s\n", tx.ID, txState(&tx), tx.Index, tx.Time.Std().Format("15:04:05.000"),
-			len(tx.Ops), len(tx.Blobs), nodeList(tx.Staged), first)
+			max(tx.OpCount, len(tx.Ops)), len(tx.Blobs), nodeList(tx.Staged), first)
 	}
 	return t.Flush()
 }

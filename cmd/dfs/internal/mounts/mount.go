@@ -1,5 +1,5 @@
-// Package mounts has the commands that list, upgrade, sync and measure mounts, and that put their
-// saved files back.
+// Package mounts has the commands that list, upgrade, sync, trace, limit and end mounts, and that
+// put their saved files back.
 package mounts
 
 import (
@@ -22,9 +22,9 @@ import (
 func Command(a *admin.Options) *cobra.Command {
 	return admin.ParentCommand(&cobra.Command{
 		Use:   "mount",
-		Short: "List and upgrade the mounts",
+		Short: "List and upgrade the mounts, or end the session of one",
 		Long:  "Lists the mounts of the cluster, and upgrades those of this machine. To mount the filesystem use dfsmount.",
-	}, mountLsCommand(a), mountUpgradeCommand(a))
+	}, mountLsCommand(a), mountUpgradeCommand(a), endCommand(a))
 }
 
 func mountLsCommand(a *admin.Options) *cobra.Command {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	iofs "io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,6 +26,7 @@ import (
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
+	"dfs/fs/access"
 	"dfs/fs/retry"
 )
 
@@ -53,7 +55,7 @@ func Command(a *admin.Options) *cobra.Command {
 	}
 	return admin.ParentCommand(
 		&cobra.Command{Use: "trash", Short: "List deleted files, and say how long they are kept", Long: trashLong},
-		output.WithJSON(&cobra.Command{Use: "ls [DIR]", Short: "List what was deleted from a directory",
+		output.WithJSON(&cobra.Command{Use: "ls [DIR]", Short: "List what was deleted from a directory, and by whom",
 			Args: cli.Args(cobra.MaximumNArgs(1)), RunE: inMount(listTrash)}),
 		&cobra.Command{Use: "set DIR {TIME | off | inherit}",
 			Short:   "Say how long files that are deleted below a directory are kept",
@@ -101,6 +103,35 @@ type trashedEntry struct {
 	Directory bool      `json:"directory"`
 	Bytes     int64     `json:"bytes"`
 	Deleted   time.Time `json:"deleted"`
+	// Who has deleted it, as far as that is known.
+	UID     *uint32 `json:"uid,omitempty"`
+	Account string  `json:"account,omitempty"`
+	Host    string  `json:"host,omitempty"`
+}
+
+func (e *trashedEntry) deleter(users access.UserNames) string {
+	switch {
+	case e.Account != "":
+		return "account " + e.Account
+	case e.UID != nil:
+		return users.Of(*e.UID) + "@" + e.Host
+	case e.Host != "":
+		return "?@" + e.Host
+	}
+	return "?"
+}
+
+// readDeleters reads who has deleted the entries of a directory in the trash.
+func readDeleters(dir string) (map[string]fs.Deleter, error) {
+	value := make([]byte, fs.XattrMax)
+	found, err := fs.ReadDeleters(0, math.MaxInt64, func(name string) ([]byte, error) {
+		n, err := unix.Getxattr(dir, name, value)
+		return value[:max(n, 0)], err
+	})
+	if err != nil && !errors.Is(err, unix.ENODATA) { // an older leader knows none
+		return nil, fmt.Errorf("read who has deleted the files in %s: %w", dir, err)
+	}
+	return found, nil
 }
 
 func listTrash(cmd *cobra.Command, dir string, _ []string) error {
@@ -112,6 +143,10 @@ func listTrash(cmd *cobra.Command, dir string, _ []string) error {
 	if err != nil {
 		return err
 	}
+	deleters, err := readDeleters(trashOf(dir))
+	if err != nil {
+		return err
+	}
 	l := trashListing{KeepSeconds: s.KeepSeconds, Files: []trashedEntry{}}
 	for _, e := range entries {
 		var stat unix.Stat_t
@@ -120,7 +155,12 @@ func listTrash(cmd *cobra.Command, dir string, _ []string) error {
 		} else if err != nil {
 			return fmt.Errorf("stat %q in the trash: %w", e.Name(), err)
 		}
-		l.Files = append(l.Files, trashedEntry{e.Name(), e.IsDir(), stat.Size, time.Unix(stat.Ctim.Unix())})
+		by := deleters[e.Name()]
+		file := trashedEntry{e.Name(), e.IsDir(), stat.Size, time.Unix(stat.Ctim.Unix()), nil, by.Account, by.Host}
+		if by.Known {
+			file.UID = &by.UID
+		}
+		l.Files = append(l.Files, file)
 	}
 	slices.SortStableFunc(l.Files, func(a, b trashedEntry) int { return a.Deleted.Compare(b.Deleted) })
 	return output.Show(cmd, l, l.write)
@@ -130,13 +170,13 @@ func (l *trashListing) write(w io.Writer) error {
 	if len(l.Files) == 0 {
 		return output.Printf(w, "The trash has nothing from this directory. %s\n", describeKeeping(l.KeepSeconds))
 	}
-	t := output.NewTable(w, "DELETED\tSIZE\tNAME")
+	t, users := output.NewTable(w, "DELETED\tSIZE\tNAME\tBY"), access.UserNames{}
 	for _, e := range l.Files {
 		size, name := humanize.IBytes(uint64(e.Bytes)), printable.Name(e.Name)
 		if e.Directory {
 			size, name = "-", name+"/"
 		}
-		output.Printf(t, "%s\t%s\t%s\n", e.Deleted.Format(time.DateTime), size, name)
+		output.Printf(t, "%s\t%s\t%s\t%s\n", e.Deleted.Format(time.DateTime), size, name, e.deleter(users))
 	}
 	return cmp.Or(t.Flush(), output.Printf(w, "\n%s\n", describeKeeping(l.KeepSeconds)))
 }

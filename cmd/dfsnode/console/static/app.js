@@ -105,7 +105,7 @@ function login() {
       <form onSubmit=${submit}>
         <img src="/console/icon.svg" alt="" width="48" height="48" />
         <h1>Log in</h1>
-        <label for="token">Access token</label>
+        <label for="token">Secret of your account</label>
         <input id="token" name="token" type="password" autocomplete="current-password" required autofocus aria-describedby="token-help" />
         ${state.login && html`<p class="error" role="alert">${state.login}</p>`}
         <button class="primary">Log in</button>

@@ -9,6 +9,12 @@ const shownMax = 1000
 
 export const trashOf = (dir) => `${root}${dir}/.snapshots/${trash}`
 
+// deleter says who has deleted an entry of the trash, as far as that is known.
+export function deleter({ deleted_by: by }) {
+  if (by?.account) return `by account ${by.account}`
+  return [by?.user && `by ${by.user}`, by?.host && `on ${by.host}`].filter(Boolean).join(' ')
+}
+
 const byName = (entries) => new Map(entries?.map((e) => [lastName(e.href), e]))
 
 const inTrash = (e) => past(pathOf(e)).snapshot === trash

@@ -124,7 +124,7 @@ class Form extends Component {
     return html`
       ${notice('warn', 'Copy the secret now. It cannot be shown again.')}
       <code class="secret">${secret}</code>
-      <p class="muted">It is the access token for this console and for REST, the password for WebDAV, and the secret key for S3.</p>
+      <p class="muted">It is the login for this console, the bearer token for REST, the password for WebDAV, and the secret key for S3.</p>
       <footer>
         ${navigator.clipboard && html`<button type="button" class="primary" onClick=${copy}>${copied ? 'Copied' : 'Copy'}</button>`}
         <button type="button" onClick=${closeForm}>Done</button>

@@ -1,7 +1,7 @@
 // The file browser. It uses the interface for files that all programs have: /v1/openapi.yaml.
 import { Component, createRef } from './lib/preact.js'
 import { ask, askJSON, exists, hasToken, within } from './api.js'
-import { findDeleted, restore, stillDeleted, trashOf } from './deleted.js'
+import { deleter, findDeleted, restore, stillDeleted, trashOf } from './deleted.js'
 import { say } from './dialog.js'
 import { asParameter, crumbs, decoded, lastName, link, linked, parent, past, pathOf, root, trash } from './paths.js'
 import { folderPolicy } from './policies.js'
@@ -228,7 +228,7 @@ class Rows extends Component {
         ? html`<button class="link" onClick=${() => { state.sorted = by; draw() }}>${text}</button>` : text}</th>`
     const size = (e) => (usage?.folders.get(e.name)?.denied ? 'no access' : sizeOf(e, usage) === undefined ? '' : bytes(sizeOf(e, usage)))
     const when = (e) => (sorted ? html`<td class="wide-only" title=${moment(e.mtime)}>${ago(Date.parse(e.mtime))}</td>`
-      : html`<td class="wide-only">${past(pathOf(e)).snapshot === trash ? ago(Date.parse(e.ctime)) : `after ${decoded(past(pathOf(e)).snapshot)}`}</td>`)
+      : html`<td class="wide-only">${past(pathOf(e)).snapshot === trash ? html`${ago(Date.parse(e.ctime))}<small>${deleter(e)}</small>` : `after ${decoded(past(pathOf(e)).snapshot)}`}</td>`)
     return html`
       <table class="list">
         <thead><tr>${column('name', title)}${column('size', 'Size', 'number')}${column('time', sorted ? 'Changed' : 'When', 'wide-only')}<th><span class="hidden">Details</span></th></tr></thead>

@@ -1,5 +1,6 @@
 // The first page: what is wrong and what to do, then nodes, mounts and the work in the background.
 import { busiestMounts, isBusy, mountName, observeActivity, rate, slowNodes, slowness } from './activity.js'
+import { consumers } from './consumers.js'
 import { plots } from './plots.js'
 import { ago, bar, bytes, count, few, html, icon, millis, moment, percent, plural, std } from './ui.js'
 
@@ -36,7 +37,7 @@ export function overview(cluster) {
   if (!cluster) return null
   return html`
     <h1 class="hidden">Overview</h1>
-    ${findings(cluster)} ${summary(cluster.Status)} ${plots()} ${nodes(cluster)} ${mounts(cluster.Status)} ${upkeep(cluster)}`
+    ${findings(cluster)} ${summary(cluster.Status)} ${plots()} ${nodes(cluster)} ${mounts(cluster.Status)} ${consumers(cluster)} ${upkeep(cluster)}`
 }
 
 function findings(cluster) {

@@ -170,7 +170,23 @@ func (p *pages) awaitUncovered(ino fs.Ino) {
 
 // Notify invalidates the attributes of an inode in the kernel. With off 0 it also drops its pages,
 // with off -1 it does not.
-func (c *Cache) Notify(ino fs.Ino, off int64) { c.invalidate(ino, off, 0) }
+func (c *Cache) Notify(ino fs.Ino, off int64) { c.notify(ino, off) }
+
+// notify is Notify that reports success.
+func (c *Cache) notify(ino fs.Ino, off int64) bool {
+	ok := true
+	if off >= 0 {
+		empty, done := c.conn.Delays.HoldFills(ino)
+		defer done()
+		for _, r := range empty {
+			if int64(r.From) > off {
+				ok = c.invalidate(ino, off, int64(r.From)-off) && ok
+			}
+			off = max(off, int64(r.To))
+		}
+	}
+	return c.invalidate(ino, off, 0) && ok
+}
 
 // dropRange invalidates the attributes of a file, and drops the pages that overlap a range.
 func (c *Cache) dropRange(ino fs.Ino, r fs.Range) {
@@ -179,7 +195,10 @@ func (c *Cache) dropRange(ino fs.Ino, r fs.Range) {
 	}
 }
 
-func (c *Cache) invalidate(ino fs.Ino, off, length int64) {
+func (c *Cache) invalidate(ino fs.Ino, off, length int64) (ok bool) {
+	if off >= 0 {
+		defer c.conn.Delays.Hurry(ino)()
+	}
 	switch st := c.kernel.InodeNotify(c.conn.NodeOf(ino), off, length); st {
 	case fuse.OK:
 	case fuse.ENOENT: // nothing is cached, and a reply that creates the inode has no validity
@@ -187,5 +206,7 @@ func (c *Cache) invalidate(ino fs.Ino, off, length int64) {
 		if !c.conn.Device.Dead() {
 			c.conn.Logger.Error("cannot invalidate an inode in the kernel", "ino", ino, "status", st.String())
 		}
+		return false
 	}
+	return true
 }

@@ -5,8 +5,6 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
-
-	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
 // pages records what the kernel has cached of each open file.
@@ -140,11 +138,8 @@ func (c *Cache) dropOldPages(a *fs.Attr) {
 		return
 	}
 	c.awaitUncovered(a.Ino)
-	switch st := c.kernel.InodeNotify(uint64(a.Ino), 0, 0); st {
-	case fuse.OK, fuse.ENOENT: // dropped, or the kernel has forgotten the inode
+	if c.notify(a.Ino, 0) {
 		c.dropped(a.Ino, a.Version)
-	default:
-		c.conn.Logger.Warn("cannot make the kernel drop pages", "ino", a.Ino, "status", st.String())
 	}
 }
 

@@ -75,6 +75,7 @@ func (c *Cache) raiseSize(a *fs.Attr, mayWait func()) {
 	if leased {
 		size = min(size, now.Size)
 	}
+	defer c.conn.Delays.Hurry(a.Ino)() // the kernel locks the last page
 	if st := c.kernel.RaiseSize(c.conn.NodeOf(a.Ino), size); st != fuse.OK && !c.conn.Device.Dead() {
 		c.conn.Logger.Warn("cannot raise the size of a file in the kernel", "ino", a.Ino, "status", st.String())
 	}

@@ -100,3 +100,23 @@ func IsProgram(tid uint32, name string) bool {
 	comm, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(tid), 10) + "/comm")
 	return err == nil && string(comm) == name+"\n"
 }
+
+// Program returns the name of a thread's process, and the thread's user as IDs does.
+func Program(tid uint32) (name string, uid uint32, ok bool) {
+	thread := strconv.FormatUint(uint64(tid), 10)
+	status, _ := os.ReadFile("/proc/" + thread + "/status") // empty after an error
+	uid, _, ok = idsIn(status)
+	if process := field(status, "Tgid"); process != "" && process != thread { // threads have names of their own
+		status, _ = os.ReadFile("/proc/" + process + "/status")
+	}
+	line, _, _ := bytes.Cut(status, []byte("\n"))
+	return string(bytes.TrimPrefix(line, []byte("Name:\t"))), uid, ok
+}
+
+// EffectiveUser returns the effective user of a thread, which owns its directory. It is several times
+// faster than IDs.
+func EffectiveUser(tid uint32) (uid uint32, ok bool) {
+	var stat unix.Stat_t
+	err := unix.Stat("/proc/"+strconv.FormatUint(uint64(tid), 10), &stat)
+	return stat.Uid, err == nil
+}

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"time"
 
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/calltrace"
 	"dfs/fs/spans"
 	"dfs/fs/vfs"
 
@@ -28,6 +30,7 @@ type Conn struct {
 	Tracer   spans.Tracer          // nil: no traces
 	MayWait  func(unique uint64)   // see dispatch.Server.MayWait
 	IsHelper func(pid uint32) bool // reports whether a thread is a helper process of the mount
+	PathOf   func(fs.Ino) string   // returns the path by which programs have reached an inode
 
 	Can          Features
 	ACL          bool          // the kernel checks permissions and ACLs
@@ -35,6 +38,9 @@ type Conn struct {
 	Generation   uint32        // of all inodes in the present
 
 	Stats     Counters
+	Delays    Delays
+	Trace     calltrace.Log
+	threads   threads
 	errors    *errorLog
 	followUps followUps
 	idPrefix  string // of the request ids of this mount

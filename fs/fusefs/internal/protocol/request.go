@@ -29,6 +29,8 @@ import (
 type Request struct {
 	context.Context // waiting, or the context of a span in it
 
+	Details
+	delayed   time.Duration // by a rate limit, before Start
 	conn      *Conn
 	op        Op
 	In        *fuse.InHeader // valid until the request is done
@@ -58,23 +60,28 @@ func (c *Conn) Do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(r
 		r.Job = jobOf(in)
 		r.Context = vfs.WithJob(r.Context, r.Job)
 	}
+	if by := c.actorOf(r); by.Known {
+		r.Context = vfs.WithActor(r.Context, by)
+	}
 	if in.Uid == 0 && c.FS.Squash().On() && !c.IsHelper(in.Pid) { // helpers work for all users
 		r.Context = vfs.FromRoot(r.Context)
 	}
 	var traced *spans.Span
 	r.Context, traced = spans.Begin(r.Context, c.Tracer, op.String(), trace.SpanKindServer)
+	abandoned := c.awaitLimits(r)
 	c.Stats.Begin(op)
-	failed := true // fn may panic
-	defer func() { c.Stats.End(op, time.Since(r.Start), failed) }()
-	err := mayBegin(op, r.Origin)
+	status := fuse.EIO // fn may panic
+	defer func() { c.account(r, status) }()
+	err := cmp.Or(abandoned, mayBegin(op, r.Origin))
 	if err == nil {
 		err = fn(r)
 	}
-	if failed = err != nil; failed && inherited == nil && r.Origin.MayRead() != nil {
+	if err != nil && inherited == nil && r.Origin.MayRead() != nil {
 		c.followUps.expect(op, in, r.Origin)
 	}
 	traced.End(err)
-	return c.status(r, err)
+	status = c.status(r, err)
+	return status
 }
 
 // MakeContext implements [lazycontext.Maker]. The context has an id for the logs, which consists of a

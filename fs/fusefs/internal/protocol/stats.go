@@ -8,6 +8,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/hanwen/go-fuse/v2/fuse"
+
 	"dfs/fs"
 )
 
@@ -82,6 +84,7 @@ type Stats struct {
 	Ops        []OpStat // one for each kind
 	Interrupts uint64   // requests that ended early because their process was killed
 	Survived   uint64   // requests that went on after a signal
+	Failures   uint64   // errors other than "no such name" and the like
 	Panics     uint64
 	Uncovered  uint64 // how often pages were dropped because no lease covered them
 	Direct     uint64 // changes without a lease, because other mounts were changing the same inode
@@ -110,6 +113,7 @@ type opCounter struct {
 type Counters struct {
 	ops                          [opCount]opCounter
 	interrupts, survived, panics atomic.Uint64
+	failures                     atomic.Uint64
 	Uncovered                    atomic.Uint64
 	Read, Written                atomic.Uint64 // bytes
 }
@@ -117,7 +121,7 @@ type Counters struct {
 // Begin counts a request as in flight, until End is called.
 func (c *Counters) Begin(op Op) { c.ops[op].inFlight.Add(1) }
 
-func (c *Counters) End(op Op, took time.Duration, failed bool) {
+func (c *Counters) End(op Op, took time.Duration, status fuse.Status) {
 	o := &c.ops[op]
 	o.inFlight.Add(-1)
 	o.count.Add(1)
@@ -125,14 +129,18 @@ func (c *Counters) End(op Op, took time.Duration, failed bool) {
 	if i, _ := slices.BinarySearch(latencyBounds[:], took); i < len(latencyBounds) {
 		o.buckets[i].Add(1)
 	}
-	if failed {
+	if isFailure(status) {
+		c.failures.Add(1)
+	}
+	if !status.Ok() {
 		o.errors.Add(1)
 	}
 }
 
 func (c *Counters) Load() Stats {
 	s := Stats{Ops: make([]OpStat, opCount), Interrupts: c.interrupts.Load(), Survived: c.survived.Load(),
-		Panics: c.panics.Load(), Uncovered: c.Uncovered.Load(), Read: c.Read.Load(), Written: c.Written.Load()}
+		Failures: c.failures.Load(),
+		Panics:   c.panics.Load(), Uncovered: c.Uncovered.Load(), Read: c.Read.Load(), Written: c.Written.Load()}
 	for i := range s.Ops {
 		o := &c.ops[i]
 		s.Ops[i] = OpStat{
@@ -152,11 +160,13 @@ func (c *Counters) Load() Stats {
 
 // Activity returns the totals of all kinds of requests.
 func (s *Stats) Activity() fs.Activity {
-	a := fs.Activity{ReadBytes: s.Read, WriteBytes: s.Written}
+	a := fs.Activity{ReadBytes: s.Read, WriteBytes: s.Written, Errors: s.Failures}
 	for i := range s.Ops {
 		o := &s.Ops[i]
 		a.Ops += o.Count
-		a.Errors += o.Errors
+		if o.Op == OpSetlkw { // waiting for a lock is no load
+			continue
+		}
 		a.BusyNanos += uint64(o.Busy)
 		a.InFlight += uint64(max(0, o.InFlight))
 	}

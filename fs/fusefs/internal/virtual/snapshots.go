@@ -246,6 +246,7 @@ func (d *snapshotDirs) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte)
 		file.mu.Lock()
 		defer file.mu.Unlock()
 		n, err = file.Read(r, buf, in.Offset)
+		r.Bytes = n
 		return err
 	})
 	return fuse.ReadResultData(buf[:n]), status

@@ -48,7 +48,7 @@ func (d *statusDir) attr(ino uint64) *fs.Attr {
 func (d *statusDir) do(op protocol.Op, in *fuse.InHeader, fn func(a *fs.Attr) fuse.Status) (st fuse.Status) {
 	began := time.Now()
 	d.conn.Stats.Begin(op)
-	defer func() { d.conn.Stats.End(op, time.Since(began), st != fuse.OK) }()
+	defer func() { d.conn.Stats.End(op, time.Since(began), st) }()
 	a := d.attr(in.NodeId)
 	if a == nil {
 		return fuse.Status(syscall.ESTALE)

@@ -166,6 +166,8 @@ func (a *audit) global(key, value []byte) error {
 		return record.Decode(value, &record.BackupMarks{})
 	case record.KeyMirror:
 		return record.Decode(value, &record.Mirror{})
+	case record.KeyRateLimits:
+		return record.Decode(value, &record.RateLimits{})
 	case record.KeyBackups:
 		return record.Decode(value, &record.Backups{})
 	case record.KeyRepair:

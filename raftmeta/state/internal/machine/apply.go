@@ -112,6 +112,8 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		err = c.blobs.indexReplicas(m)
 	case *command.SetRepair:
 		err = c.KV.Set([]byte(record.KeyRepair), record.Encode(&record.Repair{RepairSettings: m.RepairSettings}))
+	case *command.SetRateLimit:
+		err = c.setRateLimit(m.RateLimit)
 	case *command.NoteBackup:
 		err = c.noteBackup(m)
 	case *command.SetMirror:

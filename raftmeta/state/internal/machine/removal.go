@@ -29,7 +29,7 @@ func (c *trash) removeTree(o *fs.RemoveTree) (posix.OpResult, error) {
 }
 
 func (c *trash) newRemoval(t fs.Time) (*record.Removal, error) {
-	r := &record.Removal{Time: t, From: fs.FirstCookie}
+	r := &record.Removal{Time: t, From: fs.FirstCookie, By: c.deleter}
 	on, err := c.isOn()
 	if on {
 		r.From = c.state.NextCookie
@@ -45,7 +45,7 @@ func (c *trash) pruneTree(m *command.PruneTree) error {
 	if ok, err := record.Get(c.KV, record.RemovalKey(m.Top), &removal); !ok {
 		return err
 	}
-	c.removal = removal.From
+	c.removal, c.deleter = removal.From, removal.By
 	removal.Whole = cmp.Or(removal.Whole, m.Top) // for the parts that pruneName detaches
 	depths := map[fs.Ino]int{m.Top: 1, 0: 0}
 	for _, n := range m.Names {

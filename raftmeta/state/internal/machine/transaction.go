@@ -79,6 +79,9 @@ func (c *change) applyOps(s *record.SessionRecord, tx *fs.Tx) ([]fs.Result, int,
 		if err := c.checkScope(s, op); err != nil {
 			return nil, n, err
 		}
+		if host := s.Mount.Host; c.n.Level >= record.LevelActors {
+			c.trash.deleter = fs.Deleter{Actor: tx.Actors.Of(n).Under(s.Squash), Host: host[:min(len(host), fs.ActorNameMax)]}
+		}
 		touched, err := c.applyOp(s, op)
 		if err == nil {
 			err = c.KillForeignSetID(s.Squash, op)

@@ -19,8 +19,9 @@ type trash struct {
 
 	state   *record.Trash // nil: nothing is kept
 	loaded  bool
-	removal fs.Cookie // Removal.From while names go as a part of an fs.RemoveTree; otherwise 0
-	dropped bool      // a name was not kept, because of fs.XattrTrash
+	removal fs.Cookie  // Removal.From while names go as a part of an fs.RemoveTree; otherwise 0
+	deleter fs.Deleter // of the names that go now
+	dropped bool       // a name was not kept, because of fs.XattrTrash
 
 	purgedTrees []fs.Ino // Inode.Tree of the files whose extents were purged
 }
@@ -62,7 +63,7 @@ func (c *trash) KeepName(i, dir *record.Inode, name string, t fs.Time) error {
 	c.state.NextCookie++
 	c.state.Names++
 	// The clock is up to one tick behind.
-	d := &record.Deleted{Name: name, Ino: i.Ino, Time: t, Due: c.state.Clock + record.TrashTick + keep}
+	d := &record.Deleted{Name: name, Ino: i.Ino, Time: t, Due: c.state.Clock + record.TrashTick + keep, By: c.deleter}
 	if i.IsDir() {
 		d.From = c.removal
 	}

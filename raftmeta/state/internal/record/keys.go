@@ -52,6 +52,7 @@ const (
 	KeyIndexing     = "!indexing"
 	KeyBackups      = "!backups"
 	KeyMirror       = "!mirror"
+	KeyRateLimits   = "!ratelimits"
 	KeyRepair       = "!repair"
 	KeyLastRemoval  = "!lastremoval"
 	KeyPolicies     = "!policies"

@@ -107,6 +107,10 @@ const (
 	LevelMirrorChecks = 15
 	// LevelBackups adds command.NoteBackup.
 	LevelBackups = 15
+	// LevelRateLimits adds command.SetRateLimit.
+	LevelRateLimits = 15
+	// LevelActors adds fs.Tx.Actors and command.WithOperator, and keeps the fs.Deleter of each name in the trash.
+	LevelActors = 15
 	// LevelTails adds fs.SetTail and command.FreeTail.
 	LevelTails = 15
 	// LevelQuotaChecks adds fs.VersionWithoutQuota.
@@ -144,6 +148,9 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		if m.StagedAfter != 0 {
 			needs = LevelVoidVotes
 		}
+		if len(m.Actors) > 0 {
+			needs = LevelActors
+		}
 		for _, op := range m.Ops {
 			needs = max(needs, levelOf(op))
 		}
@@ -180,6 +187,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelVoidVotes
 	case *command.FreeTail:
 		needs = LevelTails
+	case *command.SetRateLimit:
+		needs = LevelRateLimits
 	case *command.NoteBackup:
 		needs = LevelBackups
 	case *command.Suspend:

@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/wire"
+	"dfs/raftmeta/command"
 )
 
 // The second byte of a key of the kind KeyTrash says what it is. See DESIGN.md, "The trash".
@@ -100,6 +101,7 @@ type Deleted struct {
 	From fs.Cookie
 	// Of a directory: a name that went with it, at any depth, has been purged or was not kept.
 	Incomplete bool
+	By         fs.Deleter
 }
 
 func (r *Deleted) wire(c *wire.Coder) {
@@ -109,6 +111,17 @@ func (r *Deleted) wire(c *wire.Coder) {
 	c.Uint64(&r.Due)
 	wire.Uint(c, &r.From)
 	c.Bool(&r.Incomplete)
+	wireDeleter(c, &r.By)
+}
+
+func (r *Deleted) version() byte { return version2If(r.By != fs.Deleter{}) }
+
+// wireDeleter codes the last field of a record. The zero value takes no bytes.
+func wireDeleter(c *wire.Coder, d *fs.Deleter) {
+	if *d != (fs.Deleter{}) || c.Decoding() && c.Left() > 0 {
+		command.WireActor(c, &d.Actor)
+		c.String(&d.Host)
+	}
 }
 
 // rmdirWindow is how long before an rmdir(2) the deletions in the directory count as a part of its
@@ -174,15 +187,19 @@ type Removal struct {
 	From fs.Cookie // Trash.NextCookie when it began
 	// Whole is the directory that fs.RemoveTree has named, if this is a part of it below PruneDepth.
 	Whole fs.Ino
+	By    fs.Deleter
 }
 
 func (r *Removal) wire(c *wire.Coder) {
 	wire.Int(c, &r.Time)
 	wire.Uint(c, &r.From)
-	if r.Whole != 0 || c.Decoding() && c.Left() > 0 {
+	if r.Whole != 0 || r.By != (fs.Deleter{}) || c.Decoding() && c.Left() > 0 {
 		wire.Uint(c, &r.Whole)
 	}
+	wireDeleter(c, &r.By)
 }
+
+func (r *Removal) version() byte { return version2If(r.By != fs.Deleter{}) }
 
 // Deletions has the cookies of the last deletions of one name, at most fs.TrashVersionsMax.
 type Deletions struct {

@@ -10,11 +10,8 @@ var headline = []struct {
 	setting, label string
 	rows           []string
 }{
-	{"one", "one mount", []string{"tree: unpack", "git: clone", "large: write in order, fsync", "sync: append 4 KiB, fsync"}},
-	{"three", "three mounts", []string{"read another mount's tree", "remove another mount's tree", "read a dataset in random order",
-		"create in one directory", "write one file, strided", "counter under a lock"}},
-	{"delay", "round trip of 2 ms", []string{"read another mount's tree", "job queue"}},
-	{"links", "100 Mbit/s", []string{"one mount writes", "all mounts read each other's files", "all mounts write one file"}},
+	{"one", "one mount", []string{"tree: unpack", "large: write in order, fsync", "sync: append 4 KiB, fsync"}},
+	{"three", "three mounts", []string{"read another mount's tree", "counter under a lock", "the watcher's slowest `stat`"}},
 }
 
 // Headline returns a short table in Markdown that compares two systems in all settings. It is empty if

@@ -2,6 +2,7 @@ package world
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"dfs/fs"
@@ -90,7 +91,8 @@ func (w *world) noteEnd(s fs.SessionID) { w.ended[s] = cmp.Or(w.ended[s], w.tick
 
 func (w *world) sessionEnded(cmd *command.EndSession) {
 	m := w.sessions[cmd.Session]
-	if cmd.Expired && w.ended[cmd.Session] == 0 && m.proc.Session() == cmd.Session {
+	isWanted := slices.Contains(w.endedByOperator, cmd.Session)
+	if cmd.Expired && !isWanted && w.ended[cmd.Session] == 0 && m.proc.Session() == cmd.Session {
 		w.Reached[expiry]++
 		if !w.excuse("end of a session", m.isDisturbed(time.Now())) {
 			w.failf("expiry: session %d of mount %s has ended without a fault", cmd.Session, m.link.Name)

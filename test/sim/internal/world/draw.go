@@ -142,7 +142,7 @@ var faults = slices.Concat(commonFaults, storeFaults, nodeFaults)
 var commonFaults = []kind{
 	{"failover", 3, (*caller).failover}, {"absence", 3, (*caller).absence}, {"crash", 3, (*caller).crash},
 	{"upgrade", 3, (*caller).upgrade}, {"quota", 3, (*caller).quota}, {"policy", 2, (*caller).policy},
-	{"raise-level", 1, (*caller).raiseLevel}, {"chain", 1, (*caller).chain},
+	{"raise-level", 1, (*caller).raiseLevel}, {"chain", 1, (*caller).chain}, {"end-session", 1, (*caller).endSession},
 }
 
 // storeFaults are the storage faults of runs without manyNodes, which have a single store.

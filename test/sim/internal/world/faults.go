@@ -32,6 +32,22 @@ func (c *caller) absence() {
 	setFor(&c.link.CutUntil, d)
 }
 
+// endSession ends the mount's session as an operator does. The mount may not hear of it.
+func (c *caller) endSession() {
+	s, exists, _ := c.View().Session(c.proc.Session())
+	if !exists {
+		return
+	}
+	if c.pick(2) == 0 {
+		c.absence()
+	}
+	c.endedByOperator = append(c.endedByOperator, s.ID)
+	c.operate("EndSession", func(ctx context.Context, l *leader.Leader) error {
+		defer c.NoteDelay(&c.link, c.sessionTimeout()*5/4)
+		return l.EndSession(ctx, s.Session)
+	})
+}
+
 const chained = "fault during a recovery"
 
 // chain starts with a fault from which the mount must recover. Each further fault hits a step of the

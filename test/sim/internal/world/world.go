@@ -70,6 +70,8 @@ type world struct {
 	versions    map[fs.Ino]uint64 // in the last result, or ambiguous
 	snapshots   map[string]*image
 	locks       []*heldLock
+
+	endedByOperator []fs.SessionID
 }
 
 // Run carries out a plan, inside a synctest bubble.

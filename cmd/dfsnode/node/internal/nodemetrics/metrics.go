@@ -58,7 +58,7 @@ type emitter func(name string, value float64, help string)
 func metadataValues(s *State, gauge emitter) {
 	gauge("dfs_sessions", float64(len(s.Status.Sessions)), "Mounts with a live session.")
 	gauge("dfs_sessions_away", float64(countAway(s.Status.Sessions)),
-		"Of these, mounts that are silent and keep their session until somebody needs what they hold. Only the leader knows.")
+		"Mounts that are silent and keep their session until somebody needs what they hold. Only the leader knows.")
 	gauge("dfs_inodes", float64(s.Status.Inodes), "Inodes in the metadata.")
 	gauge("dfs_quotas_nearly_full", float64(s.FullQuotas),
 		"At the leader: quotas of which more than 90 % of the bytes or inodes are used.")
@@ -115,7 +115,7 @@ func nodeValues(s *State, gauge, counter emitter) {
 		"This node's live replicas that the metadata did not list at the last inspection.")
 	gauge("dfs_relocation_running", flag(s.Status.Relocation.Running),
 		"At the leader: 1 while the nodes copy, move or remove replicas.")
-	gauge("dfs_relocation_done", s.Status.Relocation.Done, "At the leader: share of that work that is done, 0 to 1.")
+	gauge("dfs_relocation_done", s.Status.Relocation.Done, "At the leader: share of the work on replicas that is done, 0 to 1.")
 	gauge("dfs_blobs_without_place", float64(s.Status.Relocation.Stuck),
 		"At the leader: blobs with too few replicas, for which no node can take another one.")
 	backupValues(s.Status, gauge)
@@ -124,7 +124,7 @@ func nodeValues(s *State, gauge, counter emitter) {
 	gauge("dfs_scrub_overdue", flag(s.Keeper.ScrubOverdue), "1 while the check of all bytes takes longer than its interval.")
 	gauge("dfs_scrub_done", s.Keeper.ScrubDone,
 		"Share of this node's blobs that the last check of all bytes has reached, 0 to 1.")
-	gauge("dfs_scrub_began_timestamp_seconds", float64(s.Keeper.ScrubBegan.Unix()), "When that check began.")
+	gauge("dfs_scrub_began_timestamp_seconds", float64(s.Keeper.ScrubBegan.Unix()), "When the last scrub of this node began.")
 	gauge("dfs_blob_requests_in_flight", float64(s.Load.InFlight), "Blob requests being served.")
 	gauge("dfs_disk_free_bytes", float64(s.Load.DiskFreeBytes), "Disk space that blobs may still use.")
 	gauge("dfs_disk_total_bytes", float64(s.Load.DiskTotalBytes), "Size of the disks with the blobs.")
@@ -144,8 +144,10 @@ func repairValues(s *fs.Status, gauge emitter) {
 	gauge("dfs_at_risk_more_copies_bytes", float64(r.AtRiskBytes[3]),
 		"At the leader: file data that lacks copies, and has three or more left.")
 	gauge("dfs_repair_left_bytes", float64(r.LeftBytes), "At the leader: what the nodes still have to copy.")
-	gauge("dfs_repair_bytes_per_second", float64(r.BytesPerSecond), "At the leader: how fast they copy, over half a minute.")
-	gauge("dfs_repair_left_seconds", r.TimeLeft().Seconds(), "At the leader: estimated time until they are done; 0 if unknown.")
+	gauge("dfs_repair_bytes_per_second", float64(r.BytesPerSecond),
+		"At the leader: how fast the nodes copy replicas, over half a minute.")
+	gauge("dfs_repair_left_seconds", r.TimeLeft().Seconds(),
+		"At the leader: estimated time until the replicas are copied; 0 if unknown.")
 	gauge("dfs_repair_waiting", flag(r.Obstacles != ""), "At the leader: 1 while some of the work waits; dfs repair says why.")
 	gauge("dfs_repair_paused", flag(s.Repair.IsPaused(s.Time)), "1 while an operator has paused the repair.")
 }

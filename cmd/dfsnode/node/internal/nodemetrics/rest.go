@@ -46,8 +46,7 @@ func (m *REST) Observe(d rest.Done) {
 	}
 }
 
-// Activity returns the sum over all requests. The front end reports it to the cluster as a mount
-// does.
+// Activity returns the sum over all requests.
 func (m *REST) Activity() fs.Activity {
 	return fs.Activity{Ops: m.ops.Load(), Errors: m.failed.Load(), BusyNanos: m.nanos.Load(), ReadBytes: m.read.Load(),
 		WriteBytes: m.written.Load()}

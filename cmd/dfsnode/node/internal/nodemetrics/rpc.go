@@ -48,7 +48,8 @@ type withData interface{ GetData() []byte }
 func (m *RPC) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	service, operation := split(info.FullMethod)
 	began := time.Now()
-	if servesFiles(service) {
+	isWork := servesFiles(service) && !strings.EqualFold(operation, "lock") // waiting for a lock is no load
+	if isWork {
 		m.inFlight.Add(1)
 		defer m.inFlight.Add(-1)
 	}
@@ -57,11 +58,14 @@ func (m *RPC) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, ha
 	m.seconds.WithLabelValues(service, operation).Observe(took.Seconds())
 	if servesFiles(service) {
 		m.ops.Add(1)
+	}
+	if isWork {
 		m.nanos.Add(uint64(took))
 	}
 	if err != nil {
 		m.errors.WithLabelValues(service, operation).Inc()
-		if servesFiles(service) {
+		code := fs.CodeOf(rpcerr.FromStatus(err))
+		if service == "blobs" || service == "meta" && code != fs.CodeNotExist && code != fs.CodeNoXattr {
 			m.failed.Add(1)
 		}
 		m.report(ctx, service, operation, err)

@@ -34,7 +34,7 @@ func TestCalls_AreCountedByKind(t *testing.T) {
 	}
 	call("/dfs.blob.v1.Blobs/Stage", &dataMessage{make([]byte, 10)}, nil, nil)
 	call("/dfs.blob.v1.Blobs/Get", nil, &dataMessage{make([]byte, 7)}, nil)
-	call("/dfs.meta.v1.Meta/Lookup", &dataMessage{make([]byte, 100)}, nil, errors.New("no such file"))
+	call("/dfs.meta.v1.Meta/Lookup", &dataMessage{make([]byte, 100)}, nil, errors.New("the disk has failed"))
 	call("/dfs.meta.v1.Meta/Lookup", nil, nil, rpcerr.ToStatus(fs.ErrNotExist))
 	if strings.Contains(logs.String(), "m1-7") != strings.Contains(logs.String(), "level=ERROR") ||
 		strings.Count(logs.String(), "\n") != 1 {
@@ -43,7 +43,7 @@ func TestCalls_AreCountedByKind(t *testing.T) {
 	call("/dfs.meta.v1.Cluster/Status", nil, nil, nil) // status requests are not counted
 	call("/dfs.cluster.v1.Cluster/Hello", nil, nil, errors.New("no"))
 	a := m.Activity()
-	if a.Ops != 4 || a.Errors != 2 || a.InFlight != 0 || a.WriteBytes != 10 || a.ReadBytes != 7 {
+	if a.Ops != 4 || a.Errors != 1 || a.InFlight != 0 || a.WriteBytes != 10 || a.ReadBytes != 7 {
 		t.Errorf("%+v", a)
 	}
 }

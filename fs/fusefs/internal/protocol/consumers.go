@@ -1,0 +1,153 @@
+package protocol
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/calltrace"
+	"dfs/fs/fusefs/internal/procfs"
+	"dfs/fs/internal/load"
+	"dfs/fs/vfs"
+)
+
+// Details is what a handler notes about its request, for the counters and the trace.
+type Details struct {
+	Name      string  // in the request's directory
+	To        fs.Name // of a rename
+	IsMissing bool    // the reply is a success that says "no such name"
+	Bytes     int     // of file data
+}
+
+// threads remembers the consumers of threads, because /proc takes longer than most requests.
+type threads struct {
+	mu    sync.Mutex
+	slots [1024]thread // by the id of the thread
+}
+
+type thread struct {
+	id uint32
+	fs.Consumer
+	first, until time.Time
+}
+
+// A process often calls exec(2) right after its first request. So an entry is valid for a multiple of
+// the thread's age, between these bounds.
+const consumerValidMin, consumerValidMax = 2 * time.Millisecond, time.Second
+
+func (t *threads) consumerOf(in *fuse.InHeader, now time.Time) fs.Consumer {
+	slot := &t.slots[in.Pid%uint32(len(t.slots))]
+	t.mu.Lock()
+	known := *slot
+	t.mu.Unlock()
+	if known.id != in.Pid {
+		known = thread{id: in.Pid, first: now}
+	}
+	if now.Before(known.until) && (in.Uid == known.UID || in.Uid == NoID) {
+		return known.Consumer
+	}
+	known.Consumer = readConsumer(in)
+	known.until = now.Add(max(4*min(now.Sub(known.first), consumerValidMax/4), consumerValidMin))
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	*slot = known
+	return known.Consumer
+}
+
+// readConsumer finds no program for the kernel's own requests, and for those from an outer namespace.
+func readConsumer(in *fuse.InHeader) fs.Consumer {
+	program, uid, ok := procfs.Program(in.Pid)
+	if in.Uid != NoID || !ok {
+		uid = in.Uid
+	}
+	return fs.Consumer{UID: uid, Program: cmp.Or(program, "(unknown)")}
+}
+
+// isFailure is false for errors that only answer a question: whether a name, an attribute or more data
+// exists, whether a lock is free, and whether a file is a terminal.
+func isFailure(status fuse.Status) bool {
+	switch syscall.Errno(status) {
+	case 0, syscall.ENOENT, syscall.ENODATA, syscall.ENXIO, syscall.EAGAIN, syscall.ENOTTY:
+		return false
+	}
+	return true
+}
+
+// account counts and traces a request that has ended.
+func (c *Conn) account(r *Request, status fuse.Status) {
+	took := time.Since(r.Start)
+	c.Stats.End(r.op, took, status)
+	if r.op == OpRelease || r.op == OpReleasedir { // they name no process, and none waits for them
+		return
+	}
+	now, use := r.Start.Add(took), load.Use{Calls: 1}
+	if r.op == OpRead {
+		use.Read = uint64(r.Bytes)
+	} else {
+		use.Written = uint64(r.Bytes)
+	}
+	who := c.threads.consumerOf(r.In, now)
+	c.FS.Gate().Count(now, who, use)
+	if c.Trace.Wants(who.UID) {
+		c.Trace.Add(c.describe(r, status, took))
+	}
+}
+
+func (c *Conn) describe(r *Request, status fuse.Status, took time.Duration) calltrace.Call {
+	who := readConsumer(r.In) // an outdated user would see the calls of another one
+	if r.IsMissing {
+		status = fuse.ENOENT
+	}
+	call := calltrace.Call{Time: r.Start.Add(-r.delayed), PID: r.Pid, UID: who.UID, Program: who.Program, Op: r.op.String(),
+		Path: c.pathOf(r.Ino(), r.Name), Bytes: uint64(r.Bytes), Errno: unix.ErrnoName(syscall.Errno(status)),
+		Failed: isFailure(status), Took: took + r.delayed, Delayed: r.delayed}
+	if r.To.Dir != 0 {
+		call.To = c.pathOf(r.To.Dir, r.To.Name)
+	}
+	return call
+}
+
+func (c *Conn) pathOf(ino fs.Ino, name string) string {
+	if a, _, ok := c.FS.Known(ino); ok && a.Nlink > 1 && !a.IsDir() { // the known name may be another user's
+		return fmt.Sprintf("(inode %d)", ino)
+	}
+	if name == "" {
+		return c.PathOf(ino)
+	}
+	return strings.TrimSuffix(c.PathOf(ino), "/") + "/" + name
+}
+
+// actorOf returns the user of a request that may change names or rights.
+func (c *Conn) actorOf(r *Request) fs.Actor {
+	switch r.op {
+	case OpSetattr, OpSymlink, OpMknod, OpMkdir, OpUnlink, OpRmdir, OpRename, OpLink, OpSetxattr,
+		OpRemovexattr, OpCreate, OpIoctl:
+	default:
+		return fs.Actor{}
+	}
+	uid := r.In.Uid
+	if uid == NoID {
+		// A file server changes its user between requests, so a quick look must confirm the cached one.
+		uid = c.threads.consumerOf(r.In, r.Start).UID
+		if now, ok := procfs.EffectiveUser(r.Pid); !ok || now != uid {
+			uid, _ = IDs(r.In)
+		}
+	}
+	if uid != NoID {
+		return fs.Actor{Known: true, UID: uid}
+	}
+	return fs.Actor{}
+}
+
+// Background returns a context with the request's job and actor, for work that outlasts the request.
+func (r *Request) Background() context.Context {
+	return vfs.WithActor(vfs.WithJob(context.Background(), r.Job), r.conn.actorOf(r))
+}

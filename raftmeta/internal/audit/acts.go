@@ -1,0 +1,97 @@
+package audit
+
+import (
+	"fmt"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+)
+
+// OfAct returns the line for an act of an operator, who may be unknown.
+func OfAct(by fs.Operator, event, name, detail string) Line {
+	return Line{Event: event, Name: name, Detail: detail, Certificate: by.Certificate, Operator: by.User, Peer: by.Peer}
+}
+
+// OfCommand returns the line for a command that was applied. ok is false if it is no act of an operator.
+func OfCommand(cmd command.Command, by fs.Operator) (l Line, ok bool) {
+	event, name, detail := describe(cmd, by != fs.Operator{})
+	return OfAct(by, event, name, detail), event != ""
+}
+
+// describe names each field that it shows, so that a new one cannot bring a secret into the log.
+func describe(cmd command.Command, hasOperator bool) (event, name, detail string) {
+	// partial: the cluster gives the other commands itself
+	switch m := cmd.(type) {
+	case *command.PutAccount:
+		a := &m.Account
+		return "account-add", a.Name, fmt.Sprintf("user %d:%d, groups %v, root %t, directory %q, read-only %t",
+			a.UID, a.GID, a.Groups, a.Root, a.Directory, a.ReadOnly)
+	case *command.ResetAccount:
+		return "account-reset", m.Name, ""
+	case *command.RemoveAccount:
+		return "account-remove", m.Name, ""
+	case *command.RemoveAccountAt:
+		return "account-remove", m.Name, ""
+	case *command.PutToken:
+		return "token-add", m.Token.ID, fmt.Sprintf("role %s, uses %d", m.Token.Role, m.Token.Uses)
+	case *command.RevokeToken:
+		return "token-revoke", m.ID, ""
+	case *command.RevokeCertificate:
+		return "certificate-revoke", m.Name, ""
+	case *command.RestoreCertificate:
+		return "certificate-restore", m.Name, ""
+	case *command.SetQuota:
+		return describeQuota(m)
+	case *command.SetPolicy:
+		if m.Remove {
+			return "policy-remove", m.Path, ""
+		}
+		return "policy-set", m.Path, fmt.Sprintf("replicas %d, code %q, placement %q, compress %q",
+			m.Policy.Replicas, m.Policy.Code, m.Policy.Placement, m.Policy.Compress)
+	case *command.SetRateLimit:
+		if name = m.Account; name == "" {
+			name = m.Host + ":" + m.Path
+		}
+		return "limit-set", name, fmt.Sprintf("bytes %d, calls %d", m.Bytes, m.Calls)
+	case *command.SetRepair:
+		return "repair-set", "", fmt.Sprintf("bytes %d, paused %t", m.BytesPerSecond, m.PausedUntil != 0)
+	case *command.SetMirror:
+		return "mirror-set", m.Source, fmt.Sprintf("role %q", m.Role)
+	case *command.DrainNode:
+		return "node-drain", string(m.Node), fmt.Sprintf("draining %t", m.Drain)
+	case *command.RemoveNode:
+		return "node-remove", string(m.Node), ""
+	case *command.MakeSnapshot:
+		if m.Origin == fs.OriginManual {
+			return "snapshot-create", m.Name, ""
+		}
+	case *command.RemoveSnapshot:
+		return "snapshot-remove", m.Name, ""
+	case *command.ScheduleSnapshots:
+		return "snapshot-schedule", "", fmt.Sprintf("hourly %d, daily %d", m.Hourly, m.Daily)
+	case *command.EndSession:
+		if hasOperator {
+			return "mount-end", fmt.Sprint(m.Session), ""
+		}
+	case *command.NoteBackup:
+		if m.Remove {
+			return "backup-unwatch", m.Place, ""
+		}
+	}
+	return "", "", ""
+}
+
+func describeQuota(m *command.SetQuota) (event, name, detail string) {
+	if m.Remove {
+		return "quota-remove", m.Of.String(), ""
+	}
+	limit := func(isSet bool, n uint64) string {
+		if isSet {
+			return fmt.Sprint(n)
+		}
+		return "unchanged"
+	}
+	c := &m.Change
+	return "quota-set", m.Of.String(), "bytes " + limit(c.SetBytes, c.Limits.Bytes) + ", inodes " +
+		limit(c.SetInodes, c.Limits.Inodes)
+}

@@ -1,0 +1,154 @@
+package audit
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/test/must"
+)
+
+var quiet = slog.New(slog.DiscardHandler)
+
+// recording is a sink that keeps "EVENT INDEX" of each line, and the start of each gap.
+type recording struct {
+	mu     sync.Mutex
+	broken bool
+	lines  []string
+}
+
+func (r *recording) write(text []byte) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.broken {
+		return errors.New("broken")
+	}
+	for one := range bytes.Lines(text) {
+		var l Line
+		if err := json.Unmarshal(one, &l); err != nil {
+			return err
+		}
+		if from := 0; l.Event == "gap" {
+			must.Get(fmt.Sscanf(l.Detail, "lines may be missing from index %d", &from))
+			l.Event = fmt.Sprint("gap ", from, " to")
+		}
+		r.lines = append(r.lines, fmt.Sprint(l.Event, " ", l.Index))
+	}
+	return nil
+}
+
+func (r *recording) setBroken(broken bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.broken = broken
+}
+
+func (r *recording) mustBe(t *testing.T, want string) {
+	t.Helper()
+	if got := strings.Join(r.lines, ", "); got != want {
+		t.Errorf("the log has %s, want %s", got, want)
+	}
+}
+
+func add(l *Log, index uint64) { l.Add(index, Line{Index: index, Event: "unlink"}) }
+
+func TestLog_MarksWhatACrashHasLostButNoCleanRestart(t *testing.T) {
+	r, bookmark := &recording{}, filepath.Join(t.TempDir(), "bookmark")
+	l := start(r.write, bookmark, 3, quiet)
+	add(l, 4)
+	l.Add(6)
+	l.Close()
+	l = start(r.write, bookmark, 6, quiet)
+	add(l, 7)
+	l.Close()
+	r.setBroken(true)
+	l = start(r.write, bookmark, 7, quiet)
+	add(l, 8)
+	l.Close()
+	r.setBroken(false)
+	l = start(r.write, bookmark, 9, quiet)
+	add(l, 10)
+	l.Miss(20, "a snapshot")
+	l.Close()
+	r.mustBe(t, "gap 1 to 3, unlink 4, unlink 7, gap 8 to 9, unlink 10, gap 11 to 20")
+}
+
+func TestLog_KeepsABoundedQueueWhileItsFileFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &recording{broken: true}
+		l := start(r.write, filepath.Join(t.TempDir(), "bookmark"), 0, quiet)
+		add(l, 1)
+		synctest.Wait()
+		l.Add(2, Line{Index: 2, Event: "huge", Path: strings.Repeat("x", queuedMax/2)})
+		for index := range uint64(1000) {
+			add(l, 3+index)
+		}
+		r.setBroken(false)
+		time.Sleep(3 * period)
+		add(l, 2000)
+		l.Close()
+		r.mustBe(t, "unlink 1, huge 2, gap 3 to 1002, unlink 2000")
+	})
+}
+
+func TestLog_HoldsUpNobodyWhileItsFileHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		release := make(chan struct{})
+		l := start(func([]byte) error { <-release; return nil }, filepath.Join(t.TempDir(), "bookmark"), 0, quiet)
+		add(l, 1)
+		synctest.Wait()
+		began := time.Now()
+		add(l, 2)
+		l.Close()
+		if took := time.Since(began); took != closeMax {
+			t.Errorf("the node has waited for %v", took)
+		}
+		close(release)
+		<-l.closed
+	})
+}
+
+func TestFile_EndsATornLineAndFollowsARotation(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.log")
+	must.Succeed(t, os.WriteFile(path, []byte("torn"), 0o600))
+	write := must.Get(openSink(path))
+	must.Succeed(t, errors.Join(write([]byte("1\n")), write([]byte("2\n")), os.Rename(path, path+".1"), write([]byte("3\n"))))
+	if old, now := must.Get(os.ReadFile(path+".1")), must.Get(os.ReadFile(path)); string(old) != "torn\n1\n2\n" || string(now) != "3\n" {
+		t.Errorf("the files have %q and %q", old, now)
+	}
+}
+
+func TestOfCommand_ShowsNoSecret(t *testing.T) {
+	const secret = "hunter2-hunter2-hunter2"
+	for _, cmd := range []command.Command{
+		&command.PutAccount{Account: fs.Account{Name: "app", Secret: secret}}, &command.ResetAccount{Name: "app", Secret: secret},
+	} {
+		l, ok := OfCommand(cmd, fs.Operator{})
+		if text := must.Get(json.Marshal(l)); !ok || l.Name != "app" || bytes.Contains(text, []byte("hunter")) {
+			t.Errorf("%T gives %s, %v", cmd, text, ok)
+		}
+	}
+}
+
+func TestLog_MarksTheLossOfAnActWithoutAnIndex(t *testing.T) {
+	r, bookmark := &recording{}, filepath.Join(t.TempDir(), "bookmark")
+	start(r.write, bookmark, 0, quiet).Close()
+	r.setBroken(true)
+	l := start(r.write, bookmark, 0, quiet)
+	l.Add(0, Line{Event: "scrub"})
+	l.Close()
+	r.setBroken(false)
+	start(r.write, bookmark, 0, quiet).Close()
+	r.mustBe(t, "gap 1 to 0")
+}

@@ -1,0 +1,88 @@
+package crowd
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/test/e2e/internal/rig"
+	"dfs/test/harness"
+	"dfs/test/must"
+)
+
+func awaitLines(t *testing.T, path string, wants ...string) (text string) {
+	t.Helper()
+	must.Eventually(t, time.Minute, func() error {
+		text = string(must.Get(os.ReadFile(path)))
+		return matches(text, wants...)
+	})
+	return text
+}
+
+func TestTrashAndAuditLog_NameWhoDidItOnEachFrontEnd(t *testing.T) {
+	harness.Parallel(t)
+	log := filepath.Join(t.TempDir(), "audit.log")
+	s := newScene(t, harness.StartCluster(t, 1, "--audit-log", log))
+	s.addGateways()
+	listed := s.sh(`cd bucket; await dfs trash ls; mkdir -p tree/sub; touch a b c old rest webdav s3 tree/sub/f "$(printf 'x\377\n.')"
+		ln a link; as 4711 rm -f a; as 4712 rm -f b; as 4713 mv -f c old; dfs rm -r ./tree
+		as 4711 sh -c 'echo data >new; chmod 600 new'; chown 4712 new
+		for g in rest webdav s3; do $g $g -X DELETE; $g by-$g -T /etc/passwd; done
+		mkdir many; (cd many; seq 1000 | xargs touch; seq 1000 | xargs rm; dfs trash ls | grep -c root@)
+		dfs quota set --user 4711 1GiB; dfs snapshot create one; dfs scrub --now >/dev/null; dfs trash ls`)
+	must.Succeed(t, matches(listed, ` a +4711@.`, ` b +4712@.`, ` old +4713@.`, ` tree/ +root@.`, `^1000$`,
+		` rest +account rest$`, ` webdav +account webdav$`, ` s3 +account s3$`))
+	must.Eventually(t, time.Minute, func() error {
+		_, page := rig.HTTPGet(t, s.Nodes[0].URL("/v1/fs/bucket/.snapshots/.trash/tree/sub?list"))
+		return matches(page, `"name":"f".*"deleted_by":{"user":"root","host":".`)
+	})
+
+	secret := rig.AddAccount(t, s.Cluster, "add", "last")
+	wants := []string{`"unlink","path":"/bucket/a",.*"uid":4711,"host":".`, `"unlink","path":"/bucket/b",.*"uid":4712,`,
+		`"rename","path":"/bucket/c","to":"/bucket/old",.*replaces.*"uid":4713,`, `"remove-tree","path":"/bucket/tree",.*"uid":0,`,
+		`"create","path":"/bucket/new",.*"uid":4711,`, `"rights","path":"/bucket/new",.*mode 0600, owner 4711:4711","uid":4711,`,
+		`"rights","path":"/bucket/new",.*owner 4712:4711","uid":0,`, `"path_base64":"L2J1Y2tldC94/wou"`}
+	for _, g := range gateways {
+		wants = append(wants, fmt.Sprintf(`"unlink","path":"/bucket/%s",.*"account":"%[1]s"`, g),
+			fmt.Sprintf(`"/bucket/by-%s",.*"account":"%[1]s"`, g))
+	}
+	for _, act := range []string{`"quota-set","name":"user 4711"`, `"snapshot-create","name":"one"`, `"scrub"`, `"account-add","name":"last"`} {
+		wants = append(wants, `^{"time":"2.*`+act+`.*"operator":".+","peer":"127\.`)
+	}
+	if text := awaitLines(t, log, wants...); strings.Contains(text, secret) || strings.Contains(text, `"gap"`) {
+		t.Errorf("the log has a secret or a gap:\n%s", text)
+	}
+}
+
+func TestAuditLog_HasNoGapAfterAChangeOfLeaderOrARestart(t *testing.T) {
+	harness.Parallel(t)
+	c, dir := harness.StartCluster(t, 3), t.TempDir()
+	logOf := func(n *harness.Node) string { return filepath.Join(dir, n.Name) }
+	for _, n := range c.Nodes {
+		n.Stop(time.Minute)
+		n.Flags = append(n.Flags, "--audit-log", logOf(n))
+		n.Start()
+		c.WaitFormed(3)
+	}
+	m, first := c.Mount(), c.Leader()
+	m.Sh(time.Minute, "seq 100 | xargs mkdir; sync .")
+	first.Stop(time.Minute)
+	m.Sh(time.Minute, "seq 101 200 | xargs mkdir; sync .")
+	first.Start()
+	c.WaitFormed(3)
+	killed := c.Leader()
+	m.Sh(time.Minute, "seq 201 300 | xargs mkdir")
+	killed.Kill()
+	m.Sh(time.Minute, "seq 301 400 | xargs mkdir; sync .")
+	var same string
+	for _, n := range []*harness.Node{c.After(killed), c.After(c.After(killed))} {
+		_, lines, _ := strings.Cut(awaitLines(t, logOf(n), `\A.*"gap".*the log begins here`, `"/400".*\n`), "\n")
+		if strings.Count(lines, "\n") != 400 || strings.Count(lines, `"mkdir"`) != 400 || same != "" && same != lines {
+			t.Errorf("node %s has:\n%s", n.Name, lines)
+		}
+		same = lines
+	}
+}
