@@ -61,9 +61,9 @@ func TestRescue_ChangesNothingUnlessAllFilesFit(t *testing.T) {
 		test "$(cat d/a d/c | xargs)" = "new new"; seq 100000 | cmp - d/b`)
 }
 
-func TestRescue_DoesNotExposeFilesAfterALostChmod(t *testing.T) {
+func TestRescue_DoesNotExposeFilesInADirectoryThatWasOpened(t *testing.T) {
 	run := loseWork(t, `umask 022; mkdir -p private/sub; echo old >private/sub/key`,
-		`umask 022; chmod 700 private; echo secret | tee private/new private/sub/key`, `true`)
+		`umask 022; chmod 700 private; echo secret | tee private/new private/sub/key`, `chmod 755 private`)
 	run(`dfs rescue apply $saved | grep '"private" may admit more users'
 		test "$(cat private/sub/key)" = old
 		test "$(grep -rl secret private | xargs stat -c %a | xargs)" = "600 600"`)
@@ -75,9 +75,9 @@ func TestRescue_RestoresLostDirectoriesOfSeveralUsers(t *testing.T) {
 	}
 	run := loseWork(t, `mkdir -m 1777 tmp`,
 		`umask 022; mkdir -m 777 tmp/job tmp/bare; echo new >tmp/job/log
-		mkdir -m 770 tmp/team; chgrp 65534 tmp/team
+		mkdir -m 700 tmp/team; chgrp 65534 tmp/team; chmod 770 tmp/team # a change that closes a directory would be committed
 		for id in 4001 4002; do for d in tmp/job/$id tmp/bare/$id tmp/team/$id; do
-			mkdir -m 750 $d; echo new >$d/f; chown $id:65534 $d $d/f
+			mkdir -m 700 $d; echo new >$d/f; chown $id:65534 $d $d/f; chmod 750 $d
 		done; done`, `true`)
 	run(`said=$(dfs rescue apply $saved)
 		test "$(stat -c '%u %a' tmp/job tmp/job/400? | xargs)" = "0 777 4001 750 4002 750"
