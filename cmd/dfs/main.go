@@ -47,7 +47,7 @@ func command(env []string) *cobra.Command {
 	a := admin.NewOptions(root, env)
 	addGroup(root, "Check the cluster:",
 		inspect.StatusCommand(a), doctor.Command(a), inspect.TopCommand(a), mounts.Command(a),
-		mounts.TraceCommand(), inspect.RaftCommand(a), inspect.TxCommand(a), doctor.DebugCommand(a))
+		mounts.TraceCommand(a), inspect.RaftCommand(a), inspect.TxCommand(a), doctor.DebugCommand(a))
 	addGroup(root, "Work with files:", append(files.Commands(a),
 		inspect.ExplainCommand(a), inspect.WatchCommand(a), inspect.LockCommand(a), gateways.Command(a),
 		mounts.SyncCommand(a), mounts.BenchCommand(a))...)

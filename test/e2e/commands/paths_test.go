@@ -35,6 +35,7 @@ var pathCommands = []pathCommand{
 	{line: "bench {missing/}", says: "TOP/missing", code: 1, local: true},
 	{line: "sync {d/}", local: true},
 	{line: "warm {d/}"},
+	{line: "trace {d/} --duration 1ms", says: "tracing"},
 	{line: "mkdir {new/}", then: "test -d new"},
 	{line: "cp /etc/passwd {new/}", then: "cmp new/passwd /etc/passwd", local: true},
 	{line: "clone {new/} {copy/}", then: "test -f copy/passwd"},

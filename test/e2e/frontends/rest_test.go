@@ -56,7 +56,7 @@ func TestREST_AndAMountAreOneFilesystem(t *testing.T) {
 	}
 	dfs("cp", local, "dfs:/d/")
 	m.Sh(time.Minute, "cmp d/local "+local)
-	if got := dfs("ls", "/d"); got != "x\nhard\nlocal\n" {
+	if got := dfs("ls", "/d"); got != "hard\nlocal\nx\n" {
 		t.Errorf("ls: %q", got)
 	}
 	if got := dfs("cat", "/d/x"); got != "one\n" {

@@ -44,7 +44,7 @@ type tracer struct {
 }
 
 // TraceCommand returns the command "dfs trace".
-func TraceCommand() *cobra.Command {
+func TraceCommand(a *admin.Options) *cobra.Command {
 	t := &tracer{}
 	cmd := &cobra.Command{
 		Use:     "trace DIR",
@@ -53,7 +53,11 @@ func TraceCommand() *cobra.Command {
 		Example: "  dfs trace /mnt/x\n  dfs trace /mnt/x --slower 10ms\n  dfs trace /mnt/x --summary --duration 30s",
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return t.run(cmd.Context(), args[0], cmd.OutOrStdout(), cmd.ErrOrStderr())
+			dir, err := paths.MountedPath(cmd.Context(), a, args[0])
+			if err != nil {
+				return err
+			}
+			return t.run(cmd.Context(), dir, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	cmd.Flags().DurationVar(&t.duration, "duration", 0, "stop after this time")
@@ -103,9 +107,6 @@ func (t *tracer) run(ctx context.Context, path string, stdout, stderr io.Writer)
 }
 
 func startTrace(path string) (*fusefs.Trace, error) {
-	if l, err := paths.Locate(path); err != nil || l == nil {
-		return nil, cmp.Or(err, admin.UsageError("%s is not in a mount of dfs on this machine", path))
-	}
 	dir, err := os.OpenFile(path, os.O_RDONLY|syscall.O_DIRECTORY, 0)
 	if err != nil {
 		return nil, err
