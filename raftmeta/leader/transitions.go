@@ -143,6 +143,9 @@ func (e *session) refusal() error {
 	case lifecycle.Ended:
 		return fmt.Errorf("session %d: %w", e.ID, fs.ErrFenced)
 	case lifecycle.Ending:
+		if e.endedBy != (fs.Operator{}) {
+			return fmt.Errorf("an operator is ending session %d: %w", e.ID, fs.ErrUnavailable)
+		}
 		return fmt.Errorf("session %d is being expired: %w", e.ID, fs.ErrUnavailable)
 	case lifecycle.Suspending, lifecycle.Suspended, lifecycle.Resuming:
 		return fmt.Errorf("session %d is suspended until it attaches again: %w", e.ID, fs.ErrUnavailable)

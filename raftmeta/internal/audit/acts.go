@@ -52,6 +52,9 @@ func describe(cmd command.Command, hasOperator bool) (event, name, detail string
 		if name = m.Account; name == "" {
 			name = m.Host + ":" + m.Path
 		}
+		if m.Bytes == 0 && m.Calls == 0 {
+			return "limit-remove", name, ""
+		}
 		return "limit-set", name, fmt.Sprintf("bytes %d, calls %d", m.Bytes, m.Calls)
 	case *command.SetRepair:
 		return "repair-set", "", fmt.Sprintf("bytes %d, paused %t", m.BytesPerSecond, m.PausedUntil != 0)
@@ -71,7 +74,7 @@ func describe(cmd command.Command, hasOperator bool) (event, name, detail string
 		return "snapshot-schedule", "", fmt.Sprintf("hourly %d, daily %d", m.Hourly, m.Daily)
 	case *command.EndSession:
 		if hasOperator {
-			return "mount-end", fmt.Sprint(m.Session), ""
+			return "mount-end", fmt.Sprint("session ", m.Session), ""
 		}
 	case *command.NoteBackup:
 		if m.Remove {

@@ -57,8 +57,11 @@ func TopCommand(a *admin.Options) *cobra.Command {
 			if t.interval < 100*time.Millisecond || t.interval > time.Hour {
 				return admin.UsageError("--interval %s: want 100ms to 1h", t.interval)
 			}
-			if t.by != "" && (groupings[t.by] == nil || t.asJSON) {
-				return admin.UsageError("--by %s: want machine, user, program or account, without --json", t.by)
+			if t.by != "" && t.asJSON {
+				return admin.UsageError("give either --by or --json")
+			}
+			if t.by != "" && groupings[t.by] == nil {
+				return admin.UsageError("--by %s: want machine, user, program or account", t.by)
 			}
 			t.clear = !t.asJSON && !t.once && printable.IsTerminal(cmd.OutOrStdout())
 			return runTop(cmd.Context(), a, t, cmd.OutOrStdout())

@@ -26,7 +26,8 @@ const endLong = `Ends the session of a mount, so that others get its file locks 
 
 The mount first gets three seconds to commit its work. It saves the rest on its machine, and reports
 that as lost; see "dfs rescue". The session ends when its leases have run out, which takes a little
-more than the session timeout. Programs on the mount wait meanwhile, and those that had locks get errors.
+more than the session timeout. Programs on the mount wait meanwhile. If any of them had a file lock, all
+files that are locked or open for writing there fail with EIO until they are opened again.
 
 A mount that still runs then opens a new session. To keep a machine out, use "dfs ca revoke".
 
@@ -51,7 +52,7 @@ func endCommand(a *admin.Options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			output.Printf(cmd.ErrOrStderr(), "This ends session %d of %s. Its programs lose their file locks.\n",
+			output.Printf(cmd.ErrOrStderr(), "This ends session %d of %s. Its locks end, and its open files may fail.\n",
 				m.ID, nameOf(&m.Mount))
 			if err := output.Confirm(cmd); err != nil {
 				return err
@@ -63,6 +64,7 @@ func endCommand(a *admin.Options) *cobra.Command {
 		}),
 	}
 	output.YesFlag(cmd)
+	cmd.Flag("yes").Usage = "do not ask first"
 	return cmd
 }
 

@@ -21,7 +21,8 @@ import (
 )
 
 const limitLong = `A limit slows a mount or an account down while it runs. Calls beyond the limit wait.
-Bytes are file data that is read or written, and calls are what "dfs top" counts.
+Bytes are file data that is read or written, and calls are what "dfs top" counts, apart from
+locks, close and statfs.
 
 The limit of a mount belongs to its machine and mount point, so it also binds later mounts there. That of
 an account applies to each gateway (S3, WebDAV, a node's REST) by itself. Mounts and gateways of 0.2.0 or
@@ -62,7 +63,9 @@ func limitSetCommand(a *admin.Options) *cobra.Command {
 
 func limitRmCommand(a *admin.Options) *cobra.Command {
 	change := &limitChange{bytes: noLimit, calls: noLimit}
-	return change.command(a, "rm", "Remove the limit of a mount or an account")
+	cmd := change.command(a, "rm", "Remove the limit of a mount or an account")
+	cmd.SuggestFor = []string{"remove"}
+	return cmd
 }
 
 func (ch *limitChange) command(a *admin.Options, verb, short string) *cobra.Command {

@@ -109,7 +109,7 @@ func (t *tracer) run(ctx context.Context, path string, stdout, stderr io.Writer)
 func startTrace(path string) (*fusefs.Trace, error) {
 	dir, err := os.OpenFile(path, os.O_RDONLY|syscall.O_DIRECTORY, 0)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w; give a directory in a mount, such as its mount point", err)
 	}
 	trace := &fusefs.Trace{Dir: dir}
 	if _, _, err = trace.Next(); errors.Is(err, fs.ErrNotSupported) {

@@ -136,6 +136,9 @@ func readDeleters(dir string) (map[string]fs.Deleter, error) {
 
 func listTrash(cmd *cobra.Command, dir string, _ []string) error {
 	s, err := trashStateOf(dir)
+	if errors.Is(err, iofs.ErrNotExist) {
+		return fmt.Errorf("%w; to find a deleted file, give the directory in which it was", err)
+	}
 	if err != nil {
 		return err
 	}
