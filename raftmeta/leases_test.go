@@ -185,6 +185,37 @@ func TestChange_WaitsNoLongerThanUntilTheSessionThatDoesNotAnswerHasEnded(t *tes
 	})
 }
 
+// A mount that is cut off does not hear of the end, and goes on using its leases.
+func TestChange_WaitsForTheLeasesOfASessionThatAnOperatorHasEnded(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		const timeout = time.Second
+		c := shortSessions(t, 1, timeout, nil)
+		a := c.mount()
+		file := a.create("f")
+		c.must(c.leader(), a.tx(file))
+		heard := time.Now()
+		b := c.mount()
+		b.hold(fs.LeaseShared, file.Ino)
+		term, err := c.leader().leading(c.ctx())
+		if err == nil {
+			err = term.leader.EndSession(c.ctx(), b.Session)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for done := a.commit(c.leader(), chmod(file.Ino, 0o600)); isOpen(done); {
+			a.beat(fs.Keepalive{})
+			_ = retry.Sleep(c.ctx(), timeout/20)
+		}
+		if d := time.Since(heard); d < timeout {
+			t.Errorf("the change was made %v after the last keepalive, under a valid lease", d)
+		}
+		if got, err := c.leader().Getattr(c.ctx(), file.Ino); err != nil || got.Mode != 0o600 {
+			t.Errorf("afterwards: mode %o, %v", got.Mode, err)
+		}
+	})
+}
+
 // If a mount flushes over a slow link for longer than its session's time-out, it keeps the session
 // as long as it reports progress.
 func TestChange_WaitsForASessionThatFlushes(t *testing.T) {

@@ -40,10 +40,10 @@ var observedFaults = []fault{
 	{"subtree: the leader shows what is outside", fixedSeeds, []edit{
 		{"raftmeta/state/scope.go", "t.Within(ino, b.s.Root)", "t.Within(ino, fs.RootIno)"},
 	}},
-	{"rights: a directory is closed over unsynced work", fixedSeeds, []edit{
+	{"rights: a directory is closed over unsynced work", test{"./raftmeta/state", "TestClosingBy"}, []edit{
 		{"raftmeta/state/permission.go", "return !b.s.Squash.AllowsUser(c.owner)", "return false"},
 	}},
-	{"sessions: an operator's end does not wait for the leases", fixedSeeds, []edit{
+	{"sessions: an operator's end does not wait for the leases", test{"./raftmeta", "AnOperatorHasEnded"}, []edit{
 		{"raftmeta/leader/transitions.go", "time.Now().Add(e.endDelay)", "time.Now()"},
 	}},
 	{"rights: a sticky directory protects nothing", fixedSeeds, []edit{
