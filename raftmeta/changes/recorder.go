@@ -23,7 +23,7 @@ type Recorder struct {
 	feed       *Feed
 	generation uint64 // the Feed's generation that names is valid for
 	names      *nameCache
-	observe    func(*Observation) // may be nil
+	observe    *func(*Observation) // may be nil; a pointer keeps the type comparable
 }
 
 // Observation is a change with its cause. Its paths are empty if none leads to the inode.
@@ -38,7 +38,7 @@ type Observation struct {
 // Observe makes the Recorder follow the log from the entry after applied on, and pass each change to fn,
 // which must not keep it. It is called before the first watch.
 func (t *Recorder) Observe(applied uint64, fn func(*Observation)) {
-	t.observe = fn
+	t.observe = &fn
 	_, _ = t.feed.addWatcher(func() uint64 { return applied }) // the first one has room
 }
 
@@ -156,7 +156,7 @@ func (s *Step) emit(c fs.Change, at, to []*location) {
 	if observe := s.e.t.observe; observe != nil {
 		c.Path, c.To = firstPath(at), firstPath(to)
 		s.cause.Change = c
-		observe(&s.cause)
+		(*observe)(&s.cause)
 	}
 }
 

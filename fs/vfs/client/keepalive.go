@@ -161,7 +161,7 @@ func (c keeper) sendKeepalive(st *stream) error {
 	// Releases come first: what is opened from now on is opened under leases that are not among
 	// them.
 	k := fs.Keepalive{Seq: st.seq, Releases: c.cache.BeginKeepalive(st.seq), Barrier: c.Nodes.Barrier(), Tidy: c.tidied.Load()}
-	k.Unpins = c.Pins.TakeUnpins(k.Seq, k.Releases...)
+	k.Unpins = c.Pins.TakeUnpinsWith(k.Seq, k.Releases...)
 	k.Activity, k.Load = cmp.Or(c.cfg.Activity(), c.Gate.Activity()), c.Gate.Report(time.Now())
 	k.Flushed, k.Late = c.hooks.Flushed(), c.Nodes.Limited() && c.hooks.Late()
 	c.cfg.Locks.Unpinning(k.Seq, k.Unpins)

@@ -191,9 +191,11 @@ func (p *Pins) Len() int {
 func (p *Pins) ReportNow() { broadcast.Notify(p.Due) }
 
 // TakeUnpins begins the version for the keepalive with a Seq, and returns the inodes that it removes.
-// The inodes of its releases never wait for a later one. Otherwise another mount could open a removed
-// file whose data this mount has dropped.
-func (p *Pins) TakeUnpins(seq uint64, releases ...fs.LeaseRelease) (list []fs.Ino) {
+func (p *Pins) TakeUnpins(seq uint64) []fs.Ino { return p.TakeUnpinsWith(seq) }
+
+// TakeUnpinsWith is TakeUnpins for a keepalive with releases, whose inodes never wait for a later one.
+// Otherwise another mount could open a removed file whose data this mount has dropped.
+func (p *Pins) TakeUnpinsWith(seq uint64, releases ...fs.LeaseRelease) (list []fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.sent = seq

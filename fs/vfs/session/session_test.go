@@ -145,7 +145,7 @@ func TestPins_AnUnpinIsNotOvertakenByTheReleaseOfItsLease(t *testing.T) {
 		p.HoldAgain(ino)
 		p.Release(ino)
 	}
-	got := p.TakeUnpins(1, fs.LeaseRelease{Ino: last}, fs.LeaseRelease{Ino: open})
+	got := p.TakeUnpinsWith(1, fs.LeaseRelease{Ino: last}, fs.LeaseRelease{Ino: open})
 	if !slices.Contains(got, last) || slices.Contains(got, open) {
 		t.Error("of the released inodes, exactly the closed one must be unpinned")
 	}
