@@ -33,8 +33,8 @@ var pastFaults = []fault{
 	}},
 	{"a reply of the leader undoes the journal's changes", inVFS("TestLateReply_|TestDecision_"), []edit{
 		{"fs/vfs/cache/decision.go", "if len(t.deciding.on) == 0 {", "if a, _ := t.records.Attr(ino); !a.IsDir() {"},
-		{"fs/vfs/writeback/inode.go", "n.w.cache.Cached(n.ino); ok {\n\t\tn.setAttr(cached)",
-			"n.w.cache.Cached(n.ino); ok && cached.Version >= a.Version {\n\t\tn.keepIfNewest(cached)"},
+		{"fs/vfs/writeback/inode.go", "n.w.cache.CachedOrJournaled(n.ino); ok {\n\t\tn.setAttr(cached)",
+			"n.w.cache.CachedOrJournaled(n.ino); ok && cached.Version >= a.Version {\n\t\tn.keepIfNewest(cached)"},
 	}},
 	{"a late reply leaves wrong names in the cache", inVFS("TestLateReply_"), []edit{
 		{"fs/vfs/cache/commit.go", "if !c.isStateBefore(op, r) {", "if false {"},
