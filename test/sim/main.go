@@ -107,7 +107,7 @@ func search(ctx context.Context, program *runner.Program) error {
 		return ctx.Err() == nil && len(s.Failures) < *failures && (*limit == 0 && s.Calls < *ops || time.Since(began) < *limit)
 	})
 	if ctx.Err() != nil {
-		return errors.New("interrupted")
+		return fmt.Errorf("interrupted after %d operations", s.Calls)
 	}
 	if len(failed) == 0 {
 		for _, what := range world.Expected() {
