@@ -250,7 +250,7 @@ func (m *Manager) wait(ctx context.Context, list []pending) error {
 			return m.closed
 		case <-ctx.Done():
 			err := context.Cause(ctx)
-			if m.extended(p.Ino) {
+			if m.progresses(p) {
 				err = fs.ErrStillFlushing
 			}
 			return fmt.Errorf("wait until other mounts release their leases on inode %d: %w", p.Ino, err)

@@ -160,16 +160,16 @@ func (m *Manager) NoteOutage() {
 	m.outage = m.clock.Now()
 }
 
-// extended reports whether the recall of an inode has been extended and is still unacknowledged.
-func (m *Manager) extended(ino fs.Ino) bool {
+// progresses reports whether the recall that a request waits for has been extended, or has just ended.
+func (m *Manager) progresses(p pending) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, one := range m.sessions {
-		if a, ok := one.asked[ino]; ok && a.moved > a.first {
+		if a, ok := one.asked[p.Ino]; ok && a.moved > a.first {
 			return true
 		}
 	}
-	return false
+	return p.Decided()
 }
 
 // Overdue lists the sessions that have left a recall unacknowledged for longer than they may. The

@@ -367,8 +367,8 @@ func (s *Steps) acquire(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Calls that wait for the lease must not give up either.
-	s.keeps = min(stepsTimeouts*holder.Timeout(), client.WaitsMax/2*s.n.w.cfg.OpTimeout)
+	// Calls that wait for the lease must not give up either, even if they miss a turn between two attempts.
+	s.keeps = min(stepsTimeouts*holder.Timeout(), s.n.w.cfg.OpTimeout/2*(client.WaitsMax-1))
 	s.until = time.Now().Add(s.keeps)
 	if err := s.n.Lock(ctx); err != nil {
 		release()
