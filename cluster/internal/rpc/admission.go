@@ -151,7 +151,7 @@ func (in *admission) admit(ctx context.Context, method string) (*requestBudget, 
 // release returns all of it when the call ends.
 func (t *requestBudget) release() { t.shrinkTo(0) }
 
-// shrinkTo returns the budget beyond the given bytes.
+// shrinkTo keeps at most the given number of bytes reserved, and releases the rest.
 func (t *requestBudget) shrinkTo(to int64) {
 	to = min(to, t.held)
 	t.budgets.release(t.held - to)

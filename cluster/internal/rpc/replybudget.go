@@ -128,7 +128,7 @@ func (a *replyBudget) release() {
 	a.shrinkTo(0)
 }
 
-// shrinkTo returns the budget beyond the given bytes. The caller holds mu.
+// shrinkTo keeps at most the given number of bytes reserved, and releases the rest. The caller holds mu.
 func (a *replyBudget) shrinkTo(to int64) {
 	if a.held <= to {
 		return

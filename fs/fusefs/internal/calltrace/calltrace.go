@@ -83,7 +83,7 @@ func shorten(path string) string {
 	return "…" + path[len(path)-pathMax:]
 }
 
-// Read passes the calls from a cursor on to take, until that refuses one. missed says that calls may
+// Read gives take each call since the cursor, until take returns false. missed says that calls may
 // have been left out before the first.
 func (l *Log) Read(by Reader, from Cursor, take func(*Call) bool) (next Cursor, missed bool) {
 	l.mu.Lock()

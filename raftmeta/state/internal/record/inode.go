@@ -30,7 +30,8 @@ type Inode struct {
 	// because that name may be gone. Mounts do not get it.
 	NameCookie fs.Cookie
 	Tail       Tail // mounts do not get it
-	// ChangedAfter is the cluster's last suspension before the inode got its Version. Mounts do not get it.
+	// ChangedAfter is the number of the latest suspension of any session when the inode last changed.
+	// It is not sent to mounts.
 	ChangedAfter Suspension
 
 	// What the accounts contain for this inode. If it is not counted yet: what they will contain

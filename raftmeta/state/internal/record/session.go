@@ -72,7 +72,7 @@ func (r *SessionRecord) wire(c *wire.Coder) {
 	}
 }
 
-// One of these marks stands before the Absence of a suspended session. The Squash must stay the last
+// In the record of a suspended session, one of these values precedes the Absence. The Squash must stay the last
 // field.
 const (
 	suspendedMark command.AbsenceMark = math.MaxUint64
