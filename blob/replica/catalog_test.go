@@ -63,7 +63,7 @@ func (n *node) metadataPeers() (peers []string) {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	for _, id := range n.w.ids {
-		if id != n.id && !n.w.nodes[id].down {
+		if id != n.id && !n.w.nodes[id].down.Load() {
 			peers = append(peers, string(id))
 		}
 	}

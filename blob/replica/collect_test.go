@@ -114,12 +114,12 @@ func TestCollect_DoesNotWaitForADeadNode_WhichCleansUpLater(t *testing.T) {
 	w := newWorld(t, "a", "b", "c")
 	defer w.close()
 	list := written(w, w.newWriter(), 3, w.ids...)
-	w.nodes["c"].down = true
+	w.nodes["c"].down.Store(true)
 	discard(w, list)
 	if got := w.nodes["a"].keeper.collector.Round(t.Context()); got != repair.Progressed || w.garbage() != 0 {
 		t.Errorf("with a node down: result %v, %d garbage blobs; want %v and none", got, w.garbage(), repair.Progressed)
 	}
-	w.nodes["c"].down = false
+	w.nodes["c"].down.Store(false)
 	if !w.nodes["c"].has(list[0].id) {
 		t.Fatal("the dead node has deleted a blob")
 	}

@@ -81,7 +81,8 @@ func TestCompute_ReturnsWhatTheLostReplicaHad(t *testing.T) {
 	if err := w.settled(); err != nil {
 		t.Fatal(err)
 	}
-	w.nodes["a"].down, w.nodes["c"].down = true, true
+	w.nodes["a"].down.Store(true)
+	w.nodes["c"].down.Store(true)
 	k := w.nodes["b"].keeper
 	for _, id := range []fs.BlobID{ids[0], ids[2]} {
 		want := blobOf(id)
@@ -94,7 +95,7 @@ func TestCompute_ReturnsWhatTheLostReplicaHad(t *testing.T) {
 			t.Errorf("blob %s: %x, %v", id, got, err)
 		}
 	}
-	w.nodes["e"].down = true
+	w.nodes["e"].down.Store(true)
 	info := blobOf(ids[0]).Info(nil)
 	if _, err := k.Compute(t.Context(), &info, 10, 20); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("with three nodes down: %v, want %v", err, fs.ErrUnavailable)
@@ -108,7 +109,7 @@ func TestCompute_ReturnsWhatTheLostReplicaHad(t *testing.T) {
 // A wrong byte in another blob must not lead to a wrong byte in the reply.
 func TestCompute_UsesNoDamagedBytes(t *testing.T) {
 	w, ids := newStripe(t)
-	w.nodes["a"].down = true
+	w.nodes["a"].down.Store(true)
 	w.nodes["b"].disk.Damage(ids[1], 50)
 	want := blobOf(ids[0])
 	info := want.Info(nil)
@@ -177,7 +178,8 @@ func TestHeal_UsesAnUnlistedCopyIfTooFewOthersAreLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = w.nodes["a"].disk.Delete(t.Context(), ids[:1])
-	w.nodes["d"].down, w.nodes["e"].down = true, true
+	w.nodes["d"].down.Store(true)
+	w.nodes["e"].down.Store(true)
 	if err := w.nodes["a"].keeper.inspectOnce(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -219,7 +221,8 @@ func TestHeal_ReadsNoMoreFromSlowNodes(t *testing.T) {
 // nodes that have no other blob of the stripe.
 func TestRepair_ComputesTheBlobsOfDeadNodes(t *testing.T) {
 	w, ids := newStripe(t, "g", "h")
-	w.nodes["b"].down, w.nodes["f"].down = true, true
+	w.nodes["b"].down.Store(true)
+	w.nodes["f"].down.Store(true)
 	for range 10 {
 		w.nodes["a"].keeper.repairer.Round(t.Context())
 	}

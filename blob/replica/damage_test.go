@@ -47,7 +47,7 @@ func serve(t *testing.T, w *world) *atomic.Int64 {
 func upkeep(t *testing.T, w *world) {
 	for range 4 {
 		for _, n := range w.nodes {
-			if !n.down {
+			if !n.down.Load() {
 				must.Succeed(t, n.keeper.inspectOnce(t.Context()))
 			}
 		}
@@ -84,7 +84,7 @@ func TestLostBlob_IsCountedInSilenceUntilItIsDeleted(t *testing.T) {
 	for name, act := range map[string]func(*world, fs.BlobID){
 		"at rest":        func(*world, fs.BlobID) {},
 		"drain":          func(w *world, _ fs.BlobID) { w.nodes["c"].drains = true },
-		"dead node":      func(w *world, _ fs.BlobID) { w.nodes["c"].down = true },
+		"dead node":      func(w *world, _ fs.BlobID) { w.nodes["c"].down.Store(true) },
 		"fewer replicas": func(w *world, _ fs.BlobID) { w.setPolicy(fs.Policy{Replicas: 2}) },
 		"unlisted copy": func(w *world, id fs.BlobID) {
 			w.decide(&command.SetReplicas{Blob: id, Remove: []fs.NodeID{"c"}})
@@ -186,7 +186,7 @@ func TestDamage_SurvivesARestartAndEndsWhenAnUnlistedSourceReturns(t *testing.T)
 		w.catchUp()
 		n, dir := w.nodes["b"], t.TempDir()
 		n.disk.Damage(id, 3)
-		w.nodes["c"].down = true
+		w.nodes["c"].down.Store(true)
 		start := func() *Keeper {
 			cfg := n.keeper.env.KeeperConfig
 			cfg.Damage, cfg.ScrubFile = &DamageList{}, filepath.Join(dir, "scrub")
@@ -207,7 +207,7 @@ func TestDamage_SurvivesARestartAndEndsWhenAnUnlistedSourceReturns(t *testing.T)
 		wantDamaged(t, k, 1)
 
 		w.mu.Lock()
-		w.nodes["c"].down = false
+		w.nodes["c"].down.Store(false)
 		w.mu.Unlock()
 		time.Sleep(2 * time.Second)
 		if wantDamaged(t, k, 0); !n.intact(id) {

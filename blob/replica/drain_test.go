@@ -23,12 +23,14 @@ func TestDrain_GoesOnWhenADeadNodeReturns(t *testing.T) {
 		defer w.close()
 		w.nodes["a"].keeper.env.ReplaceAfter = time.Hour
 		p := written(w, w.newWriter(), 1, "a", "b", "c")[0]
-		w.nodes["b"].down, w.nodes["c"].drains, w.nodes["c"].load.ReadOnly = true, true, true
+		w.nodes["b"].down.Store(true)
+		w.nodes["c"].drains = true
+		w.nodes["c"].load.ReadOnly = true
 		repairFor(t, w, 5*time.Minute)
 		if got := w.replicas(p.id); !slices.Contains(got, "c") {
 			t.Fatalf("while b cannot confirm its replica, the blob is on %v", got)
 		}
-		w.nodes["b"].down = false
+		w.nodes["b"].down.Store(false)
 		repairFor(t, w, 3*time.Second)
 		if got := w.replicas(p.id); !slices.Equal(got, []fs.NodeID{"a", "b", "d"}) {
 			t.Errorf("the blob is on %v", got)

@@ -154,9 +154,9 @@ func TestEncode_GoesOnWhenANodeReturns(t *testing.T) {
 		w, _, _ := newCoding(t)
 		defer w.close()
 		k := w.nodes["a"].keeper
-		w.nodes["f"].down = true
+		w.nodes["f"].down.Store(true)
 		encodeEvery(t, k, time.Minute, 10)
-		w.nodes["f"].down = false
+		w.nodes["f"].down.Store(false)
 		encodeEvery(t, k, time.Minute, 10)
 		if n := len(w.stripes()); n != 2 {
 			t.Errorf("there are %d stripes, want 2", n)
@@ -169,7 +169,7 @@ func TestEncode_LeavesOutWhatItShould(t *testing.T) {
 		"coding is off":       func(w *world, k *Keeper) { k.env.Code = nil },
 		"no blob wants it":    func(w *world, k *Keeper) { w.code = stripe.Code{} },
 		"short blobs":         func(w *world, k *Keeper) { k.env.CodeBytesMin = blobLength + 1 },
-		"a node is down":      func(w *world, k *Keeper) { w.nodes["f"].down = true },
+		"a node is down":      func(w *world, k *Keeper) { w.nodes["f"].down.Store(true) },
 		"a node is drained":   func(w *world, k *Keeper) { w.nodes["f"].drains = true },
 		"a node is full":      func(w *world, k *Keeper) { w.nodes["f"].load.ReadOnly = true },
 		"too few nodes":       func(w *world, k *Keeper) { w.code = stripe.Code{Data: 5, Parity: 2} },

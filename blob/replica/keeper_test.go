@@ -135,7 +135,7 @@ func TestRepair_BeginsWithTheFewestReplicas(t *testing.T) {
 	m := w.newWriter()
 	two := written(w, m, 3, "a", "b")
 	one := written(w, m, 1, "c", "d")[0]
-	w.nodes["d"].down = true                        // now only one replica can be reached
+	w.nodes["d"].down.Store(true)                   // now only one replica can be reached
 	for _, id := range []fs.NodeID{"a", "b", "c"} { // so all blobs need the same target
 		w.nodes[id].load.ReadOnly = true
 	}
@@ -152,7 +152,7 @@ func TestRepair_BeginsWithTheFewestReplicas(t *testing.T) {
 			t.Errorf("blob %s is on %v", p.id, got)
 		}
 	}
-	w.nodes["d"].down = false
+	w.nodes["d"].down.Store(false)
 	w.settle()
 	if c := w.nodes["a"].keeper.Counts(); c.Lost != 0 {
 		t.Errorf("counts %+v", c)
@@ -162,7 +162,7 @@ func TestRepair_BeginsWithTheFewestReplicas(t *testing.T) {
 func TestRepair_WithoutATargetIsLeftForLater(t *testing.T) {
 	w := newWorld(t, "a", "b", "c")
 	defer w.close()
-	w.nodes["c"].down = true
+	w.nodes["c"].down.Store(true)
 	p := written(w, w.newWriter(), 1, "a", "b")[0]
 	got := repair.Progressed
 	for range 4 {

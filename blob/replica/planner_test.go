@@ -92,10 +92,8 @@ func (w watched) Get(context.Context, *fs.BlobInfo, uint32, uint32) (*blob.Range
 }
 
 func (f *fleet) working(ids []fs.NodeID) (n int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	for _, id := range ids {
-		if !f.nodes[id].down {
+		if !f.nodes[id].down.Load() {
 			n++
 		}
 	}
@@ -158,11 +156,7 @@ func (f *fleet) rounds(n int) {
 	}
 }
 
-func (f *fleet) kill(id fs.NodeID) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.nodes[id].down = true
-}
+func (f *fleet) kill(id fs.NodeID) { f.nodes[id].down.Store(true) }
 
 var plannerSeeds = flag.Uint64("planner.seeds", 2, "number of clusters in the test with a hundred nodes")
 
@@ -204,7 +198,7 @@ func healAHundredNodes(t *testing.T, seed uint64) {
 	for id, n := range f.nodes {
 		if full := n.load.ReadOnly || n.drains; full && f.received[id] > 0 {
 			t.Errorf("node %s takes no blobs, but got %d", id, f.received[id])
-		} else if !full && !n.down {
+		} else if !full && !n.down.Load() {
 			targets++
 		}
 	}
@@ -337,9 +331,10 @@ func TestPlanner_FillsANodeThatReturnsToTheLargerZone(t *testing.T) {
 		for id, blobs := range map[fs.NodeID]uint64{"n0": 200, "n1": 100, "n2": 100, "n3": 100, "n4": 100, "n5": 0} {
 			f.nodes[id].load = fs.Load{DiskTotalBytes: 1 << 40, DiskFreeBytes: 1<<40 - blobs*fs.BlobMax}
 		}
-		f.nodes["n0"].zone, f.nodes["n5"].down = "alone", true
+		f.nodes["n0"].zone = "alone"
+		f.nodes["n5"].down.Store(true)
 		f.rounds(3)
-		f.nodes["n5"].down = false
+		f.nodes["n5"].down.Store(false)
 		if f.rounds(3); f.received["n5"] != 80 || len(f.copied) != 80 {
 			t.Errorf("the nodes have received %v", f.received)
 		}

@@ -26,7 +26,7 @@ func TestRepair_ReplacesADeadNodeAfterAWhile(t *testing.T) {
 			}
 			return n
 		}
-		w.nodes["c"].down = true
+		w.nodes["c"].down.Store(true)
 		for range 9 {
 			k.repairer.Round(t.Context())
 			time.Sleep(time.Minute)
@@ -41,7 +41,7 @@ func TestRepair_ReplacesADeadNodeAfterAWhile(t *testing.T) {
 		if n := copied(); n != len(list) {
 			t.Errorf("%d of %d blobs were copied to another node", n, len(list))
 		}
-		w.nodes["c"].down = false
+		w.nodes["c"].down.Store(false)
 		w.settle() // c deletes its copies
 	})
 }
@@ -91,11 +91,11 @@ func TestRepair_FindsATargetThatReturnsLater(t *testing.T) {
 				time.Sleep(10 * time.Second)
 			}
 		}
-		w.nodes["c"].down = true
+		w.nodes["c"].down.Store(true)
 		rounds(8)
-		w.nodes["d"].down = true
+		w.nodes["d"].down.Store(true)
 		rounds(4) // c is to be replaced, but no node can take a copy
-		w.nodes["d"].down = false
+		w.nodes["d"].down.Store(false)
 		rounds(4)
 		if got := w.replicas(p.id); !slices.Equal(got, []fs.NodeID{"a", "b", "d"}) {
 			t.Errorf("replicas on %v, want a, b and d", got)

@@ -222,7 +222,7 @@ func (c *chaos) applySome() {
 func (c *chaos) elect() { c.lead(c.anyNode().id) }
 
 func (c *chaos) sweepOne() {
-	if n := c.anyNode(); !n.down {
+	if n := c.anyNode(); !n.down.Load() {
 		_ = n.keeper.settler.Sweep(context.Background()) // failpoints may end it
 	}
 }
@@ -230,7 +230,7 @@ func (c *chaos) sweepOne() {
 // settleRecent makes a node settle the last decisions.
 func (c *chaos) settleRecent() {
 	n := c.anyNode()
-	if n.down || len(c.written) == 0 {
+	if n.down.Load() || len(c.written) == 0 {
 		return
 	}
 	for _, p := range c.written[max(0, len(c.written)-3):] {
@@ -241,19 +241,19 @@ func (c *chaos) settleRecent() {
 }
 
 func (c *chaos) compressOne() {
-	if n := c.anyNode(); !n.down {
+	if n := c.anyNode(); !n.down.Load() {
 		_ = n.keeper.compressAll(context.Background()) // failpoints may end it
 	}
 }
 
 func (c *chaos) inspectOne() {
-	if n := c.anyNode(); !n.down {
+	if n := c.anyNode(); !n.down.Load() {
 		_ = n.keeper.inspectAndScrub(context.Background()) // failpoints may end it
 	}
 }
 
 func (c *chaos) leaderRound() {
-	if n := c.nodes[c.leader]; !n.down {
+	if n := c.nodes[c.leader]; !n.down.Load() {
 		n.apply(len(c.log))
 		rounds := []func(context.Context) repair.Result{n.keeper.collector.Round, n.keeper.repairer.Round, n.keeper.encoder.Round}
 		rounds[c.pick("round", len(rounds))](context.Background())
@@ -268,11 +268,11 @@ func (c *chaos) encodeStripes() {
 			c.leaderRound()
 		}
 		for _, n := range c.nodes {
-			if !n.down {
+			if !n.down.Load() {
 				_ = n.keeper.settler.Sweep(context.Background()) // failpoints may end it
 			}
 		}
-		if n := c.nodes[c.leader]; !n.down {
+		if n := c.nodes[c.leader]; !n.down.Load() {
 			n.keeper.encoder.Round(context.Background())
 		}
 	}
@@ -330,10 +330,10 @@ func (c *chaos) crash() {
 	}
 }
 
-func (c *chaos) fail() { n := c.anyNode(); c.mu.Lock(); n.down = true; c.mu.Unlock() }
+func (c *chaos) fail() { c.anyNode().down.Store(true) }
 
 func (c *chaos) recover() {
 	for _, n := range c.nodes {
-		n.down = false
+		n.down.Store(false)
 	}
 }

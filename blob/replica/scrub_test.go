@@ -173,11 +173,12 @@ func TestDamage_ThatCannotBeHealedAtOnce_IsHealedByTheNextInspection(t *testing.
 	w, ids := newStripe(t)
 	a := w.nodes["a"]
 	a.disk.Damage(ids[0], 3)
-	w.nodes["b"].down, w.nodes["c"].down = true, true
+	w.nodes["b"].down.Store(true)
+	w.nodes["c"].down.Store(true)
 	if err := a.keeper.inspectAndScrub(t.Context()); err != nil || a.intact(ids[0]) {
 		t.Fatalf("with too few nodes: %v; the copy is intact: %v", err, a.intact(ids[0]))
 	}
-	w.nodes["b"].down = false
+	w.nodes["b"].down.Store(false)
 	a.pool.RecordFailure("b", fs.ErrUnavailable) // a has not noticed yet that b is back
 	if err := a.keeper.inspectOnce(t.Context()); err != nil || !a.intact(ids[0]) {
 		t.Errorf("the copy is still damaged: %v", err)

@@ -47,7 +47,7 @@ func TestLeaderThatStoresNothing_MovesNoFileData(t *testing.T) {
 		w.round()
 	}
 	dead := w.replicas(p.id)[0]
-	w.nodes[dead].down = true
+	w.nodes[dead].down.Store(true)
 	leader.keeper.repairer.Round(t.Context())
 	holder := w.nodes[w.replicas(p.id)[0]]
 	if c := leader.keeper.Counts(); c.Repaired != 3 || c.Coded != 2 || holder.id == dead || !holder.intact(p.id) {

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/blob"
@@ -66,7 +67,7 @@ type node struct {
 	zone    string
 	load    fs.Load
 	disk    *memstore.Store
-	down    bool
+	down    atomic.Bool // probes of failed nodes read it in the background
 	suspect bool
 	drains  bool
 	old     bool // it runs a version that takes no tasks
@@ -134,7 +135,7 @@ func (w *world) view() []fs.NodeInfo {
 	var list []fs.NodeInfo
 	for _, id := range w.ids {
 		s := fs.NodeAlive
-		if w.nodes[id].down {
+		if w.nodes[id].down.Load() {
 			s = fs.NodeDead
 		} else if w.nodes[id].suspect {
 			s = fs.NodeSuspect
@@ -162,7 +163,7 @@ func (w *world) fault(step string) error {
 	}
 	if step == "keeper.repair.propose.before" && w.oneIn(2) { // the other nodes do not wait for the leader
 		for _, id := range w.ids {
-			if n := w.nodes[id]; !n.down {
+			if n := w.nodes[id]; !n.down.Load() {
 				_ = n.keeper.settler.Sweep(context.Background()) // failpoints may end it
 				_ = n.keeper.inspector.InspectStore(context.Background())
 			}
@@ -295,11 +296,8 @@ type remote struct{ n *node }
 
 // send makes a call over the network. If late is true, the network may deliver the call later.
 func (r *remote) send(ctx context.Context, late bool, call func(context.Context) error) error {
-	r.n.w.mu.Lock()
-	down := r.n.down
-	r.n.w.mu.Unlock()
 	switch {
-	case down || r.n.w.oneIn(15):
+	case r.n.down.Load() || r.n.w.oneIn(15):
 		return errLost
 	case late && r.n.w.oneIn(15):
 		r.n.w.mu.Lock()
@@ -471,7 +469,7 @@ func (w *world) settle() {
 		deliver()
 	}
 	for _, n := range w.nodes {
-		n.down = false
+		n.down.Store(false)
 		n.restart()
 	}
 	w.lead(w.leader)
