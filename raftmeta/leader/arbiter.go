@@ -194,7 +194,7 @@ func (a arbiter) checkNeeds(late map[fs.SessionID]bool) {
 	overdue, locks := a.t.leases.Overdue(), a.t.locks.neededLocks(late)
 	for id := range late {
 		e := a.t.sessions[id]
-		if e == nil || e.life.Phase() == lifecycle.Ending || e.life.Phase() == lifecycle.Resuming {
+		if e == nil || e.life.IsEnding() || e.life.Phase() == lifecycle.Resuming {
 			continue
 		}
 		if need, locked := locks[id]; locked {
@@ -327,7 +327,7 @@ func (a arbiter) makeRoom(limit int, group string, isMember func(*session) bool)
 	var oldest *session
 	count, now := 0, a.t.clock.Now()
 	for _, e := range a.t.sessions {
-		if !isMember(e) || e.life.Phase() == lifecycle.Ending {
+		if !isMember(e) || e.life.IsEnding() {
 			continue
 		}
 		count++
@@ -368,7 +368,7 @@ func (a arbiter) endLargest(limit int, what string, count func(*session) int) {
 	}
 	var all []usage
 	for _, e := range a.t.sessions {
-		if n := count(e); n > 0 && e.life.Phase() != lifecycle.Ending {
+		if n := count(e); n > 0 && !e.life.IsEnding() {
 			all = append(all, usage{e, n})
 		}
 	}
@@ -377,7 +377,7 @@ func (a arbiter) endLargest(limit int, what string, count func(*session) int) {
 	for _, u := range all {
 		sums[u.owner.Name] += u.count
 		if sums[u.owner.Name] > limit {
-			a.t.step(u.session, lifecycle.Expire, fmt.Sprintf("its certificate has more than %d %s", limit, what))
+			a.t.step(u.session, lifecycle.Evict, fmt.Sprintf("its certificate has more than %d %s", limit, what))
 		}
 	}
 }

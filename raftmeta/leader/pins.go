@@ -131,10 +131,10 @@ type pinTable struct {
 }
 
 // mayBeOpenElsewhere reports whether a session other than e has pinned an inode, or may still tell
-// that it has. A session with stale pins may have closed the file and dropped its data. mu is held.
+// that it has. One with outdated pins may have closed the file and dropped its data. mu is held.
 func (p *pinTable) mayBeOpenElsewhere(e *session, ino fs.Ino) bool {
 	for _, other := range p.t.sessions {
-		if _, pinned := other.pins[ino]; other != e && !other.pinsStale && (pinned || !other.life.HasReported()) {
+		if _, pinned := other.pins[ino]; other != e && !other.life.HasOutdatedPins() && (pinned || !other.life.HasReported()) {
 			return true
 		}
 	}
@@ -209,7 +209,6 @@ func (p *pinTable) registerPins(e *session, pins []fs.Ino, limit int) error {
 // told all its pins. Pins from before this stream that it has not told again are removed. mu is
 // held.
 func (p *pinTable) completePins(e *session) {
-	e.pinsStale = false
 	for ino, generation := range e.pins {
 		if generation < e.generation {
 			p.unpin(e, ino)

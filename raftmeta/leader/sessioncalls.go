@@ -106,9 +106,8 @@ func (l *Leader) EndSession(ctx context.Context, s fs.Session) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	e.endDelay = t.arbiter.expiry(e) - (t.clock.Now() - e.heard)
 	e.endedBy = fs.OperatorOf(ctx)
-	t.step(e, lifecycle.Expire, "an operator has ended it")
+	t.step(e, lifecycle.Evict, "an operator has ended it")
 	return nil
 }
 

@@ -57,12 +57,10 @@ type session struct {
 	life       lifecycle.Machine // events go through sessionTable.step
 	generation uint64            // number of streams that it has had in this term
 	pins       map[fs.Ino]uint64 // by inode: the generation in which the pin was last registered
-	pinsStale  bool              // it has lost its leases, and has not told its pins since
 	stream     *stream           // the newest one; nil if there is none
 	activity   fs.Activity       // from the last keepalive
 	consumers  []fs.ConsumerLoad // from the last fs.LoadReport
-	endDelay   time.Duration     // for how long its mount may use leases after an operator has ended it
-	endedBy    fs.Operator       // that operator
+	endedBy    fs.Operator       // who has ended it, for the audit log
 	flushed    uint64            // from the last keepalive: fs.Keepalive.Flushed
 	flushing   time.Duration     // when flushed last grew, by sessionTable.clock
 
@@ -211,14 +209,14 @@ func (t *sessionTable) withSession(ctx context.Context, s fs.Session, fn func(*s
 	for loaded := false; ; loaded = true {
 		t.mu.Lock()
 		e := t.sessions[s.ID]
-		if t.closed || e != nil && (e.Epoch != s.Epoch || e.life.Phase() != lifecycle.Ending) || loaded {
+		if t.closed || e != nil && (e.Epoch != s.Epoch || !e.life.IsEnding()) || loaded {
 			defer t.mu.Unlock()
 			switch {
 			case t.closed:
 				return t.l.log.NotLeader()
 			case e == nil || e.Epoch != s.Epoch:
 				return fmt.Errorf("session %d: %w", s.ID, fs.ErrFenced)
-			case e.life.Phase() == lifecycle.Ending:
+			case e.life.IsEnding():
 				return e.refusal()
 			}
 			return fn(e)

@@ -193,7 +193,7 @@ func TestCertificateBeyondALimit_LosesOnlyItsLargestSessions(t *testing.T) {
 	table.arbiter.limitMemory()
 	table.arbiter.endLargest(4, "open files", func(e *session) int { return len(e.pins) })
 	for id, e := range table.sessions {
-		if ends := e.life.Phase() == lifecycle.Ending; ends != (id == 3) {
+		if ends := e.life.Phase() == lifecycle.Evicted; ends != (id == 3) {
 			t.Errorf("session %d ends: %v", id, ends)
 		}
 	}

@@ -19,7 +19,7 @@ func (t *sessionTable) step(e *session, event lifecycle.Event, reason string) {
 	}
 	before := e.life.Phase()
 	effects := e.life.Step(event)
-	if e.life.Phase() != before {
+	if e.life.Phase() != before && before != lifecycle.Evicted { // an eviction has logged the reason
 		t.logPhase(e, reason)
 	}
 	if e.life.IsAway() {
@@ -47,7 +47,6 @@ func (t *sessionTable) carryOut(e *session, effect lifecycle.Effects) {
 			e.stream = nil
 		}
 	case lifecycle.TakeLeases:
-		e.pinsStale = true
 		t.leases.TakeAll(e.ID)
 	case lifecycle.AwaitLocks:
 		t.locks.Owe(e.ID)
@@ -59,13 +58,8 @@ func (t *sessionTable) carryOut(e *session, effect lifecycle.Effects) {
 	case lifecycle.ProposeSuspend:
 		t.insist(e, func() error { return t.recordSuspension(e, mark) })
 	case lifecycle.ProposeEnd:
-		due, ctx := time.Now().Add(e.endDelay), fs.WithOperator(t.l.ctx, e.endedBy)
-		t.insist(e, func() error {
-			if wait := time.Until(due); wait > 0 && retry.Sleep(t.l.ctx, wait) != nil {
-				return t.l.ctx.Err()
-			}
-			return t.end(ctx, e.Session, true)
-		})
+		ctx := fs.WithOperator(t.l.ctx, e.endedBy)
+		t.insist(e, func() error { return t.end(ctx, e.Session, true) })
 	}
 }
 
@@ -79,7 +73,7 @@ func (t *sessionTable) logPhase(e *session, reason string) {
 		logger.Info("session is suspended; others go on without its unsynced changes", "reason", reason)
 	case lifecycle.Returning:
 		logger.Info("session is back", "silent", (t.clock.Now() - e.heard).Round(time.Millisecond))
-	case lifecycle.Ending:
+	case lifecycle.Evicted, lifecycle.Ending:
 		logger.Warn("session expired", "reason", reason)
 	}
 }
@@ -142,7 +136,7 @@ func (e *session) refusal() error {
 	switch e.life.Phase() {
 	case lifecycle.Ended:
 		return fmt.Errorf("session %d: %w", e.ID, fs.ErrFenced)
-	case lifecycle.Ending:
+	case lifecycle.Evicted, lifecycle.Ending:
 		if e.endedBy != (fs.Operator{}) {
 			return fmt.Errorf("an operator is ending session %d: %w", e.ID, fs.ErrUnavailable)
 		}

@@ -44,7 +44,7 @@ var observedFaults = []fault{
 		{"raftmeta/state/permission.go", "return !b.s.Squash.AllowsUser(c.owner)", "return false"},
 	}},
 	{"sessions: an operator's end does not wait for the leases", test{"./raftmeta", "AnOperatorHasEnded"}, []edit{
-		{"raftmeta/leader/transitions.go", "time.Now().Add(e.endDelay)", "time.Now()"},
+		{"raftmeta/leader/sessioncalls.go", "lifecycle.Evict", "lifecycle.Expire"},
 	}},
 	{"rights: a sticky directory protects nothing", fixedSeeds, []edit{
 		{"raftmeta/state/internal/posix/squash.go", "onlyRoot(d.Mode&fs.ModeSticky != 0 && !s.owns(d) && !s.owns(victim))",

@@ -51,7 +51,7 @@ func findStuck(all []*visit) error {
 		}
 	}
 	for _, v := range all {
-		if !v.returns && !v.record.ended && v.m.Phase() != Ending {
+		if !v.returns && !v.record.ended && !v.m.IsEnding() {
 			return fmt.Errorf("%s: the session can never come back", v.path())
 		}
 	}

@@ -21,6 +21,7 @@ const (
 	Suspended               // it has lost its leases
 	Resuming                // an Attach acquires the leases for its work, and compares the Versions
 	Returning               // an Attach proposes that it is back
+	Evicted                 // it will end, but its mount may still use its leases and locks
 	Ending                  // command.EndSession is being proposed
 	Ended
 )
@@ -39,7 +40,8 @@ const (
 	Resume                      // the mount knows of the suspension, and has sent its work
 	Resumed                     // the work can be kept
 	ResumeFailed                // it cannot, or the leader could not find out
-	Expire                      // the leader has decided to end the session
+	Evict                       // the session must end, although its mount may be at work
+	Expire                      // the session must end, and its mount uses no leases
 	Remove                      // the replicated state no longer has the session
 	markApplied                 // see Machine.MarkApplied
 )
@@ -68,6 +70,7 @@ var transitions = [Ended + 1]map[Event]transition{
 	Present: {
 		TakeOver: {Present, AwaitLocks},
 		Lapse:    {Lapsed, SetSilent},
+		Evict:    {Evicted, EndStream},
 		Expire:   {Ending, EndStream | ProposeEnd},
 	},
 	Lapsed: {
@@ -103,6 +106,11 @@ var transitions = [Ended + 1]map[Event]transition{
 		Lapse:       {Away, SetSilent | ProposeAway},
 		Expire:      {Ending, ProposeEnd},
 	},
+	Evicted: {
+		Evict:   {Evicted, 0},
+		TimeOut: {Ending, ProposeEnd},
+		Expire:  {Ending, ProposeEnd},
+	},
 }
 
 // Machine is the state of one session. It is not safe for concurrent use.
@@ -110,6 +118,7 @@ type Machine struct {
 	phase    Phase
 	mark     command.AbsenceMark
 	reported bool
+	outdated bool          // it has lost its leases since its last report
 	spared   time.Duration // see Spare; 0: not yet in this absence
 }
 
@@ -134,10 +143,14 @@ func (m *Machine) Step(e Event) Effects {
 		return EndStream
 	}
 	t, ok := transitions[m.phase][e]
+	if !ok && e == Evict { // in the other phases, the mount uses no leases
+		t, ok = transitions[m.phase][Expire]
+	}
 	if !ok {
 		return 0
 	}
 	m.phase = t.to
+	m.outdated = m.outdated || t.effects&TakeLeases != 0
 	if away := Away <= t.to && t.to <= Resuming; away != m.mark.Away() && t.to != Ending {
 		m.mark, m.spared = m.mark+1, 0
 	}
@@ -155,7 +168,7 @@ func (m *Machine) MarkApplied(mark command.AbsenceMark) {
 }
 
 // Report says that the session has told this leader all its pins and locks.
-func (m *Machine) Report() { m.reported = true }
+func (m *Machine) Report() { m.reported, m.outdated = true, false }
 
 // Spare keeps a session that is away from giving way until some time, so that it can attach. That
 // works once in each absence, and Spare reports whether it has.
@@ -175,6 +188,12 @@ func (m *Machine) Mark() command.AbsenceMark { return m.mark }
 
 // HasReported reports whether the leader knows all pins and locks of the session.
 func (m *Machine) HasReported() bool { return m.reported }
+
+// HasOutdatedPins reports whether the mount may have closed files that the leader takes for open.
+func (m *Machine) HasOutdatedPins() bool { return m.outdated }
+
+// IsEnding reports whether this leader has decided to end the session, which still exists.
+func (m *Machine) IsEnding() bool { return m.phase == Evicted || m.phase == Ending }
 
 // IsServed reports whether the session gets replies to reads, transactions and lock calls.
 func (m *Machine) IsServed() bool { return m.phase <= Away || m.phase == Returning }

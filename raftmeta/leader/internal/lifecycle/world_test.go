@@ -154,7 +154,8 @@ func allMoves() []move {
 		{"time-out", isIdle, event(TimeOut)},
 		{"suspend", always, afterLateGrant(Suspend)},
 		{"resume", always, afterLateGrant(Resume)},
-		{"expire", always, event(Expire)},
+		{"evict", always, event(Evict)},
+		{"expire", isIdle, event(Expire)},
 		{"a call", always, func(w *world) { w.m.Spare(1) }},
 		{"the mount closes the session", always, func(w *world) { w.record, w.uses = record{ended: true}, false }},
 		{"remove", func(w *world) bool { return w.record.ended }, event(Remove)},
@@ -226,6 +227,10 @@ func (w *world) audit() string {
 		return ""
 	case w.uses && (w.m.IsSilent() || w.m.GivesWay(1) || w.stale):
 		return "the mount uses leases that this leader may give to others"
+	case w.uses && w.proposed.has(end):
+		return "the mount uses leases that the end of its session gives to others"
+	case w.stale && !w.m.HasOutdatedPins(), w.uses && w.m.HasOutdatedPins():
+		return "the leader is wrong about which pins it can trust"
 	case w.uses && w.record.mark.Away():
 		return "the mount uses leases that the next leader may give to others"
 	case w.stale && (!w.record.suspended || w.m.IsServed()):
