@@ -66,6 +66,7 @@ var rareFaults = []fault{
 		}},
 	{"the last close drops the data that a gateway reads", inVFS("TestReader_KeepsATemporary"), []edit{
 		{"fs/vfs/filereader.go", "n.MarkKnown()", ""},
+		{"fs/vfs/writeback/orphans.go", "n.w.client.Pins.Users(n.ino) == 1", "true"},
 	}},
 	{"a gateway reads a file whose data was dropped", inVFS("TestReader_RefusesAFile"), []edit{
 		{"fs/vfs/filereader.go", "n.CheckWhole(), ", ""},
