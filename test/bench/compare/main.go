@@ -130,6 +130,6 @@ func publish(c *config, results *report.Results) (err error) {
 	if c.plot != "" {
 		err = errors.Join(err, os.WriteFile(c.plot, results.Plot(localDisk), 0o644))
 	}
-	fmt.Print(results.Headline("dfs", "moosefs"), results.Markdown())
+	fmt.Print(results.Headline("dfs", "moosefs", "moosefs-sync"), results.Markdown())
 	return err
 }

@@ -14,17 +14,18 @@ var headline = []struct {
 	{"three", "three mounts", []string{"read another mount's tree", "counter under a lock", "the watcher's slowest `stat`"}},
 }
 
-// Headline returns a short table in Markdown that compares two systems in all settings. It is empty if
-// they have no row in common.
-func (r *Results) Headline(ours, theirs string) string {
-	table := &Setting{Systems: []string{ours, theirs}}
+// Headline returns a short table in Markdown that compares a system with others in all settings. It is
+// empty if they have no row in common.
+func (r *Results) Headline(ours string, others ...string) string {
+	table := &Setting{Systems: append([]string{ours}, others...)}
 	for _, part := range headline {
 		s := r.setting(part.setting)
 		if s == nil {
 			continue
 		}
 		for _, row := range s.Rows {
-			if slices.Contains(part.rows, row.Name) && row.ratio(ours, theirs) != missing {
+			compares := func(other string) bool { return row.ratio(ours, other) != missing }
+			if slices.Contains(part.rows, row.Name) && slices.ContainsFunc(others, compares) {
 				labelled := *row
 				labelled.Name = part.label + " – " + row.Name
 				table.Rows = append(table.Rows, &labelled)
