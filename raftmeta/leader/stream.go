@@ -131,13 +131,13 @@ func (s *stream) withSession(ctx context.Context, fn func(*session) error) error
 // extend gives a session more time to release revoked leases if it has flushed data since the last
 // number that it sent, in a keepalive or when it attached. t.mu is held. The first number after a
 // message without one counts data that was flushed before the recall, so it does not show progress.
+// A session that waits for another one gets more time, too.
 func (s *stream) extend(e *session, flushed uint64) {
 	before := e.flushed
 	e.flushed = flushed
-	if before == 0 || flushed <= before {
-		return
+	if before != 0 && flushed > before || s.t.leases.IsHeldUp(e.ID) {
+		s.noteFlushing(e)
 	}
-	s.noteFlushing(e)
 }
 
 func (s *stream) noteFlushing(e *session) {

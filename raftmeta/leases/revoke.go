@@ -136,6 +136,23 @@ func (m *Manager) Extend(s fs.SessionID) bool {
 	return len(one.asked) > 0
 }
 
+// IsHeldUp reports whether a session is slow to release a lease, and itself waits for another session.
+// A call keeps its leases while it waits for further ones, so the session may not be to blame.
+func (m *Manager) IsHeldUp(s fs.SessionID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	one := m.sessions[s]
+	if one == nil || len(one.asked) == 0 {
+		return false
+	}
+	for r, w := range m.waiters {
+		if r.Session == s && w.urgency != optional && len(m.table.Blockers(r)) > 0 {
+			return m.oldest(s, one, func(a asked) time.Duration { return a.last }) > one.limit/4
+		}
+	}
+	return false
+}
+
 // Excuse says that the leader itself delays a transaction of the session. The time until now does
 // not count for extensionsMax.
 func (m *Manager) Excuse(s fs.SessionID) {

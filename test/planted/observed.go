@@ -46,6 +46,9 @@ var observedFaults = []fault{
 	{"sessions: an operator's end does not wait for the leases", test{"./raftmeta", "AnOperatorHasEnded"}, []edit{
 		{"raftmeta/leader/sessioncalls.go", "lifecycle.Evict", "lifecycle.Expire"},
 	}},
+	{"sessions: one ends because it waits for another", test{"./raftmeta", "WhileItWaitsForAnother"}, []edit{
+		{"raftmeta/leader/stream.go", "s.t.leases.IsHeldUp(e.ID)", "false"},
+	}},
 	{"rights: a sticky directory protects nothing", fixedSeeds, []edit{
 		{"raftmeta/state/internal/posix/squash.go", "onlyRoot(d.Mode&fs.ModeSticky != 0 && !s.owns(d) && !s.owns(victim))",
 			"onlyRoot(victim == nil)"},
