@@ -62,10 +62,7 @@ func (t *Tree) refresh(ctx context.Context, dir fs.Ino, e *fs.Dirent) (exists bo
 		err = t.past.note(ctx, t.FS, dir, e.Name, e.Attr.Ino)
 		return err == nil, err
 	}
-	e.Attr, err = t.FS.Getattr(ctx, e.Attr.Ino)
-	if errors.Is(err, fs.ErrNotExist) { // a rename may have put another file in its place
-		e.Attr, err = t.FS.Lookup(ctx, dir, e.Name)
-	}
+	e.Attr, err = t.FS.GetattrOfEntry(ctx, dir, e)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}

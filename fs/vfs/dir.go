@@ -163,10 +163,7 @@ func (f *FS) List(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (
 		full := len(l.Entries) == limit-len(kept)
 		for _, e := range l.Entries {
 			after = e.Cookie
-			e.Attr, err = f.Getattr(ctx, e.Attr.Ino)
-			if errors.Is(err, fs.ErrNotExist) { // a rename may have put another file in its place
-				e.Attr, err = f.Lookup(ctx, dir, e.Name)
-			}
+			e.Attr, err = f.GetattrOfEntry(ctx, dir, &e)
 			if errors.Is(err, fs.ErrNotExist) { // it has been removed since
 				continue
 			}
@@ -180,6 +177,16 @@ func (f *FS) List(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (
 			return l, nil
 		}
 	}
+}
+
+// GetattrOfEntry returns the present attributes of a listed entry. If its file is gone, or has left the
+// mount's subtree, it returns those of the file that has the name now, or ErrNotExist.
+func (f *FS) GetattrOfEntry(ctx context.Context, dir fs.Ino, e *fs.Dirent) (fs.Attr, error) {
+	a, err := f.Getattr(ctx, e.Attr.Ino)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) {
+		return f.Lookup(ctx, dir, e.Name)
+	}
+	return a, err
 }
 
 // ListSorted returns at most limit entries of a directory, also in a snapshot; see fs.LeaseCall.Sorted.

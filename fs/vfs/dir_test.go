@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -136,6 +137,29 @@ func (g ghosts) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit 
 		l.Entries = l.Entries[:min(len(l.Entries), limit)]
 	}
 	return l, err
+}
+
+// movedOut is ghosts whose inode has left the mount's subtree.
+type movedOut struct{ ghosts }
+
+func (g movedOut) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
+	a, err := g.Meta.Getattr(ctx, ino)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fs.ErrAccess
+	}
+	return a, err
+}
+
+func TestList_LeavesOutAFileThatHasLeftTheSubtree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		w.wrap = func(m fs.Meta) fs.Meta { return movedOut{ghosts{m}} }
+		m := w.mount(t, Config{})
+		m.fill(3)
+		if l, err := m.List(ctxT(t), fs.RootIno, 0, 10); err != nil || len(l.Entries) != 3 {
+			t.Errorf("%d entries, %v", len(l.Entries), err)
+		}
+	})
 }
 
 func TestList_LeavesOutOnlyWhatIsGone(t *testing.T) {

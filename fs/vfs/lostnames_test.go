@@ -300,3 +300,23 @@ func TestLossDuringAnOpen_IsReportedByTheNewDescriptor(t *testing.T) {
 		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrQuota)
 	})
 }
+
+func TestRefusedCreate_LeavesTheKernelBeforeItsLeaseIsReleased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, k := newWorld(t, memleader.Config{}), &kernel{}
+		line := &refusing{refuse: func(op fs.Op) bool { return op.Effects().Creates != 0 }}
+		w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
+		m := w.leased(t, Config{})
+		ino := m.mkdir(fs.RootIno, "refused")
+		done, _, err := m.client.Acquire(ctxT(t), ino)
+		must.Succeed(t, err)
+		defer done()
+		m.SetKernel(k)
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrQuota)
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if k.dropped[ino] == 0 {
+			t.Error("the kernel keeps the attributes of an inode that was never made")
+		}
+	})
+}

@@ -68,6 +68,12 @@ var rareFaults = []fault{
 		{"fs/vfs/filereader.go", "n.MarkKnown()", ""},
 		{"fs/vfs/writeback/orphans.go", "n.w.client.Pins.Users(n.ino) == 1", "true"},
 	}},
+	{"a listing fails because a file has left the subtree", inVFS("TestList_LeavesOutAFile"), []edit{
+		{"fs/vfs/dir.go", "errors.Is(err, fs.ErrAccess)", "false"},
+	}},
+	{"the kernel keeps a file whose creation was refused", inVFS("TestRefusedCreate_LeavesTheKernel"), []edit{
+		{"fs/vfs/writeback/naming.go", "c.cache.DropFromKernel(inos)", ""},
+	}},
 	{"a gateway reads a file whose data was dropped", inVFS("TestReader_RefusesAFile"), []edit{
 		{"fs/vfs/filereader.go", "n.CheckWhole(), ", ""},
 	}},

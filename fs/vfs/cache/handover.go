@@ -46,11 +46,7 @@ func (c *Cache) Adopt(h *ledger.Handover) {
 	}
 	c.release(h.Releasing)
 	c.mu.Unlock()
-	kernel := c.Kernel()
-	kernel.DropNames()
-	for _, ino := range lost {
-		kernel.DropAttr(ino)
-	}
+	c.DropFromKernel(lost)
 	for _, record := range inherited {
 		c.cfg.Ledger.Leases.Remove(record)
 	}

@@ -96,6 +96,15 @@ func (k kernelInode) mayHaveNames() bool {
 }
 func (k kernelInode) mayHavePages() bool { return k.attr.Ino == 0 || k.attr.Type == fs.TypeRegular }
 
+// DropFromKernel has the kernel drop all names, and the attributes of some inodes.
+func (kc *kernelCache) DropFromKernel(inos []fs.Ino) {
+	kernel := kc.Kernel()
+	kernel.DropNames()
+	for _, ino := range inos {
+		kernel.DropAttr(ino)
+	}
+}
+
 // dropAttrs has the kernel drop the attributes of inodes, and the names in directories. mu is not
 // held.
 func (kc *kernelCache) dropAttrs(cached []kernelInode) {

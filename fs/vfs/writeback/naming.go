@@ -146,6 +146,7 @@ func (c *committer) dropOps(fl *flush, err error, ops ...fs.Op) {
 	dropped, inos := journal.Drop(batches, ops...)
 	c.cache.Invalidate(inos) // before the next operation can rely on them
 	q.mu.Unlock()
+	c.cache.DropFromKernel(inos) // the release of a lease would do that only after the file's flush
 	for _, op := range dropped {
 		c.log.Error("an operation that was answered before is lost", "op", fmt.Sprintf("%T", op), "err", err)
 	}
