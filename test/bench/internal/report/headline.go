@@ -11,7 +11,8 @@ var headline = []struct {
 	rows           []string
 }{
 	{"one", "one mount", []string{"tree: unpack", "large: write in order, fsync", "sync: append 4 KiB, fsync"}},
-	{"three", "three mounts", []string{"read another mount's tree", "counter under a lock", "the watcher's slowest `stat`"}},
+	{"three", "three mounts", []string{"read another mount's tree", "write a file that another mount watches",
+		"the watcher's slowest `stat`"}},
 }
 
 // Headline returns a short table in Markdown that compares a system with others in all settings. It is
