@@ -139,7 +139,7 @@ func (g ghosts) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit 
 	return l, err
 }
 
-// movedOut is ghosts whose inode has left the mount's subtree.
+// movedOut lists an additional entry, whose file has since been moved out of the mount's subtree.
 type movedOut struct{ ghosts }
 
 func (g movedOut) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {

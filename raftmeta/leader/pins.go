@@ -131,7 +131,8 @@ type pinTable struct {
 }
 
 // mayBeOpenElsewhere reports whether a session other than e has pinned an inode, or may still tell
-// that it has. One with outdated pins may have closed the file and dropped its data. mu is held.
+// that it has. A session with outdated pins does not count: its mount may have closed the file and
+// dropped the data. mu is held.
 func (p *pinTable) mayBeOpenElsewhere(e *session, ino fs.Ino) bool {
 	for _, other := range p.t.sessions {
 		if _, pinned := other.pins[ino]; other != e && !other.life.HasOutdatedPins() && (pinned || !other.life.HasReported()) {

@@ -62,7 +62,7 @@ type session struct {
 	consumers  []fs.ConsumerLoad // from the last fs.LoadReport
 	endedBy    fs.Operator       // who has ended it, for the audit log
 	flushed    uint64            // from the last keepalive: fs.Keepalive.Flushed
-	flushing   time.Duration     // when flushed last grew, by sessionTable.clock
+	flushing   time.Duration     // when it last flushed or had to wait, by sessionTable.clock
 
 	lockedByOthers state.LockedInos // as far as the state is known to have them
 

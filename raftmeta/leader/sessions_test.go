@@ -193,8 +193,8 @@ func TestCertificateBeyondALimit_LosesOnlyItsLargestSessions(t *testing.T) {
 	table.arbiter.limitMemory()
 	table.arbiter.endLargest(4, "open files", func(e *session) int { return len(e.pins) })
 	for id, e := range table.sessions {
-		if ends := e.life.Phase() == lifecycle.Evicted; ends != (id == 3) {
-			t.Errorf("session %d ends: %v", id, ends)
+		if phase := e.life.Phase(); e.life.IsEnding() != (id == 3) || phase == lifecycle.Ending {
+			t.Errorf("session %d is in phase %d; only session 3 must be evicted", id, phase)
 		}
 	}
 	table.pins.dropAll(table.sessions[3])

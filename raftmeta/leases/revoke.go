@@ -137,7 +137,7 @@ func (m *Manager) Extend(s fs.SessionID) bool {
 }
 
 // IsHeldUp reports whether a session is slow to release a lease, and itself waits for another session.
-// A call keeps its leases while it waits for further ones, so the session may not be to blame.
+// A call keeps its leases while it waits for further ones, so that wait may cause the delay.
 func (m *Manager) IsHeldUp(s fs.SessionID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

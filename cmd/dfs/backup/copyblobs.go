@@ -98,7 +98,7 @@ func (c *creation) beginCheck(name string, share uint64) bool {
 	return c.checking[name]
 }
 
-// saveChecks records how far the check is, for the case of an interruption. next is the name of the
+// saveChecks records the check's progress, so that it can be resumed. next is the name of the
 // first blob that was not looked at.
 func (c *creation) saveChecks(ctx context.Context, next string) error {
 	c.mu.Lock()

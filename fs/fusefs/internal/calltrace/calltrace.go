@@ -83,8 +83,8 @@ func shorten(path string) string {
 	return "…" + path[len(path)-pathMax:]
 }
 
-// Read gives take each call since the cursor, until take returns false. missed says that calls may
-// have been left out before the first.
+// Read passes each traced call after the cursor to the callback, until that returns false. missed is
+// true if calls between the cursor and the first one passed may have been lost.
 func (l *Log) Read(by Reader, from Cursor, take func(*Call) bool) (next Cursor, missed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

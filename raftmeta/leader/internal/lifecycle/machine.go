@@ -189,7 +189,7 @@ func (m *Machine) Mark() command.AbsenceMark { return m.mark }
 // HasReported reports whether the leader knows all pins and locks of the session.
 func (m *Machine) HasReported() bool { return m.reported }
 
-// HasOutdatedPins reports whether the mount may have closed files that the leader takes for open.
+// HasOutdatedPins reports whether the leader's list of the mount's open files may be out of date.
 func (m *Machine) HasOutdatedPins() bool { return m.outdated }
 
 // IsEnding reports whether this leader has decided to end the session, which still exists.

@@ -72,8 +72,8 @@ func (r *SessionRecord) wire(c *wire.Coder) {
 	}
 }
 
-// In the record of a suspended session, one of these values precedes the Absence. The Squash must stay the last
-// field.
+// In the record of a suspended session, one of these values precedes the Absence. The Squash must
+// stay the last field.
 const (
 	suspendedMark command.AbsenceMark = math.MaxUint64
 	numberedMark                      = suspendedMark - 1 // the Suspension follows

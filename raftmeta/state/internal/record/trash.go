@@ -116,7 +116,8 @@ func (r *Deleted) wire(c *wire.Coder) {
 
 func (r *Deleted) version() byte { return version2If(r.By != fs.Deleter{}) }
 
-// wireDeleter encodes or decodes who deleted a file. It must come last in a record: the zero value is left out.
+// wireDeleter encodes or decodes who deleted a file. It must come last in a record, because
+// nothing is written for an unknown deleter.
 func wireDeleter(c *wire.Coder, d *fs.Deleter) {
 	if *d != (fs.Deleter{}) || c.Decoding() && c.Left() > 0 {
 		command.WireActor(c, &d.Actor)
