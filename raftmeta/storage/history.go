@@ -35,8 +35,9 @@ const termChangesMax = 1024
 //
 // Any goroutine may call its methods. writing is taken before mu.
 type History struct {
-	dir  string
-	file *os.File // appliedFile; not synced
+	dir   string
+	file  *os.File              // appliedFile; not synced
+	admit func(bytes int) error // space.Disk.Admit
 
 	writing sync.Mutex // held while the History changes
 
@@ -61,7 +62,7 @@ func CommandSum(data []byte) uint64 {
 }
 
 // openHistory opens the History in dir, or creates an empty one.
-func openHistory(dir string) (*History, error) {
+func openHistory(dir string, admit func(bytes int) error) (*History, error) {
 	terms, err := os.ReadFile(filepath.Join(dir, termsFile))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
@@ -74,7 +75,7 @@ func openHistory(dir string) (*History, error) {
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	h := &History{dir: dir, file: file}
+	h := &History{dir: dir, file: file, admit: admit}
 	if b, err := ondisk.DecodeValue([]byte(appliedFile), applied); err == nil && len(b) == ondisk.PositionSize {
 		h.applied = ondisk.ParsePosition(b)
 	}
@@ -117,6 +118,9 @@ func (h *History) Learn(changes []TermChange) error {
 		return nil
 	}
 	content := ondisk.EncodeValue([]byte(termsFile), AppendTermChanges(nil, all...))
+	if err := h.admit(len(content)); err != nil {
+		return err
+	}
 	if err := durable.WriteFile(filepath.Join(h.dir, termsFile), content, 0o600); err != nil {
 		return fmt.Errorf("record where a term begins in the log: %w", err)
 	}

@@ -12,7 +12,9 @@ import (
 
 func TestHistory_SurvivesARestartAndNeverGoesBack(t *testing.T) {
 	dir := t.TempDir()
-	h, err := openHistory(dir)
+	admitted := 0
+	admit := func(int) error { admitted++; return nil }
+	h, err := openHistory(dir, admit)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,7 +24,10 @@ func TestHistory_SurvivesARestartAndNeverGoesBack(t *testing.T) {
 		h.Learn([]TermChange{ahead}), h.close()); err != nil {
 		t.Fatal(err)
 	}
-	if h, err = openHistory(dir); err != nil {
+	if admitted != 2 {
+		t.Errorf("%d of 2 new files were admitted, so a full disk would not give up its ballast", admitted)
+	}
+	if h, err = openHistory(dir, admit); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = h.close() }()

@@ -75,7 +75,7 @@ func (s *Store) open(c *Config) (err error) {
 	if s.State, fresh, err = statedb.Open(filepath.Join(c.Dir, stateDir), c, VerifyAtOpen); err != nil {
 		return err
 	}
-	if s.History, err = openHistory(filepath.Join(c.Dir, stateDir)); err != nil {
+	if s.History, err = openHistory(filepath.Join(c.Dir, stateDir), s.Disk.Admit); err != nil {
 		return fmt.Errorf("open the record of applied entries: %w", err)
 	}
 	if err := s.History.Advance(s.State.Checkpoint().Position); err != nil {
