@@ -12,6 +12,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -262,4 +263,41 @@ func TestQuota_WriteFailsAfterAMoveHasTakenTheReservedRoom(t *testing.T) {
 		mustBeErr(t, err, fs.ErrQuota)
 		w.usage(t)
 	})
+}
+
+func TestQuota_RoomThatOneMountFreesIsThereForAnotherAtOnce(t *testing.T) {
+	const limited, size = 7, 10_000
+	chown := func(m *mount, h *Handle, uid uint32) error {
+		_, err := m.Setattr(ctxT(m.t), h.Ino(), fs.Setattr{Set: fs.SetUID, UID: uid})
+		return err
+	}
+	for name, free := range map[string]func(*mount, *Handle){
+		"unlink":   func(m *mount, _ *Handle) { must.Do(m.Unlink(ctxT(m.t), fs.RootIno, "old")) },
+		"truncate": func(m *mount, h *Handle) { must.Get(m.Setattr(ctxT(m.t), h.Ino(), fs.Setattr{Set: fs.SetSize})) },
+		"chown":    func(m *mount, h *Handle) { must.Do(chown(m, h, 8)) },
+		"chown behind dirty data": func(m *mount, h *Handle) {
+			h.mustWrite(m.t, []byte("dirty"), 0)
+			must.Do(chown(m, h, 8))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}})
+				w.setQuota(t, "", limited, fs.Limits{Bytes: size * 3 / 2})
+				a, b := w.mount(t, Config{}).knows(), w.mount(t, Config{WriteThrough: true}).knows()
+				next, old := b.create("next"), a.create("old")
+				next.mustWrite(t, make([]byte, size), 0)
+				old.mustWrite(t, make([]byte, size), 0)
+				must.Do(chown(a, old, limited))
+				must.Do(a.Sync(ctxT(t)))
+				mustBeErr(t, chown(b, next, limited), fs.ErrQuota)
+
+				free(a, old)
+				old.Release()
+				if err := chown(b, next, limited); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
 }

@@ -28,6 +28,9 @@ func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 		result, born, err := m.commit(ctx, tx, encodedTx{command.Encode(cmd), level})
 		return result, metacall.Grant{Leases: born}, err
 	})
+	if err == nil && result.Err == fs.CodeQuota && !m.opts.Acknowledged {
+		reserver{l}.freeQuotas(ctx)
+	}
 	if err == nil && result.Err == fs.CodeOK && l.cfg.Backlog != nil {
 		for _, op := range tx.Ops {
 			if w, ok := op.(*fs.Write); ok && slices.Contains(m.opts.Compact, w.Ino) {

@@ -82,6 +82,14 @@ func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account
 	return false, reaper(rs).reapBottomUp(ctx, orphans)
 }
 
+// freeQuotas is reapFor after a quota has refused a transaction, which the mount then tries once more.
+// The refusal does not name the quota, and every orphan is charged to clusterSpace.
+func (rs reserver) freeQuotas(ctx context.Context) {
+	if _, err := rs.reapFor(ctx, []reservations.Account{{ID: clusterSpace}}); err != nil {
+		rs.l.logger.Debug("cannot free the quota of deleted files", "err", err)
+	}
+}
+
 // grantWithDeleted reserves space, and reclaims deleted files if a quota is exhausted. If their
 // space is not free yet, it returns no accounts, and a reply that tells the mount to ask again.
 func (rs reserver) grantWithDeleted(ctx context.Context, s fs.SessionID, add *fs.Addition, want fs.Usage,

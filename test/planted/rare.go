@@ -173,6 +173,9 @@ var rareFaults = []fault{
 	{"each attempt of a clone flushes the mounts anew", test{"./raftmeta/memleader", "TestFlushOfMounts_"}, []edit{
 		{"raftmeta/leader/internal/flushes/flushes.go", "ctx.Err() != nil) }", "false) }"},
 	}},
+	{"a quota refuses a call although another mount has made room", test{"./fs/vfs", "TestQuota_RoomThat"}, []edit{
+		{"raftmeta/leader/commit.go", "reserver{l}.freeQuotas(ctx)", ""},
+	}},
 	{"the model takes resumed work for durable", storedPlan("two-mounts-resume-and-then-lose-their-work"), []edit{
 		{"test/sim/internal/world/suspension.go", "m.unseen[b.Ino] = s.since", ""},
 	}},

@@ -189,16 +189,23 @@ func (d *droppedFiles) has(ino fs.Ino) bool {
 	return d.newer[ino] || d.older[ino]
 }
 
-// CommitDeletions implements client.Hooks.CommitDeletions. What fails is reported as a loss, or
-// tried again.
+// CommitDeletions implements client.Hooks.CommitDeletions. It also commits each chown, which frees
+// the old owner's quota. What fails is reported as a loss, or tried again.
 func (w *Writer) CommitDeletions(ctx context.Context) {
 	flushes := w.journal.all()
 	for _, fl := range flushes {
 		w.start(ctx, fl)
 	}
 	err := awaitFlushes(ctx, flushes) // without a time-out, because the leader relies on it
+	var chowned []*Inode
 	for _, n := range w.dirty.all() {
 		err = cmp.Or(err, w.FlushIfDeleted(ctx, n.ino))
+		if n.hasPendingChown() {
+			chowned = append(chowned, n)
+		}
+	}
+	if err == nil && len(chowned) > 0 && w.client.Nodes.Limited() {
+		_, err = w.awaitWithProgress(ctx, w.launchFor(ctx, chowned...))
 	}
 	if err != nil {
 		w.log.Debug("not all deletions are committed", "err", err)

@@ -205,15 +205,18 @@ const owners = fs.SetUID | fs.SetGID
 // flushPendingChown is called before space is reserved for a write; the operation lock is held. A pending
 // change of the owner or group is committed after all dirty data. So the old ones would pay for the write.
 func (n *Inode) flushPendingChown(ctx context.Context) error {
-	n.mu.Lock()
-	p := n.pending
-	changes := p != nil && p.Set&owners != 0 && (p.UID != n.attr.UID || p.GID != n.attr.GID)
-	n.mu.Unlock()
-	if !changes {
+	if !n.hasPendingChown() {
 		return nil
 	}
 	_, err := n.Drain(ctx) // fsync reports lost data
 	return err
+}
+
+func (n *Inode) hasPendingChown() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	p := n.pending
+	return p != nil && p.Set&owners != 0 && (p.UID != n.attr.UID || p.GID != n.attr.GID)
 }
 
 // onlyTimes reports whether s changes nothing but times, as utimes(2) does. tar and rsync do that

@@ -56,7 +56,6 @@ func (m *mount) release() {
 
 // closeEverywhere comes before a removal, because the tree has no place for an open file without a name.
 func (r *Run) closeEverywhere(n *node) {
-	r.hasOrphans = true
 	for _, m := range r.mounts {
 		if m.held == n {
 			m.release()

@@ -124,7 +124,6 @@ func (r *Run) listed(all bool) []fs.Quota {
 // settle waits until all work is committed, and the removed files are deleted.
 func (r *Run) settle() {
 	r.syncAll()
-	r.hasOrphans = false
 	for began := time.Now(); len(must.Get(r.cluster.View().Orphans(0, 1))) > 0; time.Sleep(time.Second) {
 		if time.Since(began) > time.Minute {
 			r.cfg.Failf("hang: removed files are not deleted")
@@ -133,13 +132,8 @@ func (r *Run) settle() {
 }
 
 // mayNotReserve comes before calls that the leader may decide without a reservation. It then counts
-// removed files until they are deleted, and no uncommitted work; see docs/quotas.md.
-func (s *step) mayNotReserve() {
-	s.isUnreserved = true
-	if s.hasOrphans && len(s.quotas(s.root.all())) > 0 {
-		s.settle()
-	}
-}
+// nothing that uncommitted work adds; see the margin in docs/quotas.md.
+func (s *step) mayNotReserve() { s.isUnreserved = true }
 
 func (s *step) listQuotas() {
 	s.settle()

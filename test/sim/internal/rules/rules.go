@@ -45,7 +45,6 @@ type Run struct {
 	snapshots []*node
 
 	quotaSetAt time.Time
-	hasOrphans bool // removed files may still count for quotas
 }
 
 // mount is a machine with its certificate.
