@@ -176,6 +176,9 @@ var rareFaults = []fault{
 	{"a quota refuses a call although another mount has made room", test{"./fs/vfs", "TestQuota_RoomThat"}, []edit{
 		{"raftmeta/leader/commit.go", "reserver{l}.freeQuotas(ctx)", ""},
 	}},
+	{"a pending ctime overtakes a change that the leader decides", storedPlan("ctime-left-behind-by-a-flush"), []edit{
+		{"fs/vfs/writeback/setattr.go", "n.Attr().Ctime > ctime", "n.Attr().Ctime >= ctime"},
+	}},
 	{"the model takes resumed work for durable", storedPlan("two-mounts-resume-and-then-lose-their-work"), []edit{
 		{"test/sim/internal/world/suspension.go", "m.unseen[b.Ino] = s.since", ""},
 	}},

@@ -302,10 +302,25 @@ func (w *Writer) flushOlderData(ctx context.Context, ops []fs.Op) error {
 	}
 	for _, ino := range slices.DeleteFunc(inos, w.isClean) {
 		var err error
-		w.ifInUse(ino, func(n *Inode) { _, err = n.flush(ctx) })
+		w.ifInUse(ino, func(n *Inode) { err = n.flushCtime(ctx) })
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// flushCtime flushes until no unflushed change can restore the file's present ctime. One flush is not
+// enough if keepCtime runs meanwhile. Writers can go on during the first, which may take long.
+func (n *Inode) flushCtime(ctx context.Context) error {
+	ctime := n.Attr().Ctime
+	if _, err := n.flush(ctx); err != nil || !n.IsUnflushed() || n.Attr().Ctime > ctime {
+		return err
+	}
+	if err := n.w.waitWithProgress(ctx, n.op.LockUrgently); err != nil {
+		return err
+	}
+	defer n.Unlock()
+	_, err := n.Drain(ctx)
+	return err
 }
