@@ -301,3 +301,21 @@ func TestQuota_RoomThatOneMountFreesIsThereForAnotherAtOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestQuota_WithoutTheMarginAMoveTakesNoRoomOfAcceptedData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}, Level: state.LevelOverdraft - 1})
+		a, b := w.mount(t, Config{}), w.mount(t, Config{})
+		dir := a.mkdir(fs.RootIno, "d")
+		_, h, err := a.Create(ctxT(t), Caller{}, dir, "small", 0o644, rw)
+		b.create("large").mustWrite(t, pattern(1, 95_000), 0)
+		must.Succeed(t, err, a.Sync(ctxT(t)), b.Sync(ctxT(t)))
+		defer h.Release()
+		w.setQuota(t, "/d", 0, fs.Limits{Bytes: 100_000})
+		a.knows()
+		b.knows()
+		h.mustWrite(t, pattern(2, 10_000), 0)
+		mustBeErr(t, b.Rename(ctxT(t), fs.RootIno, "large", dir, "large", 0), fs.ErrQuota)
+		h.mustFlush(t)
+	})
+}

@@ -94,7 +94,6 @@ func (rs reserver) freeQuotas(ctx context.Context) {
 // space is not free yet, it returns no accounts, and a reply that tells the mount to ask again.
 func (rs reserver) grantWithDeleted(ctx context.Context, s fs.SessionID, add *fs.Addition, want fs.Usage,
 	back fs.Return) (fs.Reservation, []reservations.Account, error) {
-	isQuota := func(a reservations.Account) bool { return a.ID != clusterSpace }
 	_, list, err := rs.grant(s, add, fs.Usage{}, fs.Return{}) // only finds the accounts
 	if short := exhausted(list, want); err == nil && slices.ContainsFunc(short, isQuota) {
 		if later, err := rs.reapFor(ctx, short); later || err != nil {

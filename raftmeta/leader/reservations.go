@@ -75,8 +75,20 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 	if barrier || counting && rs.hasLimits() {
 		r.Bytes = 0
 	}
+	if rs.lacksMargin(list) {
+		r.Bytes, r.Inodes = 0, 0
+	}
 	return r, err
 }
+
+// lacksMargin reports whether a quota is nearly full at a feature level at which accepted work may not
+// exceed it. Such work would be lost if an operation without a reservation took its room.
+func (rs reserver) lacksMargin(accounts []reservations.Account) bool {
+	margin := fs.Usage{Bytes: 64 << 20, Inodes: 8192} // as at later levels
+	return rs.l.sessions.level.Load() < state.LevelOverdraft && slices.ContainsFunc(exhausted(accounts, margin), isQuota)
+}
+
+func isQuota(a reservations.Account) bool { return a.ID != clusterSpace }
 
 // hasLimits returns false if it is certain that no quota has a limit.
 func (rs reserver) hasLimits() (has bool) {

@@ -179,6 +179,9 @@ var rareFaults = []fault{
 	{"a pending ctime overtakes a change that the leader decides", storedPlan("ctime-left-behind-by-a-flush"), []edit{
 		{"fs/vfs/writeback/setattr.go", "n.Attr().Ctime > ctime", "n.Attr().Ctime >= ctime"},
 	}},
+	{"at an old level, mounts accept work close to a quota's limit", test{"./fs/vfs", "TestQuota_WithoutTheMargin"}, []edit{
+		{"raftmeta/leader/reservations.go", "if rs.lacksMargin(list)", "if false"},
+	}},
 	{"the model takes resumed work for durable", storedPlan("two-mounts-resume-and-then-lose-their-work"), []edit{
 		{"test/sim/internal/world/suspension.go", "m.unseen[b.Ino] = s.since", ""},
 	}},

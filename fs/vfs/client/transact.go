@@ -38,9 +38,20 @@ func (c *Client) Transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 	if slices.ContainsFunc(journal.InosOf(ops...), c.cache.Contention().IsDirect) {
 		c.cache.Contention().DirectChanges.Add(1)
 	}
-	tx := s.Tx(s.Begin(), ops, nil)
-	tx.Actors.Add(0, session.ActorOf(ctx))
-	switch o := c.CommitOrAbort(ctx, s, tx); {
+	commit := func() Outcome {
+		tx := s.Tx(s.Begin(), ops, nil)
+		tx.Actors.Add(0, session.ActorOf(ctx))
+		return c.CommitOrAbort(ctx, s, tx)
+	}
+	o := commit()
+	if o.Err == nil && o.Result.Err == fs.CodeQuota {
+		// After the refusal, the leader has collected the room that mounts had freed. If the second
+		// attempt is aborted, the refusal stands.
+		if again := commit(); again.Err == nil || again.InDoubt {
+			o = again
+		}
+	}
+	switch {
 	case o.Err != nil:
 		return nil, o.Err
 	case o.Result.Err != fs.CodeOK:

@@ -282,11 +282,7 @@ func (w *Writer) transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 	if err := w.checkMoved(ctx, ops); err != nil {
 		return nil, err
 	}
-	results, err := w.client.Transact(ctx, ops)
-	if errors.Is(err, fs.ErrQuota) { // before this reply, the leader has collected the room that mounts had freed
-		return w.client.Transact(ctx, ops)
-	}
-	return results, err
+	return w.client.Transact(ctx, ops)
 }
 
 const (
