@@ -116,8 +116,8 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded encodedTx) (*f
 		if err != nil {
 			return nil, nil, fmt.Errorf("commit: flush the mounts for a snapshot: %w", err)
 		}
-		resume, err := m.l.pauseWriters(ctx)
-		if err != nil {
+		var resume func()
+		if ctx, resume, err = m.l.pauseWriters(ctx); err != nil {
 			return nil, nil, fmt.Errorf("commit: pause the mounts for a snapshot: %w", err)
 		}
 		defer resume()

@@ -31,19 +31,23 @@ const writersPauseMax = time.Second
 
 // pauseWriters follows FlushMounts for a snapshot. Until resume is called, mounts buffer no changes, so the
 // committed state is one moment of all programs. The first flush leaves little to do during the pause.
-func (l *Leader) pauseWriters(ctx context.Context) (resume func(), err error) {
+//
+// The snapshot must be proposed with the returned context. It goes on if the caller gives up, because
+// the proposal does, too.
+func (l *Leader) pauseWriters(ctx context.Context) (paused context.Context, resume func(), err error) {
 	limited, cancel := context.WithTimeout(ctx, writersPauseMax)
 	defer cancel()
-	resume, err = l.sessions.leases.Pause(limited)
+	unpause, err := l.sessions.leases.Pause(limited)
 	if err != nil && (limited.Err() == nil || ctx.Err() != nil) {
-		resume()
-		return nil, err
+		unpause()
+		return nil, nil, err
 	}
 	if err != nil {
 		l.logger.Warn("a mount is slow to flush, so a snapshot may have only a part of what was written there " +
 			"after the command began")
 	}
-	return resume, nil
+	paused, end := l.withDeadline(context.WithoutCancel(ctx))
+	return paused, func() { end(); unpause() }, nil
 }
 
 // CreateSnapshot implements fs.Snapshots.
@@ -51,9 +55,9 @@ func (l *Leader) CreateSnapshot(ctx context.Context, name string, now fs.Time) e
 	if err := l.FlushMounts(ctx); err != nil {
 		return fmt.Errorf("create snapshot %q: %w", name, err)
 	}
-	resume, err := l.pauseWriters(ctx)
+	paused, resume, err := l.pauseWriters(ctx)
 	if err == nil {
-		err = l.makeSnapshot(ctx, &command.MakeSnapshot{Name: name, Time: now, Origin: fs.OriginManual,
+		err = l.makeSnapshot(paused, &command.MakeSnapshot{Name: name, Time: now, Origin: fs.OriginManual,
 			By: fs.CallerOf(ctx).Owner.Name})
 		resume()
 	}

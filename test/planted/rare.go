@@ -182,6 +182,9 @@ var rareFaults = []fault{
 	{"at an old level, mounts accept work close to a quota's limit", test{"./fs/vfs", "TestQuota_WithoutTheMargin"}, []edit{
 		{"raftmeta/leader/reservations.go", "if rs.lacksMargin(list)", "if false"},
 	}},
+	{"writers resume before the snapshot if its caller gives up", storedPlan("snapshot-of-a-caller-that-gives-up"), []edit{
+		{"raftmeta/leader/snapshots.go", "context.WithoutCancel(ctx)", "ctx"},
+	}},
 	{"the model takes resumed work for durable", storedPlan("two-mounts-resume-and-then-lose-their-work"), []edit{
 		{"test/sim/internal/world/suspension.go", "m.unseen[b.Ino] = s.since", ""},
 	}},
