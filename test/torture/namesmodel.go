@@ -19,8 +19,6 @@ type version struct {
 // become durable.
 type namesState []version
 
-const everyDir = 1<<dirs - 1
-
 // namesModel is the model of the names of a round. fenced is the mount whose session ends, so that
 // its unsynced changes may be lost; -1: none.
 type namesModel struct{ fenced int }
@@ -48,18 +46,18 @@ func (r *Record) touches() uint8 {
 	case Rename, NoReplace, Exchange:
 		mask |= 1 << r.To.Dir
 	case Link:
-		mask = everyDir
+		mask = 1 << r.To.Dir
 	case linked:
 		mask = 0
 	}
 	return mask
 }
 
-// persist returns s after all changes in these directories, and all older changes, have become
-// durable.
-func (s namesState) persist(touched uint8) namesState {
+// persist returns s after all changes in the directories that r uses, and all older changes, have
+// become durable. A link also uses its inode, wherever that has names.
+func (s namesState) persist(r *Record) namesState {
 	for i := len(s) - 1; i > 0; i-- {
-		if s[i].touched&touched != 0 {
+		if s[i].touched&r.touches() != 0 || r.Kind == Link && s.changesNamesOf(i, int64(r.Ino)) {
 			s = s[i:]
 			break
 		}
@@ -72,6 +70,11 @@ func (s namesState) persist(touched uint8) namesState {
 	return s
 }
 
+// changesNamesOf reports whether version i has added or removed a name of an inode.
+func (s namesState) changesNamesOf(i int, id int64) bool {
+	return !slices.EqualFunc(s[i-1].names[:], s[i].names[:], func(a, b node) bool { return (a.id == id) == (b.id == id) })
+}
+
 // step returns the possible states after r; none if r cannot have had its result.
 func (m namesModel) step(s namesState, r *Record) []any {
 	if r.Kind == fence {
@@ -82,7 +85,7 @@ func (m namesModel) step(s namesState, r *Record) []any {
 		return left
 	}
 	if r.Mount != m.fenced || r.Kind == SyncDir && r.Errno == 0 {
-		s = s.persist(r.touches())
+		s = s.persist(r)
 	}
 	if !r.outcomeKnown() {
 		worked := *r
