@@ -82,8 +82,9 @@ func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account
 	return false, reaper(rs).reapBottomUp(ctx, orphans)
 }
 
-// freeQuotas is reapFor after a quota has refused a transaction, which the mount then tries once more.
-// The refusal does not name the quota, and every orphan is charged to clusterSpace.
+// freeQuotas frees the quota that deleted files still use, so that a mount can retry a transaction
+// that failed with ErrQuota. That error does not say which quota is full, so freeQuotas passes
+// clusterSpace, the account that includes all files.
 func (rs reserver) freeQuotas(ctx context.Context) {
 	if _, err := rs.reapFor(ctx, []reservations.Account{{ID: clusterSpace}}); err != nil {
 		rs.l.logger.Debug("cannot free the quota of deleted files", "err", err)

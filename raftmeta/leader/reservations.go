@@ -81,10 +81,11 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 	return r, err
 }
 
-// lacksMargin reports whether a quota is nearly full at a feature level at which accepted work may not
-// exceed it. Such work would be lost if an operation without a reservation took its room.
+// lacksMargin reports whether a quota is too full for mounts to buffer changes safely. An operation
+// without a reservation, such as a rename, can use up reserved space. Below LevelOverdraft, the state
+// machine would then refuse the buffered changes, and they would be lost.
 func (rs reserver) lacksMargin(accounts []reservations.Account) bool {
-	margin := fs.Usage{Bytes: 64 << 20, Inodes: 8192} // as at later levels
+	margin := fs.Usage{Bytes: 64 << 20, Inodes: 8192} // the state machine's overdraftBytes and overdraftInodes
 	return rs.l.sessions.level.Load() < state.LevelOverdraft && slices.ContainsFunc(exhausted(accounts, margin), isQuota)
 }
 

@@ -32,8 +32,8 @@ const writersPauseMax = time.Second
 // pauseWriters follows FlushMounts for a snapshot. Until resume is called, mounts buffer no changes, so the
 // committed state is one moment of all programs. The first flush leaves little to do during the pause.
 //
-// The snapshot must be proposed with the returned context. It goes on if the caller gives up, because
-// the proposal does, too.
+// The caller must propose the snapshot with the returned context, which ignores the cancellation of
+// ctx. Raft cannot withdraw a proposal, so writers must stay paused until the snapshot is committed.
 func (l *Leader) pauseWriters(ctx context.Context) (paused context.Context, resume func(), err error) {
 	limited, cancel := context.WithTimeout(ctx, writersPauseMax)
 	defer cancel()

@@ -53,8 +53,9 @@ func (r *Record) touches() uint8 {
 	return mask
 }
 
-// persist returns s after all changes in the directories that r uses, and all older changes, have
-// become durable. A link also uses its inode, wherever that has names.
+// persist drops the versions that a crash can no longer bring back after the operation r. r makes
+// the last change in its directories durable, and all earlier changes. If r creates a hard link, the
+// same holds for the last change of the linked file's names.
 func (s namesState) persist(r *Record) namesState {
 	for i := len(s) - 1; i > 0; i-- {
 		if s[i].touched&r.touches() != 0 || r.Kind == Link && s.changesNamesOf(i, int64(r.Ino)) {

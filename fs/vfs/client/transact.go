@@ -45,8 +45,8 @@ func (c *Client) Transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 	}
 	o := commit()
 	if o.Err == nil && o.Result.Err == fs.CodeQuota {
-		// After the refusal, the leader has collected the room that mounts had freed. If the second
-		// attempt is aborted, the refusal stands.
+		// Before it replied, the leader made all mounts commit their deletions, so the operations may
+		// fit now. If the second attempt certainly had no effect, the caller gets the quota error.
 		if again := commit(); again.Err == nil || again.InDoubt {
 			o = again
 		}

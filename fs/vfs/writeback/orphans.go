@@ -189,8 +189,9 @@ func (d *droppedFiles) has(ino fs.Ino) bool {
 	return d.newer[ino] || d.older[ino]
 }
 
-// CommitDeletions implements client.Hooks.CommitDeletions. It also commits each chown, which frees
-// the old owner's quota. What fails is reported as a loss, or tried again.
+// CommitDeletions implements client.Hooks.CommitDeletions. It also commits buffered chown calls,
+// because they reduce the old owner's quota usage. It returns no error: the mount retries a failed
+// flush, or reports its data as lost.
 func (w *Writer) CommitDeletions(ctx context.Context) {
 	flushes := w.journal.all()
 	for _, fl := range flushes {

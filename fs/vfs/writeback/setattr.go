@@ -310,8 +310,9 @@ func (w *Writer) flushOlderData(ctx context.Context, ops []fs.Op) error {
 	return nil
 }
 
-// flushCtime flushes until no unflushed change can restore the file's present ctime. One flush is not
-// enough if keepCtime runs meanwhile. Writers can go on during the first, which may take long.
+// flushCtime commits the file's buffered changes, so that they cannot overwrite a newer ctime later.
+// The first flush does not block writers. If keepCtime buffers the old ctime again during that flush,
+// a second flush follows under the operation lock.
 func (n *Inode) flushCtime(ctx context.Context) error {
 	ctime := n.Attr().Ctime
 	if _, err := n.flush(ctx); err != nil || !n.IsUnflushed() || n.Attr().Ctime > ctime {

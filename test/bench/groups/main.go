@@ -1,8 +1,8 @@
 // Command groups simulates a cluster whose metadata is divided over several Raft groups, as
 // raftmeta/DESIGN.md plans it: how evenly the load is spread, and what happens when nodes fail.
 //
-// It does not run dfs. It calculates in steps of 10 ms how many calls wait at each leader. Flags set
-// the costs of a call and of a file.
+// It does not run dfs. It calculates in steps of 10 ms how many calls wait at each leader.
+// Command-line flags set the processor time of a call and the disk space of a file.
 package main
 
 import (

@@ -131,8 +131,8 @@ func (r *Run) settle() {
 	}
 }
 
-// mayNotReserve comes before calls that the leader may decide without a reservation. It then counts
-// nothing that uncommitted work adds; see the margin in docs/quotas.md.
+// mayNotReserve comes before calls that the leader may decide without a reservation. For such a
+// call, the quota check ignores data that other mounts still buffer; see the margin in docs/quotas.md.
 func (s *step) mayNotReserve() { s.isUnreserved = true }
 
 func (s *step) listQuotas() {
