@@ -275,6 +275,13 @@ func TestQuota_RoomThatOneMountFreesIsThereForAnotherAtOnce(t *testing.T) {
 		"unlink":   func(m *mount, _ *Handle) { must.Do(m.Unlink(ctxT(m.t), fs.RootIno, "old")) },
 		"truncate": func(m *mount, h *Handle) { must.Get(m.Setattr(ctxT(m.t), h.Ino(), fs.Setattr{Set: fs.SetSize})) },
 		"chown":    func(m *mount, h *Handle) { must.Do(chown(m, h, 8)) },
+		"chown in a slow flush": func(m *mount, h *Handle) {
+			h.mustWrite(m.t, []byte("dirty"), 0)
+			must.Do(chown(m, h, 8))
+			m.sw.hook("flush.decide.before", func() error { time.Sleep(300 * time.Millisecond); return nil })
+			m.writer.StartFlush()
+			synctest.Wait()
+		},
 		"chown behind dirty data": func(m *mount, h *Handle) {
 			h.mustWrite(m.t, []byte("dirty"), 0)
 			must.Do(chown(m, h, 8))

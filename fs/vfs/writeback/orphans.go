@@ -201,7 +201,7 @@ func (w *Writer) CommitDeletions(ctx context.Context) {
 	var chowned []*Inode
 	for _, n := range w.dirty.all() {
 		err = cmp.Or(err, w.FlushIfDeleted(ctx, n.ino))
-		if n.hasPendingChown() {
+		if n.hasUnflushedChown() {
 			chowned = append(chowned, n)
 		}
 	}

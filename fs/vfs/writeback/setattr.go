@@ -205,18 +205,26 @@ const owners = fs.SetUID | fs.SetGID
 // flushPendingChown is called before space is reserved for a write; the operation lock is held. A pending
 // change of the owner or group is committed after all dirty data. So the old ones would pay for the write.
 func (n *Inode) flushPendingChown(ctx context.Context) error {
-	if !n.hasPendingChown() {
+	n.mu.Lock()
+	changes := n.isChown(n.pending)
+	n.mu.Unlock()
+	if !changes {
 		return nil
 	}
 	_, err := n.Drain(ctx) // fsync reports lost data
 	return err
 }
 
-func (n *Inode) hasPendingChown() bool {
+// hasUnflushedChown reports whether a change of the owner or group is buffered or in flight.
+func (n *Inode) hasUnflushedChown() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p := n.pending
-	return p != nil && p.Set&owners != 0 && (p.UID != n.attr.UID || p.GID != n.attr.GID)
+	return n.isChown(n.pending) || slices.ContainsFunc(n.inFlight, func(p *part) bool { return n.isChown(p.set) })
+}
+
+// isChown reports whether s changes the owner or group. s may be nil.
+func (c *changes) isChown(s *fs.Setattr) bool {
+	return s != nil && s.Set&owners != 0 && (s.UID != c.attr.UID || s.GID != c.attr.GID)
 }
 
 // onlyTimes reports whether s changes nothing but times, as utimes(2) does. tar and rsync do that
