@@ -134,7 +134,7 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.DurationVar(&n.ScrubInterval, "scrub-interval", 7*24*time.Hour,
 		"how often this node reads all its file data and replaces damaged copies")
 	flags.Var(&n.Memory, "memory", "memory that this process tries not to exceed, at least 512MiB; the kernel's cache "+
-		"of its files comes on top (default: no limit; plan 1.2GB for ten million files, and more for dfs du)")
+		"of its files comes on top (default: no limit; plan 2GB for ten million files, and more for dfs du)")
 	flags.Var(&n.Reserve, "reserve",
 		"disk space that file data never uses (default: 5% of the disk, and at least 1GiB if the disk is large enough)")
 	flags.Var(&n.MaxBytes, "max-bytes", "most disk space that file data may use (default: the whole disk)")
