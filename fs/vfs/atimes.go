@@ -17,8 +17,9 @@ const lastAtimesMax = 2 * time.Second
 // which the front end is about to return. Read does so itself. This is for reads that the
 // kernel serves from its page cache.
 func (h *Handle) Accessed(a *fs.Attr) {
+	atimes := h.f.atimes.View()
 	h.noteRead()
-	h.f.atimes.Show(a)
+	atimes.Show(a)
 }
 
 // setsAtime reports whether reads through the handle change the atime, if the rule asks for that.

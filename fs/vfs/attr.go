@@ -32,6 +32,7 @@ func (at attributes) GetattrFor(ctx context.Context, ino fs.Ino) (fs.Attr, time.
 		return a, valid, nil
 	}
 	defer at.writer.Use(ino).Release() // keeps the result of a flush that overtakes the reply
+	atimes := at.atimes.View()
 	a, valid, err := at.client.FetchAttr(ctx, ino)
 	if err != nil {
 		return fs.Attr{}, 0, err
@@ -40,17 +41,17 @@ func (at attributes) GetattrFor(ctx context.Context, ino fs.Ino) (fs.Attr, time.
 		at.cache.ReleaseIfCommitted(ino)
 		valid = 0
 	}
-	return at.view(a), valid, nil
+	return at.view(a, atimes), valid, nil
 }
 
 // Known is GetattrFor for attributes that need no request to the cluster.
 func (at attributes) Known(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool) {
 	for {
-		flushes := at.writer.Flushes()
+		flushes, atimes := at.writer.Flushes(), at.atimes.View()
 		if a, valid, ok = at.cache.Attr(ino); !ok || at.client.IsOrphan(&a) {
 			return fs.Attr{}, 0, false
 		}
-		if a = at.view(a); flushes == at.writer.Flushes() {
+		if a = at.view(a, atimes); flushes == at.writer.Flushes() {
 			return a, valid, true
 		}
 	}
@@ -103,8 +104,9 @@ func (at attributes) truncateInSteps(ctx context.Context, s fs.Setattr) (a fs.At
 	for t.hasTail && err == nil && ctx.Err() == nil {
 		err = steps.Do(ctx, func(ctx context.Context) error { return t.commit(ctx, fs.Setattr{Set: fs.SetTail}) })
 	}
+	atimes := at.atimes.View()
 	a = t.n.Attr()
-	at.atimes.Show(&a)
+	atimes.Show(&a)
 	return a, nil
 }
 
@@ -176,11 +178,12 @@ func (at attributes) setattr(ctx context.Context, ino fs.Ino, s *fs.Setattr) (fs
 	if err := at.writer.PermitSetattr(ctx, *s); err != nil {
 		return fs.Attr{}, err
 	}
+	atimes := at.atimes.View()
 	a, err := at.writer.Setattr(ctx, *s, held)
 	if s.Set&fs.SetSize != 0 && !errors.Is(err, fs.ErrTooManyExtents) {
 		at.mappings.Zeroed(ino, s.Size, fs.SizeMax)
 	}
-	at.atimes.Show(&a)
+	atimes.Show(&a)
 	return a, err
 }
 

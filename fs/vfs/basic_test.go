@@ -287,7 +287,7 @@ func TestTruncate_IsOneStepForAStatAtTheSameTime(t *testing.T) {
 			t.Fatal("the attributes are not known")
 		}
 		truncate(t, m, h, 24)
-		if a := m.view(early); a.Size != 24 {
+		if a := m.view(early, m.atimes.View()); a.Size != 24 {
 			t.Errorf("after the truncation the size is %d", a.Size)
 		}
 		if a, err := m.Getattr(ctxT(t), h.Ino()); err != nil || a.Size != 24 {

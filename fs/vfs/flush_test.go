@@ -237,7 +237,7 @@ func TestGetattr_NeverGoesBackOverAFlush(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			size <- m.view(a).Size
+			size <- m.view(a, m.atimes.View()).Size
 		}()
 		<-slow.started // the leader has replied: size 0
 		slow.on = false

@@ -242,10 +242,10 @@ func (f *FS) MayHaveQuota(ctx context.Context, dir fs.Ino) (bool, error) {
 func (e *engine) now() fs.Time { return fs.TimeOf(e.cfg.Now()) }
 
 // view returns attributes from the cache or the leader as this mount shows them: with its unflushed
-// changes, and with its recent reads.
-func (e *engine) view(a fs.Attr) fs.Attr {
+// changes, and with its recent reads. The caller has taken atimes before it got a.
+func (e *engine) view(a fs.Attr, atimes atime.View) fs.Attr {
 	a = e.writer.Observe(a)
-	e.atimes.Show(&a)
+	atimes.Show(&a)
 	return a
 }
 

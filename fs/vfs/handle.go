@@ -67,6 +67,7 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 	if err != nil {
 		return fs.Attr{}, nil, false, fmt.Errorf("open inode %d: %w", ino, err)
 	}
+	atimes := f.atimes.View()
 	n, a, errs, err := f.hold(ctx, ino, flags&OpenIfUsed != 0)
 	if err != nil {
 		return fs.Attr{}, nil, false, fmt.Errorf("open inode %d: %w", ino, err)
@@ -88,7 +89,7 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 	if h.writable() && !truncate {
 		f.cache.Contention().OpenedForUpdate(ino)
 	}
-	f.atimes.Show(&a)
+	atimes.Show(&a)
 	keepCache = f.cache.Opened(a) // always called: it notes the open
 	return a, h, keepCache && (h.writable() || !h.setsAtime() || !f.isAtimeDue(&a)), nil
 }

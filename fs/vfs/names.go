@@ -33,6 +33,7 @@ func (ns namespace) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.
 		return fs.Attr{}, Validity{}, err
 	}
 	flushes := ns.writer.Flushes()
+	atimes := ns.atimes.View()
 	a, valid, err := ns.client.Lookup(ctx, dir, name)
 	if ns.hidesFromRoot(dir) {
 		valid.Entry = 0
@@ -40,7 +41,7 @@ func (ns namespace) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.
 	if err != nil {
 		return fs.Attr{}, valid, err
 	}
-	if a = ns.view(a); valid.Outdated || a.Type == fs.TypeRegular && flushes != ns.writer.Flushes() {
+	if a = ns.view(a, atimes); valid.Outdated || a.Type == fs.TypeRegular && flushes != ns.writer.Flushes() {
 		a, valid.Attr, err = attributes(ns).GetattrFor(ctx, a.Ino)
 		if errors.Is(err, fs.ErrNotExist) { // the name may mean another file by now
 			return ns.LookupFor(ctx, dir, name)
@@ -76,12 +77,13 @@ func (ns namespace) Link(ctx context.Context, ino, parent fs.Ino, name string) (
 	if err != nil {
 		return fs.Attr{}, fmt.Errorf("link %q: %w", name, err)
 	}
+	atimes := ns.atimes.View()
 	r, err := writeback.Last(ns.writer.DoAfter(ctx, needs, &fs.Link{Ino: ino, Parent: parent, Name: name, Time: ns.now()}))
 	if err != nil {
 		return fs.Attr{}, err
 	}
 	a := ns.writer.ObserveChange(r.Attr)
-	ns.atimes.Show(&a)
+	atimes.Show(&a)
 	return a, nil
 }
 

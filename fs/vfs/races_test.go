@@ -466,3 +466,27 @@ func TestChmod_OutlastsAnOlderBatchUnderALapsedLease(t *testing.T) {
 		}
 	})
 }
+
+func TestGetattr_ShowsAnAtimeThatIsSentBeforeItsReturn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		other := w.mount(t, Config{})
+		slow := &slowGetattr{started: make(chan struct{}), release: make(chan struct{})}
+		w.wrap = func(m fs.Meta) fs.Meta { slow.Meta = m; return slow }
+		m := w.mount(t, Config{Now: (&clock{now: 1000}).tick})
+		dir := must.Get(m.OpenDir(ctxT(t), fs.RootIno))
+		must.Succeed(t, dir.Read(ctxT(t), 0, func(fs.Dirent) bool { return true }))
+		dir.Release()
+		want, got := m.attr(fs.RootIno).Atime, make(chan fs.Time)
+		other.create("f") // revokes the lease on the directory
+		slow.on = true
+		go func() { got <- m.attr(fs.RootIno).Atime }()
+		<-slow.started // the leader has replied with the old atime
+		slow.on = false
+		m.sendAtimes(ctxT(t))
+		close(slow.release)
+		if atime := <-got; atime != want {
+			t.Errorf("the atime is %d, want %d", atime, want)
+		}
+	})
+}

@@ -75,11 +75,11 @@ func (at attributes) changesDirRights(ctx context.Context, op fs.Op) bool {
 // setDirRights runs such an operation. The leader may wait for other mounts, so the operation
 // must not keep its lease for longer than Writer.Do does.
 func (at attributes) setDirRights(ctx context.Context, dir fs.Ino, op fs.Op) (fs.Attr, error) {
-	wasOpen := at.isOpenToRoot(ctx, dir)
+	wasOpen, atimes := at.isOpenToRoot(ctx, dir), at.atimes.View()
 	r, err := writeback.Last(at.writer.Do(ctx, op))
 	if wasOpen && !at.isOpenToRoot(ctx, dir) {
 		at.cache.Kernel().DropNames()
 	}
-	at.atimes.Show(&r.Attr)
+	atimes.Show(&r.Attr)
 	return r.Attr, err
 }

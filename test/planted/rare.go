@@ -14,7 +14,7 @@ var rareFaults = []fault{
 		{"fs/lease/queue.go", "!r.isChange() || t.mayBeExclusiveElsewhere(i, r)", "!r.isChange()"},
 	}},
 	{"the result of an access time shows half of a flush", inVFS("TestAtime_BringsNo"), []edit{
-		{"fs/vfs/atimes.go", "u.writer.ObserveAtime(r.Attr)", "u.view(r.Attr)"},
+		{"fs/vfs/atimes.go", "u.writer.ObserveAtime(r.Attr)", "u.view(r.Attr, u.atimes.View())"},
 	}},
 	{"a moved file keeps its old directory in the cache", inVFS("TestDecision_Covers"), []edit{
 		{"fs/vfs/cache/commit.go", "c.records.Has(ino) && c.pending[ino] == nil", "false"},
@@ -187,5 +187,8 @@ var rareFaults = []fault{
 	}},
 	{"the model takes resumed work for durable", storedPlan("two-mounts-resume-and-then-lose-their-work"), []edit{
 		{"test/sim/internal/world/suspension.go", "m.unseen[b.Ino] = s.since", ""},
+	}},
+	{"stat misses an atime that is sent meanwhile", inVFS("TestGetattr_ShowsAnAtime"), []edit{
+		{"fs/vfs/atime/reads.go", "show(v.reads, a)", ""},
 	}},
 }

@@ -37,11 +37,33 @@ func New() *Reads { return &Reads{reads: make(map[fs.Ino]read)} }
 func (r *Reads) Show(a *fs.Attr) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.show(a)
+	show(r.reads, a)
 }
 
-func (r *Reads) show(a *fs.Attr) {
-	if e, ok := r.reads[a.Ino]; ok && a.Atime == e.seen {
+// A View keeps access times even after Sent. A caller takes one before it gets an inode's attributes,
+// because these can be older than an access time that is sent and forgotten meanwhile.
+type View struct {
+	of    *Reads
+	reads map[fs.Ino]read // guarded by of.mu
+}
+
+// View returns a View for one call. It copies nothing.
+func (r *Reads) View() View {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return View{r, r.reads}
+}
+
+// Show is Reads.Show that includes all reads which were recorded when the View was taken.
+func (v View) Show(a *fs.Attr) {
+	v.of.mu.Lock()
+	defer v.of.mu.Unlock()
+	show(v.reads, a)
+	show(v.of.reads, a)
+}
+
+func show(reads map[fs.Ino]read, a *fs.Attr) {
+	if e, ok := reads[a.Ino]; ok && a.Atime == e.seen {
 		a.Atime = e.time
 	}
 }
@@ -51,7 +73,7 @@ func (r *Reads) Note(a fs.Attr, t fs.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	seen := a.Atime
-	r.show(&a)
+	show(r.reads, &a)
 	e, ok := r.reads[a.Ino]
 	if !a.StaleAtime(t) || e.sending || !ok && len(r.reads) >= readsMax {
 		return
@@ -98,7 +120,13 @@ func (r *Reads) Take(later func(fs.Ino) bool) (ops []fs.Op) {
 func (r *Reads) Sent() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.reads, func(_ fs.Ino, e read) bool { return e.sending })
+	unsent := make(map[fs.Ino]read) // Views keep the old map
+	for ino, e := range r.reads {
+		if !e.sending {
+			unsent[ino] = e
+		}
+	}
+	r.reads = unsent
 	close(r.sent)
 	r.sent = nil
 }
