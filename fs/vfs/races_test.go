@@ -490,3 +490,28 @@ func TestGetattr_ShowsAnAtimeThatIsSentBeforeItsReturn(t *testing.T) {
 		}
 	})
 }
+
+func TestRenameAside_KeepsItsCtimeIfOlderDataIsInFlight(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		moved := m.attr(m.createKnown("new").Ino())
+		stored := m.createStoring("old")
+		old := must.Get(m.Lookup(ctxT(t), fs.RootIno, "old"))
+		time.Sleep(time.Millisecond)
+		op := fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: fs.RootIno, NewName: "old"}
+		var replies atomic.Int32
+		m.sw.hook("commit.answer", func() error {
+			if replies.Add(1) == 1 {
+				time.Sleep(100 * time.Millisecond) // the reply to the next commit overtakes this one
+			}
+			return nil
+		})
+		renamed := underWay(func() error {
+			return m.RenameAside(ctxT(t), Guards{{Ino: moved.Ino, Version: moved.Version}}, op, "aside")
+		})
+		stored(nil)
+		must.Succeed(t, <-renamed)
+		if a := other.attr(old.Ino); a.Ctime <= old.Ctime {
+			t.Errorf("the ctime is %d, and was %d before the rename", a.Ctime, old.Ctime)
+		}
+	})
+}

@@ -188,6 +188,9 @@ var rareFaults = []fault{
 	{"the model takes resumed work for durable", storedPlan("two-mounts-resume-and-then-lose-their-work"), []edit{
 		{"test/sim/internal/world/suspension.go", "m.unseen[b.Ino] = s.since", ""},
 	}},
+	{"older data sets back the ctime of a file that is moved aside", inVFS("TestRenameAside_KeepsItsCtime"), []edit{
+		{"fs/vfs/writeback/setattr.go", "slices.ContainsFunc(ops[i+1:], isRename)", "i < 0"},
+	}},
 	{"stat misses an atime that is sent meanwhile", inVFS("TestGetattr_ShowsAnAtime"), []edit{
 		{"fs/vfs/atime/reads.go", "show(v.reads, a)", ""},
 	}},

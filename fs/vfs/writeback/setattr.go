@@ -299,7 +299,12 @@ func (w *Writer) applyAfterData(ctx context.Context, ops []fs.Op, needs Data) ([
 func (w *Writer) flushOlderData(ctx context.Context, ops []fs.Op) error {
 	inos := journal.InosOf(ops...)
 	isLinked := func(n *Inode) bool { return n.Attr().Nlink > 1 }
-	for _, op := range ops {
+	for i, op := range ops {
+		// Callers use PrepareName for the last rename, but not for one that moves its target aside.
+		if aside, ok := op.(*fs.Rename); ok && slices.ContainsFunc(ops[i+1:], isRename) && w.AnyUnflushed() {
+			a, _, _ := w.client.Lookup(ctx, aside.Parent, aside.Name) // the operation itself reports an error
+			inos = append(inos, a.Ino)
+		}
 		if e := op.Effects(); len(e.Names) > 0 && !e.NewNames && slices.ContainsFunc(w.dirty.all(), isLinked) {
 			removed := e.Names[len(e.Names)-1]                         // of a rename, the target
 			a, _, _ := w.client.Lookup(ctx, removed.Dir, removed.Name) // the operation itself reports an error
