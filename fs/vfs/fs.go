@@ -242,7 +242,8 @@ func (f *FS) MayHaveQuota(ctx context.Context, dir fs.Ino) (bool, error) {
 func (e *engine) now() fs.Time { return fs.TimeOf(e.cfg.Now()) }
 
 // view returns attributes from the cache or the leader as this mount shows them: with its unflushed
-// changes, and with its recent reads. The caller has taken atimes before it got a.
+// changes, and with its recent reads. The caller must create the atime.View before it fetches the
+// attributes.
 func (e *engine) view(a fs.Attr, atimes atime.View) fs.Attr {
 	a = e.writer.Observe(a)
 	atimes.Show(&a)

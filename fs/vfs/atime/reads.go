@@ -40,21 +40,23 @@ func (r *Reads) Show(a *fs.Attr) {
 	show(r.reads, a)
 }
 
-// A View keeps access times even after Sent. A caller takes one before it gets an inode's attributes,
-// because these can be older than an access time that is sent and forgotten meanwhile.
+// A View keeps the recorded access times visible during one filesystem call. The mount deletes a
+// record after sending it to the leader. Without a View, a call that fetched the inode's attributes
+// just before that would return the old access time.
 type View struct {
 	of    *Reads
 	reads map[fs.Ino]read // guarded by of.mu
 }
 
-// View returns a View for one call. It copies nothing.
+// View returns a new View, in constant time. Call it before fetching the inode's attributes.
 func (r *Reads) View() View {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return View{r, r.reads}
 }
 
-// Show is Reads.Show that includes all reads which were recorded when the View was taken.
+// Show sets a.Atime to the time of the inode's recorded read, even if the mount has sent that record
+// since the View was created. It does not replace an access time that was set after the read.
 func (v View) Show(a *fs.Attr) {
 	v.of.mu.Lock()
 	defer v.of.mu.Unlock()

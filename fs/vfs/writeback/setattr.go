@@ -300,7 +300,8 @@ func (w *Writer) flushOlderData(ctx context.Context, ops []fs.Op) error {
 	inos := journal.InosOf(ops...)
 	isLinked := func(n *Inode) bool { return n.Attr().Nlink > 1 }
 	for i, op := range ops {
-		// Callers use PrepareName for the last rename, but not for one that moves its target aside.
+		// In a transaction with two renames, the first moves an existing file out of the way. That
+		// file needs a flush here: the caller waits only for the data of the second rename's file.
 		if aside, ok := op.(*fs.Rename); ok && slices.ContainsFunc(ops[i+1:], isRename) && w.AnyUnflushed() {
 			a, _, _ := w.client.Lookup(ctx, aside.Parent, aside.Name) // the operation itself reports an error
 			inos = append(inos, a.Ino)
