@@ -515,3 +515,28 @@ func TestRenameAside_KeepsItsCtimeIfOlderDataIsInFlight(t *testing.T) {
 		}
 	})
 }
+
+func TestRenameAside_KeepsItsCtimeIfTheReplyToAnOlderChangeIsLate(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		moved := m.attr(m.createKnown("new").Ino())
+		stored := m.createStoring("old")
+		late := must.Get(m.Lookup(ctxT(t), fs.RootIno, "old"))
+		late.Ctime++
+		time.Sleep(time.Millisecond)
+		m.sw.hook("op.decide.after", func() error {
+			m.writer.StartFlush()
+			time.Sleep(100 * time.Millisecond) // the flush ends before the rename has its reply
+			return nil
+		})
+		op := fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: fs.RootIno, NewName: "old"}
+		renamed := underWay(func() error {
+			return m.RenameAside(ctxT(t), Guards{{Ino: moved.Ino, Version: moved.Version}}, op, "aside")
+		})
+		m.writer.ObserveChange(late)
+		stored(nil)
+		must.Succeed(t, <-renamed)
+		if a := other.attr(late.Ino); a.Ctime <= late.Ctime {
+			t.Errorf("the ctime is %d, and was %d before the rename", a.Ctime, late.Ctime)
+		}
+	})
+}

@@ -325,10 +325,10 @@ func (w *Writer) flushOlderData(ctx context.Context, ops []fs.Op) error {
 }
 
 // flushCtime commits the file's buffered changes, so that they cannot overwrite a newer ctime later.
-// The first flush does not block writers. If keepCtime buffers the old ctime again during that flush,
+// The first flush does not block writers. If keepCtime buffers an old ctime during that flush,
 // a second flush follows under the operation lock.
 func (n *Inode) flushCtime(ctx context.Context) error {
-	ctime := n.Attr().Ctime
+	ctime := max(n.Attr().Ctime, fs.TimeOf(n.w.cfg.Now())) // the reply to an earlier change may be on its way
 	if _, err := n.flush(ctx); err != nil || !n.IsUnflushed() || n.Attr().Ctime > ctime {
 		return err
 	}
