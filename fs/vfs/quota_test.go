@@ -309,6 +309,33 @@ func TestQuota_RoomThatOneMountFreesIsThereForAnotherAtOnce(t *testing.T) {
 	}
 }
 
+func TestQuota_ChownWaitsForTheRoomOfADeletedFileBesideASlowMount(t *testing.T) {
+	const limited, size = 7, 10_000
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}, ReapDelay: 2 * time.Second})
+		w.setQuota(t, "", limited, fs.Limits{Bytes: size * 3 / 2})
+		m, slow := w.mount(t, Config{WriteThrough: true}).knows(), w.mount(t, Config{}).knows()
+		dir := slow.mkdir(fs.RootIno, "d")
+		slow.mkdir(dir, "e")
+		chown := fs.Setattr{Set: fs.SetUID, UID: limited}
+		next, old := m.create("next"), m.create("old")
+		next.mustWrite(t, make([]byte, size), 0)
+		old.mustWrite(t, make([]byte, size), 0)
+		must.Get(m.Setattr(ctxT(t), old.Ino(), chown))
+		old.Release()
+		must.Do(slow.Sync(ctxT(t)))
+		done := make(chan struct{})
+		defer close(done)
+		slow.sw.hook("flush.decide.before", func() error { <-done; return nil })
+		must.Do(slow.Rmdir(ctxT(t), dir, "e"))
+
+		must.Do(m.Unlink(ctxT(t), fs.RootIno, "old"))
+		if _, err := m.Setattr(ctxT(t), next.Ino(), chown); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestQuota_WithoutTheMarginAMoveTakesNoRoomOfAcceptedData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}, Level: state.LevelOverdraft - 1})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/raftmeta/leader/internal/freeing"
 	"dfs/raftmeta/reservations"
 	"dfs/raftmeta/space"
@@ -64,29 +65,33 @@ func (l *Leader) awaitTidy(ctx context.Context) (older bool, err error) {
 
 // reapFor frees quota at once: it reaps the unlinked files that are charged to the exhausted
 // accounts, unless a mount has them open. If a mount is too slow or too old to report its open
-// files, reapFor returns later = true, and the periodic reaper frees the quota.
-func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account) (later bool, err error) {
+// files, reapFor returns the files instead: they must be left alone for Config.Reap.
+func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account) (later []fs.Ino, err error) {
 	rs.l.tidy(ctx) // without a slow mount, there may still be enough
 	orphans, err := rs.orphansCharged(exhausted)
 	if orphans = slices.DeleteFunc(orphans, rs.l.sessions.pins.isPinned); err != nil || len(orphans) == 0 {
-		return false, err
+		return nil, err
 	}
 	// A directory waits for the orphans in it, which may be charged to other accounts.
 	orphans, err = localValue(rs.l, func(v state.View) ([]fs.Ino, error) { return v.WithOrphansBelow(orphans, reapRound) })
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	if !rs.l.tidy(ctx) { // this takes the place of Config.Reap: it brings the pins of opens that raced with the removal
-		return true, nil
+		return orphans, nil
 	}
-	return false, reaper(rs).reapBottomUp(ctx, orphans)
+	return nil, reaper(rs).reapBottomUp(ctx, orphans)
 }
 
 // freeQuotas frees the quota that deleted files still use, so that a mount can retry a transaction
 // that failed with ErrQuota. That error does not say which quota is full, so freeQuotas passes
 // clusterSpace, the account that includes all files.
 func (rs reserver) freeQuotas(ctx context.Context) {
-	if _, err := rs.reapFor(ctx, []reservations.Account{{ID: clusterSpace}}); err != nil {
+	later, err := rs.reapFor(ctx, []reservations.Account{{ID: clusterSpace}})
+	if len(later) > 0 && retry.Sleep(ctx, rs.l.cfg.Reap) == nil {
+		err = reaper(rs).reapBottomUp(ctx, later)
+	}
+	if err != nil {
 		rs.l.logger.Debug("cannot free the quota of deleted files", "err", err)
 	}
 }
@@ -97,7 +102,7 @@ func (rs reserver) grantWithDeleted(ctx context.Context, s fs.SessionID, add *fs
 	back fs.Return) (fs.Reservation, []reservations.Account, error) {
 	_, list, err := rs.grant(s, add, fs.Usage{}, fs.Return{}) // only finds the accounts
 	if short := exhausted(list, want); err == nil && slices.ContainsFunc(short, isQuota) {
-		if later, err := rs.reapFor(ctx, short); later || err != nil {
+		if later, err := rs.reapFor(ctx, short); len(later) > 0 || err != nil {
 			return waitFor(want, 3*rs.l.cfg.Reap), nil, err
 		}
 	}
@@ -194,7 +199,7 @@ func (rs reserver) checkQuotas(ctx context.Context, s fs.SessionID, add *fs.Addi
 	if len(short) == 0 {
 		return nil
 	}
-	if later, err := rs.reapFor(ctx, short); later || err != nil {
+	if later, err := rs.reapFor(ctx, short); len(later) > 0 || err != nil {
 		return err
 	}
 	quotas, err = rs.quotasOf(add)

@@ -177,7 +177,13 @@ var rareFaults = []fault{
 		{"raftmeta/leader/commit.go", "reserver{l}.freeQuotas(ctx)", ""},
 	}},
 	{"a pending ctime overtakes a change that the leader decides", storedPlan("ctime-left-behind-by-a-flush"), []edit{
-		{"fs/vfs/writeback/setattr.go", "n.Attr().Ctime > ctime", "n.Attr().Ctime >= ctime"},
+		{"fs/vfs/writeback/setattr.go", "n.Attr().Ctime > ctime", "ctime > 0"},
+	}},
+	{"the ctime in a late reply overtakes a later change", inVFS("TestRenameAside_KeepsItsCtimeIfTheReply"), []edit{
+		{"fs/vfs/writeback/setattr.go", "max(n.Attr().Ctime, fs.TimeOf(n.w.cfg.Now()))", "n.Attr().Ctime"},
+	}},
+	{"beside a slow mount, a deleted file makes chown fail", inVFS("TestQuota_ChownWaitsForTheRoom"), []edit{
+		{"raftmeta/leader/reclaim.go", "len(later) > 0 && retry", "false && retry"},
 	}},
 	{"at an old level, mounts accept work close to a quota's limit", test{"./fs/vfs", "TestQuota_WithoutTheMargin"}, []edit{
 		{"raftmeta/leader/reservations.go", "if rs.lacksMargin(list)", "if false"},
