@@ -65,7 +65,8 @@ func (l *Leader) awaitTidy(ctx context.Context) (older bool, err error) {
 
 // reapFor frees quota at once: it reaps the unlinked files that are charged to the exhausted
 // accounts, unless a mount has them open. If a mount is too slow or too old to report its open
-// files, reapFor returns the files instead: they must be left alone for Config.Reap.
+// files, reapFor frees nothing and returns the unlinked files. The caller may free them after waiting
+// for Config.Reap, which gives that mount time to report them as open.
 func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account) (later []fs.Ino, err error) {
 	rs.l.tidy(ctx) // without a slow mount, there may still be enough
 	orphans, err := rs.orphansCharged(exhausted)
