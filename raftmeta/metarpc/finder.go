@@ -155,22 +155,28 @@ func (f *finder) leaveSearch(s *search) {
 }
 
 // After a leader has died, the next one is elected within about a second. It grants no leases before
-// every mount has found it. So the pauses between the first rounds are short.
+// every mount has found it. So the pauses of a young search are short.
 const (
-	fastRounds   = 20
+	fastPeriod   = 2 * time.Second
 	fastDelayMax = 100 * time.Millisecond
 )
+
+// probePause returns how long a search waits before it asks a node again. It goes by the clock, because
+// overloaded nodes make rounds long.
+func probePause(searchBegan time.Time) time.Duration {
+	if time.Since(searchBegan) < fastPeriod {
+		return fastDelayMax
+	}
+	return retryDelayMax
+}
 
 // runSearch probes all peers in rounds until it finds the leader or nobody waits any more.
 func (f *finder) runSearch(ctx context.Context, s *search) {
 	wait := retry.Backoff{Min: retryDelayMin}
 	timeout := min(probeTimeoutMin, f.timeout)
-	for n := 0; ; n++ {
-		wait.Max = retryDelayMax
-		if n < fastRounds {
-			wait.Max = fastDelayMax
-		}
-		addr, rest := f.round(ctx, timeout)
+	began := time.Now()
+	for {
+		addr, rest := f.round(ctx, began, timeout)
 		if addr != "" {
 			f.found(s, addr)
 			return
@@ -178,6 +184,7 @@ func (f *finder) runSearch(ctx context.Context, s *search) {
 		if ctx.Err() == nil && (f.failIfReplaced(s) || f.failIfRefused(s)) {
 			return
 		}
+		wait.Max = probePause(began)
 		if wait.Sleep(ctx) != nil || retry.Sleep(ctx, rest) != nil {
 			return
 		}

@@ -40,7 +40,7 @@ func (a probeResult) rest() time.Duration {
 // has not replied to its first probe (it may be partitioned), round repeats the probes of the others,
 // because one of them may become the leader. All probes have ended when it returns. rest is the time
 // to wait before the next round: the smallest probeResult.rest among the followers that replied.
-func (f *finder) round(ctx context.Context, timeout time.Duration) (leader string, rest time.Duration) {
+func (f *finder) round(ctx context.Context, searchBegan time.Time, timeout time.Duration) (leader string, rest time.Duration) {
 	todo := f.candidates()
 	tried := map[string]bool{}
 	replies := make(chan probeResult, len(todo)+peersMax)
@@ -84,7 +84,7 @@ func (f *finder) round(ctx context.Context, timeout time.Duration) (leader strin
 			if r := a.rest(); r > 0 {
 				rest = min(r, cmp.Or(rest, r))
 			}
-			time.AfterFunc(max(fastDelayMax, a.rest()), func() { again <- a.addr })
+			time.AfterFunc(max(probePause(searchBegan), a.rest()), func() { again <- a.addr })
 			if hint := hintOf(a.err); hint != "" && !tried[hint] && len(tried) < peersMax {
 				launch(hint)
 			}

@@ -128,7 +128,7 @@ func TestRound_GoesWhereAnswersPointButNotInCircles(t *testing.T) {
 			asked[addr]++
 			return &fs.NotLeaderError{Leader: next[addr]}
 		}, "a")
-		if addr, _ := f.round(t.Context(), time.Second); addr != "" {
+		if addr, _ := f.round(t.Context(), time.Now(), time.Second); addr != "" {
 			t.Errorf("found the leader %s, but all nodes are followers", addr)
 		}
 		for addr := range next {
@@ -171,6 +171,25 @@ func TestSlowFollower_IsLeftAloneMostOfTheTime(t *testing.T) {
 		_, err := f.find(ctx)
 		if busy := time.Duration(probes.Load()) * answer; err == nil || busy > search/5 || busy < search/10 {
 			t.Errorf("the follower was busy for %v of %v: %v", busy, search, err)
+		}
+	})
+}
+
+func TestLongSearch_SlowsDownBesideANodeThatDoesNotAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var probes atomic.Int64
+		f := testFinder(t, func(ctx context.Context, addr string) error {
+			if addr == "overloaded" {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			probes.Add(1)
+			return &fs.NotLeaderError{}
+		}, "overloaded", "follower")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := f.find(ctx); err == nil || probes.Load() < 60 || probes.Load() > 3*60 {
+			t.Errorf("the follower was asked %d times in a minute: %v", probes.Load(), err)
 		}
 	})
 }

@@ -20,8 +20,13 @@ import (
 	"dfs/fs"
 )
 
-// ConnectTimeout limits one connection attempt, from the name lookup to the reply to the preamble.
-const ConnectTimeout = 2 * time.Second
+const (
+	// ConnectTimeout limits how long a caller waits for a connection, from the name lookup to the reply to
+	// the preamble.
+	ConnectTimeout = 2 * time.Second
+	// slowHandshakeMax limits a handshake for which no caller waits; see cluster/DESIGN.md.
+	slowHandshakeMax = 20 * time.Second
+)
 
 type DialerConfig struct {
 	// Insecure allows plaintext connections to other machines.
@@ -71,6 +76,12 @@ func (d *Dialer) Received() uint64 { return d.received.Load() }
 func (d *Dialer) dial(ctx context.Context, proto Protocol, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
 	defer cancel()
+	return d.dialUntilDeadline(ctx, proto, addr)
+}
+
+// dialUntilDeadline is dial with the deadline of ctx for the handshake. TCP gets only ConnectTimeout to
+// connect: it repeats its packets ever more rarely, and would notice late that a node is back.
+func (d *Dialer) dialUntilDeadline(ctx context.Context, proto Protocol, addr string) (net.Conn, error) {
 	var own *x509.Certificate
 	if d.tls != nil {
 		// If the certificate is renewed during the handshake, own is the older one. The connection
@@ -94,7 +105,7 @@ func (d *Dialer) connect(ctx context.Context, proto Protocol, addr string, own *
 	if err := d.faults.At("dial:" + addr); err != nil {
 		return nil, err
 	}
-	conn, err := (&net.Dialer{Control: d.plaintext.Control}).DialContext(ctx, "tcp", addr)
+	conn, err := (&net.Dialer{Timeout: ConnectTimeout, Control: d.plaintext.Control}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +133,7 @@ func (d *Dialer) handshake(ctx context.Context, raw *net.TCPConn, proto Protocol
 	if err := tune(raw, proto); err != nil {
 		return nil, err
 	}
-	deadline, _ := ctx.Deadline() // dial always sets one
+	deadline, _ := ctx.Deadline() // there always is one
 	if err := raw.SetDeadline(deadline); err != nil {
 		return nil, fmt.Errorf("set deadline: %w", err)
 	}

@@ -9,10 +9,12 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
 	"dfs/cluster/directcall"
+	"dfs/cluster/internal/endpoint"
 	"dfs/fs"
 )
 
@@ -129,23 +131,39 @@ func (c *nodeClient) Close() error {
 	return errors.Join(errs...)
 }
 
+// dialFor makes the connection of a gRPC client. gRPC cancels attempt when it has the server's first frame.
+func (d *Dialer) dialFor(attempt context.Context, client *grpc.ClientConn, addr string) (net.Conn, error) {
+	limit := ConnectTimeout
+	if client.GetState() == connectivity.TransientFailure { // calls fail at once until an attempt succeeds
+		limit = slowHandshakeMax
+	}
+	ctx, cancel := context.WithTimeout(attempt, limit)
+	conn, err := d.dialUntilDeadline(ctx, ProtocolGRPC, addr)
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	c := conn.(*dialled) // dial returns no other type
+	c.client.Store(client)
+	context.AfterFunc(ctx, func() {
+		defer cancel()
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			endpoint.Drop(c.raw)
+		}
+	})
+	return c, nil
+}
+
 // newClientConn returns a gRPC client that has at most one connection to addr.
 func (d *Dialer) newClientConn(addr string, opts ...grpc.DialOption) (client *grpc.ClientConn, err error) {
 	reconnect := backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
 	opts = append(opts,
 		// Use addr and not the dialer's argument, which gRPC has passed through a URL.
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-			conn, err := d.dial(ctx, ProtocolGRPC, addr)
-			if err != nil {
-				return nil, err
-			}
-			conn.(*dialled).client.Store(client) // dial returns no other type
-			return conn, nil
-		}),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return d.dialFor(ctx, client, addr) }),
 		// dial does TLS, or checks that plaintext is allowed
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingInterval, Timeout: pingTimeout}),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: ConnectTimeout}),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: slowHandshakeMax}),
 		grpc.WithInitialWindowSize(streamWindow),
 		grpc.WithInitialConnWindowSize(connWindow),
 		grpc.WithReadBufferSize(ioBuffer),

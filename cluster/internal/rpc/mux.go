@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// for TLS and the preamble, and for the request of a machine that enrols
+	// for the hello of TLS, for the preamble, and for the request of a machine that enrols
 	preambleTimeout = 3 * time.Second
 	pendingMax      = 256 // connections from one address whose handshake is not complete
 	pendingAllMax   = 2 * pendingMax
@@ -35,8 +35,7 @@ const (
 
 // mux accepts connections on the shared port, does the listener's half of the handshake, and hands
 // each connection to the listener of its protocol. One goroutine accepts. Each pending connection
-// has a goroutine of its own, which ends within preambleTimeout; only enrolments may take longer
-// (see enrolServer).
+// has a goroutine of its own, and a deadline for each step.
 type mux struct {
 	ln        net.Listener
 	tls       *tls.Config          // nil: plaintext
@@ -155,14 +154,13 @@ func (m *mux) removePending(conn net.Conn) {
 // handshakeAndRoute does the handshake and passes the connection to its protocol's listener. It
 // closes the connection if either fails.
 func (m *mux) handshakeAndRoute(raw net.Conn) {
-	deadline := time.Now().Add(preambleTimeout)
-	conn, proto, err := m.handshake(raw, deadline)
+	conn, proto, err := m.handshake(raw)
 	if e, ok := conn.(*enrolConn); err == nil && ok {
 		m.enrol(e)
 		return
 	}
 	if err == nil {
-		err = m.routes[proto].put(m.ctx, conn, time.Until(deadline))
+		err = m.routes[proto].put(m.ctx, conn, preambleTimeout)
 	}
 	if err != nil {
 		if !hungUp(err) {
@@ -190,10 +188,10 @@ func (m *mux) enrol(conn *enrolConn) {
 	endpoint.Drop(conn)
 }
 
-// handshake does the listener's half of the handshake, TLS first, until deadline. If it fails, it
+// handshake does the listener's half of the handshake, TLS first. If it fails, it
 // returns the connection that the caller has to close together with the error.
-func (m *mux) handshake(raw net.Conn, deadline time.Time) (net.Conn, Protocol, error) {
-	if err := raw.SetDeadline(deadline); err != nil {
+func (m *mux) handshake(raw net.Conn) (net.Conn, Protocol, error) {
+	if err := raw.SetDeadline(time.Now().Add(preambleTimeout)); err != nil {
 		return raw, 0, err
 	}
 	conn, peer, err := m.startTLS(raw)

@@ -116,12 +116,15 @@ func (m *mux) startTLS(raw net.Conn) (net.Conn, *pki.Peer, error) {
 		}
 		return nil, nil, refuseWith(raw, statusTLS, errSpeaksPlain)
 	}
-	conn := tls.Server(&prefixedConn{Conn: raw, prefix: first}, m.tls)
+	conn := tls.Server(&prefixedConn{Conn: raw, prefix: first}, &tls.Config{GetConfigForClient: m.answerHello})
 	if err := conn.Handshake(); err != nil {
 		if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 			err = fmt.Errorf("the certificate %.64q: %w", bad.UnverifiedCertificates[0].Subject.CommonName, err)
 		}
 		return nil, nil, &repliedError{fmt.Errorf("TLS: %w", err)}
+	}
+	if err := raw.SetDeadline(time.Now().Add(preambleTimeout)); err != nil {
+		return nil, nil, err
 	}
 	if pki.Enrolling(conn.ConnectionState()) {
 		return &enrolConn{conn, raw}, nil, nil
@@ -131,6 +134,15 @@ func (m *mux) startTLS(raw net.Conn) (net.Conn, *pki.Peer, error) {
 		return nil, nil, err
 	}
 	return s, &s.peer, nil
+}
+
+// answerHello gives a peer more time once it has sent a whole hello. The costly part begins here, and a
+// peer that is cut off would only ask for it again.
+func (m *mux) answerHello(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	if err := hello.Conn.SetDeadline(time.Now().Add(slowHandshakeMax)); err != nil {
+		return nil, err
+	}
+	return m.tls.GetConfigForClient(hello)
 }
 
 // prefixedConn is a connection whose first bytes have been read already. Read returns them again.
