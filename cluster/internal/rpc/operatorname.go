@@ -13,15 +13,17 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
+	"dfs/cluster/pki"
 	"dfs/fs"
 )
 
 // userHeader carries fs.Operator.User, for the audit log.
 const userHeader = "dfs-user-bin"
 
-func needsAdmin(method string) bool {
+// isExactlyFor reports whether these roles may call a method, and no others.
+func isExactlyFor(roles []pki.Role, method string) bool {
 	service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
-	return slices.Equal(methodRoles[service][name], forAdmins)
+	return slices.Equal(methodRoles[service][name], roles)
 }
 
 // ownUser returns who has started this process.
@@ -33,24 +35,33 @@ var ownUser = sync.OnceValue(func() string {
 	return cmp.Or(os.Getenv("SUDO_USER"), name)
 })
 
-// withUserHeader names the user in a call that only operators may make.
+// AsOperator marks the calls of a context as acts of this process's user. GiveUpReplicas needs the mark,
+// because nodes call it, too.
+func AsOperator(ctx context.Context) context.Context {
+	return fs.WithOperator(ctx, fs.Operator{User: ownUser()})
+}
+
+// withUserHeader names the user in a call of an operator.
 func withUserHeader(ctx context.Context, method string) context.Context {
-	if !needsAdmin(method) {
+	named := fs.OperatorOf(ctx).User
+	if named == "" && !isExactlyFor(forAdmins, method) {
 		return ctx
 	}
-	return metadata.AppendToOutgoingContext(ctx, userHeader, cmp.Or(fs.OperatorOf(ctx).User, ownUser()))
+	return metadata.AppendToOutgoingContext(ctx, userHeader, cmp.Or(named, ownUser()))
 }
 
 // withOperator attaches the origin of such a call to its context, which has the caller already.
 func withOperator(ctx context.Context, method string) context.Context {
-	if !needsAdmin(method) {
+	names := metadata.ValueFromIncomingContext(ctx, userHeader)
+	isAct := isExactlyFor(forAdmins, method) || len(names) > 0 && isExactlyFor(forOperators, method)
+	if !isAct {
 		return ctx
 	}
 	o := fs.Operator{Certificate: fs.CallerOf(ctx).Owner.Name}
 	if p, ok := peer.FromContext(ctx); ok && p.Addr != nil {
 		o.Peer = p.Addr.String()
 	}
-	if names := metadata.ValueFromIncomingContext(ctx, userHeader); len(names) > 0 {
+	if len(names) > 0 {
 		o.User = names[0][:min(len(names[0]), fs.ActorNameMax)]
 	}
 	return fs.WithOperator(ctx, o)

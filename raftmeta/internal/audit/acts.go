@@ -76,6 +76,10 @@ func describe(cmd command.Command, hasOperator bool) (event, name, detail string
 		if hasOperator {
 			return "mount-end", fmt.Sprint("session ", m.Session), ""
 		}
+	case *command.SetReplicas:
+		if hasOperator && len(m.Remove) > 0 {
+			return "fsck-repair", fmt.Sprint("blob ", m.Blob), "gives up the copy on node " + string(m.Remove[0])
+		}
 	case *command.NoteBackup:
 		if m.Remove {
 			return "backup-unwatch", m.Place, ""

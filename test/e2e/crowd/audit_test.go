@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blob/blobrpc"
+	"dfs/cluster"
+	"dfs/fs"
 	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
 	"dfs/test/must"
@@ -84,5 +87,32 @@ func TestAuditLog_HasNoGapAfterAChangeOfLeaderOrARestart(t *testing.T) {
 			t.Errorf("node %s has:\n%s", n.Name, lines)
 		}
 		same = lines
+	}
+}
+
+func TestAuditLog_HasTheRepairsOfOperatorsButNotThoseOfNodes(t *testing.T) {
+	harness.Parallel(t)
+	c, log := harness.StartCluster(t, 3), filepath.Join(t.TempDir(), "audit.log")
+	logging, lacking := c.Follower(), c.Leader()
+	logging.Stop(time.Minute)
+	logging.Flags = append(logging.Flags, "--audit-log", log)
+	logging.Start()
+	c.WaitFormed(3)
+	c.Mount().Sh(time.Minute, "for f in a b; do head -c 1M /dev/urandom >$f; sync $f; done")
+	c.WaitSettled(time.Minute)
+	meta, id := harness.DialMeta(t, c.Addrs()), fs.NodeID(lacking.Name)
+	blobs := must.Get(meta.Blobs(t.Context(), fs.BlobID{}, 2))
+
+	dialer := cluster.NewDialer(cluster.DialerConfig{})
+	defer func() { must.Succeed(t, dialer.Close()) }()
+	store := blobrpc.NewClient(must.Get(dialer.DialGRPC(lacking.RPC)), id)
+	must.Succeed(t, store.Delete(t.Context(), []fs.BlobID{blobs[0].ID}))
+	rig.Operate(t, c, 0, "fsck", "--repair")
+	must.Succeed(t, meta.GiveUpReplicas(t.Context(), id, []fs.BlobID{blobs[1].ID})) // as a node does
+	rig.Operate(t, c, 0, "snapshot", "create", "last")
+
+	text := awaitLines(t, log, fmt.Sprintf(`"fsck-repair","name":"blob %s".*%s.*"operator":".`, blobs[0].ID, id), `"last"`)
+	if strings.Count(text, "fsck-repair") != 1 {
+		t.Errorf("the log has other repairs, too:\n%s", text)
 	}
 }

@@ -109,7 +109,7 @@ func checkFiles(ctx context.Context, a *admin.Options, c *metarpc.Client, creden
 	}
 	check := fsck.Check
 	if repair {
-		check = fsck.Repair
+		ctx, check = cluster.AsOperator(ctx), fsck.Repair
 	}
 	r, err = check(ctx, cfg)
 	p.End()
