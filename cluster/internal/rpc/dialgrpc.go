@@ -92,7 +92,9 @@ func (d *Dialer) DialGRPC(addr string) (*grpc.ClientConn, error) {
 }
 
 func (d *Dialer) dialDirect(ctx context.Context, addr string) (directcall.Conn, error) {
-	conn, err := d.dial(ctx, ProtocolCalls, addr)
+	ctx, cancel := context.WithTimeout(ctx, slowHandshakeMax) // calls use gRPC meanwhile
+	defer cancel()
+	conn, err := d.dialUntilDeadline(ctx, ProtocolCalls, addr)
 	if err != nil {
 		return directcall.Conn{}, err
 	}
@@ -131,7 +133,8 @@ func (c *nodeClient) Close() error {
 	return errors.Join(errs...)
 }
 
-// dialFor makes the connection of a gRPC client. gRPC cancels attempt when it has the server's first frame.
+// dialFor makes the connection of a gRPC client. Its limit includes gRPC's wait for the server's first
+// frame. When that has arrived, gRPC cancels the context.
 func (d *Dialer) dialFor(attempt context.Context, client *grpc.ClientConn, addr string) (net.Conn, error) {
 	limit := ConnectTimeout
 	if client.GetState() == connectivity.TransientFailure { // calls fail at once until an attempt succeeds

@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"sync"
@@ -54,6 +56,21 @@ func TestSlowHandshake_FailsTheCallButIsCompletedForLaterOnes(t *testing.T) {
 		t.Fatalf("the first call has waited for the handshake: %v", err)
 	}
 	must.Eventually(t, slowHandshakeMax, func() error { return checkHealth(t.Context(), t, d, link) })
+}
+
+func TestPeerThatStallsAfterItsHello_IsCutOff(t *testing.T) {
+	tier.Slow.Test(t)
+	t.Parallel()
+	ca := testCA(t)
+	raw := clustertest.RawDial(t, listen(t, Config{TLS: credentialsFor(t, ca, pki.RoleNode)}).Addr())
+	cfg, stalled := credentialsFor(t, ca, pki.RoleMount).Client(), errors.New("stalled")
+	cfg.VerifyConnection = func(tls.ConnectionState) error {
+		clustertest.AwaitClose(t, raw, 2*slowHandshakeMax)
+		return stalled
+	}
+	if err := tls.Client(raw, cfg).Handshake(); !errors.Is(err, stalled) {
+		t.Errorf("the handshake has ended before the stall: %v", err)
+	}
 }
 
 func TestNodeThatServesNothingYet_KeepsNoCallWaiting(t *testing.T) {

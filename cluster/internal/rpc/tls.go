@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"time"
 
 	"dfs/cluster/internal/endpoint"
@@ -117,14 +118,15 @@ func (m *mux) startTLS(raw net.Conn) (net.Conn, *pki.Peer, error) {
 		return nil, nil, refuseWith(raw, statusTLS, errSpeaksPlain)
 	}
 	conn := tls.Server(&prefixedConn{Conn: raw, prefix: first}, &tls.Config{GetConfigForClient: m.answerHello})
-	if err := conn.Handshake(); err != nil {
+	err := conn.Handshake()
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		_ = raw.SetDeadline(time.Now().Add(preambleTimeout)) // fails only on a closed connection
+	}
+	if err != nil {
 		if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 			err = fmt.Errorf("the certificate %.64q: %w", bad.UnverifiedCertificates[0].Subject.CommonName, err)
 		}
 		return nil, nil, &repliedError{fmt.Errorf("TLS: %w", err)}
-	}
-	if err := raw.SetDeadline(time.Now().Add(preambleTimeout)); err != nil {
-		return nil, nil, err
 	}
 	if pki.Enrolling(conn.ConnectionState()) {
 		return &enrolConn{conn, raw}, nil, nil
