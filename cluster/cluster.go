@@ -79,7 +79,7 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) { return rpc.Li
 // ForOperator returns a context whose calls a node makes for an operator; see [rpc.ForOperator].
 func ForOperator(ctx context.Context, name string) context.Context { return rpc.ForOperator(ctx, name) }
 
-// AsOperator marks calls as acts of this process's user; see [rpc.AsOperator].
+// AsOperator attributes calls to this process's user in the audit log; see [rpc.AsOperator].
 func AsOperator(ctx context.Context) context.Context { return rpc.AsOperator(ctx) }
 
 // RaftLayer returns the Raft side of a Transport; see [rpc.RaftLayer].

@@ -155,14 +155,14 @@ func (f *finder) leaveSearch(s *search) {
 }
 
 // After a leader has died, the next one is elected within about a second. It grants no leases before
-// every mount has found it. So the pauses of a young search are short.
+// every mount has found it. So a search begins with short pauses.
 const (
 	fastPeriod   = 2 * time.Second
 	fastDelayMax = 100 * time.Millisecond
 )
 
-// probePause returns how long a search waits before it asks a node again. It goes by the clock, because
-// overloaded nodes make rounds long.
+// probePause returns how long a search waits before it asks a node again. It depends on the elapsed time.
+// Counting rounds would keep the pauses short for longest when the nodes are overloaded and reply slowly.
 func probePause(searchBegan time.Time) time.Duration {
 	if time.Since(searchBegan) < fastPeriod {
 		return fastDelayMax

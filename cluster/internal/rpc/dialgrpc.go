@@ -133,8 +133,9 @@ func (c *nodeClient) Close() error {
 	return errors.Join(errs...)
 }
 
-// dialFor makes the connection of a gRPC client. Its limit includes gRPC's wait for the server's first
-// frame. When that has arrived, gRPC cancels the context.
+// dialFor connects a gRPC client to addr. The timeout is short if calls are blocked on this attempt, and
+// long otherwise. It keeps running after dialFor has returned, and closes the connection if the server sends
+// no HTTP/2 frame in time. gRPC stops it by cancelling the context once the connection is ready.
 func (d *Dialer) dialFor(attempt context.Context, client *grpc.ClientConn, addr string) (net.Conn, error) {
 	limit := ConnectTimeout
 	if client.GetState() == connectivity.TransientFailure { // calls fail at once until an attempt succeeds

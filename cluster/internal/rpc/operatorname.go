@@ -20,7 +20,7 @@ import (
 // userHeader carries fs.Operator.User, for the audit log.
 const userHeader = "dfs-user-bin"
 
-// isExactlyFor reports whether these roles may call a method, and no others.
+// isExactlyFor reports whether roles is the complete list of roles that may call method.
 func isExactlyFor(roles []pki.Role, method string) bool {
 	service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
 	return slices.Equal(methodRoles[service][name], roles)
@@ -35,8 +35,8 @@ var ownUser = sync.OnceValue(func() string {
 	return cmp.Or(os.Getenv("SUDO_USER"), name)
 })
 
-// AsOperator marks the calls of a context as acts of this process's user. GiveUpReplicas needs the mark,
-// because nodes call it, too.
+// AsOperator returns a context whose calls the audit log attributes to the user who runs this process. That
+// is automatic for admin-only methods. Use it for methods that nodes also call, such as GiveUpReplicas.
 func AsOperator(ctx context.Context) context.Context {
 	return fs.WithOperator(ctx, fs.Operator{User: ownUser()})
 }

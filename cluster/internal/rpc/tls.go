@@ -138,8 +138,9 @@ func (m *mux) startTLS(raw net.Conn) (net.Conn, *pki.Peer, error) {
 	return s, &s.peer, nil
 }
 
-// answerHello gives a peer more time once it has sent a whole hello. The costly part begins here, and a
-// peer that is cut off would only ask for it again.
+// answerHello returns the TLS configuration for a ClientHello, and extends the connection's deadline. The
+// expensive key exchange comes next. If a slow client timed out after it, the client would reconnect, and
+// the node would have to repeat that work.
 func (m *mux) answerHello(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if err := hello.Conn.SetDeadline(time.Now().Add(slowHandshakeMax)); err != nil {
 		return nil, err
