@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"dfs/cluster/internal/clustertest"
-	"dfs/cluster/internal/endpoint"
 	"dfs/cluster/pki"
 	"dfs/fs/retry"
 	"dfs/test/must"
@@ -22,26 +21,14 @@ import (
 
 // lateLinkTo forwards connections to addr, and holds back the first reply on each for delay.
 func lateLinkTo(t *testing.T, addr string, delay time.Duration) string {
-	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))
-	var running sync.WaitGroup
-	forward := func(to, from net.Conn, after time.Duration) {
-		defer endpoint.Drop(to)
-		if retry.Sleep(t.Context(), after) == nil {
-			_, _ = io.Copy(to, from) // until one side closes
-		}
+	forward := func(to, from net.Conn) {
+		_, _ = io.Copy(to, from) // until one side closes
 	}
-	running.Go(func() {
-		for near, err := ln.Accept(); err == nil; near, err = ln.Accept() {
-			far := must.Get(net.Dial("tcp", addr))
-			running.Go(func() { forward(far, near, 0) })
-			running.Go(func() { forward(near, far, delay) })
+	return linkTo(t, addr, forward, func(to, from net.Conn) {
+		if retry.Sleep(t.Context(), delay) == nil {
+			forward(to, from)
 		}
 	})
-	t.Cleanup(func() {
-		must.Succeed(t, ln.Close())
-		running.Wait()
-	})
-	return ln.Addr().String()
 }
 
 func TestSlowHandshake_FailsTheCallButIsCompletedForLaterOnes(t *testing.T) {
@@ -76,13 +63,24 @@ func TestPeerThatStallsAfterItsHello_IsCutOff(t *testing.T) {
 func TestNodeThatServesNothingYet_KeepsNoCallWaiting(t *testing.T) {
 	tier.Slow.Test(t)
 	t.Parallel()
-	tr, d := listen(t, Config{}), dialer(t, DialerConfig{})
+	var dials atomic.Int32
+	tr := listen(t, Config{})
+	d := dialer(t, DialerConfig{Faults: func(string) error {
+		dials.Add(1)
+		return nil
+	}})
 	ctx := clustertest.Context(t, slowHandshakeMax*3/4)
-	for range 4 { // the later calls meet the second attempt
-		if err := checkHealth(ctx, t, d, tr.Addr()); status.Code(err) != codes.Unavailable {
-			t.Fatalf("got %v, want that the node is unavailable", err)
+	if err := checkHealth(ctx, t, d, tr.Addr()); status.Code(err) != codes.Unavailable {
+		t.Fatalf("during the first attempt: got %v, want that the node is unavailable", err)
+	}
+	must.Eventually(t, slowHandshakeMax/2, func() error {
+		if dials.Load() < 2 {
+			return errors.New("the second attempt has not begun")
 		}
-		time.Sleep(ConnectTimeout / 4)
+		return nil
+	})
+	if err := checkHealth(ctx, t, d, tr.Addr()); status.Code(err) != codes.Unavailable {
+		t.Fatalf("during the second attempt: got %v, want that the node is unavailable", err)
 	}
 	serveHealth(t, tr)
 	must.Eventually(t, slowHandshakeMax, func() error { return checkHealth(t.Context(), t, d, tr.Addr()) })

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"dfs/cluster/internal/clustertest"
-	"dfs/cluster/internal/endpoint"
 	"dfs/cluster/pki"
 )
 
@@ -20,11 +19,6 @@ import (
 // the first 256 KiB of each connection in each direction, and then 10 KB/s. clogged receives a
 // value when a connection has become slow.
 func slowLinkTo(t *testing.T, addr string) (link string, clogged <-chan struct{}) {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	slow := make(chan struct{}, 100)
 	forward := func(to, from net.Conn) {
 		_, err := io.CopyN(to, from, 256<<10)
@@ -35,29 +29,7 @@ func slowLinkTo(t *testing.T, addr string) (link string, clogged <-chan struct{}
 			_, err = io.CopyN(to, from, 1<<10)
 		}
 	}
-	var loops sync.WaitGroup
-	loops.Go(func() {
-		for {
-			near, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			far, err := net.Dial("tcp", addr)
-			if err != nil {
-				t.Error(err)
-				endpoint.Drop(near)
-				return
-			}
-			t.Cleanup(func() { endpoint.Drop(near); endpoint.Drop(far) })
-			go forward(far, near)
-			go forward(near, far)
-		}
-	})
-	t.Cleanup(func() {
-		_ = ln.Close()
-		loops.Wait()
-	})
-	return ln.Addr().String(), slow
+	return linkTo(t, addr, forward, forward), slow
 }
 
 // A mount sends its keepalives in a stream. If they waited for large messages, in either direction,
