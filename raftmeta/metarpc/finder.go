@@ -154,15 +154,17 @@ func (f *finder) leaveSearch(s *search) {
 	}
 }
 
-// After a leader has died, the next one is elected within about a second. It grants no leases before
-// every mount has found it. So a search begins with short pauses.
+// After a leader has died, the next one is elected within about a second. The new leader grants no
+// leases until every mount has reconnected. So clients poll quickly when they begin to search for
+// the leader.
 const (
 	fastPeriod   = 2 * time.Second
 	fastDelayMax = 100 * time.Millisecond
 )
 
-// probePause returns how long a search waits before it asks a node again. It depends on the elapsed time.
-// Counting rounds would keep the pauses short for longest when the nodes are overloaded and reply slowly.
+// probePause returns how long to wait before asking a node for the leader again. The pause grows
+// after a fixed time, not after a number of attempts, so clients back off just as soon when
+// overloaded nodes reply slowly.
 func probePause(searchBegan time.Time) time.Duration {
 	if time.Since(searchBegan) < fastPeriod {
 		return fastDelayMax

@@ -79,9 +79,9 @@ func (d *Dialer) dial(ctx context.Context, proto Protocol, addr string) (net.Con
 	return d.dialUntilDeadline(ctx, proto, addr)
 }
 
-// dialUntilDeadline is like dial, but the handshake may last until the deadline of ctx, which must have one.
-// The TCP connect is still limited to ConnectTimeout. The kernel retransmits SYN packets with exponential
-// backoff, so a longer attempt would be slow to notice that a node is back.
+// dialUntilDeadline is like dial, but the handshake may last until the deadline of ctx, which must
+// have one. The TCP connect is still limited to ConnectTimeout: the kernel retransmits SYN packets
+// with exponential backoff, so a new connect reaches a rebooted node sooner than an old one.
 func (d *Dialer) dialUntilDeadline(ctx context.Context, proto Protocol, addr string) (net.Conn, error) {
 	var own *x509.Certificate
 	if d.tls != nil {

@@ -133,9 +133,12 @@ func (c *nodeClient) Close() error {
 	return errors.Join(errs...)
 }
 
-// dialFor connects a gRPC client to addr. The timeout is short if calls are blocked on this attempt, and
-// long otherwise. It keeps running after dialFor has returned, and closes the connection if the server sends
-// no HTTP/2 frame in time. gRPC stops it by cancelling the context once the connection is ready.
+// dialFor connects a gRPC client to addr. The timeout is ConnectTimeout if RPCs wait for this
+// connection, and the longer slowHandshakeMax otherwise.
+//
+// The timeout also covers the HTTP/2 handshake, which gRPC does after dialFor has returned. If that
+// handshake succeeds, gRPC cancels the context. If the timeout expires first, the connection is
+// closed.
 func (d *Dialer) dialFor(attempt context.Context, client *grpc.ClientConn, addr string) (net.Conn, error) {
 	limit := ConnectTimeout
 	if client.GetState() == connectivity.TransientFailure { // calls fail at once until an attempt succeeds

@@ -13,8 +13,8 @@ import (
 // A forwarder copies one direction of a connection, until a read or a write fails.
 type forwarder func(to, from net.Conn)
 
-// linkTo returns the address of a proxy for addr. A connection closes when one of its forwarders
-// returns, or when the test ends.
+// linkTo starts a TCP proxy in front of addr, and returns the proxy's address. The proxy closes a
+// connection when the forwarder that writes to it returns, or when the test ends.
 func linkTo(t *testing.T, addr string, requests, replies forwarder) string {
 	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))
 	var running sync.WaitGroup

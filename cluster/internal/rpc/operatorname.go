@@ -35,8 +35,9 @@ var ownUser = sync.OnceValue(func() string {
 	return cmp.Or(os.Getenv("SUDO_USER"), name)
 })
 
-// AsOperator returns a context whose calls the audit log attributes to the user who runs this process. That
-// is automatic for admin-only methods. Use it for methods that nodes also call, such as GiveUpReplicas.
+// AsOperator adds the name of this process's user to ctx. The audit log records that name for RPCs
+// made with ctx. Admin-only methods always send the name, so AsOperator is needed only for methods
+// that nodes also call, such as GiveUpReplicas.
 func AsOperator(ctx context.Context) context.Context {
 	return fs.WithOperator(ctx, fs.Operator{User: ownUser()})
 }
@@ -50,7 +51,8 @@ func withUserHeader(ctx context.Context, method string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, userHeader, cmp.Or(named, ownUser()))
 }
 
-// withOperator attaches the origin of such a call to its context, which has the caller already.
+// withOperator adds the operator's certificate name, address and user name to the context of an
+// incoming RPC, if an operator has sent that RPC. ctx must already hold the authenticated caller.
 func withOperator(ctx context.Context, method string) context.Context {
 	names := metadata.ValueFromIncomingContext(ctx, userHeader)
 	isAct := isExactlyFor(forAdmins, method) || len(names) > 0 && isExactlyFor(forOperators, method)

@@ -138,9 +138,9 @@ func (m *mux) startTLS(raw net.Conn) (net.Conn, *pki.Peer, error) {
 	return s, &s.peer, nil
 }
 
-// answerHello returns the TLS configuration for a ClientHello, and extends the connection's deadline. The
-// expensive key exchange comes next. If a slow client timed out after it, the client would reconnect, and
-// the node would have to repeat that work.
+// answerHello returns the TLS configuration for a ClientHello. It also extends the connection's
+// deadline, because the key exchange that follows is expensive. A slow client that timed out would
+// reconnect, and the node would have to do the key exchange again.
 func (m *mux) answerHello(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if err := hello.Conn.SetDeadline(time.Now().Add(slowHandshakeMax)); err != nil {
 		return nil, err
