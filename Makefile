@@ -161,6 +161,9 @@ OPS ?= 1000000
 sim: toolchain ## simulate mounts under faults, for OPS operations on new seeds; SEED or PLAN repeats and shrinks a failure
 	$(SCRATCH) go run ./test/sim -ops $(OPS) -seed $(SEED) -plan '$(PLAN)'
 
+sim-coverage: toolchain ## list the blocks of the product that OPS operations of the simulation do not reach
+	$(SCRATCH) go run ./test/sim/coverage -ops $(OPS)
+
 powercut: toolchain ## cut the power of all nodes CYCLES times, and check that nothing synced is lost; needs root
 	$(CHAOS) -run TestPowerCut
 
