@@ -22,7 +22,7 @@ type fault struct {
 }
 
 func allFaults() []fault {
-	var list []fault
+	list := slices.Clone(storageHoles)
 	for _, b := range bugs {
 		list = append(list, fault{b.what, test{b.pkg, b.run}, []edit{{b.file, b.code, b.bad}}})
 	}

@@ -21,6 +21,14 @@ var limits = []limit{
 	{"fs/vfs/writeback/flush.go", ">= ", "inFlightMax", 2},
 	{"fs/vfs/cache/keepalives.go", ", ", "releasesMax", 2},
 	{"raftmeta/leader/internal/outbox/outbox.go", ", ", "revocationsMax", 2},
+	{"blob/replica/internal/reconcile/reconcile.go", ", ", "listPage", 16},
+	{"blob/replica/internal/reconcile/reconcile.go", "< ", "listPage", 16},
+	{"blob/replica/internal/reconcile/inspect.go", " ", "listPage", 16},
+	{"blob/catalog/local.go", ", ", "pageChunk", 16},
+	{"blob/catalog/local.go", "< ", "pageChunk", 16},
+	{"blob/catalog/local.go", "< ", "pageBlobs", 4},
+	{"blob/disks/move.go", ", ", "movePage", 4},
+	{"blob/disks/move.go", "< ", "movePage", 4},
 }
 
 // OpenLimits makes the product ask package knob for the limits.

@@ -1,16 +1,21 @@
 package storage
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
+	"github.com/klauspost/reedsolomon"
+
+	"dfs/blob"
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
-	"dfs/test/sim/internal/cluster"
+	"dfs/test/must"
 )
 
-// This file checks each act of the product against the rules in blob/replica/DESIGN.md, "Rules".
+// This file checks what each log entry claims about copies against the disks and the evidence. The rules
+// are those in blob/replica/DESIGN.md, "Rules".
 
 // The acts that this package counts in Env.Reached.
 const (
@@ -19,76 +24,92 @@ const (
 	balanced  = "route replica moved from a working node"
 	reduced   = "route replica removed"
 	dropped   = "route surplus copy dropped"
+	shifted   = "route copy moved to another disk"
 	coded     = "route stripe made"
 	dissolved = "route stripe dissolved"
 	compacted = "route replicated blob compacted"
 	collected = "route garbage collected by a keeper"
+	behind    = "route copy judged by old metadata"
 	emptied   = "fault disk emptied"
 	rotted    = "fault copy rotted"
+	ambushed  = "fault copy rotted before its verification"
 	takenAway = "fault drained node taken away"
 	destroyed = "fault all copies destroyed"
 )
 
 // Expected lists what a long search must reach.
-var Expected = []string{added, moved, balanced, reduced, dropped, coded, dissolved, compacted, collected, emptied, rotted,
-	takenAway, destroyed}
+var Expected = []string{added, moved, balanced, reduced, dropped, shifted, coded, dissolved, compacted, collected, behind,
+	emptied, rotted, ambushed, takenAway, destroyed}
 
 // checkEntry checks the last entry of the log.
-func (s *Nodes) checkEntry(cmd command.Command) {
+func (s *Nodes) checkEntry() {
+	before := s.at(s.index() - 1)
+	s.checkTransition(before, s.last())
 	// partial: the other commands claim nothing about copies
-	switch cmd := cmd.(type) {
+	switch cmd := s.last().Command.(type) {
 	case *command.VoidVotes:
 		if n := s.node(cmd.Node); n != nil {
 			clear(n.unreported)
 		}
 	case *command.Tx:
-		s.checkTx(cmd)
+		s.checkTx(cmd, before)
 	case *command.SetReplicas:
 		s.countChange(cmd)
 		s.checkChange(cmd)
 	case *command.MakeStripe:
 		s.Reached[coded]++
-		s.checkStripe(cmd.Parity[0].ID, s.View())
+		s.checkStripe(cmd.Parity[0].ID, s.last(), cmd.CheckedAfter)
+		s.checkCode(cmd)
 	case *command.DissolveStripe:
 		if cmd.End {
 			s.Reached[dissolved]++
-			s.checkStripe(cmd.Stripe, s.log[len(s.log)-2].View)
+			s.checkStripe(cmd.Stripe, before, cmd.CheckedAfter)
 		}
 	case *command.DeleteBlobs:
 		s.Reached[collected] += len(cmd.Blobs)
+		for _, id := range cmd.Blobs {
+			s.checkGrace(id, "the log forgets")
+		}
 	}
 }
 
-func (s *Nodes) checkTx(tx *command.Tx) {
-	for i := range tx.Blobs {
-		b := &tx.Blobs[i]
-		s.checkVotes(b, b.Replicas)
-		if count := len(s.holders(b)); count < cluster.MinReplicas {
-			s.cfg.Failf("copies: transaction %v has committed blob %v on %d nodes", tx.ID, b.ID, count)
-		}
+func (s *Nodes) checkTx(tx *command.Tx, before *entry) {
+	for _, b := range tx.Blobs {
+		s.checkVotes(b.ID, b.Replicas, tx.StagedAfter, func(label blob.Tx) bool { return label.ID == tx.ID })
 	}
 	for _, op := range tx.Ops {
 		if remap, ok := op.(*fs.Remap); ok {
-			s.checkCompaction(remap, &tx.Blobs[0])
+			s.checkCompaction(remap, &tx.Blobs[0], before)
 		}
 	}
 }
 
-func (s *Nodes) checkVotes(b *fs.BlobInfo, voters []fs.NodeID) {
-	for _, id := range voters {
-		if n := s.node(id); n != nil && !n.standsBehind(b) {
-			s.cfg.Failf("copies: the log lists blob %v on node %s, which does not have it", b.ID, id)
+// checkVotes verifies that some nodes have staged a blob after a log entry, and still have it.
+func (s *Nodes) checkVotes(id fs.BlobID, voters []fs.NodeID, after uint64, fits func(label blob.Tx) bool) {
+	for _, voter := range voters {
+		switch n := s.node(voter); {
+		case n == nil:
+		case !n.standsBehind(id):
+			s.cfg.Failf("copies: the log lists blob %v on node %s, which does not have it", id, voter)
+		case after == 0 || !n.hasVoted(id, after, fits):
+			s.cfg.Failf("vote: the log lists blob %v on node %s, which has not voted for that since entry %d", id, voter, after)
 		}
 	}
 }
 
-func (s *Nodes) checkCompaction(op *fs.Remap, to *fs.BlobInfo) {
+// isOfThisTerm reports whether the present leader has made a label. Nodes may drop copies with other labels.
+func (s *Nodes) isOfThisTerm(label blob.Tx) bool {
+	return isLeaders(label) && termOf(label) == s.last().Term
+}
+
+func (s *Nodes) checkCompaction(op *fs.Remap, to *fs.BlobInfo, before *entry) {
 	for _, e := range op.From {
-		if e.Inline() || needed(s.log[len(s.log)-2].View, e.Blob) == nil {
+		if e.Inline() || needed(before.View, e.Blob) == nil {
 			continue
 		}
 		s.Reached[compacted]++
-		if had := s.recentMin(e.Blob, func(r *state.BlobRecord) int { return min(r.Wanted, len(r.Replicas)) }); len(to.Replicas) < had {
+		had := s.leastSince(s.ago(actMax).Index, e.Blob, func(r *state.BlobRecord) int { return min(r.Wanted, len(r.Replicas)) })
+		if len(to.Replicas) < had {
 			s.cfg.Failf("compaction: blob %v has %d copies, and replaces blob %v with %d", to.ID, len(to.Replicas), e.Blob, had)
 		}
 	}
@@ -109,85 +130,82 @@ func (s *Nodes) countChange(c *command.SetReplicas) {
 
 func (s *Nodes) checkChange(c *command.SetReplicas) {
 	r := needed(s.View(), c.Blob)
-	if r == nil {
+	if r == nil || c.CheckedAfter == 0 { // a full node gives up its copy; see checkGivingUp
 		return
 	}
-	s.checkVotes(&r.BlobInfo, c.Add)
-	if c.CheckedAfter == 0 { // a full node gives up its copy. If it has healed it since, checkDrop guards the bytes
+	s.checkVotes(r.ID, c.Add, c.CheckedAfter, s.isOfThisTerm)
+	if len(c.Remove) == 0 {
 		return
 	}
-	staying := slices.DeleteFunc(s.holders(&r.BlobInfo), func(n *node) bool { return !n.standsBehind(&r.BlobInfo) })
-	for _, id := range c.Remove {
-		if n := s.node(id); n != nil && n.isSound(&r.BlobInfo) && !s.haveEnough(staying, r, allChunks(&r.BlobInfo)) {
-			s.cfg.Failf("removal: the log gives up the sound copy of blob %v on node %s, but %v have too few", r.ID, id, r.Replicas)
-		}
+	proven := s.provenOn(&r.BlobInfo, demand{since: moment{index: c.CheckedAfter}}, c.Remove...)
+	if !s.areEnough(proven, r, c.CheckedAfter) {
+		s.cfg.Failf("removal: the log gives up the copies of blob %v on %v, but only %v of %v were verified since entry %d",
+			r.ID, c.Remove, proven, r.Replicas, c.CheckedAfter)
 	}
 }
 
-// checkStripe verifies all copies that stay when a stripe begins or ends. v has the stripe.
-func (s *Nodes) checkStripe(id fs.BlobID, v state.View) {
-	stripe, _, _ := v.Stripe(id)
+// areEnough reports whether some nodes are as many as a blob wants, or has wanted since a log entry.
+func (s *Nodes) areEnough(nodes []fs.NodeID, r *state.BlobRecord, since uint64) bool {
+	return len(nodes) >= r.Wanted ||
+		len(nodes) >= s.leastSince(min(since, s.ago(actMax).Index), r.ID, func(r *state.BlobRecord) int { return r.Wanted })
+}
+
+// checkStripe verifies all copies that stay when a stripe begins or ends. The entry has the stripe.
+func (s *Nodes) checkStripe(id fs.BlobID, e *entry, checkedAfter uint64) {
+	stripe, _, _ := e.Stripe(id)
 	for _, member := range stripe.Blobs {
 		r := needed(s.View(), member)
 		if r == nil {
 			continue
 		}
-		s.checkVotes(&r.BlobInfo, r.Replicas)
 		for _, n := range s.holders(&r.BlobInfo) {
-			if !n.isSound(&r.BlobInfo) && !n.wasJustVerified(r.ID) {
-				s.cfg.Failf("stripe: the log relies on the damaged copy of blob %v on node %s", r.ID, n.id)
+			if !n.standsBehind(r.ID) || !n.isProven(&r.BlobInfo, demand{since: moment{index: checkedAfter}}) {
+				s.cfg.Failf("stripe: the log relies on the copy of blob %v on node %s, which is gone or was not verified", r.ID, n.id)
 			}
 		}
 	}
 }
 
-// checkDrop calls drop, which may delete the copy on one of the node's disks.
-func (n *node) checkDrop(id fs.BlobID, drop func()) {
-	s := n.s
-	r := needed(s.View(), id)
-	if r == nil {
-		drop()
-		return
-	}
-	before := n.soundChunks(&r.BlobInfo)
-	drop()
-	if n.wasJustVerified(id) && n.standsBehind(&r.BlobInfo) { // it has moved to another disk
-		return
-	}
-	if gone := before &^ n.soundChunks(&r.BlobInfo); gone != 0 {
-		s.Notef(string(n.id), "    drops %v", id)
-		s.Reached[dropped]++
-		others := slices.DeleteFunc(slices.Clone(s.joined), func(o *node) bool { return o == n })
-		if slices.Contains(r.Replicas, n.id) || !s.haveEnough(others, r, gone) {
-			s.cfg.Failf("drop: node %s has deleted sound bytes of blob %v, which wants %d copies and lists %v", n.id, id, r.Wanted, r.Replicas)
+// checkCode verifies the parity of a new stripe, and that the stripe survives as many losses as replicas do.
+func (s *Nodes) checkCode(c *command.MakeStripe) {
+	var shards [][]byte
+	for _, d := range c.Data {
+		s.checkVotes(d.Blob, d.Add, c.CheckedAfter, s.isOfThisTerm)
+		if want := s.leastSince(s.ago(actMax).Index, d.Blob, replicasByPolicy); len(c.Parity) < want-1 {
+			s.cfg.Failf("stripe: %d parity blobs take the place of %d copies of blob %v", len(c.Parity), want, d.Blob)
 		}
+		data := s.written[d.Blob]
+		shards = append(shards, append(bytes.Clone(data), make([]byte, int(c.Parity[0].Length)-len(data))...))
+	}
+	for _, p := range c.Parity {
+		s.checkVotes(p.ID, p.Replicas, c.CheckedAfter, s.isOfThisTerm)
+		shards = append(shards, s.written[p.ID])
+	}
+	if ok, err := must.Get(reedsolomon.New(len(c.Data), len(c.Parity))).Verify(shards); !ok {
+		s.cfg.Failf("stripe: the parity of stripe %v does not match its data (%v)", c.Parity[0].ID, err)
 	}
 }
 
-// haveEnough reports whether some nodes have the wanted number of sound copies of some chunks, as far as
-// the product could know.
-func (s *Nodes) haveEnough(nodes []*node, r *state.BlobRecord, of chunks) bool {
-	count := 0
-	for _, n := range nodes {
-		if n.wasJustVerified(r.ID) || n.soundChunks(&r.BlobInfo)&of == of {
-			count++
-		}
+// checkGivingUp fails the run if a node gives up a copy that may be needed: one that no fault has hit, or a
+// damaged one before the node has read the blob from others.
+func (p *process) checkGivingUp(id fs.BlobID) {
+	if needed(p.s.View(), id) == nil || !p.has(id) || time.Since(p.missed[id]) < actMax {
+		return
 	}
-	return count >= r.Wanted || count >= s.recentMin(r.ID, func(r *state.BlobRecord) int { return r.Wanted })
+	hasRead := slices.ContainsFunc(p.s.joined, func(n *node) bool { return n != p.node && n.wasReadBy(p, id) })
+	if p.spoilt[id].IsZero() || !hasRead && !p.s.wasCoded(id) {
+		p.s.cfg.Failf("removal: node %s gives up its copy of blob %v, which may be the best one", p.id, id)
+	}
 }
 
-// checkFull fails the run if the node has had a disk with space ever since some time.
-func (n *node) checkFull(since time.Time) {
-	for _, d := range n.drives {
-		if since.After(d.fullUntil) && since.After(d.unusedUntil) {
-			n.s.cfg.Failf("space: node %s says that it is full, but disk %s is not", n.id, d.path)
-		}
-	}
+// wasCoded reports whether a blob has ever been in a stripe.
+func (s *Nodes) wasCoded(id fs.BlobID) bool {
+	return slices.ContainsFunc(s.log, func(e *entry) bool { r := recordOf(e.View, id); return r != nil && r.InStripe() })
 }
 
 // checkReadable fails the run if a blob depends on a node that may go.
 func (s *Nodes) checkReadable(without *node) {
-	for _, r := range s.neededBlobs() {
+	for _, r := range neededBlobs(s.View()) {
 		if !s.isReadable(&r, func(n *node) bool { return n != without }) {
 			s.cfg.Failf("drain: node %s may go, but blob %v is lost without it", without.id, r.ID)
 		}

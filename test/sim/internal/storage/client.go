@@ -20,6 +20,7 @@ type Client struct {
 	s           *Nodes
 	conn        *cluster.Conn
 	link        *cluster.Link
+	own         *process // nil for a mount
 	nodes       []fs.NodeInfo
 	minReplicas int
 }
@@ -34,7 +35,7 @@ func (s *Nodes) Dial(ctx context.Context, conn *cluster.Conn, link *cluster.Link
 // newClient returns a Client that reaches the store of own without the network. own may be nil.
 func (s *Nodes) newClient(conn *cluster.Conn, link *cluster.Link, own *process) *Client {
 	e := s.Announce()
-	c := &Client{s: s, conn: conn, link: link, nodes: e.Nodes, minReplicas: e.MinReplicas}
+	c := &Client{s: s, conn: conn, link: link, own: own, nodes: e.Nodes, minReplicas: e.MinReplicas}
 	shuffle := func(list []fs.NodeInfo) []fs.NodeInfo {
 		s.Dice("order").Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 		return list
@@ -43,7 +44,7 @@ func (s *Nodes) newClient(conn *cluster.Conn, link *cluster.Link, own *process) 
 		Nodes: func() []fs.NodeInfo { return c.nodes }, MinReplicas: func() int { return c.minReplicas },
 		Open: func(n fs.NodeInfo) (blob.Store, error) {
 			if own != nil && n.ID == own.id {
-				return watchedStore{own.store, own}, nil
+				return ownStore{own.storeFor(keeper)}, nil
 			}
 			return &remote{c, n.ID}, nil
 		}}))
@@ -55,18 +56,48 @@ func (c *Client) Update(nodes []fs.NodeInfo, minReplicas int) {
 	c.nodes, c.minReplicas = nodes, minReplicas
 }
 
-// watchedStore tells the keeper of the damage that readers find.
-type watchedStore struct {
-	blob.Store
-	p *process
+// replies has what the nodes have replied to the requests of one call of a Client. It travels in the context.
+type replies map[fs.NodeID]error
+
+type repliesKey struct{}
+
+func noteReply(ctx context.Context, from fs.NodeID, err error) {
+	if all, ok := ctx.Value(repliesKey{}).(replies); ok {
+		all[from] = err
+	}
 }
 
-func isDamage(err error) bool { return errors.Is(err, fs.ErrCorrupt) || errors.Is(err, fs.ErrNotExist) }
+// Stage checks the votes, and notes a lack of space, which may cost the mount its data.
+func (c *Client) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
+	got := replies{}
+	voters, err := c.Set.Stage(context.WithValue(ctx, repliesKey{}, got), tx, b)
+	if err == nil && len(slices.Compact(slices.Sorted(slices.Values(voters)))) < min(c.minReplicas, cluster.MinReplicas) {
+		c.s.cfg.Failf("vote: blob %v counts as staged with the votes of %v", b.ID, voters)
+	}
+	if errors.Is(err, fs.ErrNoSpace) {
+		for id, reply := range got {
+			if reply != nil && !errors.Is(reply, fs.ErrNoSpace) {
+				c.s.cfg.Failf("space: the cluster counts as full, but node %s has replied: %v", id, reply)
+			}
+		}
+		if time.Since(c.link.FullAt) > cluster.FullAfter {
+			c.link.FullSince = time.Now()
+		}
+		c.link.FullAt, c.link.NoSpaceAt = time.Now(), time.Now()
+		c.link.Refused()
+	}
+	return voters, err
+}
 
-func (w watchedStore) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
-	r, err := w.Store.Get(ctx, info, off, n)
-	if isDamage(err) {
-		w.p.keeper.Suspect(info.ID)
+// Get checks the bytes, and that a blob counts as lost only if all of its nodes have said so.
+func (c *Client) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
+	got := replies{}
+	r, err := c.Set.Get(context.WithValue(ctx, repliesKey{}, got), info, off, n)
+	if err == nil {
+		c.s.checkBytes(info.ID, r.Off, r.Data)
+	}
+	if isDamage(err) && slices.ContainsFunc(info.Replicas, func(id fs.NodeID) bool { return !isDamage(got[id]) }) {
+		c.s.cfg.Failf("missing: blob %v counts as lost, but %v have replied %v", info.ID, info.Replicas, got)
 	}
 	return r, err
 }
@@ -118,47 +149,54 @@ func call[T, About any](ctx context.Context, r *remote, name string, about About
 func change[About any](ctx context.Context, r *remote, name string, about About,
 	serve func(blob.Store, context.Context, About) error) error {
 	_, err := call(ctx, r, name, about, func(ctx context.Context, p *process) (struct{}, error) {
-		return struct{}{}, serve(p.store, ctx, about)
+		return struct{}{}, serve(p.storeFor(peer), ctx, about)
 	})
 	return err
 }
 
 func (r *remote) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
+	s, asked := r.c.s, r.to
 	b = &blob.Blob{ID: b.ID, Data: slices.Clone(b.Data), Sums: b.Sums}
 	if tx.ID.Session == b.ID.Session {
-		r.c.s.written[b.ID] = b.Data
+		s.written[b.ID] = b.Data
 	}
-	return call(ctx, r, "Stage", b.ID, func(ctx context.Context, p *process) ([]fs.NodeID, error) {
-		began := time.Now()
-		voters, err := p.store.Stage(ctx, tx, b)
-		if errors.Is(err, fs.ErrNoSpace) {
-			p.checkFull(began)
-		}
-		return voters, err
+	if n := s.node(asked); n != nil && n.standIn != nil {
+		r = &remote{r.c, n.standIn.id}
+	}
+	if n := s.node(r.to); n != nil && time.Now().Before(s.echoUntil) {
+		n.echo(tx, b)
+	}
+	voters, err := call(ctx, r, "Stage", b.ID, func(ctx context.Context, p *process) ([]fs.NodeID, error) {
+		return p.storeFor(peer).Stage(ctx, tx, b)
 	})
-}
-
-// Stage notes a lack of space, which may cost the mount its data.
-func (c *Client) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
-	voters, err := c.Set.Stage(ctx, tx, b)
-	if errors.Is(err, fs.ErrNoSpace) {
-		if time.Since(c.link.FullAt) > cluster.FullAfter {
-			c.link.FullSince = time.Now()
-		}
-		c.link.FullAt, c.link.NoSpaceAt = time.Now(), time.Now()
-		c.link.Refused()
+	if r.to != asked {
+		r.c.link.BlobFailedAt = time.Now()
 	}
+	noteReply(ctx, asked, err)
 	return voters, err
 }
 
+// echo delivers a Stage once more, later. It may also be that of an earlier attempt, with the label before.
+func (n *node) echo(tx blob.Tx, b *blob.Blob) {
+	dice := n.s.Dice("echo")
+	if tx.ID.Session != fs.ParitySession { // each attempt has its own parity blobs
+		tx.ID.Seq -= dice.Uint64N(2)
+	}
+	time.AfterFunc(cluster.Between(dice, 10*time.Millisecond, echoMax), func() {
+		if n.works() {
+			_, _ = n.proc.storeFor(peer).Stage(n.proc.ctx, tx, b) // the sender has stopped listening
+		}
+	})
+}
+
 func (r *remote) Get(ctx context.Context, of *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
-	info, ownCopy := new(*of), blob.WantsOwnCopy(ctx)
+	s, info, ownCopy := r.c.s, new(*of), blob.WantsOwnCopy(ctx)
 	_, isCut := blob.FileRefOf(ctx)
 	got, err := call(ctx, r, "Get", info.ID, func(ctx context.Context, p *process) (*blob.Range, error) {
 		if ownCopy {
 			ctx = blob.WithOwnCopy(ctx)
 		}
-		got, err := watchedStore{p.store, p}.Get(ctx, info, off, n)
+		got, err := p.serveGet(ctx, info, off, n)
 		if isDamage(err) && !ownCopy {
 			if computed, failed := p.keeper.Compute(ctx, info, off, n); !errors.Is(failed, fs.ErrNotExist) {
 				return computed, failed
@@ -166,14 +204,55 @@ func (r *remote) Get(ctx context.Context, of *fs.BlobInfo, off, n uint32) (*blob
 		}
 		return got, err
 	})
-	if err == nil && isCut {
-		got = got.Cut(off, n)
+	noteReply(ctx, r.to, err)
+	if own := r.c.own; own != nil {
+		own.noteRead(ctx, s.node(r.to), info.ID, chunksOf(off, n), err == nil)
 	}
-	return got, err
+	if errors.Is(err, fs.ErrCorrupt) && !isCut && s.Dice("garble").IntN(2) == 0 {
+		got, err = s.garbled(info, off, n), nil
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case isCut:
+		return got.Cut(off, n), nil
+	}
+	got = &blob.Range{Off: got.Off, Data: got.Data, Sums: got.Sums} // the reader has yet to verify it
+	if blob.WantsTrim(ctx) {
+		got.Trim(off, n)
+	}
+	return got, nil
 }
 
+// garbled returns the reply of a node that has not noticed the damage of its copy. Its checksums may even
+// match the wrong bytes.
+func (s *Nodes) garbled(info *fs.BlobInfo, off, n uint32) *blob.Range {
+	data, dice := slices.Clone(s.written[info.ID]), s.Dice("garble")
+	sums := blob.SumsOf(data)
+	if data[off+[]uint32{0, dice.Uint32N(n), n - 1}[dice.IntN(3)]] ^= 1; dice.IntN(2) == 0 {
+		sums = blob.SumsOf(data)
+	}
+	from, to := blob.Cover(info.Length, off, n)
+	return &blob.Range{Off: from, Data: data[from:to], Sums: sums}
+}
+
+// seenKey is the key of a task's context for the newest entry that its node had seen before.
+type seenKey struct{}
+
 func (r *remote) Do(ctx context.Context, t *blob.Task) (*blob.TaskResult, error) {
-	return call(ctx, r, "Do", t, func(ctx context.Context, p *process) (*blob.TaskResult, error) { return p.keeper.Do(ctx, t) })
+	return call(ctx, r, "Do", t, func(ctx context.Context, p *process) (*blob.TaskResult, error) {
+		return p.do(ctx, t)
+	})
+}
+
+// do runs a task, and fails the run if the node should have refused it.
+func (p *process) do(ctx context.Context, t *blob.Task) (*blob.TaskResult, error) {
+	seen := p.s.at(max(p.seen, 1))
+	result, err := p.keeper.Do(context.WithValue(ctx, seenKey{}, seen), t)
+	if err == nil && t.Term < p.s.raftTerm(seen.Term) {
+		p.s.cfg.Failf("task: node %s knows term %d, and works for the leader of term %d", p.id, seen.Term, t.Term)
+	}
+	return result, err
 }
 
 func (r *remote) Commit(ctx context.Context, ids []fs.BlobID) error {
@@ -185,12 +264,13 @@ func (r *remote) Drop(ctx context.Context, staged []blob.Staged) error {
 }
 
 func (r *remote) Delete(ctx context.Context, ids []fs.BlobID) error {
+	r.c.s.checkCollection(ids)
 	return change(ctx, r, "Delete", slices.Clone(ids), blob.Store.Delete)
 }
 
 func (r *remote) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error) {
 	return call(ctx, r, "List", after, func(ctx context.Context, p *process) ([]blob.Entry, error) {
-		return p.store.List(ctx, after, limit)
+		return p.storeFor(peer).List(ctx, after, limit)
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"time"
 
 	"dfs/blob"
 	"dfs/blob/catalog"
@@ -19,10 +20,10 @@ import (
 // This file has a node's replica of the metadata. It implements replica.Metadata and catalog.Source.
 
 // entry returns the last log entry that the node has applied.
-func (p *process) entry() *cluster.Entry { return &p.s.log[p.applied-1] }
+func (p *process) entry() *entry { return p.s.at(p.applied) }
 
 func (p *process) applyUpTo(index uint64) {
-	for p.applied < index {
+	for p.applied < index && !time.Now().Before(p.lagUntil) {
 		p.applied++
 		// partial: the other commands change nothing about the copies of this node
 		switch cmd := p.entry().Command.(type) {
@@ -48,35 +49,79 @@ func (p *process) noteRemovals(changes ...command.SetReplicas) {
 }
 
 func (p *process) View(fn func(state.View, catalog.Position) error) error {
-	e := p.entry()
-	return fn(e.View, catalog.Position{Index: e.Index, Term: e.Term})
+	return p.s.show(p.entry(), fn)
+}
+
+func (s *Nodes) show(e *entry, fn func(state.View, catalog.Position) error) error {
+	return fn(e.View, catalog.Position{Index: e.Index, Term: s.raftTerm(e.Term)})
+}
+
+// source is the metadata behind a node's catalog.
+type source struct{ *process }
+
+// View asks any node if this one has no metadata of its own. So it may go back, and the catalog must notice.
+func (s source) View(fn func(state.View, catalog.Position) error) error {
+	from := s.process
+	if s.borrows && s.leads == nil && len(s.s.members) > 0 {
+		from = s.s.members[s.s.Dice("source").IntN(len(s.s.members))].proc
+	}
+	return from.View(fn)
 }
 
 func (p *process) AppliedNotify() (uint64, <-chan struct{}) { return p.applied, p.advanced.Next() }
 
 func (p *process) Leader() (term uint64, leads bool) {
 	if p.leads == nil || p.leads.HasEnded() || p.leads.Number() < p.entry().Term || p.ctx.Err() != nil {
-		return p.entry().Term, false
+		return p.s.raftTerm(p.entry().Term), false
 	}
-	return p.leads.Number(), true
+	return p.s.raftTerm(p.leads.Number()), true
 }
 
 func (p *process) ProposeIn(ctx context.Context, term uint64, cmd command.Command) (state.Reply, error) {
+	p.checkProposal(cmd)
+	dice, isSlow := p.s.Dice("proposal"), time.Now().Before(p.s.slowLogUntil)
+	givesUp := isSlow && dice.IntN(3) == 0
+	if isSlow {
+		time.Sleep(cluster.Between(dice, 10*time.Millisecond, 5*time.Second))
+	}
 	if now, leads := p.Leader(); !leads || now != term {
 		return state.Reply{}, fs.ErrNotLeader
+	}
+	if givesUp { // and the command is applied all the same
+		expired, cancel := context.WithTimeout(ctx, 0)
+		defer cancel()
+		ctx = expired
 	}
 	o := p.leads.Propose(ctx, command.Encode(cmd), nil)
 	return o.Answer, o.Err
 }
 
+// checkProposal fails the run if a command of the upkeep names no index. The state machine would trust it.
+func (p *process) checkProposal(cmd command.Command) {
+	checkedAfter := p.applied
+	// partial: the other commands rely on no copies
+	switch cmd := cmd.(type) {
+	case *command.SetReplicas:
+		checkedAfter = cmd.CheckedAfter
+	case *command.MakeStripe:
+		checkedAfter = cmd.CheckedAfter
+	case *command.DissolveStripe:
+		checkedAfter = cmd.CheckedAfter
+	}
+	if checkedAfter == 0 {
+		p.s.cfg.Failf("void vote: the leader proposes %T %+v without an index", cmd, cmd)
+	}
+}
+
 func (p *process) Committed(ctx context.Context) (uint64, error) {
 	return cluster.Call(ctx, p.peers.conn, "Committed", "", func(context.Context, *leader.Leader) (uint64, error) {
-		return uint64(len(p.s.log)), nil
+		return p.s.index(), nil
 	})
 }
 
 func (p *process) GiveUpReplicas(ctx context.Context, blobs []fs.BlobID) error {
 	for _, id := range blobs {
+		p.checkGivingUp(id)
 		err := p.atLeader(ctx, &command.SetReplicas{Blob: id, Remove: []fs.NodeID{p.id}})
 		if err != nil && !errors.Is(err, fs.ErrInvalid) && !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/blob"
 	"dfs/blob/catalog"
 	"dfs/blob/disks"
 	"dfs/blob/replica"
@@ -17,6 +18,7 @@ import (
 	"dfs/fs/broadcast"
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
@@ -36,17 +38,32 @@ type node struct {
 	heard   fs.NodeInfo // by gossip
 	heardAt time.Time
 
-	// verified is when each copy was last written or read whole for the upkeep.
-	verified map[fs.BlobID]time.Time
-	spoilt   map[fs.BlobID]time.Time // when a fault last hit each copy
+	borrows  bool      // its catalog asks other nodes
+	hasAside bool      // it has set metadata aside; see replica.KeeperConfig.KeepUnlisted
+	lagUntil time.Time // its metadata stands still
+	standIn  *node     // gets the blobs that others send to this node; may be nil
+	erasedAt time.Time // when it last lost a disk
+
+	votes    map[fs.BlobID][]vote
+	readings map[fs.BlobID][]reading
+	// These say when each copy was last:
+	staged   blobTimes // written
+	gained   blobTimes // put on a disk that lacked it, except by a move
+	verified blobTimes // written or read whole for the upkeep
+	spoilt   blobTimes // hit by a fault
+	missed   blobTimes // absent because of a fault
 	// unreported has the copies that the node has lost since the log last voided its votes.
 	unreported map[fs.BlobID]bool
 }
 
+type blobTimes map[fs.BlobID]time.Time
+
 func newNode(s *Nodes, id fs.NodeID, zone string) *node {
 	n := &node{s: s, id: id, dir: filepath.Join(s.cfg.Dir, string(id)), link: cluster.Link{Name: string(id)},
-		heard:    fs.NodeInfo{ID: id, Addr: string(id), Zone: zone},
-		verified: map[fs.BlobID]time.Time{}, spoilt: map[fs.BlobID]time.Time{}, unreported: map[fs.BlobID]bool{}}
+		heard:   fs.NodeInfo{ID: id, Addr: string(id), Zone: zone},
+		borrows: s.Dice("borrower").IntN(3) == 0, votes: map[fs.BlobID][]vote{}, readings: map[fs.BlobID][]reading{},
+		staged: blobTimes{}, gained: blobTimes{}, verified: blobTimes{}, spoilt: blobTimes{}, missed: blobTimes{},
+		unreported: map[fs.BlobID]bool{}}
 	for i := range s.cfg.Disks {
 		n.drives = append(n.drives, &drive{node: n, path: fmt.Sprint(id, "/", i)})
 	}
@@ -68,28 +85,40 @@ type process struct {
 	applied  uint64
 	advanced broadcast.Change
 	leads    *cluster.Term // the last one in which it has led, or nil
+
+	began     uint64 // the length of the log at its start
+	seen      uint64 // the newest entry in a reply of its catalog
+	firstTerm uint64 // of its metadata at its start, or when a new member had caught up
+	whole     uint64 // the last replica.Counts.Whole that was checked
+	mayCommit map[fs.BlobID]bool
+	mayDrop   map[blob.Staged]*permit
 }
 
 // start starts a process. Its metadata may be older than that of the one before, as after a power cut.
 func (n *node) start() {
 	s, log := n.s, n.s.Logger(string(n.id))
 	must.Do(os.MkdirAll(n.dir, 0o700))
-	p := &process{node: n, applied: uint64(len(s.log)), ended: make(chan struct{})}
+	p := &process{node: n, applied: s.index(), began: s.index(), ended: make(chan struct{}),
+		mayCommit: map[fs.BlobID]bool{}, mayDrop: map[blob.Staged]*permit{}}
 	if n.proc != nil {
-		p.applied = n.proc.applied - s.Dice("restart").Uint64N(min(n.proc.applied, 20))
+		dice := s.Dice("restart")
+		p.applied = n.proc.applied - dice.Uint64N(min(n.proc.applied, []uint64{20, 1000}[dice.IntN(2)]))
+		p.firstTerm = s.raftTerm(n.proc.entry().Term)
 	}
 	p.ctx, p.kill = context.WithCancel(s.life)
 	p.peers = s.newClient(s.Connect(&n.link), &n.link, p)
 	lost := make(chan struct{}, 1)
 	cfg := disks.Config{Record: filepath.Join(n.dir, "disks"), Open: p.openDrive, Fence: p.isFenced, Logger: log,
-		Lost: func() { broadcast.Notify(lost) }, Bad: func(id fs.BlobID) { p.keeper.Suspect(id) }}
+		Lost: func() { broadcast.Notify(lost) }, Bad: func(id fs.BlobID) { p.keeper.Suspect(id) },
+		IsDamaged: n.damage.Has}
 	for _, d := range n.drives {
-		cfg.Paths = append(cfg.Paths, d.path)
+		cfg.Paths, d.hasRestarted = append(cfg.Paths, d.path), false
 	}
 	p.store = must.Get(disks.Open(p.ctx, cfg))
 	p.learnNodes()
-	p.keeper = must.Get(replica.StartKeeper(replica.KeeperConfig{Node: n.id, Store: p.store, Set: p.peers.Set, Meta: p,
-		Catalog:    &catalog.Local{Source: p, Seen: &catalog.Seen{}, Wait: catalog.WaitMax},
+	p.keeper = must.Get(replica.StartKeeper(replica.KeeperConfig{Node: n.id, Store: p.storeFor(keeper), Set: p.peers.Set, Meta: p,
+		Catalog: watchedCatalog{&catalog.Local{Source: source{p}, Seen: &catalog.Seen{}, Wait: catalog.WaitMax}, p},
+		Term:    p.firstTerm, KeepUnlisted: n.hasAside, IsDisputed: s.isDisputed, Grace: grace, Repack: p.repack,
 		SweepEvery: 5 * time.Second, InspectEvery: inspectEvery, ScrubEvery: s.cfg.ScrubEvery, ReplaceAfter: 4 * time.Second,
 		Code: func(*state.BlobRecord) stripe.Code { return s.cfg.Code }, CodeAfter: 2 * time.Second, CodeBytesMin: 1,
 		ScrubFile: filepath.Join(n.dir, "scrub"), Damage: &n.damage, Logger: log}))
@@ -134,9 +163,29 @@ func (n *node) endTerm() {
 
 // refresh applies the whole log, updates the list of nodes, and reports the load of this node.
 func (p *process) refresh() {
-	p.applyUpTo(uint64(len(p.s.log)))
+	p.applyUpTo(p.s.index())
 	p.learnNodes()
 	p.reportLoad()
+	p.checkWhole()
+}
+
+// checkWhole fails the run if the node claims to have all its copies, and lacks one. Operators stop other
+// nodes on that word.
+func (p *process) checkWhole() {
+	index := p.keeper.Counts().Whole
+	if index == p.whole {
+		return
+	}
+	p.whole = index
+	for _, r := range neededBlobs(p.s.at(index).View) {
+		if p.has(r.ID) || !slices.Contains(r.Replicas, p.id) || !p.spoilt[r.ID].Before(p.s.at(index).Time) {
+			continue
+		}
+		isUnlisted := func(e *entry) bool { r := needed(e.View, r.ID); return r == nil || !slices.Contains(r.Replicas, p.id) }
+		if !slices.ContainsFunc(p.s.log[index:], isUnlisted) {
+			p.s.cfg.Failf("missing: node %s claims to have all its copies of entry %d, but lacks blob %v", p.id, index, r.ID)
+		}
+	}
 }
 
 func (p *process) reportLoad() {
@@ -152,6 +201,9 @@ func (p *process) learnNodes() {
 		if l, size := &e.Nodes[i].Load, p.s.cfg.BalancedBytes; size > 0 && l.DiskTotalBytes > 0 {
 			l.DiskTotalBytes, l.DiskFreeBytes = size, size-min(l.DiskTotalBytes-l.DiskFreeBytes, size*3/4)
 		}
+	}
+	if p.leads != nil && (space.Cluster{Nodes: e.Nodes, MinReplicas: cluster.MinReplicas}).Free(space.Tight) < 0 {
+		p.s.tightAt = time.Now()
 	}
 	p.peers.Update(e.Nodes, e.MinReplicas)
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"dfs/blob"
+	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 )
@@ -19,17 +21,80 @@ const (
 
 // Rest checks the stores after all faults have ended and the mounts are gone.
 func (s *Nodes) Rest() {
+	s.ambushes = 0
+	for _, n := range s.members {
+		if n.proc.keepsUnlisted(s.raftTerm(s.last().Term)) {
+			n.proc.refresh()
+			n.stop()
+			n.hasAside = false
+			n.start()
+		}
+		n.proc.refresh() // a scrub covers only the blobs in the node's metadata
+	}
+	s.eventually(func() error { return s.missingCopy(func(n *node, info *fs.BlobInfo) bool { return n.has(info.ID) }) })
+	if blobs := neededBlobs(s.View()); len(blobs) > 0 { // only a scrub that runs to its end finds this
+		last := &blobs[len(blobs)-1]
+		for _, d := range s.holders(&last.BlobInfo)[0].drives {
+			s.tryRot(d, last.ID)
+		}
+	}
 	s.scrub()
-	s.eventually(func() error { return cmp.Or(s.missingCopy(), s.falseAlarm(), s.noise()) })
+	s.eventually(func() error { return cmp.Or(s.missingCopy((*node).isSound), s.falseAlarm(), s.noise()) })
+	s.checkComputation()
+	s.probeTasks()
 	if s.leftover() != nil { // a copy that the leader has had staged in vain may stay until its vote is void
 		for _, n := range s.members {
 			s.commit(&command.VoidVotes{Node: n.id})
 		}
 	}
 	s.eventually(s.leftover)
-	if blobs, d := s.neededBlobs(), s.Dice("destruction"); len(blobs) > 0 && d.IntN(3) == 0 {
+	blobs, d := neededBlobs(s.View()), s.Dice("destruction")
+	if len(blobs) > 0 && d.IntN(3) == 0 {
 		s.checkDestruction(&blobs[d.IntN(len(blobs))])
+	} else if blobs = slices.DeleteFunc(blobs, func(r state.BlobRecord) bool { return r.Length <= blob.ChunkSize }); len(blobs) > 0 {
+		s.checkAssembly(&blobs[d.IntN(len(blobs))])
 	}
+}
+
+// checkComputation has some node compute a part of each blob in a stripe.
+func (s *Nodes) checkComputation() {
+	for _, r := range neededBlobs(s.View()) {
+		if !r.InStripe() {
+			continue
+		}
+		d := s.Dice("computation")
+		n, off := s.members[d.IntN(len(s.members))], d.Uint32N(r.Length)
+		got, err := n.proc.keeper.Compute(s.life, &r.BlobInfo, off, 1+d.Uint32N(r.Length-off))
+		if err == nil {
+			s.checkBytes(r.ID, got.Off, got.Data)
+		} else if time.Since(s.last().Time) > silenceMin { // or the stripe may have changed
+			s.cfg.Failf("stripe: node %s cannot compute blob %v: %v", n.id, r.ID, err)
+		}
+	}
+}
+
+// checkAssembly damages all copies of a blob, or too many of its stripe, in different chunks. The nodes must put
+// the blob together again.
+func (s *Nodes) checkAssembly(victim *state.BlobRecord) {
+	others, enough := mates(s.View(), victim)
+	others = slices.DeleteFunc(others, func(r *state.BlobRecord) bool { return r.Length <= blob.ChunkSize })
+	stripe, _, _ := s.View().Stripe(victim.Stripe)
+	spare := max(0, len(stripe.Blobs)-enough)
+	if len(others) < spare || len(victim.Replicas)+spare < 2 {
+		return
+	}
+	s.Notef("op", "FAULT all copies of %v rot in different chunks", victim.ID)
+	off := uint32(0)
+	for _, r := range append(others[:spare], victim) {
+		for _, n := range s.holders(&r.BlobInfo) {
+			for _, d := range n.drives {
+				d.rot(r.ID, off)
+			}
+			off = blob.ChunkSize - off
+		}
+	}
+	s.scrub()
+	s.eventually(func() error { return cmp.Or(s.missingCopy((*node).isSound), s.falseAlarm()) })
 }
 
 // checkDestruction makes a blob unreadable, perhaps on a node that is drained. Its nodes must report that, and
@@ -37,11 +102,11 @@ func (s *Nodes) Rest() {
 func (s *Nodes) checkDestruction(victim *state.BlobRecord) {
 	s.Notef("op", "FAULT all copies of %v rot", victim.ID)
 	s.Reached[destroyed]++
-	others, _ := s.mates(victim)
+	others, _ := mates(s.View(), victim)
 	for _, r := range append(others, victim) {
 		for _, n := range s.members {
 			for _, d := range n.drives {
-				d.blobs.Damage(r.ID, 0)
+				d.rot(r.ID, 0)
 			}
 		}
 	}
@@ -60,7 +125,7 @@ func (s *Nodes) checkDestruction(victim *state.BlobRecord) {
 }
 
 func (s *Nodes) falseAlarm() error {
-	for _, r := range s.neededBlobs() {
+	for _, r := range neededBlobs(s.View()) {
 		if i := slices.IndexFunc(s.members, func(n *node) bool { return n.damage.Has(r.ID) }); i >= 0 {
 			return fmt.Errorf("false damage: node %s reports blob %v, which is sound", s.members[i].id, r.ID)
 		}
@@ -83,11 +148,11 @@ func (s *Nodes) eventually(check func() error) {
 	}
 }
 
-func (s *Nodes) missingCopy() error {
-	for _, r := range s.neededBlobs() {
-		sound := slices.DeleteFunc(s.holders(&r.BlobInfo), func(n *node) bool { return !n.isSound(&r.BlobInfo) })
+func (s *Nodes) missingCopy(counts func(*node, *fs.BlobInfo) bool) error {
+	for _, r := range neededBlobs(s.View()) {
+		sound := slices.DeleteFunc(s.holders(&r.BlobInfo), func(n *node) bool { return !counts(n, &r.BlobInfo) })
 		if len(sound) != len(r.Replicas) || len(sound) != min(r.Wanted, len(s.members)) {
-			return fmt.Errorf("copies at rest: blob %v wants %d, lists %v, and has %d sound ones", r.ID, r.Wanted, r.Replicas, len(sound))
+			return fmt.Errorf("copies at rest: blob %v wants %d, lists %v, and has %d", r.ID, r.Wanted, r.Replicas, len(sound))
 		}
 	}
 	return nil

@@ -41,12 +41,23 @@ type Nodes struct {
 	life    context.Context
 	members []*node
 	joined  []*node // also those that were removed
-	log     []cluster.Entry
 	term    *cluster.Term
 	leader  *process // nil: none works
 	written map[fs.BlobID][]byte
 	called  time.Time        // when a node last got a request
 	upkeep  broadcast.Change // a copy was verified
+
+	log        []*entry
+	appended   broadcast.Change
+	formed     uint64     // the index at which the first nodes had joined
+	recoveries []uint64   // the numbers of the terms that "dfs recover" has begun, in order
+	labelled   []labelled // all votes
+	tightAt    time.Time  // when a leader last saw nearly full disks
+	repack     Repack     // nil: no compaction runs
+
+	ambushes                  int // so many copies may still rot just before they are verified
+	disputedAt, disputedUntil time.Time
+	echoUntil, slowLogUntil   time.Time
 }
 
 // New returns nodes that run from Start until ctx ends.
@@ -60,7 +71,9 @@ func (s *Nodes) Start(c *cluster.Cluster) {
 	for range s.cfg.Count {
 		s.add(fmt.Sprint("z", len(s.joined)%s.cfg.Zones))
 	}
+	s.formed = s.index()
 	go retry.Every(s.life, gossipEvery, s.gossip)
+	go s.probe()
 }
 
 func (s *Nodes) add(zone string) {
@@ -89,14 +102,21 @@ func (s *Nodes) node(id fs.NodeID) *node {
 	return nil
 }
 
+func (s *Nodes) isDisputed() bool { return time.Now().Before(s.disputedUntil) }
+
 // Bytes returns a blob as its writer has sent it.
 func (s *Nodes) Bytes(info *fs.BlobInfo) []byte { return s.written[info.ID] }
 
 // Follow checks a log entry, and has the nodes apply it.
 func (s *Nodes) Follow(e cluster.Entry) {
-	s.log = append(s.log, e)
+	if s.Cluster == nil { // it is being formed
+		s.log = append(s.log, &entry{Entry: e})
+		return
+	}
+	s.log = append(s.log, s.last().next(e, s.Fork()))
 	if e.Succeeded && s.life.Err() == nil {
-		s.checkEntry(e.Command)
+		s.checkEntry()
+		s.appended.Announce()
 	}
 	for _, n := range s.members {
 		if p := n.proc; p == s.leader {
@@ -111,7 +131,7 @@ func (s *Nodes) Follow(e cluster.Entry) {
 func (s *Nodes) Elect(t *cluster.Term) { s.term, s.leader = t, nil }
 
 // Announce implements cluster.Nodes.
-func (s *Nodes) Announce() fs.Event { return s.withGossip(s.log[len(s.log)-1].View) }
+func (s *Nodes) Announce() fs.Event { return s.withGossip(s.last().View) }
 
 // withGossip returns the members in some metadata, with their health and load.
 func (s *Nodes) withGossip(v state.View) fs.Event {
@@ -146,8 +166,8 @@ func (s *Nodes) gossip() {
 	working := slices.DeleteFunc(slices.Clone(s.members), func(n *node) bool { return !n.works() })
 	if s.leader == nil && len(working) > 0 {
 		s.leader = working[s.Dice("election").IntN(len(working))].proc
-		s.leader.applyUpTo(uint64(len(s.log)))
-		s.leader.leads = s.term
+		s.leader.lagUntil, s.leader.leads = time.Time{}, s.term
+		s.leader.applyUpTo(s.index())
 		s.Notef(string(s.leader.id), "leads")
 	}
 }

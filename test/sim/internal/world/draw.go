@@ -89,7 +89,7 @@ var turnFeatures = []chance{{inTurn, 100}, {trash, 50}, {writeThrough, 25}, {slo
 
 // nodeFeatures are drawn in addition for runs with manyNodes, which need blobs, and some of several chunks.
 var nodeFeatures = []chance{
-	{twoDisks, 40}, {zones, 30}, {coding, 30}, {scrubbing, 20}, {balancing, 40}, {noInline, 80}, {largeBlocks, 25},
+	{twoDisks, 60}, {zones, 30}, {coding, 30}, {scrubbing, 20}, {balancing, 40}, {noInline, 80}, {largeBlocks, 25},
 	{fileByFile, 50},
 }
 

@@ -8,6 +8,7 @@ import (
 	"dfs/blob/stripe"
 	"dfs/fs"
 	"dfs/raftmeta/leader"
+	"dfs/raftmeta/state"
 	"dfs/test/sim/internal/storage"
 )
 
@@ -19,6 +20,10 @@ var nodeFaults = []kind{
 	{"disk-fails", 3, atNodes(storage.Fault.ReplaceDisk)}, {"node-cut", 2, atNodes(storage.Fault.CutNode)},
 	{"node-dies", 3, atNodes(storage.Fault.KillNode)}, {"node-drained", 3, atNodes(storage.Fault.DrainNode)},
 	{"rot", 4, (*caller).rot}, {"redundancy", 3, (*caller).redundancy},
+	{"disks-flake", 2, atNodes(storage.Fault.FlakeDisks)}, {"disk-restarts", 2, atNodes(storage.Fault.RestartDisk)},
+	{"node-lags", 3, atNodes(storage.Fault.Lag)}, {"address-swapped", 1, atNodes(storage.Fault.SwapAddress)},
+	{"late-requests", 2, atNodes(storage.Fault.DelayRequests)}, {"recovery", 1, atNodes(storage.Fault.Recover)},
+	{"disk-drained", 2, atNodes(storage.Fault.DrainDisk)}, {"compactor", 2, (*caller).compactor},
 }
 
 func (w *world) newNodes() *storage.Nodes {
@@ -36,7 +41,7 @@ func atNodes(run func(storage.Fault)) func(*caller) {
 		}
 		c.awaitUpkeep()
 		defer c.NoteDelay(nil, 24*time.Hour).End()
-		run(storage.Fault{Nodes: c.nodes, Pick: c.pick, Lasts: c.pickDuration()})
+		storage.Fault{Nodes: c.nodes, Pick: c.pick, Lasts: c.pickDuration()}.Run(run)
 	}
 }
 
@@ -54,8 +59,21 @@ func (c *caller) awaitUpkeep() {
 func (c *caller) rot() {
 	if c.nodes != nil {
 		c.awaitUpkeep()
-		storage.Fault{Nodes: c.nodes, Pick: c.pick}.Rot()
+		storage.Fault{Nodes: c.nodes, Pick: c.pick}.Run(storage.Fault.Rot)
 	}
+}
+
+// compactor runs a round of the leader's compactor. This mount takes the place of the nodes' own sessions.
+func (c *caller) compactor() {
+	if c.nodes == nil || c.isSubtree() {
+		return
+	}
+	c.awaitUpkeep()
+	c.nodes.Compact(func(ctx context.Context, list []state.MappedExtent) (uint64, error) {
+		c.gate.RLock()
+		defer c.gate.RUnlock()
+		return c.proc.Repack(ctx, list)
+	})
 }
 
 // redundancy sets a policy that makes the nodes add, move, code or drop copies.
