@@ -74,28 +74,35 @@ test-slow: build ## unit tests that take seconds each, and more seeds of the sim
 test-encrypted: build ## the unit tests of the stored metadata once more, with encryption
 	DFS_TEST_ENCRYPTION=1 $(GO_TEST) -run . ./raftmeta ./raftmeta/internal/machine ./raftmeta/storage/...
 
-# Compiling comes first, so that it does not count against the time-outs of running clusters.
-test-e2e: build ## real clusters and mounts, with one round of chaos and torture; most need root
-	go list -test -deps -export ./test/... >/dev/null
+test-core: build clusters ## POSIX, and the main tests with real clusters: coherence and sessions; most need root
+	$(call TIER,core) -p 2 -parallel 6
+
+test-e2e: build clusters ## all other tests with real clusters, with one round of chaos; most need root
 	$(call TIER,e2e) -p 2 -parallel 6
+
+# Compiling comes first, so that it does not count against the time-outs of running clusters.
+clusters: toolchain
+	go list -test -deps -export ./test/... >/dev/null
 
 test-timing: build ## upper bounds on real time, one test at a time; needs a quiet machine
 	$(call TIER,timing) -p 1 -parallel 1
 
-compat: build ## today's programs keep the data and the interfaces of each release; needs the git history
+RELEASES ?= all
+compat: HARNESS += COMPAT_RELEASES=$(RELEASES)
+compat: build ## today's programs keep the data and the interfaces of RELEASES (all, newest or older); needs the git history
 	$(call TIER,compat) -p 1 -parallel 4
 
 test-install: build ## the package, the image, a clone, CSI, Samba and NFS-Ganesha; needs root and the packages in .ci/run
 	$(call TIER,install) -p 1 -parallel 4
 
-test-soak: build machines ## the tests that CI has no time for; needs root, Debian 12 and micromamba
+test-soak: build machines ## the tests that check-full has no time for; needs root, Debian 12 and micromamba
 	$(call TIER,soak) -p 1 -parallel 4 -timeout 2h
 
 # Searches use a new seed, unless one is given; see test/dice. Other targets do not pass it on.
 TEST_SEED := $(or $(TEST_SEED),$(shell date +%s))
 
-soak: ## search with new seeds, and run all that CI has no time for; takes hours; TEST_SEED repeats a run
-	$(MAKE) -j 1 --keep-going TEST_SEED=$(TEST_SEED) CYCLES=30 test test-slow test-encrypted test-e2e compat test-soak \
+soak: ## search with new seeds, and run all that check-full has no time for; takes hours; TEST_SEED repeats a run
+	$(MAKE) -j 1 --keep-going TEST_SEED=$(TEST_SEED) CYCLES=30 test test-slow test-encrypted test-core test-e2e compat test-soak \
 		sim torture chaos powercut bitrot deadnode upgrades crashes databases absence kernels fuzz planted
 
 test-systemd: build machines ## follow docs/systemd.md with the package, in three containers and in qemu; needs root and Debian 12
@@ -122,7 +129,7 @@ race: toolchain ## the packages with concurrency, under the race detector; needs
 
 # Compiles what race needs into the build cache.
 race-build:
-	CGO_ENABLED=1 go list -race -test -deps -export $(RACED) >/dev/null
+	CGO_ENABLED=1 nice -n 19 go list -race -test -deps -export $(RACED) >/dev/null
 
 FUZZTIME ?= 60s
 fuzz: toolchain ## every fuzz target for FUZZTIME each; their seeds are part of the tests
@@ -184,18 +191,26 @@ kernels: toolchain ## boot Debian's Linux 6.1 and 6.12 in qemu, and run the cohe
 planted: toolchain ## switch on known faults, one after the other, and see that their tests fail
 	$(SCRATCH) go run ./test/planted
 
-# The tests of other programs leave processor time unused, and the analysis gets that.
-check: ## what CI runs
-	$(MAKE) -j 1 STRICT=1 test format tidy generated test-slow test-encrypted test-timing test-e2e
-	$(MAKE) -j 2 check-others check-source
+check: ## what CI runs; for each change
+	$(MAKE) -j 1 STRICT=1 test format tidy generated test-core
+	$(MAKE) -j 2 STRICT=1 RELEASES=newest compat check-source
+
+check-source:
+	nice -n 19 $(MAKE) -j 1 vet staticcheck
+
+check-full: ## check, and all other tests but those of soak; before a feature counts as done
+	$(MAKE) check
+	$(MAKE) check-rest
+
+# The tests of other programs leave processor time unused, and the build for the race detector gets that.
+check-rest:
+	$(MAKE) -j 1 STRICT=1 test-slow test-encrypted test-timing test-e2e
+	$(MAKE) -j 2 check-others race-build
 	$(MAKE) race
 	.ci/kernels -short
 
 check-others:
-	$(MAKE) -j 1 STRICT=1 compat test-install
-
-check-source:
-	nice -n 19 $(MAKE) -j 1 vet staticcheck race-build
+	$(MAKE) -j 1 STRICT=1 RELEASES=older compat test-install
 
 format: toolchain
 	@bad=$$(gofmt -l cmd fs cluster blob raftmeta test); if [ -n "$$bad" ]; then echo "not formatted by gofmt:" $$bad; exit 1; fi
@@ -214,7 +229,7 @@ bench: build ## dfs beside other filesystems: one mount, three, and as root simu
 	go build -o bin/compare ./test/bench/compare
 	bin/compare -json bin/bench.json -plot bin/bench.svg $(BENCH) $(SYSTEMS)
 
-RELEASE ?= 347aaa64
+RELEASE ?= fa50665d
 bench-compare: build ## time and processor time of this tree, divided by those of the commit RELEASE
 	rm -rf bin/_release && mkdir bin/_release
 	git archive -o bin/_release/source.tar '$(RELEASE)'

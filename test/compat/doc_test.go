@@ -6,7 +6,9 @@
 package compat
 
 import (
+	"cmp"
 	"os"
+	"slices"
 	"testing"
 
 	"dfs/test/harness"
@@ -22,10 +24,24 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Main(m))
 }
 
-// forEachRelease runs a parallel subtest for each of some releases.
+// chosen returns those of some releases that the variable COMPAT_RELEASES names: "newest", "older" for
+// all others, or "all".
+func chosen(t *testing.T, releases []*harness.Release) []*harness.Release {
+	which := cmp.Or(os.Getenv("COMPAT_RELEASES"), "all")
+	if !slices.Contains([]string{"all", "newest", "older"}, which) {
+		t.Fatalf("RELEASES is %q; use all, newest or older", which)
+	}
+	return slices.DeleteFunc(slices.Clone(releases), func(r *harness.Release) bool {
+		return which != "all" && (r == newest) != (which == "newest")
+	})
+}
+
+var newest = harness.Releases[len(harness.Releases)-1]
+
+// forEachRelease runs a parallel subtest for each chosen one of some releases.
 func forEachRelease(t *testing.T, releases []*harness.Release, test func(*testing.T, *harness.Release)) {
 	t.Parallel()
-	for _, r := range releases {
+	for _, r := range chosen(t, releases) {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)

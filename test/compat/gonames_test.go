@@ -41,7 +41,7 @@ func TestExportedGoNames_StillCompile(t *testing.T) {
 	harness.InstallTool(t, dir, apidiff)
 	tool, names := filepath.Join(dir, "apidiff"), filepath.Join(dir, "names")
 	now := load(t, "../..")
-	for _, r := range harness.Releases[1:] {
+	for _, r := range chosen(t, harness.Releases[1:]) {
 		harness.Shell(t, buildTime, r.Source(t), tool+" -m -w "+names+" dfs")
 		for line := range strings.Lines(harness.Shell(t, buildTime, "../..", tool+" -m -incompatible "+names+" dfs")) {
 			line = strings.TrimSpace(line)

@@ -32,6 +32,8 @@ var Releases = []*Release{
 	release("347aaa64", 11, staleExtent),
 	// Version 0.2.0; first format of encrypted backups and of mirrors.
 	release("854f83d1", 14),
+	// Version 0.3.0; first format of the audit log.
+	release("fa50665d", 15),
 }
 
 func release(commit string, level uint64, faults ...mountFault) *Release {

@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	if env := os.Getenv(childEnv); env != "" {
 		os.Exit(childMain(env))
 	}
-	tier.E2E.Package()
+	tier.Core.Package()
 	// The umask must not change the modes in these tests.
 	syscall.Umask(0o022)
 	code := m.Run()

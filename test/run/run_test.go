@@ -41,22 +41,40 @@ func TestTestInNoTier_IsAnError(t *testing.T) {
 	}
 }
 
-func TestEachTier_IsRunByCheckOrSoak(t *testing.T) {
+// commandsOf returns what a target of the Makefile would run.
+func commandsOf(t *testing.T, target string) string {
 	if _, err := exec.LookPath("make"); err != nil {
 		t.Skip("needs make")
 	}
 	t.Setenv("MAKEFLAGS", "")
-	commands := func(target string) string {
-		return string(must.Get(exec.Command("make", "--dry-run", "-C", "../..", target).Output()))
-	}
-	check, soak := commands("check"), commands("soak")
+	return string(must.Get(exec.Command("make", "--dry-run", "-C", "../..", target).Output()))
+}
+
+// findTests puts each test into a tier, and a tier fails unless each of its tests gives a result. So no
+// test can drop out while a target runs each tier.
+func TestEachTier_IsRunByCheckFullOrSoak(t *testing.T) {
+	full, soak := commandsOf(t, "check-full"), commandsOf(t, "soak")
 	for in := range must.Get(findTests(os.DirFS("../.."))) {
-		all := check
+		all := full
 		if in == tier.Soak {
 			all = soak
 		}
 		if !strings.Contains(all, "./test/run "+string(in)+" ") {
 			t.Errorf("nothing runs the tier %s", in)
+		}
+	}
+}
+
+func TestChecks_RunAllThatTheyPromise(t *testing.T) {
+	check := []string{"./test/run short ", "./test/run core ", "COMPAT_RELEASES=newest ", "gofmt -l", "go mod tidy",
+		"protoc ", "go vet ./...", "cmd/staticcheck"}
+	full := append([]string{"COMPAT_RELEASES=older ", "DFS_TEST_ENCRYPTION=1 ", " -race -run . ", ".ci/kernels"}, check...)
+	for target, promised := range map[string][]string{"check": check, "check-full": full} {
+		commands := commandsOf(t, target)
+		for _, command := range promised {
+			if !strings.Contains(commands, command) {
+				t.Errorf("make %s does not run %q", target, command)
+			}
 		}
 	}
 }

@@ -22,7 +22,9 @@ const (
 	Short Tier = "short"
 	// Slow tests are unit tests that take seconds: large inputs, exhaustive searches, real time-outs.
 	Slow Tier = "slow"
-	// E2E tests run clusters and mounts in real time.
+	// Core tests run clusters and mounts in real time, and check the main promises. CI runs them.
+	Core Tier = "core"
+	// E2E tests are the other tests with clusters and mounts in real time.
 	E2E Tier = "e2e"
 	// Timing tests put an upper bound on real time. They run one at a time.
 	Timing Tier = "timing"
@@ -30,12 +32,12 @@ const (
 	Compat Tier = "compat"
 	// Install tests install dfs, or put other projects' servers and test suites on top of it.
 	Install Tier = "install"
-	// Soak tests take too long for CI.
+	// Soak tests take too long for "make check-full".
 	Soak Tier = "soak"
 )
 
 // All lists the tiers.
-var All = []Tier{Short, Slow, E2E, Timing, Compat, Install, Soak}
+var All = []Tier{Short, Slow, Core, E2E, Timing, Compat, Install, Soak}
 
 // Test puts a test into the tier. It must be the test's first statement.
 func (tier Tier) Test(t *testing.T) {

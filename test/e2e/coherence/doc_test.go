@@ -19,6 +19,6 @@ func TestMain(m *testing.M) {
 		os.Exit(staleMain(os.Args[1:]))
 	}
 	agent.ServeIfRequested()
-	tier.E2E.Package()
+	tier.Core.Package()
 	os.Exit(harness.Main(m))
 }

@@ -12,6 +12,6 @@ import (
 
 func TestMain(m *testing.M) {
 	agent.ServeIfRequested()
-	tier.E2E.Package()
+	tier.Core.Package()
 	os.Exit(harness.Main(m))
 }
