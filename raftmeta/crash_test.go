@@ -160,7 +160,7 @@ func TestRandomTroubles_EndInEqualStates(t *testing.T) {
 			cmd := gen.Next()
 			n := c.leader()
 			ctx, cancel := n.bound(c.ctx())
-			reply, err := n.proposer.propose(ctx, command.Encode(cmd), 0)
+			reply, err := n.proposer.propose(ctx, cmd, 0)
 			cancel()
 			if err == nil {
 				gen.Observe(cmd, reply)

@@ -286,10 +286,10 @@ func TestPropose_IsBoundToItsTerm(t *testing.T) {
 		}
 		ctx, cancel := n.bound(c.ctx())
 		defer cancel()
-		if a, err := n.proposer.propose(ctx, command.Encode(&command.OpenSession{}), term); err != nil || a.Err != fs.CodeOK {
+		if a, err := n.proposer.propose(ctx, &command.OpenSession{}, term); err != nil || a.Err != fs.CodeOK {
 			t.Errorf("in its term: %+v %v", a, err)
 		}
-		if a, err := n.proposer.propose(ctx, command.Encode(&command.OpenSession{}), term-1); err != nil ||
+		if a, err := n.proposer.propose(ctx, &command.OpenSession{}, term-1); err != nil ||
 			a.Err != fs.CodeUnavailable {
 			t.Errorf("made for an earlier term: %+v %v", a, err)
 		}

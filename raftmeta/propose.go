@@ -64,10 +64,13 @@ func newProposer(n *Node) *proposer {
 // waiting reports whether a command that this node has proposed awaits its outcome.
 func (p *proposer) waiting() bool { return len(p.inFlight) > 0 }
 
-// propose proposes one encoded command. If term is not 0, the command can only be applied in this
-// term.
-func (p *proposer) propose(ctx context.Context, data []byte, term uint64) (reply state.Reply, err error) {
-	a := p.submit(ctx, &proposal{data: data, term: term, reply: make(chan leader.Outcome, 1)})
+// propose proposes one command. If term is not 0, the command can only be applied in this term.
+func (p *proposer) propose(ctx context.Context, cmd command.Command, term uint64) (state.Reply, error) {
+	level, err := machine.Level(p.n.store.State)
+	if err != nil {
+		return state.Reply{}, err
+	}
+	a := p.submit(ctx, &proposal{data: state.EncodeCommand(cmd, level), term: term, reply: make(chan leader.Outcome, 1)})
 	return a.Answer, a.Err
 }
 
@@ -231,7 +234,7 @@ func (n *Node) ProposeIn(ctx context.Context, term uint64, cmd command.Command) 
 	if r == nil || r.term != term {
 		return state.Reply{}, n.notLeader()
 	}
-	return n.proposer.propose(ctx, command.Encode(cmd), term)
+	return n.proposer.propose(ctx, cmd, term)
 }
 
 // change proposes a command that is not a transaction. If a leader term has just begun, it waits
@@ -246,7 +249,7 @@ func (n *Node) change(ctx context.Context, cmd command.Command) (state.Reply, er
 	if err := state.CheckKnown(cmd, func() (uint64, error) { return machine.Level(n.store.State) }); err != nil {
 		return state.Reply{}, err
 	}
-	reply, err := n.proposer.propose(ctx, command.Encode(cmd), r.term)
+	reply, err := n.proposer.propose(ctx, cmd, r.term)
 	if err == nil {
 		err = refusal.Of(cmd, reply.Err)
 	}

@@ -8,6 +8,8 @@
 //
 // An encoding Coder only reads the fields, so other goroutines may read them meanwhile.
 //
+// A type grows by tagged fields; see [Required].
+//
 // Caveat: the encoding contains no version. A format that may change has to store one.
 package wire
 
@@ -25,6 +27,10 @@ type Coder struct {
 	buf      []byte // the bytes written so far, or the bytes left to decode
 	decoding bool
 	err      error
+
+	tagged     bool   // see UseTags
+	hasTags    bool   // see HasTags
+	lastNumber uint64 // of the last tagged field of the current type, present or not
 }
 
 // Encoder returns a Coder that appends to buf, which may be nil.
@@ -39,15 +45,17 @@ func (c *Coder) Decoding() bool { return c.decoding }
 // Bytes returns the bytes that have been encoded so far.
 func (c *Coder) Bytes() []byte { return c.buf }
 
-// Left returns the number of bytes that are left to decode.
+// Left returns the number of bytes that are left to decode. It is for finding the end of a
+// sequence of values. To add a field to a type, use [Required] or [Skippable] instead.
 func (c *Coder) Left() int { return len(c.buf) }
 
 // Err returns the first error, or nil.
 func (c *Coder) Err() error { return c.err }
 
-// End returns Err. A decoder that has input left returns ErrMalformed.
+// End returns Err. A decoder returns ErrMalformed if it has input left, or if it has read a tagged
+// form without a tagged field.
 func (c *Coder) End() error {
-	if c.err == nil && c.decoding && len(c.buf) > 0 {
+	if c.err == nil && c.decoding && (len(c.buf) > 0 || c.tagged && !c.hasTags) {
 		c.Fail(ErrMalformed)
 	}
 	return c.err
@@ -73,7 +81,7 @@ func (c *Coder) Uint64(v *uint64) {
 		return
 	}
 	x, n := binary.Uvarint(c.buf)
-	if n <= 0 {
+	if n <= 0 || n > 1 && c.buf[n-1] == 0 { // no encoder pads a number
 		c.Fail(ErrMalformed)
 		return
 	}

@@ -20,13 +20,39 @@ var ErrUnknown = errors.New("the log entry has an unknown version or kind; upgra
 // Batch is one log entry: a list of commands, each encoded by Encode.
 type Batch [][]byte
 
-// Encode encodes one command.
-func Encode(cmd Command) []byte {
-	c := wire.Encoder(make([]byte, 0, sizeOf(cmd)))
-	k := kind(kindIn(commandTypes, cmd))
-	wire.Uint(c, &k)
-	wireCommand(c, cmd)
+// taggedMark begins a command or a result in the tagged form. No command has this kind, and no error
+// this code.
+const taggedMark = 126
+
+// Encode encodes one command in its frozen form, which nodes below feature level 16 can decode. It
+// leaves out the fields that are newer than that level.
+func Encode(cmd Command) []byte { return encodeFrozen(make([]byte, 0, sizeOf(cmd)), cmd) }
+
+// EncodeTagged encodes all fields of a command: in the tagged form if a tagged field is set, and
+// otherwise as Encode does. It needs feature level 16.
+func EncodeTagged(cmd Command) []byte {
+	c := wire.Encoder(append(make([]byte, 0, sizeOf(cmd)), taggedMark))
+	c.UseTags()
+	if wireKindAndCommand(c, &cmd); c.HasTags() {
+		return c.Bytes()
+	}
+	return encodeFrozen(c.Bytes()[:0], cmd)
+}
+
+func encodeFrozen(buf []byte, cmd Command) []byte {
+	c := wire.Encoder(buf)
+	wireKindAndCommand(c, &cmd)
 	return c.Bytes()
+}
+
+// decoderOf returns a decoder for the form that a command or a result has.
+func decoderOf(data []byte) *wire.Coder {
+	if len(data) == 0 || data[0] != taggedMark {
+		return wire.Decoder(data)
+	}
+	c := wire.Decoder(data[1:])
+	c.UseTags()
+	return c
 }
 
 // sizeOf estimates the length of an encoded command, so that the data of a large transaction is
@@ -46,24 +72,41 @@ func sizeOf(cmd Command) int {
 	return size
 }
 
-// Decode is the inverse of Encode. It returns ErrUnknown for an unknown kind and wire.ErrMalformed
-// for malformed data.
+// Decode is the inverse of Encode and EncodeTagged. It returns ErrUnknown for an unknown kind or an
+// unknown required field, and wire.ErrMalformed for malformed data.
 func Decode(data []byte) (Command, error) {
-	c := wire.Decoder(data)
-	var k kind
-	wire.Uint(c, &k)
-	if c.Err() != nil {
-		return nil, fmt.Errorf("decode command: %w", c.Err())
-	}
-	cmd := newCommand(k)
-	if cmd == nil {
-		return nil, fmt.Errorf("command kind %d: %w", k, ErrUnknown)
-	}
-	wireCommand(c, cmd)
-	if err := c.End(); err != nil {
-		return nil, fmt.Errorf("decode command of kind %d: %w", k, err)
+	var cmd Command
+	c := decoderOf(data)
+	wireKindAndCommand(c, &cmd)
+	switch err := c.End(); {
+	case errors.Is(err, wire.ErrUnknownTag):
+		return nil, fmt.Errorf("%T has %w: %w", cmd, err, ErrUnknown)
+	case err != nil && cmd == nil:
+		return nil, fmt.Errorf("decode command: %w", err)
+	case err != nil:
+		return nil, fmt.Errorf("decode %T: %w", cmd, err)
 	}
 	return cmd, nil
+}
+
+func wireKindAndCommand(c *wire.Coder, cmd *Command) {
+	var k kind
+	if !c.Decoding() {
+		k = kind(kindIn(commandTypes, *cmd))
+	}
+	if wire.Uint(c, &k); c.Err() != nil {
+		return
+	}
+	if c.Decoding() {
+		if *cmd = newCommand(k); *cmd == nil {
+			c.Fail(fmt.Errorf("command kind %d: %w", k, ErrUnknown))
+			return
+		}
+	}
+	wireCommand(c, *cmd)
+	if c.EndTags(); !c.Tagged() {
+		wireFrozenTail(c, *cmd)
+	}
 }
 
 // EncodeBatch encodes a log entry.
@@ -96,16 +139,18 @@ func DecodeBatch(data []byte) (Batch, error) {
 	return s, nil
 }
 
-// EncodeResult encodes the result of a transaction, for the state and for RPC.
+// EncodeResult encodes the result of a transaction, for the state and for RPC. The mounts of all
+// versions must decode it, so it has no tagged fields.
 func EncodeResult(r *fs.TxResult) []byte {
 	c := wire.Encoder(make([]byte, 0, 16+160*len(r.Results))) // three inodes take about 50 bytes each
 	wireResult(c, r)
 	return c.Bytes()
 }
 
-// DecodeResult is the inverse of EncodeResult.
+// DecodeResult is the inverse of EncodeResult. It also accepts the tagged form, so that later
+// versions can send more fields to this one.
 func DecodeResult(data []byte) (*fs.TxResult, error) {
-	c := wire.Decoder(data)
+	c := decoderOf(data)
 	r := &fs.TxResult{}
 	wireResult(c, r)
 	if err := c.End(); err != nil {
@@ -137,7 +182,9 @@ func wireCommand(c *wire.Coder, cmd Command) {
 	switch m := cmd.(type) {
 	case *Tx:
 		wireTx(c, &m.Tx)
-		wireTxOptions(c, m)
+		wire.Required(c, 1, &m.Acknowledged, (*wire.Coder).Bool)
+		wire.Required(c, 2, &m.StagedAfter, wire.Uint)
+		wire.Required(c, 3, (*[]fs.ActorRun)(&m.Actors), wireActorRuns)
 	case *Init:
 		c.String(&m.Cluster)
 		wire.Int(c, &m.Time)
@@ -149,7 +196,6 @@ func wireCommand(c *wire.Coder, cmd Command) {
 	case *OpenSession:
 		WireMount(c, &m.Mount)
 		WireOwner(c, &m.Owner)
-		WireSquash(c, &m.Owner.Scope.Squash)
 	case *EndSession:
 		wire.Uint(c, &m.Session)
 		wire.Uint(c, &m.Epoch)
@@ -181,16 +227,16 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		wire.Slice(c, &m.Blobs, WireBlobID)
 	case *SetReplicas:
 		wireSetReplicas(c, m)
-		wireCheckedAfter(c, &m.CheckedAfter)
+		wire.Required(c, 1, &m.CheckedAfter, wire.Uint)
 	case *MakeStripe:
 		wire.Slice(c, &m.Data, wireSetReplicas)
 		wire.Slice(c, &m.Sums, (*wire.Coder).Blob)
 		wire.Slice(c, &m.Parity, WireBlobInfo)
-		wireCheckedAfter(c, &m.CheckedAfter)
+		wire.Required(c, 1, &m.CheckedAfter, wire.Uint)
 	case *DissolveStripe:
 		WireBlobID(c, &m.Stripe)
 		c.Bool(&m.End)
-		wireCheckedAfter(c, &m.CheckedAfter)
+		wire.Required(c, 1, &m.CheckedAfter, wire.Uint)
 	case *PutNode:
 		wireNode(c, &m.Node)
 		c.Bool(&m.Storing)
@@ -223,12 +269,8 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		c.Uint64(&m.Change.Limits.Bytes)
 		c.Uint64(&m.Change.Limits.Inodes)
 		c.Bool(&m.Remove)
-		if m.Of.Group || c.Decoding() && c.Left() > 0 { // from feature level 11 on
-			c.Bool(&m.Of.Group)
-			if wire.Uint(c, &m.Of.GID); !m.Of.Group {
-				c.Fail(wire.ErrMalformed)
-			}
-		}
+		wire.Required(c, 1, &m.Of.Group, (*wire.Coder).Bool)
+		wire.Required(c, 2, &m.Of.GID, wire.Uint)
 	case *QuotaScan:
 		wire.Int(c, &m.Inodes)
 	case *RaiseLevel:
@@ -296,7 +338,7 @@ func wireCommand(c *wire.Coder, cmd Command) {
 			WirePolicy(c, &b.Policy)
 		})
 		c.Bool(&m.Done)
-		wireLastFlag(c, &m.Again)
+		wire.Required(c, 1, &m.Again, (*wire.Coder).Bool)
 	default:
 		panic(fmt.Sprintf("command: no codec for %T", cmd))
 	}
@@ -308,30 +350,11 @@ func wireSetReplicas(c *wire.Coder, m *SetReplicas) {
 	wire.Slice(c, &m.Remove, WireNodeID)
 }
 
-// wireLastFlag handles a last field that older versions lack. It is left out if it is false.
-func wireLastFlag(c *wire.Coder, flag *bool) {
-	if *flag || c.Decoding() && c.Left() > 0 {
-		c.Bool(flag)
-		if !*flag {
-			c.Fail(wire.ErrMalformed)
-		}
-	}
-}
-
-// wireCheckedAfter handles a last field that older versions lack. It is left out if it is 0.
-func wireCheckedAfter(c *wire.Coder, index *uint64) {
-	if *index != 0 || c.Decoding() && c.Left() > 0 {
-		c.Uint64(index)
-		if *index == 0 {
-			c.Fail(wire.ErrMalformed)
-		}
-	}
-}
-
 func wireNode(c *wire.Coder, n *fs.NodeInfo) {
 	WireNodeID(c, &n.ID)
 	c.String(&n.Addr)
 	c.String(&n.Zone)
+	c.EndTags()
 }
 
 func wireTx(c *wire.Coder, t *fs.Tx) {
@@ -343,28 +366,6 @@ func wireTx(c *wire.Coder, t *fs.Tx) {
 	wire.Int(c, &t.Replicas)
 }
 
-// wireTxOptions handles the fields that older versions lack. The encoding ends with the last one that is set.
-func wireTxOptions(c *wire.Coder, m *Tx) {
-	hasActors := func() bool { return len(m.Actors) > 0 || c.Decoding() && c.Left() > 0 }
-	hasMore := func() bool { return m.StagedAfter != 0 || hasActors() }
-	if !m.Acknowledged && !hasMore() {
-		return
-	}
-	c.Bool(&m.Acknowledged)
-	lastIsSet := m.Acknowledged
-	if hasMore() {
-		c.Uint64(&m.StagedAfter)
-		lastIsSet = m.StagedAfter != 0
-	}
-	if hasActors() {
-		wire.Slice(c, (*[]fs.ActorRun)(&m.Actors), wireActorRun)
-		lastIsSet = len(m.Actors) > 0
-	}
-	if !lastIsSet {
-		c.Fail(wire.ErrMalformed)
-	}
-}
-
 func wireResult(c *wire.Coder, r *fs.TxResult) {
 	wire.Uint(c, &r.Err)
 	wire.Int(c, &r.Failed)
@@ -373,49 +374,8 @@ func wireResult(c *wire.Coder, r *fs.TxResult) {
 		WireAttr(c, &r.Parent)
 		WireAttr(c, &r.Replaced)
 		c.Uint64(&r.N)
+		c.EndTags()
 	})
 	c.Uint64(&r.Index)
-}
-
-// WireSnapshotSchedule encodes or decodes a schedule.
-func WireSnapshotSchedule(c *wire.Coder, s *fs.SnapshotSchedule) {
-	wire.Int(c, &s.Hourly)
-	wire.Int(c, &s.Daily)
-}
-
-// WireExpiredSnapshot encodes or decodes the removal of an automatic snapshot.
-func WireExpiredSnapshot(c *wire.Coder, e *fs.ExpiredSnapshot) {
-	c.String(&e.Name)
-	wire.Int(c, &e.Time)
-	c.String(&e.Reason)
-	c.Bool(&e.Early)
-}
-
-// WireAccount encodes or decodes an account without its name.
-func WireAccount(c *wire.Coder, a *fs.Account) {
-	c.String((*string)(&a.Secret))
-	c.String(&a.Directory)
-	c.Bool(&a.ReadOnly)
-	c.Bool(&a.Root)
-	wire.Uint(c, &a.UID)
-	wire.Uint(c, &a.GID)
-	wire.Slice(c, &a.Groups, wire.Uint[uint32])
-	wire.Int(c, &a.Expires)
-}
-
-// WireBackup encodes or decodes b.
-func WireBackup(c *wire.Coder, b *fs.BackupStatus) {
-	c.String(&b.Place)
-	wire.Int(c, &b.Every)
-	c.Bool(&b.Complete)
-	wire.Int(c, &b.Time)
-}
-
-// WireRateLimit codes a rate limit.
-func WireRateLimit(c *wire.Coder, l *fs.RateLimit) {
-	c.String(&l.Account)
-	c.String(&l.Host)
-	c.String(&l.Path)
-	c.Uint64(&l.Bytes)
-	c.Uint64(&l.Calls)
+	c.EndTags()
 }

@@ -17,7 +17,7 @@ import (
 
 func TestCommand_DecodesWhatWasEncoded(t *testing.T) {
 	for _, want := range commands() {
-		got, err := Decode(Encode(want))
+		got, err := Decode(EncodeTagged(want))
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%T: %+v, %v; want %+v", want, got, err, want)
 		}
@@ -104,8 +104,11 @@ func filled(t *testing.T, v reflect.Value, path string) {
 	}
 }
 
-func TestCommand_OptionalFieldsOnlyExtendTheEncoding(t *testing.T) {
-	for _, c := range []struct{ plain, extended Command }{
+// extension is a command without and with fields that came after its first version.
+type extension struct{ plain, extended Command }
+
+func extensions() []extension {
+	return []extension{
 		{&SetQuota{Remove: true}, &SetQuota{Remove: true, Of: fs.QuotaOf{Group: true}}},
 		{&Tx{}, &Tx{Acknowledged: true}},
 		{&Tx{}, &Tx{Tx: fs.Tx{Actors: fs.Actors{{From: 1, Actor: fs.Actor{Known: true, UID: 2, Account: "a"}}}}}},
@@ -119,7 +122,11 @@ func TestCommand_OptionalFieldsOnlyExtendTheEncoding(t *testing.T) {
 		{&Tx{Acknowledged: true}, &Tx{Tx: fs.Tx{StagedAfter: 7}, Acknowledged: true}},
 		{&SetQuota{}, &SetQuota{Of: fs.QuotaOf{Group: true, GID: 700}}},
 		{&OpenSession{}, &OpenSession{Owner: fs.Owner{Scope: fs.Scope{Squash: fs.Squash{All: true, UID: 1, GID: 2}}}}},
-	} {
+	}
+}
+
+func TestCommand_OptionalFieldsOnlyExtendTheEncoding(t *testing.T) {
+	for _, c := range extensions() {
 		data := Encode(c.extended)
 		if got, err := Decode(data); err != nil || !reflect.DeepEqual(got, c.extended) {
 			t.Errorf("%+v becomes %+v, %v", c.extended, got, err)
@@ -290,12 +297,15 @@ func FuzzDecode(f *testing.F) {
 	for _, cmd := range commands() {
 		f.Add(Encode(cmd))
 	}
+	for _, e := range extensions() {
+		f.Add(EncodeTagged(e.extended))
+	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		cmd, err := Decode(data)
 		if err != nil {
 			return
 		}
-		again, err := Decode(Encode(cmd))
+		again, err := Decode(EncodeTagged(cmd))
 		if err != nil || !reflect.DeepEqual(again, cmd) {
 			t.Fatalf("%+v becomes %+v, %v", cmd, again, err)
 		}

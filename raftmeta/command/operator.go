@@ -43,9 +43,12 @@ func WireActor(c *wire.Coder, a *fs.Actor) {
 	c.Bool(&a.Known)
 	wire.Uint(c, &a.UID)
 	c.String(&a.Account)
+	c.EndTags()
 }
 
-func wireActorRun(c *wire.Coder, r *fs.ActorRun) {
-	wire.Int(c, &r.From)
-	WireActor(c, &r.Actor)
+func wireActorRuns(c *wire.Coder, runs *[]fs.ActorRun) {
+	wire.Slice(c, runs, func(c *wire.Coder, r *fs.ActorRun) {
+		wire.Int(c, &r.From)
+		WireActor(c, &r.Actor)
+	})
 }

@@ -143,6 +143,7 @@ func wireOp(c *wire.Coder, p *fs.Op) {
 	default:
 		panic(fmt.Sprintf("command: no codec for %T", o))
 	}
+	c.EndTags()
 }
 
 func wireName(c *wire.Coder, dir *fs.Ino, name *string) {

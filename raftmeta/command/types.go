@@ -8,7 +8,7 @@ import (
 )
 
 // Codecs of the types that commands, stored records and RPC share. Each function both encodes and
-// decodes, depending on the Coder.
+// decodes, depending on the Coder. A type that calls EndTags can get tagged fields before that call.
 
 // WireAttr codes an Attr. A zero Attr, recognized by its zero Ino, takes one byte.
 func WireAttr(c *wire.Coder, a *fs.Attr) {
@@ -30,6 +30,7 @@ func WireAttr(c *wire.Coder, a *fs.Attr) {
 	wire.Int(c, &a.Btime)
 	c.Uint64(&a.Version)
 	wire.Uint(c, &a.Parent)
+	c.EndTags()
 }
 
 // WireBlobID codes a BlobID.
@@ -47,6 +48,7 @@ func WireBlobInfo(c *wire.Coder, b *fs.BlobInfo) {
 	wire.Uint(c, &b.Length)
 	c.Fixed32(&b.Sum)
 	wire.Slice(c, &b.Replicas, WireNodeID)
+	c.EndTags()
 }
 
 // WireExtent codes an Extent.
@@ -81,27 +83,23 @@ func WireMount(c *wire.Coder, m *fs.Mount) {
 	wire.Int(c, &m.Opened)
 	c.String(&m.Subtree)
 	c.Bool(&m.ReadOnly)
+	c.EndTags()
 }
 
-// WireOwner codes an Owner without its Squash.
+// WireOwner codes an Owner. Only the tagged form has its Squash; see WireSquash.
 func WireOwner(c *wire.Coder, o *fs.Owner) {
 	c.String(&o.Name)
 	c.String(&o.Role)
 	c.String(&o.Scope.Subtree)
 	c.Bool(&o.Scope.ReadOnly)
+	wire.Required(c, 1, &o.Scope.Squash, wireSquash)
+	c.EndTags()
 }
 
-// WireSquash codes a Squash at the end of a command or record. The zero value takes no bytes, so that
-// versions of dfs before feature level 11 can read the result.
-func WireSquash(c *wire.Coder, s *fs.Squash) {
-	if !s.On() && (!c.Decoding() || c.Left() == 0) {
-		return
-	}
+func wireSquash(c *wire.Coder, s *fs.Squash) {
 	c.Bool(&s.All)
 	wire.Uint(c, &s.UID)
-	if wire.Uint(c, &s.GID); !s.On() {
-		c.Fail(wire.ErrMalformed)
-	}
+	wire.Uint(c, &s.GID)
 }
 
 // WireInoRange codes an InoRange.
@@ -121,6 +119,7 @@ func WirePolicy(c *wire.Coder, p *fs.Policy) {
 	c.String(&p.Code)
 	c.String(&p.Placement)
 	c.String(&p.Compress)
+	c.EndTags()
 }
 
 // WireMirror encodes or decodes the record of a mirror.
@@ -135,27 +134,77 @@ func WireMirror(c *wire.Coder, m *fs.Mirror) {
 	wire.Int(c, &m.Moment)
 	wire.Int(c, &m.Next)
 	c.Bool(&m.Applying)
-	if more := c.Decoding() && c.Left() > 0; !more && !IsLongMirror(m) {
+	if !c.Tagged() {
+		wireLongMirror(c, m)
 		return
 	}
-	wire.Int(c, &m.Checked)
-	wire.Int(c, &m.BackupMark)
 	damaged := m.DamagedFiles()
-	wire.Slice(c, &damaged, func(c *wire.Coder, f *fs.UncopiedFile) {
+	wire.Required(c, 1, &m.Checked, wire.Int)
+	wire.Required(c, 2, &m.BackupMark, wire.Int)
+	wire.Required(c, 3, &damaged, wireUncopiedFiles)
+	if c.EndTags(); c.Decoding() {
+		m.SetDamagedFiles(damaged)
+	}
+}
+
+func wireUncopiedFiles(c *wire.Coder, files *[]fs.UncopiedFile) {
+	wire.Slice(c, files, func(c *wire.Coder, f *fs.UncopiedFile) {
 		c.String(&f.Path)
 		wire.Uint(c, &f.Ino)
 		WireBlobID(c, &f.Blob)
 		wire.Int(c, &f.Before)
 	})
-	if c.Decoding() {
-		m.SetDamagedFiles(damaged)
-	}
-	if !IsLongMirror(m) {
-		c.Fail(wire.ErrMalformed)
-	}
 }
 
 // IsLongMirror reports whether a record has fields that nodes below feature level 15 cannot decode.
 func IsLongMirror(m *fs.Mirror) bool {
 	return m.Checked != 0 || m.BackupMark != 0 || len(m.DamagedFiles()) > 0
+}
+
+// WireSnapshotSchedule encodes or decodes a schedule.
+func WireSnapshotSchedule(c *wire.Coder, s *fs.SnapshotSchedule) {
+	wire.Int(c, &s.Hourly)
+	wire.Int(c, &s.Daily)
+	c.EndTags()
+}
+
+// WireExpiredSnapshot encodes or decodes the removal of an automatic snapshot.
+func WireExpiredSnapshot(c *wire.Coder, e *fs.ExpiredSnapshot) {
+	c.String(&e.Name)
+	wire.Int(c, &e.Time)
+	c.String(&e.Reason)
+	c.Bool(&e.Early)
+	c.EndTags()
+}
+
+// WireAccount encodes or decodes an account without its name.
+func WireAccount(c *wire.Coder, a *fs.Account) {
+	c.String((*string)(&a.Secret))
+	c.String(&a.Directory)
+	c.Bool(&a.ReadOnly)
+	c.Bool(&a.Root)
+	wire.Uint(c, &a.UID)
+	wire.Uint(c, &a.GID)
+	wire.Slice(c, &a.Groups, wire.Uint[uint32])
+	wire.Int(c, &a.Expires)
+	c.EndTags()
+}
+
+// WireBackup encodes or decodes b.
+func WireBackup(c *wire.Coder, b *fs.BackupStatus) {
+	c.String(&b.Place)
+	wire.Int(c, &b.Every)
+	c.Bool(&b.Complete)
+	wire.Int(c, &b.Time)
+	c.EndTags()
+}
+
+// WireRateLimit codes a rate limit.
+func WireRateLimit(c *wire.Coder, l *fs.RateLimit) {
+	c.String(&l.Account)
+	c.String(&l.Host)
+	c.String(&l.Path)
+	c.Uint64(&l.Bytes)
+	c.Uint64(&l.Calls)
+	c.EndTags()
 }

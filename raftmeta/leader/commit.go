@@ -25,7 +25,7 @@ func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
 	result, err := metacall.Serve(ctx, l.term, func(fs.Session) (*fs.TxResult, metacall.Grant, error) {
-		result, born, err := m.commit(ctx, tx, encodedTx{command.Encode(cmd), level})
+		result, born, err := m.commit(ctx, tx, encodedTx{state.EncodeCommand(cmd, level), level})
 		return result, metacall.Grant{Leases: born}, err
 	})
 	if err == nil && result.Err == fs.CodeQuota && !m.opts.Acknowledged {
@@ -70,7 +70,7 @@ func (l *Leader) Abort(ctx context.Context, epoch fs.Epoch, tx fs.TxID) (*fs.TxR
 	if err := l.mayUse(ctx, fs.Session{ID: tx.Session, Epoch: epoch}); err != nil {
 		return nil, fmt.Errorf("abort: %w", err)
 	}
-	o := l.log.Propose(ctx, command.Encode(&command.Abort{Tx: tx, Epoch: epoch}), nil)
+	o := l.propose(ctx, &command.Abort{Tx: tx, Epoch: epoch}, nil)
 	if o.Err != nil {
 		return nil, fmt.Errorf("abort: %w", o.Err)
 	}
@@ -293,7 +293,7 @@ func (m committer) encodeForLog(ctx context.Context, tx *fs.Tx, draft encodedTx,
 		}
 		more, err := leases.WithoutCapabilities(tx, changed, s)
 		if err == nil && (more != tx || level != draft.level) {
-			encoded = command.Encode(m.commandFor(more, level))
+			encoded = state.EncodeCommand(m.commandFor(more, level), level)
 		}
 		return err
 	})
@@ -327,7 +327,7 @@ func (m committer) begin(ctx context.Context, tx *fs.Tx) (*leases.Transaction, e
 // earlier attempt of the transaction may be committed already, or still be in flight. So refuse
 // proposes an abort, and returns the result of the earlier attempt if that was committed first.
 func (m committer) refuse(ctx context.Context, tx *fs.Tx, reason fs.Code, failed int) (*fs.TxResult, error) {
-	o := m.l.log.Propose(ctx, command.Encode(&command.Abort{Tx: tx.ID, Epoch: tx.Epoch}), nil)
+	o := m.l.propose(ctx, &command.Abort{Tx: tx.ID, Epoch: tx.Epoch}, nil)
 	if o.Err != nil {
 		return nil, fmt.Errorf("commit: %w", o.Err)
 	}

@@ -160,6 +160,18 @@ func (l *Leader) level() (level uint64, err error) {
 	return level, err
 }
 
+// propose is Log.Propose for a command, which it encodes for the present feature level.
+func (l *Leader) propose(ctx context.Context, cmd command.Command, decided func(Outcome)) Outcome {
+	level, err := l.level()
+	if err == nil {
+		return l.log.Propose(ctx, state.EncodeCommand(cmd, level), decided)
+	}
+	if decided != nil {
+		decided(Outcome{Err: err})
+	}
+	return Outcome{Err: err}
+}
+
 // RaiseLevel raises the feature level. All members must support the new level.
 //
 // A transaction that was encoded without StagedAfter must not follow this command in the log.
@@ -170,7 +182,7 @@ func (l *Leader) RaiseLevel(ctx context.Context, level uint64) error {
 		return context.Cause(ctx)
 	}
 	cmd := &command.RaiseLevel{Level: level}
-	o := l.log.Propose(ctx, command.Encode(cmd), func(Outcome) { l.levelHolds.Release(math.MaxInt32) })
+	o := l.propose(ctx, cmd, func(Outcome) { l.levelHolds.Release(math.MaxInt32) })
 	if o.Err != nil {
 		return o.Err
 	}
@@ -188,7 +200,7 @@ func (l *Leader) change(ctx context.Context, cmd command.Command) (state.Reply, 
 	}
 	ctx, cancel := l.withDeadline(ctx)
 	defer cancel()
-	o := l.log.Propose(ctx, command.Encode(cmd), nil)
+	o := l.propose(ctx, cmd, nil)
 	if o.Err == nil {
 		o.Err = refusal.Of(cmd, o.Answer.Err)
 	}

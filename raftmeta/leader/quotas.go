@@ -171,6 +171,6 @@ func (l *Leader) changeLimit(ctx context.Context, cmd command.Command) error {
 	ctx, cancel := l.withDeadline(ctx)
 	defer cancel()
 	l.barrier.holders.Add(1)
-	o := l.log.Propose(ctx, command.Encode(cmd), func(Outcome) { l.barrier.holders.Add(-1) })
+	o := l.propose(ctx, cmd, func(Outcome) { l.barrier.holders.Add(-1) })
 	return cmp.Or(o.Err, fs.FromCode(o.Answer.Err))
 }

@@ -112,7 +112,7 @@ func (l *Leader) prune(ctx context.Context, m *command.PruneTree) error {
 	if err != nil {
 		return err
 	}
-	o := l.log.Propose(ctx, command.Encode(m), func(Outcome) { work.End(false) })
+	o := l.propose(ctx, m, func(Outcome) { work.End(false) })
 	return errors.Join(o.Err, fs.FromCode(o.Answer.Err))
 }
 

@@ -60,7 +60,7 @@ func (p *Partial) Differs(cluster Reader) error {
 	p.tree.Ascend(func(r packed) bool {
 		want, err := cluster.Get(r.key())
 		if r.key()[0] == record.KeyParent && want != nil {
-			want, err = record.WithoutHints(want)
+			want, err = record.StoredForMount[record.ParentCount](want)
 		}
 		if err != nil {
 			bad = err

@@ -18,22 +18,22 @@ func (v View) InodeRecords(ino fs.Ino) ([]fs.Record, error) {
 	if i == nil {
 		return nil, err
 	}
-	i.NameCookie, i.Tail, i.ChangedAfter = 0, record.Tail{}, 0 // older mounts cannot decode them
-	list := []fs.Record{{Key: record.InodeKey(ino), Value: record.Encode(i)}}
+	list := []fs.Record{{Key: record.InodeKey(ino), Value: record.ForMount(i)}}
 	for _, kind := range []struct {
 		byte
-		wanted bool
-	}{{record.KeyXattr, i.XattrBytes > 0 && i.XattrBytes <= XattrsBundled},
-		{record.KeyParent, !i.IsDir() && i.Nlink > 1 && i.Nlink <= parentsBundled}} {
+		wanted   bool
+		forMount func(value []byte) ([]byte, error)
+	}{
+		{record.KeyXattr, i.XattrBytes > 0 && i.XattrBytes <= XattrsBundled, record.StoredForMount[record.Xattr]},
+		{record.KeyParent, !i.IsDir() && i.Nlink > 1 && i.Nlink <= parentsBundled, record.StoredForMount[record.ParentCount]},
+	} {
 		if !kind.wanted {
 			continue
 		}
 		prefix := record.Key1(kind.byte, uint64(ino))
 		err := record.Scan(v.r, prefix, record.PrefixEnd(prefix), func(key, value []byte) (_ bool, err error) {
-			if kind.byte == record.KeyParent {
-				value, err = record.WithoutHints(value)
-			}
-			list = append(list, fs.Record{Key: bytes.Clone(key), Value: record.PlainValue(value)})
+			value, err = kind.forMount(value)
+			list = append(list, fs.Record{Key: bytes.Clone(key), Value: value})
 			return true, err
 		})
 		if err != nil {
@@ -53,7 +53,10 @@ func (v View) NameRecord(dir fs.Ino, name string) ([]fs.Record, error) {
 	if err != nil || value == nil {
 		return nil, err
 	}
-	return []fs.Record{{Key: key, Value: record.PlainValue(value)}}, nil
+	if value, err = record.StoredForMount[record.Dentry](value); err != nil {
+		return nil, err
+	}
+	return []fs.Record{{Key: key, Value: value}}, nil
 }
 
 // The cluster sends the extents of small files together with their attributes, so that a mount can
@@ -91,8 +94,9 @@ func (v View) ExtentRecords(ino fs.Ino, withData bool) ([]fs.Record, error) {
 		if !e.Inline() {
 			blobs = append(blobs, e.Blob)
 		}
-		list = append(list, fs.Record{Key: bytes.Clone(key), Value: record.PlainValue(value)})
-		return true, nil
+		value, err = record.StoredForMount[record.Extent](value)
+		list = append(list, fs.Record{Key: bytes.Clone(key), Value: value})
+		return true, err
 	})
 	if err != nil || !few {
 		return nil, err
@@ -110,8 +114,7 @@ func (v View) ExtentRecords(ino fs.Ino, withData bool) ([]fs.Record, error) {
 		if err := record.Decode(value, &b); err != nil {
 			return nil, err
 		}
-		b.Stripe = fs.BlobID{} // mounts of older versions do not know what that is, and no mount needs it
-		list = append(list, fs.Record{Key: key, Value: record.Encode(&b)})
+		list = append(list, fs.Record{Key: key, Value: record.ForMount(&b)})
 	}
 	return list, nil
 }

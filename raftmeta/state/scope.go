@@ -179,7 +179,7 @@ func (b ScopedView) InodeRecords(ino fs.Ino) ([]fs.Record, error) {
 	if i.Tree != 0 {
 		i.Tree = b.s.Root // the mount needs to know only that there is a quota
 	}
-	list[0].Value = record.Encode(i)
+	list[0].Value = record.ForMount(i)
 	reads, err := posix.SquashedIn(b.v.r, b.s.Squash).MayUse(&i.Attr, PermRead)
 	return slices.DeleteFunc(list, func(r fs.Record) bool {
 		if r.Key[0] != record.KeyXattr {

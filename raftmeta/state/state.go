@@ -134,3 +134,11 @@ const (
 func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 	return record.CheckKnown(cmd, level)
 }
+
+// EncodeCommand encodes a command for the log of a cluster that has at least a feature level.
+func EncodeCommand(cmd command.Command, level uint64) []byte {
+	if level < record.LevelTags {
+		return command.Encode(cmd)
+	}
+	return command.EncodeTagged(cmd)
+}

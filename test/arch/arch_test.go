@@ -119,6 +119,7 @@ func TestPlantedViolation_IsReportedByItsRule(t *testing.T) {
 		"only cluster opens sockets":                              {"cmd/dfs/x.go": `package main; import "net"; var _, _ = net.Dial("tcp", "x")`},
 		"the command dfs prints with output.Printf":               {"cmd/dfs/internal/x/x.go": `package x; var _ = fmt.Fprintf`},
 		"only adapters use fs.LeaseCall":                          {"raftmeta/leader/x.go": `package leader; func Pin() { fs.LeasesOf(ctx) }`},
+		"only frozen decoders ask whether bytes are left": {"raftmeta/command/x.go": `package command; import "dfs/fs/wire"; var _ = c.Left()`},
 		"no init functions":                                       {"fs/x.go": `package fs; func init() {}`},
 		"no catch-all packages":                                   {"cmd/internal/util/x.go": `package util`},
 		"libraries are used through their public interfaces":      {"fs/x.go": "package fs\n//go:linkname a b.a\nfunc a()"},

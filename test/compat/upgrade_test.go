@@ -122,6 +122,10 @@ func TestRollingUpgrade_DoesNotDisturbAnOldMount(t *testing.T) {
 		c.old.Unmount()
 		c.old.Start(nil) // an old mount can still begin
 		c.check(c.old)
+		if r.Level >= 14 { // a nightly job on a machine that is upgraded later
+			c.sh(m, r.Program(t, "dfs"), `$DFS backup "$WORK/backup"`)
+			c.sh(m, harness.Program(t, "dfs"), `$DFS backup verify "$WORK/backup"`)
+		}
 		c.finish(m)
 	})
 }

@@ -111,7 +111,7 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 	case *command.IndexReplicas:
 		err = c.blobs.indexReplicas(m)
 	case *command.SetRepair:
-		err = c.KV.Set([]byte(record.KeyRepair), record.Encode(&record.Repair{RepairSettings: m.RepairSettings}))
+		err = c.Put([]byte(record.KeyRepair), &record.Repair{RepairSettings: m.RepairSettings})
 	case *command.SetRateLimit:
 		err = c.setRateLimit(m.RateLimit)
 	case *command.NoteBackup:

@@ -29,5 +29,5 @@ func (c *env) noteBackup(m *command.NoteBackup) error {
 		i := max(0, slices.IndexFunc(list, func(b fs.BackupStatus) bool { return b.Every == 0 }))
 		list = slices.Delete(list, i, i+1)
 	}
-	return c.KV.Set([]byte(record.KeyBackups), record.Encode(&record.Backups{Places: list}))
+	return c.Put([]byte(record.KeyBackups), &record.Backups{Places: list})
 }

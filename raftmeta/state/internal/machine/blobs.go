@@ -222,7 +222,7 @@ func (c *blobTable) storeBlob(b *blob) error {
 	}
 	if !b.Needed() && !b.wasGarbage {
 		s.Garbage++
-		if err := c.KV.Set(record.BlobKey(record.KeyGarbage, b.ID), record.Encode(&record.Garbage{Since: c.index})); err != nil {
+		if err := c.Put(record.BlobKey(record.KeyGarbage, b.ID), &record.Garbage{Since: c.index}); err != nil {
 			return err
 		}
 	}
@@ -232,7 +232,7 @@ func (c *blobTable) storeBlob(b *blob) error {
 	if err := c.updateIndex(b.ID, b.wasOn, b.Replicas); err != nil {
 		return err
 	}
-	return c.KV.Set(record.BlobKey(record.KeyBlob, b.ID), record.Encode(&b.BlobRecord))
+	return c.Put(record.BlobKey(record.KeyBlob, b.ID), &b.BlobRecord)
 }
 
 // updateUnderReplicated sets or deletes the blob's keys in the lists of under-replicated and of
@@ -252,7 +252,7 @@ func (c *blobTable) updateUnderReplicated(b *blob) error {
 	b.UnderReplicated = short
 	if short {
 		c.n.Stats.UnderReplicated++
-		return c.KV.Set(record.BlobKey(record.KeyUnderReplicated, b.ID), record.Encode(&record.Empty{}))
+		return c.Put(record.BlobKey(record.KeyUnderReplicated, b.ID), &record.Empty{})
 	}
 	c.n.Stats.UnderReplicated--
 	return c.KV.Delete(record.BlobKey(record.KeyUnderReplicated, b.ID))

@@ -61,6 +61,7 @@ func newChange(kv record.Reader, index uint64) (*change, error) {
 	if err == nil && !ok {
 		err = record.Corrupt("the configuration exists, but the counters are missing")
 	}
+	c.Level = c.n.Level
 	c.HasFlags = c.n.Level >= record.LevelSnapshots
 	c.HasTails = c.n.Level >= record.LevelTails
 	c.HasHints = c.n.Level >= record.LevelNameHints
@@ -107,7 +108,7 @@ func (c *change) commit(kv record.KV, failed error) error {
 		}
 	}
 	if c.initialized {
-		if err := c.KV.Set([]byte(record.KeyCounters), record.Encode(&c.n)); err != nil {
+		if err := c.Put([]byte(record.KeyCounters), &c.n); err != nil {
 			return err
 		}
 	}
@@ -146,7 +147,7 @@ func (c *clusterLedger) CountInode(i *record.Inode) {
 func (c *clusterLedger) AddOrphan(i *record.Inode) error {
 	c.n.Stats.Orphans++
 	c.noteOrphan(i)
-	return c.KV.Set(record.OrphanKey(i.Ino), record.Encode(&record.Orphan{}))
+	return c.Put(record.OrphanKey(i.Ino), &record.Orphan{})
 }
 
 func (c *clusterLedger) DropOrphan(i *record.Inode) error {

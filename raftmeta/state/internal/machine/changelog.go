@@ -41,7 +41,7 @@ func (c *env) logChanges(log string, last *uint64, blobs []fs.BlobID) error {
 	if err := c.trimChanges(log, r); err != nil {
 		return err
 	}
-	return c.KV.Set(record.ChangesKey(log, c.index), record.Encode(r))
+	return c.Put(record.ChangesKey(log, c.index), r)
 }
 
 // trimChanges deletes the oldest records of a log that is too long: up to about twice what is added.

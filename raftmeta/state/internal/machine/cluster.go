@@ -32,7 +32,7 @@ func (c *change) initCluster(m *command.Init) error {
 			return err
 		}
 	}
-	return c.KV.Set([]byte(record.KeyConfig), record.Encode(&c.config))
+	return c.Put([]byte(record.KeyConfig), &c.config)
 }
 
 // skippedInos and skippedSessions are more than any node can have missed. Old 32-bit programs cannot
@@ -68,7 +68,7 @@ func (c *change) raiseLevel(m *command.RaiseLevel) error {
 		}
 	}
 	if c.n.Level < record.LevelRepair && m.Level >= record.LevelRepair && c.n.Stats.Blobs > 0 {
-		if err := c.KV.Set([]byte(record.KeyIndexing), record.Encode(&record.Indexing{})); err != nil {
+		if err := c.Put([]byte(record.KeyIndexing), &record.Indexing{}); err != nil {
 			return err
 		}
 	}
@@ -109,7 +109,7 @@ func (c *nodeTable) putNode(m *command.PutNode) error {
 		c.n.Storing++
 	}
 	n.Addr, n.Zone = m.Node.Addr, m.Node.Zone
-	return c.KV.Set(record.NodeKey(id), record.Encode(&n))
+	return c.Put(record.NodeKey(id), &n)
 }
 
 // drainNode records whether a node's replicas are to be moved away. The leader moves them.
@@ -128,7 +128,7 @@ func (c *nodeTable) drainNode(m *command.DrainNode) error {
 		n.VoidedAt = c.index
 	}
 	n.Draining = m.Drain
-	return c.KV.Set(record.NodeKey(m.Node), record.Encode(&n))
+	return c.Put(record.NodeKey(m.Node), &n)
 }
 
 func (c *nodeTable) isRemoved(id fs.NodeID) (bool, error) {
@@ -162,7 +162,7 @@ func (c *blobTable) removeNode(m *command.RemoveNode) error {
 		}
 		tombstone.Draining = false
 	}
-	return c.KV.Set(record.NodeKey(m.Node), record.Encode(tombstone))
+	return c.Put(record.NodeKey(m.Node), tombstone)
 }
 
 // forgetReplicas continues to remove one removed node from the replica lists.
@@ -180,7 +180,7 @@ func (c *blobTable) forgetReplicas(m *command.ForgetReplicas) error {
 	if n.Past == (fs.BlobID{}) {
 		n.Draining = false
 	}
-	return c.KV.Set(record.NodeKey(id), record.Encode(&n))
+	return c.Put(record.NodeKey(id), &n)
 }
 
 // markListing marks the blobs that list a node as changed. It looks at limit blobs with ids above past,

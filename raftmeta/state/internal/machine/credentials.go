@@ -36,7 +36,7 @@ func (c *credentials) putToken(m *command.PutToken) error {
 	case left >= fs.TokensMax:
 		return record.Refuse(fs.ErrBusy)
 	}
-	return c.KV.Set(record.TokenKey(t.ID), record.Encode(&fresh))
+	return c.Put(record.TokenKey(t.ID), &fresh)
 }
 
 // expireTokens deletes expired tokens and returns the number of the others.
@@ -75,7 +75,7 @@ func (c *credentials) redeemToken(m *command.RedeemToken) error {
 	}
 	t.Uses--
 	t.Keys = append(t.Keys, m.Key)
-	return c.KV.Set(record.TokenKey(m.ID), record.Encode(&t))
+	return c.Put(record.TokenKey(m.ID), &t)
 }
 
 func (c *credentials) putLogin(m *command.PutAccount) error {
@@ -106,7 +106,7 @@ func (c *credentials) putLogin(m *command.PutAccount) error {
 		return err
 	}
 	fresh.CertificatesFrom = last.Time
-	return c.KV.Set(key, record.Encode(&fresh))
+	return c.Put(key, &fresh)
 }
 
 // deleteLogin deletes a login that was removed, or has expired, at a time.
@@ -114,7 +114,7 @@ func (c *credentials) deleteLogin(name string, at fs.Time) error {
 	var last record.LastRemoval
 	_, err := record.Get(c.KV, []byte(record.KeyLastRemoval), &last)
 	if err == nil && c.n.Level >= record.LevelAccountRemovals && at > last.Time {
-		err = c.KV.Set([]byte(record.KeyLastRemoval), record.Encode(&record.LastRemoval{Time: at}))
+		err = c.Put([]byte(record.KeyLastRemoval), &record.LastRemoval{Time: at})
 	}
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (c *credentials) resetLogin(m *command.ResetAccount) error {
 	if l.Validate() != nil {
 		return record.Refuse(fs.ErrInvalid)
 	}
-	return c.KV.Set(record.LoginKey(m.Name), record.Encode(&l))
+	return c.Put(record.LoginKey(m.Name), &l)
 }
 
 func (c *credentials) removeLogin(name string, at fs.Time) error {

@@ -126,7 +126,7 @@ func (c *history) addSnapshot(r *record.Snapshot) error {
 		return err
 	}
 	c.n.Newest = c.n.LastSnapshot
-	return c.KV.Set(record.SnapshotKey(c.n.Newest), record.Encode(r))
+	return c.Put(record.SnapshotKey(c.n.Newest), r)
 }
 
 // removeSnapshot marks a snapshot as removed. forgetHistory does the rest.
@@ -144,7 +144,7 @@ func (c *history) removeSnapshot(m *command.RemoveSnapshot) error {
 			c.n.Newest = s.ID
 		default:
 			found, s.Removed = true, true
-			if err := c.KV.Set(record.SnapshotKey(s.ID), record.Encode(&s.Snapshot)); err != nil {
+			if err := c.Put(record.SnapshotKey(s.ID), &s.Snapshot); err != nil {
 				return err
 			}
 		}
@@ -224,7 +224,7 @@ func (c *history) scheduleSnapshots(m *command.ScheduleSnapshots) error {
 	if m.Hourly < 0 || m.Daily < 0 || m.Hourly+m.Daily > fs.SnapshotsMax/2 {
 		return record.Refuse(fs.ErrInvalid)
 	}
-	return c.KV.Set([]byte(record.KeySchedule), record.Encode(&record.Schedule{SnapshotSchedule: m.SnapshotSchedule}))
+	return c.Put([]byte(record.KeySchedule), &record.Schedule{SnapshotSchedule: m.SnapshotSchedule})
 }
 
 // expireSnapshot removes an automatic snapshot, and records why. It refuses to remove any other:
@@ -249,5 +249,5 @@ func (c *history) expireSnapshot(m *command.ExpireSnapshot) error {
 		return err
 	}
 	r.Add(m.ExpiredSnapshot)
-	return c.KV.Set([]byte(record.KeyExpiries), record.Encode(&r))
+	return c.Put([]byte(record.KeyExpiries), &r)
 }

@@ -18,8 +18,7 @@ func (c *sessionTable) setMirror(m *fs.Mirror) error {
 	if m.Checked == 0 && m.Damaged == nil { // an older "dfs mirror" must not erase a list that it cannot see
 		next.Damaged = old.Damaged
 	}
-	value := record.Encode(&next)
-	if bytes.Equal(value, record.Encode(&record.Mirror{Mirror: old})) {
+	if bytes.Equal(record.Encode(&next), record.Encode(&record.Mirror{Mirror: old})) {
 		return nil
 	}
 	root, err := c.MustInode(fs.RootIno)
@@ -37,7 +36,7 @@ func (c *sessionTable) setMirror(m *fs.Mirror) error {
 	if err != nil {
 		return err
 	}
-	return c.KV.Set([]byte(record.KeyMirror), value)
+	return c.Put([]byte(record.KeyMirror), &next)
 }
 
 // markBackup adds a new session to record.BackupMarks, if it belongs to a backup.
@@ -51,7 +50,7 @@ func (c *sessionTable) markBackup(s *record.SessionRecord) error {
 	}
 	marks = append(marks, s.Mount.Opened)
 	marks = marks[max(0, len(marks)-record.BackupMarksMax):]
-	return c.KV.Set([]byte(record.KeyBackupMarks), record.Encode(&record.BackupMarks{Opened: marks}))
+	return c.Put([]byte(record.KeyBackupMarks), &record.BackupMarks{Opened: marks})
 }
 
 // checkWholeRound refuses a snapshot while a round changes the files of a mirror. The exception is the

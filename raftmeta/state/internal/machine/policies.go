@@ -22,7 +22,7 @@ func (c *change) storePolicies() error {
 	if err := cmp.Or(err1, err2); err != nil || !c.policiesChanged {
 		return err
 	}
-	return c.KV.Set([]byte(record.KeyPolicies), record.Encode(&c.policies))
+	return c.Put([]byte(record.KeyPolicies), &c.policies)
 }
 
 // treePolicy returns the policy of the files that are charged to a tree.
@@ -233,7 +233,7 @@ func (c *blobTable) updateMisplaced(b *blob, replicas int) error {
 	}
 	b.Misplaced = misplaced
 	if misplaced {
-		return c.KV.Set(record.BlobKey(record.KeyMisplaced, b.ID), record.Encode(&record.Empty{}))
+		return c.Put(record.BlobKey(record.KeyMisplaced, b.ID), &record.Empty{})
 	}
 	return c.KV.Delete(record.BlobKey(record.KeyMisplaced, b.ID))
 }

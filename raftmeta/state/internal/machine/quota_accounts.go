@@ -225,14 +225,14 @@ func (c *quotaAccounts) storeAccounts() error {
 		if empty || !a.Exists {
 			err = c.KV.Delete(a.Key)
 		} else {
-			err = c.KV.Set(a.Key, record.Encode(a))
+			err = c.Put(a.Key, a)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	if c.dirty {
-		return c.KV.Set([]byte(record.KeyAccounting), record.Encode(&c.Accounting))
+		return c.Put([]byte(record.KeyAccounting), &c.Accounting)
 	}
 	return nil
 }

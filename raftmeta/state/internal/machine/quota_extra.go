@@ -112,7 +112,7 @@ func (c *quotaAccounts) storeExtra(ino fs.Ino, r *record.ExtraCharge, existed bo
 	case !existed:
 		c.ExtraCharges, c.dirty = c.ExtraCharges+1, true
 	}
-	return c.KV.Set(record.ExtraChargeKey(ino), record.Encode(r))
+	return c.Put(record.ExtraChargeKey(ino), r)
 }
 
 // joinFirstTree charges a file that gets its first name to the tree of dir. If the file is a part of an

@@ -17,7 +17,7 @@ func (c *quotaTrees) enqueueDir(dir fs.Ino) error {
 	if c.quotas.Walking == 0 {
 		return record.Corrupt("directory %d is to be scanned, but no tree is being counted or dissolved", dir)
 	}
-	return c.KV.Set(record.WalkKey(dir), record.Encode(&record.WalkProgress{}))
+	return c.Put(record.WalkKey(dir), &record.WalkProgress{})
 }
 
 // enableAccounting starts to charge inodes. The quota scan charges those that exist already.
@@ -199,7 +199,7 @@ func (c *quotaTrees) walkDir(dir fs.Ino, left *int) error {
 	if done {
 		return c.KV.Delete(record.WalkKey(dir))
 	}
-	return c.KV.Set(record.WalkKey(dir), record.Encode(&at))
+	return c.Put(record.WalkKey(dir), &at)
 }
 
 // endWalk is called when no directory is left to visit. When a tree is being dissolved, orphans and

@@ -22,5 +22,5 @@ func (c *env) setRateLimit(l fs.RateLimit) error {
 	case len(list) > fs.RateLimitsMax:
 		return record.Refuse(fs.ErrTooLarge)
 	}
-	return c.KV.Set([]byte(record.KeyRateLimits), record.Encode(&record.RateLimits{List: list}))
+	return c.Put([]byte(record.KeyRateLimits), &record.RateLimits{List: list})
 }

@@ -25,7 +25,7 @@ func (c *trash) removeTree(o *fs.RemoveTree) (posix.OpResult, error) {
 	if c.removal = 0; err != nil || r.Inode.Entries == 0 {
 		return r, err
 	}
-	return r, c.KV.Set(record.RemovalKey(r.Inode.Ino), record.Encode(removal))
+	return r, c.Put(record.RemovalKey(r.Inode.Ino), removal)
 }
 
 func (c *trash) newRemoval(t fs.Time) (*record.Removal, error) {
@@ -79,7 +79,7 @@ func (c *trash) pruneName(n fs.Name, depth int, removal *record.Removal) error {
 	if err != nil || detached == 0 {
 		return err
 	}
-	return c.KV.Set(record.RemovalKey(detached), record.Encode(removal))
+	return c.Put(record.RemovalKey(detached), removal)
 }
 
 // depthInside returns the depth of a directory in a removed tree, whose top has 1. It returns 0 if it

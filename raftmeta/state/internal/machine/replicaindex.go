@@ -20,7 +20,7 @@ func (c *blobTable) updateIndex(id fs.BlobID, before, after []fs.NodeID) (err er
 	}
 	for _, node := range after {
 		if err == nil && !slices.Contains(before, node) {
-			err = c.KV.Set(record.ReplicaKey(node, id), record.Encode(&record.Empty{}))
+			err = c.Put(record.ReplicaKey(node, id), &record.Empty{})
 		}
 	}
 	return err
@@ -52,5 +52,5 @@ func (c *blobTable) indexReplicas(m *command.IndexReplicas) error {
 	if len(page) < m.Blobs {
 		return c.KV.Delete([]byte(record.KeyIndexing))
 	}
-	return c.KV.Set([]byte(record.KeyIndexing), record.Encode(&at))
+	return c.Put([]byte(record.KeyIndexing), &at)
 }

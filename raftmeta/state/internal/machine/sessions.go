@@ -48,7 +48,7 @@ func (c *sessionTable) openSession(m *command.OpenSession) (fs.Session, error) {
 	if err := c.markBackup(s); err != nil {
 		return fs.Session{}, err
 	}
-	return s.Session, c.KV.Set(record.SessionKey(s.ID), record.Encode(s))
+	return s.Session, c.Put(record.SessionKey(s.ID), s)
 }
 
 // checkSquash refuses a session whose root lies behind a directory that its Squash may not search. The
@@ -105,7 +105,7 @@ func (c *sessionTable) markAbsence(m *command.MarkAbsence) error {
 	if s.Absence = m.Mark; !m.Mark.Away() {
 		s.Suspended, s.Suspension, s.LockedByOthers = false, 0, nil
 	}
-	return c.KV.Set(record.SessionKey(s.ID), record.Encode(s))
+	return c.Put(record.SessionKey(s.ID), s)
 }
 
 func (c *sessionTable) suspend(m *command.Suspend) error {
@@ -115,13 +115,13 @@ func (c *sessionTable) suspend(m *command.Suspend) error {
 	}
 	if !s.Suspended && c.n.Level >= record.LevelSuspensionNumbers {
 		s.Suspension = c.suspension + 1
-		if err := c.KV.Set([]byte(record.KeySuspensions), record.Encode(&s.Suspension)); err != nil {
+		if err := c.Put([]byte(record.KeySuspensions), &s.Suspension); err != nil {
 			return err
 		}
 	}
 	s.Absence, s.Suspended = m.Mark, true
 	s.LockedByOthers.Add(m.Locked)
-	return c.KV.Set(record.SessionKey(s.ID), record.Encode(s))
+	return c.Put(record.SessionKey(s.ID), s)
 }
 
 func (c *sessionTable) allocInos(m *command.AllocInos) (fs.InoRange, error) {
@@ -145,7 +145,7 @@ func (c *sessionTable) allocInos(m *command.AllocInos) (fs.InoRange, error) {
 	}
 	s.Inos = append(s.Inos, r)
 	s.Inos = s.Inos[max(0, len(s.Inos)-record.OwnInosMax):]
-	return r, c.KV.Set(record.SessionKey(s.ID), record.Encode(s))
+	return r, c.Put(record.SessionKey(s.ID), s)
 }
 
 // findResult checks the session and returns the stored result of the transaction, or nil if it is
@@ -167,7 +167,7 @@ func (c *sessionTable) findResult(tx fs.TxID, epoch fs.Epoch) (*record.SessionRe
 
 func (c *sessionTable) storeResult(tx fs.TxID, result *fs.TxResult) error {
 	r := &record.StoredResult{Result: command.EncodeResult(result)}
-	return c.KV.Set(record.ResultKey(tx.Session, tx.Seq), record.Encode(r))
+	return c.Put(record.ResultKey(tx.Session, tx.Seq), r)
 }
 
 // raiseDone raises the session's Done and deletes the results below it. A refused transaction does
@@ -181,7 +181,7 @@ func (c *sessionTable) raiseDone(session *record.SessionRecord, done uint64) err
 		return err
 	}
 	session.Done = done
-	return c.KV.Set(record.SessionKey(session.ID), record.Encode(session))
+	return c.Put(record.SessionKey(session.ID), session)
 }
 
 // resultsLookedUpMax is up to how many results are looked up one by one. Usually a transaction
@@ -222,7 +222,7 @@ func (c *sessionTable) revokeCertificate(m *command.RevokeCertificate) error {
 	if err := c.endSessions(func(s *record.SessionRecord) bool { return s.Owner.Name == m.Name }); err != nil {
 		return err
 	}
-	return c.KV.Set(record.RevokedKey(m.Name), record.Encode(&record.RevokedCertificate{Time: m.Time}))
+	return c.Put(record.RevokedKey(m.Name), &record.RevokedCertificate{Time: m.Time})
 }
 
 // checkCertificate refuses owners whose certificate is revoked.

@@ -43,5 +43,5 @@ func (c *history) releaseSlot(removed fs.SnapshotID) error {
 	if c.n.Level < record.LevelSnapshotSlots || next-c.n.LastSnapshot > slots/2 {
 		return nil
 	}
-	return c.KV.Set(record.SkippedKey(next), record.Encode(&record.Empty{}))
+	return c.Put(record.SkippedKey(next), &record.Empty{})
 }

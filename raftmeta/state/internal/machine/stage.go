@@ -21,7 +21,7 @@ func (c *change) createStage(o *fs.Create) (posix.OpResult, error) {
 	if err != nil {
 		return r, err
 	}
-	return r, c.KV.Set(record.StageKey(o.Ino), record.Encode(&record.Empty{}))
+	return r, c.Put(record.StageKey(o.Ino), &record.Empty{})
 }
 
 // snapshotOfStage returns the name of a stage's snapshot. No other name contains a slash.
@@ -71,7 +71,7 @@ func (c *change) endStage(i *record.Inode) error {
 	if err != nil {
 		return err
 	}
-	return c.KV.Set(record.RemovalKey(i.Ino), record.Encode(removal))
+	return c.Put(record.RemovalKey(i.Ino), removal)
 }
 
 // reachesThen is reaches for an inode that may be in a snapshot. The session must be allowed to read

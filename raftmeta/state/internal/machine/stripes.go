@@ -60,7 +60,7 @@ func (c *blobTable) makeStripe(m *command.MakeStripe) error {
 		b.Stripe, b.Wanted, b.dirty = m.Parity[0].ID, 1, true
 		s.Blobs = append(s.Blobs, b.ID)
 	}
-	return c.KV.Set(record.BlobKey(record.KeyStripe, s.ID()), record.Encode(s))
+	return c.Put(record.BlobKey(record.KeyStripe, s.ID()), s)
 }
 
 // newParity registers a parity blob, which is as long as the longest data blob. placement is that of
@@ -109,7 +109,7 @@ func (c *blobTable) dissolveStripe(m *command.DissolveStripe) error {
 	}
 	if !m.End {
 		s.Dissolving = true
-		return c.KV.Set(record.BlobKey(record.KeyStripe, m.Stripe), record.Encode(&s))
+		return c.Put(record.BlobKey(record.KeyStripe, m.Stripe), &s)
 	}
 	for _, id := range s.Blobs {
 		c.byID[id].Stripe = fs.BlobID{}

@@ -39,7 +39,7 @@ func (c *trash) storeTrash() error {
 	if c.state == nil {
 		return nil
 	}
-	return c.KV.Set(record.TrashKey(record.TrashGlobal), record.Encode(c.state))
+	return c.Put(record.TrashKey(record.TrashGlobal), c.state)
 }
 
 // KeepName implements posix.Ledger.
@@ -71,14 +71,14 @@ func (c *trash) KeepName(i, dir *record.Inode, name string, t fs.Time) error {
 		err = c.addDeletion(dir.Ino, name, cookie)
 	}
 	if err == nil && i.Nlink == 0 {
-		err = c.KV.Set(record.OrphanKey(i.Ino), record.Encode(&record.Orphan{Cookie: cookie}))
+		err = c.Put(record.OrphanKey(i.Ino), &record.Orphan{Cookie: cookie})
 	}
 	return err
 }
 
 func (c *trash) storeName(dir fs.Ino, cookie fs.Cookie, d *record.Deleted) error {
-	return cmp.Or(c.KV.Set(record.DeletedKey(dir, cookie), record.Encode(d)),
-		c.KV.Set(record.DueKey(d.Due, cookie), record.Encode(&record.TrashDir{Dir: dir})))
+	return cmp.Or(c.Put(record.DeletedKey(dir, cookie), d),
+		c.Put(record.DueKey(d.Due, cookie), &record.TrashDir{Dir: dir}))
 }
 
 // addDeletion notes the newest deletion of a name. If the name has too many, the oldest one expires at
@@ -89,7 +89,7 @@ func (c *trash) addDeletion(dir fs.Ino, name string, cookie fs.Cookie) error {
 	var of record.Deletions
 	again, err := record.Get(c.KV, key, &of)
 	if again && c.state.IsSorted(of.Newest) {
-		err = c.KV.Set(record.OlderKey(dir, name, of.Newest), record.Encode(&record.Deletions{Newest: of.Newest}))
+		err = c.Put(record.OlderKey(dir, name, of.Newest), &record.Deletions{Newest: of.Newest})
 	}
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (c *trash) addDeletion(dir fs.Ino, name string, cookie fs.Cookie) error {
 	if of.Newest = cookie; len(of.Older) >= fs.TrashVersionsMax {
 		err, of.Older = c.expireSoon(dir, of.Older[0]), of.Older[1:]
 	}
-	return cmp.Or(err, c.KV.Set(key, record.Encode(&of)))
+	return cmp.Or(err, c.Put(key, &of))
 }
 
 func (c *trash) expireSoon(dir fs.Ino, cookie fs.Cookie) error {
@@ -127,7 +127,7 @@ func (c *trash) keepInode(i *record.Inode, o record.Orphan) (kept bool, err erro
 		return false, cmp.Or(err, record.Corrupt("orphan %d has a name in the trash, but there is no trash", i.Ino))
 	}
 	c.state.Bytes += i.Used
-	return true, c.KV.Set(record.KeptKey(i.Ino), record.Encode(&record.Kept{Cookie: o.Cookie, Era: c.n.LastSnapshot, Inode: *i}))
+	return true, c.Put(record.KeptKey(i.Ino), &record.Kept{Cookie: o.Cookie, Era: c.n.LastSnapshot, Inode: *i})
 }
 
 // startEmptying handles the setting of fs.XattrEmptyTrash.
@@ -135,7 +135,7 @@ func (c *trash) startEmptying(dir fs.Ino) error {
 	if on, err := c.isOn(); !on {
 		return err
 	}
-	return c.KV.Set(record.EmptyingKey(dir), record.Encode(&record.TrashCookie{Cookie: c.state.NextCookie}))
+	return c.Put(record.EmptyingKey(dir), &record.TrashCookie{Cookie: c.state.NextCookie})
 }
 
 func (c *trash) tendTrash(m *command.TendTrash) error {
@@ -219,7 +219,7 @@ func (c *trash) purgeInode(k *record.Kept, left *int) error {
 	c.state.Bytes -= before - i.Used
 	if i.Used > 0 {
 		k.Purging = true
-		return c.KV.Set(record.KeptKey(i.Ino), record.Encode(k))
+		return c.Put(record.KeptKey(i.Ino), k)
 	}
 	return cmp.Or(c.deleteXattrs(i), c.KV.Delete(record.KeptKey(i.Ino)))
 }
@@ -231,7 +231,7 @@ func (c *trash) markLacking(ino fs.Ino) error {
 		return err
 	}
 	d.Incomplete = true
-	return c.KV.Set(record.DeletedKey(dir, cookie), record.Encode(d))
+	return c.Put(record.DeletedKey(dir, cookie), d)
 }
 
 // markIncomplete marks the removed directories that a purged name has gone with.
@@ -242,7 +242,7 @@ func (c *trash) markIncomplete(at command.TrashedName, d *record.Deleted) error 
 			return err
 		}
 		above.Incomplete = true
-		if err := c.KV.Set(record.DeletedKey(dir, cookie), record.Encode(above)); err != nil {
+		if err := c.Put(record.DeletedKey(dir, cookie), above); err != nil {
 			return err
 		}
 		at, d = command.TrashedName{Dir: dir, Cookie: cookie}, above

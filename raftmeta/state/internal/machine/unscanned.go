@@ -44,7 +44,7 @@ func (c *env) listUnscanned(ino fs.Ino) error {
 	if c.n.Level < record.LevelTreeScans {
 		return nil
 	}
-	return c.KV.Set(record.UnscannedKey(c.index, ino), record.Encode(&record.Empty{}))
+	return c.Put(record.UnscannedKey(c.index, ino), &record.Empty{})
 }
 
 // endPolicyScan records a complete scan, and removes from the list what that has visited.

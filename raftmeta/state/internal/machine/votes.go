@@ -38,7 +38,7 @@ func (c *nodeTable) void(id fs.NodeID) error {
 		return err
 	}
 	n.VoidedAt = c.index
-	return c.KV.Set(record.NodeKey(id), record.Encode(&n))
+	return c.Put(record.NodeKey(id), &n)
 }
 
 // checkVotes refuses with ErrConflict if a vote may be void. It does so, too, if only draining nodes have

@@ -53,7 +53,7 @@ func (ns *Namespace) chmodACL(i *record.Inode) error {
 		return err
 	}
 	a.Chmod(i.Mode)
-	return ns.KV.Set(record.XattrKey(i.Ino, fs.XattrACLAccess), record.Encode(&record.Xattr{Value: a.Encode()}))
+	return ns.Put(record.XattrKey(i.Ino, fs.XattrACLAccess), &record.Xattr{Value: a.Encode()})
 }
 
 // inherit applies to a new inode what its directory passes on. A set-gid directory passes on its

@@ -92,7 +92,7 @@ func (ns *fileData) mapExtent(i *record.Inode, e fs.Extent) error {
 	if err := ns.ledger.AddReference(i, &e); err != nil {
 		return err
 	}
-	return ns.KV.Set(record.ExtentKey(i.Ino, e.End()), record.Encode(&record.Extent{Extent: e}))
+	return ns.Put(record.ExtentKey(i.Ino, e.End()), &record.Extent{Extent: e})
 }
 
 func (ns *fileData) UnmapExtent(i *record.Inode, e *fs.Extent) error {

@@ -13,13 +13,19 @@ type inodeCache struct {
 	KV       *record.Overlay
 	Stored   record.Reader // the records as they were before; changed inodes are in inodes until Store
 	ledger   Ledger
-	HasFlags bool // inodes can have flags; see attributes.go
+	Level    uint64 // the feature level that chooses the form of the records
+	HasFlags bool   // inodes can have flags; see attributes.go
 	// AncestorsLeft is how many directories the loop checks of renames may still pass; nil: any number.
 	AncestorsLeft *int
 
 	inodes  map[fs.Ino]*record.Inode
 	Loaded  []*record.Inode // the same inodes, in the order of loading
 	Touched []*record.Inode // changed by the current operation, in that order
+}
+
+// Put stores a record.
+func (ns *inodeCache) Put(key []byte, r record.Value) error {
+	return ns.KV.Set(key, record.EncodeAt(ns.Level, r))
 }
 
 // Inode returns the only copy of an inode, nil if the inode does not exist.
@@ -137,7 +143,7 @@ func (ns *inodeCache) Store() error {
 		case i.Gone:
 			err = ns.KV.Delete(record.InodeKey(i.Ino))
 		case i.Dirty:
-			err = ns.KV.Set(record.InodeKey(i.Ino), record.Encode(i))
+			err = ns.Put(record.InodeKey(i.Ino), i)
 		}
 		if err != nil {
 			return fmt.Errorf("store inode %d: %w", i.Ino, err)

@@ -75,13 +75,13 @@ func (ns *Namespace) addEntryAt(p *slot, i *record.Inode, cookie fs.Cookie) erro
 			return err
 		}
 	}
-	if err := ns.KV.Set(record.NameKey(p.dir.Ino, p.name), record.Encode(&p.Dentry)); err != nil {
+	if err := ns.Put(record.NameKey(p.dir.Ino, p.name), &p.Dentry); err != nil {
 		return err
 	}
 	if !ns.HasOrder {
 		return nil
 	}
-	return ns.KV.Set(record.CookieKey(p.dir.Ino, p.Cookie), record.Encode(&record.Entry{Name: p.name, Ino: i.Ino, Type: i.Type}))
+	return ns.Put(record.CookieKey(p.dir.Ino, p.Cookie), &record.Entry{Name: p.name, Ino: i.Ino, Type: i.Type})
 }
 
 func (ns *Namespace) removeEntry(p *slot) error {

@@ -111,7 +111,7 @@ func (ns *inodeCache) changeHints(i *record.Inode, dir fs.Ino, change func([]fs.
 		return err
 	}
 	r.Cookies = change(r.Cookies)
-	return ns.KV.Set(key, record.Encode(&r))
+	return ns.Put(key, &r)
 }
 
 func (ns *inodeCache) adjustParentCount(i *record.Inode, dir fs.Ino, by int) error {
@@ -125,7 +125,7 @@ func (ns *inodeCache) adjustParentCount(i *record.Inode, dir fs.Ino, by int) err
 	if r.N += uint64(by); r.N == 0 {
 		return ns.KV.Delete(key)
 	}
-	return ns.KV.Set(key, record.Encode(&r))
+	return ns.Put(key, &r)
 }
 
 // attachOrphan records dir as the last parent of a new orphan. dir cannot be reaped before the

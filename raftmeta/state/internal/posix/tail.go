@@ -29,7 +29,7 @@ func (ns *fileData) beginTail(i *record.Inode, from uint64) error {
 		}
 	}
 	i.Tail.Exists, i.Tail.From, ns.beganTail = true, from, true
-	return ns.KV.Set(record.TailKey(i.Ino), record.Encode(&record.Empty{}))
+	return ns.Put(record.TailKey(i.Ino), &record.Empty{})
 }
 
 // recountUsed lowers Used to the bytes before a new tail, unless these have too many extents to count.

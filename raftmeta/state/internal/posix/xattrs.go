@@ -63,7 +63,7 @@ func (ns *Namespace) putXattr(i *record.Inode, name string, old *record.Xattr, v
 		return record.Refuse(fs.ErrXattrTooBig)
 	}
 	i.XattrBytes = size
-	return ns.KV.Set(record.XattrKey(i.Ino, name), record.Encode(&record.Xattr{Value: value}))
+	return ns.Put(record.XattrKey(i.Ino, name), &record.Xattr{Value: value})
 }
 
 // dropXattr deletes an extended attribute. It does nothing if old is nil.

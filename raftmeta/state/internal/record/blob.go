@@ -51,27 +51,12 @@ func (r *BlobRecord) wire(c *wire.Coder) {
 	c.Uint64(&r.Seq)
 	c.Uint64(&r.Index)
 	c.Bool(&r.UnderReplicated)
-	// Records of version 2 also have the stripe, and those of version 3 the policy.
-	if c.Decoding() && c.Left() > 0 || r.version() > recordVersion {
+	if c.Tagged() { // as tags, these fields would stop "dfs backup" of older versions
 		command.WireBlobID(c, &r.Stripe)
-		if c.Decoding() && c.Left() > 0 || r.version() > 2 {
-			command.WirePolicy(c, &r.Policy)
-			c.Uint64(&r.Mapped)
-			c.Bool(&r.Misplaced)
-		}
+		command.WirePolicy(c, &r.Policy)
+		c.Uint64(&r.Mapped)
+		c.Bool(&r.Misplaced)
 	}
-}
-
-// version returns the record version that r needs. Versions of dfs that have no stripes know only
-// version 1, and those that have no policies only version 2.
-func (r *BlobRecord) version() byte {
-	if !r.Policy.IsZero() || r.Mapped > 0 || r.Misplaced {
-		return 3
-	}
-	if r.InStripe() {
-		return 2
-	}
-	return recordVersion
 }
 
 // Garbage holds the Raft index since which a blob has been garbage.

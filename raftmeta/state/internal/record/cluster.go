@@ -63,40 +63,13 @@ func (r *Counters) wire(c *wire.Coder) {
 	for _, n := range []*uint64{&s.Inodes, &s.Orphans, &s.Blobs, &s.BlobBytes, &s.LiveBytes, &s.UnderReplicated, &s.Garbage} {
 		c.Uint64(n)
 	}
-	// Records of version 2 also have the level, those of version 3 the snapshots, and those of
-	// version 4 the coded bytes.
-	if c.Decoding() && c.Left() > 0 || r.Level > 0 {
-		if c.Uint64(&r.Level); r.Level == 0 {
-			c.Fail(wire.ErrMalformed)
-		}
-	}
-	if c.Decoding() && c.Left() > 0 || r.LastSnapshot > 0 || s.CodedBytes > 0 {
+	if c.Tagged() { // as tags, these fields would stop "dfs backup" of older versions
+		c.Uint64(&r.Level)
 		wire.Uint(c, &r.LastSnapshot)
 		wire.Uint(c, &r.Newest)
 		c.Uint64(&r.HistoryBytes)
-		if c.Decoding() && c.Left() > 0 || s.CodedBytes > 0 {
-			if c.Uint64(&s.CodedBytes); s.CodedBytes == 0 {
-				c.Fail(wire.ErrMalformed)
-			}
-		} else if r.LastSnapshot == 0 {
-			c.Fail(wire.ErrMalformed)
-		}
+		c.Uint64(&s.CodedBytes)
 	}
-}
-
-// version returns the record version that r needs. Versions of dfs from before feature levels know
-// only version 1, and stop.
-func (r *Counters) version() byte {
-	if r.Stats.CodedBytes > 0 {
-		return 4
-	}
-	if r.LastSnapshot > 0 {
-		return 3
-	}
-	if r.Level > 0 {
-		return 2
-	}
-	return recordVersion
 }
 
 func MinReplicas(config *Config, n *Counters) int {
@@ -127,31 +100,9 @@ func (r *Node) wire(c *wire.Coder) {
 	c.String(&r.Zone)
 	c.Bool(&r.Storing)
 	c.Bool(&r.Removed)
-	// Records of version 1 end here. Decode checks that the fields fit the version.
-	if c.Decoding() && c.Left() == 0 || !c.Decoding() && r.version() == recordVersion {
-		return
-	}
-	c.Bool(&r.Draining)
-	if r.Listed() {
-		command.WireBlobID(c, &r.Past)
-	}
-	lastIsSet := r.Draining
-	if c.Decoding() && c.Left() > 0 || r.VoidedAt != 0 {
-		c.Uint64(&r.VoidedAt)
-		lastIsSet = r.VoidedAt != 0
-	}
-	if !lastIsSet {
-		c.Fail(wire.ErrMalformed)
-	}
-}
-
-// version returns the record version that r needs. Versions of dfs that cannot drain nodes know only
-// version 1.
-func (r *Node) version() byte {
-	if r.VoidedAt != 0 {
-		return 3
-	}
-	return version2If(r.Draining)
+	wire.Required(c, 1, &r.Draining, (*wire.Coder).Bool)
+	wire.Required(c, 2, &r.Past, command.WireBlobID)
+	wire.Required(c, 3, &r.VoidedAt, wire.Uint)
 }
 
 // ListedNode returns a removed node that blobs may still list as a replica, or "" if there is none.

@@ -8,37 +8,9 @@ import (
 	"dfs/fs/wire"
 )
 
-// recordVersion is the first byte of every stored value, except in records that implement
-// versioned.
-const recordVersion = 1
-
-// versioned is a record with several format versions. Its wire method reads all of them.
-type versioned interface{ version() byte }
-
-// version2If returns the format version of a record with two formats. The record stays in the first
-// format unless it needs the second, so that older versions of dfs can read it.
-func version2If(needed bool) byte {
-	if needed {
-		return 2
-	}
-	return recordVersion
-}
-
-// newestVersion returns the newest format version of a record that this build can read.
-func newestVersion(r Value) byte {
-	// partial: the other records have one version
-	switch r.(type) {
-	case *SessionRecord, *Inode:
-		return 5
-	case *Counters, *Accounting:
-		return 4
-	case *BlobRecord, *Node, *Account:
-		return 3
-	case versioned:
-		return 2
-	}
-	return recordVersion
-}
+// taggedVersion is the first byte of a value in the tagged form. Other values begin with the
+// version of a frozen form; see frozen.go.
+const taggedVersion = 16
 
 // ErrFormat means that a stored record has a format version that this build cannot read. The node
 // must stop and be upgraded.
@@ -62,30 +34,52 @@ func (r Refusal) Unwrap() error { return r.Sentinel }
 
 func Refuse(sentinel *fs.Error) error { return Refusal{sentinel} }
 
-// Value is a stored value. One method encodes and decodes it.
+// Value is a stored value. One method encodes and decodes it: first its fixed fields, and then its
+// tagged ones. The caller ends the tags.
 type Value interface{ wire(c *wire.Coder) }
 
+// Encode returns all fields of a record: in the tagged form if a tagged field is set, and otherwise
+// in a frozen form.
 func Encode(r Value) []byte {
-	version := byte(recordVersion)
-	if v, ok := r.(versioned); ok {
-		version = v.version()
-	}
-	c := wire.Encoder(append(make([]byte, 0, 96), version))
+	c := wire.Encoder(append(make([]byte, 0, typicalBytes), taggedVersion))
+	c.UseTags()
 	r.wire(c)
-	return c.Bytes()
+	if c.EndTags(); c.HasTags() {
+		return c.Bytes()
+	}
+	*c = *wire.Encoder(c.Bytes()[:0])
+	return encodeFrozen(c, r)
 }
 
+// typicalBytes is enough for most records.
+const typicalBytes = 96
+
+// EncodeAt returns a record as the state stores it at a feature level.
+func EncodeAt(level uint64, r Value) []byte {
+	if level < LevelTags {
+		return EncodeFrozen(r)
+	}
+	return Encode(r)
+}
+
+// Decode decodes a stored value of any form.
 func Decode(data []byte, r Value) error {
 	_, data = SplitEra(data)
-	if len(data) == 0 || data[0] < recordVersion || data[0] > newestVersion(r) {
+	if len(data) == 0 || data[0] != taggedVersion && (data[0] < recordVersion || data[0] > newestVersion(r)) {
 		return fmt.Errorf("%T: %w", r, ErrFormat)
 	}
 	c := wire.Decoder(data[1:])
-	r.wire(c)
-	if v, ok := r.(versioned); ok && c.Err() == nil && v.version() != data[0] {
-		return fmt.Errorf("%w: %T with format version %d needs version %d", ErrBroken, r, data[0], v.version())
+	if data[0] == taggedVersion {
+		c.UseTags()
+		r.wire(c)
+		c.EndTags()
+	} else {
+		decodeFrozen(c, data[0], r)
 	}
-	if err := c.End(); err != nil {
+	switch err := c.End(); {
+	case errors.Is(err, wire.ErrUnknownTag):
+		return fmt.Errorf("%T has %w: %w", r, err, ErrFormat)
+	case err != nil:
 		return fmt.Errorf("%w: %T: %w", ErrBroken, r, err)
 	}
 	return nil

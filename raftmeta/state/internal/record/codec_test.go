@@ -95,12 +95,12 @@ var golden = map[string]struct {
 func TestRecords_HaveTheEncodingOfVersion1(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(golden)) {
 		g := golden[name]
-		got := Encode(g.record)
+		got := EncodeFrozen(g.record)
 		if hex.EncodeToString(got) != g.bytes {
 			t.Errorf("%s is encoded as %x, want %s", name, got, g.bytes)
 		}
 		fresh := blank(g.record)
-		if err := Decode(got, fresh); err != nil || !bytes.Equal(Encode(fresh), got) {
+		if err := Decode(got, fresh); err != nil || !bytes.Equal(EncodeFrozen(fresh), got) {
 			t.Errorf("%s is decoded as %+v, %v", name, fresh, err)
 		}
 		future := append([]byte{newestVersion(g.record) + 1}, got[1:]...)
@@ -127,6 +127,7 @@ func FuzzRecords(f *testing.F) {
 	kinds := slices.Sorted(maps.Keys(golden))
 	for n, name := range kinds {
 		f.Add(n, Encode(golden[name].record))
+		f.Add(n, EncodeFrozen(golden[name].record))
 	}
 	f.Fuzz(func(t *testing.T, n int, data []byte) {
 		kind := golden[kinds[uint(n)%uint(len(kinds))]].record
@@ -136,7 +137,7 @@ func FuzzRecords(f *testing.F) {
 		}
 		once := Encode(r)
 		again := blank(kind)
-		if err := Decode(once, again); err != nil || !bytes.Equal(Encode(again), once) {
+		if err := Decode(once, again); err != nil || !bytes.Equal(Encode(again), once) || !reflect.DeepEqual(again, r) {
 			t.Fatalf("%T: %x is decoded as %+v, and after encoding it as %+v, %v", r, data, r, again, err)
 		}
 	})

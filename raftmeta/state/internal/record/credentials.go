@@ -30,14 +30,8 @@ type Login struct{ fs.Account }
 
 func (r *Login) wire(c *wire.Coder) {
 	command.WireAccount(c, &r.Account)
-	if c.Decoding() && c.Left() > 0 || r.CertificatesFrom != 0 {
-		if wire.Int(c, &r.CertificatesFrom); r.CertificatesFrom == 0 {
-			c.Fail(wire.ErrMalformed)
-		}
-	}
+	wire.Required(c, 1, &r.CertificatesFrom, wire.Int)
 }
-
-func (r *Login) version() byte { return version2If(r.CertificatesFrom != 0) }
 
 func Logins(r Reader) (list []fs.Account, err error) {
 	err = List(r, KeyLogin, nil, func(key []byte, l *Login) bool {

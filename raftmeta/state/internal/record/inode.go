@@ -68,37 +68,17 @@ func (r *Inode) wire(c *wire.Coder) {
 	c.Uint64(&r.XattrBytes)
 	wire.Uint(c, &r.ParentDir)
 	c.Uint64(&r.OrphanCount)
-	if c.Decoding() {
-		r.Counted, r.NameCookie, r.Tail, r.ChangedAfter = c.Left() > 0, 0, Tail{}, 0
-	}
-	if r.version() >= 2 {
-		wire.Uint(c, &r.Tree)
-	}
-	if c.Decoding() && c.Left() > 0 || r.version() >= 3 {
-		c.Bool(&r.Counted)
-		wire.Uint(c, &r.NameCookie)
-	}
-	if c.Decoding() && c.Left() > 0 || r.version() >= 4 {
-		c.Bool(&r.Tail.Exists)
-		c.Uint64(&r.Tail.From)
-		c.Uint64(&r.Tail.Bytes)
-	}
-	if c.Decoding() && c.Left() > 0 || r.version() >= 5 {
-		r.ChangedAfter.wire(c)
-	}
+	wire.Required(c, 1, &r.Counted, (*wire.Coder).Bool)
+	wire.Required(c, 2, &r.Tree, wire.Uint)
+	wire.Skippable(c, 3, &r.NameCookie, wire.Uint)
+	wire.Required(c, 4, &r.Tail, wireTail)
+	wire.Required(c, 5, &r.ChangedAfter, wire.Uint)
 }
 
-func (i *Inode) version() byte {
-	if i.ChangedAfter != 0 {
-		return 5
-	}
-	if i.Tail.Exists {
-		return 4
-	}
-	if i.NameCookie != 0 {
-		return 3
-	}
-	return version2If(i.Counted)
+func wireTail(c *wire.Coder, t *Tail) {
+	c.Bool(&t.Exists)
+	c.Uint64(&t.From)
+	c.Uint64(&t.Bytes)
 }
 
 // HintedName returns a name of the inode in a directory, or "" if the caller must search for one.

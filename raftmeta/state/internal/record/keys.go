@@ -2,7 +2,7 @@
 // value, and the feature levels. It reads records, also those of snapshots, and has no rules for
 // changing them.
 //
-// Keys and formats are on disk. They must not change, and a new field needs a new format version.
+// Keys and formats are on disk. They must not change, and a new field gets a tag; see Value.
 package record
 
 import (

@@ -118,8 +118,11 @@ const (
 	// LevelSuspensionNumbers gives each suspension a number; see Suspension.
 	LevelSuspensionNumbers = 15
 
+	// LevelTags stores records and commands in the tagged form, if they have a tagged field.
+	LevelTags = 16
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
-	NewestLevel = LevelVoidVotes
+	NewestLevel = LevelTags
 )
 
 // ErrTooOld means that the state, or the log, has a feature level that this version of dfs does not

@@ -33,26 +33,9 @@ func (a *Account) wire(c *wire.Coder) {
 	wire.Uint(c, &a.Outer)
 	wire.Uint(c, &a.Phase)
 	c.Bool(&a.RemovePending)
-	// Records of version 2 also have a policy, and those of version 3 the extra usage.
-	hasExtra := a.Extra != fs.Usage{}
-	if c.Decoding() && c.Left() > 0 || !a.Policy.IsZero() || hasExtra {
-		command.WirePolicy(c, &a.Policy)
-		c.Bool(&a.NoQuota)
-		if c.Decoding() && c.Left() > 0 || hasExtra {
-			wireCharged(c, &a.Extra)
-		} else if a.Policy.IsZero() {
-			c.Fail(wire.ErrMalformed)
-		}
-	}
-}
-
-// version returns the record version that a needs. Versions of dfs that have no policies know only
-// version 1.
-func (a *Account) version() byte {
-	if a.Extra != (fs.Usage{}) {
-		return 3
-	}
-	return version2If(!a.Policy.IsZero())
+	wire.Required(c, 1, &a.Policy, command.WirePolicy)
+	wire.Required(c, 2, &a.NoQuota, (*wire.Coder).Bool)
+	wire.Required(c, 3, &a.Extra, wireUsage)
 }
 
 // Own returns the usage of the inodes that belong to a tree, or to one inside it.
@@ -149,42 +132,17 @@ func (r *Accounting) ChargesGroup(ino fs.Ino) bool {
 // CountsOwners reports whether the quota scan has yet to charge inodes to their users or groups.
 func (r *Accounting) CountsOwners() bool { return r.NextUncounted != 0 || r.NextUngrouped != 0 }
 
-func (r *Accounting) version() byte {
-	if r.NextTree != 0 || r.NextOrphan != 0 {
-		return 4
-	}
-	if r.ExtraCharges > 0 {
-		return 3
-	}
-	return version2If(r.Groups)
-}
-
 func (r *Accounting) wire(c *wire.Coder) {
 	wire.Uint(c, &r.NextUncounted)
 	wire.Uint(c, &r.Walking)
 	wire.Uint(c, &r.Sweep)
 	c.Uint64(&r.Waiting)
 	c.Uint64(&r.Limited)
-	if c.Decoding() {
-		r.Groups = c.Left() > 0
-	}
-	if r.version() >= 2 {
-		wire.Uint(c, &r.NextUngrouped)
-	}
-	newest := byte(0) // the version that the last fields belong to
-	if c.Decoding() && c.Left() > 0 || r.version() >= 3 {
-		c.Bool(&r.Groups)
-		c.Uint64(&r.ExtraCharges)
-		newest = 3
-	}
-	if c.Decoding() && c.Left() > 0 || r.version() >= 4 {
-		wire.Uint(c, &r.NextTree)
-		wire.Uint(c, &r.NextOrphan)
-		newest = 4
-	}
-	if r.version() < newest {
-		c.Fail(wire.ErrMalformed)
-	}
+	wire.Required(c, 1, &r.Groups, (*wire.Coder).Bool)
+	wire.Required(c, 2, &r.NextUngrouped, wire.Uint)
+	wire.Required(c, 3, &r.ExtraCharges, wire.Uint)
+	wire.Required(c, 4, &r.NextTree, wire.Uint)
+	wire.Required(c, 5, &r.NextOrphan, wire.Uint)
 }
 
 // ExtraCharge lists the quota trees that pay for a file besides Inode.Tree and the trees around that.
@@ -204,11 +162,14 @@ func (r *ExtraCharge) wire(c *wire.Coder) {
 	wire.Uint(c, &r.Upload)
 }
 
-// wireCharged encodes or decodes the usage of at least one inode.
-func wireCharged(c *wire.Coder, u *fs.Usage) {
+func wireUsage(c *wire.Coder, u *fs.Usage) {
 	c.Uint64(&u.Bytes)
 	c.Uint64(&u.Inodes)
-	if u.Inodes == 0 {
+}
+
+// wireCharged encodes or decodes the usage of at least one inode.
+func wireCharged(c *wire.Coder, u *fs.Usage) {
+	if wireUsage(c, u); u.Inodes == 0 {
 		c.Fail(wire.ErrMalformed)
 	}
 }
@@ -239,15 +200,8 @@ func (r *Policies) wire(c *wire.Coder) {
 	for _, n := range []*uint64{&r.Trees, &r.Raised, &r.Lowered, &r.Scanned, &r.Placed, &r.Compressed} {
 		c.Uint64(n)
 	}
-	if r.Moved != 0 || c.Decoding() && c.Left() > 0 {
-		c.Uint64(&r.Moved)
-		if r.Moved == 0 {
-			c.Fail(wire.ErrMalformed)
-		}
-	}
+	wire.Required(c, 1, &r.Moved, wire.Uint)
 }
-
-func (r *Policies) version() byte { return version2If(r.Moved != 0) }
 
 // Settled reports whether no policy scan is due.
 func (r *Policies) Settled() bool { return r.Scanned >= max(r.Raised, r.Lowered, r.Moved) }

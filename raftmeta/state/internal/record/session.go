@@ -1,7 +1,6 @@
 package record
 
 import (
-	"math"
 	"slices"
 
 	"dfs/fs"
@@ -61,58 +60,16 @@ func (r *SessionRecord) wire(c *wire.Coder) {
 	command.WireOwner(c, &r.Owner)
 	wire.Uint(c, &r.Root)
 	wire.Slice(c, &r.Inos, command.WireInoRange)
-	if c.Decoding() && c.Left() > 0 || r.version() > 1 {
-		r.wireAbsence(c)
-		if command.WireSquash(c, &r.Owner.Scope.Squash); r.version() == 1 {
-			c.Fail(wire.ErrMalformed)
-		}
-	}
+	wire.Required(c, 1, &r.Absence, wire.Uint)
+	wire.Required(c, 2, &r.Suspended, (*wire.Coder).Bool)
+	wire.Required(c, 3, &r.Suspension, wire.Uint)
+	wire.Required(c, 4, &r.LockedByOthers, wireLocked)
 	if c.Decoding() {
 		r.Squash = r.Owner.Scope.Squash
 	}
 }
 
-// In the record of a suspended session, one of these values precedes the Absence. The Squash must
-// stay the last field.
-const (
-	suspendedMark command.AbsenceMark = math.MaxUint64
-	numberedMark                      = suspendedMark - 1 // the Suspension follows
-)
-
-func (r *SessionRecord) wireAbsence(c *wire.Coder) {
-	first := r.Absence
-	if r.Suspension != 0 {
-		first = numberedMark
-	} else if r.Suspended {
-		first = suspendedMark
-	}
-	if wire.Uint(c, &first); c.Decoding() {
-		r.Absence, r.Suspended, r.Suspension = first, first >= numberedMark, 0
-	}
-	if first == numberedMark {
-		if r.Suspension.wire(c); r.Suspension == 0 {
-			c.Fail(wire.ErrMalformed)
-		}
-	}
-	if r.Suspended {
-		wire.Uint(c, &r.Absence)
-		wire.Slice(c, (*[]fs.Ino)(&r.LockedByOthers), wire.Uint[fs.Ino])
-	}
-}
-
-// version 2 adds the Absence, version 3 the Squash, version 4 the suspension, and version 5 its number.
-func (r *SessionRecord) version() byte {
-	if r.Suspension != 0 {
-		return 5
-	}
-	if r.Suspended {
-		return 4
-	}
-	if r.Owner.Scope.Squash.On() {
-		return 3
-	}
-	return version2If(r.Absence > 0)
-}
+func wireLocked(c *wire.Coder, l *LockedInos) { wire.Slice(c, (*[]fs.Ino)(l), wire.Uint[fs.Ino]) }
 
 // Bound reports whether a session is restricted to a subtree, or to some users.
 func (r *SessionRecord) Bound() bool { return r.Root != fs.RootIno || r.Squash.On() }

@@ -42,7 +42,7 @@ func WithEra(era fs.SnapshotID, plain []byte) []byte {
 	return append(value, plain...)
 }
 
-// PlainValue returns a copy of a value without its era, as mounts know it.
+// PlainValue returns a copy of a value without its era.
 func PlainValue(value []byte) []byte {
 	_, plain := SplitEra(value)
 	return bytes.Clone(plain)
@@ -61,14 +61,9 @@ func (r *Snapshot) wire(c *wire.Coder) {
 	c.String(&r.Name)
 	wire.Int(c, &r.Time)
 	c.Bool(&r.Removed)
-	// Only records of version 2 have these fields.
-	if c.Decoding() && c.Left() > 0 || r.Origin != "" {
-		c.String((*string)(&r.Origin))
-		c.String(&r.By)
-	}
+	wire.Required(c, 1, (*string)(&r.Origin), (*wire.Coder).String)
+	wire.Required(c, 2, &r.By, (*wire.Coder).String)
 }
-
-func (r *Snapshot) version() byte { return version2If(r.Origin != "") }
 
 // MadeBy returns the origin of the snapshot, whether it was recorded or not.
 func (r *Snapshot) MadeBy() fs.SnapshotOrigin {

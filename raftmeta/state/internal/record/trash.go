@@ -80,12 +80,8 @@ func (r *Trash) wire(c *wire.Coder) {
 	c.Uint64(&r.Names)
 	c.Uint64(&r.Bytes)
 	wire.Int(c, &r.LostUpTo)
-	if c.Decoding() && c.Left() > 0 || r.SortedFrom != 0 {
-		wire.Uint(c, &r.SortedFrom)
-	}
+	wire.Required(c, 1, &r.SortedFrom, wire.Uint)
 }
-
-func (r *Trash) version() byte { return version2If(r.SortedFrom != 0) }
 
 // IsSorted reports whether a sorted listing finds the deletion with a cookie, and all later ones.
 func (r *Trash) IsSorted(c fs.Cookie) bool { return r.SortedFrom != 0 && c >= r.SortedFrom }
@@ -111,18 +107,12 @@ func (r *Deleted) wire(c *wire.Coder) {
 	c.Uint64(&r.Due)
 	wire.Uint(c, &r.From)
 	c.Bool(&r.Incomplete)
-	wireDeleter(c, &r.By)
+	wire.Required(c, 1, &r.By, wireDeleter)
 }
 
-func (r *Deleted) version() byte { return version2If(r.By != fs.Deleter{}) }
-
-// wireDeleter encodes or decodes who deleted a file. It must come last in a record, because
-// nothing is written for an unknown deleter.
 func wireDeleter(c *wire.Coder, d *fs.Deleter) {
-	if *d != (fs.Deleter{}) || c.Decoding() && c.Left() > 0 {
-		command.WireActor(c, &d.Actor)
-		c.String(&d.Host)
-	}
+	command.WireActor(c, &d.Actor)
+	c.String(&d.Host)
 }
 
 // rmdirWindow is how long before an rmdir(2) the deletions in the directory count as a part of its
@@ -158,14 +148,9 @@ func (r *Kept) wire(c *wire.Coder) {
 	wire.Uint(c, &r.Cookie)
 	wire.Uint(c, &r.Era)
 	c.Bool(&r.Purging)
-	inode := []byte(nil) // with its own format version
-	if !c.Decoding() {
-		inode = Encode(&r.Inode)
-	}
-	if c.Blob(&inode); c.Decoding() && c.Err() == nil {
-		if err := Decode(inode, &r.Inode); err != nil {
-			c.Fail(err)
-		}
+	if c.Tagged() {
+		r.Inode.wire(c)
+		c.EndTags()
 	}
 }
 
@@ -175,12 +160,8 @@ type Orphan struct {
 }
 
 func (r *Orphan) wire(c *wire.Coder) {
-	if c.Decoding() && c.Left() > 0 || r.Cookie != 0 {
-		wire.Uint(c, &r.Cookie)
-	}
+	wire.Required(c, 1, &r.Cookie, wire.Uint)
 }
-
-func (r *Orphan) version() byte { return version2If(r.Cookie != 0) }
 
 // Removal marks an orphaned directory that still has entries; see fs.RemoveTree.
 type Removal struct {
@@ -194,13 +175,9 @@ type Removal struct {
 func (r *Removal) wire(c *wire.Coder) {
 	wire.Int(c, &r.Time)
 	wire.Uint(c, &r.From)
-	if r.Whole != 0 || r.By != (fs.Deleter{}) || c.Decoding() && c.Left() > 0 {
-		wire.Uint(c, &r.Whole)
-	}
-	wireDeleter(c, &r.By)
+	wire.Required(c, 1, &r.Whole, wire.Uint)
+	wire.Required(c, 2, &r.By, wireDeleter)
 }
-
-func (r *Removal) version() byte { return version2If(r.By != fs.Deleter{}) }
 
 // Deletions has the cookies of the last deletions of one name, at most fs.TrashVersionsMax.
 type Deletions struct {
@@ -210,12 +187,7 @@ type Deletions struct {
 
 func (r *Deletions) wire(c *wire.Coder) {
 	wire.Uint(c, &r.Newest)
-	for n := 0; c.Err() == nil && (n < len(r.Older) || c.Decoding() && c.Left() > 0); n++ {
-		if n == len(r.Older) {
-			r.Older = append(r.Older, 0)
-		}
-		wire.Uint(c, &r.Older[n])
-	}
+	wire.Required(c, 1, &r.Older, wireCookies)
 }
 
 type TrashCookie struct{ Cookie fs.Cookie }

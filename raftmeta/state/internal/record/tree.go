@@ -119,25 +119,10 @@ type ParentCount struct {
 
 func (r *ParentCount) wire(c *wire.Coder) {
 	c.Uint64(&r.N)
-	if c.Decoding() {
-		r.Cookies = nil
-	}
-	if len(r.Cookies) > 0 || c.Decoding() && c.Left() > 0 {
-		wire.Slice(c, &r.Cookies, wire.Uint[fs.Cookie])
-		if len(r.Cookies) == 0 {
-			c.Fail(wire.ErrMalformed)
-		}
-	}
+	wire.Skippable(c, 1, &r.Cookies, wireCookies)
 }
 
-func (r *ParentCount) version() byte { return version2If(len(r.Cookies) > 0) }
-
-// WithoutHints returns an encoded ParentCount as mounts know it.
-func WithoutHints(value []byte) ([]byte, error) {
-	var r ParentCount
-	err := Decode(value, &r)
-	return Encode(&ParentCount{N: r.N}), err
-}
+func wireCookies(c *wire.Coder, list *[]fs.Cookie) { wire.Slice(c, list, wire.Uint[fs.Cookie]) }
 
 // ReadParents returns at most limit parent directories of a file with hard links.
 func ReadParents(r Reader, ino fs.Ino, limit int) ([]fs.Ino, error) {
