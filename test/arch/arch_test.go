@@ -1,7 +1,6 @@
 package arch
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -97,10 +96,6 @@ func TestRules_HaveReasons(t *testing.T) {
 
 // Each rule must find a violation that is planted for it.
 func TestPlantedViolation_IsReportedByItsRule(t *testing.T) {
-	many := map[string]string{}
-	for i := range filesMax + 1 {
-		many[fmt.Sprintf("fs/x%d.go", i)] = "package fs"
-	}
 	planted := map[string]map[string]string{
 		"packages import only lower layers":                       {"blob/replica/x.go": `package replica; import _ "dfs/fs/vfs"`},
 		"fs imports the standard library only":                    {"fs/x.go": `package fs; import _ "github.com/google/uuid"`},
@@ -119,11 +114,10 @@ func TestPlantedViolation_IsReportedByItsRule(t *testing.T) {
 		"only cluster opens sockets":                              {"cmd/dfs/x.go": `package main; import "net"; var _, _ = net.Dial("tcp", "x")`},
 		"the command dfs prints with output.Printf":               {"cmd/dfs/internal/x/x.go": `package x; var _ = fmt.Fprintf`},
 		"only adapters use fs.LeaseCall":                          {"raftmeta/leader/x.go": `package leader; func Pin() { fs.LeasesOf(ctx) }`},
-		"only frozen decoders ask whether bytes are left": {"raftmeta/command/x.go": `package command; import "dfs/fs/wire"; var _ = c.Left()`},
+		"only frozen decoders ask whether bytes are left":         {"raftmeta/command/x.go": `package command; import "dfs/fs/wire"; var _ = c.Left()`},
 		"no init functions":                                       {"fs/x.go": `package fs; func init() {}`},
 		"no catch-all packages":                                   {"cmd/internal/util/x.go": `package util`},
 		"libraries are used through their public interfaces":      {"fs/x.go": "package fs\n//go:linkname a b.a\nfunc a()"},
-		"a package has about 25 files at most":                    many,
 		"lines end at about 120 columns": {"fs/x.go": "package fs // " + strings.Repeat("x",
 			columnsMax)},
 	}

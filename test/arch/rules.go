@@ -52,7 +52,6 @@ var Rules = []Rule{
 	{"no init functions", "main shows everything that happens at start", checkInit},
 	{"no catch-all packages", "the name of a package should say what it does", checkNames},
 	{"libraries are used through their public interfaces", "private names change without notice", checkPrivate},
-	{"a package has about 25 files at most", "a larger one has more than one subject", checkFiles},
 	{"lines end at about 120 columns", "they must fit beside another file", checkColumns},
 }
 

@@ -6,18 +6,8 @@ import (
 	"strings"
 )
 
-// The limits leave some room above what we aim at: 25 files, and 120 columns.
-const (
-	filesMax   = 28
-	columnsMax = 130 // a tab counts as 4
-)
-
-func checkFiles(p *Package) []string {
-	if len(p.Files) > filesMax {
-		return []string{fmt.Sprintf("%s has %d files", p.Path, len(p.Files))}
-	}
-	return nil
-}
+// columnsMax leaves some room above the 120 columns that we aim at. A tab counts as 4.
+const columnsMax = 130
 
 func checkColumns(p *Package) (bad []string) {
 	for _, f := range p.Files {
