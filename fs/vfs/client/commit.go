@@ -23,7 +23,7 @@ type Tx struct {
 	Applied int
 	// Failpoint is the name of the failpoints around each attempt, without ".before" and ".after".
 	Failpoint string
-	// Delayed is called with the reason before each further attempt. It may be nil.
+	// Delayed is called by Client.Commit with the reason before each further attempt. It may be nil.
 	Delayed func(error)
 }
 
@@ -57,28 +57,18 @@ func (c *Client) Commit(ctx context.Context, tx *Tx) Outcome {
 
 // CommitWith is Commit with typed options.
 func (c *Client) CommitWith(ctx context.Context, tx *Tx, opts metacall.CommitOptions) Outcome {
-	defer c.Pins.Requested(tx.pins(opts.Open)...)
-	var o Outcome
-	commit, began := c.cache.BeginCommit(tx.Tx, tx.Applied), time.Now()
+	commit := c.BeginCommit(tx, opts)
+	defer commit.End()
 	for wait := Backoff(); ; _ = wait.SleepOr(ctx, tx.Session.Over()) {
-		result, sent, err := c.commitOnce(ctx, tx, commit, opts)
-		if err == nil {
-			tx.Session.NoteCommitted(result.Index)
-			if result.Err == fs.CodeOK {
-				c.noteCommit(began)
-			}
-			return outcomeOf(result, o.InDoubt)
-		}
-		o.InDoubt = o.InDoubt || sent && (fs.MayRetry(err) || errors.Is(err, fs.ErrUnavailable))
-		o.Err = fmt.Errorf("commit %s: %w", tx.ID, err)
+		o := commit.Try(ctx)
 		switch {
-		case !fs.MayRetry(err):
+		case !fs.MayRetry(o.Err):
 			return o
 		case tx.Session.Ended():
 			o.Err = fmt.Errorf("commit %s: %w", tx.ID, fs.ErrFenced)
 			return o
 		case errors.Is(ctx.Err(), context.Canceled): // the caller has cancelled, whatever the last attempt returned
-			o.Err = fmt.Errorf("commit %s (%v): %w", tx.ID, err, ctx.Err())
+			o.Err = fmt.Errorf("%v: %w", o.Err, ctx.Err())
 			return o
 		case ctx.Err() != nil:
 			o.Err = fs.Unavailable(o.Err)
@@ -88,6 +78,40 @@ func (c *Client) CommitWith(ctx context.Context, tx *Tx, opts metacall.CommitOpt
 		}
 	}
 }
+
+// PendingCommit is a transaction on its way to the leader, for a caller that decides itself whether to
+// repeat it. One goroutine uses it.
+type PendingCommit struct {
+	c       *Client
+	tx      *Tx
+	opts    metacall.CommitOptions
+	cached  cache.Commit
+	began   time.Time
+	inDoubt bool
+}
+
+// BeginCommit is called before a transaction is first sent. The caller must call End.
+func (c *Client) BeginCommit(tx *Tx, opts metacall.CommitOptions) *PendingCommit {
+	return &PendingCommit{c: c, tx: tx, opts: opts, cached: c.cache.BeginCommit(tx.Tx, tx.Applied), began: time.Now()}
+}
+
+// Try sends the transaction once, and waits for at most OpTimeout. The cache learns the result. If
+// there is none, Try may be called again.
+func (m *PendingCommit) Try(ctx context.Context) Outcome {
+	result, sent, err := m.c.commitOnce(ctx, m.tx, m.cached, m.opts)
+	if err != nil {
+		m.inDoubt = m.inDoubt || sent && (fs.MayRetry(err) || errors.Is(err, fs.ErrUnavailable))
+		return Outcome{Err: fmt.Errorf("commit %s: %w", m.tx.ID, err), InDoubt: m.inDoubt}
+	}
+	m.tx.Session.NoteCommitted(result.Index)
+	if result.Err == fs.CodeOK {
+		m.c.noteCommit(m.began)
+	}
+	return outcomeOf(result, m.inDoubt)
+}
+
+// End is called after the last Try.
+func (m *PendingCommit) End() { m.c.Pins.Requested(m.tx.pins(m.opts.Open)...) }
 
 // LastCommit returns when the newest transaction that is known to be committed was first sent. No
 // change in such a transaction has a later ctime.

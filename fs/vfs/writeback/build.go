@@ -6,6 +6,7 @@ import (
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/dirty"
 )
 
@@ -42,6 +43,11 @@ type attempt struct {
 	longest uint64     // the longest range of a file that one of them maps, bytes
 
 	toCompact []fs.Ino // see fs.LeaseCall.Compact
+
+	id     fs.TxID
+	tries  int                   // to stage the blob
+	staged []fs.BlobInfo         // the blob, with the nodes that have voted for it
+	commit *client.PendingCommit // nil until the transaction is first sent to the leader
 }
 
 type attemptPart struct {

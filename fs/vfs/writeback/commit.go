@@ -1,20 +1,15 @@
 package writeback
 
 import (
-	"context"
 	"errors"
-	"fmt"
-	"log/slog"
 	"slices"
 	"sync/atomic"
 
 	"dfs/fs"
-	"dfs/fs/retry"
-	"dfs/fs/vfs/client"
 )
 
 // committer commits flushes. For each attempt it builds a transaction (build.go), sends it
-// (send.go) and handles the outcome (this file).
+// (send.go), repeats it if it must (retry.go), and records the outcome (this file).
 type committer struct {
 	*shared
 	inodes *inodeTable
@@ -24,89 +19,6 @@ type committer struct {
 
 	retrying atomic.Int32  // how many unfinished flushes have failed and were tried again
 	ticks    atomic.Uint64 // Writer.Progress raises it while there are such flushes, and Steps for each step
-}
-
-// commitAll sends attempts until every part and operation of a flush is committed or refused. An
-// error applies to the whole rest of the flush.
-func (c *committer) commitAll(ctx context.Context, fl *flush) (err error) {
-	if fl.session == nil {
-		if fl.session, err = c.client.AwaitSession(ctx); err != nil {
-			return err
-		}
-	}
-	ctx, stop := fl.session.During(ctx)
-	defer stop()
-	wait := client.Backoff()
-	for len(fl.parts)+len(c.journal.opsOf(fl)) > 0 {
-		a := c.build(fl)
-		o, staged := c.send(ctx, fl, a)
-		switch {
-		case errors.Is(o.Err, fs.ErrFenced), o.Err != nil && fl.session.Ended():
-			c.client.Fenced(fl.session)
-			return fs.ErrFenced
-		case fs.CodeOf(o.Err) == fs.CodePermission:
-			// The session belongs to a certificate that was replaced by one with another name. An
-			// operation's own EPERM is in o.Result.
-			c.client.Fenced(fl.session)
-			return fmt.Errorf("%w: %v", fs.ErrFenced, o.Err)
-		case o.Err != nil && ctx.Err() != nil:
-			return o.Err
-		case errors.Is(o.Err, fs.ErrAborted):
-			c.noteRetry(fl, o.Err)
-			_ = wait.Sleep(ctx)
-		case !staged:
-			err = c.failBlob(fl, a, o.Err)
-		case o.Err != nil:
-			return o.Err
-		case o.Result.Err == fs.CodeOK:
-			c.committed(fl, a, o.Result)
-		case o.Result.Failed < len(a.ops):
-			c.refused(fl, a, o.Result)
-		case o.Result.Err == fs.CodeConflict:
-			// A vote is void, or a node was added and more votes are needed. The leader's next event
-			// brings the new list of nodes.
-			c.noteRetry(fl, fmt.Errorf("too few votes count, the blob is staged anew: %w", fs.ErrConflict))
-			_ = wait.SleepOr(ctx, fl.session.Over())
-		case o.Result.Err == fs.CodeNoXattr:
-			// Another client has removed the capabilities first. The leader will not add their
-			// removal to the next attempt.
-		default:
-			err = c.refusedAsWhole(ctx, fl, o.Result.Err, &wait)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// isFinal reports whether an error is about the request or its session, so that every later attempt
-// would get it, too. Any other error may be the fault of one node, or may pass.
-func isFinal(err error) bool {
-	switch fs.CodeOf(err) {
-	case fs.CodeFenced, fs.CodePermission, fs.CodeAccess, fs.CodeReadOnly, fs.CodeQuota, fs.CodeCrossDevice,
-		fs.CodeNotExist, fs.CodeStale, fs.CodeInvalid, fs.CodeTooLarge, fs.CodeTooManyExtents, fs.CodeNotSupported:
-		return true
-	}
-	return false
-}
-
-// refusedAsWhole handles a refusal that names no operation. It returns nil when the flush should
-// try again.
-func (c *committer) refusedAsWhole(ctx context.Context, fl *flush, code fs.Code, wait *retry.Backoff) error {
-	err := fmt.Errorf("the flush was refused: %w", fs.FromCode(code))
-	switch {
-	case isFinal(err):
-		return err
-	case code == fs.CodeNoSpace:
-		if again := c.awaitSpace(ctx, fl, err); !again {
-			return c.giveUp(fl, err)
-		}
-	default:
-		c.noteRetry(fl, err)
-		_ = wait.Sleep(ctx)
-	}
-	return nil
 }
 
 // committed records the results of a committed attempt. For each part it stores the new attributes
@@ -268,22 +180,6 @@ func (p *part) end(record func()) {
 	n.w.budget.Give(p.segs.Cost())
 	n.updateTracked()
 }
-
-// noteRetry logs why fl is retried, and keeps the cause for callers that time out waiting for fl.
-func (c *committer) noteRetry(fl *flush, cause error) {
-	fl.mu.Lock()
-	level := slog.LevelDebug
-	if fl.retryErr == nil { // one warning for each flush is enough
-		level = slog.LevelWarn
-		c.retrying.Add(1)
-	}
-	fl.retryErr = cause
-	fl.mu.Unlock()
-	c.log.Log(c.life, level, "a flush fails and is tried again", "bytes", fl.bytes, "err", cause)
-}
-
-// IsRetrying reports whether a flush has failed, and is being tried again.
-func (c *committer) IsRetrying() bool { return c.retrying.Load() > 0 }
 
 // releaseUnnamed releases the leases on inodes that a committed flush has unlinked and that are not
 // open here. The releases usually wait for the next regular keepalive. Otherwise SQLite, which

@@ -22,47 +22,77 @@ import (
 // mount may make to one node.
 func stagesMax(dirtyMax int64) int64 { return min(max(dirtyMax/fs.BlobMax/2, 4), 32) }
 
-// send runs the two-phase commit of one attempt: first PREPARE at the storage nodes, then the
-// decision at the leader. staged is false if the first phase has failed.
-func (c *committer) send(ctx context.Context, fl *flush, a *attempt) (o client.Outcome, staged bool) {
-	id := fl.session.Begin()
-	defer fl.session.End(id) // the transaction has an outcome or was never sent, or the session is over
-	ctx = fs.WithRequestID(spans.Under(ctx, fl.parent), "tx-"+id.String())
-	ctx, whole := spans.Begin(ctx, c.cfg.Tracer, "flush transaction", trace.SpanKindInternal)
-	whole.Number("bytes", fl.bytes)
-	defer func() { whole.End(o.Err) }()
-
-	preparing, span := spans.Start(ctx, "prepare", trace.SpanKindInternal)
-	blobs, err := c.prepare(preparing, fl, id, a.blob)
-	span.End(err)
-	if err != nil {
-		return client.Outcome{Err: err}, false
-	}
-	if err = fl.awaitEarlier(ctx); err == nil && a.applied > 0 && fl.batch.Creates > 0 {
-		err = c.cache.AwaitListed(ctx)
-	}
-	if err != nil {
-		return client.Outcome{Err: err}, true
-	}
-
-	ctx, span = spans.Start(ctx, "decide", trace.SpanKindInternal)
-	tx := fl.session.Tx(id, a.ops, blobs)
-	tx.Actors = a.actors
-	o = c.decide(ctx, &client.Tx{Tx: tx, Session: fl.session,
-		Applied: a.applied, Failpoint: "flush.decide", Delayed: func(err error) { c.noteRetry(fl, err) }}, c.leasesFor(fl, a))
-	span.End(o.Err)
-	return o, true
+// outcome is what one try of an attempt has brought.
+type outcome struct {
+	result *fs.TxResult // nil: the state machine has not decided, or its decision is unknown
+	err    error        // nil: the transaction is committed
+	phase  phase        // of err
 }
 
-// decide commits a transaction. After an error that is not final, such as a failure of the leader's
-// disk, the transaction may be in the log. So decide repeats it with the same id.
-func (c *committer) decide(ctx context.Context, tx *client.Tx, opts metacall.CommitOptions) client.Outcome {
-	for wait := client.Backoff(); ; _ = wait.Sleep(ctx) {
-		o := c.client.CommitWith(ctx, tx, opts)
-		if o.Err == nil || isFinal(o.Err) || errors.Is(o.Err, fs.ErrAborted) || tx.Session.Ended() || ctx.Err() != nil {
-			return o
+// begin builds the next attempt of a flush, and gives it a transaction id.
+func (c *committer) begin(fl *flush) *attempt {
+	a := c.build(fl)
+	a.id = fl.session.Begin()
+	return a
+}
+
+// end is called when the transaction has an outcome or was never sent, or the session is over.
+func (a *attempt) end(s *session.Session) {
+	if a.commit != nil {
+		a.commit.End()
+	}
+	s.End(a.id)
+}
+
+// send tries the two-phase commit of an attempt once: PREPARE at the storage nodes, unless that has
+// succeeded before, and then the decision at the leader.
+func (c *committer) send(ctx context.Context, fl *flush, a *attempt) (o outcome) {
+	ctx = fs.WithRequestID(spans.Under(ctx, fl.parent), "tx-"+a.id.String())
+	ctx, whole := spans.Begin(ctx, c.cfg.Tracer, "flush transaction", trace.SpanKindInternal)
+	whole.Number("bytes", fl.bytes)
+	defer func() { whole.End(o.err) }()
+	if a.commit == nil {
+		if err := c.prepare(ctx, fl, a); err != nil {
+			return outcome{err: err, phase: preparing}
 		}
-		tx.Delayed(o.Err)
+		if err := c.awaitTurn(ctx, fl, a); err != nil {
+			return outcome{err: err, phase: deciding}
+		}
+		tx := fl.session.Tx(a.id, a.ops, a.staged)
+		tx.Actors = a.actors
+		a.commit = c.client.BeginCommit(&client.Tx{Tx: tx, Session: fl.session, Applied: a.applied,
+			Failpoint: "flush.decide"}, c.leasesFor(fl, a))
+	}
+	return a.decide(ctx)
+}
+
+// awaitTurn waits until the transaction of an attempt may be sent to the leader.
+func (c *committer) awaitTurn(ctx context.Context, fl *flush, a *attempt) error {
+	err := fl.awaitEarlier(ctx)
+	if err == nil && a.applied > 0 && fl.batch.Creates > 0 {
+		err = c.cache.AwaitListed(ctx)
+	}
+	return err
+}
+
+// decide sends the transaction to the leader once.
+func (a *attempt) decide(ctx context.Context) outcome {
+	ctx, span := spans.Start(ctx, "decide", trace.SpanKindInternal)
+	o := a.commit.Try(ctx)
+	span.End(o.Err)
+	switch r := o.Result; {
+	case r == nil:
+		return outcome{err: o.Err, phase: deciding}
+	case r.Err == fs.CodeOK:
+		return outcome{result: r}
+	case r.Failed < len(a.ops):
+		return outcome{r, fs.FromCode(r.Err), refusedOp}
+	case r.Err == fs.CodeConflict:
+		// A vote is void, or a node was added and more votes are needed. The leader's next event
+		// brings the new list of nodes.
+		return outcome{r, fmt.Errorf("too few votes count, the blob is staged anew: %w", fs.ErrConflict), refused}
+	default:
+		return outcome{r, fmt.Errorf("the flush was refused: %w", fs.FromCode(r.Err)), refused}
 	}
 }
 
@@ -88,33 +118,28 @@ func (c *committer) leasesFor(fl *flush, a *attempt) metacall.CommitOptions {
 	return call
 }
 
-// prepare stages a blob until enough storage nodes have voted yes. b may be nil.
-func (c *committer) prepare(ctx context.Context, fl *flush, id fs.TxID, b *blob.Blob) ([]fs.BlobInfo, error) {
-	if b == nil {
-		return nil, nil
+// prepare tries once to get enough votes for the blob of an attempt, if it has one.
+func (c *committer) prepare(ctx context.Context, fl *flush, a *attempt) (err error) {
+	ctx, span := spans.Start(ctx, "prepare", trace.SpanKindInternal)
+	defer func() { span.End(err) }()
+	if a.blob == nil {
+		return nil
 	}
-	wait := client.Backoff()
-	for try := 1; ; try++ {
-		nodes, err := c.Stage(ctx, fl.session, id, b, try)
-		switch {
-		case err == nil:
-			return []fs.BlobInfo{b.Info(nodes)}, nil
-		case isFinal(err), errors.Is(err, fs.ErrCorrupt) && b.Check() != nil:
-			return nil, err
-		case fl.session.Ended():
-			return nil, fs.ErrFenced
-		case ctx.Err() != nil:
-			return nil, err
-		case fs.CodeOf(err) == fs.CodeNoSpace:
-			if again := c.awaitSpace(ctx, fl, err); !again {
-				return nil, err
-			}
-		default:
-			c.noteRetry(fl, err)
-			_ = wait.SleepOr(ctx, fl.session.Over())
-		}
+	a.tries++
+	nodes, err := c.Stage(ctx, fl.session, a.id, a.blob, a.tries)
+	if errors.Is(err, fs.ErrCorrupt) && a.blob.Check() != nil {
+		return damagedBlob{err}
 	}
+	if err == nil {
+		a.staged = []fs.BlobInfo{a.blob.Info(nodes)}
+	}
+	return err
 }
+
+// damagedBlob is the error for a blob that has changed in the memory of this mount. No node will accept it.
+type damagedBlob struct{ error }
+
+func (d damagedBlob) Unwrap() error { return d.error }
 
 // Stage makes one attempt to store the blob of a transaction, and returns the nodes that have it.
 // try counts the attempts from 1. At most stagesMax run at the same time.

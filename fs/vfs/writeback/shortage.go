@@ -83,7 +83,7 @@ func (c *committer) judgeRefusal(ctx context.Context) (full bool) {
 	df, err := client.Read(ctx, c.client, func(ctx context.Context, m fs.Meta) (fs.Statfs, error) {
 		return m.Statfs(ctx, c.client.Root())
 	})
-	return (err == nil || isFinal(err)) && c.shortage.confirm(df.FreeBytes)
+	return (err == nil || verdictOf(err, deciding) == final) && c.shortage.confirm(df.FreeBytes)
 }
 
 // awaitSpace waits until a flush that was refused for lack of space should try again. It returns

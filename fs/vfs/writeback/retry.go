@@ -1,0 +1,159 @@
+package writeback
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"dfs/fs"
+	"dfs/fs/retry"
+	"dfs/fs/vfs/client"
+)
+
+// verdict says what a flush does after a failure.
+type verdict uint8
+
+const (
+	sameID verdict = iota // send the attempt again, with its transaction id and its blob
+	newID                 // build a new attempt; the old one will never be committed
+	final                 // drop the data or the operations that the failure is about
+)
+
+// phase says where an attempt has failed.
+type phase uint8
+
+const (
+	preparing phase = iota // at the storage nodes; the leader has not seen the transaction
+	deciding               // on the way to a decision; the transaction may be in the log
+	refused                // in the state machine, for the whole transaction
+	refusedOp              // in the state machine, for one operation
+	phases
+)
+
+// verdicts is the only place that classifies the failures of a flush. Two rules bind it:
+//
+//   - A transaction that may be in the log keeps its id. Under a new one it could be applied twice.
+//   - Only a failure that each later attempt would meet, too, is final. It drops acknowledged data.
+var verdicts = []struct {
+	codes []fs.Code // nil: all others
+	in    [phases]verdict
+}{
+	// The columns are preparing, deciding, refused and refusedOp.
+
+	// These are about the request or its session.
+	{[]fs.Code{fs.CodeFenced, fs.CodePermission, fs.CodeAccess, fs.CodeReadOnly, fs.CodeQuota, fs.CodeCrossDevice,
+		fs.CodeNotExist, fs.CodeStale, fs.CodeInvalid, fs.CodeTooLarge, fs.CodeTooManyExtents, fs.CodeNotSupported},
+		[...]verdict{final, final, final, final}},
+	// The log has an entry that rules the transaction out.
+	{[]fs.Code{fs.CodeAborted}, [...]verdict{newID, newID, newID, newID}},
+	// Any other may be the fault of one node, or may pass. A refusal is stored under its id.
+	{nil, [...]verdict{sameID, sameID, newID, final}},
+}
+
+func verdictOf(err error, p phase) verdict {
+	if _, ok := errors.AsType[damagedBlob](err); ok {
+		return final
+	}
+	code, row := fs.CodeOf(err), 0
+	for verdicts[row].codes != nil && !slices.Contains(verdicts[row].codes, code) {
+		row++
+	}
+	return verdicts[row].in[p]
+}
+
+// commitAll sends attempts until every part and operation of a flush is committed or dropped. An
+// error applies to the whole rest of the flush. No other loop of the mount repeats a flush.
+func (c *committer) commitAll(ctx context.Context, fl *flush) (err error) {
+	if fl.session == nil {
+		if fl.session, err = c.client.AwaitSession(ctx); err != nil {
+			return err
+		}
+	}
+	ctx, stop := fl.session.During(ctx)
+	defer stop()
+	var a *attempt // nil between two attempts
+	for wait := client.Backoff(); err == nil && (a != nil || len(fl.parts)+len(c.journal.opsOf(fl)) > 0); {
+		if a == nil {
+			a = c.begin(fl)
+		}
+		o := c.send(ctx, fl, a)
+		v := c.judge(ctx, fl, o)
+		if v == sameID && c.awaitRetry(ctx, fl, o, &wait) {
+			continue
+		}
+		a.end(fl.session)
+		switch {
+		case o.err == nil:
+			c.committed(fl, a, o.result)
+		case v != newID || !c.awaitRetry(ctx, fl, o, &wait):
+			err = c.fail(ctx, fl, a, o)
+		}
+		a = nil
+	}
+	return err
+}
+
+// judge returns the verdict on an outcome. A success, and the end of the session or of the mount, are final.
+func (c *committer) judge(ctx context.Context, fl *flush, o outcome) verdict {
+	if o.err == nil || o.result == nil && (fl.session.Ended() || ctx.Err() != nil) {
+		return final
+	}
+	return verdictOf(o.err, o.phase)
+}
+
+// awaitRetry waits until a flush may go on after a failure that is not final. It returns false if the
+// flush must give up for lack of space; see "No space" in DESIGN.md.
+func (c *committer) awaitRetry(ctx context.Context, fl *flush, o outcome, wait *retry.Backoff) bool {
+	switch code := fs.CodeOf(o.err); {
+	case code == fs.CodeNoSpace && o.phase != deciding: // a transaction that may be in the log never gives up
+		return c.awaitSpace(ctx, fl, o.err)
+	case code == fs.CodeNoXattr && o.phase == refused:
+		// Another client has removed the capabilities first. The leader will not add their removal
+		// to the next attempt.
+	default:
+		c.noteRetry(fl, o.err)
+		_ = wait.Sleep(ctx) // if ctx has ended, the next try fails
+	}
+	return true
+}
+
+// fail drops what a final failure is about. It returns nil if the rest of the flush goes on.
+func (c *committer) fail(ctx context.Context, fl *flush, a *attempt, o outcome) error {
+	switch code := fs.CodeOf(o.err); {
+	case o.phase == refusedOp:
+		c.refused(fl, a, o.result)
+		return nil
+	case o.phase == refused && code == fs.CodeNoSpace:
+		return c.giveUp(fl, o.err)
+	case o.phase == refused:
+		return o.err
+	case errors.Is(o.err, fs.ErrFenced), fl.session.Ended():
+		c.client.Fenced(fl.session)
+		return fs.ErrFenced
+	case code == fs.CodePermission:
+		// The session belongs to a certificate that was replaced by one with another name.
+		c.client.Fenced(fl.session)
+		return fmt.Errorf("%w: %v", fs.ErrFenced, o.err)
+	case o.phase == preparing && ctx.Err() == nil:
+		return c.failBlob(fl, a, o.err)
+	}
+	return o.err
+}
+
+// noteRetry logs why fl is retried, and keeps the cause for callers that time out waiting for fl.
+func (c *committer) noteRetry(fl *flush, cause error) {
+	fl.mu.Lock()
+	level := slog.LevelDebug
+	if fl.retryErr == nil { // one warning for each flush is enough
+		level = slog.LevelWarn
+		c.retrying.Add(1)
+	}
+	fl.retryErr = cause
+	fl.mu.Unlock()
+	c.log.Log(c.life, level, "a flush fails and is tried again", "bytes", fl.bytes, "err", cause)
+}
+
+// IsRetrying reports whether a flush has failed, and is being tried again.
+func (c *committer) IsRetrying() bool { return c.retrying.Load() > 0 }
