@@ -14,44 +14,41 @@ import (
 	"dfs/fs/vfs/writeback"
 )
 
-// attributes has the calls that read and change attributes, extended attributes and flags.
-type attributes struct{ *engine }
-
 // Getattr reads the cache, or else asks the leader, and merges in what this mount
 // has not flushed yet.
-func (at attributes) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
-	a, _, err := at.GetattrFor(ctx, ino)
+func (f *FS) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
+	a, _, err := f.GetattrFor(ctx, ino)
 	return a, err
 }
 
 // GetattrFor is Getattr that also returns for how long the reply may be cached. An inode that has
 // no name and is not open here is asked for each time: the leader may delete it, and no event tells
 // of that.
-func (at attributes) GetattrFor(ctx context.Context, ino fs.Ino) (fs.Attr, time.Duration, error) {
-	if a, valid, ok := at.Known(ino); ok {
+func (f *FS) GetattrFor(ctx context.Context, ino fs.Ino) (fs.Attr, time.Duration, error) {
+	if a, valid, ok := f.Known(ino); ok {
 		return a, valid, nil
 	}
-	defer at.writer.Use(ino).Release() // keeps the result of a flush that overtakes the reply
-	atimes := at.atimes.View()
-	a, valid, err := at.client.FetchAttr(ctx, ino)
+	defer f.writer.Use(ino).Release() // keeps the result of a flush that overtakes the reply
+	atimes := f.atimes.View()
+	a, valid, err := f.client.FetchAttr(ctx, ino)
 	if err != nil {
 		return fs.Attr{}, 0, err
 	}
-	if at.client.IsOrphan(&a) {
-		at.cache.ReleaseIfCommitted(ino)
+	if f.client.IsOrphan(&a) {
+		f.cache.ReleaseIfCommitted(ino)
 		valid = 0
 	}
-	return at.view(a, atimes), valid, nil
+	return f.view(a, atimes), valid, nil
 }
 
 // Known is GetattrFor for attributes that need no request to the cluster.
-func (at attributes) Known(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool) {
+func (f *FS) Known(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool) {
 	for {
-		flushes, atimes := at.writer.Flushes(), at.atimes.View()
-		if a, valid, ok = at.cache.Attr(ino); !ok || at.client.IsOrphan(&a) {
+		flushes, atimes := f.writer.Flushes(), f.atimes.View()
+		if a, valid, ok = f.cache.Attr(ino); !ok || f.client.IsOrphan(&a) {
 			return fs.Attr{}, 0, false
 		}
-		if a = at.view(a, atimes); flushes == at.writer.Flushes() {
+		if a = f.view(a, atimes); flushes == f.writer.Flushes() {
 			return a, valid, true
 		}
 	}
@@ -60,8 +57,8 @@ func (at attributes) Known(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool)
 // Setattr changes attributes; Ino and Time of s are set here. A truncation that cuts very many
 // extents is done in several transactions. If the file has unflushed data, the other changes are
 // committed with that data or after it (writeback/DESIGN.md, invariant 5).
-func (at attributes) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.Attr, error) {
-	ctx, err := at.writer.BeginChange(ctx)
+func (f *FS) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.Attr, error) {
+	ctx, err := f.writer.BeginChange(ctx)
 	if err != nil {
 		return fs.Attr{}, err
 	}
@@ -69,26 +66,26 @@ func (at attributes) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.
 		return fs.Attr{}, fs.ErrFileTooBig
 	}
 	if s.Set&fs.SetAtime != 0 {
-		if err := at.atimes.Forget(ctx, ino); err != nil {
+		if err := f.atimes.Forget(ctx, ino); err != nil {
 			return fs.Attr{}, err
 		}
 	}
 	s.Ino = ino
-	if at.changesDirRights(ctx, &s) {
-		s.Time = at.now()
-		return at.setDirRights(ctx, ino, &s)
+	if f.changesDirRights(ctx, &s) {
+		s.Time = f.now()
+		return f.setDirRights(ctx, ino, &s)
 	}
-	a, err := at.setattr(ctx, ino, &s)
+	a, err := f.setattr(ctx, ino, &s)
 	if errors.Is(err, fs.ErrTooManyExtents) && s.Set&fs.SetSize != 0 {
-		return at.truncateInSteps(writeback.Urgent(ctx), s)
+		return f.truncateInSteps(writeback.Urgent(ctx), s)
 	}
 	return a, err
 }
 
 // truncateInSteps truncates a file that loses too many extents for one operation; see DESIGN.md,
 // "Huge files".
-func (at attributes) truncateInSteps(ctx context.Context, s fs.Setattr) (a fs.Attr, err error) {
-	t := truncation{engine: at.engine, n: at.writer.Use(s.Ino), goal: s}
+func (f *FS) truncateInSteps(ctx context.Context, s fs.Setattr) (a fs.Attr, err error) {
+	t := truncation{engine: f.engine, n: f.writer.Use(s.Ino), goal: s}
 	defer t.n.Release()
 	steps := t.n.Steps()
 	defer steps.End()
@@ -104,7 +101,7 @@ func (at attributes) truncateInSteps(ctx context.Context, s fs.Setattr) (a fs.At
 	for t.hasTail && err == nil && ctx.Err() == nil {
 		err = steps.Do(ctx, func(ctx context.Context) error { return t.commit(ctx, fs.Setattr{Set: fs.SetTail}) })
 	}
-	atimes := at.atimes.View()
+	atimes := f.atimes.View()
 	a = t.n.Attr()
 	atimes.Show(&a)
 	return a, nil
@@ -161,27 +158,27 @@ func (t *truncation) commit(ctx context.Context, s fs.Setattr) error {
 }
 
 // setattr is Setattr in one operation. It completes s.
-func (at attributes) setattr(ctx context.Context, ino fs.Ino, s *fs.Setattr) (fs.Attr, error) {
-	done, held, err := at.client.Acquire(ctx, ino)
+func (f *FS) setattr(ctx context.Context, ino fs.Ino, s *fs.Setattr) (fs.Attr, error) {
+	done, held, err := f.client.Acquire(ctx, ino)
 	if err != nil {
 		return fs.Attr{}, err
 	}
 	defer done()
-	if at.cache.Flags(ino)&s.ForbiddenBy() != 0 {
+	if f.cache.Flags(ino)&s.ForbiddenBy() != 0 {
 		return fs.Attr{}, fmt.Errorf("inode %d is immutable or append-only: %w", ino, fs.ErrPermission)
 	}
-	s.Ino, s.Time = ino, at.now()
-	s.KillPriv = s.KillPriv || s.Set&fs.SetSize != 0 && at.client.Squash().On()
-	if err := at.keepSetID(ctx, s); err != nil {
+	s.Ino, s.Time = ino, f.now()
+	s.KillPriv = s.KillPriv || s.Set&fs.SetSize != 0 && f.client.Squash().On()
+	if err := f.keepSetID(ctx, s); err != nil {
 		return fs.Attr{}, err
 	}
-	if err := at.writer.PermitSetattr(ctx, *s); err != nil {
+	if err := f.writer.PermitSetattr(ctx, *s); err != nil {
 		return fs.Attr{}, err
 	}
-	atimes := at.atimes.View()
-	a, err := at.writer.Setattr(ctx, *s, held)
+	atimes := f.atimes.View()
+	a, err := f.writer.Setattr(ctx, *s, held)
 	if s.Set&fs.SetSize != 0 && !errors.Is(err, fs.ErrTooManyExtents) {
-		at.mappings.Zeroed(ino, s.Size, fs.SizeMax)
+		f.mappings.Zeroed(ino, s.Size, fs.SizeMax)
 	}
 	atimes.Show(&a)
 	return a, err
@@ -191,11 +188,11 @@ func (at attributes) setattr(ctx context.Context, ino fs.Ino, s *fs.Setattr) (fs
 // Overlayfs copies a program that way: first the mode, then the owner, then the name. Another
 // user's file loses the bits as usual: he could still run it through a descriptor, and would run
 // his own program as its new owner.
-func (at attributes) keepSetID(ctx context.Context, s *fs.Setattr) error {
+func (f *FS) keepSetID(ctx context.Context, s *fs.Setattr) error {
 	if s.Set&(fs.SetUID|fs.SetGID) == 0 || s.Set&fs.SetMode != 0 {
 		return nil
 	}
-	a, err := at.Getattr(ctx, s.Ino)
+	a, err := f.Getattr(ctx, s.Ino)
 	if err == nil && a.Nlink == 0 && a.UID == 0 && a.Type == fs.TypeRegular {
 		s.Set, s.Mode = s.Set|fs.SetMode, a.Mode
 	}
@@ -203,37 +200,37 @@ func (at attributes) keepSetID(ctx context.Context, s *fs.Setattr) error {
 }
 
 // Getxattr returns an extended attribute; ErrNoXattr if there is none.
-func (at attributes) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte, error) {
-	if name == fs.CapabilityXattr && at.writer.HasLostCapabilities(ino) {
+func (f *FS) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte, error) {
+	if name == fs.CapabilityXattr && f.writer.HasLostCapabilities(ino) {
 		return nil, fs.ErrNoXattr
 	}
 	if name == XattrIdentity {
-		return at.identity(ctx, ino)
+		return f.identity(ctx, ino)
 	}
-	return at.client.Getxattr(ctx, ino, name)
+	return f.client.Getxattr(ctx, ino, name)
 }
 
 // XattrIdentity is an unlisted attribute of each inode: its Identity as JSON.
 const XattrIdentity = "system.dfs_identity"
 
 // identity flushes first, because a Version counts only committed changes.
-func (at attributes) identity(ctx context.Context, ino fs.Ino) ([]byte, error) {
-	n := at.writer.Use(ino)
+func (f *FS) identity(ctx context.Context, ino fs.Ino) ([]byte, error) {
+	n := f.writer.Use(ino)
 	defer n.Release()
 	if err := n.Flush(ctx); err != nil {
 		return nil, err
 	}
-	a, err := at.client.CommittedAttr(ctx, ino)
+	a, err := f.client.CommittedAttr(ctx, ino)
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(Identity{Cluster: at.client.Cluster(), Ino: ino, Version: a.Version})
+	return json.Marshal(Identity{Cluster: f.client.Cluster(), Ino: ino, Version: a.Version})
 }
 
 // Listxattr returns the names of the extended attributes, sorted.
-func (at attributes) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
-	lost := at.writer.HasLostCapabilities(ino) // first, because the flush may overtake the reply
-	names, err := at.client.Listxattr(ctx, ino)
+func (f *FS) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
+	lost := f.writer.HasLostCapabilities(ino) // first, because the flush may overtake the reply
+	names, err := f.client.Listxattr(ctx, ino)
 	if lost {
 		names = slices.DeleteFunc(names, func(name string) bool { return name == fs.CapabilityXattr })
 	}
@@ -241,48 +238,48 @@ func (at attributes) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error
 }
 
 // Setxattr sets an extended attribute.
-func (at attributes) Setxattr(ctx context.Context, ino fs.Ino, name string, value []byte, flags fs.XattrFlags) error {
-	return at.SetxattrOp(ctx, fs.Setxattr{Ino: ino, Name: name, Value: value, Flags: flags})
+func (f *FS) Setxattr(ctx context.Context, ino fs.Ino, name string, value []byte, flags fs.XattrFlags) error {
+	return f.SetxattrOp(ctx, fs.Setxattr{Ino: ino, Name: name, Value: value, Flags: flags})
 }
 
 // SetxattrOp is Setxattr with all fields of the operation. Time is set here.
-func (at attributes) SetxattrOp(ctx context.Context, op fs.Setxattr) error {
-	op.Time = at.now()
+func (f *FS) SetxattrOp(ctx context.Context, op fs.Setxattr) error {
+	op.Time = f.now()
 	op.Value = bytes.Clone(op.Value) // the journal keeps it
-	return at.changeXattr(ctx, op.Ino, op.Name, &op)
+	return f.changeXattr(ctx, op.Ino, op.Name, &op)
 }
 
 // Removexattr removes an extended attribute; ErrNoXattr if there is none.
-func (at attributes) Removexattr(ctx context.Context, ino fs.Ino, name string) error {
-	return at.changeXattr(ctx, ino, name, &fs.Removexattr{Ino: ino, Name: name, Time: at.now()})
+func (f *FS) Removexattr(ctx context.Context, ino fs.Ino, name string) error {
+	return f.changeXattr(ctx, ino, name, &fs.Removexattr{Ino: ino, Name: name, Time: f.now()})
 }
 
-func (at attributes) changeXattr(ctx context.Context, ino fs.Ino, name string, op fs.Op) (err error) {
-	if err := at.writer.Permit(ctx, op); err != nil {
+func (f *FS) changeXattr(ctx context.Context, ino fs.Ino, name string, op fs.Op) (err error) {
+	if err := f.writer.Permit(ctx, op); err != nil {
 		return err
 	}
-	if at.changesDirRights(ctx, op) {
-		_, err = at.setDirRights(ctx, ino, op)
+	if f.changesDirRights(ctx, op) {
+		_, err = f.setDirRights(ctx, ino, op)
 		return err
 	}
 	var r fs.Result
 	switch name {
 	case fs.CapabilityXattr: // a later flush would remove the capabilities that the file has then
-		r, err = at.writer.DoFlushed(ctx, ino, op)
+		r, err = f.writer.DoFlushed(ctx, ino, op)
 	case fs.XattrACLAccess:
-		r, err = at.writer.ChangeACL(ctx, ino, op)
+		r, err = f.writer.ChangeACL(ctx, ino, op)
 	default:
-		r, err = writeback.Last(at.writer.Do(ctx, op))
+		r, err = writeback.Last(f.writer.Do(ctx, op))
 	}
 	if err == nil {
-		at.writer.ObserveChange(r.Attr)
+		f.writer.ObserveChange(r.Attr)
 	}
 	return err
 }
 
 // Flags returns the flags of a file or directory that chattr(1) has set.
-func (at attributes) Flags(ctx context.Context, ino fs.Ino) (fs.InodeFlags, error) {
-	value, err := at.Getxattr(ctx, ino, fs.XattrInodeFlags)
+func (f *FS) Flags(ctx context.Context, ino fs.Ino) (fs.InodeFlags, error) {
+	value, err := f.Getxattr(ctx, ino, fs.XattrInodeFlags)
 	if errors.Is(err, fs.ErrNoXattr) {
 		return 0, nil
 	}
@@ -292,26 +289,26 @@ func (at attributes) Flags(ctx context.Context, ino fs.Ino) (fs.InodeFlags, erro
 
 // SetFlags replaces the flags. What was written before is flushed first, because the cluster would
 // refuse it afterwards. ErrNotSupported: not all nodes run a version that enforces flags.
-func (at attributes) SetFlags(ctx context.Context, ino fs.Ino, flags fs.InodeFlags) error {
-	ctx = at.client.Begin(ctx)
-	op := &fs.Setxattr{Ino: ino, Name: fs.XattrInodeFlags, Value: flags.Encode(), Flags: fs.XattrSetFlags, Time: at.now()}
-	r, err := at.writer.DoFlushed(ctx, ino, op)
+func (f *FS) SetFlags(ctx context.Context, ino fs.Ino, flags fs.InodeFlags) error {
+	ctx = f.client.Begin(ctx)
+	op := &fs.Setxattr{Ino: ino, Name: fs.XattrInodeFlags, Value: flags.Encode(), Flags: fs.XattrSetFlags, Time: f.now()}
+	r, err := f.writer.DoFlushed(ctx, ino, op)
 	if errors.Is(err, fs.ErrInvalid) {
 		err = fs.ErrNotSupported
 	}
 	if err != nil {
 		return fmt.Errorf("set the flags of inode %d: %w", ino, err)
 	}
-	at.writer.ObserveChange(r.Attr)
+	f.writer.ObserveChange(r.Attr)
 	return nil
 }
 
 // ChangeXattrIf changes an extended attribute in the namespace "user." of the inode that g names.
 // ErrConflict: g does not hold.
-func (at attributes) ChangeXattrIf(ctx context.Context, g Guard, x Xattr) error {
-	r, err := writeback.Last(at.writer.Do(at.client.Begin(ctx), Guards{g}.before(x.op(g.Ino, at.now()))...))
+func (f *FS) ChangeXattrIf(ctx context.Context, g Guard, x Xattr) error {
+	r, err := writeback.Last(f.writer.Do(f.client.Begin(ctx), Guards{g}.before(x.op(g.Ino, f.now()))...))
 	if err == nil {
-		at.writer.ObserveChange(r.Attr)
+		f.writer.ObserveChange(r.Attr)
 	}
 	return err
 }

@@ -17,22 +17,22 @@ type Caller struct {
 }
 
 // Mknod makes a file of any type but a directory or a symlink.
-func (ns namespace) Mknod(ctx context.Context, who Caller, parent fs.Ino, name string, typ fs.FileType,
+func (f *FS) Mknod(ctx context.Context, who Caller, parent fs.Ino, name string, typ fs.FileType,
 	mode, rdev uint32) (fs.Attr, error) {
 	if typ == fs.TypeDir || typ == fs.TypeSymlink {
 		return fs.Attr{}, fmt.Errorf("mknod %q: %w", name, fs.ErrInvalid)
 	}
-	return ns.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: typ, Mode: mode, Rdev: rdev})
+	return f.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: typ, Mode: mode, Rdev: rdev})
 }
 
 // Mkdir makes a directory.
-func (ns namespace) Mkdir(ctx context.Context, who Caller, parent fs.Ino, name string, mode uint32) (fs.Attr, error) {
-	return ns.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: fs.TypeDir, Mode: mode})
+func (f *FS) Mkdir(ctx context.Context, who Caller, parent fs.Ino, name string, mode uint32) (fs.Attr, error) {
+	return f.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: fs.TypeDir, Mode: mode})
 }
 
 // Symlink makes a symlink.
-func (ns namespace) Symlink(ctx context.Context, who Caller, parent fs.Ino, name, target string) (fs.Attr, error) {
-	return ns.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: fs.TypeSymlink, Mode: fs.ModePerm, Target: target})
+func (f *FS) Symlink(ctx context.Context, who Caller, parent fs.Ino, name, target string) (fs.Attr, error) {
+	return f.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: fs.TypeSymlink, Mode: fs.ModePerm, Target: target})
 }
 
 // Create creates and opens a regular file. Without O_EXCL it opens an existing one.
@@ -65,12 +65,12 @@ func (f *FS) Tmpfile(ctx context.Context, who Caller, near fs.Ino, mode, flags u
 	return f.createOpen(ctx, who, fs.Create{Near: near, Mode: mode}, flags)
 }
 
-func (ns namespace) create(ctx context.Context, who Caller, op fs.Create) (fs.Attr, error) {
-	ctx = ns.client.Begin(ctx)
-	if err := ns.fillCreate(ctx, who, &op); err != nil {
+func (f *FS) create(ctx context.Context, who Caller, op fs.Create) (fs.Attr, error) {
+	ctx = f.client.Begin(ctx)
+	if err := f.fillCreate(ctx, who, &op); err != nil {
 		return fs.Attr{}, err
 	}
-	r, err := writeback.Last(ns.writer.Do(ctx, &op))
+	r, err := writeback.Last(f.writer.Do(ctx, &op))
 	return r.Attr, err
 }
 

@@ -33,8 +33,6 @@ type Validity = cache.Validity
 // directories; its parts have the calls that need no handle.
 type FS struct {
 	*engine
-	namespace
-	attributes
 	atimeUpdater
 
 	closed   sync.Once
@@ -85,7 +83,7 @@ func assemble(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *led
 	}
 	e := &engine{cfg: cfg, tasks: tasks.New(ctx), mappings: mapped.NewFiles(), atimes: atime.New(),
 		lockTable: locktable.NewIn(l), ledger: l}
-	f := &FS{engine: e, namespace: namespace{e}, attributes: attributes{e}, atimeUpdater: atimeUpdater{e, make(chan struct{}, 1)}}
+	f := &FS{engine: e, atimeUpdater: atimeUpdater{e, make(chan struct{}, 1)}}
 	f.cache = cache.New(cache.Config{LeasesMax: cfg.LeasesMax, BytesMax: cfg.MetadataMax, Mappings: f.mappings,
 		Logger: cfg.Logger, Ledger: l, Boottime: cfg.Boottime, Tuning: cfg.cacheTuning})
 	f.client, err = newClient(client.Config{Meta: meta, Cache: f.cache, Locks: f.lockTable, Tasks: f.tasks, Ledger: l,

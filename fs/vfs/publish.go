@@ -70,11 +70,11 @@ type NewName struct {
 }
 
 // createDirs returns the operations that create the directories of a name, and the last directory.
-func (ns namespace) createDirs(ctx context.Context, to *NewName) (ops []fs.Op, parent fs.Ino, err error) {
+func (f *FS) createDirs(ctx context.Context, to *NewName) (ops []fs.Op, parent fs.Ino, err error) {
 	parent = to.Parent
 	for _, name := range to.Dirs {
 		op := &fs.Create{Parent: parent, Name: name, Type: fs.TypeDir, Mode: to.DirMode}
-		if err := ns.fillCreate(ctx, to.Maker, op); err != nil {
+		if err := f.fillCreate(ctx, to.Maker, op); err != nil {
 			return nil, 0, err
 		}
 		ops, parent = append(ops, op), op.Ino
@@ -245,33 +245,33 @@ func (x *Xattr) op(ino fs.Ino, now fs.Time) fs.Op {
 
 // CreateWith is LinkWith for a new directory or symlink. The caller sets Type, Mode and Target of
 // op.
-func (ns namespace) CreateWith(ctx context.Context, to NewName, op fs.Create,
+func (f *FS) CreateWith(ctx context.Context, to NewName, op fs.Create,
 	m Metadata) (made fs.Attr, dirs []fs.Attr, err error) {
-	return ns.createWith(ctx, to, op, nil, m)
+	return f.createWith(ctx, to, op, nil, m)
 }
 
 // CreateSmall creates a regular file with its content, in one transaction. ErrTooLarge: the content
 // exceeds Config.InlineMax. The other errors are those of LinkNew.
-func (ns namespace) CreateSmall(ctx context.Context, to NewName, mode uint32, content []byte) (fs.Attr, error) {
-	if len(content) > ns.cfg.InlineMax {
+func (f *FS) CreateSmall(ctx context.Context, to NewName, mode uint32, content []byte) (fs.Attr, error) {
+	if len(content) > f.cfg.InlineMax {
 		return fs.Attr{}, fs.ErrTooLarge
 	}
-	a, _, err := ns.createWith(ctx, to, fs.Create{Type: fs.TypeRegular, Mode: mode}, content, Metadata{})
+	a, _, err := f.createWith(ctx, to, fs.Create{Type: fs.TypeRegular, Mode: mode}, content, Metadata{})
 	return a, err
 }
 
-func (ns namespace) createWith(ctx context.Context, to NewName, op fs.Create, content []byte,
+func (f *FS) createWith(ctx context.Context, to NewName, op fs.Create, content []byte,
 	m Metadata) (made fs.Attr, dirs []fs.Attr, err error) {
-	ctx = ns.client.Begin(ctx)
-	ops, parent, err := ns.createDirs(ctx, &to)
+	ctx = f.client.Begin(ctx)
+	ops, parent, err := f.createDirs(ctx, &to)
 	if err != nil {
 		return fs.Attr{}, nil, err
 	}
 	op.Parent, op.Name = parent, to.Name
-	if err := ns.fillCreate(ctx, to.Maker, &op); err != nil {
+	if err := f.fillCreate(ctx, to.Maker, &op); err != nil {
 		return fs.Attr{}, nil, err
 	}
-	done, _, err := ns.client.Acquire(ctx, to.Parent) // nobody has a lease on the new inodes
+	done, _, err := f.client.Acquire(ctx, to.Parent) // nobody has a lease on the new inodes
 	if err != nil {
 		return fs.Attr{}, nil, err
 	}
@@ -280,7 +280,7 @@ func (ns namespace) createWith(ctx context.Context, to NewName, op fs.Create, co
 	if len(content) > 0 {
 		ops = append(ops, &fs.Write{Ino: op.Ino, Extents: []fs.Extent{{Len: uint64(len(content)), Data: content}}, Time: op.Time})
 	}
-	results, err := ns.writer.DoAcquired(ctx, append(ops, m.ops(op.Ino, op.Time)...)...)
+	results, err := f.writer.DoAcquired(ctx, append(ops, m.ops(op.Ino, op.Time)...)...)
 	if err != nil {
 		return fs.Attr{}, nil, err
 	}
@@ -288,13 +288,13 @@ func (ns namespace) createWith(ctx context.Context, to NewName, op fs.Create, co
 }
 
 // NewIno returns a number for an fs.Create in Transact.
-func (ns namespace) NewIno(ctx context.Context) (fs.Ino, error) { return ns.client.NewIno(ctx) }
+func (f *FS) NewIno(ctx context.Context) (fs.Ino, error) { return f.client.NewIno(ctx) }
 
 // Transact applies operations together or not at all, if g holds, and returns the result of the last
 // one. The files that they touch must be neither open on this mount nor have unflushed data. Renames must
 // not be mixed with creations, because the leases are then kept however long the leader waits.
-func (ns namespace) Transact(ctx context.Context, g Guards, ops ...fs.Op) (fs.Result, error) {
-	ctx = ns.client.Begin(ctx)
+func (f *FS) Transact(ctx context.Context, g Guards, ops ...fs.Op) (fs.Result, error) {
+	ctx = f.client.Begin(ctx)
 	created := map[fs.Ino]bool{} // nobody has a lease on these
 	for _, op := range ops {
 		if ino := op.Effects().Creates; ino != 0 {
@@ -302,13 +302,13 @@ func (ns namespace) Transact(ctx context.Context, g Guards, ops ...fs.Op) (fs.Re
 		}
 	}
 	if len(created) == 0 {
-		return writeback.Last(ns.writer.Do(ctx, g.before(ops...)...))
+		return writeback.Last(f.writer.Do(ctx, g.before(ops...)...))
 	}
 	existing := slices.DeleteFunc(journal.InosOf(ops...), func(ino fs.Ino) bool { return created[ino] })
-	done, _, err := ns.client.Acquire(ctx, existing...)
+	done, _, err := f.client.Acquire(ctx, existing...)
 	if err != nil {
 		return fs.Result{}, err
 	}
 	defer done()
-	return writeback.Last(ns.writer.DoAcquired(ctx, g.before(ops...)...))
+	return writeback.Last(f.writer.DoAcquired(ctx, g.before(ops...)...))
 }

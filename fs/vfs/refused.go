@@ -60,25 +60,25 @@ func (e *engine) isOpenToRoot(ctx context.Context, dir fs.Ino) bool {
 }
 
 // changesDirRights reports whether an operation changes the rights of a directory.
-func (at attributes) changesDirRights(ctx context.Context, op fs.Op) bool {
+func (f *FS) changesDirRights(ctx context.Context, op fs.Op) bool {
 	ino := state.ChangesRightsOf(op)
 	if ino == 0 {
 		return false
 	}
-	a, ok := at.cache.Cached(ino)
+	a, ok := f.cache.Cached(ino)
 	if !ok {
-		a, _ = at.Getattr(ctx, ino) // the operation reports an error
+		a, _ = f.Getattr(ctx, ino) // the operation reports an error
 	}
 	return a.IsDir()
 }
 
 // setDirRights runs such an operation. The leader may wait for other mounts, so the operation
 // must not keep its lease for longer than Writer.Do does.
-func (at attributes) setDirRights(ctx context.Context, dir fs.Ino, op fs.Op) (fs.Attr, error) {
-	wasOpen, atimes := at.isOpenToRoot(ctx, dir), at.atimes.View()
-	r, err := writeback.Last(at.writer.Do(ctx, op))
-	if wasOpen && !at.isOpenToRoot(ctx, dir) {
-		at.cache.Kernel().DropNames()
+func (f *FS) setDirRights(ctx context.Context, dir fs.Ino, op fs.Op) (fs.Attr, error) {
+	wasOpen, atimes := f.isOpenToRoot(ctx, dir), f.atimes.View()
+	r, err := writeback.Last(f.writer.Do(ctx, op))
+	if wasOpen && !f.isOpenToRoot(ctx, dir) {
+		f.cache.Kernel().DropNames()
 	}
 	atimes.Show(&r.Attr)
 	return r.Attr, err

@@ -220,7 +220,7 @@ func (m *mount) namesAspect(dirs []fs.Ino, prefix string, typ fs.FileType) aspec
 		switch ctx, n, to := ctxT(m.t), pick(), pick(); {
 		case want[n] == 0:
 			var a fs.Attr
-			a, err = m.namespace.create(ctx, Caller{}, fs.Create{Parent: n.Dir, Name: n.Name, Type: typ})
+			a, err = m.create(ctx, Caller{}, fs.Create{Parent: n.Dir, Name: n.Name, Type: typ})
 			want[n] = a.Ino
 		case n != to:
 			err = m.Rename(ctx, n.Dir, n.Name, to.Dir, to.Name, 0)

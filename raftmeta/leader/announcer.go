@@ -52,7 +52,7 @@ func (a *announcer) greet(s *stream) {
 
 func (a *announcer) event() fs.Event {
 	event := a.l.log.Nodes()
-	reserver{a.l}.limits(&event)
+	a.l.addLimits(&event)
 	_ = a.l.local(func(s *readView) (err error) { // without the index, mounts keep an older one
 		event.Index = s.index
 		event.RateLimits, err = s.RateLimits()

@@ -29,7 +29,7 @@ func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 		return result, metacall.Grant{Leases: born}, err
 	})
 	if err == nil && result.Err == fs.CodeQuota && !m.opts.Acknowledged {
-		reserver{l}.freeQuotas(ctx)
+		l.freeQuotas(ctx)
 	}
 	if err == nil && result.Err == fs.CodeOK && l.cfg.Backlog != nil {
 		for _, op := range tx.Ops {

@@ -104,7 +104,7 @@ func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error)
 // stopped.
 func (l *Leader) Run() {
 	policies := &policyScanner{l: l}
-	loops := []func(){l.sessions.arbiter.run, reaper{l}.run, stepper{l}.run, policies.run, l.followSchedule, l.logSpace.watch,
+	loops := []func(){l.sessions.arbitrate, l.reapLoop, l.doLongWork, policies.run, l.followSchedule, l.logSpace.watch,
 		l.announcer.run, l.keepTrash, l.pruneTrees}
 	for _, loop := range loops {
 		l.loops.Go(loop)

@@ -145,7 +145,7 @@ func (ls *lockService) beginLockWait(w *lockWait, holders []fs.SessionID) {
 	if len(holders) > 0 {
 		for _, id := range holders {
 			if e := ls.t.sessions[id]; e != nil && id != w.by {
-				ls.t.arbiter.needLocksOrPins(e, ls.t.arbiter.neededBy(w.by, w.String()))
+				ls.t.needLocksOrPins(e, ls.t.neededBy(w.by, w.String()))
 			}
 		}
 		w.holder, ls.waits[w] = holders[0], struct{}{}

@@ -75,7 +75,7 @@ func (p Probe) Silence(s fs.SessionID, d time.Duration) (marked []fs.SessionID) 
 	before := e.life.Phase()
 	e.heard = t.clock.Now() - d
 	t.mu.Unlock()
-	t.arbiter.checkSilent()
+	t.checkSilent()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if before < lifecycle.Ending && e.life.Phase() >= lifecycle.Ending {
@@ -99,12 +99,12 @@ func (p Probe) Expire(s fs.Session) error {
 // Reap frees all orphans that no session pins, without waiting for Config.Reap.
 func (p Probe) Reap() error {
 	for before := -1; ; {
-		orphans, err := reaper(p).orphans(0)
+		orphans, err := p.l.listOrphans(0)
 		if err != nil || len(orphans) == 0 || len(orphans) == before {
 			return err
 		}
 		before = len(orphans)
-		reaper(p).reapPiece(orphans) // directories may become free for the next round
+		p.l.reapPiece(orphans) // directories may become free for the next round
 	}
 }
 

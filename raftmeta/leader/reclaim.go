@@ -67,53 +67,53 @@ func (l *Leader) awaitTidy(ctx context.Context) (older bool, err error) {
 // accounts, unless a mount has them open. If a mount is too slow or too old to report its open
 // files, reapFor frees nothing and returns the unlinked files. The caller may free them after waiting
 // for Config.Reap, which gives that mount time to report them as open.
-func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account) (later []fs.Ino, err error) {
-	rs.l.tidy(ctx) // without a slow mount, there may still be enough
-	orphans, err := rs.orphansCharged(exhausted)
-	if orphans = slices.DeleteFunc(orphans, rs.l.sessions.pins.isPinned); err != nil || len(orphans) == 0 {
+func (l *Leader) reapFor(ctx context.Context, exhausted []reservations.Account) (later []fs.Ino, err error) {
+	l.tidy(ctx) // without a slow mount, there may still be enough
+	orphans, err := l.orphansCharged(exhausted)
+	if orphans = slices.DeleteFunc(orphans, l.sessions.pins.isPinned); err != nil || len(orphans) == 0 {
 		return nil, err
 	}
 	// A directory waits for the orphans in it, which may be charged to other accounts.
-	orphans, err = localValue(rs.l, func(v state.View) ([]fs.Ino, error) { return v.WithOrphansBelow(orphans, reapRound) })
+	orphans, err = localValue(l, func(v state.View) ([]fs.Ino, error) { return v.WithOrphansBelow(orphans, reapRound) })
 	if err != nil {
 		return nil, err
 	}
-	if !rs.l.tidy(ctx) { // this takes the place of Config.Reap: it brings the pins of opens that raced with the removal
+	if !l.tidy(ctx) { // this takes the place of Config.Reap: it brings the pins of opens that raced with the removal
 		return orphans, nil
 	}
-	return nil, reaper(rs).reapBottomUp(ctx, orphans)
+	return nil, l.reapBottomUp(ctx, orphans)
 }
 
 // freeQuotas frees the quota that deleted files still use, so that a mount can retry a transaction
 // that failed with ErrQuota. That error does not say which quota is full, so freeQuotas passes
 // clusterSpace, the account that includes all files.
-func (rs reserver) freeQuotas(ctx context.Context) {
-	later, err := rs.reapFor(ctx, []reservations.Account{{ID: clusterSpace}})
-	if len(later) > 0 && retry.Sleep(ctx, rs.l.cfg.Reap) == nil {
-		err = reaper(rs).reapBottomUp(ctx, later)
+func (l *Leader) freeQuotas(ctx context.Context) {
+	later, err := l.reapFor(ctx, []reservations.Account{{ID: clusterSpace}})
+	if len(later) > 0 && retry.Sleep(ctx, l.cfg.Reap) == nil {
+		err = l.reapBottomUp(ctx, later)
 	}
 	if err != nil {
-		rs.l.logger.Debug("cannot free the quota of deleted files", "err", err)
+		l.logger.Debug("cannot free the quota of deleted files", "err", err)
 	}
 }
 
 // grantWithDeleted reserves space, and reclaims deleted files if a quota is exhausted. If their
 // space is not free yet, it returns no accounts, and a reply that tells the mount to ask again.
-func (rs reserver) grantWithDeleted(ctx context.Context, s fs.SessionID, add *fs.Addition, want fs.Usage,
+func (l *Leader) grantWithDeleted(ctx context.Context, s fs.SessionID, add *fs.Addition, want fs.Usage,
 	back fs.Return) (fs.Reservation, []reservations.Account, error) {
-	_, list, err := rs.grant(s, add, fs.Usage{}, fs.Return{}) // only finds the accounts
+	_, list, err := l.grantReservation(s, add, fs.Usage{}, fs.Return{}) // only finds the accounts
 	if short := exhausted(list, want); err == nil && slices.ContainsFunc(short, isQuota) {
-		if later, err := rs.reapFor(ctx, short); len(later) > 0 || err != nil {
-			return waitFor(want, 3*rs.l.cfg.Reap), nil, err
+		if later, err := l.reapFor(ctx, short); len(later) > 0 || err != nil {
+			return waitFor(want, 3*l.cfg.Reap), nil, err
 		}
 	}
-	r, list, err := rs.grant(s, add, want, back)
+	r, list, err := l.grantReservation(s, add, want, back)
 	if short := exhausted(list, want); err == nil && len(short) == 1 && !isQuota(short[0]) {
-		switch wait, err := rs.admit(ctx, s, add, back.All); {
+		switch wait, err := l.admitAddition(ctx, s, add, back.All); {
 		case err != nil:
-			return fs.Reservation{}, nil, cmp.Or(rs.takeFromAway(s, list, want, false), err)
+			return fs.Reservation{}, nil, cmp.Or(l.takeFromAway(s, list, want, false), err)
 		case wait:
-			return waitFor(want, reclaimWait+rs.l.space.Full.Extension()), nil, nil
+			return waitFor(want, reclaimWait+l.space.Full.Extension()), nil, nil
 		}
 	}
 	return r, list, err
@@ -123,22 +123,22 @@ func waitFor(want fs.Usage, limit time.Duration) fs.Reservation {
 	return fs.Reservation{Wait: true, Left: want.Bytes, Millis: limit.Milliseconds()}
 }
 
-// admit decides about a write for which the disks are too full to reserve space. The mount must wait,
+// admitAddition decides about a write for which the disks are too full to reserve space. The mount must wait,
 // or gets ErrNoSpace, or else writes synchronously. A mount asks twice before it does that; last says
 // that this is the second time.
-func (rs reserver) admit(ctx context.Context, s fs.SessionID, add *fs.Addition, last bool) (wait bool, _ error) {
-	nodes, err := rs.l.disks()
+func (l *Leader) admitAddition(ctx context.Context, s fs.SessionID, add *fs.Addition, last bool) (wait bool, _ error) {
+	nodes, err := l.disks()
 	if err != nil {
 		return false, err
 	}
 	if lacksStorage(&fs.Event{Nodes: nodes.Nodes, MinReplicas: nodes.MinReplicas}) || nodes.Total() == 0 {
 		return false, nil // the write finds out what is wrong
 	}
-	full, bytes := &rs.l.space.Full, int64(min(add.Bytes, fs.BlobMax))
+	full, bytes := &l.space.Full, int64(min(add.Bytes, fs.BlobMax))
 	writer := freeing.Writer{Session: s, UID: *cmp.Or(add.UID, new(uint32))}
 	pool := nodes.Below(space.Compaction - space.SmallWrites)
 	switch free := nodes.Free(space.Writes); {
-	case free >= bytes+int64(rs.l.recent.bytes()):
+	case free >= bytes+int64(l.recent.bytes()):
 		full.Admitted()
 		return false, nil
 	case bytes <= smallWriteMax && nodes.Free(space.SmallWrites) >= bytes && full.Fits(writer, bytes, pool):
@@ -149,12 +149,12 @@ func (rs reserver) admit(ctx context.Context, s fs.SessionID, add *fs.Addition, 
 	case free >= bytes: // the next reports show whether the recent blobs have taken that
 		return true, nil
 	}
-	wait, err = rs.awaitsSpace(rs.l.space.Recent)
+	wait, err = l.awaitsSpace(l.space.Recent)
 	if wait || err != nil || bytes <= fs.InlineMax { // such a write may fit into the metadata
 		return wait, err
 	}
-	rs.l.tidy(ctx) // a mount may have deleted files a moment ago
-	wait, err = rs.awaitsSpace(rs.l.space.Measure)
+	l.tidy(ctx) // a mount may have deleted files a moment ago
+	wait, err = l.awaitsSpace(l.space.Measure)
 	if wait || err != nil || !nodes.IsKnown() {
 		return wait, err
 	}
@@ -163,31 +163,31 @@ func (rs reserver) admit(ctx context.Context, s fs.SessionID, add *fs.Addition, 
 
 // awaitsSpace reports whether writes will work again when the unused data has given way. If so, it
 // notes that a writer waits.
-func (rs reserver) awaitsSpace(estimate func(state.View) (freeing.Capacity, error)) (bool, error) {
-	c, err := localValue(rs.l, estimate)
+func (l *Leader) awaitsSpace(estimate func(state.View) (freeing.Capacity, error)) (bool, error) {
+	c, err := localValue(l, estimate)
 	if err != nil || c.Available(space.Worthwhile) <= 0 {
 		return false, err
 	}
-	rs.l.space.Full.Waits(c.Owed())
+	l.space.Full.Waits(c.Owed())
 	return true, nil
 }
 
 // checkAnnounced returns ErrQuota or ErrNoSpace if an upload cannot fit, even when the deleted files
 // have given way.
-func (rs reserver) checkAnnounced(ctx context.Context, s fs.SessionID, add *fs.Addition) error {
-	if err := rs.checkQuotas(ctx, s, add); err != nil || add.Announced <= smallWriteMax {
+func (l *Leader) checkAnnounced(ctx context.Context, s fs.SessionID, add *fs.Addition) error {
+	if err := l.checkQuotas(ctx, s, add); err != nil || add.Announced <= smallWriteMax {
 		return err
 	}
-	if rs.checkDisks(add) == nil {
+	if l.checkDisks(add) == nil {
 		return nil
 	}
-	rs.l.tidy(ctx) // a mount may have deleted files a moment ago
-	return rs.checkDisks(add)
+	l.tidy(ctx) // a mount may have deleted files a moment ago
+	return l.checkDisks(add)
 }
 
-func (rs reserver) checkQuotas(ctx context.Context, s fs.SessionID, add *fs.Addition) error {
+func (l *Leader) checkQuotas(ctx context.Context, s fs.SessionID, add *fs.Addition) error {
 	want := fs.Usage{Bytes: add.Announced}
-	quotas, err := rs.quotasOf(add)
+	quotas, err := l.quotasOf(add)
 	if err != nil {
 		return err
 	}
@@ -200,24 +200,24 @@ func (rs reserver) checkQuotas(ctx context.Context, s fs.SessionID, add *fs.Addi
 	if len(short) == 0 {
 		return nil
 	}
-	if later, err := rs.reapFor(ctx, short); len(later) > 0 || err != nil {
+	if later, err := l.reapFor(ctx, short); len(later) > 0 || err != nil {
 		return err
 	}
-	quotas, err = rs.quotasOf(add)
+	quotas, err = l.quotasOf(add)
 	if short = exhausted(accountsOf(quotas), want); err != nil || len(short) == 0 {
 		return err
 	}
-	return cmp.Or(rs.takeFromAway(s, short, want, false),
+	return cmp.Or(l.takeFromAway(s, short, want, false),
 		fmt.Errorf("the file has %d bytes, and a quota leaves %d: %w", want.Bytes, short[0].Left.Bytes, fs.ErrQuota))
 }
 
-func (rs reserver) checkDisks(add *fs.Addition) error {
-	return rs.l.local(func(s *readView) error {
-		nodes, err := rs.l.space.Disks(s.View, add.Ino)
+func (l *Leader) checkDisks(add *fs.Addition) error {
+	return l.local(func(s *readView) error {
+		nodes, err := l.space.Disks(s.View, add.Ino)
 		if err != nil || !nodes.IsKnown() || uint64(max(nodes.Free(space.Writes), 0)) >= add.Announced {
 			return err
 		}
-		c, err := rs.l.space.Measure(s.View)
+		c, err := l.space.Measure(s.View)
 		c.Cluster = nodes
 		if left := uint64(max(c.Available(space.Writes), 0)); err == nil && left < add.Announced {
 			return fmt.Errorf("the file has %d bytes, and the disks have room for %d: %w", add.Announced, left, fs.ErrNoSpace)

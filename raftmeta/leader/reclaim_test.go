@@ -95,7 +95,7 @@ func (f *filled) shows(freeMiB uint64) {
 }
 
 func (f *filled) admit(uid uint32, bytes uint64) (wait bool, _ error) {
-	return reserver{f.l}.admit(f.t.Context(), f.session.ID, &fs.Addition{UID: &uid, Usage: fs.Usage{Bytes: bytes}}, true)
+	return f.l.admitAddition(f.t.Context(), f.session.ID, &fs.Addition{UID: &uid, Usage: fs.Usage{Bytes: bytes}}, true)
 }
 
 func TestStatfs_ShowsDeletedDataAtEachStepOfItsWay(t *testing.T) {
@@ -297,7 +297,7 @@ func TestWriters_WaitForLongSearchesButNotForEver(t *testing.T) {
 func TestAnnouncedLength_IsRefusedIfTheDisksCannotTakeIt(t *testing.T) {
 	testFilled(t, func(t *testing.T, f *filled) {
 		check := func(bytes uint64) error {
-			return reserver{f.l}.checkAnnounced(t.Context(), f.session.ID, &fs.Addition{Ino: 21, Announced: bytes})
+			return f.l.checkAnnounced(t.Context(), f.session.ID, &fs.Addition{Ino: 21, Announced: bytes})
 		}
 		f.report(space.Writes.Bytes(diskBytes), 0)
 		f.remove(2, 3)

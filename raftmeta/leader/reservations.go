@@ -30,52 +30,49 @@ var clusterSpace = fs.QuotaID{}
 
 // Reserve implements fs.Space: it reserves space for what a mount has yet to flush or commit.
 func (l *Leader) Reserve(ctx context.Context, s fs.Session, add fs.Addition, back fs.Return) (fs.Reservation, error) {
-	granted, err := reserver{l}.reserve(ctx, s, &add, back)
+	granted, err := l.decideReservation(ctx, s, &add, back)
 	if err != nil {
 		return fs.Reservation{}, fmt.Errorf("reserve space for inode %d: %w", add.Ino, err)
 	}
 	return granted, nil
 }
 
-// reserver decides how much of the quotas and of the free space a session may use.
-type reserver struct{ l *Leader }
-
-func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, back fs.Return) (fs.Reservation, error) {
-	e, err := rs.l.ownSession(ctx, s)
+func (l *Leader) decideReservation(ctx context.Context, s fs.Session, add *fs.Addition, back fs.Return) (fs.Reservation, error) {
+	e, err := l.ownSession(ctx, s)
 	if err != nil {
 		return fs.Reservation{}, err
 	}
-	if full := rs.l.logSpace.full.Load(); full != nil { // what is left is for data that was accepted before
+	if full := l.logSpace.full.Load(); full != nil { // what is left is for data that was accepted before
 		return fs.Reservation{}, errNoLogSpace(*full)
 	}
-	barrier := rs.l.barrierNumber() != 0
-	p, err := rs.payers(ctx, e.Session, add)
+	barrier := l.barrierNumber() != 0
+	p, err := l.payers(ctx, e.Session, add)
 	if err != nil {
 		return fs.Reservation{}, err
 	}
 	if add.Announced > 0 {
-		return fs.Reservation{}, rs.checkAnnounced(ctx, s.ID, add)
+		return fs.Reservation{}, l.checkAnnounced(ctx, s.ID, add)
 	}
 	want := add.Usage
 	counting := p.counting || barrier
 	if counting {
 		want.Inodes = 0
 	}
-	r, list, err := rs.grantWithDeleted(ctx, s.ID, add, want, back)
-	if _, gone := rs.l.sessions.find(ctx, s); errors.Is(gone, fs.ErrFenced) { // it has ended meanwhile
-		rs.l.reservations.Drop(s.ID)
+	r, list, err := l.grantWithDeleted(ctx, s.ID, add, want, back)
+	if _, gone := l.sessions.find(ctx, s); errors.Is(gone, fs.ErrFenced) { // it has ended meanwhile
+		l.reservations.Drop(s.ID)
 		return fs.Reservation{}, gone
 	}
 	r.Tree, r.Counting = p.tree, counting || p.elsewhere
 	if err == nil && (r.Bytes < want.Bytes || r.Inodes < want.Inodes) {
-		err = rs.takeFromAway(s.ID, list, want, r.Wait)
+		err = l.takeFromAway(s.ID, list, want, r.Wait)
 	}
 	// A limit may be reached before a flush, so the mount must write through. The grant above keeps
 	// that write from taking what others have reserved.
-	if barrier || counting && rs.hasLimits() {
+	if barrier || counting && l.hasLimits() {
 		r.Bytes = 0
 	}
-	if rs.lacksMargin(list) {
+	if l.lacksMargin(list) {
 		r.Bytes, r.Inodes = 0, 0
 	}
 	return r, err
@@ -84,30 +81,30 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 // lacksMargin reports whether a quota is too full for mounts to buffer changes safely. An operation
 // without a reservation, such as a rename, can use up reserved space. Below LevelOverdraft, the state
 // machine would then refuse the buffered changes, and they would be lost.
-func (rs reserver) lacksMargin(accounts []reservations.Account) bool {
+func (l *Leader) lacksMargin(accounts []reservations.Account) bool {
 	margin := fs.Usage{Bytes: 64 << 20, Inodes: 8192} // the state machine's overdraftBytes and overdraftInodes
-	return rs.l.sessions.level.Load() < state.LevelOverdraft && slices.ContainsFunc(exhausted(accounts, margin), isQuota)
+	return l.sessions.level.Load() < state.LevelOverdraft && slices.ContainsFunc(exhausted(accounts, margin), isQuota)
 }
 
 func isQuota(a reservations.Account) bool { return a.ID != clusterSpace }
 
 // hasLimits returns false if it is certain that no quota has a limit.
-func (rs reserver) hasLimits() (has bool) {
-	err := rs.l.local(func(s *readView) (err error) {
+func (l *Leader) hasLimits() (has bool) {
+	err := l.local(func(s *readView) (err error) {
 		has, err = s.HasLimits()
 		return err
 	})
 	return has || err != nil
 }
 
-// grant reserves in the accounts that pay for an addition, and returns these.
-func (rs reserver) grant(s fs.SessionID, add *fs.Addition, want fs.Usage,
+// grantReservation reserves in the accounts that pay for an addition, and returns these.
+func (l *Leader) grantReservation(s fs.SessionID, add *fs.Addition, want fs.Usage,
 	back fs.Return) (r fs.Reservation, list []reservations.Account, err error) {
-	if left := rs.spaceLeft(rs.l.log.Nodes()); left < rs.l.sessions.shortage() {
+	if left := l.spaceLeft(l.log.Nodes()); left < l.sessions.shortage() {
 		list = append(list, reservations.Account{ID: clusterSpace, Left: fs.Usage{Bytes: left, Inodes: reservations.Unlimited}})
 	}
-	r, err = rs.l.reservations.GrantFrom(s, func() ([]reservations.Account, error) {
-		quotas, err := rs.quotasOf(add)
+	r, err = l.reservations.GrantFrom(s, func() ([]reservations.Account, error) {
+		quotas, err := l.quotasOf(add)
 		list = append(list, accountsOf(quotas)...)
 		return list, err
 	}, want, back)
@@ -115,8 +112,8 @@ func (rs reserver) grant(s fs.SessionID, add *fs.Addition, want fs.Usage,
 }
 
 // quotasOf returns the quotas that pay for an addition.
-func (rs reserver) quotasOf(add *fs.Addition) (quotas []state.Payer, err error) {
-	err = rs.l.local(func(s *readView) (err error) {
+func (l *Leader) quotasOf(add *fs.Addition) (quotas []state.Payer, err error) {
+	err = l.local(func(s *readView) (err error) {
 		_, quotas, err = s.PayersOfAddition(add)
 		return err
 	})
@@ -140,21 +137,21 @@ func exhausted(accounts []reservations.Account, want fs.Usage) []reservations.Ac
 // takeFromAway is called when a session has not got the space that it wants. It ends the sessions that
 // are away and keep space in these accounts: by reservations if the caller waits for those, or by pins on
 // orphans if an account is exhausted.
-func (rs reserver) takeFromAway(by fs.SessionID, accounts []reservations.Account, want fs.Usage, waits bool) error {
-	t := rs.l.sessions
+func (l *Leader) takeFromAway(by fs.SessionID, accounts []reservations.Account, want fs.Usage, waits bool) error {
+	t := l.sessions
 	absent := t.absent()
 	if len(absent) == 0 {
 		return nil
 	}
 	var holders []fs.SessionID
 	if waits {
-		holders = rs.l.reservations.Holders(accounts, want)
+		holders = l.reservations.Holders(accounts, want)
 	}
-	orphans, err := rs.orphansCharged(exhausted(accounts, want))
+	orphans, err := l.orphansCharged(exhausted(accounts, want))
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.arbiter.endIfAway(holders, by, "the space that it has reserved")
-	t.arbiter.endIfAway(slices.DeleteFunc(absent, func(id fs.SessionID) bool {
+	t.endIfAway(holders, by, "the space that it has reserved")
+	t.endIfAway(slices.DeleteFunc(absent, func(id fs.SessionID) bool {
 		e := t.sessions[id]
 		return e == nil || !slices.ContainsFunc(orphans, func(ino fs.Ino) bool { return t.pins.keeps(e, ino) })
 	}), by, "the space of removed files that it has open")
@@ -162,14 +159,14 @@ func (rs reserver) takeFromAway(by fs.SessionID, accounts []reservations.Account
 }
 
 // orphansCharged lists the orphans that are charged to one of some accounts.
-func (rs reserver) orphansCharged(accounts []reservations.Account) (list []fs.Ino, err error) {
+func (l *Leader) orphansCharged(accounts []reservations.Account) (list []fs.Ino, err error) {
 	if len(accounts) == 0 {
 		return nil, nil
 	}
 	has := func(id fs.QuotaID) bool {
 		return slices.ContainsFunc(accounts, func(a reservations.Account) bool { return a.ID == id })
 	}
-	err = rs.l.local(func(s *readView) error {
+	err = l.local(func(s *readView) error {
 		orphans, err := s.Orphans(0, reapRound)
 		for i := 0; i < len(orphans) && err == nil; i++ {
 			var payers []state.Payer
@@ -198,7 +195,7 @@ func accountOf(p *state.Payer) reservations.Account {
 // spaceLeft estimates how many bytes can still be written: the free space on the min-replicas-th
 // emptiest node that takes blobs, less a margin. It is unlimited while gossip does not know any
 // node.
-func (rs reserver) spaceLeft(event fs.Event) uint64 {
+func (l *Leader) spaceLeft(event fs.Event) uint64 {
 	var free []uint64
 	known := false
 	for i := range event.Nodes {
@@ -221,22 +218,22 @@ func (rs reserver) spaceLeft(event fs.Event) uint64 {
 	}
 	slices.SortFunc(free, func(a, b uint64) int { return cmp.Compare(b, a) })
 	left := free[max(event.MinReplicas, 1)-1]
-	return left - min(left, rs.l.recent.bytes())
+	return left - min(left, l.recent.bytes())
 }
 
-// limits says in an event whether mounts have to reserve space before they accept data, and whether
+// addLimits says in an event whether mounts have to reserve space before they accept data, and whether
 // they can do that for inodes, too.
-func (rs reserver) limits(event *fs.Event) {
-	event.Barrier = rs.l.barrierNumber() // before the state is read, which has the new limit afterwards
+func (l *Leader) addLimits(event *fs.Event) {
+	event.Barrier = l.barrierNumber() // before the state is read, which has the new limit afterwards
 	limited := false
-	err := rs.l.local(func(s *readView) (err error) {
+	err := l.local(func(s *readView) (err error) {
 		if limited, err = s.HasLimits(); err == nil && !limited {
 			limited, err = s.HasBorders() // only reservations tell a mount which links would cross them
 		}
 		return err
 	})
 	short := err != nil || event.Barrier != 0 ||
-		rs.l.logSpace.full.Load() != nil || rs.spaceLeft(*event) < rs.l.sessions.shortage()
+		l.logSpace.full.Load() != nil || l.spaceLeft(*event) < l.sessions.shortage()
 	event.Limits = limited || short
 	event.ReservesInodes = !short
 }
@@ -263,8 +260,8 @@ type payingTree struct {
 }
 
 // payers returns the tree of an addition. ErrAccess: the session may not see the inode.
-func (rs reserver) payers(ctx context.Context, s fs.Session, add *fs.Addition) (p payingTree, err error) {
-	err = rs.l.read(ctx, func(snap *readView) error {
+func (l *Leader) payers(ctx context.Context, s fs.Session, add *fs.Addition) (p payingTree, err error) {
+	err = l.read(ctx, func(snap *readView) error {
 		if s.HidesFiles() {
 			record, err := snap.session(s)
 			if err == nil {

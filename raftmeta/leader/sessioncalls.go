@@ -24,7 +24,7 @@ const (
 	ownerSessionsMax = 8192
 	hostSessionsMax  = 2048 // so that one faulty machine leaves room for others with its certificate
 
-	// The sessions of a certificate end beyond these; see arbiter.limitMemory.
+	// The sessions of a certificate end beyond these; see limitMemory.
 	ownerPinsToldMax = ownerPinsMax + pinsToldMax
 	ownerLocksMax    = 5 << 20 // fs.LocksTotalMax, and fs.LocksHereMax for each of 4096 mounts
 	ownerLeasesMax   = 8 << 20 // besides one for each pin
@@ -50,7 +50,7 @@ func (l *Leader) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, err
 	if err != nil {
 		return fs.Session{}, fmt.Errorf("open session: %w", err)
 	}
-	if err := l.sessions.arbiter.admit(owner.Name, who.Host); err != nil {
+	if err := l.sessions.admitSession(owner.Name, who.Host); err != nil {
 		return fs.Session{}, fmt.Errorf("open session: %w", err)
 	}
 	if _, err := l.settlePath(ctx, scope.Subtree); err != nil {

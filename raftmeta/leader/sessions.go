@@ -24,9 +24,8 @@ import (
 // empty table: it gives every live session a full timeout to attach and to tell again what it
 // holds.
 type sessionTable struct {
-	l       *Leader
-	arbiter arbiter
-	level   atomic.Uint64 // the feature level at the last sync
+	l     *Leader
+	level atomic.Uint64 // the feature level at the last sync
 
 	// mu guards everything below, also inside each session. It is held for moments only, never
 	// while waiting.
@@ -81,7 +80,6 @@ func (e *session) introduce(first *fs.Keepalive) {
 
 func newSessionTable(l *Leader) *sessionTable {
 	t := &sessionTable{l: l, sessions: map[fs.SessionID]*session{}, awayIDs: map[fs.SessionID]bool{}}
-	t.arbiter = arbiter{t}
 	t.pins = &pinTable{t: t, counts: map[fs.Ino]int{}, byOwner: map[string]int{}, reaping: map[fs.Ino]struct{}{}}
 	t.locks = &lockService{t: t, Table: lock.NewTable(), waits: map[*lockWait]struct{}{}}
 	return t
@@ -90,9 +88,9 @@ func newSessionTable(l *Leader) *sessionTable {
 // takeOver fills the table with the live sessions. None of them has told this leader its pins,
 // leases and locks yet.
 func (t *sessionTable) takeOver() error {
-	t.period = t.arbiter.expiryPeriod()
+	t.period = t.expiryPeriod()
 	t.clock = leases.NewClock(2 * t.period)
-	orphans, err := reaper{t.l}.orphans(0)
+	orphans, err := t.l.listOrphans(0)
 	if err = cmp.Or(err, t.sync(false)); err != nil {
 		return err
 	}
@@ -236,7 +234,7 @@ func (t *sessionTable) find(ctx context.Context, s fs.Session) (*session, error)
 		t.mu.Lock()
 		e, closed := t.sessions[s.ID], t.closed
 		if e != nil && e.Epoch == s.Epoch {
-			t.arbiter.noteCall(e)
+			t.noteCall(e)
 		}
 		t.mu.Unlock()
 		switch {

@@ -29,7 +29,7 @@ func testTable() *sessionTable {
 
 // markSilent makes one check, and returns the sessions that are ending.
 func markSilent(t *sessionTable) (list []*session) {
-	t.arbiter.checkSilent()
+	t.checkSilent()
 	for _, e := range t.sessions {
 		if e.life.Phase() == lifecycle.Ending {
 			list = append(list, e)
@@ -176,10 +176,10 @@ func TestOneCertificate_HasLimitedSessions(t *testing.T) {
 	for id := range fs.SessionID(ownerSessionsMax) {
 		table.add(&state.SessionRecord{Session: fs.Session{ID: id + 1}, Owner: fs.Owner{Name: "a"}}, true)
 	}
-	if err := table.arbiter.admit("a", "another host"); !errors.Is(err, fs.ErrBusy) {
+	if err := table.admitSession("a", "another host"); !errors.Is(err, fs.ErrBusy) {
 		t.Errorf("one more session: %v", err)
 	}
-	must.Succeed(t, table.arbiter.admit("b", ""))
+	must.Succeed(t, table.admitSession("b", ""))
 }
 
 func TestCertificateBeyondALimit_LosesOnlyItsLargestSessions(t *testing.T) {
@@ -190,8 +190,8 @@ func TestCertificateBeyondALimit_LosesOnlyItsLargestSessions(t *testing.T) {
 		table.add(&state.SessionRecord{Session: fs.Session{ID: id}, Owner: fs.Owner{Name: owner}}, true)
 		must.Succeed(t, table.pins.registerPins(table.sessions[id], []fs.Ino{1, 2, 3, 4}[:id], pinsMax))
 	}
-	table.arbiter.limitMemory()
-	table.arbiter.endLargest(4, "open files", func(e *session) int { return len(e.pins) })
+	table.limitMemory()
+	table.endLargest(4, "open files", func(e *session) int { return len(e.pins) })
 	for id, e := range table.sessions {
 		if phase := e.life.Phase(); e.life.IsEnding() != (id == 3) || phase == lifecycle.Ending {
 			t.Errorf("session %d is in phase %d; only session 3 must be evicted", id, phase)

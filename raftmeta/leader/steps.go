@@ -14,11 +14,8 @@ type longWork struct {
 	next   command.Command // does the next part
 }
 
-// stepper proposes the commands of all longWork.
-type stepper struct{ l *Leader }
-
-// run does all long work that there is, one command of each kind at a time.
-func (s stepper) run() {
+// doLongWork does all long work that there is, one command of each kind at a time.
+func (l *Leader) doLongWork() {
 	all := []longWork{
 		{"count the usage for a new or removed quota", "quotascan.propose", (*readView).QuotaScanning,
 			&command.QuotaScan{Inodes: 1024}},
@@ -31,33 +28,33 @@ func (s stepper) run() {
 		{"free the data of a truncated file", "freetail.propose", (*readView).FreeingTails,
 			&command.FreeTail{Extents: reapExtents}},
 	}
-	for s.l.ctx.Err() == nil {
+	for l.ctx.Err() == nil {
 		did, failed := false, false
 		for i := range all {
-			more, err := s.step(&all[i])
-			if err != nil && s.l.ctx.Err() == nil {
-				s.l.logger.Warn("cannot "+all[i].what+"; trying again", "err", err)
+			more, err := l.stepLongWork(&all[i])
+			if err != nil && l.ctx.Err() == nil {
+				l.logger.Warn("cannot "+all[i].what+"; trying again", "err", err)
 			}
 			did, failed = did || more, failed || err != nil
 		}
 		if !did || failed {
-			_ = retry.Sleep(s.l.ctx, s.l.cfg.Steps)
+			_ = retry.Sleep(l.ctx, l.cfg.Steps)
 		}
 	}
 }
 
-// step proposes the next command, if there is work left.
-func (s stepper) step(w *longWork) (did bool, err error) {
-	err = s.l.local(func(v *readView) (err error) {
+// stepLongWork proposes the next command, if there is work left.
+func (l *Leader) stepLongWork(w *longWork) (did bool, err error) {
+	err = l.local(func(v *readView) (err error) {
 		did, err = w.isLeft(v)
 		return err
 	})
 	if err != nil || !did {
 		return false, err
 	}
-	if err := s.l.cfg.Faults.At(w.fault); err != nil {
+	if err := l.cfg.Faults.At(w.fault); err != nil {
 		return false, err
 	}
-	_, err = s.l.change(s.l.ctx, w.next)
+	_, err = l.change(l.ctx, w.next)
 	return true, err
 }

@@ -12,32 +12,32 @@ import (
 var _ fs.Accounts = (*Client)(nil)
 
 // PutAccount implements fs.Accounts at the leader, like the methods below.
-func (o operatorCalls) PutAccount(ctx context.Context, a fs.Account) error {
-	return atLeader(ctx, o.client, "add account", toAccount(a), checkAccount, metapb.ClusterClient.PutAccount, nil)
+func (c *Client) PutAccount(ctx context.Context, a fs.Account) error {
+	return atLeader(ctx, c, "add account", toAccount(a), checkAccount, metapb.ClusterClient.PutAccount, nil)
 }
 
 // ResetAccount implements fs.Accounts.
-func (o operatorCalls) ResetAccount(ctx context.Context, name string, secret fs.Secret) error {
+func (c *Client) ResetAccount(ctx context.Context, name string, secret fs.Secret) error {
 	req := &metapb.ResetAccountRequest{Name: name, Secret: string(secret)}
-	return atLeader(ctx, o.client, "reset account", req, checkResetAccount, metapb.ClusterClient.ResetAccount, nil)
+	return atLeader(ctx, c, "reset account", req, checkResetAccount, metapb.ClusterClient.ResetAccount, nil)
 }
 
 // RemoveAccount implements fs.Accounts.
-func (o operatorCalls) RemoveAccount(ctx context.Context, name string) error {
-	return removed(atLeader(ctx, o.client, "remove account", &metapb.AccountName{Name: name}, checkNamed,
+func (c *Client) RemoveAccount(ctx context.Context, name string) error {
+	return removed(atLeader(ctx, c, "remove account", &metapb.AccountName{Name: name}, checkNamed,
 		metapb.ClusterClient.RemoveAccount, nil))
 }
 
 // Accounts implements fs.Accounts.
-func (o operatorCalls) Accounts(ctx context.Context) (list []fs.Account, err error) {
-	err = atLeader(ctx, o.client, "list accounts", &metapb.Empty{}, noCheck, metapb.ClusterClient.Accounts,
+func (c *Client) Accounts(ctx context.Context) (list []fs.Account, err error) {
+	err = atLeader(ctx, c, "list accounts", &metapb.Empty{}, noCheck, metapb.ClusterClient.Accounts,
 		func(rep *metapb.AccountsReply) { list = each(rep.GetAccounts(), fromAccount) })
 	return list, err
 }
 
 // AccountSecrets implements fs.Accounts.
-func (o operatorCalls) AccountSecrets(ctx context.Context) (list []fs.Account, err error) {
-	err = atLeader(ctx, o.client, "list the secrets of accounts", &metapb.Empty{}, noCheck, metapb.ClusterClient.AccountSecrets,
+func (c *Client) AccountSecrets(ctx context.Context) (list []fs.Account, err error) {
+	err = atLeader(ctx, c, "list the secrets of accounts", &metapb.Empty{}, noCheck, metapb.ClusterClient.AccountSecrets,
 		func(rep *metapb.AccountsReply) { list = each(rep.GetAccounts(), fromAccount) })
 	return list, err
 }
@@ -119,20 +119,20 @@ func checkNamed[R interface{ GetName() string }](r R) error {
 var _ fs.Certificates = (*Client)(nil)
 
 // RevokeCertificate implements fs.Certificates at the leader, like the methods below.
-func (o operatorCalls) RevokeCertificate(ctx context.Context, name string) error {
-	return atLeader(ctx, o.client, "revoke certificates", &metapb.CertificateName{Name: name}, checkNamed,
+func (c *Client) RevokeCertificate(ctx context.Context, name string) error {
+	return atLeader(ctx, c, "revoke certificates", &metapb.CertificateName{Name: name}, checkNamed,
 		metapb.ClusterClient.RevokeCertificate, nil)
 }
 
 // RestoreCertificate implements fs.Certificates.
-func (o operatorCalls) RestoreCertificate(ctx context.Context, name string) error {
-	return removed(atLeader(ctx, o.client, "restore certificates", &metapb.CertificateName{Name: name}, checkNamed,
+func (c *Client) RestoreCertificate(ctx context.Context, name string) error {
+	return removed(atLeader(ctx, c, "restore certificates", &metapb.CertificateName{Name: name}, checkNamed,
 		metapb.ClusterClient.RestoreCertificate, nil))
 }
 
 // RevokedCertificates implements fs.Certificates.
-func (o operatorCalls) RevokedCertificates(ctx context.Context) (list []fs.RevokedCertificate, err error) {
-	err = atLeader(ctx, o.client, "list revoked certificates", &metapb.Empty{}, noCheck, metapb.ClusterClient.RevokedCertificates,
+func (c *Client) RevokedCertificates(ctx context.Context) (list []fs.RevokedCertificate, err error) {
+	err = atLeader(ctx, c, "list revoked certificates", &metapb.Empty{}, noCheck, metapb.ClusterClient.RevokedCertificates,
 		func(rep *metapb.RevokedCertificatesReply) { list = each(rep.GetCertificates(), fromRevokedCertificate) })
 	return list, err
 }

@@ -61,7 +61,6 @@ func (c *Config) Validate() error {
 // the leader, and fs.Admin at the first node that replies; see Admin for a particular node. It is
 // safe for concurrent use.
 type Client struct {
-	operatorCalls
 	cfg    Config
 	peers  *peers
 	finder *finder
@@ -69,9 +68,6 @@ type Client struct {
 	cancel context.CancelFunc
 	bound  atomic.Bool // Config.SetCluster has been called
 }
-
-// operatorCalls are the calls about accounts, certificates, join tokens, quotas and snapshots.
-type operatorCalls struct{ client *Client }
 
 var (
 	_ fs.Meta       = (*Client)(nil)
@@ -85,7 +81,6 @@ func NewClient(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{cfg: cfg, peers: newPeers(cfg.Peers)}
-	c.operatorCalls = operatorCalls{c}
 	c.base, c.cancel = context.WithCancel(context.Background())
 	c.finder = newFinder(c.base, c.peers, c.probe, cfg.AttemptTimeout, cfg.Logger)
 	c.finder.certificates.ask = cfg.CertificateProblem

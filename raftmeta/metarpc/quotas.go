@@ -16,13 +16,13 @@ import (
 var _ fs.Quotas = (*Client)(nil)
 
 // SetQuota implements fs.Quotas at the leader, like the methods below.
-func (o operatorCalls) SetQuota(ctx context.Context, of fs.QuotaOf, change fs.LimitChange) error {
+func (c *Client) SetQuota(ctx context.Context, of fs.QuotaOf, change fs.LimitChange) error {
 	req := &metapb.SetQuotaRequest{Of: toQuotaOf(of), SetBytes: change.SetBytes, SetInodes: change.SetInodes,
 		Limits: toLimits(change.Limits)}
 	if err := checkSetQuota(req); err != nil {
 		return fmt.Errorf("set quota: %w", err)
 	}
-	return explainOldLeader(of, longAtLeader(ctx, o.client, "set quota", req, checkSetQuota, metapb.ClusterClient.SetQuota, nil))
+	return explainOldLeader(of, longAtLeader(ctx, c, "set quota", req, checkSetQuota, metapb.ClusterClient.SetQuota, nil))
 }
 
 // groupPath is the path in a metapb.QuotaOf of a group.
@@ -37,27 +37,27 @@ func explainOldLeader(of fs.QuotaOf, err error) error {
 }
 
 // RemoveQuota implements fs.Quotas.
-func (o operatorCalls) RemoveQuota(ctx context.Context, of fs.QuotaOf) error {
-	err := longAtLeader(ctx, o.client, "remove quota", toQuotaOf(of), checkQuotaOf, metapb.ClusterClient.RemoveQuota, nil)
+func (c *Client) RemoveQuota(ctx context.Context, of fs.QuotaOf) error {
+	err := longAtLeader(ctx, c, "remove quota", toQuotaOf(of), checkQuotaOf, metapb.ClusterClient.RemoveQuota, nil)
 	return removed(explainOldLeader(of, err))
 }
 
 // SetPolicy implements fs.Quotas.
-func (o operatorCalls) SetPolicy(ctx context.Context, path string, p fs.Policy) error {
-	return longAtLeader(ctx, o.client, "set policy", &metapb.SetPolicyRequest{Path: []byte(path), Policy: toPolicy(p)},
+func (c *Client) SetPolicy(ctx context.Context, path string, p fs.Policy) error {
+	return longAtLeader(ctx, c, "set policy", &metapb.SetPolicyRequest{Path: []byte(path), Policy: toPolicy(p)},
 		checkSetPolicy, metapb.ClusterClient.SetPolicy, nil)
 }
 
 // RemovePolicy implements fs.Quotas.
-func (o operatorCalls) RemovePolicy(ctx context.Context, path string) error {
-	return removed(longAtLeader(ctx, o.client, "remove policy", &metapb.SetPolicyRequest{Path: []byte(path)}, checkSetPolicy,
+func (c *Client) RemovePolicy(ctx context.Context, path string) error {
+	return removed(longAtLeader(ctx, c, "remove policy", &metapb.SetPolicyRequest{Path: []byte(path)}, checkSetPolicy,
 		metapb.ClusterClient.SetPolicy, nil))
 }
 
 // Quotas implements fs.Quotas.
-func (o operatorCalls) Quotas(ctx context.Context, after fs.QuotaID, limit int, all bool) (list []fs.Quota, err error) {
+func (c *Client) Quotas(ctx context.Context, after fs.QuotaID, limit int, all bool) (list []fs.Quota, err error) {
 	req := &metapb.QuotasRequest{After: toQuotaID(after), Limit: count(limit), All: all, Groups: true}
-	err = atLeader(ctx, o.client, "list quotas", req, checkQuotas, metapb.ClusterClient.Quotas,
+	err = atLeader(ctx, c, "list quotas", req, checkQuotas, metapb.ClusterClient.Quotas,
 		func(rep *metapb.QuotasReply) { list = each(rep.GetQuotas(), fromQuota) })
 	return list, err
 }

@@ -17,20 +17,20 @@ import (
 var _ fs.Snapshots = (*Client)(nil)
 
 // CreateSnapshot implements fs.Snapshots at the leader, like the methods below.
-func (o operatorCalls) CreateSnapshot(ctx context.Context, name string, now fs.Time) error {
-	return longAtLeader(ctx, o.client, "create snapshot", &metapb.SnapshotName{Name: name, Time: int64(now)},
+func (c *Client) CreateSnapshot(ctx context.Context, name string, now fs.Time) error {
+	return longAtLeader(ctx, c, "create snapshot", &metapb.SnapshotName{Name: name, Time: int64(now)},
 		checkSnapshotName, metapb.ClusterClient.CreateSnapshot, nil)
 }
 
 // RemoveSnapshot implements fs.Snapshots.
-func (o operatorCalls) RemoveSnapshot(ctx context.Context, name string) error {
-	return removed(atLeader(ctx, o.client, "remove snapshot", &metapb.SnapshotName{Name: name}, checkSnapshotName,
+func (c *Client) RemoveSnapshot(ctx context.Context, name string) error {
+	return removed(atLeader(ctx, c, "remove snapshot", &metapb.SnapshotName{Name: name}, checkSnapshotName,
 		metapb.ClusterClient.RemoveSnapshot, nil))
 }
 
 // Snapshots implements fs.Snapshots.
-func (o operatorCalls) Snapshots(ctx context.Context) (list []fs.Snapshot, schedule fs.SnapshotSchedule, err error) {
-	err = longAtLeader(sendSizesWish(ctx), o.client, "list snapshots", &metapb.Empty{}, noCheck, metapb.ClusterClient.Snapshots,
+func (c *Client) Snapshots(ctx context.Context) (list []fs.Snapshot, schedule fs.SnapshotSchedule, err error) {
+	err = longAtLeader(sendSizesWish(ctx), c, "list snapshots", &metapb.Empty{}, noCheck, metapb.ClusterClient.Snapshots,
 		func(rep *metapb.SnapshotsReply) {
 			list, schedule = each(rep.GetSnapshots(), fromSnapshot), fromSchedule(rep.GetSchedule())
 		})
@@ -55,8 +55,8 @@ func receiveSizesWish(ctx context.Context) context.Context {
 }
 
 // ScheduleSnapshots implements fs.Snapshots.
-func (o operatorCalls) ScheduleSnapshots(ctx context.Context, s fs.SnapshotSchedule) error {
-	return atLeader(ctx, o.client, "schedule snapshots", toSchedule(s), noCheck, metapb.ClusterClient.ScheduleSnapshots, nil)
+func (c *Client) ScheduleSnapshots(ctx context.Context, s fs.SnapshotSchedule) error {
+	return atLeader(ctx, c, "schedule snapshots", toSchedule(s), noCheck, metapb.ClusterClient.ScheduleSnapshots, nil)
 }
 
 // CreateSnapshot implements metapb.ClusterServer, like the methods below.
@@ -95,10 +95,10 @@ func fromSchedule(s *metapb.SnapshotSchedule) fs.SnapshotSchedule {
 }
 
 // SnapshotDiff implements fs.Snapshots.
-func (o operatorCalls) SnapshotDiff(ctx context.Context, from, to string,
+func (c *Client) SnapshotDiff(ctx context.Context, from, to string,
 	at fs.DiffPosition) (list []fs.SnapshotChange, next fs.DiffPosition, err error) {
 	req := &metapb.SnapshotDiffRequest{From: from, To: to, At: toDiffPosition(at)}
-	err = longAtLeader(ctx, o.client, "compare snapshots", req, checkSnapshotDiff, metapb.ClusterClient.SnapshotDiff,
+	err = longAtLeader(ctx, c, "compare snapshots", req, checkSnapshotDiff, metapb.ClusterClient.SnapshotDiff,
 		func(rep *metapb.SnapshotDiffReply) {
 			list = each(rep.GetChanges(), fromSnapshotChange)
 			next = fromDiffPosition(rep.GetNext())

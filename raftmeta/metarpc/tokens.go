@@ -12,28 +12,28 @@ import (
 var _ fs.JoinTokens = (*Client)(nil)
 
 // PutToken implements fs.JoinTokens at the leader, like the methods below.
-func (o operatorCalls) PutToken(ctx context.Context, t fs.JoinToken, secret fs.TokenHash) error {
+func (c *Client) PutToken(ctx context.Context, t fs.JoinToken, secret fs.TokenHash) error {
 	req := &metapb.PutTokenRequest{Token: toJoinToken(t), Secret: secret[:]}
-	return atLeader(ctx, o.client, "put join token", req, checkPutToken, metapb.ClusterClient.PutToken, nil)
+	return atLeader(ctx, c, "put join token", req, checkPutToken, metapb.ClusterClient.PutToken, nil)
 }
 
 // Tokens implements fs.JoinTokens.
-func (o operatorCalls) Tokens(ctx context.Context) (list []fs.JoinToken, err error) {
-	err = atLeader(ctx, o.client, "list join tokens", &metapb.Empty{}, noCheck, metapb.ClusterClient.Tokens,
+func (c *Client) Tokens(ctx context.Context) (list []fs.JoinToken, err error) {
+	err = atLeader(ctx, c, "list join tokens", &metapb.Empty{}, noCheck, metapb.ClusterClient.Tokens,
 		func(rep *metapb.TokensReply) { list = each(rep.GetTokens(), fromJoinToken) })
 	return list, err
 }
 
 // RevokeToken implements fs.JoinTokens.
-func (o operatorCalls) RevokeToken(ctx context.Context, id string) error {
-	return removed(atLeader(ctx, o.client, "revoke join token", &metapb.RevokeTokenRequest{Id: id}, checkRevokeToken,
+func (c *Client) RevokeToken(ctx context.Context, id string) error {
+	return removed(atLeader(ctx, c, "revoke join token", &metapb.RevokeTokenRequest{Id: id}, checkRevokeToken,
 		metapb.ClusterClient.RevokeToken, nil))
 }
 
 // RedeemToken implements fs.JoinTokens.
-func (o operatorCalls) RedeemToken(ctx context.Context, r fs.Redemption) error {
+func (c *Client) RedeemToken(ctx context.Context, r fs.Redemption) error {
 	req := &metapb.RedeemTokenRequest{Id: r.ID, Secret: r.Secret[:], Role: r.Role, Key: r.Key[:]}
-	return atLeader(ctx, o.client, "redeem join token", req, checkRedeemToken, metapb.ClusterClient.RedeemToken, nil)
+	return atLeader(ctx, c, "redeem join token", req, checkRedeemToken, metapb.ClusterClient.RedeemToken, nil)
 }
 
 // PutToken implements metapb.ClusterServer, like the methods below.

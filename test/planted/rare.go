@@ -174,7 +174,7 @@ var rareFaults = []fault{
 		{"raftmeta/leader/internal/flushes/flushes.go", "ctx.Err() != nil) }", "false) }"},
 	}},
 	{"a quota refuses a call although another mount has made room", test{"./fs/vfs", "TestQuota_RoomThat"}, []edit{
-		{"raftmeta/leader/commit.go", "reserver{l}.freeQuotas(ctx)", ""},
+		{"raftmeta/leader/commit.go", "l.freeQuotas(ctx)", ""},
 	}},
 	{"a pending ctime overtakes a change that the leader decides", storedPlan("ctime-left-behind-by-a-flush"), []edit{
 		{"fs/vfs/writeback/setattr.go", "n.Attr().Ctime > ctime", "ctime > 0"},

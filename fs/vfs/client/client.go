@@ -91,11 +91,11 @@ type Client struct {
 	latest      atomic.Pointer[fs.Session] // the session that was opened last, even if it has ended
 	lastContact atomic.Pointer[time.Time]
 	lastCommit  atomic.Int64   // see LastCommit
-	keeping     sync.WaitGroup // the keeper
-	abandoned   []fs.Session   // of processes that have died; only the keeper uses them
+	keeping     sync.WaitGroup // keepSession
+	abandoned   []fs.Session   // of processes that have died; only keepSession uses them
 
 	admission  chan error    // has the first result of Attach that is nil or ErrBusy
-	suspension uint64        // the fs.Event.Suspension that the next Attach answers; only the keeper uses it
+	suspension uint64        // the fs.Event.Suspension that the next Attach answers; only keepSession uses it
 	inoTurn    chan struct{} // held while asking for a range of inode numbers
 	layouts    regionLocks   // one caller at a time asks for the layout of a file
 	unresolved unresolvedTxs
@@ -136,8 +136,8 @@ func (c *Client) Start(hooks Hooks) {
 	c.keeping.Add(1)
 	c.cfg.Tasks.Loop(func(ctx context.Context) {
 		defer c.keeping.Done()
-		keeper{c}.keepSession(ctx)
-	}, resolver{c}.resolveLoop, c.tidyLoop)
+		c.keepSession(ctx)
+	}, c.resolveLoop, c.tidyLoop)
 }
 
 // AwaitAdmission waits until the leader has accepted a stream of this client. The error is ErrBusy if

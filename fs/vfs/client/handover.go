@@ -33,7 +33,7 @@ func (c *Client) recordSessions() {
 // endAbandoned ends the sessions that no process uses, so that nobody waits for their leases and locks.
 // The new session first pins the open files, because some may have no name. It does that by Attach: Pin
 // would wait for these leases.
-func (c keeper) endAbandoned(ctx context.Context, next *session.Session) error {
+func (c *Client) endAbandoned(ctx context.Context, next *session.Session) error {
 	if len(c.abandoned) == 0 {
 		return nil
 	}

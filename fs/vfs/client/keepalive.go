@@ -39,7 +39,7 @@ type stream struct {
 
 // serveStream attaches a session and sends keepalives until the stream breaks. answered reports
 // whether the leader acknowledged one.
-func (c keeper) serveStream(ctx context.Context, s *session.Session) (replied bool, err error) {
+func (c *Client) serveStream(ctx context.Context, s *session.Session) (replied bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	st := &stream{session: s, cancel: cancel, events: make(chan fs.Event), broken: make(chan error, 1)}
@@ -63,7 +63,7 @@ func (c keeper) serveStream(ctx context.Context, s *session.Session) (replied bo
 
 // attach opens the stream. Pins that were requested while Attach ran may have reached the old
 // leader only. So the first keepalive reports those that Attach did not.
-func (c keeper) attach(ctx context.Context, s *session.Session) (fs.Stream, error) {
+func (c *Client) attach(ctx context.Context, s *session.Session) (fs.Stream, error) {
 	if s.Ended() {
 		return nil, fs.ErrFenced
 	}
@@ -96,7 +96,7 @@ func (c keeper) attach(ctx context.Context, s *session.Session) (fs.Stream, erro
 
 // releaseLapsed releases the leases that the leader may have taken from a courteous session while that
 // was silent, and reports whether there are any.
-func (c keeper) releaseLapsed() bool { return c.cfg.Mount.Courteous && c.cache.ReleaseLapsed() }
+func (c *Client) releaseLapsed() bool { return c.cfg.Mount.Courteous && c.cache.ReleaseLapsed() }
 
 // receive passes on the leader's events until the stream breaks.
 func (st *stream) receive(ctx context.Context) error {
@@ -115,7 +115,7 @@ func (st *stream) receive(ctx context.Context) error {
 
 // keepAlive sends keepalives and handles the leader's events. If the leader is silent for half the
 // session's time-out, it closes the stream. The other half is for finding a leader that replies.
-func (c keeper) keepAlive(ctx context.Context, st *stream) (replied bool, err error) {
+func (c *Client) keepAlive(ctx context.Context, st *stream) (replied bool, err error) {
 	silenceMax, period := st.session.Timeout()/2, st.session.Timeout()/keepalivesPerTimeout
 	silence := time.AfterFunc(silenceMax, st.cancel)
 	defer silence.Stop()
@@ -156,7 +156,7 @@ func (c keeper) keepAlive(ctx context.Context, st *stream) (replied bool, err er
 	return replied, err
 }
 
-func (c keeper) sendKeepalive(st *stream) error {
+func (c *Client) sendKeepalive(st *stream) error {
 	st.seq++
 	// Releases come first: what is opened from now on is opened under leases that are not among
 	// them.
@@ -173,7 +173,7 @@ func (c keeper) sendKeepalive(st *stream) error {
 	return st.Send(k)
 }
 
-func (c keeper) handleEvent(s *session.Session, event *fs.Event) {
+func (c *Client) handleEvent(s *session.Session, event *fs.Event) {
 	s.NoteCommitted(event.Index)
 	c.Nodes.update(event) // before the leases can be used
 	if event.Nodes != nil {

@@ -18,12 +18,8 @@ import (
 // because no keepalives are sent for the session yet.
 const repinsMax = 64
 
-// keeper is the loop that keeps a session attached to the leader, and replaces it when it has
-// ended.
-type keeper struct{ *Client }
-
 // keepSession keeps the session alive until ctx ends, and opens the next one when it is fenced.
-func (c keeper) keepSession(ctx context.Context) {
+func (c *Client) keepSession(ctx context.Context) {
 	wait := Backoff()
 	for ctx.Err() == nil {
 		// Wait while Fenced copies the unsynced files for the rescue. A new session pins all open files
@@ -90,7 +86,7 @@ func (c *Client) Fenced(s *session.Session) {
 
 // openNextSession opens a new session, pins what is open here and makes the session the current
 // one. It returns an error if there can be no further session.
-func (c keeper) openNextSession(ctx context.Context) error {
+func (c *Client) openNextSession(ctx context.Context) error {
 	if c.hooks.AwaitLosses != nil {
 		c.hooks.AwaitLosses()
 	}
@@ -162,7 +158,7 @@ var errOtherSquash = fmt.Errorf("the new certificate is for other users than the
 func (c *Client) Squash() fs.Squash { return c.latest.Load().Squash }
 
 // prepareSession pins what is open under a new session. If that fails, the next session ends this one.
-func (c keeper) prepareSession(ctx context.Context, s *session.Session) error {
+func (c *Client) prepareSession(ctx context.Context, s *session.Session) error {
 	err := c.endAbandoned(ctx, s)
 	if err == nil {
 		err = c.repinAll(ctx, s)
@@ -174,7 +170,7 @@ func (c keeper) prepareSession(ctx context.Context, s *session.Session) error {
 }
 
 // repinAll pins everything that is open under a new session.
-func (c keeper) repinAll(ctx context.Context, s *session.Session) error {
+func (c *Client) repinAll(ctx context.Context, s *session.Session) error {
 	var greeting sync.WaitGroup
 	defer greeting.Wait()
 	waiting, cancel := context.WithCancel(ctx)
@@ -199,7 +195,7 @@ func (c keeper) repinAll(ctx context.Context, s *session.Session) error {
 
 // greet sends one keepalive for a session that is not in use yet. After a change of leader, the calls
 // of all mounts wait for it, and so do the session's own pins. After an error the caller tries again.
-func (c keeper) greet(ctx context.Context, s *session.Session) {
+func (c *Client) greet(ctx context.Context, s *session.Session) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout()/2)
 	defer cancel()
 	stream, err := c.meta.Attach(ctx, s.Session, fs.Held{Pins: c.Pins.All()})
@@ -213,11 +209,11 @@ func (c keeper) greet(ctx context.Context, s *session.Session) {
 	}
 }
 
-func (c keeper) repin(ctx context.Context, s *session.Session, ino fs.Ino) error {
+func (c *Client) repin(ctx context.Context, s *session.Session, ino fs.Ino) error {
 	defer c.Pins.Requested(ino)
 	ctx, cancel := context.WithTimeout(ctx, 2*s.Timeout()) // after an outage, it may be suspended by then
 	defer cancel()
-	_, err := Bounded(ctx, c.Client, func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) })
+	_, err := Bounded(ctx, c, func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) })
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) {
 		c.hooks.Gone(ino) // deleted, or moved to a place that the session may not see
 		return nil

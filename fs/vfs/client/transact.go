@@ -172,12 +172,9 @@ func (u *unresolvedTxs) takeAll() (list []unresolvedTx) {
 	return list
 }
 
-// resolver is the loop that learns the outcomes of in-doubt transactions.
-type resolver struct{ *Client }
-
 // resolveLoop aborts unresolved transactions until each has an outcome. Only then may the mount
 // tell the leader that they are done.
-func (c resolver) resolveLoop(ctx context.Context) {
+func (c *Client) resolveLoop(ctx context.Context) {
 	for {
 		select {
 		case <-c.unresolved.added:
@@ -195,7 +192,7 @@ func (c resolver) resolveLoop(ctx context.Context) {
 	}
 }
 
-func (c resolver) resolve(ctx context.Context, tx unresolvedTx) error {
+func (c *Client) resolve(ctx context.Context, tx unresolvedTx) error {
 	if tx.session.Ended() {
 		return nil // the leader accepts nothing of that session any more
 	}
