@@ -1,9 +1,6 @@
 package fs
 
-import (
-	"encoding/binary"
-	"time"
-)
+import "time"
 
 // FileType is the type of an inode. The values are those of DT_* in readdir(3).
 type FileType uint8
@@ -91,47 +88,6 @@ func (a *Attr) StaleAtime(t Time) bool {
 	return a.Atime <= a.Mtime || a.Atime <= a.Ctime || a.Atime <= t-atimeAge
 }
 
-// Dirent is a directory entry, with the attributes of the inode that it refers to.
-type Dirent struct {
-	Name   string
-	Cookie Cookie
-	Attr   Attr
-	// NoXattrs promises that the inode has no extended attributes. Only listings of snapshots set it.
-	NoXattrs bool
-}
-
-// SortKey returns the name, followed by a slash for a directory. A walk in the order of these keys
-// finds the paths of a tree in ascending order.
-func (e *Dirent) SortKey() string {
-	if e.Attr.IsDir() {
-		return e.Name + "/"
-	}
-	return e.Name
-}
-
-// SortKeyMax is one more than the longest Dirent.SortKey, so that a key can lie behind any other; bytes.
-const SortKeyMax = NameMax + 2
-
-// Listing is the reply of one Readdir call.
-type Listing struct {
-	Entries []Dirent // by rising cookie
-	// End is the cookie that the next new entry of the directory will get. All present entries have
-	// smaller cookies.
-	End Cookie
-	// Sorted says that the entries are in another order; see LeaseCall.Sorted.
-	Sorted bool
-}
-
-// Statfs is the reply of statfs(2). It describes the whole cluster or, in a directory tree with a
-// quota, that tree. Bytes are as users can use them: raw disk space divided by the number of
-// replicas.
-type Statfs struct {
-	TotalBytes  uint64
-	FreeBytes   uint64
-	Inodes      uint64 // in use
-	InodesLimit uint64 // the tree's quota; 0: no limit
-}
-
 // groupExec is the group's execute permission. Without it the set-gid bit of a file does not mean
 // set-gid, but mandatory locking; see inode(7).
 const groupExec = 0o010
@@ -146,60 +102,4 @@ func (a *Attr) KillPriv() {
 	if a.Mode&groupExec != 0 {
 		a.Mode &^= ModeSetgid
 	}
-}
-
-// Extended attributes that contain POSIX ACLs (acl(5)), in the format of Linux. The state machine
-// validates them, keeps the permission bits of the mode equal to the access ACL, and lets new
-// inodes inherit the default ACL of their directory.
-const (
-	XattrACLAccess  = "system.posix_acl_access"
-	XattrACLDefault = "system.posix_acl_default" // directories only
-)
-
-// IsACL reports whether an extended attribute is an ACL.
-func IsACL(name string) bool { return name == XattrACLAccess || name == XattrACLDefault }
-
-// CapabilityXattr is the extended attribute that contains a program's file capabilities; see
-// capabilities(7).
-const CapabilityXattr = "security.capability"
-
-// XattrRestorePrefix begins the name of an extended attribute of the root for each restore that has
-// begun. The value is the number of its work directory, in eight bytes, big-endian.
-const XattrRestorePrefix = "trusted.dfs.restore."
-
-// InodeFlags are the flags of files and directories that chattr(1) sets, with the values of
-// ioctl_iflags(2). The state machine enforces the first two, so they hold for every client.
-type InodeFlags uint32
-
-const (
-	// Immutable forbids every change: of data, attributes, extended attributes, names, and entries.
-	Immutable InodeFlags = 0x10
-	// AppendOnly allows a file only to grow, and a directory only to get entries. Attributes other
-	// than times do not change.
-	AppendOnly InodeFlags = 0x20
-	// NoAtime means that reads do not change the atime.
-	NoAtime InodeFlags = 0x80
-
-	// InodeFlagsAll has all flags that can be set.
-	InodeFlagsAll = Immutable | AppendOnly | NoAtime
-)
-
-// XattrInodeFlags is the extended attribute that contains the flags of an inode, if it has any. It is
-// not listed, and only a Setxattr with XattrSetFlags can change it.
-const XattrInodeFlags = "system.dfs_flags"
-
-// Encode returns the value of XattrInodeFlags.
-func (f InodeFlags) Encode() []byte { return binary.LittleEndian.AppendUint32(nil, uint32(f)) }
-
-// DecodeInodeFlags is the inverse of Encode. If the value is malformed or has unknown flags, it
-// returns no flags, and false.
-func DecodeInodeFlags(value []byte) (InodeFlags, bool) {
-	if len(value) != 4 {
-		return 0, false
-	}
-	f := InodeFlags(binary.LittleEndian.Uint32(value))
-	if f&^InodeFlagsAll != 0 {
-		return 0, false
-	}
-	return f, true
 }

@@ -23,7 +23,7 @@ func TestSnapshot_WaitsForAMemberThatRestoresTheLastOne(t *testing.T) {
 		}
 		c.report(fs.NodeInfo{ID: c.follower().cfg.ID, State: fs.NodeAlive})
 		snapshotNow(t, n)
-		r := &reclaimer{n: n, written: n.store.Log.BytesWritten()}
+		r := &trimmer{n: n, written: n.store.Log.BytesWritten()}
 		applied.Store(n.store.State.Applied())
 		for i := 0; !r.snapshotDue(); i++ {
 			if i == 100 {

@@ -241,7 +241,7 @@ func (n *Node) start(opened time.Time) error {
 	n.loops.Go(n.divergence.handleVerdicts)
 	n.loops.Go(n.proposer.run)
 	n.loops.Go(n.watchDisk)
-	n.loops.Go((&reclaimer{n: n}).run)
+	n.loops.Go((&trimmer{n: n}).run)
 	n.loops.Go(func() { n.store.Log.VerifyRest(n.ctx) })
 	n.loops.Go(func() { n.store.State.Scrub(n.ctx, n.cfg.scrubPause) })
 	return nil

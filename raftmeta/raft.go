@@ -29,7 +29,7 @@ func (n *Node) raftConfig() *raft.Config {
 	c.MaxAppendEntries = consensus.EntriesMax
 	c.ShutdownOnRemove = false
 	c.TrailingLogs = n.cfg.TrailingEntries
-	c.SnapshotInterval = never // reclaimer takes snapshots, because it also considers their size
+	c.SnapshotInterval = never // trimmer takes snapshots, because it also considers their size
 	c.SnapshotThreshold = math.MaxUint64
 	c.NotifyCh = n.notify
 	c.Logger = hclogger.New(n.logger, "raft")

@@ -1,16 +1,12 @@
 package vfs
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/vfs/internal/stride"
 	"dfs/fs/vfs/writeback"
 )
 
@@ -82,81 +78,6 @@ func (f *FS) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.Attr, er
 	return a, err
 }
 
-// truncateInSteps truncates a file that loses too many extents for one operation; see DESIGN.md,
-// "Huge files".
-func (f *FS) truncateInSteps(ctx context.Context, s fs.Setattr) (a fs.Attr, err error) {
-	t := truncation{engine: f.engine, n: f.writer.Use(s.Ino), goal: s}
-	defer t.n.Release()
-	steps := t.n.Steps()
-	defer steps.End()
-	for !t.done && err == nil {
-		err = steps.Do(ctx, t.shorten)
-		err = t.lengths.Note(t.step, err)
-	}
-	if err != nil {
-		return fs.Attr{}, fmt.Errorf("truncate inode %d: %w", s.Ino, err)
-	}
-	// The call has succeeded, and the leader frees what this loop leaves. But the caller waits
-	// here, where no time-out applies, so that its next write need not.
-	for t.hasTail && err == nil && ctx.Err() == nil {
-		err = steps.Do(ctx, func(ctx context.Context) error { return t.commit(ctx, fs.Setattr{Set: fs.SetTail}) })
-	}
-	atimes := f.atimes.View()
-	a = t.n.Attr()
-	atimes.Show(&a)
-	return a, nil
-}
-
-// truncation is the state of truncateInSteps.
-type truncation struct {
-	*engine
-	n          *writeback.Inode
-	goal       fs.Setattr
-	lengths    stride.Stride
-	step       uint64 // bytes that the last step has tried to remove
-	done       bool   // the file has had the size of goal
-	hasTail    bool
-	isOldLevel bool // the cluster does not know fs.SetTail
-}
-
-// shorten reads the size under the lease of its own change. So only the goal can extend the file.
-func (t *truncation) shorten(ctx context.Context) error {
-	if _, err := t.n.Drain(ctx); err != nil { // fsync reports lost data
-		return err
-	}
-	a, err := t.n.Refresh(ctx)
-	if err != nil {
-		return err
-	}
-	s, left := t.goal, a.Size-min(a.Size, t.goal.Size)
-	t.step = t.lengths.Next(left)
-	if t.step < left && t.isOldLevel {
-		s = fs.Setattr{Set: fs.SetSize, Size: a.Size - t.step, KillPriv: s.KillPriv}
-	} else if t.step < left {
-		s.Set |= fs.SetTail
-	}
-	err = t.commit(ctx, s)
-	if errors.Is(err, fs.ErrInvalid) && s.Set&fs.SetTail != 0 && !t.isOldLevel {
-		t.isOldLevel = true
-		return nil
-	}
-	if !errors.Is(err, fs.ErrTooManyExtents) {
-		t.mappings.Zeroed(t.goal.Ino, s.Size, fs.SizeMax)
-	}
-	t.done = err == nil && s.Size == t.goal.Size
-	return err
-}
-
-func (t *truncation) commit(ctx context.Context, s fs.Setattr) error {
-	s.Ino, s.Time = t.goal.Ino, t.now()
-	r, err := writeback.Last(t.writer.DoAcquired(ctx, &s))
-	if err == nil {
-		t.n.Observe(r.Attr)
-		t.hasTail = r.N > 0
-	}
-	return err
-}
-
 // setattr is Setattr in one operation. It completes s.
 func (f *FS) setattr(ctx context.Context, ino fs.Ino, s *fs.Setattr) (fs.Attr, error) {
 	done, held, err := f.client.Acquire(ctx, ino)
@@ -195,120 +116,6 @@ func (f *FS) keepSetID(ctx context.Context, s *fs.Setattr) error {
 	a, err := f.Getattr(ctx, s.Ino)
 	if err == nil && a.Nlink == 0 && a.UID == 0 && a.Type == fs.TypeRegular {
 		s.Set, s.Mode = s.Set|fs.SetMode, a.Mode
-	}
-	return err
-}
-
-// Getxattr returns an extended attribute; ErrNoXattr if there is none.
-func (f *FS) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte, error) {
-	if name == fs.CapabilityXattr && f.writer.HasLostCapabilities(ino) {
-		return nil, fs.ErrNoXattr
-	}
-	if name == XattrIdentity {
-		return f.identity(ctx, ino)
-	}
-	return f.client.Getxattr(ctx, ino, name)
-}
-
-// XattrIdentity is an unlisted attribute of each inode: its Identity as JSON.
-const XattrIdentity = "system.dfs_identity"
-
-// identity flushes first, because a Version counts only committed changes.
-func (f *FS) identity(ctx context.Context, ino fs.Ino) ([]byte, error) {
-	n := f.writer.Use(ino)
-	defer n.Release()
-	if err := n.Flush(ctx); err != nil {
-		return nil, err
-	}
-	a, err := f.client.CommittedAttr(ctx, ino)
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(Identity{Cluster: f.client.Cluster(), Ino: ino, Version: a.Version})
-}
-
-// Listxattr returns the names of the extended attributes, sorted.
-func (f *FS) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
-	lost := f.writer.HasLostCapabilities(ino) // first, because the flush may overtake the reply
-	names, err := f.client.Listxattr(ctx, ino)
-	if lost {
-		names = slices.DeleteFunc(names, func(name string) bool { return name == fs.CapabilityXattr })
-	}
-	return names, err
-}
-
-// Setxattr sets an extended attribute.
-func (f *FS) Setxattr(ctx context.Context, ino fs.Ino, name string, value []byte, flags fs.XattrFlags) error {
-	return f.SetxattrOp(ctx, fs.Setxattr{Ino: ino, Name: name, Value: value, Flags: flags})
-}
-
-// SetxattrOp is Setxattr with all fields of the operation. Time is set here.
-func (f *FS) SetxattrOp(ctx context.Context, op fs.Setxattr) error {
-	op.Time = f.now()
-	op.Value = bytes.Clone(op.Value) // the journal keeps it
-	return f.changeXattr(ctx, op.Ino, op.Name, &op)
-}
-
-// Removexattr removes an extended attribute; ErrNoXattr if there is none.
-func (f *FS) Removexattr(ctx context.Context, ino fs.Ino, name string) error {
-	return f.changeXattr(ctx, ino, name, &fs.Removexattr{Ino: ino, Name: name, Time: f.now()})
-}
-
-func (f *FS) changeXattr(ctx context.Context, ino fs.Ino, name string, op fs.Op) (err error) {
-	if err := f.writer.Permit(ctx, op); err != nil {
-		return err
-	}
-	if f.changesDirRights(ctx, op) {
-		_, err = f.setDirRights(ctx, ino, op)
-		return err
-	}
-	var r fs.Result
-	switch name {
-	case fs.CapabilityXattr: // a later flush would remove the capabilities that the file has then
-		r, err = f.writer.DoFlushed(ctx, ino, op)
-	case fs.XattrACLAccess:
-		r, err = f.writer.ChangeACL(ctx, ino, op)
-	default:
-		r, err = writeback.Last(f.writer.Do(ctx, op))
-	}
-	if err == nil {
-		f.writer.ObserveChange(r.Attr)
-	}
-	return err
-}
-
-// Flags returns the flags of a file or directory that chattr(1) has set.
-func (f *FS) Flags(ctx context.Context, ino fs.Ino) (fs.InodeFlags, error) {
-	value, err := f.Getxattr(ctx, ino, fs.XattrInodeFlags)
-	if errors.Is(err, fs.ErrNoXattr) {
-		return 0, nil
-	}
-	flags, _ := fs.DecodeInodeFlags(value)
-	return flags, err
-}
-
-// SetFlags replaces the flags. What was written before is flushed first, because the cluster would
-// refuse it afterwards. ErrNotSupported: not all nodes run a version that enforces flags.
-func (f *FS) SetFlags(ctx context.Context, ino fs.Ino, flags fs.InodeFlags) error {
-	ctx = f.client.Begin(ctx)
-	op := &fs.Setxattr{Ino: ino, Name: fs.XattrInodeFlags, Value: flags.Encode(), Flags: fs.XattrSetFlags, Time: f.now()}
-	r, err := f.writer.DoFlushed(ctx, ino, op)
-	if errors.Is(err, fs.ErrInvalid) {
-		err = fs.ErrNotSupported
-	}
-	if err != nil {
-		return fmt.Errorf("set the flags of inode %d: %w", ino, err)
-	}
-	f.writer.ObserveChange(r.Attr)
-	return nil
-}
-
-// ChangeXattrIf changes an extended attribute in the namespace "user." of the inode that g names.
-// ErrConflict: g does not hold.
-func (f *FS) ChangeXattrIf(ctx context.Context, g Guard, x Xattr) error {
-	r, err := writeback.Last(f.writer.Do(f.client.Begin(ctx), Guards{g}.before(x.op(g.Ino, f.now()))...))
-	if err == nil {
-		f.writer.ObserveChange(r.Attr)
 	}
 	return err
 }

@@ -18,7 +18,6 @@ import (
 	"dfs/fs/vfs/locks"
 	"dfs/fs/vfs/locktable"
 	"dfs/fs/vfs/mapped"
-	"dfs/fs/vfs/session"
 	"dfs/fs/vfs/tasks"
 	"dfs/fs/vfs/writeback"
 )
@@ -247,15 +246,6 @@ func (e *engine) view(a fs.Attr, atimes atime.View) fs.Attr {
 	atimes.Show(&a)
 	return a
 }
-
-// Probe has the parts of a mount whose invariants the simulation checks. It is only for tests.
-type Probe struct {
-	Cache *cache.Cache
-	Pins  *session.Pins
-}
-
-// Probe is only for tests.
-func (f *FS) Probe() Probe { return Probe{f.cache, f.client.Pins} }
 
 // CachedInodes returns the number of inodes in the metadata cache.
 func (f *FS) CachedInodes() int { return f.cache.Len() }

@@ -70,7 +70,7 @@ type Leader struct {
 	announcer    announcer
 	logSpace     logSpace
 	barrier      barrier
-	reclaimer    reclaimer
+	tidying      tidying
 	space        *freeing.Estimator
 	recent       recentBlobs
 	flushes      *flushes.Table
@@ -95,7 +95,7 @@ func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error)
 		return nil, err
 	}
 	l.reservations.Inherit(l.sessions.ids(), time.Now())
-	l.announcer.l, l.logSpace.l, l.reclaimer.reaping = l, l, make(chan struct{}, 1)
+	l.announcer.l, l.logSpace.l, l.tidying.reaping = l, l, make(chan struct{}, 1)
 	l.logSpace.update()
 	return l, nil
 }

@@ -82,8 +82,8 @@ func (l *Leader) reapBottomUp(ctx context.Context, orphans []fs.Ino) error {
 // a failed proposal until the term ends: the command may yet be committed, and until its outcome is
 // known the inodes must not be pinned.
 func (l *Leader) reapPiece(orphans []fs.Ino) {
-	l.reclaimer.reaping <- struct{}{}
-	defer func() { <-l.reclaimer.reaping }()
+	l.tidying.reaping <- struct{}{}
+	defer func() { <-l.tidying.reaping }()
 	list := l.sessions.pins.beginReap(slices.DeleteFunc(slices.Clone(orphans), l.hasName))
 	defer l.sessions.pins.endReap(list)
 	for left := list; len(left) > 0 && l.ctx.Err() == nil; {

@@ -8,8 +8,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"sync"
-	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/reservations"
@@ -250,69 +248,4 @@ func (t *sessionTable) ids() []fs.SessionID {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Collect(maps.Keys(t.sessions))
-}
-
-// payingTree is the quota tree that an addition belongs to.
-type payingTree struct {
-	tree      fs.Ino
-	counting  bool // the quota scan may change it
-	elsewhere bool // a link or rename may change it
-}
-
-// payers returns the tree of an addition. ErrAccess: the session may not see the inode.
-func (l *Leader) payers(ctx context.Context, s fs.Session, add *fs.Addition) (p payingTree, err error) {
-	err = l.read(ctx, func(snap *readView) error {
-		if s.HidesFiles() {
-			record, err := snap.session(s)
-			if err == nil {
-				err = snap.As(record).CheckAccess(add.Ino)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		if p.tree, _, err = snap.PayersOfAddition(add); err == nil {
-			p.counting, err = snap.PayersMayChange(add.Ino)
-		}
-		if err == nil {
-			p.elsewhere, err = snap.HasNameElsewhere(add.Ino)
-		}
-		return err
-	})
-	return p, err
-}
-
-// recentBlobs counts the bytes of the blobs that were committed in the last seconds. The free space
-// that nodes report may not show them yet, and must not be reserved a second time.
-type recentBlobs struct {
-	mu      sync.RWMutex
-	seconds [5]struct {
-		at    int64 // Unix time
-		bytes uint64
-	}
-}
-
-func (r *recentBlobs) add(blobs []fs.BlobInfo) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	now := time.Now().Unix()
-	s := &r.seconds[uint64(now)%uint64(len(r.seconds))]
-	if s.at != now {
-		s.at, s.bytes = now, 0
-	}
-	for i := range blobs {
-		s.bytes += uint64(blobs[i].Length)
-	}
-}
-
-func (r *recentBlobs) bytes() (sum uint64) {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	now := time.Now().Unix()
-	for _, s := range r.seconds {
-		if age := now - s.at; age >= 0 && age < int64(len(r.seconds)) {
-			sum += s.bytes
-		}
-	}
-	return sum
 }

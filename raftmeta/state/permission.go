@@ -84,30 +84,3 @@ func (p *Partial) MayClose(op fs.Op) bool {
 	i := p.inodes[ChangesRightsOf(op)]
 	return i != nil && mayClose(p, op, i.Attr)
 }
-
-// Closing is a change that may put the files below a directory out of the reach of a Squash.
-type Closing struct {
-	dir   fs.Ino // its rights change, or a directory moves out of it
-	into  fs.Ino // where that directory moves; 0 for a change of rights
-	owner uint32 // of dir, after a change of rights
-}
-
-// ClosingBy is Partial.MayClose for the committed state. It leaves errors to the operation itself.
-func (v View) ClosingBy(op fs.Op) (c Closing, ok bool) {
-	i, err := v.inode(ChangesRightsOf(op))
-	if err != nil || i.Entries+i.OrphanCount == 0 {
-		return c, false
-	}
-	return Closing{dir: i.Ino, owner: attrAfter(op, i.Attr).UID}, mayClose(v.r, op, i.Attr)
-}
-
-// MayLoseFiles reports whether a Closing may put files out of the reach of a session with a Squash.
-func (b ScopedView) MayLoseFiles(c Closing) bool {
-	switch {
-	case b.check(c.dir, PermExecute) != nil:
-		return false
-	case c.into != 0:
-		return b.check(c.into, PermExecute) != nil
-	}
-	return !b.s.Squash.AllowsUser(c.owner)
-}

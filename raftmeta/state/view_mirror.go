@@ -13,12 +13,6 @@ import (
 // Mirror returns that record; see fs.Mirrors.
 func (v clusterView) Mirror() (fs.Mirror, error) { return record.ReadMirror(v.r) }
 
-// Backups returns that field of fs.Status.
-func (v clusterView) Backups() ([]fs.BackupStatus, error) { return record.ReadBackups(v.r) }
-
-// RateLimits returns the limits of mounts and accounts.
-func (v clusterView) RateLimits() ([]fs.RateLimit, error) { return record.ReadRateLimits(v.r) }
-
 // WriteDelta is that method of fs.Mirrors.
 func (v View) WriteDelta(r fs.DeltaRequest, to io.Writer) error {
 	all, err := record.Snapshots(v.r, 0)

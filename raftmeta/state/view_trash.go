@@ -330,8 +330,3 @@ func (v View) describeDeleted(ino fs.Ino) (string, error) {
 	}
 	return fmt.Sprintf("inode %d, which is deleted but still open, or in the trash", ino), nil
 }
-
-// Stages returns at most limit stages; see DESIGN.md, "Stages".
-func (v clusterView) Stages(limit int) ([]fs.Ino, error) {
-	return record.TrashDirs(v.r, record.TrashStage, limit)
-}

@@ -23,7 +23,7 @@ var bugs = []bug{
 		"raftmeta/state/internal/machine/sessions.go", "if s == nil || s.Epoch != epoch {", "if s == nil {",
 		"./raftmeta/state", "TestTx_OfAnotherEpoch"},
 	{"a repeated transaction is carried out again",
-		"raftmeta/state/internal/machine/sessions.go",
+		"raftmeta/state/internal/machine/results.go",
 		"if err != nil || found != nil {\n\t\treturn session, found, err\n\t}",
 		"_ = found\n\tif err != nil {\n\t\treturn session, nil, err\n\t}",
 		"./raftmeta/state", "TestTx_Repeated"},

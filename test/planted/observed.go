@@ -41,7 +41,7 @@ var observedFaults = []fault{
 		{"raftmeta/state/scope.go", "t.Within(ino, b.s.Root)", "t.Within(ino, fs.RootIno)"},
 	}},
 	{"rights: a directory is closed over unsynced work", test{"./raftmeta/state", "TestClosingBy"}, []edit{
-		{"raftmeta/state/permission.go", "return !b.s.Squash.AllowsUser(c.owner)", "return false"},
+		{"raftmeta/state/closing.go", "return !b.s.Squash.AllowsUser(c.owner)", "return false"},
 	}},
 	{"sessions: an operator's end does not wait for the leases", test{"./raftmeta", "AnOperatorHasEnded"}, []edit{
 		{"raftmeta/leader/sessioncalls.go", "lifecycle.Evict", "lifecycle.Expire"},
@@ -57,6 +57,6 @@ var observedFaults = []fault{
 		{"raftmeta/state/scope.go", "readPermitted(b, ino, PermRead, ", "readPermitted(b, ino, 0, "},
 	}},
 	{"rights: a squashed root follows cached names past an ACL", fixedSeeds, []edit{
-		{"fs/vfs/refused.go", "!errors.Is(err, fs.ErrNoXattr)", "errors.Is(err, fs.ErrCorrupt)"},
+		{"fs/vfs/squash.go", "!errors.Is(err, fs.ErrNoXattr)", "errors.Is(err, fs.ErrCorrupt)"},
 	}},
 }

@@ -50,7 +50,7 @@ var rareFaults = []fault{
 		{"fs/vfs/client/pins.go", "errors.Is(err, fs.ErrNotExist)", "false"},
 	}},
 	{"a move of data ignores unflushed writes", inVFS("TestMoveRange_IsRefusedAfter"), []edit{
-		{"fs/vfs/clone.go", "err := n.DrainWhole(ctx)", "err := error(nil)"},
+		{"fs/vfs/move.go", "err := n.DrainWhole(ctx)", "err := error(nil)"},
 	}},
 	{"a descriptor misses a loss before create returns", inVFS("TestCreate_ReportsALoss"), []edit{
 		{"fs/vfs/create.go", "f.cache.Opened(a)", "errs = n.NewCursor(); f.cache.Opened(a)"},
@@ -124,7 +124,7 @@ var rareFaults = []fault{
 		{"fs/vfs/writeback/setattr.go", "!cached && held &&", "!cached && false &&"},
 	}},
 	{"a call gets ENOSPC for a refusal before it began", inVFS("TestFsync_GetsAnotherAttempt"), []edit{
-		{"fs/vfs/writeback/shortage.go", "full := c.judgeRefusal(ctx)",
+		{"fs/vfs/writeback/nospace.go", "full := c.judgeRefusal(ctx)",
 			"full := c.judgeRefusal(ctx); refusedAt = time.Now()"},
 	}},
 	{"an append leaves a hole if the end is lost while it waits", inVFS("TestAppend_LeavesNoHole"), []edit{
@@ -183,10 +183,10 @@ var rareFaults = []fault{
 		{"fs/vfs/writeback/setattr.go", "max(n.Attr().Ctime, fs.TimeOf(n.w.cfg.Now()))", "n.Attr().Ctime"},
 	}},
 	{"beside a slow mount, a deleted file makes chown fail", inVFS("TestQuota_ChownWaitsForTheRoom"), []edit{
-		{"raftmeta/leader/reclaim.go", "len(later) > 0 && retry", "false && retry"},
+		{"raftmeta/leader/tidy.go", "len(later) > 0 && retry", "false && retry"},
 	}},
 	{"at an old level, mounts accept work close to a quota's limit", test{"./fs/vfs", "TestQuota_WithoutTheMargin"}, []edit{
-		{"raftmeta/leader/reservations.go", "if rs.lacksMargin(list)", "if false"},
+		{"raftmeta/leader/reservations.go", "if l.lacksMargin(list)", "if false"},
 	}},
 	{"writers resume before the snapshot if its caller gives up", storedPlan("snapshot-of-a-caller-that-gives-up"), []edit{
 		{"raftmeta/leader/snapshots.go", "context.WithoutCancel(ctx)", "ctx"},

@@ -61,6 +61,6 @@ var pastFaults = []fault{
 		{"raftmeta/state/view_suspension.go", "i.ChangedAfter < s.Suspension", "i.ChangedAfter <= s.Suspension"},
 	}},
 	{"close does not wait with close_sync", inVFS("TestCloseSync_"), []edit{
-		{"fs/vfs/write.go", "case h.f.cfg.CloseSync, ", "case "},
+		{"fs/vfs/fsync.go", "case h.f.cfg.CloseSync, ", "case "},
 	}},
 }

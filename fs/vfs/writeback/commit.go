@@ -21,12 +21,12 @@ type committer struct {
 	ticks    atomic.Uint64 // Writer.Progress raises it while there are such flushes, and Steps for each step
 }
 
-// committed records the results of a committed attempt. For each part it stores the new attributes
+// recordCommit records the results of a committed attempt. For each part it stores the new attributes
 // and removes the part from its inode in one step. A partly committed part stays in flight, and
 // reads use all of its segments; the leader has the same bytes.
-func (c *committer) committed(fl *flush, a *attempt, result *fs.TxResult) {
+func (c *committer) recordCommit(fl *flush, a *attempt, result *fs.TxResult) {
 	if fl.lackedSpace {
-		c.shortage.end()
+		c.fullness.end()
 	}
 	if a.applied > 0 {
 		c.journal.mu.Lock()
@@ -58,9 +58,9 @@ func (c *committer) committed(fl *flush, a *attempt, result *fs.TxResult) {
 	}
 }
 
-// refused drops the operation or part that the leader has refused. The caller retries the rest of
+// dropRefused drops the operation or part that the leader has refused. The caller retries the rest of
 // the flush.
-func (c *committer) refused(fl *flush, a *attempt, result *fs.TxResult) {
+func (c *committer) dropRefused(fl *flush, a *attempt, result *fs.TxResult) {
 	err := fs.FromCode(result.Err)
 	if result.Failed < a.applied {
 		c.dropOps(fl, err, a.ops[result.Failed])

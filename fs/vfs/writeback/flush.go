@@ -29,14 +29,14 @@ type flusher struct {
 // Flush makes this mount's earlier changes of the file durable. An error means that some of them
 // are not durable yet, or are lost.
 func (n *Inode) Flush(ctx context.Context) error {
-	lost, err := n.flush(ctx)
+	lost, err := n.flushWithLoss(ctx)
 	return cmp.Or(err, lost)
 }
 
-// flush is Flush with separate errors: lost says why data was dropped, and err why data is not
+// flushWithLoss is Flush with separate errors: lost says why data was dropped, and err why data is not
 // durable yet. It holds the operation lock while it packs the data, so a flush never contains half
 // of an operation.
-func (n *Inode) flush(ctx context.Context) (lost, err error) {
+func (n *Inode) flushWithLoss(ctx context.Context) (lost, err error) {
 	w := n.w
 	if !n.IsUnflushed() {
 		return nil, w.CommitJournal(ctx, n.ino)
@@ -169,7 +169,7 @@ func (f *flusher) waitWithProgress(ctx context.Context, wait func(context.Contex
 		if !over {
 			return err
 		}
-		silence := min(f.uplink.Silence(), f.shortage.sinceRefusal())
+		silence := min(f.uplink.Silence(), f.fullness.sinceRefusal())
 		if errors.Is(err, fs.ErrStillFlushing) { // the flush of another mount makes progress
 			silence = 0
 		}

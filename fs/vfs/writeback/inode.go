@@ -166,8 +166,8 @@ func (n *Inode) updateTracked() {
 	}
 }
 
-// flushes returns the flushes of the parts in flight.
-func (n *Inode) flushes() (list []*flush) {
+// flushesInFlight returns the flushes of the parts in flight.
+func (n *Inode) flushesInFlight() (list []*flush) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, p := range n.inFlight {
@@ -257,11 +257,6 @@ func (w *Writer) ObserveAtime(a fs.Attr) {
 		}
 	})
 }
-
-// NameRemoved is NameRemovedFrom for an unknown directory.
-//
-// Deprecated: Use NameRemovedFrom.
-func (w *Writer) NameRemoved(a fs.Attr) { w.NameRemovedFrom(0, a) }
 
 // NameRemovedFrom is called with the attributes of an inode after one of its links was removed.
 func (w *Writer) NameRemovedFrom(dir fs.Ino, a fs.Attr) {

@@ -142,14 +142,14 @@ func (f *flusher) CommitJournal(ctx context.Context, inos ...fs.Ino) error {
 			last = append(last, fl)
 		}
 	}
-	return f.commitFlushes(ctx, last)
+	return f.commitJournalFlushes(ctx, last)
 }
 
 func (f *flusher) commitWholeJournal(ctx context.Context) error {
-	return f.commitFlushes(ctx, f.journal.all())
+	return f.commitJournalFlushes(ctx, f.journal.all())
 }
 
-func (f *flusher) commitFlushes(ctx context.Context, flushes []*flush) error {
+func (f *flusher) commitJournalFlushes(ctx context.Context, flushes []*flush) error {
 	for _, fl := range flushes {
 		f.start(ctx, fl)
 		if err := f.waitWithProgress(ctx, fl.awaitDone); err != nil {

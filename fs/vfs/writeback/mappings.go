@@ -130,7 +130,7 @@ func (n *Inode) flushAfterOthers(ctx context.Context) error {
 	if _, err := awaitParts(ctx, n.w.launchFor(ctx, others...)); err != nil {
 		return err
 	}
-	_, err := n.flush(ctx)
+	_, err := n.flushWithLoss(ctx)
 	return err
 }
 

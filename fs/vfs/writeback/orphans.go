@@ -1,15 +1,11 @@
 package writeback
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"sync"
-	"time"
 
 	"dfs/fs"
-	"dfs/fs/internal/ledger"
 )
 
 // The dirty data of a temporary file is dropped when the file has neither names nor handles. No
@@ -117,7 +113,7 @@ func (w *Writer) FlushIfDeleted(ctx context.Context, ino fs.Ino) (err error) {
 		deleted := n.handles == 0 && n.attr.Nlink == 0 && n.unflushed()
 		n.mu.Unlock()
 		if deleted {
-			_, err = n.flush(ctx) // Sync reports lost data
+			_, err = n.flushWithLoss(ctx) // Sync reports lost data
 		}
 	})
 	return err
@@ -135,99 +131,3 @@ func (n *Inode) CheckWhole() error {
 // droppedMin is how many files droppedFiles remembers at least. The leader deletes a removed file
 // within seconds, and then refuses to open it.
 const droppedMin = 1 << 16
-
-// droppedFiles has the last files whose dirty data dropIfOrphan has dropped.
-type droppedFiles struct {
-	mu           sync.Mutex
-	newer, older map[fs.Ino]bool
-	ledger       *ledger.Ledger
-	records      []*ledger.Change // of the newest files, for the process after a crash
-}
-
-// droppedRecordsMax bounds droppedFiles.records.
-const droppedRecordsMax = 4096
-
-// isDropped reports whether a record is one of droppedFiles.records. Older versions ignore these.
-func isDropped(c *ledger.Change) bool { return c.Created && !c.Unsynced.Load() }
-
-func (d *droppedFiles) add(ino fs.Ino) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.note(ino)
-	if d.records = append(d.records, d.ledger.AddChange(ino, false, true)); len(d.records) > droppedRecordsMax {
-		d.ledger.Changes.Remove(d.records[0])
-		d.records = d.records[1:]
-	}
-}
-
-// note is add without a record; mu is held.
-func (d *droppedFiles) note(ino fs.Ino) {
-	if d.newer == nil || len(d.newer) == droppedMin {
-		d.newer, d.older = map[fs.Ino]bool{}, d.newer
-	}
-	d.newer[ino] = true
-}
-
-func (d *droppedFiles) remove(ino fs.Ino) (had bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if !d.newer[ino] && !d.older[ino] {
-		return false
-	}
-	if i := slices.IndexFunc(d.records, func(c *ledger.Change) bool { return c.Ino == ino }); i >= 0 {
-		d.ledger.Changes.Remove(d.records[i])
-		d.records = slices.Delete(d.records, i, i+1)
-	}
-	delete(d.newer, ino)
-	delete(d.older, ino)
-	return true
-}
-
-func (d *droppedFiles) has(ino fs.Ino) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.newer[ino] || d.older[ino]
-}
-
-// CommitDeletions implements client.Hooks.CommitDeletions. It also commits buffered chown calls,
-// because they reduce the old owner's quota usage. It returns no error: the mount retries a failed
-// flush, or reports its data as lost.
-func (w *Writer) CommitDeletions(ctx context.Context) {
-	flushes := w.journal.all()
-	for _, fl := range flushes {
-		w.start(ctx, fl)
-	}
-	err := awaitFlushes(ctx, flushes) // without a time-out, because the leader relies on it
-	var chowned []*Inode
-	for _, n := range w.dirty.all() {
-		err = cmp.Or(err, w.FlushIfDeleted(ctx, n.ino))
-		if n.hasUnflushedChown() {
-			chowned = append(chowned, n)
-		}
-	}
-	if err == nil && len(chowned) > 0 && w.client.Nodes.Limited() {
-		_, err = w.awaitWithProgress(ctx, w.launchFor(ctx, chowned...))
-	}
-	if err != nil {
-		w.log.Debug("not all deletions are committed", "err", err)
-	}
-}
-
-// showDeletionsWait bounds ShowDeletions, because statfs must also work while nothing can be flushed.
-const showDeletionsWait = time.Second
-
-// ShowDeletions commits the journal if it deletes a file. It is called before statfs. Otherwise a
-// program that deletes files until enough space is free would delete far too many.
-func (w *Writer) ShowDeletions(ctx context.Context) {
-	if w.journal.deletesFiles() {
-		ctx, cancel := context.WithTimeout(ctx, showDeletionsWait)
-		defer cancel()
-		w.CommitDeletions(ctx)
-	}
-}
-
-func (q *journalFlushes) deletesFiles() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return slices.ContainsFunc(q.flushes, func(fl *flush) bool { return len(fl.batch.Unnamed) > 0 })
-}

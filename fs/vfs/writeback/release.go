@@ -52,7 +52,7 @@ func (w *Writer) flushAndRelease(ino fs.Ino) {
 			}
 			continue
 		}
-		if _, err := n.flush(Urgent(w.life)); err != nil {
+		if _, err := n.flushWithLoss(Urgent(w.life)); err != nil {
 			w.log.Warn("what another mount waits for cannot be flushed yet", "ino", ino, "err", err)
 			_ = wait.Sleep(w.life)
 		} else if w.cache.TryClose(ino, w.isClean) {

@@ -12,13 +12,13 @@ import (
 	"dfs/fs/vfs/client"
 )
 
-// verdict says what a flush does after a failure.
-type verdict uint8
+// retryRule says what a flush does after a failure.
+type retryRule uint8
 
 const (
-	sameID verdict = iota // send the attempt again, with its transaction id and its blob
-	newID                 // build a new attempt; the old one will never be committed
-	final                 // drop the data or the operations that the failure is about
+	sameID retryRule = iota // send the attempt again, with its transaction id and its blob
+	newID                   // build a new attempt; the old one will never be committed
+	final                   // drop the data or the operations that the failure is about
 )
 
 // phase says where an attempt has failed.
@@ -32,40 +32,40 @@ const (
 	phases
 )
 
-// verdicts is the only place that classifies the failures of a flush. Two rules bind it:
+// retryRules is the only place that classifies the failures of a flush. Two rules bind it:
 //
 //   - A transaction that may be in the log keeps its id. Under a new one it could be applied twice.
 //   - Only a failure that each later attempt would meet, too, is final. It drops acknowledged data.
-var verdicts = []struct {
+var retryRules = []struct {
 	codes []fs.Code // nil: all others
-	in    [phases]verdict
+	in    [phases]retryRule
 }{
 	// The columns are preparing, deciding, refused and refusedOp.
 
 	// These are about the request or its session.
 	{[]fs.Code{fs.CodeFenced, fs.CodePermission, fs.CodeAccess, fs.CodeReadOnly, fs.CodeQuota, fs.CodeCrossDevice,
 		fs.CodeNotExist, fs.CodeStale, fs.CodeInvalid, fs.CodeTooLarge, fs.CodeTooManyExtents, fs.CodeNotSupported},
-		[...]verdict{final, final, final, final}},
+		[...]retryRule{final, final, final, final}},
 	// The log has an entry that rules the transaction out.
-	{[]fs.Code{fs.CodeAborted}, [...]verdict{newID, newID, newID, newID}},
+	{[]fs.Code{fs.CodeAborted}, [...]retryRule{newID, newID, newID, newID}},
 	// Any other may be the fault of one node, or may pass. A refusal is stored under its id.
-	{nil, [...]verdict{sameID, sameID, newID, final}},
+	{nil, [...]retryRule{sameID, sameID, newID, final}},
 }
 
-func verdictOf(err error, p phase) verdict {
+func retryRuleOf(err error, p phase) retryRule {
 	if _, ok := errors.AsType[damagedBlob](err); ok {
 		return final
 	}
 	code, row := fs.CodeOf(err), 0
-	for verdicts[row].codes != nil && !slices.Contains(verdicts[row].codes, code) {
+	for retryRules[row].codes != nil && !slices.Contains(retryRules[row].codes, code) {
 		row++
 	}
-	return verdicts[row].in[p]
+	return retryRules[row].in[p]
 }
 
-// commitAll sends attempts until every part and operation of a flush is committed or dropped. An
+// commitFlush sends attempts until every part and operation of a flush is committed or dropped. An
 // error applies to the whole rest of the flush. No other loop of the mount repeats a flush.
-func (c *committer) commitAll(ctx context.Context, fl *flush) (err error) {
+func (c *committer) commitFlush(ctx context.Context, fl *flush) (err error) {
 	if fl.session == nil {
 		if fl.session, err = c.client.AwaitSession(ctx); err != nil {
 			return err
@@ -86,21 +86,21 @@ func (c *committer) commitAll(ctx context.Context, fl *flush) (err error) {
 		a.end(fl.session)
 		switch {
 		case o.err == nil:
-			c.committed(fl, a, o.result)
+			c.recordCommit(fl, a, o.result)
 		case v != newID || !c.awaitRetry(ctx, fl, o, &wait):
-			err = c.fail(ctx, fl, a, o)
+			err = c.dropFailed(ctx, fl, a, o)
 		}
 		a = nil
 	}
 	return err
 }
 
-// judge returns the verdict on an outcome. A success, and the end of the session or of the mount, are final.
-func (c *committer) judge(ctx context.Context, fl *flush, o outcome) verdict {
+// judge returns the rule for an outcome. A success, and the end of the session or of the mount, are final.
+func (c *committer) judge(ctx context.Context, fl *flush, o outcome) retryRule {
 	if o.err == nil || o.result == nil && (fl.session.Ended() || ctx.Err() != nil) {
 		return final
 	}
-	return verdictOf(o.err, o.phase)
+	return retryRuleOf(o.err, o.phase)
 }
 
 // awaitRetry waits until a flush may go on after a failure that is not final. It returns false if the
@@ -119,11 +119,11 @@ func (c *committer) awaitRetry(ctx context.Context, fl *flush, o outcome, wait *
 	return true
 }
 
-// fail drops what a final failure is about. It returns nil if the rest of the flush goes on.
-func (c *committer) fail(ctx context.Context, fl *flush, a *attempt, o outcome) error {
+// dropFailed drops what a final failure is about. It returns nil if the rest of the flush goes on.
+func (c *committer) dropFailed(ctx context.Context, fl *flush, a *attempt, o outcome) error {
 	switch code := fs.CodeOf(o.err); {
 	case o.phase == refusedOp:
-		c.refused(fl, a, o.result)
+		c.dropRefused(fl, a, o.result)
 		return nil
 	case o.phase == refused && code == fs.CodeNoSpace:
 		return c.giveUp(fl, o.err)

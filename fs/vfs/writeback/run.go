@@ -54,7 +54,7 @@ type flush struct {
 	needs    Data            // must be durable before the operations
 	lost     error           // why operations were lost; read it only when done is closed
 
-	// These fields are for shortage.go.
+	// These fields are for nospace.go.
 	waitsFor    atomic.Pointer[flush]     // the earlier flush for which this one is waiting
 	foundFullAt atomic.Pointer[time.Time] // of the last attempt that has found the cluster full
 	urgentCalls atomic.Int32              // how many wait for the flush, or for one behind it
@@ -121,10 +121,10 @@ func (f *flusher) startLocked(fl *flush) {
 func (f *flusher) run(fl *flush) {
 	if fl.batch != nil {
 		f.sealAfterEarlier(fl)
-		_ = fl.awaitEarlier(f.life) // if life has ended, commitAll fails
+		_ = fl.awaitEarlier(f.life) // if life has ended, commitFlush fails
 		f.committer.dropNamesOfLostData(fl)
 	}
-	err := f.committer.commitAll(f.life, fl)
+	err := f.committer.commitFlush(f.life, fl)
 	_ = fl.awaitEarlier(f.life) // also after a failure, because later flushes wait only for this one
 	if f.life.Err() != nil && err != nil {
 		err = errClosing

@@ -155,7 +155,7 @@ func (w *Writer) ChangeACL(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result
 	n := w.Use(ino)
 	defer n.Release()
 	if _, inFlight, _ := n.backlog(); inFlight > 0 { // on a slow link this takes longer than withInode allows
-		if _, err := n.flush(ctx); err != nil {
+		if _, err := n.flushWithLoss(ctx); err != nil {
 			return fs.Result{}, err
 		}
 	}
@@ -329,7 +329,7 @@ func (w *Writer) flushOlderData(ctx context.Context, ops []fs.Op) error {
 // a second flush follows under the operation lock.
 func (n *Inode) flushCtime(ctx context.Context) error {
 	ctime := max(n.Attr().Ctime, fs.TimeOf(n.w.cfg.Now())) // the reply to an earlier change may be on its way
-	if _, err := n.flush(ctx); err != nil || !n.IsUnflushed() || n.Attr().Ctime > ctime {
+	if _, err := n.flushWithLoss(ctx); err != nil || !n.IsUnflushed() || n.Attr().Ctime > ctime {
 		return err
 	}
 	if err := n.w.waitWithProgress(ctx, n.op.LockUrgently); err != nil {

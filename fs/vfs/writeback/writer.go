@@ -92,7 +92,7 @@ type shared struct {
 	budget  *dirty.Budget
 	uplink  *uplink.Meter
 
-	shortage shortage
+	fullness fullness
 }
 
 // New returns a Writer, and sets the hooks of the cache. The caller must run FlushLoop.
@@ -134,7 +134,7 @@ func (w *Writer) EndSession(end func() bool) {
 	w.rescue(fs.ErrFenced)
 	for _, n := range w.dirty.all() {
 		n.loseDirty(fs.ErrFenced)
-		w.doomed = append(w.doomed, n.flushes()...)
+		w.doomed = append(w.doomed, n.flushesInFlight()...)
 	}
 	w.cache.LoseAll()
 	w.journal.close()
@@ -195,18 +195,3 @@ func (s *shared) hasNoClose(op fs.Op) bool {
 func (w *Writer) FlushLoop(ctx context.Context) {
 	retry.Every(ctx, max(w.cfg.FlushAge/4, time.Millisecond), w.flushOld)
 }
-
-// FlushForClose flushes everything.
-//
-// Deprecated: Use Commit.
-func (w *Writer) FlushForClose(ctx context.Context) error { return w.Commit(ctx) }
-
-// Offload does nothing.
-//
-// Deprecated: The leader moves the data of small fsyncs to storage nodes.
-func (w *Writer) Offload(context.Context, fs.Ino) {}
-
-// OffloadIfFull does nothing.
-//
-// Deprecated: The leader moves the data of small fsyncs to storage nodes.
-func (w *Writer) OffloadIfFull(context.Context, fs.Ino) {}

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"slices"
 	"strings"
 
 	"dfs/fs"
@@ -146,93 +145,4 @@ func (c *sessionTable) allocInos(m *command.AllocInos) (fs.InoRange, error) {
 	s.Inos = append(s.Inos, r)
 	s.Inos = s.Inos[max(0, len(s.Inos)-record.OwnInosMax):]
 	return r, c.Put(record.SessionKey(s.ID), s)
-}
-
-// findResult checks the session and returns the stored result of the transaction, or nil if it is
-// undecided. It refuses with ErrStale if the result has been deleted.
-func (c *sessionTable) findResult(tx fs.TxID, epoch fs.Epoch) (*record.SessionRecord, *fs.TxResult, error) {
-	session, err := c.session(tx.Session, epoch)
-	if err != nil {
-		return nil, nil, err
-	}
-	found, err := record.ReadResult(c.KV, tx)
-	if err != nil || found != nil {
-		return session, found, err
-	}
-	if tx.Seq < session.Done {
-		return nil, nil, record.Refuse(fs.ErrStale)
-	}
-	return session, nil, nil
-}
-
-func (c *sessionTable) storeResult(tx fs.TxID, result *fs.TxResult) error {
-	r := &record.StoredResult{Result: command.EncodeResult(result)}
-	return c.Put(record.ResultKey(tx.Session, tx.Seq), r)
-}
-
-// raiseDone raises the session's Done and deletes the results below it. A refused transaction does
-// this too: otherwise a session whose transactions are all refused would collect results without
-// bound.
-func (c *sessionTable) raiseDone(session *record.SessionRecord, done uint64) error {
-	if done <= session.Done {
-		return nil
-	}
-	if err := c.deleteResults(session.ID, session.Done, done); err != nil {
-		return err
-	}
-	session.Done = done
-	return c.Put(record.SessionKey(session.ID), session)
-}
-
-// resultsLookedUpMax is up to how many results are looked up one by one. Usually a transaction
-// deletes only the result of the one before, and a scan costs several times as much as a lookup.
-const resultsLookedUpMax = 4
-
-// deleteResults deletes the results of a session's transactions in [from, to).
-func (c *sessionTable) deleteResults(s fs.SessionID, from, to uint64) error {
-	if to-from > resultsLookedUpMax {
-		return c.deleteRange(record.ResultKey(s, from), record.ResultKey(s, to))
-	}
-	for seq := from; seq < to; seq++ {
-		key := record.ResultKey(s, seq)
-		value, err := c.KV.Get(key)
-		if value != nil && err == nil {
-			err = c.KV.Delete(key)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// revokeCertificate records the name and ends all sessions that belong to it. openSession refuses
-// new ones.
-func (c *sessionTable) revokeCertificate(m *command.RevokeCertificate) error {
-	if !fs.ValidName(m.Name) {
-		return record.Refuse(fs.ErrInvalid)
-	}
-	list, err := record.RevokedCertificates(c.KV)
-	if err != nil || slices.ContainsFunc(list, func(r fs.RevokedCertificate) bool { return r.Name == m.Name }) {
-		return err
-	}
-	if len(list) >= fs.RevokedMax {
-		return record.Refuse(fs.ErrBusy)
-	}
-	if err := c.endSessions(func(s *record.SessionRecord) bool { return s.Owner.Name == m.Name }); err != nil {
-		return err
-	}
-	return c.Put(record.RevokedKey(m.Name), &record.RevokedCertificate{Time: m.Time})
-}
-
-// checkCertificate refuses owners whose certificate is revoked.
-func (c *sessionTable) checkCertificate(owner *fs.Owner) error {
-	if owner.Name == "" { // without TLS
-		return nil
-	}
-	revoked, err := record.Has(c.KV, record.RevokedKey(owner.Name))
-	if err == nil && revoked {
-		err = record.Refuse(fs.ErrPermission)
-	}
-	return err
 }

@@ -32,8 +32,8 @@ const (
 
 var errFull = fmt.Errorf("the mount keeps the unsynced changes until there is space: %w", fs.ErrNoSpace)
 
-// shortage is a time in which flushes are refused for lack of space.
-type shortage struct {
+// fullness tracks for how long flushes have been refused for lack of space.
+type fullness struct {
 	mu        sync.Mutex
 	refusedAt time.Time // of the last refusal; zero once a refused flush has been committed
 	fullAt    time.Time // from when on the cluster counts as full
@@ -41,7 +41,7 @@ type shortage struct {
 }
 
 // noteRefusal reports whether the shortage has lasted long enough to call confirm.
-func (s *shortage) noteRefusal() bool {
+func (s *fullness) noteRefusal() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -53,7 +53,7 @@ func (s *shortage) noteRefusal() bool {
 }
 
 // confirm reports whether the cluster is full, given what df shows.
-func (s *shortage) confirm(freeBytes uint64) bool {
+func (s *fullness) confirm(freeBytes uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if freeBytes > usableMin && !s.showsFree {
@@ -63,13 +63,13 @@ func (s *shortage) confirm(freeBytes uint64) bool {
 	return !s.refusedAt.IsZero() && time.Now().After(s.fullAt)
 }
 
-func (s *shortage) end() {
+func (s *fullness) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refusedAt = time.Time{}
 }
 
-func (s *shortage) sinceRefusal() time.Duration {
+func (s *fullness) sinceRefusal() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Since(s.refusedAt)
@@ -77,13 +77,13 @@ func (s *shortage) sinceRefusal() time.Duration {
 
 // judgeRefusal records a refusal for lack of space, and reports whether the cluster is full.
 func (c *committer) judgeRefusal(ctx context.Context) (full bool) {
-	if !c.shortage.noteRefusal() {
+	if !c.fullness.noteRefusal() {
 		return false
 	}
 	df, err := client.Read(ctx, c.client, func(ctx context.Context, m fs.Meta) (fs.Statfs, error) {
 		return m.Statfs(ctx, c.client.Root())
 	})
-	return (err == nil || verdictOf(err, deciding) == final) && c.shortage.confirm(df.FreeBytes)
+	return (err == nil || retryRuleOf(err, deciding) == final) && c.fullness.confirm(df.FreeBytes)
 }
 
 // awaitSpace waits until a flush that was refused for lack of space should try again. It returns
@@ -167,7 +167,7 @@ func (f *flusher) CommitForRead(ctx context.Context, inos ...fs.Ino) error {
 // CommitUnlessShort is CommitJournal for a request that can do without it. It reports false if the
 // journal stays uncommitted because of a shortage.
 func (f *flusher) CommitUnlessShort(ctx context.Context, ino fs.Ino) (committed bool, err error) {
-	if f.shortage.sinceRefusal() <= fullAfter {
+	if f.fullness.sinceRefusal() <= fullAfter {
 		return f.pendingFlush(ino) == nil, nil
 	}
 	err = f.CommitJournal(ctx, ino)
@@ -230,7 +230,7 @@ func (f *flusher) awaitMemory(ctx context.Context, bytes int64) error {
 	defer cancel(nil)
 	began := time.Now()
 	isStuck := func(n *Inode) bool {
-		return slices.ContainsFunc(n.flushes(), func(fl *flush) bool { return fl.blocker().hasFoundFull(began) })
+		return slices.ContainsFunc(n.flushesInFlight(), func(fl *flush) bool { return fl.blocker().hasFoundFull(began) })
 	}
 	err := f.budget.Take(ctx, bytes, func() {
 		f.flushForMemory()

@@ -11,7 +11,7 @@ import (
 )
 
 // run frees space on the disk. It hangs when the disk does.
-func (t *reclaimer) run() {
+func (t *trimmer) run() {
 	n := t.n
 	disk := time.NewTicker(time.Second)
 	defer disk.Stop()
@@ -47,11 +47,11 @@ func (t *reclaimer) run() {
 const scrubsPerVerify = 12
 
 // verifyRest lengthens that time by a multiple of the last check's duration. A check reads the whole
-// snapshot at full speed from the disk of the log, and the reclaimer does nothing else meanwhile.
+// snapshot at full speed from the disk of the log, and the trimmer does nothing else meanwhile.
 const verifyRest = 1000
 
 // verifySnapshot finds damage while the state is still sound, so that a new snapshot can be taken.
-func (t *reclaimer) verifySnapshot() {
+func (t *trimmer) verifySnapshot() {
 	n := t.n
 	if err := n.store.Snapshots.Verify(); err != nil {
 		n.logger.Warn("cannot verify the snapshot", "err", err)
@@ -62,10 +62,10 @@ func (t *reclaimer) verifySnapshot() {
 	}
 }
 
-// reclaimer frees the space of old log entries and deleted data. A snapshot allows Raft to shorten
+// trimmer frees the space of old log entries and deleted data. A snapshot allows Raft to shorten
 // the log. Compaction removes deleted data from the state. Both write the whole state again, so
 // they only run when they free enough.
-type reclaimer struct {
+type trimmer struct {
 	n         *Node
 	written   int64     // bytes written to the log before the last snapshot
 	compacted time.Time // the last attempt to compact the state
@@ -79,7 +79,7 @@ const catchUpLogs = 2
 
 // snapshotDue reports whether to take a snapshot. If so, it also sets how much of the log Raft
 // keeps afterwards.
-func (t *reclaimer) snapshotDue() bool {
+func (t *trimmer) snapshotDue() bool {
 	n := t.n
 	list, err := n.store.Snapshots.List()
 	if errors.Is(err, fs.ErrCorrupt) {
@@ -112,7 +112,7 @@ func (t *reclaimer) snapshotDue() bool {
 // and bytes were logged since. It would if the state is now much smaller than one of them, or if
 // the disk is nearly full and there is any gain. Then half a unit is enough: a file of the log has one
 // unit, but bytes is only an estimate, and without the snapshot the disk might stay full for ever.
-func (t *reclaimer) snapshotFrees(bytes, size int64) bool {
+func (t *trimmer) snapshotFrees(bytes, size int64) bool {
 	state, unit := t.n.store.State.Size(), t.n.store.Disk.Unit()
 	if old := max(bytes, size); old > unit && state < old/2 {
 		return true
@@ -120,7 +120,7 @@ func (t *reclaimer) snapshotFrees(bytes, size int64) bool {
 	return t.n.store.Disk.Low() && (bytes > unit/2 || state < size-unit/2)
 }
 
-func (t *reclaimer) snapshot() {
+func (t *trimmer) snapshot() {
 	n := t.n
 	written := n.store.Log.BytesWritten()
 	err := consensus.Await(n.ctx, n.raft.Load().Snapshot())
@@ -136,7 +136,7 @@ const compactPause = time.Minute
 
 // compactionDue reports whether the files of the state are much larger than the data in them. A new
 // state may need up to two units (see space.Disk.Unit).
-func (t *reclaimer) compactionDue() bool {
+func (t *trimmer) compactionDue() bool {
 	if time.Since(t.compacted) < compactPause {
 		return false
 	}
@@ -148,7 +148,7 @@ func (t *reclaimer) compactionDue() bool {
 	return used > 2*t.n.store.State.Size()+2*t.n.store.Disk.Unit()
 }
 
-func (t *reclaimer) compact() {
+func (t *trimmer) compact() {
 	n, began := t.n, time.Now()
 	before, _ := n.store.State.DiskUsage() // only for the log message
 	err := n.store.State.Compact(n.ctx)
@@ -180,7 +180,7 @@ const trailingMin = 16
 // limitTrailing sets how many entries Raft keeps after a snapshot, so that they have at most about
 // TrailingBytes: as few as possible if the disk is nearly full. entries and bytes are those since the
 // last snapshot.
-func (t *reclaimer) limitTrailing(entries uint64, bytes int64) {
+func (t *trimmer) limitTrailing(entries uint64, bytes int64) {
 	n := t.n
 	keep := n.cfg.TrailingEntries
 	if entries > 0 && bytes > 0 {

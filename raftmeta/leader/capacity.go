@@ -1,0 +1,40 @@
+package leader
+
+import (
+	"cmp"
+
+	"dfs/fs"
+	"dfs/raftmeta/space"
+	"dfs/raftmeta/state"
+)
+
+// disks returns the space of the nodes for data with the policy of the root directory.
+func (l *Leader) disks() (space.Cluster, error) {
+	return localValue(l, func(v state.View) (space.Cluster, error) { return l.space.Disks(v, fs.RootIno) })
+}
+
+func (l *Leader) sampleSpace(s *readView) error { return l.space.Observe(s.View) }
+
+func (l *Leader) isRepairStuck() bool { return l.cfg.RepairStuck != nil && l.cfg.RepairStuck() }
+
+// CompactionNeed reports whether writers need the dead bytes in blobs, and whether the nodes have room
+// for another blob of compacted data now.
+func (l *Leader) CompactionNeed() (needed, hasRoom bool) {
+	nodes, err := l.disks()
+	lack := max(nodes.Total()/20-nodes.FreeSoon(space.Empty), -nodes.FreeSoon(space.Tight))
+	if err != nil || lack <= 0 {
+		return false, false
+	}
+	c, err1 := localValue(l, l.space.Recent)
+	snapshots, err2 := localValue(l, func(v state.View) ([]fs.Snapshot, error) { return v.Snapshots(false) })
+	if len(snapshots) > 0 { // they keep the old blobs, and may all have to go: so this is the last resort
+		lack = -nodes.FreeSoon(space.Tight)
+	}
+	nodes.MinReplicas = nodes.Replicas
+	return cmp.Or(err1, err2) == nil && c.Dead > 0 && lack > int64(c.Coming()+c.Deleted+c.History),
+		nodes.Free(space.Compaction) >= int64(l.recent.bytes()+fs.BlobMax)
+}
+
+// NoteSearch tells the leader that a search for dead bytes has made progress, or has ended. Writers on full
+// disks wait for it.
+func (l *Leader) NoteSearch(ended bool) { l.space.Full.NoteSearch(ended) }

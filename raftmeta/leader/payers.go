@@ -1,0 +1,37 @@
+package leader
+
+import (
+	"context"
+
+	"dfs/fs"
+)
+
+// payingTree is the quota tree that an addition belongs to.
+type payingTree struct {
+	tree      fs.Ino
+	counting  bool // the quota scan may change it
+	elsewhere bool // a link or rename may change it
+}
+
+// payers returns the tree of an addition. ErrAccess: the session may not see the inode.
+func (l *Leader) payers(ctx context.Context, s fs.Session, add *fs.Addition) (p payingTree, err error) {
+	err = l.read(ctx, func(snap *readView) error {
+		if s.HidesFiles() {
+			record, err := snap.session(s)
+			if err == nil {
+				err = snap.As(record).CheckAccess(add.Ino)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		if p.tree, _, err = snap.PayersOfAddition(add); err == nil {
+			p.counting, err = snap.PayersMayChange(add.Ino)
+		}
+		if err == nil {
+			p.elsewhere, err = snap.HasNameElsewhere(add.Ino)
+		}
+		return err
+	})
+	return p, err
+}

@@ -1,0 +1,87 @@
+package leader
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/lifecycle"
+)
+
+// resume is the first step of Attach. If the session is suspended, and held does not answer that,
+// it returns the stream that tells the mount. Otherwise the session becomes active, or ends.
+func (t *sessionTable) resume(ctx context.Context, e *session, held *fs.Held) (notice fs.Stream, err error) {
+	begun := false
+	err = t.withSession(ctx, e.Session, func(e *session) error {
+		switch {
+		case e.life.Phase() != lifecycle.Suspended:
+			return e.checkActive()
+		case !held.CanResume:
+			t.step(e, lifecycle.Expire, "others have needed its leases, and its version of dfs cannot resume")
+			return e.checkActive()
+		case held.Work.Suspension != uint64(e.life.Mark()):
+			notice = suspensionNotice(e.life.Mark())
+			return nil
+		}
+		t.step(e, lifecycle.Resume, "")
+		begun = true
+		return nil
+	})
+	if !begun {
+		return notice, err
+	}
+	conflict, err := t.findConflict(ctx, e, &held.Work)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err == nil && conflict == "" {
+		t.step(e, lifecycle.Resumed, "")
+		return nil, nil
+	}
+	t.step(e, lifecycle.ResumeFailed, "")
+	if err == nil {
+		t.step(e, lifecycle.Expire, conflict)
+	}
+	return nil, cmp.Or(err, e.checkActive())
+}
+
+// findConflict acquires the leases for a session's work, which makes other mounts commit theirs. It
+// then says why the work cannot be kept, or returns "".
+func (t *sessionTable) findConflict(ctx context.Context, e *session, work *fs.Work) (string, error) {
+	check := func(v *readView) (string, error) { return v.ConflictOf(e.ID, work) }
+	if conflict, err := readValue(ctx, t.l, check); err != nil || conflict != "" { // it may not even see the inodes
+		return conflict, err
+	}
+	if err := t.leases.Restore(ctx, e.ID, revokeTimeout(&e.Session), work.Bases); err != nil {
+		return "", err
+	}
+	return readValue(ctx, t.l, check)
+}
+
+// suspensionNotice is the stream that tells a mount of a suspension. It takes no keepalives.
+func suspensionNotice(mark command.AbsenceMark) fs.Stream {
+	n := &notice{events: make(chan fs.Event, 1)}
+	n.events <- fs.Event{Suspension: uint64(mark)}
+	return n
+}
+
+type notice struct {
+	events chan fs.Event
+	closed sync.Once
+}
+
+func (*notice) Send(fs.Keepalive) error { return nil }
+
+func (n *notice) Recv() (fs.Event, error) {
+	if event, ok := <-n.events; ok {
+		return event, nil
+	}
+	return fs.Event{}, fmt.Errorf("the stream: %w", fs.ErrClosed)
+}
+
+func (n *notice) Close() error {
+	n.closed.Do(func() { close(n.events) })
+	return nil
+}
