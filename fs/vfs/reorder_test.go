@@ -67,7 +67,7 @@ func TestReorderedReplies_LeaveEachChangeVisible(t *testing.T) {
 				disturbances := []func(){
 					func() { _, _, _ = m.client.FetchAttr(ctxT(t), ino) },
 					func() { _, _, _ = m.client.FetchAttr(ctxT(t), fs.RootIno) },
-					func() { m.cache.ForgetLayout(ino); _, _ = m.client.FetchLayout(ctxT(t), ino, 0) },
+					func() { m.cache.ForgetLayout(ino); _, _ = m.client.FetchLayoutAround(ctxT(t), ino, fs.Range{To: fs.SizeMax}) },
 				}
 				if watched {
 					disturbances = append(disturbances, func() { _, _ = other.Getattr(ctxT(t), ino) },

@@ -61,6 +61,8 @@ type Wish struct {
 }
 
 // ReadAs is ReadWith for the arguments in an fs.LeaseCall.
+//
+// Deprecated: Use ReadWith.
 func (m *Manager) ReadAs(ctx context.Context, c fs.LeaseCall, inos ...fs.Ino) ([]fs.Lease, error) {
 	return m.ReadWith(ctx, Wish{c.Session, c.Want, c.Page, c.Upgrade}, inos...)
 }

@@ -28,6 +28,8 @@ type Transaction struct {
 // says which leases the session wants on inodes that the transaction creates. resolve is called
 // while nobody else can change what the transaction's names mean. ErrFenced: there is no such
 // session.
+//
+// Deprecated: Use BeginWith.
 func (m *Manager) Begin(ctx context.Context, s fs.SessionID, tx *fs.Tx, call fs.LeaseCall,
 	resolve Resolver) (*Transaction, error) {
 	return m.BeginWith(ctx, s, tx, metacall.CommitOptionsIn(call), resolve)

@@ -49,6 +49,8 @@ func (v View) WriteDelta(r fs.DeltaRequest, to io.Writer) error {
 
 // WriteDeltaSince is WriteDelta from an earlier state of the same cluster, or from nothing for the zero
 // View. It reads all inodes of both states.
+//
+// Deprecated: Use WriteDeltaAgain.
 func (v View) WriteDeltaSince(before View, path string, to io.Writer) error {
 	return v.WriteDeltaAgain(before, path, nil, to)
 }

@@ -28,6 +28,8 @@ type Unused struct {
 func (u Unused) Sum() uint64 { return u.Garbage + u.Deleted + u.History + u.Dead }
 
 // Reclaimable returns the sum of Unused.
+//
+// Deprecated: Use Unused and Unused.Sum.
 func (v View) Reclaimable(isOpen func(fs.Ino) bool) (bytes uint64, err error) {
 	u, err := v.Unused(isOpen)
 	return u.Sum(), err

@@ -1,10 +1,7 @@
 package compat
 
 import (
-	"go/importer"
-	"go/token"
 	"go/types"
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"dfs/test/api"
 	"dfs/test/harness"
 	"dfs/test/must"
 )
@@ -59,6 +57,17 @@ func TestExportedGoNames_StillCompile(t *testing.T) {
 	}
 }
 
+// Otherwise a new name could be added to released.txt, without a reason.
+func TestListOfReleasedNames_IsThatOfTheNewestRelease(t *testing.T) {
+	forEachRelease(t, []*harness.Release{newest}, func(t *testing.T, r *harness.Release) {
+		want := strings.Join(must.Get(api.Load(r.Source(t))).Names(), "\n") + "\n"
+		if string(must.Get(os.ReadFile("../api/released.txt"))) != want {
+			must.Succeed(t, os.WriteFile("../../bin/released.txt", []byte(want), 0o644))
+			t.Errorf("test/api/released.txt is not the list of %s; bin/released.txt is", r.Commit)
+		}
+	})
+}
+
 // onlyMoved reports whether a line of apidiff is about types that are the same today.
 func (all declarations) onlyMoved(line string) bool {
 	change := changedType.FindStringSubmatch(line)
@@ -101,22 +110,10 @@ type declarations map[string]types.Object
 
 func load(t *testing.T, dir string) declarations {
 	t.Helper()
-	files := map[string]string{}
-	list := "go list -trimpath -export -deps -f '{{.ImportPath}} {{.Export}}' ./blob/... ./cluster/... ./cmd/... ./fs/... ./raftmeta/..."
-	for line := range strings.Lines(harness.Shell(t, buildTime, dir, list)) {
-		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
-		files[path] = file
-	}
-	packages := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
-		return os.Open(files[path])
-	})
+	packages, err := api.Load(dir)
+	must.Succeed(t, err)
 	all := declarations{}
-	for path, file := range files {
-		if !strings.HasPrefix(path, "dfs/") || file == "" {
-			continue
-		}
-		p, err := packages.Import(path)
-		must.Succeed(t, err)
+	for path, p := range packages {
 		for _, name := range p.Scope().Names() {
 			all[path+"."+name] = p.Scope().Lookup(name)
 		}

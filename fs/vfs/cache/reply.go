@@ -37,6 +37,8 @@ func (c *Cache) BeginCall() Call {
 }
 
 // EndCall is EndCallWith for the results in an fs.LeaseCall.
+//
+// Deprecated: Use EndCallWith.
 func (c *Cache) EndCall(call Call, got *fs.LeaseCall, learn func(Reply)) error {
 	return c.EndCallWith(call, metacall.GrantIn(got), learn)
 }

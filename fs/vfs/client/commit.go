@@ -51,6 +51,8 @@ type Outcome struct {
 // session is over or ctx ends. The cache learns the result. If there is none although ctx has not
 // ended, the error is ErrFenced, ErrAborted, or one like ErrTooLarge, which means that the
 // transaction was not even proposed.
+//
+// Deprecated: Use CommitWith.
 func (c *Client) Commit(ctx context.Context, tx *Tx) Outcome {
 	return c.CommitWith(ctx, tx, metacall.CommitOptionsIn(tx.Leases))
 }

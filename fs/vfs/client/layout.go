@@ -40,6 +40,8 @@ func (c *Client) LayoutAround(ctx context.Context, ino fs.Ino, needed fs.Range) 
 // FetchLayout asks the leader for the layout of an open file from an offset on, and for a lease.
 // With a lease the reply goes into the cache. The layout is nil if another caller has fetched it
 // meanwhile.
+//
+// Deprecated: Use FetchLayoutAround.
 func (c *Client) FetchLayout(ctx context.Context, ino fs.Ino, from uint64) (*fs.Layout, error) {
 	return c.FetchLayoutAround(ctx, ino, fs.Range{From: from, To: fs.SizeMax})
 }

@@ -310,6 +310,8 @@ func (t *Table) EndSession(s *session.Session) (hadLocks bool) {
 }
 
 // SessionEnded is EndSession without its result.
+//
+// Deprecated: Use EndSession.
 func (t *Table) SessionEnded(s *session.Session) { t.EndSession(s) }
 
 // nextGeneration is called with mu held.

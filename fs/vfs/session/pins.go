@@ -191,6 +191,8 @@ func (p *Pins) Len() int {
 func (p *Pins) ReportNow() { broadcast.Notify(p.Due) }
 
 // TakeUnpins begins the version for the keepalive with a Seq, and returns the inodes that it removes.
+//
+// Deprecated: Use TakeUnpinsWith.
 func (p *Pins) TakeUnpins(seq uint64) []fs.Ino { return p.TakeUnpinsWith(seq) }
 
 // TakeUnpinsWith is TakeUnpins for a keepalive with releases, whose inodes never wait for a later one.

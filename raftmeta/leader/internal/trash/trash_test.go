@@ -316,8 +316,8 @@ func TestTrash_CountsAsReclaimableUnlessAManualSnapshotMayHaveIt(t *testing.T) {
 	w := newWorld(t)
 	want := func(bytes uint64) {
 		must.Succeed(w.t, w.Local(func(v state.View, _ uint64) error {
-			got, err := v.Reclaimable(func(fs.Ino) bool { return false })
-			if got != bytes {
+			unused, err := v.Unused(func(fs.Ino) bool { return false })
+			if got := unused.Sum(); got != bytes {
 				t.Errorf("%d bytes are reclaimable, want %d", got, bytes)
 			}
 			return err
