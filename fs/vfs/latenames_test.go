@@ -13,7 +13,7 @@ import (
 
 func (m *mount) mustMake(parent fs.Ino, name string, typ fs.FileType) fs.Ino {
 	m.t.Helper()
-	a, err := m.create(ctxT(m.t), Caller{}, fs.Create{Parent: parent, Name: name, Type: typ, Mode: 0o755})
+	a, err := m.FS.create(ctxT(m.t), Caller{}, fs.Create{Parent: parent, Name: name, Type: typ, Mode: 0o755})
 	if err != nil {
 		m.t.Fatal(err)
 	}

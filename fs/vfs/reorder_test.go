@@ -67,7 +67,10 @@ func TestReorderedReplies_LeaveEachChangeVisible(t *testing.T) {
 				disturbances := []func(){
 					func() { _, _, _ = m.client.FetchAttr(ctxT(t), ino) },
 					func() { _, _, _ = m.client.FetchAttr(ctxT(t), fs.RootIno) },
-					func() { m.cache.ForgetLayout(ino); _, _ = m.client.FetchLayoutAround(ctxT(t), ino, fs.Range{To: fs.SizeMax}) },
+					func() {
+						m.cache.ForgetLayout(ino)
+						_, _ = m.client.FetchLayoutAround(ctxT(t), ino, fs.Range{To: fs.SizeMax})
+					},
 				}
 				if watched {
 					disturbances = append(disturbances, func() { _, _ = other.Getattr(ctxT(t), ino) },
@@ -220,7 +223,7 @@ func (m *mount) namesAspect(dirs []fs.Ino, prefix string, typ fs.FileType) aspec
 		switch ctx, n, to := ctxT(m.t), pick(), pick(); {
 		case want[n] == 0:
 			var a fs.Attr
-			a, err = m.create(ctx, Caller{}, fs.Create{Parent: n.Dir, Name: n.Name, Type: typ})
+			a, err = m.FS.create(ctx, Caller{}, fs.Create{Parent: n.Dir, Name: n.Name, Type: typ})
 			want[n] = a.Ino
 		case n != to:
 			err = m.Rename(ctx, n.Dir, n.Name, to.Dir, to.Name, 0)
