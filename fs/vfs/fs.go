@@ -249,3 +249,7 @@ func (e *engine) view(a fs.Attr, atimes atime.View) fs.Attr {
 
 // CachedInodes returns the number of inodes in the metadata cache.
 func (f *FS) CachedInodes() int { return f.cache.Len() }
+
+// Refused reports whether the cluster refuses the mount's certificate, because it is revoked or has
+// expired. A front end then cancels the calls that wait. Refused itself does not wait.
+func (f *FS) Refused() bool { return f.client.Refused() }

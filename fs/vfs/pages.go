@@ -31,6 +31,8 @@ const (
 // order: some are in p, and the others in memory that the caller must not change. covered reports
 // that the front end will be told to drop the pages before anybody changes the file. If it is
 // false, the front end must drop them soon by itself.
+//
+// Deprecated: Use FillPages.
 func (h *Handle) ReadPages(ctx context.Context, p []byte, off uint64) (data [][]byte, covered bool, err error) {
 	return h.FillPages(ctx, p, off, func(fs.Attr) {})
 }

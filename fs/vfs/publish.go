@@ -55,6 +55,8 @@ func (h *Handle) CheckRoom(ctx context.Context, size int64) error {
 // Whoever finds the name finds all of the content. Errors: ErrExist if the name is taken,
 // ErrNotExist if parent is gone, and ErrStale if the file is gone because its session has ended. If
 // any data written through h was lost, it returns that error.
+//
+// Deprecated: Use LinkWith.
 func (h *Handle) LinkNew(ctx context.Context, parent fs.Ino, name string) (fs.Attr, error) {
 	a, _, err := h.LinkWith(ctx, NewName{Parent: parent, Name: name}, Metadata{})
 	return a, err

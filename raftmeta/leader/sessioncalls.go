@@ -134,9 +134,9 @@ func (l *Leader) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Str
 		pins, err = l.pinnable(ctx, e.Session, pins)
 	}
 	if err == nil {
-		var notice fs.Stream
-		if notice, err = t.resume(ctx, e, &held); notice != nil {
-			return notice, nil
+		var refusal fs.Stream
+		if refusal, err = t.resume(ctx, e, &held); refusal != nil {
+			return refusal, nil
 		}
 	}
 	if err == nil {

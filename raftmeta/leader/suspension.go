@@ -13,7 +13,7 @@ import (
 
 // resume is the first step of Attach. If the session is suspended, and held does not answer that,
 // it returns the stream that tells the mount. Otherwise the session becomes active, or ends.
-func (t *sessionTable) resume(ctx context.Context, e *session, held *fs.Held) (notice fs.Stream, err error) {
+func (t *sessionTable) resume(ctx context.Context, e *session, held *fs.Held) (refusal fs.Stream, err error) {
 	begun := false
 	err = t.withSession(ctx, e.Session, func(e *session) error {
 		switch {
@@ -23,7 +23,7 @@ func (t *sessionTable) resume(ctx context.Context, e *session, held *fs.Held) (n
 			t.step(e, lifecycle.Expire, "others have needed its leases, and its version of dfs cannot resume")
 			return e.checkActive()
 		case held.Work.Suspension != uint64(e.life.Mark()):
-			notice = suspensionNotice(e.life.Mark())
+			refusal = newSuspensionStream(e.life.Mark())
 			return nil
 		}
 		t.step(e, lifecycle.Resume, "")
@@ -31,7 +31,7 @@ func (t *sessionTable) resume(ctx context.Context, e *session, held *fs.Held) (n
 		return nil
 	})
 	if !begun {
-		return notice, err
+		return refusal, err
 	}
 	conflict, err := t.findConflict(ctx, e, &held.Work)
 	t.mu.Lock()
@@ -60,28 +60,28 @@ func (t *sessionTable) findConflict(ctx context.Context, e *session, work *fs.Wo
 	return readValue(ctx, t.l, check)
 }
 
-// suspensionNotice is the stream that tells a mount of a suspension. It takes no keepalives.
-func suspensionNotice(mark command.AbsenceMark) fs.Stream {
-	n := &notice{events: make(chan fs.Event, 1)}
+// newSuspensionStream returns the stream that tells a mount of a suspension. It takes no keepalives.
+func newSuspensionStream(mark command.AbsenceMark) fs.Stream {
+	n := &suspensionStream{events: make(chan fs.Event, 1)}
 	n.events <- fs.Event{Suspension: uint64(mark)}
 	return n
 }
 
-type notice struct {
+type suspensionStream struct {
 	events chan fs.Event
 	closed sync.Once
 }
 
-func (*notice) Send(fs.Keepalive) error { return nil }
+func (*suspensionStream) Send(fs.Keepalive) error { return nil }
 
-func (n *notice) Recv() (fs.Event, error) {
+func (n *suspensionStream) Recv() (fs.Event, error) {
 	if event, ok := <-n.events; ok {
 		return event, nil
 	}
 	return fs.Event{}, fmt.Errorf("the stream: %w", fs.ErrClosed)
 }
 
-func (n *notice) Close() error {
+func (n *suspensionStream) Close() error {
 	n.closed.Do(func() { close(n.events) })
 	return nil
 }

@@ -56,9 +56,18 @@ func continueMirrors(t *testing.T, r *harness.Release) {
 	primary.sh(m, old, "mv $WORK/plain/blobs $WORK/away")
 	stopRound(plain, false)
 	primary.sh(m, old, "mv $WORK/away $WORK/plain/blobs")
-	for _, c := range []*cluster{continued, promoted} { // the release cannot apply this name
-		m.Sh(stepTime, fmt.Sprintf("mv data/tmp.* .; mv tmp.* data; mkdir .dfs-mirror-%s", must.Get(c.Status()).Cluster))
+	for _, c := range []*cluster{continued, promoted} {
+		id := must.Get(c.Status()).Cluster
+		m.Sh(stepTime, "mv data/tmp.* .; mv tmp.* data")
+		if r.Level < state.LevelMirrorChecks { // the release cannot apply this name
+			m.Sh(stepTime, "mkdir .dfs-mirror-"+id)
+			stopRound(c, true)
+			continue
+		}
+		m.Sh(stepTime, fmt.Sprintf("touch data/%[1]s.a data/%[1]s.b; chown 5 data/%[1]s.*", id))
+		c.sh(m, old, "$DFS quota set --user 5 --inodes 1")
 		stopRound(c, true)
+		c.sh(m, old, "$DFS quota rm --user 5")
 	}
 
 	tryOut(promoted) // with today's command and the release's nodes

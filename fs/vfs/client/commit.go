@@ -23,7 +23,7 @@ type Tx struct {
 	Applied int
 	// Failpoint is the name of the failpoints around each attempt, without ".before" and ".after".
 	Failpoint string
-	// Delayed is called by Client.Commit with the reason before each further attempt. It may be nil.
+	// Delayed is called by CommitWith with the reason before each further attempt. It may be nil.
 	Delayed func(error)
 }
 

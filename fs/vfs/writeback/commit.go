@@ -66,9 +66,6 @@ func (c *committer) dropRefused(fl *flush, a *attempt, result *fs.TxResult) {
 		c.dropOps(fl, err, a.ops[result.Failed])
 		return
 	}
-	if errors.Is(err, fs.ErrTooManyExtents) && fl.divide(a) {
-		return
-	}
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fs.ErrStale // the file was removed, and the leader has deleted the inode
 	}
@@ -136,9 +133,9 @@ func (p *part) fail(err error) {
 	p.end(func() {
 		p.lost = err
 		n.reportLoss(err, len(p.segs) > 0, p.authors)
-		final := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || errors.Is(err, fs.ErrStale) ||
+		isLost := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || errors.Is(err, fs.ErrStale) ||
 			n.gone || p.refused && len(p.segs) == 0
-		if p.set != nil && !final {
+		if p.set != nil && !isLost {
 			p.retryAttributes()
 		}
 	})

@@ -27,25 +27,28 @@ type phase uint8
 const (
 	preparing phase = iota // at the storage nodes; the leader has not seen the transaction
 	deciding               // on the way to a decision; the transaction may be in the log
-	refused                // in the state machine, for the whole transaction
+	refusedTx              // in the state machine, for the whole transaction
 	refusedOp              // in the state machine, for one operation
 	phases
 )
 
-// retryRules is the only place that classifies the failures of a flush. Two rules bind it:
+// retryRules says for each failure of a flush whether the flush is repeated, and under which id.
 //
 //   - A transaction that may be in the log keeps its id. Under a new one it could be applied twice.
-//   - Only a failure that each later attempt would meet, too, is final. It drops acknowledged data.
+//   - A final failure drops acknowledged data. So a failure is final only if each later attempt would
+//     meet it, too.
 var retryRules = []struct {
 	codes []fs.Code // nil: all others
 	in    [phases]retryRule
 }{
-	// The columns are preparing, deciding, refused and refusedOp.
+	// The columns are preparing, deciding, refusedTx and refusedOp.
 
 	// These are about the request or its session.
 	{[]fs.Code{fs.CodeFenced, fs.CodePermission, fs.CodeAccess, fs.CodeReadOnly, fs.CodeQuota, fs.CodeCrossDevice,
-		fs.CodeNotExist, fs.CodeStale, fs.CodeInvalid, fs.CodeTooLarge, fs.CodeTooManyExtents, fs.CodeNotSupported},
+		fs.CodeNotExist, fs.CodeStale, fs.CodeInvalid, fs.CodeTooLarge, fs.CodeNotSupported},
 		[...]retryRule{final, final, final, final}},
+	// A smaller attempt may succeed.
+	{[]fs.Code{fs.CodeTooManyExtents}, [...]retryRule{final, final, final, newID}},
 	// The log has an entry that rules the transaction out.
 	{[]fs.Code{fs.CodeAborted}, [...]retryRule{newID, newID, newID, newID}},
 	// Any other may be the fault of one node, or may pass. A refusal is stored under its id.
@@ -79,15 +82,15 @@ func (c *committer) commitFlush(ctx context.Context, fl *flush) (err error) {
 			a = c.begin(fl)
 		}
 		o := c.send(ctx, fl, a)
-		v := c.judge(ctx, fl, o)
-		if v == sameID && c.awaitRetry(ctx, fl, o, &wait) {
+		if o.needs(ctx, fl, sameID) && c.prepareRetry(ctx, fl, a, o, &wait) {
 			continue
 		}
 		a.end(fl.session)
 		switch {
 		case o.err == nil:
 			c.recordCommit(fl, a, o.result)
-		case v != newID || !c.awaitRetry(ctx, fl, o, &wait):
+		case o.needs(ctx, fl, newID) && c.prepareRetry(ctx, fl, a, o, &wait):
+		default:
 			err = c.dropFailed(ctx, fl, a, o)
 		}
 		a = nil
@@ -95,21 +98,22 @@ func (c *committer) commitFlush(ctx context.Context, fl *flush) (err error) {
 	return err
 }
 
-// judge returns the rule for an outcome. A success, and the end of the session or of the mount, are final.
-func (c *committer) judge(ctx context.Context, fl *flush, o outcome) retryRule {
-	if o.err == nil || o.result == nil && (fl.session.Ended() || ctx.Err() != nil) {
-		return final
-	}
-	return retryRuleOf(o.err, o.phase)
+// needs reports whether an outcome is a failure for which retryRules has a rule. Without a decision,
+// nothing is repeated once the session or the mount has ended.
+func (o outcome) needs(ctx context.Context, fl *flush, rule retryRule) bool {
+	isOver := o.result == nil && (fl.session.Ended() || ctx.Err() != nil)
+	return o.err != nil && !isOver && retryRuleOf(o.err, o.phase) == rule
 }
 
-// awaitRetry waits until a flush may go on after a failure that is not final. It returns false if the
-// flush must give up for lack of space; see "No space" in DESIGN.md.
-func (c *committer) awaitRetry(ctx context.Context, fl *flush, o outcome, wait *retry.Backoff) bool {
+// prepareRetry waits, or makes the next attempt smaller. It returns false if the flush cannot be
+// divided any further, or must give up for lack of space; see "No space" in DESIGN.md.
+func (c *committer) prepareRetry(ctx context.Context, fl *flush, a *attempt, o outcome, wait *retry.Backoff) bool {
 	switch code := fs.CodeOf(o.err); {
+	case code == fs.CodeTooManyExtents:
+		return o.result.Failed >= a.applied && fl.divide(a) // the journal's operations stay together
 	case code == fs.CodeNoSpace && o.phase != deciding: // a transaction that may be in the log never gives up
 		return c.awaitSpace(ctx, fl, o.err)
-	case code == fs.CodeNoXattr && o.phase == refused:
+	case code == fs.CodeNoXattr && o.phase == refusedTx:
 		// Another client has removed the capabilities first. The leader will not add their removal
 		// to the next attempt.
 	default:
@@ -125,9 +129,9 @@ func (c *committer) dropFailed(ctx context.Context, fl *flush, a *attempt, o out
 	case o.phase == refusedOp:
 		c.dropRefused(fl, a, o.result)
 		return nil
-	case o.phase == refused && code == fs.CodeNoSpace:
+	case o.phase == refusedTx && code == fs.CodeNoSpace:
 		return c.giveUp(fl, o.err)
-	case o.phase == refused:
+	case o.phase == refusedTx:
 		return o.err
 	case errors.Is(o.err, fs.ErrFenced), fl.session.Ended():
 		c.client.Fenced(fl.session)

@@ -22,7 +22,7 @@ import (
 // mount may make to one node.
 func stagesMax(dirtyMax int64) int64 { return min(max(dirtyMax/fs.BlobMax/2, 4), 32) }
 
-// outcome is what one try of an attempt has brought.
+// outcome is the result of sending an attempt once.
 type outcome struct {
 	result *fs.TxResult // nil: the state machine has not decided, or its decision is unknown
 	err    error        // nil: the transaction is committed
@@ -90,9 +90,9 @@ func (a *attempt) decide(ctx context.Context) outcome {
 	case r.Err == fs.CodeConflict:
 		// A vote is void, or a node was added and more votes are needed. The leader's next event
 		// brings the new list of nodes.
-		return outcome{r, fmt.Errorf("too few votes count, the blob is staged anew: %w", fs.ErrConflict), refused}
+		return outcome{r, fmt.Errorf("too few votes count, the blob is staged anew: %w", fs.ErrConflict), refusedTx}
 	default:
-		return outcome{r, fmt.Errorf("the flush was refused: %w", fs.FromCode(r.Err)), refused}
+		return outcome{r, fmt.Errorf("the flush was refused: %w", fs.FromCode(r.Err)), refusedTx}
 	}
 }
 

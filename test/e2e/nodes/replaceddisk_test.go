@@ -8,7 +8,6 @@ import (
 	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
 	"dfs/test/must"
-	"dfs/test/tier"
 )
 
 // Three nodes; n3 is off while files are written. n1 and n2 are killed, and n2's disk is lost. If
@@ -88,7 +87,6 @@ func TestReplacedDirectoryThatComesBack_IsTold(t *testing.T) {
 // In Raft's configuration, nodes of the previous version have ids without a directory. Replacing
 // their disks must work, too.
 func TestUpgradedCluster_ReplacesADisk(t *testing.T) {
-	tier.Compat.Test(t)
 	harness.Parallel(t)
 	c := harness.StartPreviousCluster(t, 3)
 	for _, n := range c.Nodes {

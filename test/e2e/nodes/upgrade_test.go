@@ -10,7 +10,6 @@ import (
 	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
 	"dfs/test/must"
-	"dfs/test/tier"
 )
 
 // TestRollingUpgrade_NoCallFails upgrades a cluster of the previous version, one node after the
@@ -18,7 +17,6 @@ import (
 // makes the cluster change to the newest feature level, and then no node can go back. The workload
 // checks every answer, so a stale read or a lost write also fails the test.
 func TestRollingUpgrade_NoCallFails(t *testing.T) {
-	tier.Compat.Test(t)
 	harness.Parallel(t)
 	c := harness.StartPreviousCluster(t, 3)
 	old := harness.PreviousProgram(t, "dfsmount")

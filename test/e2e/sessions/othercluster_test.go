@@ -18,7 +18,7 @@ import (
 // A cluster is lost, and another one is formed at its addresses. There, the same inode numbers and
 // blob ids mean other things.
 func TestMountOfALostCluster_StaysOutOfTheNextOne(t *testing.T) {
-	tier.Compat.Test(t)
+	tier.E2E.Test(t) // it builds the oldest release
 	t.Parallel()
 	for name, start := range map[string]func(testing.TB, int, ...string) *harness.Cluster{
 		"this version":     harness.StartCluster,

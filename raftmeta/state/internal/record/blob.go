@@ -51,7 +51,9 @@ func (r *BlobRecord) wire(c *wire.Coder) {
 	c.Uint64(&r.Seq)
 	c.Uint64(&r.Index)
 	c.Bool(&r.UnderReplicated)
-	if c.Tagged() { // as tags, these fields would stop "dfs backup" of older versions
+	// These fields have no tags, so they alone never cause the tagged form, which "dfs backup" of
+	// older versions cannot read. frozenTail has them in the frozen forms.
+	if c.Tagged() {
 		command.WireBlobID(c, &r.Stripe)
 		command.WirePolicy(c, &r.Policy)
 		c.Uint64(&r.Mapped)

@@ -63,7 +63,9 @@ func (r *Counters) wire(c *wire.Coder) {
 	for _, n := range []*uint64{&s.Inodes, &s.Orphans, &s.Blobs, &s.BlobBytes, &s.LiveBytes, &s.UnderReplicated, &s.Garbage} {
 		c.Uint64(n)
 	}
-	if c.Tagged() { // as tags, these fields would stop "dfs backup" of older versions
+	// These fields have no tags, so they alone never cause the tagged form, which "dfs backup" of
+	// older versions cannot read. frozenTail has them in the frozen forms.
+	if c.Tagged() {
 		c.Uint64(&r.Level)
 		wire.Uint(c, &r.LastSnapshot)
 		wire.Uint(c, &r.Newest)

@@ -77,6 +77,18 @@ func wireFrozen(c *wire.Coder, r Value) {
 	}
 }
 
+// These three look only at the fields that the frozen forms have. The types may get more.
+
+func hasFrozenPolicy(p *fs.Policy) bool {
+	return p.Replicas != 0 || p.Code != "" || p.Placement != "" || p.Compress != ""
+}
+
+func hasFrozenUsage(u *fs.Usage) bool { return u.Bytes != 0 || u.Inodes != 0 }
+
+func hasFrozenDeleter(d *fs.Deleter) bool {
+	return d.Known || d.UID != 0 || d.Account != "" || d.Host != ""
+}
+
 func (r *Inode) frozenTail(c *wire.Coder) {
 	if c.Decoding() {
 		r.Counted = c.Left() > 0
@@ -135,7 +147,7 @@ func (r *BlobRecord) frozenTail(c *wire.Coder) {
 // version returns the record version that r needs. Versions of dfs that have no stripes know only
 // version 1, and those that have no policies only version 2.
 func (r *BlobRecord) version() byte {
-	if !r.Policy.IsZero() || r.Mapped > 0 || r.Misplaced {
+	if hasFrozenPolicy(&r.Policy) || r.Mapped > 0 || r.Misplaced {
 		return 3
 	}
 	if r.InStripe() {
@@ -222,13 +234,13 @@ func (r *Login) version() byte { return version2If(r.CertificatesFrom != 0) }
 
 func (a *Account) frozenTail(c *wire.Coder) {
 	// Records of version 2 also have a policy, and those of version 3 the extra usage.
-	hasExtra := a.Extra != fs.Usage{}
-	if c.Decoding() && c.Left() > 0 || !a.Policy.IsZero() || hasExtra {
+	hasExtra := hasFrozenUsage(&a.Extra)
+	if c.Decoding() && c.Left() > 0 || hasFrozenPolicy(&a.Policy) || hasExtra {
 		command.WirePolicy(c, &a.Policy)
 		c.Bool(&a.NoQuota)
 		if c.Decoding() && c.Left() > 0 || hasExtra {
 			wireCharged(c, &a.Extra)
-		} else if a.Policy.IsZero() {
+		} else if !hasFrozenPolicy(&a.Policy) {
 			c.Fail(wire.ErrMalformed)
 		}
 	}
@@ -237,10 +249,10 @@ func (a *Account) frozenTail(c *wire.Coder) {
 // version returns the record version that a needs. Versions of dfs that have no policies know only
 // version 1.
 func (a *Account) version() byte {
-	if a.Extra != (fs.Usage{}) {
+	if hasFrozenUsage(&a.Extra) {
 		return 3
 	}
-	return version2If(!a.Policy.IsZero())
+	return version2If(hasFrozenPolicy(&a.Policy))
 }
 
 func (r *Accounting) frozenTail(c *wire.Coder) {
@@ -363,7 +375,7 @@ func (r *Deleted) frozenTail(c *wire.Coder) {
 	frozenDeleter(c, &r.By)
 }
 
-func (r *Deleted) version() byte { return version2If(r.By != fs.Deleter{}) }
+func (r *Deleted) version() byte { return version2If(hasFrozenDeleter(&r.By)) }
 
 func (r *Orphan) frozenTail(c *wire.Coder) {
 	if c.Decoding() && c.Left() > 0 || r.Cookie != 0 {
@@ -374,17 +386,17 @@ func (r *Orphan) frozenTail(c *wire.Coder) {
 func (r *Orphan) version() byte { return version2If(r.Cookie != 0) }
 
 func (r *Removal) frozenTail(c *wire.Coder) {
-	if r.Whole != 0 || r.By != (fs.Deleter{}) || c.Decoding() && c.Left() > 0 {
+	if r.Whole != 0 || hasFrozenDeleter(&r.By) || c.Decoding() && c.Left() > 0 {
 		wire.Uint(c, &r.Whole)
 	}
 	frozenDeleter(c, &r.By)
 }
 
-func (r *Removal) version() byte { return version2If(r.By != fs.Deleter{}) }
+func (r *Removal) version() byte { return version2If(hasFrozenDeleter(&r.By)) }
 
 // frozenDeleter must come last in a record, because nothing is written for an unknown deleter.
 func frozenDeleter(c *wire.Coder, d *fs.Deleter) {
-	if *d != (fs.Deleter{}) || c.Decoding() && c.Left() > 0 {
+	if hasFrozenDeleter(d) || c.Decoding() && c.Left() > 0 {
 		wireDeleter(c, d)
 	}
 }

@@ -3,6 +3,7 @@ package record
 import (
 	"encoding/hex"
 	"errors"
+	"hash/crc32"
 	"maps"
 	"reflect"
 	"slices"
@@ -16,59 +17,66 @@ import (
 // text is its tagged form, with a value in every field, from withNewerField.
 // A new field may only add to these lines.
 var growing = map[Value]string{
-	&Inode{}:         "10030405060708090a0b181a1c1e101100121301440116171802010104011a07011b0803011e1f0a012079010700",
-	&ParentCount{}:   "10020302010479010700",
-	&BlobRecord{}:    "100405060700000001013900140b0c0d0110112601440145014600170179010700",
-	&Counters{}:      "10020304050708090a0b0c0d0f1011120e79010700",
-	&Node{}:          "100132013301010201010402090a06010779010700",
-	&Login{}:         "100133013401010708010a160002011879010700",
-	&Account{}:       "1003040607080901020818013d013e013f000401010602121379010700",
-	&Accounting{}:    "10020304050602010104010806010908010a0a010b79010700",
-	&Policies{}:      "1002030405060702010879010700",
-	&SessionRecord{}: "10030422014b38014d014e3e01500100014101420144010203011819000901254c0201270401010601290802012b79010700",
-	&Snapshot{}:      "1001320601020201350402013679010700",
-	&Mirror{}:        "10030134013501360137101214160102011a04011c06070101421315162e0079010700",
-	&Trash{}:         "10020304050c02010779010700",
-	&Deleted{}:       "10013203080506010207010b013c00013d79010700",
-	&Kept{}:          "100203010708090a0b0c0d0e0f2022242614150016170148011a1b1c02010104011e07011f08030122230a01240079010700",
-	&Orphan{}:        "1002010279010700",
-	&Removal{}:       "10040302010404070108013900013a79010700",
-	&Deletions{}:     "10020202010479010700",
+	&Inode{}:         "10110466587733154b128a017e667e7d24004631016701451c3e02010104010307011808030115010a012b79010700",
+	&ParentCount{}:   "10090302010c79010700",
+	&BlobRecord{}:    "10064b464e00000001010a002a643b26017e3eea01014a0118015000440179010700",
+	&Counters{}:      "104b6e5f652e0b1a640114075777597b6a79010700",
+	&Node{}:          "100157011a01010201010402260206015279010700",
+	&Login{}:         "100133015301012758013bb601000202fc0179010700",
+	&Account{}:       "1048612d66600f010209ea01014a011801500004010106027c2679010700",
+	&Accounting{}:    "1056703c4b6202010104014e0601740801620a011279010700",
+	&Policies{}:      "10262870092a5102014879010700",
+	&SessionRecord{}: "10381b5201399001015001707401520100015d011e0127010203015601002f0169aa0102014504010106017a0802015879010700",
+	&Snapshot{}:      "10010a7201020201330402015979010700",
+	&Mirror{}:        "105d0145011a0170016fa601a4014c460102017a04029401060701015d6e6407060079010700",
+	&Trash{}:         "105b310d3d880102014779010700",
+	&Deleted{}:       "10010a64725c26010207014b012a00011379010700",
+	&Kept{}:          "104c1b015e55593d261406316ab8010a3862584b005c6d012d0115471202010104016c070118080301750c0a01150079010700",
+	&Orphan{}:        "1002014c79010700",
+	&Removal{}:       "10722602011a0407014b012a00011379010700",
+	&Deletions{}:     "10590202014979010700",
 }
 
 // notStored lists the fields that exist only in memory.
 var notStored = strings.Fields(`Inode.Charged Inode.Dirty Inode.Touched Inode.Gone
 	Account.Key Account.Exists Account.Limited Account.Dirty Account.Moved Account.Before Account.Name Mount.Courteous`)
 
-// fill gives each stored field of v another value.
-func fill(v reflect.Value, last *uint64) {
-	switch *last++; {
-	case v.Kind() == reflect.Struct:
-		for field, value := range v.Fields() {
-			if !slices.Contains(notStored, v.Type().Name()+"."+field.Name) {
-				fill(value, last)
-			}
+// eachLeaf calls fn for each stored field of v that is no struct.
+func eachLeaf(v reflect.Value, path string, fn func(leaf reflect.Value, path string)) {
+	if v.Kind() != reflect.Struct {
+		fn(v, path)
+		return
+	}
+	for field, value := range v.Fields() {
+		if !slices.Contains(notStored, v.Type().Name()+"."+field.Name) {
+			eachLeaf(value, path+"."+field.Name, fn)
 		}
+	}
+}
+
+// fill gives a field a value that depends only on its path, so that a new field changes no other one.
+func fill(v reflect.Value, path string) {
+	switch n := 1 + crc32.ChecksumIEEE([]byte(path))%127; {
 	case v.Kind() == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		fill(v.Elem(), last)
+		eachLeaf(v.Elem(), path, fill)
 	case v.Kind() == reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-		fill(v.Index(0), last)
+		eachLeaf(v.Index(0), path, fill)
 	case v.Kind() == reflect.String:
-		v.SetString(string(rune('0' + *last)))
+		v.SetString(string(rune(n)))
 	case v.Kind() == reflect.Bool:
 		v.SetBool(true)
 	case v.CanInt():
-		v.SetInt(int64(*last))
+		v.SetInt(int64(n))
 	default:
-		v.SetUint(*last)
+		v.SetUint(uint64(n))
 	}
 }
 
 func filled(kind Value) Value {
 	r := blank(kind)
-	fill(reflect.ValueOf(r).Elem(), new(uint64))
+	eachLeaf(reflect.ValueOf(r).Elem(), "", fill)
 	if s, ok := r.(*SessionRecord); ok { // see FillDerived
 		all := s.Session
 		s.Session = blank(kind).(*SessionRecord).Session
@@ -129,6 +137,21 @@ func TestLevel_ChoosesTheForm(t *testing.T) {
 		if (data[0] == taggedVersion) != wantTags {
 			t.Errorf("%s has the format version %d at LevelTags", name, data[0])
 		}
+	}
+}
+
+// A newer field must not change the frozen form of a record: mounts could not decode that.
+func TestFrozenForms_CanBeDecodedWhicheverFieldIsSet(t *testing.T) {
+	neverAlone := strings.Fields("Counters.Stats.CodedBytes Counters.LastSnapshot Account.Extra.Bytes SessionRecord.Suspension")
+	for kind := range growing {
+		r := blank(kind)
+		eachLeaf(reflect.ValueOf(r).Elem(), reflect.TypeOf(r).Elem().Name(), func(leaf reflect.Value, path string) {
+			fill(leaf, path)
+			if err := Decode(EncodeFrozen(r), blank(kind)); (err != nil) != slices.Contains(neverAlone, path) {
+				t.Errorf("with only %s: %v", path, err)
+			}
+			leaf.SetZero()
+		})
 	}
 }
 
