@@ -53,9 +53,15 @@ func continueMirrors(t *testing.T, r *harness.Release) {
 		c.sh(m, old, follow(c))
 	}
 	change(old)
-	primary.sh(m, old, "mv $WORK/plain/blobs $WORK/away")
-	stopRound(plain, false)
-	primary.sh(m, old, "mv $WORK/away $WORK/plain/blobs")
+	if r.Level < state.LevelMirrorChecks {
+		primary.sh(m, old, "mv $WORK/plain/blobs $WORK/away")
+		stopRound(plain, false)
+		primary.sh(m, old, "mv $WORK/away $WORK/plain/blobs")
+	} else { // the release leaves no round behind if the blobs are missing
+		plain.sh(m, old, "$DFS quota set / --bytes 700KiB")
+		stopRound(plain, false)
+		plain.sh(m, old, "$DFS quota rm /")
+	}
 	for _, c := range []*cluster{continued, promoted} {
 		id := must.Get(c.Status()).Cluster
 		m.Sh(stepTime, "mv data/tmp.* .; mv tmp.* data")
