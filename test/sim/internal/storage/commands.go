@@ -112,7 +112,8 @@ func (t transition) checkNewBlob(id fs.BlobID, stagedAfter uint64) {
 		t.failf("copies", "blob %v lists %v, and wants %d", id, r.Replicas, r.Wanted)
 	}
 	t.checkNotVoid(r.Replicas, stagedAfter)
-	if stagedAfter != 0 && len(takers) > 0 && !slices.ContainsFunc(r.Replicas, func(id fs.NodeID) bool { return slices.Contains(takers, id) }) {
+	isTaker := func(id fs.NodeID) bool { return slices.Contains(takers, id) }
+	if stagedAfter != 0 && len(takers) > 0 && !slices.ContainsFunc(r.Replicas, isTaker) {
 		t.failf("drain", "only draining nodes have voted for blob %v", id)
 	}
 }
@@ -153,7 +154,8 @@ func (t transition) checkReplicas(c *command.SetReplicas) {
 func (t transition) checkList(c *command.SetReplicas, r *state.BlobRecord) {
 	old := recordOf(t.before.View, c.Blob).Replicas
 	for _, id := range t.membersOf(slices.Concat(old, c.Add, r.Replicas)) {
-		if (slices.Contains(old, id) || slices.Contains(c.Add, id)) && !slices.Contains(c.Remove, id) != slices.Contains(r.Replicas, id) {
+		stays := (slices.Contains(old, id) || slices.Contains(c.Add, id)) && !slices.Contains(c.Remove, id)
+		if stays != slices.Contains(r.Replicas, id) {
 			t.failf("copies", "blob %v has listed %v, and now lists %v", r.ID, old, r.Replicas)
 		}
 	}

@@ -23,11 +23,12 @@ type entry struct {
 	kv *state.Memory // nil in the entries that form the cluster
 	// voidedAt has the last entry that has voided the votes of each node. Entries share it, so it never changes.
 	voidedAt map[fs.NodeID]uint64
+	members  *fs.Event // nil until withGossip has read them
 }
 
 // next returns the entry that follows.
 func (e *entry) next(after cluster.Entry, kv *state.Memory) *entry {
-	next, voided := &entry{after, kv, e.voidedAt}, fs.NodeID("")
+	next, voided := &entry{Entry: after, kv: kv, voidedAt: e.voidedAt}, fs.NodeID("")
 	// partial: the runs have the newest level from the start, so no other command voids votes
 	switch cmd := after.Command.(type) {
 	case *command.VoidVotes:

@@ -196,7 +196,7 @@ func (p *process) reportLoad() {
 }
 
 func (p *process) learnNodes() {
-	e := p.s.withGossip(p.entry().View)
+	e := p.s.withGossip(p.entry())
 	for i := range e.Nodes {
 		if l, size := &e.Nodes[i].Load, p.s.cfg.BalancedBytes; size > 0 && l.DiskTotalBytes > 0 {
 			l.DiskTotalBytes, l.DiskFreeBytes = size, size-min(l.DiskTotalBytes-l.DiskFreeBytes, size*3/4)

@@ -20,7 +20,7 @@ import (
 // guard directly, with a state of this run. It changes nothing, and the usual checks judge its result.
 
 // probeEvery is the shortest time between two rounds of probes.
-const probeEvery = 100 * time.Millisecond
+const probeEvery = 400 * time.Millisecond
 
 // probe runs a round of probes after each change of the log, until the run ends.
 func (s *Nodes) probe() {
@@ -196,7 +196,8 @@ func (p prober) drawStripe(e *entry, first *state.BlobRecord, second fs.BlobID) 
 		}
 		cmd.Data, cmd.Sums, length = append(cmd.Data, change), append(cmd.Sums, nil), max(length, r.Length)
 	}
-	cmd.Parity = []fs.BlobInfo{{ID: fs.BlobID{Session: fs.ParitySession, Counter: unusedNumber + e.Index}, Length: length, Replicas: nodes[2:]}}
+	id := fs.BlobID{Session: fs.ParitySession, Counter: unusedNumber + e.Index}
+	cmd.Parity = []fs.BlobInfo{{ID: id, Length: length, Replicas: nodes[2:]}}
 	return cmd
 }
 

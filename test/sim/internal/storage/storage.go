@@ -17,7 +17,6 @@ import (
 	"dfs/fs/broadcast"
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
-	"dfs/raftmeta/state"
 	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
 )
@@ -131,18 +130,21 @@ func (s *Nodes) Follow(e cluster.Entry) {
 func (s *Nodes) Elect(t *cluster.Term) { s.term, s.leader = t, nil }
 
 // Announce implements cluster.Nodes.
-func (s *Nodes) Announce() fs.Event { return s.withGossip(s.last().View) }
+func (s *Nodes) Announce() fs.Event { return s.withGossip(s.last()) }
 
 // withGossip returns the members in some metadata, with their health and load.
-func (s *Nodes) withGossip(v state.View) fs.Event {
-	list := must.Get(v.Nodes())
+func (s *Nodes) withGossip(e *entry) fs.Event {
+	if e.members == nil {
+		e.members = &fs.Event{Nodes: must.Get(e.Nodes()), MinReplicas: must.Get(e.MinReplicas())}
+	}
+	list := slices.Clone(e.members.Nodes)
 	for i := range list {
 		if n := s.node(list[i].ID); n != nil {
 			list[i].State, list[i].Load = n.heard.State, n.heard.Load
 			list[i].Load.ReadOnly = n.heard.Load.ReadOnly || list[i].Draining
 		}
 	}
-	return fs.Event{Nodes: list, MinReplicas: must.Get(v.MinReplicas())}
+	return fs.Event{Nodes: list, MinReplicas: e.members.MinReplicas}
 }
 
 const (
