@@ -300,3 +300,13 @@ func TestOverview_OfASlowNodeDoesNotReplaceANewerOne(t *testing.T) {
 		t.Errorf("the next overview is %+v, %v", o, err)
 	}
 }
+
+func TestReadOnlySession_MayNotStage(t *testing.T) {
+	h, _ := newHistory(t)
+	h.log = append(h.log, &command.OpenSession{Mount: fs.Mount{ReadOnly: true}})
+	local := &Local{Source: h.upTo(len(h.log), 1), Seen: &Seen{}}
+	tx := blob.Tx{ID: fs.TxID{Session: 2, Seq: 1}, Epoch: fs.Epoch(len(h.log))}
+	if err := local.MayStage(t.Context(), fs.Owner{}, tx); !errors.Is(err, fs.ErrReadOnly) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -121,3 +121,19 @@ func TestDrain_RemovesNoReplicaOfABlobThatHasChangedDuringItsTask(t *testing.T) 
 		t.Errorf("the blob is on %v", got)
 	}
 }
+
+func TestCompactionTask_IsRefusedIfAPartIsNotWithinItsBlob(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	w.lead("a")
+	written(w, w.newWriter(), 1, w.ids...)
+	info, k := w.table()[0].BlobInfo, w.nodes["b"].keeper
+	k.env.Repack = func(context.Context, []state.MappedExtent) (uint64, error) { return 1, nil }
+	for _, last := range []uint64{uint64(info.Length) - 1, uint64(info.Length)} {
+		part := blob.FilePart{Ino: 7, Extent: fs.Extent{Len: 1, Blob: info.ID, BlobOff: last}, Stored: info}
+		_, err := k.Do(t.Context(), &blob.Task{Term: w.term, Repack: []blob.FilePart{part}})
+		if isWithin := last < uint64(info.Length); isWithin != (err == nil) {
+			t.Errorf("byte %d of %d: %v", last, info.Length, err)
+		}
+	}
+}
