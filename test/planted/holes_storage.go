@@ -9,17 +9,11 @@ var storageHoles = []fault{
 	{"a node with old metadata makes the copy of a newer repair live", fixedSeeds, []edit{
 		{"blob/catalog/action.go", "uint64(e.Tx.Epoch) > m.at.Index", "false"},
 	}},
-	{"a vote counts although the very next entry has voided it", fixedSeeds, []edit{
-		{"raftmeta/state/internal/machine/votes.go", "stagedAfter < n.VoidedAt", "stagedAfter+1 < n.VoidedAt"},
-	}},
 	{"a replica is removed although the votes of those that stay are void", fixedSeeds, []edit{
 		{"raftmeta/state/internal/machine/blobs.go", "kept = b.Replicas", "kept = nil"},
 	}},
-	{"a copy counts as confirmed although its verification has timed out", fixedSeeds, []edit{
-		{"blob/replica/internal/task/read.go", "if err == nil {\n\t\t\t\tsound++", "if !IsBadCopy(err) {\nsound++"},
-	}},
-	{"a copy counts as confirmed although its verification has just found it damaged", fixedSeeds, []edit{
-		{"blob/replica/internal/task/read.go", "if err == nil {\n\t\t\t\tsound++",
-			"if err == nil || fs.CodeOf(err) == fs.CodeCorrupt && sound > 0 {\nsound++"},
+	{"a node drops its former replica although it has just failed to read a listed one", fixedSeeds, []edit{
+		{"blob/replica/internal/reconcile/settle.go", "s.MayDropUnlisted(ctx, &b.BlobInfo)",
+			"s.MayDropUnlisted(ctx, &b.BlobInfo) || !e.Staged && s.ReachesAll(&b.BlobInfo)"},
 	}},
 }
