@@ -158,8 +158,10 @@ func (s *Nodes) checkStripe(id fs.BlobID, e *entry, checkedAfter uint64) {
 		if r == nil {
 			continue
 		}
+		planned := recordOf(s.at(checkedAfter).View, member)
 		for _, n := range s.holders(&r.BlobInfo) {
-			if !n.standsBehind(r.ID) || !n.isProven(&r.BlobInfo, demand{since: moment{index: checkedAfter}}) {
+			isNew := planned == nil || !slices.Contains(planned.Replicas, n.id) // so checkVotes looks at its vote
+			if !n.standsBehind(r.ID) || !isNew && !n.isProven(&r.BlobInfo, demand{since: moment{index: checkedAfter}}) {
 				s.cfg.Failf("stripe: the log relies on the copy of blob %v on node %s, which is gone or was not verified", r.ID, n.id)
 			}
 		}
