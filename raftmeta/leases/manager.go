@@ -19,8 +19,7 @@ import (
 )
 
 // Manager manages the leases of one leader term. Its methods may be called from any goroutine, also
-// by callers that hold locks: it calls nobody but the functions given to Attach, and these without
-// its own lock.
+// by callers that hold locks: it calls nobody but the functions given to Attach.
 type Manager struct {
 	term  uint64
 	clock *Clock
@@ -70,9 +69,9 @@ func (m *Manager) Open(s fs.SessionID) {
 	})
 }
 
-// Attach gives a session a stream. push queues recalls on it; it must not block, and may drop them
-// if the stream has ended. limit is how long the session may take to acknowledge one. All recalls that
-// the session has not acknowledged are sent again.
+// Attach gives a session a stream. push queues recalls on it; it must neither block nor call the
+// Manager, and may drop them if the stream has ended. limit is how long the session may take to
+// acknowledge one. All recalls that the session has not acknowledged are sent again.
 //
 // ErrFenced: there is no such session. ErrUnavailable: the session has neither acknowledged a recall
 // nor made progress (Extend) for longer than limit, and should end.
@@ -245,23 +244,21 @@ func (m *Manager) Overtaken(s fs.SessionID, inos ...fs.Ino) bool {
 // do calls fn with the lock held, and then sends the recalls that result from it.
 func (m *Manager) do(fn func() error) error {
 	m.mu.Lock()
-	if err := m.closed; err != nil {
-		m.mu.Unlock()
-		return err
+	defer m.mu.Unlock()
+	if m.closed != nil {
+		return m.closed
 	}
 	err := fn()
-	send := m.take()
-	m.mu.Unlock()
-	for _, s := range send {
-		s.push(s.recalls)
+	for one, recalls := range m.take() {
+		m.send(one, recalls)
 	}
 	return err
 }
 
 // take wakes the callers whose requests the table has decided, and returns the recalls to send. mu
-// is held; the recalls must be sent without it.
-func (m *Manager) take() map[*session]*sending {
-	send := map[*session]*sending{}
+// is held.
+func (m *Manager) take() map[*session][]fs.Revocation {
+	send := map[*session][]fs.Revocation{}
 	for {
 		recalls, decided := m.table.Take()
 		if len(recalls)+len(decided) == 0 {

@@ -420,6 +420,28 @@ func TestRecall_IsRepeatedOnANewStreamAndOverdueInTheEnd(t *testing.T) {
 	})
 }
 
+// The leader acknowledges keepalives while it is late with a recall, and these prolong the mount's leases.
+func TestRecall_IsNotOverdueBeforeItsTimeOnTheStream(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.hold(2, fs.LeaseExclusive, 5)
+		time.Sleep(time.Second)
+		if err := o.Attach(2, limit, func([]fs.Revocation) { time.Sleep(limit / 2) }); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		o.read(ctx, 1, fs.LeaseShared, 5)
+		time.Sleep(limit + time.Second)
+		if got := o.Overdue(); len(got) > 0 {
+			t.Errorf("overdue after half of the time: %v", got)
+		}
+		time.Sleep(limit / 2)
+		if got := o.Overdue(); !slices.Equal(got, []fs.SessionID{2}) {
+			t.Errorf("overdue: %v", got)
+		}
+	})
+}
+
 func TestRecall_IsExtendedWhileTheMountMakesProgressButNotForEver(t *testing.T) {
 	at(t, nil, func(t *testing.T, o *office) {
 		l := o.hold(2, fs.LeaseExclusive, 5)

@@ -1,6 +1,7 @@
 package leases
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -21,18 +22,15 @@ type asked struct {
 	excused time.Duration // when the leader last delayed a transaction of the session
 }
 
-// sending holds the recalls that are to be sent on one stream.
-type sending struct {
-	push    func([]fs.Revocation)
-	recalls []fs.Revocation
-}
+// unsent is asked.last until the recall is on the session's stream. It cannot be overdue before.
+const unsent = time.Duration(math.MaxInt64)
 
 // recall records which leases the table wants back, and adds the requests that are due now to send.
 // If one of them has to wait, all do: a mount flushes small files that it releases together into
 // common blobs.
 // A lease of a session that has ended is released at once. The table may then have granted others,
 // so the caller must look at its results again. mu is held.
-func (m *Manager) recall(send map[*session]*sending, recalls []fs.Revocation, now time.Time) {
+func (m *Manager) recall(send map[*session][]fs.Revocation, recalls []fs.Revocation, now time.Time) {
 	m.fresh.forget(now)
 	clock := m.clock.Now()
 	wait := time.Duration(0)
@@ -51,17 +49,16 @@ func (m *Manager) recall(send map[*session]*sending, recalls []fs.Revocation, no
 			if !ok || a.seq != r.Seq {
 				a = asked{seq: r.Seq, first: clock, moved: clock}
 			}
-			a.last = clock + wait
+			if a.last = unsent; one.push == nil { // without a stream, nothing prolongs its leases
+				a.last = clock + wait
+			}
 			one.asked[r.Ino] = a
 		}
 		if wait > 0 {
 			late[r.Session] = append(late[r.Session], r)
 		} else if one.push != nil {
-			if send[one] == nil {
-				send[one] = &sending{push: one.push}
-			}
 			r.Session = 0
-			send[one].recalls = append(send[one].recalls, r)
+			send[one] = append(send[one], r)
 		}
 	}
 	for s, list := range late {
@@ -72,6 +69,7 @@ func (m *Manager) recall(send map[*session]*sending, recalls []fs.Revocation, no
 // sendLate sends delayed recalls to a session, without those that have been acknowledged.
 func (m *Manager) sendLate(s fs.SessionID, recalls []fs.Revocation) {
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	var due []fs.Revocation
 	for _, r := range recalls {
 		if r.Optional || m.table.Recalled(s, r.Ino, r.Seq) {
@@ -79,14 +77,22 @@ func (m *Manager) sendLate(s fs.SessionID, recalls []fs.Revocation) {
 			due = append(due, r)
 		}
 	}
-	one := m.sessions[s]
-	if m.closed != nil || one == nil || one.push == nil || len(due) == 0 {
-		m.mu.Unlock()
-		return
+	if one := m.sessions[s]; one != nil && one.push != nil && len(due) > 0 {
+		m.send(one, due)
 	}
-	push := one.push
-	m.mu.Unlock()
-	push(due)
+}
+
+// send puts recalls on a session's stream, and only then starts their time. Until then the replies to
+// keepalives prolong the mount's leases, however long the leader is delayed. mu is held.
+func (m *Manager) send(one *session, recalls []fs.Revocation) {
+	one.push(recalls)
+	now := m.clock.Now()
+	for _, r := range recalls {
+		if a, ok := one.asked[r.Ino]; ok && !r.Optional && a.seq == r.Seq {
+			a.last = now
+			one.asked[r.Ino] = a
+		}
+	}
 }
 
 // acknowledged removes a recall that the table no longer waits for. mu is held.
