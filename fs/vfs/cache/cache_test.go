@@ -73,6 +73,36 @@ func TestTryClose_LooksForDataOnlyAfterTheLastChange(t *testing.T) {
 
 // The machine has slept, the leader has taken the shared lease, and another mount has changed the directory.
 // A call gets the exclusive lease before the next keepalive is acknowledged.
+// The leader ends a session one time-out after a revocation whose release it has not got.
+func TestRelease_ProlongsNoLeaseBeforeTheLeaderHasIt(t *testing.T) {
+	const timeout = 10 * time.Second
+	for name, revoked := range map[string]fs.Ino{"a lease": 5, "no lease": 7} {
+		t.Run(name, func(t *testing.T) {
+			c, now := newCache(), time.Duration(0)
+			c.cfg.Boottime = func() time.Duration { return now }
+			c.SetHooks(Hooks{Release: func([]fs.Ino) {}, IsOpen: func(fs.Ino) bool { return false }})
+			c.grant(5, fs.LeaseShared)
+			c.grant(6, fs.LeaseShared)
+			now = time.Hour - timeout/2
+			c.BeginKeepalive(2)
+			c.HandleEvent(&fs.Event{Term: 1, Revocations: []fs.Revocation{{Ino: revoked, Seq: 1}}})
+			c.Renew(2, timeout)
+			if revoked == 5 && c.TryClose(5, func(fs.Ino) bool { return true }) {
+				c.FinishRelease([]fs.Ino{5})
+			}
+			if releases := c.BeginKeepalive(3); len(releases) != 1 {
+				t.Fatalf("the keepalive has the releases %v", releases)
+			}
+			if now = time.Hour; c.Valid() || c.Holds(6, fs.LeaseShared) {
+				t.Error("the other lease is used, although the release may be lost")
+			}
+			if c.Renew(3, timeout); !c.Holds(6, fs.LeaseShared) {
+				t.Error("the other lease is not used after the reply")
+			}
+		})
+	}
+}
+
 func TestLapsedSharedLease_DoesNotBecomeExclusive(t *testing.T) {
 	c := newCache()
 	c.grant(5, fs.LeaseShared)

@@ -12,7 +12,7 @@ import (
 func (c *Cache) Save(h *ledger.Handover) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	h.LeasesUntil, h.Releasing = c.holder.Until(), slices.Collect(maps.Keys(c.releasing))
+	h.LeasesUntil, h.Releasing = c.until(), slices.Collect(maps.Keys(c.releasing))
 	open := map[fs.Ino]bool{}
 	for i := range h.Inodes {
 		open[h.Inodes[i].Attr.Ino] = true

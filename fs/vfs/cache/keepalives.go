@@ -3,6 +3,8 @@ package cache
 import (
 	"context"
 	"maps"
+	"math"
+	"slices"
 	"time"
 
 	"dfs/fs"
@@ -27,6 +29,29 @@ type keepalives struct {
 	unlisted chan struct{}
 }
 
+// unconfirmedRelease stands for the releases in one keepalive that has no reply yet. If they are lost, the
+// leader ends the session one time-out after it has sent their revocations. So the replies to keepalives
+// in between must not prolong the other leases yet.
+type unconfirmedRelease struct {
+	keepalive uint64        // its Seq; unsent before it is sent
+	until     time.Duration // leases may be used only before this time
+}
+
+const (
+	unsent = math.MaxUint64
+	// unconfirmedMax bounds table.unconfirmed. The last one takes in further releases.
+	unconfirmedMax = 8
+)
+
+// awaitConfirmation is called just before a revoked lease is released, or a revocation is answered.
+func (k *keepalives) awaitConfirmation() {
+	if n := len(k.unconfirmed); n == 0 || n < unconfirmedMax && k.unconfirmed[n-1].keepalive != unsent {
+		k.unconfirmed = append(k.unconfirmed, unconfirmedRelease{unsent, math.MaxInt64})
+	}
+	last := &k.unconfirmed[len(k.unconfirmed)-1]
+	last.keepalive, last.until = unsent, min(last.until, k.holder.Until())
+}
+
 // KeepaliveDue returns a channel that has a token when a keepalive should be sent at once, to tell
 // the leader of released leases.
 func (k *keepalives) KeepaliveDue() <-chan struct{} { return k.due }
@@ -40,8 +65,13 @@ func (k *keepalives) BeginKeepalive(seq uint64) []fs.LeaseRelease {
 	list := k.released[:n:n]
 	if k.released = k.released[n:]; len(k.released) > 0 {
 		broadcast.Notify(k.due)
-	} else if k.lowered {
+		return list
+	}
+	if k.lowered {
 		k.lowered, k.loweredAt = false, seq
+	}
+	if n := len(k.unconfirmed); n > 0 {
+		k.unconfirmed[n-1].keepalive = min(k.unconfirmed[n-1].keepalive, seq)
 	}
 	return list
 }
@@ -54,6 +84,7 @@ func (k *keepalives) Renew(seq uint64, timeout time.Duration) {
 	if sent, ok := k.sentAt[seq]; ok {
 		k.holder.Renew(sent, timeout)
 	}
+	k.unconfirmed = slices.DeleteFunc(k.unconfirmed, func(r unconfirmedRelease) bool { return r.keepalive <= seq })
 	if k.loweredAt != 0 && seq >= k.loweredAt {
 		k.loweredAt = 0
 		k.changed.Announce()
@@ -68,6 +99,10 @@ func (k *keepalives) Reclaim() []fs.Lease {
 	defer k.mu.Unlock()
 	clear(k.sentAt)
 	k.lowered, k.loweredAt = k.lowered || k.loweredAt != 0, 0 // the new stream numbers its keepalives anew
+	// The leader repeats its revocations before its first reply, and counts their time anew.
+	if len(k.unconfirmed) > 0 {
+		k.unconfirmed = []unconfirmedRelease{{1, k.until()}}
+	}
 
 	k.released = nil // they are not in the list, and their numbers would mean something else to another leader
 	k.endUnlisted()

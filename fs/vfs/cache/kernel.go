@@ -159,7 +159,7 @@ func (kc *kernelCache) WatchExpiry(ctx context.Context) {
 func (kc *kernelCache) untilExpiryCheck() time.Duration {
 	kc.mu.Lock()
 	defer kc.mu.Unlock()
-	if left := kc.holder.Until() - kc.cfg.Boottime(); left > 0 {
+	if left := kc.until() - kc.cfg.Boottime(); left > 0 {
 		return min(left, expiryTick)
 	}
 	return expiryTick

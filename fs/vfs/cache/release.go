@@ -102,6 +102,7 @@ func (rl *releaser) revoke(binding, optional []fs.Revocation) {
 	held := rl.yield(optional)
 	for _, r := range binding {
 		if ack, notHeld := rl.holder.Recalled(r); notHeld {
+			rl.keepalives.awaitConfirmation()
 			rl.keepalives.queueRelease(ack, false)
 			continue
 		}
@@ -259,6 +260,9 @@ func (rl *releaser) releaseDropped(inos []fs.Ino, last bool) (left []fs.Ino, cac
 		delete(rl.releasing, ino)
 		if rl.hooks.Released != nil {
 			rl.hooks.Released(ino)
+		}
+		if !r.lazy {
+			rl.keepalives.awaitConfirmation()
 		}
 		if ack, ok := rl.holder.GiveBack(ino); ok {
 			rl.keepalives.queueRelease(ack, r.lazy)

@@ -35,6 +35,9 @@ type table struct {
 	deciding decisions
 	changed  broadcast.Change // announced when a change has ended, and at each step of a release
 
+	// unconfirmed has the releases that the leader may still be waiting for, by their keepalives.
+	unconfirmed []unconfirmedRelease
+
 	arrivals *list.List // of *entry, in the order in which the leases came
 	upgrades upgrades
 	walk     walk
@@ -77,7 +80,19 @@ func (t *table) usable(ino fs.Ino) *entry {
 }
 
 // remaining returns for how long the records of an inode may be used without asking the leader.
-func (t *table) remaining(ino fs.Ino) time.Duration { return t.holder.Readable(ino, t.cfg.Boottime()) }
+func (t *table) remaining(ino fs.Ino) time.Duration {
+	now := t.cfg.Boottime()
+	return min(t.holder.Readable(ino, now), max(t.until()-now, 0))
+}
+
+// until returns the time before which leases may be used.
+func (t *table) until() time.Duration {
+	until := t.holder.Until()
+	for _, r := range t.unconfirmed {
+		until = min(until, r.until)
+	}
+	return until
+}
 
 func (t *table) addEntry(ino fs.Ino) {
 	if t.entries[ino] == nil {
@@ -132,7 +147,7 @@ func (t *table) Valid() bool {
 	return t.valid()
 }
 
-func (t *table) valid() bool { return t.cfg.Boottime() < t.holder.Until() }
+func (t *table) valid() bool { return t.cfg.Boottime() < t.until() }
 
 // Holds reports whether the mount has a lease of at least some mode that may be used now.
 func (t *table) Holds(ino fs.Ino, mode fs.LeaseMode) bool {
@@ -205,7 +220,7 @@ func (t *table) BeginChange(inos, also []fs.Ino) (_ Change, obstacle fs.Ino, ret
 		}
 	}
 	for _, ino := range inos {
-		if !t.isExclusive(ino) || now >= t.holder.Until() {
+		if !t.isExclusive(ino) || now >= t.until() {
 			return nil, ino, nil
 		}
 	}
