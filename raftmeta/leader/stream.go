@@ -58,6 +58,10 @@ func (s *stream) Send(b fs.Keepalive) error {
 	return nil
 }
 
+// keepaliveGapMax is more than the time between the keepalives of a mount that has reservations. One
+// that comes later may have waited in the network, and does not show that the mount has flushed by now.
+const keepaliveGapMax = fs.ReservationUse + fs.ReservationUse/4
+
 // process carries out what a keepalive says. heard is when it arrived. t.mu is not held while leases
 // are processed, because there may be many.
 func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Duration) error {
@@ -65,9 +69,10 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 	if err != nil {
 		return err
 	}
-	first, prunes := false, false
+	first, prunes, late := false, false, b.Late
 	err = s.withSession(ctx, func(e *session) error {
 		s.t.step(e, lifecycle.Keepalive, "")
+		late = late || heard-e.heard > keepaliveGapMax
 		e.heard, e.activity = heard, b.Activity
 		if b.Load != nil {
 			e.consumers = b.Load.Consumers
@@ -108,7 +113,7 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 		s.held = nil
 	}
 	s.t.leases.Ack(s.session.ID, b.Releases)
-	s.t.l.reservations.Keepalive(s.session.ID, b.Late, time.Now())
+	s.t.l.reservations.Keepalive(s.session.ID, late, time.Now())
 	return s.withSession(ctx, func(e *session) error {
 		e.barrier, e.tidied = b.Barrier, b.Tidy
 		s.t.confirmation.Announce()

@@ -51,7 +51,12 @@ func (t *reserveWait) shouldWait(add *fs.Addition, r *fs.Reservation) bool {
 	if !r.Wait || add.Bytes > 0 && r.Left == 0 {
 		return false
 	}
-	t.until = t.began.Add(time.Duration(r.Millis) * time.Millisecond)
+	limit := time.Duration(r.Millis) * time.Millisecond
+	if soon := time.Now().Add(limit); soon.Before(t.until) {
+		t.until = soon // the limit has shrunk: a silent mount is back, and needs that time to flush
+	} else if end := t.began.Add(limit); end.After(t.until) {
+		t.until = end
+	}
 	return !time.Now().After(t.until)
 }
 
