@@ -309,6 +309,31 @@ func TestQuota_RoomThatOneMountFreesIsThereForAnotherAtOnce(t *testing.T) {
 	}
 }
 
+func TestQuota_DeletedFileMakesRoomWhileItsLastLockIsBeingReleased(t *testing.T) {
+	const limited, size = 7, 10_000
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}})
+		w.setQuota(t, "", limited, fs.Limits{Bytes: size * 3 / 2})
+		a, b := w.mount(t, Config{}).knows(), w.mount(t, Config{WriteThrough: true}).knows()
+		chown := fs.Setattr{Set: fs.SetUID, UID: limited}
+		next, old := b.create("next"), a.create("old")
+		next.mustWrite(t, make([]byte, size), 0)
+		old.mustWrite(t, make([]byte, size), 0)
+		must.Get(a.Setattr(ctxT(t), old.Ino(), chown))
+		_, elsewhere, _, err := b.Open(ctxT(t), old.Ino(), 0) // so the leader decides about the lock
+		must.Succeed(t, err)
+		must.Get(old.Lock(ctxT(t), wholeFile(1), false))
+		elsewhere.Release()
+		a.sw.hook("lock.answer", func() error { time.Sleep(100 * time.Millisecond); return nil })
+
+		old.Release()
+		must.Do(a.Unlink(ctxT(t), fs.RootIno, "old"))
+		if _, err := b.Setattr(ctxT(t), next.Ino(), chown); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestQuota_ChownWaitsForTheRoomOfADeletedFileBesideASlowMount(t *testing.T) {
 	const limited, size = 7, 10_000
 	synctest.Test(t, func(t *testing.T) {

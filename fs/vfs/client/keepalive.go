@@ -226,7 +226,26 @@ func (c *Client) tidyLoop(ctx context.Context) {
 		if c.hooks.CommitDeletions != nil {
 			c.hooks.CommitDeletions(ctx)
 		}
+		c.awaitClosedFiles(ctx)
 		c.tidied.Store(number)
 		c.Pins.ReportNow()
+	}
+}
+
+// closedFilesWait bounds awaitClosedFiles: an unlock may wait for a flush that needs the space.
+const closedFilesWait = 500 * time.Millisecond
+
+// awaitClosedFiles waits until the locks of closed files are released. Until then these files are pinned,
+// and count against their quotas even if they are deleted.
+func (c *Client) awaitClosedFiles(ctx context.Context) {
+	if c.cfg.Locks.Idle() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, closedFilesWait)
+	defer cancel()
+	for _, ino := range c.Pins.All() {
+		if c.cfg.Locks.AwaitClosed(ctx, ino) != nil {
+			return
+		}
 	}
 }

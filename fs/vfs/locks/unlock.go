@@ -98,8 +98,8 @@ func (m *Manager) Close(h *Handle) {
 			m.table.Release(o)
 		}
 		n.ForgetMappings()
-		m.table.Closed(n.Ino())
 		m.client.Pins.Release(n.Ino())
+		m.table.Closed(n.Ino())
 		n.Release()
 	}
 	if !m.tasks.Go(unlockAll) {
