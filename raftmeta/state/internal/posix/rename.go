@@ -177,6 +177,9 @@ func (ns *Namespace) checkNoLoop(moved, from, to *record.Inode) error {
 		if at.Nlink == 0 { // fs.RemoveTree has removed it, and has not checked the permissions for moved
 			return record.Refuse(fs.ErrNotExist)
 		}
+		if at.Parent == at.Ino { // the top of a subtree, in the records of its mount; the cluster must decide
+			break
+		}
 		if err := ns.spendAncestor(depth); err != nil {
 			return err
 		}
