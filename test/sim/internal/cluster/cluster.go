@@ -18,6 +18,13 @@ import (
 // operationTimeout and the timings in elect are the defaults of a node.
 const operationTimeout = 5 * time.Second
 
+// A file may leave the trash TrashSlack before its time, because the leader proposes each tick of that clock
+// a little late. It must have left TrashLag after its time.
+const (
+	TrashSlack = 2 * time.Second
+	TrashLag   = 2*state.TrashTick*time.Second + TrashSlack
+)
+
 // Config is what a cluster is formed with.
 type Config struct {
 	Level          uint64

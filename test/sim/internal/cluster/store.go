@@ -21,6 +21,8 @@ const garbageGrace = 30 * time.Second
 type Store struct {
 	// Before these times the node fails all requests, refuses blobs, or reports little free space.
 	DownUntil, FullUntil, TightUntil time.Time
+	// LowUntil ends a time within TightUntil in which the node reports even less.
+	LowUntil time.Time
 	// Refusals is the share of blobs that the node refuses at other times.
 	Refusals float64
 	// HasVoidVotes says that a log entry has voided votes during the run.
@@ -39,6 +41,9 @@ func (s *Store) node() fs.NodeInfo {
 	n := fs.NodeInfo{ID: "n1", Addr: "n1:1", State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 1 << 40, DiskFreeBytes: 1 << 39}}
 	if time.Now().Before(s.TightUntil) {
 		n.Load.DiskTotalBytes, n.Load.DiskFreeBytes = 128<<20, 64<<20
+	}
+	if time.Now().Before(s.LowUntil) {
+		n.Load.DiskFreeBytes = 28 << 20
 	}
 	return n
 }

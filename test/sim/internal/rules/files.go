@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs"
+	"dfs/test/knob"
 )
 
 // open returns nil after a refusal.
@@ -56,6 +57,7 @@ func (m *mount) release() {
 
 // closeEverywhere comes before a removal, because the tree has no place for an open file without a name.
 func (r *Run) closeEverywhere(n *node) {
+	r.closeLockers(n)
 	for _, m := range r.mounts {
 		if m.held == n {
 			m.release()
@@ -74,7 +76,7 @@ func (s *step) write() {
 	s.endWrite("write", n, off, blocks, done, err)
 }
 
-func (s *step) endWrite(verb string, n *node, off int, blocks []byte, done int, err error) {
+func (s *step) endWrite(verb string, n *node, off int, blocks []byte, done int, err error) bool {
 	with := func(blocks []byte) *node {
 		after := n.clone(n.parent)
 		after.write(off, blocks)
@@ -91,6 +93,7 @@ func (s *step) endWrite(verb string, n *node, off int, blocks []byte, done int, 
 		n.write(off, blocks)
 		s.modified(n)
 	}
+	return err == nil
 }
 
 // copy appends a whole file to another. The source has no holes, which a copy may keep or fill.
@@ -218,8 +221,15 @@ func (s *step) setfacl() {
 	if n == nil {
 		return
 	}
-	list := &acl{pick(s, s.pickUser(), nobody), s.dice.Uint32N(8), s.dice.Uint32N(8), s.dice.Uint32N(8)}
+	list := s.pickACL()
 	s.changesAsOwner(n)
+	if n.acl != nil && pick(s, true, false, false) {
+		if s.judge(s.vfs.Removexattr(s.ctx, n.ino, fs.XattrACLAccess), "remove the ACL of %d", n.ino) {
+			n.acl = nil
+			s.changed(n)
+		}
+		return
+	}
 	err := s.vfs.Setxattr(s.ctx, n.ino, fs.XattrACLAccess, list.encode(mode), 0)
 	if s.judge(err, "setfacl %d to %o, %+v", n.ino, mode, *list) {
 		n.acl, n.mode = list, n.mode&^fs.ModePerm|mode
@@ -227,10 +237,104 @@ func (s *step) setfacl() {
 	}
 }
 
-const xattrName = "user.sim"
+func (s *step) pickACL() *acl {
+	return &acl{pick(s, s.pickUser(), nobody), s.dice.Uint32N(8), s.dice.Uint32N(8), s.dice.Uint32N(8)}
+}
+
+func (s *step) defaultACL() {
+	dir, d := s.find((*node).isDir), &defaults{s.pickACL(), s.pickMode()}
+	if dir == nil {
+		return
+	}
+	s.changesAsOwner(dir)
+	err := s.vfs.Setxattr(s.ctx, dir.ino, fs.XattrACLDefault, d.encode(d.mode), 0)
+	if s.judge(err, "set the default ACL of %d to %o, %+v", dir.ino, d.mode, *d.acl) {
+		dir.defaults = d
+		s.changed(dir)
+	}
+}
+
+// setID gives the set-id bits to a file that the mount has open, and has the mount change its data. The
+// bits must go if the writer may not keep them.
+func (s *step) setID() {
+	n := s.hold()
+	if isRefused := len(s.reasons) > 0; n == nil || isRefused || s.isSquashedRoot() {
+		return
+	}
+	admin, plain := s.asAdmin(), n.mode
+	admin.walkTo(n)
+	admin.chmodTo(n, plain|fs.ModeSetuid|fs.ModeSetgid)
+	runsAsGroup, killed := plain&0o010 != 0, plain
+	if !runsAsGroup {
+		killed |= fs.ModeSetgid
+	}
+	s.during.to = fs.TimeOf(s.now())
+	isForeign := !s.users.own(n) || runsAsGroup && !s.users.hasGroup(n.owner.gid)
+	asUser, kills := pick(s, true, false), false
+	if pick(s, true, false) && len(n.blocks) > 0 {
+		err := s.handle.Allocate(s.ctx, fs.Allocate{Len: block, Mode: fs.AllocatePunch, KeepSize: true, KillPriv: asUser})
+		s.judge(err, "punch %d at 0, without privileges: %t", n.ino, asUser)
+		n.blocks[0], kills = 0, asUser || isForeign
+		s.modified(n)
+	} else {
+		write, blocks := s.handle.Write, []byte{s.pickValue()}
+		if asUser {
+			write = s.handle.WriteKillPriv
+		}
+		done, err := write(s.ctx, expand(blocks), 0)
+		kills = s.endWrite("write", n, 0, blocks, done, err) && (asUser || s.users != nil)
+	}
+	if kills {
+		n.mode = killed
+	}
+	admin = s.asAdmin()
+	admin.walkTo(n)
+	admin.inspect(n)
+	admin.chmodTo(n, plain)
+}
+
+const takesSteps = "route change of more extents than one operation may touch"
+
+// shred makes a file of many extents, and then changes more of them than one operation may touch.
+func (s *step) shred() {
+	s = s.asAdmin()
+	n := s.find(func(n *node) bool { return isPlainFile(n) && len(n.blocks) < 8 })
+	if n == nil {
+		return
+	}
+	h := s.open(n, syscall.O_RDWR)
+	defer h.Release()
+	for range 6 {
+		if !s.appendBlock(n, h) {
+			return
+		}
+		s.must("fsync", h.Fsync(s.ctx, false))
+	}
+	s.syncAll()
+	s.cluster.Reached[takesSteps]++
+	s.vfs.Probe().Cache.ForgetLayout(n.ino)
+	knob.Limits["fs.ExtentsMax"], knob.Limits["tailStepExtents"] = 3, 2
+	from := s.dice.IntN(3)
+	if pick(s, true, false) {
+		s.setattr(n, "truncate", fs.Setattr{Set: fs.SetSize, Size: uint64(from) * block}, func() {
+			n.resize(from)
+			s.modified(n)
+		})
+	} else {
+		to := len(n.blocks) - s.dice.IntN(2)
+		op := fs.Allocate{Off: uint64(from) * block, Len: uint64(to-from) * block, Mode: fs.AllocatePunch, KeepSize: true}
+		s.judge(h.Allocate(s.ctx, op), "punch %d from %d to %d", n.ino, from, to)
+		clear(n.blocks[from:to])
+		s.modified(n)
+	}
+	delete(knob.Limits, "fs.ExtentsMax")
+	s.asAdmin().inspect(n)
+}
+
+const xattrName, trustedName = "user.sim", "trusted.sim"
 
 func (s *step) setxattr() {
-	n, name, value := s.find(isAny), pick(s, xattrName, xattrName, "trusted.sim"), s.pickValue()
+	n, name, value := s.find(isAny), pick(s, xattrName, xattrName, trustedName), s.pickValue()
 	if n == nil {
 		return
 	}
@@ -241,13 +345,49 @@ func (s *step) setxattr() {
 	if name == xattrName && n.xattr != 0 && pick(s, true, false) {
 		value, err = 0, s.vfs.Removexattr(s.ctx, n.ino, name)
 	} else {
-		err = s.vfs.Setxattr(s.ctx, n.ino, name, []byte{value}, 0)
+		flags := pick(s, 0, 0, fs.XattrCreate, fs.XattrReplace)
+		if name != xattrName {
+			flags = 0
+		}
+		s.refuseIf(flags == fs.XattrCreate && n.xattr != 0, hasXattr)
+		s.refuseIf(flags == fs.XattrReplace && n.xattr == 0, noXattr)
+		err = s.vfs.Setxattr(s.ctx, n.ino, name, []byte{value}, flags)
 	}
 	if s.judge(err, "set %s of %d to %d", name, n.ino, value) {
 		s.changed(n)
 		if name == xattrName {
 			n.xattr = value
 		}
+	}
+}
+
+// guarded makes a change with a precondition, as a gateway does. It must fail if the file has changed since
+// it was read, even if that change is still in the memory of a mount.
+func (s *step) guarded() {
+	s = s.asAdmin()
+	n := s.find(isPlainFile)
+	if n == nil {
+		return
+	}
+	r, err := s.vfs.OpenReader(s.ctx, n.ino)
+	s.judge(err, "read one version of %d", n.ino)
+	guard := vfs.Guard{Ino: n.ino, Version: r.Attr().Version}
+	r.Release()
+	other := s.asAdmin()
+	switch other.walkTo(n); s.dice.IntN(3) {
+	case 0:
+		h := other.open(n, syscall.O_WRONLY)
+		s.refuseIf(other.appendBlock(n, h), outdated)
+		h.Release()
+	case 1:
+		other.chmodTo(n, n.mode^0o001)
+		s.refuseIf(true, outdated)
+	}
+	value := s.pickValue()
+	s.during.to = fs.TimeOf(s.now())
+	if s.judge(s.vfs.ChangeXattrIf(s.ctx, guard, vfs.Xattr{Name: xattrName, Value: []byte{value}}), "change %v", guard) {
+		n.xattr = value
+		s.changed(n)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // setName gives a name to a node after a call, or removes it if n is nil.
@@ -62,7 +63,12 @@ func (s *step) mkdirAt(dir *node, name string, mode uint32) *node {
 }
 
 func (s *step) add(dir *node, name string, n *node, create func() (fs.Attr, error)) {
-	n.parent, n.owner, n.mode = dir, s.maker, n.mode&^s.caller.Umask
+	n.parent, n.owner = dir, s.maker
+	if d := dir.defaults; d == nil {
+		n.mode &^= s.caller.Umask
+	} else if n.acl, n.mode = d.acl, n.mode&(d.mode|^fs.ModePerm); n.isDir() {
+		n.defaults = d
+	}
 	if dir.mode&fs.ModeSetgid != 0 {
 		n.owner.gid = dir.owner.gid
 	}
@@ -104,20 +110,77 @@ func (s *step) link() {
 func (s *step) isMovable(n *node) bool { return !s.shared.isIn(n) }
 
 func (s *step) remove() {
-	n := s.find(s.isMovable)
-	if n == nil {
-		return
+	if n := s.find(s.isMovable); n != nil {
+		s.closeEverywhere(n)
+		s.removeNode(n)
 	}
+}
+
+func (s *step) removeNode(n *node) bool {
 	remove := s.vfs.Unlink
 	if n.isDir() {
 		remove = s.vfs.Rmdir
 	}
-	s.closeEverywhere(n)
 	s.removes(n)
 	s.refuseIf(len(n.children) > 0, notEmpty)
 	err := remove(s.ctx, n.parent.ino, n.name())
 	if s.judge(err, "remove %d/%s, inode %d", n.parent.ino, n.name(), n.ino) {
+		s.noteDeleted(n, n.name())
 		s.setName(n.parent, n.name(), nil)
+	}
+	return err == nil
+}
+
+// removeTree is dfs rm -r. The cluster must refuse it unless the user could remove each name.
+func (s *step) removeTree() {
+	top := s.find(func(n *node) bool { return n.isDir() && s.isMovable(n) && len(n.children) > 0 })
+	if top == nil {
+		return
+	}
+	by := s.pickUser()
+	s.changes(top.parent)
+	s.refuseIf(s.users != nil, forbidden)
+	for _, n := range top.all() {
+		s.closeEverywhere(n)
+		s.refuseIf(n.flags != 0, frozen)
+		if dir := n.parent; by.uid != 0 {
+			s.refuseIf(!by.may(dir, mayWrite|maySearch) || n != top && !by.may(dir, mayRead), forbidden)
+			s.refuseIf(dir.mode&fs.ModeSticky != 0 && by.uid != dir.owner.uid && by.uid != n.owner.uid, sticky)
+		}
+	}
+	err := s.vfs.RemoveTree(s.ctx, nil, top.parent.ino, top.name(), fs.Remover{Root: by.uid == 0, UID: by.uid, Groups: []uint32{by.gid}})
+	if !s.judge(err, "remove the tree %d for %v", top.ino, by) {
+		return
+	}
+	for _, n := range top.all() {
+		s.noteDeleted(n, n.name()).isLast = isFile(n)
+	}
+	s.setName(top.parent, top.name(), nil)
+	s.await("a removed tree is not taken apart", func() bool { return len(must.Get(s.cluster.View().Removals(1))) == 0 })
+}
+
+// orphan removes a file that a program has open. It must stay whole for that program, through the rounds of
+// the leader's reaper and an election.
+func (s *step) orphan() {
+	holder := s.asAdmin()
+	n := holder.find(func(n *node) bool { return isPlainFile(n) && n.links() == 1 && n.used() > 0 })
+	if n == nil {
+		return
+	}
+	s.closeEverywhere(n)
+	h := holder.open(n, syscall.O_RDONLY)
+	defer h.Release()
+	if remover := s.asAdmin(); !remover.walkTo(n) || !remover.removeNode(n) {
+		return
+	}
+	if pick(s, true, false, false) {
+		s.failover()
+	}
+	time.Sleep(pick[time.Duration](s, 5, 5, 5, 50) * time.Second)
+	holder.vfs.Probe().Cache.ForgetLayout(n.ino)
+	holder.compareData(n, h.Read)
+	if _, err := s.cluster.View().Getattr(n.ino); err != nil {
+		s.cfg.Failf("pin: inode %d is open on %s, but the cluster says: %v", n.ino, holder.name, err)
 	}
 }
 
@@ -131,6 +194,9 @@ func (s *step) rename() {
 	staysPut := func(n *node) bool { return from != to && isFile(n) && n.links() > 1 }
 	if other == n || staysPut(n) || other != nil && (n.isIn(other) || staysPut(other)) {
 		return
+	}
+	if from != to && (n.isDir() || other != nil) && s.hasTrashTimes() { // the commit of a deletion decides its time
+		s.syncAll()
 	}
 	var flags fs.RenameFlags
 	var back *node // gets the old name
@@ -152,6 +218,8 @@ func (s *step) rename() {
 		n.noteMove()
 		if back != nil {
 			back.noteMove()
+		} else if other != nil {
+			s.noteDeleted(other, name)
 		}
 		s.setName(from, oldName, back)
 		s.setName(to, name, n)

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs"
 	"dfs/raftmeta/leader"
 	"dfs/test/must"
+	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/plan"
 )
 
@@ -88,12 +90,18 @@ func (s *step) setQuota() {
 	dir, u, all := s.pickNode((*node).isDir), s.pickUser(), s.root.all()
 	id := pick(s, dir.quotaID(), dir.quotaID(), fs.QuotaID{User: true, Number: uint64(u.uid)},
 		fs.QuotaID{Group: true, Number: uint64(u.gid)})
-	used, of := usage(id, all), id.Of(dir.path())
+	used := usage(id, all)
 	bytes, inodes := max(used.Bytes+s.dice.Uint64N(16)*block, 2*block)-block, max(used.Inodes+s.dice.Uint64N(6), 2)-1
 	limits := pick(s, fs.Limits{Bytes: bytes}, fs.Limits{Inodes: inodes}, fs.Limits{Bytes: bytes, Inodes: inodes})
 	if _, exists := s.quotas(all)[id]; exists && pick(s, true, true, false) {
 		limits = fs.Limits{}
 	}
+	s.limit(id, dir, limits)
+}
+
+// limit sets or removes a quota. dir matters for that of a tree.
+func (s *step) limit(id fs.QuotaID, dir *node, limits fs.Limits) {
+	used, of := usage(id, s.root.all()), id.Of(dir.path())
 	s.judge(s.operator.Command(s.life, "SetQuota", func(ctx context.Context, l *leader.Leader) error {
 		if limits == (fs.Limits{}) {
 			return l.RemoveQuota(ctx, of)
@@ -110,9 +118,14 @@ func (s *step) setQuota() {
 		s.limits[id] = limits
 	}
 	isCounting := func(q fs.Quota) bool { return q.State != fs.QuotaCounted }
-	for began := time.Now(); slices.ContainsFunc(s.listed(true), isCounting); time.Sleep(100 * time.Millisecond) {
+	s.await("the files of a quota are not counted", func() bool { return !slices.ContainsFunc(s.listed(true), isCounting) })
+}
+
+// await returns when the leader has done some work in the background.
+func (r *Run) await(failure string, isDone func() bool) {
+	for began := time.Now(); !isDone(); time.Sleep(200 * time.Millisecond) {
 		if time.Since(began) > time.Minute {
-			s.cfg.Failf("hang: the files of %v are not counted", of)
+			r.cfg.Failf("hang: %s", failure)
 		}
 	}
 }
@@ -124,11 +137,7 @@ func (r *Run) listed(all bool) []fs.Quota {
 // settle waits until all work is committed, and the removed files are deleted.
 func (r *Run) settle() {
 	r.syncAll()
-	for began := time.Now(); len(must.Get(r.cluster.View().Orphans(0, 1))) > 0; time.Sleep(time.Second) {
-		if time.Since(began) > time.Minute {
-			r.cfg.Failf("hang: removed files are not deleted")
-		}
-	}
+	r.await("removed files are not deleted", func() bool { return len(must.Get(r.cluster.View().Orphans(0, 1))) == 0 })
 }
 
 // mayNotReserve comes before calls that the leader may decide without a reservation. For such a
@@ -211,4 +220,60 @@ func (s *step) extend(n *node) {
 		}
 		s.endWrite("write", n, len(n.blocks), blocks, done, err)
 	}
+}
+
+// cutMax is for how long a mount may be cut off. It keeps its session and its leases for longer.
+const cutMax = 6 * time.Second
+
+// cut makes the step's mount silent for some seconds.
+func (s *step) cut() {
+	s.network.CutUntil, s.cutAt = time.Now().Add(cluster.Between(s.dice, 1500*time.Millisecond, cutMax)), time.Now()
+	s.cluster.Notef(s.name, "is cut off for %v", time.Until(s.network.CutUntil))
+}
+
+// awaitLinks returns when all mounts have recovered from the last cut.
+func (r *Run) awaitLinks() { time.Sleep(time.Until(r.cutAt.Add(2 * cutMax))) }
+
+// slowMount fills a quota while another mount does not answer. The space that this mount has reserved must
+// stay its own, and the space of a deleted file must be there nevertheless.
+func (s *step) slowMount() {
+	side := s.dice.IntN(2)
+	writer, slow := s.on(side), s.on(1-side)
+	n := writer.find(isPlainFile)
+	other := slow.find(func(o *node) bool { return isPlainFile(o) && o != n && o.links() == 1 })
+	if n == nil || other == nil {
+		return
+	}
+	s.awaitLinks()
+	id, before := s.root.quotaID(), s.root.quota
+	s.limit(id, s.root, fs.Limits{Bytes: usage(id, s.root.all()).Bytes + (1+s.dice.Uint64N(6))*block})
+	defer s.limit(id, s.root, before)
+	defer s.awaitLinks()
+	time.Sleep(barrierMax)
+	h := writer.open(n, syscall.O_WRONLY)
+	defer h.Release()
+	if pick(s, true, false) {
+		own := slow.open(other, syscall.O_WRONLY)
+		defer own.Release()
+		for range 1 + s.dice.IntN(2) {
+			slow.appendBlock(other, own)
+		}
+		slow.cut()
+	} else {
+		s.closeEverywhere(other)
+		for writer.appendBlock(n, h) {
+		}
+		s.syncAll()
+		writer.walkTo(other)
+		writer.removeNode(other)
+		s.on(2 + s.dice.IntN(4)).cut()
+	}
+	for left := 8; left > 0 && writer.appendBlock(n, h); left-- {
+	}
+}
+
+func (s *step) appendBlock(n *node, h *vfs.Handle) bool {
+	blocks := []byte{s.pickValue()}
+	done, err := h.Write(s.ctx, expand(blocks), uint64(len(n.blocks))*block)
+	return s.endWrite("write", n, len(n.blocks), blocks, done, err)
 }

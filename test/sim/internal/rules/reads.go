@@ -74,6 +74,10 @@ func (s *step) inspect(n *node) {
 		value, err := s.vfs.Getxattr(s.ctx, n.ino, xattrName)
 		s.compareXattr(n, value, err)
 	}
+	if s.users != nil {
+		s.refuseIf(true, noXattr)
+		s.judge(errorOf(s.vfs.Getxattr(s.ctx, n.ino, trustedName)), "getxattr %s of %d", trustedName, n.ino)
+	}
 	if n.isDir() {
 		s.lookup(n, s.pickName())
 		s.list(n)
@@ -129,10 +133,31 @@ func (s *step) read(n *node) {
 	}
 	defer h.Release()
 	isDue := n.isUnread && len(n.blocks) > 0 && !s.readOnly
+	if pick(s, true, false) {
+		s.vfs.Probe().Cache.ForgetLayout(n.ino)
+	}
 	s.compareData(n, h.Read)
 	s.accessed(n)
 	if a, err := s.vfs.Getattr(s.ctx, n.ino); err != nil || isDue && !s.during.has(a.Atime) {
 		s.cfg.Failf("times: #%d has left the atime at %d (%v), want %d", s.Calls, a.Atime, err, s.during)
+	}
+	if len(n.blocks) > 0 && pick(s, true, false, false) {
+		s.seek(n, h)
+	}
+}
+
+func (s *step) seek(n *node, h *vfs.Handle) {
+	from, whence := s.dice.IntN(len(n.blocks)), pick(s, vfs.SeekData, vfs.SeekHole)
+	want := from
+	for want < len(n.blocks) && (n.blocks[want] == 0) == (whence == vfs.SeekData) {
+		want++
+	}
+	at, err := h.Seek(s.ctx, uint64(from)*block, whence)
+	if errors.Is(err, vfs.ErrNoData) {
+		at, err = uint64(len(n.blocks))*block, nil
+	}
+	if s.judge(err, "seek %d in %d from %d", whence, n.ino, from) && at != uint64(want)*block {
+		s.cfg.Failf("content: #%d has returned %d for the blocks %v", s.Calls, at, n.blocks)
 	}
 }
 
@@ -182,59 +207,4 @@ func (s *step) comparePast(n *node, a fs.Attr) {
 	for _, e := range list.Entries {
 		s.comparePast(n.children[e.Name], e.Attr)
 	}
-}
-
-// askLeader uses the mount's certificate without the mount, whose own checks would hide a gap in those of
-// the cluster.
-func (s *step) askLeader() {
-	s.syncAll()
-	session, err := s.conn.OpenSession(s.life, fs.Mount{Path: "/program"})
-	s.must("session", err)
-	ctx, n := fs.WithSession(s.life, &session), s.pickNode(s.isBelowRoot)
-	needs := func(want uint32) { s.refuseIf(!s.reaches(n) || !s.users.mayUse(n, want), forbidden) }
-	needs(0)
-	_, err = s.conn.Getattr(ctx, n.ino)
-	s.judge(err, "ask the leader for the attributes of %d", n.ino)
-	needs(mayRead)
-	value, err := s.conn.Getxattr(ctx, n.ino, xattrName)
-	s.compareXattr(n, value, err)
-	if n.isDir() {
-		needs(mayRead | maySearch)
-		_, err = s.conn.Readdir(ctx, n.ino, 0, fs.ReaddirMax)
-	} else {
-		needs(mayRead)
-		_, err = s.conn.Layout(ctx, n.ino, 0, fs.SizeMax)
-	}
-	s.judge(err, "ask the leader for the content of %d", n.ino)
-	needs(0)
-	s.as = s.users
-	if op := s.pickChange(n); len(s.reasons) > 0 {
-		result, err := s.conn.Commit(fs.WithLeases(ctx, &fs.LeaseCall{}),
-			&fs.Tx{ID: fs.TxID{Session: session.ID, Seq: 1}, Epoch: session.Epoch, Ops: []fs.Op{op}})
-		if err == nil {
-			err = fs.FromCode(result.Err)
-		}
-		s.judge(err, "ask the leader to %s", op.Describe())
-	}
-	s.must("session", s.conn.CloseSession(s.life, session))
-}
-
-// pickChange returns an operation, and adds its refusals.
-func (s *step) pickChange(n *node) fs.Op {
-	switch way := s.dice.IntN(4); {
-	case way == 0 && isFile(n):
-		s.removes(n)
-		return &fs.Unlink{Parent: n.parent.ino, Name: n.name()}
-	case way == 1 && isFile(n):
-		s.writes(n)
-		if len(n.blocks) == 0 {
-			s.appends(n)
-		}
-		return &fs.Write{Ino: n.ino, Extents: []fs.Extent{{Len: 1, Data: []byte{1}}}}
-	case way == 2 && n.flags != fs.AppendOnly:
-		s.writes(n)
-		return &fs.Setattr{Ino: n.ino, Set: fs.SetMtime}
-	}
-	s.changesAsOwner(n)
-	return &fs.Setattr{Ino: n.ino, Set: fs.SetMode}
 }

@@ -30,6 +30,12 @@ type acl struct {
 	ofUser, ofGroup, ofOwnGroup uint32
 }
 
+// defaults is a default ACL.
+type defaults struct {
+	*acl
+	mode uint32
+}
+
 func (a *acl) encode(mode uint32) []byte {
 	const none = 1<<32 - 1
 	value := []byte{2, 0, 0, 0}
@@ -75,6 +81,10 @@ func (us users) include(is func(user) bool) bool { return us == nil || slices.Co
 
 func (us users) own(n *node) bool {
 	return us.include(func(u user) bool { return u.uid == n.owner.uid })
+}
+
+func (us users) hasGroup(gid uint32) bool {
+	return us.include(func(u user) bool { return u.gid == gid })
 }
 
 // mayOpen does not bind the owner among several users: the machine's kernel does that.

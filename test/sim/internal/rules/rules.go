@@ -12,9 +12,10 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/fs/vfs"
-	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/knob"
 	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/kernel"
@@ -25,6 +26,8 @@ import (
 type Config struct {
 	Trash        bool
 	WriteThrough bool                             // of the mounts with a restricted certificate
+	NoInline     bool                             // all data is in blobs
+	ShortReplies bool                             // layouts and listings take several replies
 	Failf        func(format string, args ...any) // ends the process
 }
 
@@ -44,13 +47,17 @@ type Run struct {
 	limits    map[fs.QuotaID]fs.Limits // of users and groups
 	snapshots []*node
 
-	quotaSetAt time.Time
+	deleted []*deleted
+	lockers []*locker
+
+	quotaSetAt, electedAt, cutAt time.Time
 }
 
 // mount is a machine with its certificate.
 type mount struct {
 	vfs      *vfs.FS
 	name     string
+	network  *cluster.Link
 	conn     *cluster.Conn
 	kernel   kernel.Cache
 	top      *node
@@ -64,8 +71,15 @@ type mount struct {
 // Start forms a cluster that runs until ctx ends, and mounts it once for each caller of a plan.
 func Start(ctx context.Context, env *cluster.Env, cfg Config) *Run {
 	r := &Run{cfg: cfg, life: ctx, limits: map[fs.QuotaID]fs.Limits{}}
+	if knob.Limits == nil {
+		knob.Limits = map[string]int{}
+	}
+	if d := env.Dice("replies"); cfg.ShortReplies {
+		knob.Limits["fs.LayoutMax"], knob.Limits["listMin"] = 1+d.IntN(3), 1+d.IntN(2)
+	}
 	r.cluster = cluster.New(ctx, env, cluster.Config{Level: state.NewestLevel, Trash: cfg.Trash,
-		SessionTimeout: 10 * time.Second, Applied: func(command.Command, *state.Reply) {}})
+		SessionTimeout: 10 * time.Second, Applied: r.applied})
+	go retry.Every(ctx, 10*time.Second, func() { _ = r.cluster.Store.Collect() }) // transactions may be running
 	r.operator = r.cluster.Connect(&cluster.Link{Name: "op"})
 	formed := period{1, 1}
 	r.root = &node{ino: fs.RootIno, children: map[string]*node{}, atime: formed, mtime: formed, btime: formed}
@@ -84,10 +98,13 @@ func Start(ctx context.Context, env *cluster.Env, cfg Config) *Run {
 
 func (r *Run) addMount(scope fs.Scope, top *node, as users) {
 	m := &mount{name: plan.CallerName(len(r.mounts)), top: top, users: as, readOnly: scope.ReadOnly}
-	m.conn = r.cluster.Connect(&cluster.Link{Name: m.name, Owner: fs.Owner{Name: m.name, Role: "mount", Scope: scope},
-		Refused: func() {}, RefusedOp: func(fs.Op, fs.Code) {},
-		Attaches: func(fs.SessionID, fs.Held) {}, Opens: func(*cluster.Conn) {}})
-	m.vfs = must.Get(vfs.New(r.life, vfs.Config{Mount: fs.Mount{Path: "/" + m.name, Courteous: true},
+	m.network = newLink(m.name, scope)
+	m.conn = r.cluster.Connect(m.network)
+	inlineMax := 0
+	if r.cfg.NoInline {
+		inlineMax = -1
+	}
+	m.vfs = must.Get(vfs.New(r.life, vfs.Config{Mount: fs.Mount{Path: "/" + m.name, Courteous: true}, InlineMax: inlineMax,
 		WriteThrough: r.cfg.WriteThrough && scope != fs.Scope{}, Now: r.now, Logger: r.cluster.Logger(m.name),
 		Boottime: func() time.Duration { return time.Hour + r.cluster.Elapsed() }}, m.conn, m.conn))
 	m.vfs.SetKernel(&m.kernel)
@@ -95,6 +112,12 @@ func (r *Run) addMount(scope fs.Scope, top *node, as users) {
 		r.cfg.Failf("late refusal: %s has accepted a change of inode %d, and lost it: %v", m.name, ino, err)
 	})
 	r.mounts = append(r.mounts, m)
+}
+
+func newLink(name string, scope fs.Scope) *cluster.Link {
+	return &cluster.Link{Name: name, Owner: fs.Owner{Name: name, Role: "mount", Scope: scope}, Rejects: true,
+		Refused: func() {}, RefusedOp: func(fs.Op, fs.Code) {},
+		Attaches: func(fs.SessionID, fs.Held) {}, Opens: func(*cluster.Conn) {}}
 }
 
 // now never returns a time twice.
@@ -122,6 +145,11 @@ func (r *Run) End() {
 		s.compareSnapshot(i)
 	}
 	s.listQuotas()
+	for _, d := range r.deleted {
+		s.inspectDeleted(d)
+	}
+	s.listLocks()
+	r.closeLockers(nil)
 	for _, m := range r.mounts {
 		m.release()
 		r.must("umount", m.vfs.Close(r.life))
@@ -144,7 +172,9 @@ func (r *Run) syncAll() {
 // failover syncs first, because a new leader does not know the reservations.
 func (s *step) failover() {
 	s.syncAll()
+	s.awaitLinks()
 	s.cluster.Failover()
+	s.electedAt = time.Now()
 	time.Sleep(2 * fs.ReservationUse)
 }
 
@@ -160,8 +190,12 @@ var kinds = []kind{
 	{"copy", 5, (*step).copy}, {"chmod", 12, (*step).chmod}, {"chown", 10, (*step).chown}, {"utimes", 4, (*step).utimes},
 	{"setfacl", 5, (*step).setfacl}, {"setxattr", 5, (*step).setxattr}, {"chattr", 3, (*step).chattr}, {"look", 20, (*step).look},
 	{"quota", 6, (*step).setQuota}, {"list-quotas", 1, (*step).listQuotas}, {"statfs", 4, (*step).statfs},
-	{"race", 2, (*step).race}, {"snapshot", 2, (*step).snapshot}, {"ask-leader", 5, (*step).askLeader},
-	{"failover", 1, (*step).failover},
+	{"race", 2, (*step).race}, {"snapshot", 2, (*step).snapshot}, {"ask-leader", 12, (*step).askLeader},
+	{"failover", 1, (*step).failover}, {"default-acl", 2, (*step).defaultACL}, {"set-id", 2, (*step).setID},
+	{"remove-tree", 3, (*step).removeTree}, {"orphan", 1, (*step).orphan}, {"shred", 1, (*step).shred},
+	{"set-trash", 2, (*step).setTrash}, {"empty-trash", 1, (*step).emptyTrash}, {"look-in-trash", 4, (*step).lookInTrash},
+	{"wait", 1, (*step).wait}, {"locks", 3, (*step).locks}, {"slow-mount", 1, (*step).slowMount},
+	{"ask-past", 2, (*step).askPast}, {"sessions", 1, (*step).sessions}, {"guarded", 2, (*step).guarded},
 }
 
 // IsKind reports whether Take knows a kind of step.
@@ -174,6 +208,7 @@ func Expected() (list []string) {
 	for _, k := range kinds {
 		list = append(list, "turn "+k.name)
 	}
+	list = append(list, expired, takesSteps, queuedLock, deadlock)
 	for r := range codes {
 		list = append(list, r.key())
 	}

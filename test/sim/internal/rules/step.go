@@ -16,25 +16,35 @@ import (
 type reason string
 
 const (
-	outside    reason = "the subtree"
-	readOnly   reason = "a read-only certificate"
-	forbidden  reason = "permissions"
-	notOwner   reason = "ownership"
-	onlyRoot   reason = "a privilege of root"
-	sticky     reason = "a sticky directory"
-	frozen     reason = "a flag"
-	treeQuota  reason = "the quota of a tree"
-	userQuota  reason = "the quota of a user"
-	groupQuota reason = "the quota of a group"
-	border     reason = "the border of a quota"
-	missing    reason = "a missing name"
-	notEmpty   reason = "entries"
+	outside       reason = "the subtree"
+	readOnly      reason = "a read-only certificate"
+	forbidden     reason = "permissions"
+	notOwner      reason = "ownership"
+	onlyRoot      reason = "a privilege of root"
+	sticky        reason = "a sticky directory"
+	frozen        reason = "a flag"
+	treeQuota     reason = "the quota of a tree"
+	userQuota     reason = "the quota of a user"
+	groupQuota    reason = "the quota of a group"
+	border        reason = "the border of a quota"
+	missing       reason = "a missing name"
+	notEmpty      reason = "entries"
+	hasXattr      reason = "an attribute that exists"
+	noXattr       reason = "a missing attribute"
+	notItsSession reason = "the session of another certificate"
+	revoked       reason = "a revoked certificate"
+	fenced        reason = "the end of a session"
+	outdated      reason = "a precondition"
+	aborted       reason = "an abort"
+	forgotten     reason = "a transaction that is done"
 )
 
 var codes = map[reason]fs.Code{outside: fs.CodeAccess, readOnly: fs.CodeReadOnly, forbidden: fs.CodeAccess,
 	notOwner: fs.CodePermission, onlyRoot: fs.CodePermission, sticky: fs.CodePermission, frozen: fs.CodePermission,
 	treeQuota: fs.CodeQuota, userQuota: fs.CodeQuota, groupQuota: fs.CodeQuota, border: fs.CodeCrossDevice,
-	missing: fs.CodeNotExist, notEmpty: fs.CodeNotEmpty}
+	missing: fs.CodeNotExist, notEmpty: fs.CodeNotEmpty, hasXattr: fs.CodeExist, noXattr: fs.CodeNoXattr,
+	notItsSession: fs.CodePermission, revoked: fs.CodePermission, fenced: fs.CodeFenced, aborted: fs.CodeAborted,
+	forgotten: fs.CodeStale, outdated: fs.CodeConflict}
 
 func (r reason) key() string { return "refusal because of " + string(r) }
 
@@ -70,6 +80,13 @@ func (r *Run) newStep(of plan.Step) *step {
 	return s
 }
 
+// on returns a step on another mount. The first two mounts may do everything.
+func (s *step) on(mount int) *step {
+	return s.newStep(plan.Step{Caller: mount, Args: plan.Args{s.dice.IntN(1 << 30)}})
+}
+
+func (s *step) asAdmin() *step { return s.on(s.dice.IntN(2)) }
+
 func pick[T any](s *step, among ...T) T { return among[s.dice.IntN(len(among))] }
 
 func (s *step) pickUser() user { return user{pick(s, uids...), pick(s, gids...)} }
@@ -84,6 +101,8 @@ func (s *step) pickMode() uint32 {
 
 func isAny(*node) bool    { return true }
 func isFile(n *node) bool { return !n.isDir() }
+
+func isPlainFile(n *node) bool { return isFile(n) && n.flags == 0 }
 
 // pickNode prefers the node of the last step and its directory, and the mount's subtree. It returns nil
 // if no node fits.

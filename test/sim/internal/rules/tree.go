@@ -24,6 +24,9 @@ type node struct {
 	flags fs.InodeFlags
 	quota fs.Limits
 
+	defaults *defaults // of a directory; may be nil
+	trash    string    // the value of fs.XattrTrash, if any
+
 	atime, mtime, ctime, btime period
 	isUnread                   bool
 	isCarried                  bool // its last move was that of a directory above it

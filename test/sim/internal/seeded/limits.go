@@ -11,7 +11,7 @@ import (
 // limit is a constant of the product that no run is large enough to reach.
 type limit struct {
 	file, before, name string // the use of the constant is the text before, followed by its name
-	most               int    // of the smaller values
+	most               int    // of the smaller values; 0: package rules sets them
 }
 
 var limits = []limit{
@@ -29,6 +29,10 @@ var limits = []limit{
 	{"blob/catalog/local.go", "< ", "pageBlobs", 4},
 	{"blob/disks/move.go", ", ", "movePage", 4},
 	{"blob/disks/move.go", "< ", "movePage", 4},
+	{"raftmeta/state/view.go", "n == ", "fs.LayoutMax", 0},
+	{"fs/vfs/dir.go", "false, ", "listMin", 0},
+	{"raftmeta/state/internal/posix/extents.go", "budget{", "fs.ExtentsMax", 0},
+	{"raftmeta/state/internal/posix/tail.go", "min(", "tailStepExtents", 0},
 }
 
 // OpenLimits makes the product ask package knob for the limits.
@@ -52,7 +56,7 @@ func OpenLimits(files overlay.Files) error {
 func DrawLimits(d *rand.Rand) map[string]int {
 	smaller := map[string]int{}
 	for _, l := range limits {
-		if d.IntN(3) > 0 {
+		if l.most > 0 && d.IntN(3) > 0 {
 			smaller[l.name] = 1 + d.IntN(l.most)
 		}
 	}

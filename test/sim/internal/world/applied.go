@@ -22,6 +22,7 @@ const limitLag = 10 * time.Second
 // applied watches the log, to learn which calls are committed and when sessions end.
 func (w *world) applied(cmd command.Command, reply *state.Reply) {
 	defer w.watchLimits()
+	defer w.checkEntry(cmd, reply)
 	// partial: the other commands change nothing that programs see
 	switch cmd := cmd.(type) {
 	case *command.Tx:

@@ -46,6 +46,7 @@ type call struct {
 	session     fs.SessionID // at that time
 	lastSession fs.SessionID // at its end
 	changes     bool
+	usesHandle  bool        // otherwise the caller only has the inode open
 	reports     bool        // its error may be about an earlier loss
 	guards      vfs.Guards  // its preconditions
 	allCopies   bool        // it refuses to go on with only the minimum of copies
@@ -205,7 +206,7 @@ func (c *caller) begin(ino fs.Ino, format string, args ...any) *call {
 // beginOn is begin for a call through a handle.
 func (c *caller) beginOn(h *handle, format string, args ...any) *call {
 	k := c.begin(h.Ino(), format, args...)
-	k.handle = h
+	k.handle, k.usesHandle = h, true
 	return k
 }
 
@@ -245,13 +246,17 @@ func (c *caller) end(k *call, err error) bool {
 	} else if k.step != "" {
 		c.Reached["call "+k.step]++
 	}
+	if err == nil && k.usesHandle {
+		c.checkLostLocks(k)
+	}
 	return err == nil
 }
 
 // prepare makes the directories in which a new mount works.
 func (c *caller) prepare() {
-	if c.id == 1 && c.plan.Has(trashOffHere) {
-		c.must("set-up", c.proc.Setxattr(c.life, fs.RootIno, fs.XattrTrash, []byte(fs.TrashOff), 0))
+	if c.id == 1 && (c.plan.Has(trashOffHere) || c.plan.Has(briefTrash)) {
+		keep := either(c.world, trashOffHere, fs.TrashOff, fs.TrashTimeMin.String())
+		c.must("set-up", c.proc.Setxattr(c.life, fs.RootIno, fs.XattrTrash, []byte(keep), 0))
 	}
 	if c.id == 1 {
 		_, err := c.proc.Setattr(c.life, fs.RootIno, fs.Setattr{Set: fs.SetMode, Mode: baseMode})

@@ -46,17 +46,20 @@ const (
 	flakyStore    plan.Feature = "flaky-store" // the store refuses single blobs
 	jobs          plan.Feature = "jobs"        // each caller is a process group
 	closeSync     plan.Feature = "close-sync"
-	stormy        plan.Feature = "stormy"       // faults are frequent
-	unreachable   plan.Feature = "unreachable"  // requests over a cut link fail at once
-	briefOpens    plan.Feature = "brief-opens"  // callers keep no file open for long
-	longStalls    plan.Feature = "long-stalls"  // a stall may outlast timers and whole requests
-	flakyLog      plan.Feature = "flaky-log"    // the log refuses single operations
-	audited       plan.Feature = "audited"      // see mount.audit
-	forgetful     plan.Feature = "forgetful"    // caches often lack extents, as they do for large files
-	fileByFile    plan.Feature = "file-by-file" // every few steps, a caller creates and writes a file
-	kernelCache   plan.Feature = "kernel-cache" // the kernel caches names and attributes
-	inTurn        plan.Feature = "in-turn"      // the steps are those of package rules
-	smallLimits   plan.Feature = "small-limits" // of journals and batches; see seeded/limits.go
+	stormy        plan.Feature = "stormy"        // faults are frequent
+	unreachable   plan.Feature = "unreachable"   // requests over a cut link fail at once
+	briefOpens    plan.Feature = "brief-opens"   // callers keep no file open for long
+	longStalls    plan.Feature = "long-stalls"   // a stall may outlast timers and whole requests
+	flakyLog      plan.Feature = "flaky-log"     // the log refuses single operations
+	audited       plan.Feature = "audited"       // see mount.audit
+	forgetful     plan.Feature = "forgetful"     // caches often lack extents, as they do for large files
+	fileByFile    plan.Feature = "file-by-file"  // every few steps, a caller creates and writes a file
+	kernelCache   plan.Feature = "kernel-cache"  // the kernel caches names and attributes
+	inTurn        plan.Feature = "in-turn"       // the steps are those of package rules
+	smallLimits   plan.Feature = "small-limits"  // of journals and batches; see seeded/limits.go
+	briefTrash    plan.Feature = "brief-trash"   // files expire there after a minute
+	locking       plan.Feature = "locking"       // most steps are about locks, on the files that callers have in common
+	processLocks  plan.Feature = "process-locks" // see locks.go
 
 	manyNodes plan.Feature = "many-nodes" // the product's storage nodes; the features below need it
 	twoDisks  plan.Feature = "two-disks"
@@ -79,13 +82,17 @@ var features = []chance{
 	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 40}, {eager, 30},
 	{watchful, 40}, {flakyStore, 15}, {lateReplies, 45}, {roaming, 40}, {jobs, 50}, {closeSync, 10},
 	{stormy, 25}, {unreachable, 50}, {briefOpens, 25}, {longStalls, 40}, {flakyLog, 20}, {audited, 80},
-	{forgetful, 25}, {fileByFile, 35}, {manyNodes, 20}, {kernelCache, 50}, {smallLimits, 30},
+	{forgetful, 25}, {fileByFile, 35}, {manyNodes, 20}, {kernelCache, 50}, {smallLimits, 30}, {briefTrash, 20},
+	{locking, 12}, {processLocks, 40},
 }
 
 // Each seed that is a multiple of turnsEvery has the feature inTurn, and only these others.
-const turnsEvery = 10
+const turnsEvery = 5
 
-var turnFeatures = []chance{{inTurn, 100}, {trash, 50}, {writeThrough, 25}, {slow, 40}, {lateReplies, 20}, {stalls, 30}}
+var turnFeatures = []chance{
+	{inTurn, 100}, {trash, 60}, {writeThrough, 25}, {slow, 40}, {lateReplies, 20}, {stalls, 30}, {noInline, 40},
+	{smallLimits, 40},
+}
 
 // nodeFeatures are drawn in addition for runs with manyNodes, which need blobs, and some of several chunks.
 var nodeFeatures = []chance{
@@ -93,7 +100,8 @@ var nodeFeatures = []chance{
 	{fileByFile, 50},
 }
 
-// kind is a kind of step. weight says how frequent it is in the runs that have it.
+// kind is a kind of step. weight says how frequent it is in the runs that have it. With 0, only a feature
+// brings it.
 type kind struct {
 	name   string
 	weight int
@@ -120,7 +128,7 @@ var families = [][]kind{
 		{"lookup", 30, (*caller).lookup}, {"list", 20, (*caller).list}, {"fsync-dir", 10, (*caller).fsyncDir},
 		{"mkdir", 15, (*caller).mkdir}, {"mknod", 5, (*caller).mknod}, {"link", 20, (*caller).hardLink},
 		{"unlink", 20, (*caller).unlink}, {"rmdir", 10, (*caller).rmdir}, {"rename", 30, (*caller).rename},
-		{"whiteout", 10, (*caller).whiteout}, {"find-name", 3, (*caller).findName},
+		{"whiteout", 10, (*caller).whiteout}, {"find-name", 3, (*caller).findName}, {"linger", 2, (*caller).linger},
 	},
 	{ // gateways
 		{"read-version", 5, (*caller).readVersion}, {"replace", 5, (*caller).replace},
@@ -130,7 +138,7 @@ var families = [][]kind{
 	{ // the rest
 		{"lock", 20, (*caller).lock}, {"statfs", 3, (*caller).statfs}, {"remove-tree", 5, (*caller).removeTree},
 		{"snapshot", 3, (*caller).snapshot}, {"read-snapshot", 5, (*caller).readSnapshot},
-		{"clone-tree", 2, (*caller).cloneTree},
+		{"clone-tree", 2, (*caller).cloneTree}, {"doze", 0, (*caller).doze},
 	},
 }
 
@@ -143,12 +151,14 @@ var commonFaults = []kind{
 	{"failover", 3, (*caller).failover}, {"absence", 3, (*caller).absence}, {"crash", 3, (*caller).crash},
 	{"upgrade", 3, (*caller).upgrade}, {"quota", 3, (*caller).quota}, {"policy", 2, (*caller).policy},
 	{"raise-level", 1, (*caller).raiseLevel}, {"chain", 1, (*caller).chain}, {"end-session", 1, (*caller).endSession},
+	{"election-in-absence", 1, (*caller).electionInAbsence},
 }
 
 // storeFaults are the storage faults of runs without manyNodes, which have a single store.
 var storeFaults = []kind{
 	{"store-down", 2, (*caller).storeDown}, {"store-full", 3, (*caller).storeFull},
-	{"store-tight", 1, (*caller).storeTight}, {"disk-replaced", 3, (*caller).diskReplaced},
+	{"store-tight", 1, (*caller).storeTight}, {"store-low", 1, (*caller).storeLow},
+	{"disk-replaced", 3, (*caller).diskReplaced},
 }
 
 func find(kinds []kind, name string) *kind {
@@ -182,7 +192,8 @@ func Expected() []string {
 	list := []string{cluster.InDoubt, cluster.Dropped, cluster.Repeated, cluster.Collected, expiry, away, lossReported,
 		cluster.Denied, jobTold, suspendedSession, resumedWork, rescued, auditedRecord, auditedPin, oneMoment, chained}
 	list = append(list, storage.Expected...)
-	list = append(list, cachedName, cachedMissing, cachedAttr)
+	list = append(list, cachedName, cachedMissing, cachedAttr, severalLocks, expiredInTrash, purgedForSpace, checkedLease,
+		checkedOrphan)
 	list = append(list, rules.Expected()...)
 	for _, f := range slices.Concat(features, nodeFeatures, turnFeatures) {
 		list = append(list, "feature "+string(f.Feature))
@@ -224,8 +235,13 @@ func Draw(seed uint64) *plan.Plan {
 	faults := slices.Concat(commonFaults, storeFaults)
 	if p.Has(manyNodes) {
 		drawFeatures(d, p, nodeFeatures)
-		p.Features = slices.DeleteFunc(p.Features, func(f plan.Feature) bool { return f == oldLevel }) // it has no void votes
+		p.Features = slices.DeleteFunc(p.Features, func(f plan.Feature) bool {
+			return f == oldLevel || f == briefTrash || f == locking // the first has no void votes; the others would only cost time
+		})
 		faults = commonFaults
+	}
+	if p.Has(locking) {
+		p.Features = slices.DeleteFunc(p.Features, func(f plan.Feature) bool { return f == ownDirs || f == briefOpens || f == fileByFile })
 	}
 	var urn []string
 	for len(urn) < 100 {
@@ -243,7 +259,18 @@ func Draw(seed uint64) *plan.Plan {
 	if p.Has(stormy) {
 		urn = append(urn, slices.Repeat(drawKinds(d, faults, 30), 3)...)
 	}
+	if p.Has(briefTrash) {
+		urn = append(urn, slices.Repeat([]string{"unlink", "rename"}, len(urn)/20)...)
+		urn = append(urn, "doze", "snapshot")
+	}
+	if p.Has(locking) {
+		urn = append(urn, slices.Repeat([]string{"lock"}, 2*len(urn))...)
+		urn = append(urn, slices.Repeat([]string{"failover", "upgrade", "absence", "election-in-absence"}, d.IntN(1+len(urn)/100))...)
+	}
 	callers, hurry, rests := []int{1, 2, 2, 2, 3, 4, 5, plan.Callers}[d.IntN(8)], d.Float64(), 0.03*float64(d.IntN(3))
+	if p.Has(locking) {
+		callers = max(callers, 3)
+	}
 	firstCaller, pauseMax := 2*d.IntN(plan.Mounts), 30*time.Millisecond
 	if p.Has(leisurely) {
 		pauseMax = 500 * time.Millisecond
@@ -301,7 +328,7 @@ const argsMax = 60
 // drawKinds returns the names of about share per cent of the kinds, each as often as its drawn weight.
 func drawKinds(d *rand.Rand, kinds []kind, share int) (urn []string) {
 	for _, k := range kinds {
-		if d.IntN(100) < share {
+		if d.IntN(100) < share && k.weight > 0 {
 			urn = append(urn, slices.Repeat([]string{k.name}, 1+d.IntN(2*k.weight))...)
 		}
 	}

@@ -32,6 +32,17 @@ func (c *caller) absence() {
 	setFor(&c.link.CutUntil, d)
 }
 
+// electionInAbsence gives the mount's session to a leader that knows neither its locks nor its open files.
+func (c *caller) electionInAbsence() {
+	d := c.sessionTimeout() * time.Duration(2+c.pick(3))
+	c.Notef(c.name, "… for %v", d)
+	c.NoteDelay(&c.link, d)
+	c.link.CutUntil, c.link.Rejects = later(c.link.CutUntil, d), c.plan.Has(unreachable)
+	time.Sleep(c.sessionTimeout() * time.Duration(c.pick(4)) / 2)
+	c.Failover()
+	time.Sleep(time.Until(c.link.CutUntil))
+}
+
 // endSession ends the mount's session as an operator does. The mount may not hear of it.
 func (c *caller) endSession() {
 	s, exists, _ := c.View().Session(c.proc.Session())
@@ -87,6 +98,13 @@ func (c *caller) storeDown() {
 func (c *caller) storeFull() { setFor(&c.Store.FullUntil, c.pickDuration()/10) }
 
 func (c *caller) storeTight() { setFor(&c.Store.TightUntil, c.pickDuration()) }
+
+// storeLow leaves so little space that the trash gives way, but enough for the writes.
+func (c *caller) storeLow() {
+	d := c.pickDuration()
+	c.Store.TightUntil = later(c.Store.TightUntil, d)
+	setFor(&c.Store.LowUntil, d)
+}
 
 func (c *caller) diskReplaced() {
 	c.Notef("op", "replace the disk: %v", cluster.Verdict(c.Store.ReplaceDisk()))

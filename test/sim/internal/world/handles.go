@@ -14,10 +14,10 @@ type handle struct {
 	*vfs.Handle
 	id        uint64
 	session   fs.SessionID // under which the open began
+	suspended model.Moment // when that session was first suspended afterwards; 0: never
 	appends   bool
 	temporary bool
 	broken    bool // a call has failed in a way that lasts
-	lock      *heldLock
 }
 
 func (c *caller) pickFlags() uint32 {
@@ -101,12 +101,13 @@ func (c *caller) closeIn(slot **handle) {
 		return
 	}
 	k := c.beginOn(h, "close %d", h.Ino()).reporting()
-	h.lock.release(k)
+	claims := c.closeLocks(k, h)
 	err := h.Flush(k.ctx)
 	delete(c.handles, h.id)
 	h.Release()
 	*slot = nil
 	c.end(k, err)
+	free(k, claims)
 }
 
 func (c *caller) fsync() {

@@ -4,108 +4,276 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"dfs/fs"
 	"dfs/test/sim/internal/model"
 )
 
-// heldLock is one request for a file lock. Each handle is an owner, and has one lock at most.
-type heldLock struct {
-	fs.Lock
+// Each handle owns a flock and any number of ranges. With the feature processLocks, the ranges belong to
+// the caller instead, through all its handles, and any close of a file releases them.
+
+// lockCells is how many bytes of a file the calls lock. The last one stands for all that follow it.
+const lockCells = 5
+
+// claim is what one request asks of one byte. A request for a write lock also claims a read lock, which
+// stays after a downgrade.
+type claim struct {
+	fs.Lock   // of the whole request, but with the Type of this claim
+	cell      uint64
 	request   *call
 	state     fs.LockState // 0: the request has failed
-	released  *call        // the first unlock or close; nil: none has begun
-	unlocked  bool         // that call has certainly released the lock
 	disturbed bool         // the mount has attached anew during the request
+
+	released model.Moment // the beginning of the first call that may have ended it; 0: none has begun
+	freed    model.Moment // the end of the first call that has certainly done so; 0: none has
+	doubted  model.Moment // the beginning of the owner's first request that has failed since
 }
 
-// release is called when a call begins that releases the lock. l may be nil.
-func (l *heldLock) release(k *call) {
-	if l != nil && l.released == nil {
-		l.released = k
+func cellsOf(l fs.Lock) (first, last uint64) { return l.Start, min(l.End, lockCells-1) }
+
+func (c *caller) processOwner() uint64 { return 1<<32 + uint64(slices.Index(c.callers, c)) }
+
+// pickLock returns a lock for an owner that uses a handle.
+func (c *caller) pickLock(h *handle) fs.Lock {
+	l := fs.Lock{Ino: h.Ino(), Kind: fs.LockFlock, Owner: h.id, Type: fs.LockType(1 + c.pick(2)), End: fs.LockEnd}
+	if start := uint64(c.pick(lockCells + 1)); start < lockCells {
+		l.Kind, l.Start, l.Owner = fs.LockRange, start, either(c.world, processLocks, c.processOwner(), h.id)
+		if end := start + []uint64{0, 0, 0, 1, 2, lockCells}[c.pick(6)]; end < lockCells-1 {
+			l.End = end
+		}
+	}
+	return l
+}
+
+// claimsOf returns the claims of an owner on the bytes of l that may still hold.
+func (c *caller) claimsOf(l fs.Lock) (list []*claim) {
+	first, last := cellsOf(l)
+	for _, o := range c.claims[l.Ino] {
+		if o.request.by == c && o.Kind == l.Kind && o.Owner == l.Owner && first <= o.cell && o.cell <= last && o.freed == 0 {
+			list = append(list, o)
+		}
+	}
+	return list
+}
+
+// claim records a request.
+func (c *caller) claim(k *call, l fs.Lock) (list []*claim) {
+	for cell, last := cellsOf(l); cell <= last; cell++ {
+		for one := l; one.Type >= fs.LockRead; one.Type-- {
+			list = append(list, &claim{Lock: one, cell: cell, request: k})
+		}
+	}
+	c.claims[l.Ino] = append(c.claims[l.Ino], list...)
+	return list
+}
+
+// release is called when a call begins that ends some claims. If a request has failed before, the mount
+// may have given them up then. It must have said so, by failing the handle.
+func release(k *call, claims []*claim) {
+	for _, o := range claims {
+		if o.released == 0 && o.doubted != 0 && o.request.handle.LockLost() != nil {
+			o.released = o.doubted
+		}
+		o.released = cmp.Or(o.released, k.Begin)
 	}
 }
 
-// lock releases the lock of a handle, or else requests one.
+func free(k *call, claims []*claim) {
+	for _, o := range claims {
+		o.freed = k.End
+	}
+}
+
 func (c *caller) lock() {
 	h := c.pickHandle()
 	if h == nil {
 		return
 	}
-	if h.lock != nil {
-		c.unlock(h)
-		return
-	}
-	l := &heldLock{Lock: fs.Lock{Ino: h.Ino(), Kind: fs.LockFlock, Owner: h.id, Type: fs.LockType(1 + c.pick(2)), End: fs.LockEnd}}
-	if n := uint64(c.pick(6)); n < 4 {
-		l.Kind, l.Start, l.End = fs.LockRange, n/2, n/2+n%2
-	}
-	if c.pick(6) == 5 {
+	switch l, way := c.pickLock(h), c.pick(12); {
+	case way < 3:
+		c.unlock(h, l)
+	case way < 5:
 		c.testLock(h, l)
-		return
+	default:
+		c.requestLock(h, l, way > 9)
 	}
-	wait := c.pick(3) == 0
+}
+
+func (c *caller) requestLock(h *handle, l fs.Lock, wait bool) {
 	k := c.beginOn(h, "%v %d for %v, bytes %d to %d, wait %t", l.Kind, l.Ino, l.Type, l.Start, l.End, wait)
-	l.request, c.locks = k, append(c.locks, l)
+	replaced := c.claimsOf(l)
+	writes := slices.ContainsFunc(replaced, func(o *claim) bool { return o.Type == fs.LockWrite && o.released == 0 })
+	if converts := l.Kind == fs.LockFlock && writes != (l.Type == fs.LockWrite); !converts { // flock(2) first drops the old lock
+		replaced = slices.DeleteFunc(replaced, func(o *claim) bool { return o.Type <= l.Type })
+	}
+	release(k, replaced)
+	claims := c.claim(k, l)
 	if wait { // the holder may never release its lock
 		var cancel context.CancelFunc
 		k.ctx, cancel = context.WithCancel(k.ctx)
-		defer time.AfterFunc(300*time.Millisecond, cancel).Stop()
+		patience := []time.Duration{300 * time.Millisecond, 2 * c.sessionTimeout()}[c.pick(8)/7]
+		defer time.AfterFunc(patience, cancel).Stop()
 	}
 	wasAttached := c.proc.conn.IsAttached()
-	state, err := h.Lock(k.ctx, l.Lock, wait)
-	if c.end(k, err) {
-		l.state, l.disturbed = state, c.attached > k.Begin || !wasAttached
-		c.Notef(c.name, "#%d granted: %t", k.ID, state == fs.LockGranted)
+	state, err := h.Lock(k.ctx, l, wait)
+	if !c.end(k, err) {
+		state = 0
+		for _, o := range c.claimsOf(wholeFile(l)) {
+			o.doubted = cmp.Or(o.doubted, k.Begin)
+		}
 	}
-	if l.state == fs.LockGranted {
-		h.lock = l
+	c.Notef(c.name, "#%d granted: %t", k.ID, state == fs.LockGranted)
+	for _, o := range claims {
+		o.state, o.disturbed = state, c.attached > k.Begin || !wasAttached
+	}
+	if state != fs.LockGranted {
+		free(k, claims)
+		return
+	}
+	if hidden := c.hiddenSince(k.session); hidden != 0 && hidden < k.Begin && k.session == k.lastSession {
+		c.failf("locks: #%d was granted, although the log had taken the locks of its session", k.ID)
+	}
+	free(k, replaced)
+	if len(c.claimsOf(wholeFile(l))) > len(claims) && l.Kind == fs.LockRange {
+		c.Reached[severalLocks]++
 	}
 }
 
-// testLock is F_GETLK. A conflict counts as a refused request.
-func (c *caller) testLock(h *handle, l *heldLock) {
+const severalLocks = "route lock of an owner that has others"
+
+func wholeFile(l fs.Lock) fs.Lock {
+	l.Start, l.End = 0, fs.LockEnd
+	return l
+}
+
+// checkLostLocks is called when a call through a handle has succeeded. That must not happen if the handle
+// was open when the mount lost a lock: its user may rely on that.
+func (c *caller) checkLostLocks(k *call) {
+	if verb := k.verb(); k.handle.session == k.session || verb == "close" || verb == "unlock" || verb == "test" {
+		return
+	}
+	opened := c.calls[k.handle.id-1].lastSession
+	for _, claims := range c.claims {
+		for _, o := range claims {
+			r := o.request
+			isHeld := o.state == fs.LockGranted && o.released == 0 && o.doubted == 0 && r.session == r.lastSession
+			if isHeld && r.Mount == k.Mount && 0 < opened && opened <= r.session && r.session < k.session {
+				c.failf("lost lock: #%d has succeeded, although the lock of #%d has ended with its session", k.ID, r.ID)
+			}
+		}
+	}
+}
+
+// lockTest is a call of F_GETLK that has succeeded.
+type lockTest struct {
+	*call
+	asked    fs.Lock
+	conflict *fs.Lock // nil: there was none
+}
+
+func (c *caller) testLock(h *handle, l fs.Lock) {
 	k := c.beginOn(h, "test %v %d for %v, bytes %d to %d", l.Kind, l.Ino, l.Type, l.Start, l.End)
-	if _, _, busy, err := h.TestLock(k.ctx, l.Lock); c.end(k, err) && busy {
-		l.request, l.state, c.locks = k, fs.LockBusy, append(c.locks, l)
+	conflict, _, busy, err := h.TestLock(k.ctx, l)
+	if t := (lockTest{call: k, asked: l}); c.end(k, err) {
+		if c.Notef(c.name, "#%d saw %+v", k.ID, conflict); busy {
+			t.conflict = &conflict
+		}
+		c.lockTests = append(c.lockTests, t)
 	}
 }
 
-func (c *caller) unlock(h *handle) {
-	k, l := c.beginOn(h, "unlock %d", h.Ino()), h.lock
-	l.release(k)
-	_, err := h.Unlock(k.ctx, l.Lock)
-	l.unlocked, h.lock = c.end(k, err), nil
-	h.broken = h.broken || !l.unlocked // the unlock goes on in the background
+func (c *caller) unlock(h *handle, l fs.Lock) {
+	k, claims := c.beginOn(h, "unlock %v %d, bytes %d to %d", l.Kind, l.Ino, l.Start, l.End), c.claimsOf(l)
+	release(k, claims)
+	if _, err := h.Unlock(k.ctx, l); c.end(k, err) {
+		free(k, claims)
+	} else {
+		h.broken = true // the unlock goes on in the background
+	}
 }
 
-func (l *heldLock) conflicts(o *heldLock) bool {
-	return l.Ino == o.Ino && l.Kind == o.Kind && l.Owner != o.Owner && l.Start <= o.End && o.Start <= l.End &&
-		(l.Type == fs.LockWrite || o.Type == fs.LockWrite)
+// closeLocks does what the kernel does for locks at close(2). It returns the claims that are certainly
+// over once the handle is released.
+func (c *caller) closeLocks(k *call, h *handle) []*claim {
+	l := fs.Lock{Ino: h.Ino(), Kind: fs.LockFlock, Owner: h.id, End: fs.LockEnd}
+	flocks := c.claimsOf(l)
+	l.Kind, l.Owner = fs.LockRange, either(c.world, processLocks, c.processOwner(), h.id)
+	ranges := c.claimsOf(l)
+	all := slices.Concat(flocks, ranges)
+	if release(k, all); c.plan.Has(processLocks) && len(ranges) > 0 && h.CloseLocks(k.ctx, l.Owner) != nil {
+		return flocks
+	}
+	return all
+}
+
+// conflicts reports whether o is in the way of a lock on a mount.
+func (o *claim) conflicts(l fs.Lock, on model.Mount) bool {
+	first, last := cellsOf(l)
+	return o.Kind == l.Kind && (o.Owner != l.Owner || o.request.Mount != on) && first <= o.cell && o.cell <= last &&
+		(o.Type == fs.LockWrite || l.Type == fs.LockWrite)
+}
+
+// certain returns when an owner has certainly held a claim. Its End is less than its Begin if it never has.
+func (w *world) certain(o *claim) model.Span {
+	if o.state != fs.LockGranted {
+		return model.Span{Begin: math.MaxInt}
+	}
+	return model.Span{Begin: o.request.End, End: min(o.released, cmp.Or(w.hiddenSince(o.request.session), math.MaxInt))}
+}
+
+// mayBlock reports whether a claim explains why a call has met a conflict.
+func (w *world) mayBlock(o *claim, k *call) bool {
+	if o.state == fs.LockBusy {
+		return o.disturbed && o.request.Overlaps(k.Span) // the grant may be lost; see docs/guarantees.md
+	}
+	isFree := o.freed != 0 && o.freed < k.Begin && w.ended[o.request.session] > k.End
+	return o.request.Begin < k.End && !isFree
 }
 
 // checkLocks verifies that no two owners held conflicting locks, and that each refusal had a reason.
 func (w *world) checkLocks() {
-	heldUntil := func(l *heldLock) model.Moment {
-		return min(l.released.Begin, cmp.Or(w.hiddenSince(l.request.session), math.MaxInt))
+	for _, claims := range w.claims {
+		for i, o := range claims {
+			w.checkExclusion(o, claims[:i])
+			if isFirst := i == 0 || claims[i-1].request != o.request; isFirst && o.state > fs.LockGranted {
+				w.checkRefusal(o.request, o.Lock, nil)
+			}
+		}
 	}
-	for _, l := range w.locks {
-		blocked := false
-		for _, o := range w.locks {
-			if !l.conflicts(o) {
-				continue
-			}
-			if l.state == fs.LockGranted && o.state == fs.LockGranted &&
-				max(l.request.End, o.request.End) < min(heldUntil(l), heldUntil(o)) {
-				w.failf("locks: #%d and #%d were both granted", l.request.ID, o.request.ID)
-			}
-			free := o.unlocked && o.released.End < l.request.Begin && w.ended[o.request.session] > l.request.End
-			lostGrant := o.request.Overlaps(l.request.Span) && o.disturbed // see docs/guarantees.md
-			blocked = blocked || lostGrant || o.state != fs.LockBusy && o.request.Begin < l.request.End && !free
+	for _, t := range w.lockTests {
+		if t.conflict != nil {
+			w.checkRefusal(t.call, t.asked, t.conflict)
+			continue
 		}
-		if l.state > fs.LockGranted && !blocked {
-			w.failf("locks: #%d was refused, but nobody held a conflicting lock", l.request.ID)
+		for _, o := range w.claims[t.ino] {
+			if held := w.certain(o); o.conflicts(t.asked, t.Mount) && held.Begin < t.Begin && t.End < held.End {
+				w.failf("locks: #%d has not seen the lock of #%d", t.ID, o.request.ID)
+			}
 		}
+	}
+}
+
+func (w *world) checkExclusion(l *claim, others []*claim) {
+	one, held := l.Lock, w.certain(l)
+	one.Start, one.End = l.cell, l.cell
+	for _, o := range others {
+		if !o.conflicts(one, l.request.Mount) {
+			continue
+		}
+		if other := w.certain(o); max(held.Begin, other.Begin) < min(held.End, other.End) {
+			w.failf("locks: #%d and #%d were both granted", o.request.ID, l.request.ID)
+		}
+	}
+}
+
+// checkRefusal looks for a lock that was in the way of l. If the call has named one, it must be that.
+func (w *world) checkRefusal(k *call, l fs.Lock, named *fs.Lock) {
+	if !slices.ContainsFunc(w.claims[l.Ino], func(o *claim) bool {
+		isNamed := named == nil || o.Type == named.Type && named.Start <= o.cell && o.cell <= named.End
+		return isNamed && o.conflicts(l, k.Mount) && w.mayBlock(o, k)
+	}) {
+		w.failf("locks: #%d was refused, but nobody held a conflicting lock", k.ID)
 	}
 }

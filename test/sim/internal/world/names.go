@@ -133,8 +133,9 @@ func (c *caller) hardLink() {
 	c.history.Naming(&k.Call, model.Ino(ino))
 }
 
-func (c *caller) unlink() {
-	n := c.pickUsedName()
+func (c *caller) unlink() { c.unlinkAt(c.pickUsedName()) }
+
+func (c *caller) unlinkAt(n fs.Name) {
 	k := c.begin(0, "unlink %s", show(n)).changing()
 	c.end(k, c.proc.Unlink(k.ctx, n.Dir, n.Name))
 	c.history.Names(&k.Call, func(t *model.Tree) { t.Unlink(nameOf(n)) }, model.Ino(n.Dir))

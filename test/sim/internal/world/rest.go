@@ -24,6 +24,10 @@ func (w *world) rest() {
 		m.closeFiles()
 	}
 	w.awaitNoLeftovers()
+	if w.plan.Has(briefTrash) {
+		w.checkTrash(w.observer("is the trash"))
+		w.awaitExpiry()
+	}
 	w.compareAll()
 	for _, m := range w.mounts {
 		w.must("umount", errors.Join(m.proc.Close(w.life), syscall.Close(m.ledger)))
@@ -51,7 +55,7 @@ func (m *mount) closeFiles() {
 		for i, h := range c.slots {
 			if h != nil {
 				m.checkPinned(h)
-				c.readAt(h, 0, model.Blocks)
+				c.readUncached(h)
 				c.closeIn(&c.slots[i])
 			}
 		}

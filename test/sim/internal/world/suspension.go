@@ -35,6 +35,9 @@ func (w *world) suspended(cmd *command.Suspend) {
 		}
 		m.noteCause()
 		m.recovers.Announce()
+		for _, h := range m.handles {
+			h.suspended = cmp.Or(h.suspended, w.tick())
+		}
 		w.suspensions[s.ID] = &suspension{record: s, began: time.Now(), since: w.tick(), changed: map[fs.Ino]bool{}}
 	}
 }
@@ -109,13 +112,19 @@ func (w *world) checkEndOfSuspension(id fs.SessionID) {
 // isLockWanted reports whether another mount has asked for a lock on a file that a suspended session
 // may have had locked.
 func (m *mount) isLockWanted(s *suspension) bool {
-	return slices.ContainsFunc(m.locks, func(other *heldLock) bool {
-		k := other.request
-		return k.Mount != m.id && slices.ContainsFunc(m.locks, func(own *heldLock) bool {
-			isFree := own.unlocked && own.released.End < s.since && !slices.Contains(s.work.Locked, own.Ino)
-			return own.request.Mount == m.id && own.Ino == other.Ino && !isFree
-		}) && (k.End == 0 || k.End > s.since || k.err != nil) // the request of a failed call may still wait
-	})
+	isAsking := func(k *call) bool { // the request of a failed call may still wait
+		return k.Mount != m.id && (k.End == 0 || k.End > s.since || k.err != nil)
+	}
+	for ino, claims := range m.claims {
+		mayHold := slices.ContainsFunc(claims, func(own *claim) bool {
+			isFree := own.freed != 0 && own.freed < s.since && !slices.Contains(s.work.Locked, ino)
+			return own.request.Mount == m.id && !isFree
+		})
+		if mayHold && slices.ContainsFunc(m.calls, func(k *call) bool { return k.step == "lock" && k.ino == ino && isAsking(k) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // isSpaceWanted reports whether a limit during a suspension may have made others need its reservations.

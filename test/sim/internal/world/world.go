@@ -54,6 +54,7 @@ type world struct {
 	writes  map[fs.Ino]int
 
 	mappedFile fs.Ino
+	orphaned   map[fs.Ino]model.Moment // when each file lost its last name
 	deletions  []deletion
 
 	largest      uint64  // the most bytes that a file has used
@@ -69,7 +70,11 @@ type world struct {
 	unproven    map[fs.Ino]bool   // directories with a change that no result of a transaction shows
 	versions    map[fs.Ino]uint64 // in the last result, or ambiguous
 	snapshots   map[string]*image
-	locks       []*heldLock
+	claims      map[fs.Ino][]*claim
+	lockTests   []lockTest
+
+	entries      int // that the log has applied
+	committedTxs map[fs.TxID]bool
 
 	endedByOperator []fs.SessionID
 }
@@ -104,8 +109,11 @@ func Run(p *plan.Plan, cfg Config) plan.Result {
 
 // takeTurns has package rules carry out the plan.
 func (w *world) takeTurns(env *cluster.Env) plan.Result {
-	env.Reached["feature "+string(inTurn)]++
+	for _, f := range w.plan.Features {
+		env.Reached["feature "+string(f)]++
+	}
 	r := rules.Start(w.life, env, rules.Config{Trash: w.plan.Has(trash), WriteThrough: w.plan.Has(writeThrough),
+		NoInline: w.plan.Has(noInline), ShortReplies: w.plan.Has(smallLimits),
 		Failf: func(format string, args ...any) {
 			w.cfg.Abort(plan.Result{Failure: fmt.Sprintf(format, args...), Digest: env.Digest, Reached: env.Reached})
 		}})
@@ -123,6 +131,7 @@ func (w *world) form(env *cluster.Env) {
 	w.running, w.stamps, w.snapshots = map[uint64]*call{}, map[fs.Time]*call{}, map[string]*image{}
 	w.writes, w.unproven, w.suspensions = map[fs.Ino]int{}, map[fs.Ino]bool{}, map[fs.SessionID]*suspension{}
 	w.versions, w.sessions, w.ended = map[fs.Ino]uint64{}, map[fs.SessionID]*mount{}, map[fs.SessionID]model.Moment{}
+	w.claims, w.committedTxs, w.orphaned = map[fs.Ino][]*claim{}, map[fs.TxID]bool{}, map[fs.Ino]model.Moment{}
 	for _, f := range w.plan.Features {
 		if env.Reached["feature "+string(f)]++; f != stalls && f != plan.Timed {
 			w.timed.Features = append(w.timed.Features, f)

@@ -1,0 +1,64 @@
+package main
+
+// mountFaults try the simulation's checks of locks, the trash, removed files that are open, slow mounts and
+// the end of leases. Those with a scripted test were in the product.
+var mountFaults = []fault{
+	{"locks: a new leader learns of one range of each owner", fixedSeeds, []edit{
+		{"fs/vfs/locktable/table.go", "list = append(list, o.lock(r))", "list = []fs.Lock{o.lock(r)}"},
+	}},
+	{"locks: an unlock in the middle of a range releases its end", fixedSeeds, []edit{
+		{"fs/lock/ranges.go", "if x.End > end {", "if x.End > end && x.Start >= start {"},
+	}},
+	{"locks: a write lock merges with the read lock before it", fixedSeeds, []edit{
+		{"fs/lock/ranges.go", "out[n-1].Type == x.Type && ", ""},
+	}},
+	{"locks: a downgrade wakes no reader", fixedSeeds, []edit{
+		{"fs/lock/call.go", "t.serve(l.Ino, o)", ""},
+	}},
+	{"locks: a session resumes although another has had its lock", fixedSeeds, []edit{
+		{"raftmeta/state/view_suspension.go", "s.LockedByOthers.MayHave); i >= 0", "s.LockedByOthers.MayHave); false"},
+	}},
+	{"trash: a file expires a tick early", fixedSeeds, []edit{
+		{"raftmeta/state/internal/machine/trash.go", "record.TrashTick + keep", "keep"},
+	}},
+	{"trash: younger files expire with the oldest", fixedSeeds, []edit{
+		{"raftmeta/leader/internal/trash/keeper.go", " && names[n].Due <= t.Clock", ""},
+	}},
+	{"trash: an emptying takes the files of other directories", fixedSeeds, []edit{
+		{"raftmeta/state/view_trash.go", "reachable && !below", "reachable && !below && false"},
+	}},
+	{"trash: a purge takes a file's data from the snapshots", fixedSeeds, []edit{
+		{"raftmeta/state/internal/machine/trash.go", "onlyUpTo(i.Ino, k.Era)", "onlyUpTo(i.Ino, 0)"},
+	}},
+	{"orphans: a new leader deletes what a suspended session has open", fixedSeeds, []edit{
+		{"raftmeta/leader/pins.go", "(known || !p.isOldOrphan(ino))", "(known || true)"},
+	}},
+	{"orphans: the leader deletes a file that one mount has open", fixedSeeds, []edit{
+		{"raftmeta/leader/pins.go", "if p.counts[ino] == 0 && (", "if p.counts[ino] <= 1 && ("},
+	}},
+	{"slow mount: a write does not wait for the space of a deleted file", fixedSeeds, []edit{
+		{"raftmeta/leader/tidy.go", "return waitFor(want, 3*l.cfg.Reap), nil, err",
+			"return fs.Reservation{Full: true}, nil, err"},
+	}},
+	{"slow mount: its reservation ends while it is silent", fixedSeeds, []edit{
+		{"raftmeta/reservations/reservations.go", "now.Sub(g.until) > silentLife", "now.After(g.until)"},
+	}},
+	{"slow mount: a keepalive that has waited in the network ends its reservation", fixedSeeds, []edit{
+		{"raftmeta/leader/stream.go", "heard-e.heard > keepaliveGapMax", "false"},
+	}},
+	{"slow mount: others stop waiting for its reservation when it is back", test{"./fs/vfs/writeback", "TestWaitForSpace_"}, []edit{
+		{"fs/vfs/writeback/reserve.go", "t.until = soon", "t.until = t.began.Add(limit)"},
+	}},
+	{"quota: a deleted file counts while its closed handle is being unlocked", inVFS("TestQuota_DeletedFileMakesRoom"), []edit{
+		{"fs/vfs/client/keepalive.go", "c.awaitClosedFiles(ctx)", ""},
+	}},
+	{"leases: a release that may be lost prolongs the other leases", test{"./fs/vfs/cache", "TestRelease_ProlongsNoLease"}, []edit{
+		{"fs/vfs/cache/table.go", "until = min(until, r.until)", "_ = r"},
+	}},
+	{"subtree: each move of a directory walks a loop of 16 million steps", test{"./raftmeta/state/internal/posix", "TestSearchForALoop_"}, []edit{
+		{"raftmeta/state/internal/posix/rename.go", "if at.Parent == at.Ino {", "if false {"},
+	}},
+	{"leases: the time of a revocation runs before it is sent", test{"./raftmeta/leases", "TestRecall_IsNotOverdueBefore"}, []edit{
+		{"raftmeta/leases/revoke.go", "one.push(recalls)\n\tnow := m.clock.Now()", "now := m.clock.Now()\none.push(recalls)"},
+	}},
+}
