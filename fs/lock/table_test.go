@@ -97,6 +97,32 @@ func TestDeadlock_SearchIsBounded(t *testing.T) {
 	}
 }
 
+func TestWithdrawnRequest_IsNotGranted(t *testing.T) {
+	s := newScript(t)
+	s.do(1, fs.LockTry, 0, write(1, 1, 0, 0), fs.LockGranted)
+	s.do(2, fs.LockWait, 1, write(1, 1, 0, 0), fs.LockQueued)
+	s.Withdraw(2)
+	s.do(1, fs.LockUnlock, 0, write(1, 1, 0, 0), fs.LockGranted)
+	s.do(3, fs.LockTry, 0, write(1, 1, 0, 0), fs.LockGranted)
+}
+
+func TestDowngradeThatHasWaited_LetsEarlierReadersIn(t *testing.T) {
+	s := newScript(t)
+	read := func(start, end uint64) fs.Lock {
+		l := write(1, 1, start, end)
+		l.Type = fs.LockRead
+		return l
+	}
+	s.do(1, fs.LockTry, 0, write(1, 1, 0, 0), fs.LockGranted)
+	s.do(3, fs.LockTry, 0, write(1, 1, 1, 1), fs.LockGranted)
+	s.do(2, fs.LockWait, 1, read(0, 0), fs.LockQueued)
+	s.do(1, fs.LockWait, 1, read(0, 1), fs.LockQueued)
+	s.do(3, fs.LockUnlock, 0, write(1, 1, 1, 1), fs.LockGranted)
+	if woken := s.Take(); len(woken) != 2 {
+		t.Errorf("it has woken %v", woken)
+	}
+}
+
 func TestFlock_FailedConversionLosesTheLock(t *testing.T) {
 	s := newScript(t)
 	s.do(1, fs.LockTry, 0, flock(fs.LockRead, 1), fs.LockGranted)

@@ -56,6 +56,27 @@ func TestLock_WithoutAnAnswerIsReleased(t *testing.T) {
 	})
 }
 
+// The release of the unwanted lock takes the part with it that the owner has held before.
+func TestLock_WithoutAnAnswerOverAHeldRangeFailsTheHandle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{OpTimeout: time.Second})
+		h := m.create("f")
+		must.Do(m.Sync(ctxT(t)))
+		_, elsewhere, _, err := w.mount(t, Config{}).Open(ctxT(t), h.Ino(), 0) // so the leader decides
+		must.Succeed(t, err)
+		defer elsewhere.Release()
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 5, 20), fs.LockGranted)
+		m.sw.set("lock.answer", fs.ErrUnavailable)
+		_, err = h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false)
+		mustBeErr(t, err, fs.ErrUnavailable)
+
+		m.sw.set("lock.answer", nil)
+		must.Happen(t, waitMax, "all its locks are given up", func() bool { return len(w.meta.Locks()) == 0 })
+		mustBeErr(t, h.LockLost(), fs.ErrFenced)
+	})
+}
+
 // The request never reaches the leader. The mount has forgotten the old lock by then, so nobody
 // else would release it.
 func TestFlock_WhoseConversionFailsIsReleasedAtTheLeader(t *testing.T) {
