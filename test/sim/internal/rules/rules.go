@@ -88,6 +88,9 @@ func Start(ctx context.Context, env *cluster.Env, cfg Config) *Run {
 	first.chmodTo(r.root, 0o777)
 	r.shared = first.mkdirAt(r.root, "s", 0o777)
 	r.recent = r.shared
+	if cfg.Trash && env.Dice("trash").IntN(3) == 0 {
+		first.setTrashOf(r.root, "1m")
+	}
 	r.addMount(fs.Scope{}, r.root, nil)
 	r.addMount(fs.Scope{Subtree: "/s"}, r.shared, nil)
 	r.addMount(fs.Scope{Squash: fs.Squash{All: true, UID: uids[0], GID: gids[0]}}, r.root, users{{uids[0], gids[0]}})
@@ -145,9 +148,7 @@ func (r *Run) End() {
 		s.compareSnapshot(i)
 	}
 	s.listQuotas()
-	for _, d := range r.deleted {
-		s.inspectDeleted(d)
-	}
+	s.inspectTrashAfter(commitMax + fs.TrashTimeMin + cluster.TrashLag + time.Second)
 	s.listLocks()
 	r.closeLockers(nil)
 	for _, m := range r.mounts {

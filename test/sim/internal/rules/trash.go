@@ -74,7 +74,10 @@ func (r *Run) isInTrash(d *deleted) bool {
 
 func (s *step) setTrash() {
 	s = s.asAdmin()
-	dir, value := pick(s, s.root, s.shared, s.pickNode((*node).isDir)), pick(s, "1m", "1m", "2m", "24h", fs.TrashOff)
+	s.setTrashOf(pick(s, s.root, s.shared, s.pickNode((*node).isDir)), pick(s, "1m", "1m", "2m", "24h", fs.TrashOff))
+}
+
+func (s *step) setTrashOf(dir *node, value string) {
 	s.syncAll() // the commit of a deletion decides its time
 	s.walkTo(dir)
 	s.changes(dir)
@@ -107,9 +110,16 @@ func (s *step) emptyTrash() {
 
 // wait lets files expire in the trash.
 func (s *step) wait() {
-	if slices.ContainsFunc(s.deleted, func(d *deleted) bool { return d.isLast && d.keep > 0 && d.keep < time.Hour && s.isInTrash(d) }) {
-		time.Sleep(time.Duration(20+s.dice.IntN(80)) * time.Second)
-		s.lookInTrash()
+	s.inspectTrashAfter(pick[time.Duration](s, 30, 50, 80) * time.Second)
+}
+
+// inspectTrashAfter sleeps only if a file is about to expire.
+func (s *step) inspectTrashAfter(pause time.Duration) {
+	if slices.ContainsFunc(s.deleted, func(d *deleted) bool { return d.isLast && d.keep == fs.TrashTimeMin && s.isInTrash(d) }) {
+		time.Sleep(pause)
+	}
+	for _, d := range s.deleted {
+		s.asAdmin().inspectDeleted(d)
 	}
 }
 
