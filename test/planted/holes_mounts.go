@@ -12,6 +12,9 @@ var mountFaults = []fault{
 	{"locks: a write lock merges with the read lock before it", fixedSeeds, []edit{
 		{"fs/lock/ranges.go", "out[n-1].Type == x.Type && ", ""},
 	}},
+	{"locks: the mount forgets locks that the leader still has", test{"./fs/vfs/locktable", "TestReclaim_ReportsTheLeast"}, []edit{
+		{"fs/vfs/locktable/table.go", "t.setHeld(o, lowered)", "t.setHeld(o, lowered[:0])"},
+	}},
 	{"locks: a downgrade wakes no reader", fixedSeeds, []edit{
 		{"fs/lock/call.go", "t.serve(l.Ino, o)", ""},
 	}},

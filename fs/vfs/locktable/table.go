@@ -150,14 +150,17 @@ func (t *Table) Requesting(o *Owner, l *fs.Lock) {
 }
 
 // Requested is called when the outcome of a request for l is known. If a downgrade was refused
-// after Reclaim had reported it as done, the owner's locks are lost.
+// after Reclaim had reported it as done, the write lock is lost, and the owner's handles fail. The
+// table keeps what the leader still has, so that closing the file releases it.
 func (t *Table) Requested(o *Owner, l *fs.Lock, granted bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, isDowngrade := o.downgrades[l]
 	delete(o.downgrades, l)
 	if isDowngrade && !granted && o.reclaimedLess {
-		t.lose(o)
+		t.loseHandles(o)
+		lowered, _ := o.held.Lowered(l.Start, l.End)
+		t.setHeld(o, lowered)
 	}
 	if len(o.downgrades) == 0 {
 		o.reclaimedLess = false

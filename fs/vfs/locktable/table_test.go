@@ -24,12 +24,12 @@ func grant(t *Table, generation uint64, s *session.Session, o *Owner, h Handle, 
 // refused, the lock is lost.
 func TestReclaim_ReportsTheLeastThatMayBeHeld(t *testing.T) {
 	table, s, h := New(), &session.Session{}, &handle{}
-	l := fs.Lock{Kind: fs.LockRange, Owner: 1, Type: fs.LockWrite, End: 9}
+	l := fs.Lock{Ino: 1, Kind: fs.LockRange, Owner: 1, Type: fs.LockWrite, End: 9}
 	o := table.Use(&l)
 	table.Requesting(o, &l)
 	grant(table, 0, s, o, h, &l)
 	table.Requested(o, &l, true)
-	lower := fs.Lock{Kind: fs.LockRange, Owner: 1, Type: fs.LockRead, Start: 5, End: 20}
+	lower := fs.Lock{Ino: 1, Kind: fs.LockRange, Owner: 1, Type: fs.LockRead, Start: 5, End: 20}
 	table.Requesting(o, &lower)
 	all := table.Reclaim(s)
 	if len(all.Locks) != 2 || all.Locks[0].Type != fs.LockWrite || all.Locks[0].End != 4 || all.Locks[1].Type != fs.LockRead {
@@ -39,8 +39,11 @@ func TestReclaim_ReportsTheLeastThatMayBeHeld(t *testing.T) {
 		t.Errorf("reported under another session: %+v", all.Locks)
 	}
 	table.Requested(o, &lower, false)
-	if !h.lost || table.Holds(o, 0, fs.LockEnd) {
+	if writes, _ := table.HoldsWrite(o, 5, fs.LockEnd); !h.lost || writes {
 		t.Error("the mount relies on a lock that the leader was not told of")
+	}
+	if owners := table.Close(h); len(owners) != 1 || !table.Holds(o, 0, 0) || !table.Holds(o, 9, 9) {
+		t.Error("closing the file does not release the locks that the leader still has")
 	}
 }
 

@@ -37,7 +37,7 @@ func (c *caller) classify(k *call) {
 	}
 	switch {
 	case k.err == errDied, k.ctx.Err() != nil && (errors.Is(k.err, context.Canceled) || fs.MayRetry(k.err)),
-		code == fs.CodeFenced && c.hasLostSession(k),
+		code == fs.CodeFenced && (c.hasLostSession(k) || c.hasRiskedLock(k)),
 		isTimeout(k.err) && (c.excuse("time-out", c.mayTimeOut(k)) || c.excuse("unreachable blob", c.mayLackBlob(k))):
 		k.Unknown = true
 	case errors.Is(k.err, vfs.ErrJobLost), c.isAboutLoss(k), c.isRefusedByFeature(k):

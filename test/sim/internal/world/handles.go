@@ -12,12 +12,13 @@ import (
 // handle is a file descriptor. It outlives the processes of its mount.
 type handle struct {
 	*vfs.Handle
-	id        uint64
-	session   fs.SessionID // under which the open began
-	suspended model.Moment // when that session was first suspended afterwards; 0: never
-	appends   bool
-	temporary bool
-	broken    bool // a call has failed in a way that lasts
+	id         uint64
+	session    fs.SessionID // under which the open began
+	suspended  model.Moment // when that session was first suspended afterwards; 0: never
+	appends    bool
+	temporary  bool
+	broken     bool // a call has failed in a way that lasts
+	lockAtRisk bool // see riskLocks
 }
 
 func (c *caller) pickFlags() uint32 {

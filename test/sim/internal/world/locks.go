@@ -105,6 +105,8 @@ func (c *caller) requestLock(h *handle, l fs.Lock, wait bool) {
 	k := c.beginOn(h, "%v %d for %v, bytes %d to %d, wait %t", l.Kind, l.Ino, l.Type, l.Start, l.End, wait)
 	replaced := c.claimsOf(l)
 	writes := slices.ContainsFunc(replaced, func(o *claim) bool { return o.Type == fs.LockWrite && o.released == 0 })
+	heldSome := len(replaced) > 0
+	downgrades := l.Type == fs.LockRead && slices.ContainsFunc(replaced, func(o *claim) bool { return o.Type == fs.LockWrite })
 	if converts := l.Kind == fs.LockFlock && writes != (l.Type == fs.LockWrite); !converts { // flock(2) first drops the old lock
 		replaced = slices.DeleteFunc(replaced, func(o *claim) bool { return o.Type <= l.Type })
 	}
@@ -120,13 +122,14 @@ func (c *caller) requestLock(h *handle, l fs.Lock, wait bool) {
 	state, err := h.Lock(k.ctx, l, wait)
 	if !c.end(k, err) {
 		state = 0
-		for _, o := range c.claimsOf(wholeFile(l)) {
-			o.doubted = cmp.Or(o.doubted, k.Begin)
-		}
+	}
+	disturbed := c.attached > k.Begin || !wasAttached
+	if state == 0 || state != fs.LockGranted && disturbed && downgrades {
+		c.riskLocks(k, l, heldSome)
 	}
 	c.Notef(c.name, "#%d granted: %t", k.ID, state == fs.LockGranted)
 	for _, o := range claims {
-		o.state, o.disturbed = state, c.attached > k.Begin || !wasAttached
+		o.state, o.disturbed = state, disturbed
 	}
 	if state != fs.LockGranted {
 		free(k, claims)
@@ -139,6 +142,25 @@ func (c *caller) requestLock(h *handle, l fs.Lock, wait bool) {
 	if len(c.claimsOf(wholeFile(l))) > len(claims) && l.Kind == fs.LockRange {
 		c.Reached[severalLocks]++
 	}
+}
+
+// riskLocks is called for a request whose outcome at the leader the mount may not know. If the owner held a
+// part of the range, it may lose its locks on the file, and its handles then fail; see docs/guarantees.md.
+func (c *caller) riskLocks(k *call, l fs.Lock, heldSome bool) {
+	for _, o := range c.claimsOf(wholeFile(l)) {
+		o.doubted = cmp.Or(o.doubted, k.Begin)
+	}
+	for _, o := range c.claims[l.Ino] {
+		if heldSome && o.request.by == c && o.Kind == l.Kind && o.Owner == l.Owner {
+			o.request.handle.lockAtRisk = true
+		}
+	}
+}
+
+// hasRiskedLock reports whether riskLocks explains why a handle of a call fails.
+func (w *world) hasRiskedLock(k *call) bool {
+	isLost := func(h *handle) bool { return h != nil && h.lockAtRisk && h.LockLost() != nil }
+	return w.excuse("lock after a failed request", isLost(k.handle) || isLost(k.source))
 }
 
 const severalLocks = "route lock of an owner that has others"
