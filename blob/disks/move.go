@@ -168,7 +168,7 @@ func (s *Set) moveTo(ctx context.Context, from, to member, id fs.BlobID) error {
 		return err // nil: the blob was deleted
 	}
 	var b *blob.Blob
-	if err := s.step("move.read", func() (err error) { b, err = readWhole(ctx, from, e); return err }); err != nil {
+	if err := s.step("move.read", func() (err error) { b, err = readEither(ctx, from, to, e); return err }); err != nil {
 		if errors.Is(err, fs.ErrCorrupt) {
 			s.cfg.Bad(id)
 		}
@@ -234,6 +234,18 @@ func entryOf(ctx context.Context, m member, id fs.BlobID) (*blob.Entry, error) {
 		return nil, err
 	}
 	return &list[0], nil
+}
+
+// readEither reads a blob from the disk that it leaves. If that copy is damaged, a sound one on the other
+// disk will do: a heal writes only that one, so the damaged copy would otherwise stay for ever.
+func readEither(ctx context.Context, from, to member, e *blob.Entry) (*blob.Blob, error) {
+	b, err := readWhole(ctx, from, e)
+	if errors.Is(err, fs.ErrCorrupt) {
+		if second, failed := readWhole(ctx, to, e); failed == nil {
+			return second, nil
+		}
+	}
+	return b, err
 }
 
 // readWhole reads and verifies a blob.

@@ -203,6 +203,33 @@ func TestBlobOnTwoDisks_LosesOneCopy(t *testing.T) {
 	}
 }
 
+func TestBlobOnTwoDisks_LosesItsDamagedCopy(t *testing.T) {
+	m := newMachine(t, 2, 0)
+	var blobs []*blob.Blob
+	for i := range 16 { // some are damaged on the disk that keeps them, and some on the other
+		b := blob.New(blobtest.ID(1, uint64(i+1)), blobtest.Bytes(1000, uint64(i)))
+		blobs = append(blobs, b)
+		for _, path := range m.paths {
+			must.Get(m.disk(path).Stage(t.Context(), moveTx(), b))
+		}
+		if !m.disk(m.paths[0]).Damage(b.ID, 5) {
+			t.Fatal("the blob cannot be damaged")
+		}
+	}
+	s := m.open()
+	must.Happen(t, waitMax, "each blob is on one disk", func() bool {
+		if len(m.bad) > 0 {
+			t.Fatalf("blob %s is reported as damaged, although one copy is sound", <-m.bad)
+		}
+		mustList(t, s)
+		u, err := s.Usage(t.Context())
+		return err == nil && u.Blobs == uint64(len(blobs))
+	})
+	if n := missing(t, s, blobs); n > 0 {
+		t.Errorf("%d blobs are missing", n)
+	}
+}
+
 // A copy that a repair has staged must stay staged: the leader counts on it before the metadata
 // lists it.
 func TestMove_KeepsTheLabelOfARepair(t *testing.T) {

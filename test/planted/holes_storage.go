@@ -16,4 +16,7 @@ var storageHoles = []fault{
 		{"blob/replica/internal/reconcile/settle.go", "s.MayDropUnlisted(ctx, &b.BlobInfo)",
 			"s.MayDropUnlisted(ctx, &b.BlobInfo) || !e.Staged && s.ReachesAll(&b.BlobInfo)"},
 	}},
+	{"a damaged second copy stays on its disk for ever", test{"./blob/disks", "TestBlobOnTwoDisks_LosesItsDamaged"}, []edit{
+		{"blob/disks/move.go", "readEither(ctx, from, to, e)", "readWhole(ctx, from, e)"},
+	}},
 }
