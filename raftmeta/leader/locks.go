@@ -254,7 +254,7 @@ func (ls *lockService) awaitDelegations(ctx context.Context, ino fs.Ino) {
 // unnotedLock returns a command that must be applied before a lock call: a suspended session may
 // have a lock on the file that this leader does not know. mu is held.
 func (ls *lockService) unnotedLock(c *fs.LockCall) *command.Suspend {
-	if c.Action != fs.LockTry && c.Action != fs.LockWait {
+	if c.Action != fs.LockTry && c.Action != fs.LockWait && c.Action != fs.LockTest { // a test may reply that nobody has the lock
 		return nil
 	}
 	for _, e := range ls.t.sessions {

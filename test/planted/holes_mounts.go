@@ -15,6 +15,9 @@ var mountFaults = []fault{
 	{"locks: the mount forgets locks that the leader still has", test{"./fs/vfs/locktable", "TestReclaim_ReportsTheLeast"}, []edit{
 		{"fs/vfs/locktable/table.go", "t.setHeld(o, lowered)", "t.setHeld(o, lowered[:0])"},
 	}},
+	{"locks: a test overlooks the lock of a suspended session", storedPlan("lock-test-beside-a-suspended-holder"), []edit{
+		{"raftmeta/leader/locks.go", " && c.Action != fs.LockTest { // a test may", " { // a test may"},
+	}},
 	{"locks: a downgrade wakes no reader", fixedSeeds, []edit{
 		{"fs/lock/call.go", "t.serve(l.Ino, o)", ""},
 	}},
