@@ -83,12 +83,25 @@ func (w *world) noteResumed(id fs.SessionID) {
 	delete(w.suspensions, id)
 	m := w.sessions[id]
 	m.recovers.Announce()
+	w.backdateReleases(id, s)
 	m.resumed, m.unseen = w.tick(), map[fs.Ino]model.Moment{}
 	for _, b := range s.work.Bases {
 		w.Reached[resumedWork]++
 		m.unseen[b.Ino] = s.since
 		w.history.Hidden = append(w.history.Hidden,
 			model.Loss{Span: model.Span{Begin: s.since, End: w.tick()}, Mount: m.id, Ino: model.Ino(b.Ino)})
+	}
+}
+
+// backdateReleases is called when a session resumes. If its programs have released all their locks on a file
+// meanwhile, others may have had these locks from the beginning of the suspension on.
+func (w *world) backdateReleases(id fs.SessionID, s *suspension) {
+	for ino, claims := range w.claims {
+		for _, o := range claims {
+			if o.request.session == id && o.released > s.since && !slices.Contains(s.work.Locked, ino) {
+				o.released = s.since
+			}
+		}
 	}
 }
 
