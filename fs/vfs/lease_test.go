@@ -606,22 +606,24 @@ func TestChmodOfADirectory_CountsWhileAFileIsCreatedThere(t *testing.T) {
 
 // fsync(2) makes durable what all processes have written, on any machine.
 func TestFsync_OfAnotherMountsWritesOutlivesThatMount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, memleader.Config{})
-		a, b := w.leased(t, Config{}), w.start(t, Config{})
-		b.awaitLeases()
-		hb := b.create("f")
-		hb.mustWrite(t, []byte("data"), 0)
-		ha := a.open("f", rw)
-		hb.mustWrite(t, []byte("more"), 4)
-		ha.mustFlush(t)
-		b.abandon()
-		if err := w.meta.ExpireAll(); err != nil {
-			t.Fatal(err)
-		}
-		w.dropUndecided(t)
-		w.mount(t, Config{}).open("f", syscall.O_RDONLY).mustBe(t, []byte("datamore"))
-	})
+	for name, flags := range map[string]uint32{"read-write": rw, "read-only": syscall.O_RDONLY} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{})
+			a, b := w.leased(t, Config{}), w.start(t, Config{})
+			b.awaitLeases()
+			hb := b.create("f")
+			hb.mustWrite(t, []byte("data"), 0)
+			ha := a.open("f", flags)
+			hb.mustWrite(t, []byte("more"), 4)
+			ha.mustFlush(t)
+			b.abandon()
+			if err := w.meta.ExpireAll(); err != nil {
+				t.Fatal(err)
+			}
+			w.dropUndecided(t)
+			w.mount(t, Config{}).open("f", syscall.O_RDONLY).mustBe(t, []byte("datamore"))
+		})
+	}
 }
 
 // SQLite creates and removes a journal file in each transaction.

@@ -18,6 +18,9 @@ var mountFaults = []fault{
 	{"locks: a test overlooks the lock of a suspended session", storedPlan("lock-test-beside-a-suspended-holder"), []edit{
 		{"raftmeta/leader/locks.go", " && c.Action != fs.LockTest { // a test may", " { // a test may"},
 	}},
+	{"fsync of a file that is open for reading flushes no other mount", inVFS("TestFsync_OfAnotherMounts"), []edit{
+		{"fs/vfs/fsync.go", "if alone {", "if alone || !h.writable() {"},
+	}},
 	{"locks: a downgrade wakes no reader", fixedSeeds, []edit{
 		{"fs/lock/call.go", "t.serve(l.Ino, o)", ""},
 	}},
