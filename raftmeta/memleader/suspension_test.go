@@ -2,6 +2,7 @@ package memleader
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -21,6 +22,12 @@ func (s *scene) wantGivenWay(p *peer) {
 }
 
 func TestSuspendedSession_KeepsItsLockUnlessAnotherMayHaveHadIt(t *testing.T) {
+	for _, action := range []fs.LockAction{fs.LockTry, fs.LockWait, fs.LockTest} {
+		t.Run(fmt.Sprint(action), func(t *testing.T) { askBesideASuspendedHolder(t, action) })
+	}
+}
+
+func askBesideASuspendedHolder(t *testing.T, action fs.LockAction) {
 	for _, taken := range []bool{false, true} {
 		inScene(t, func(t *testing.T, s *scene) {
 			locked := s.file
@@ -31,7 +38,7 @@ func TestSuspendedSession_KeepsItsLockUnlessAnotherMayHaveHadIt(t *testing.T) {
 			s.restart()
 			time.Sleep(absence)
 			s.other.pin(locked)
-			call := fs.LockCall{Action: fs.LockTry,
+			call := fs.LockCall{Action: action, Ticket: 1,
 				Lock: fs.Lock{Ino: locked, Kind: fs.LockFlock, Owner: 1, Type: fs.LockWrite, End: fs.LockEnd}}
 			for state := fs.LockLater; state != fs.LockGranted; time.Sleep(time.Second) {
 				call.Seq++

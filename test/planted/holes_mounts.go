@@ -21,6 +21,13 @@ var mountFaults = []fault{
 	{"fsync of a file that is open for reading flushes no other mount", inVFS("TestFsync_OfAnotherMounts"), []edit{
 		{"fs/vfs/fsync.go", "if alone {", "if alone || !h.writable() {"},
 	}},
+	{"locks: a waiting request is not recorded for a suspended session",
+		test{"./raftmeta/memleader", "TestSuspendedSession_KeepsItsLock"}, []edit{
+			{"raftmeta/leader/locks.go", "c.Action != fs.LockWait && c.Action != fs.LockTest { //", "c.Action != fs.LockTest { //"},
+		}},
+	{"the leader does not repeat a read that a flush has overtaken", test{"./raftmeta/memleader", "TestRead_ThatAFlush"}, []edit{
+		{"raftmeta/leader/reads.go", "there && r.overtaken(q.Ino)", "false"},
+	}},
 	{"locks: a downgrade wakes no reader", fixedSeeds, []edit{
 		{"fs/lock/call.go", "t.serve(l.Ino, o)", ""},
 	}},
