@@ -17,7 +17,10 @@ func TestLongCall_WaitsAsLongAsTheNodeAnswers(t *testing.T) {
 		var hangs atomic.Bool
 		n := newNetwork(t)
 		n.serve("a", leader(func(ctx context.Context, method string, _ ...any) (any, error) {
-			if method == "raft" && !hangs.Load() {
+			if method == "raft" {
+				if hangs.Load() { // a reply at the deadline of ctx could arrive just in time
+					<-t.Context().Done()
+				}
 				return &fs.RaftStatus{}, nil
 			}
 			switch err := retry.Sleep(ctx, time.Minute); {
