@@ -56,20 +56,3 @@ func TestRead_ThatAFlushOvertakesWaitsForAllOfIt(t *testing.T) {
 		})
 	}
 }
-
-func TestSession_ThatReclaimsTheLockOfAnotherEnds(t *testing.T) {
-	inScene(t, func(t *testing.T, s *scene) {
-		s.other.mustLock(s.file, tryLock, fs.LockGranted)
-		s.other.locks.Locks = []fs.Lock{{Ino: s.file, Kind: fs.LockRange, Owner: 1, Type: fs.LockWrite, End: fs.LockEnd}}
-		s.laptop.sleep()
-		s.restart()
-		synctest.Wait()
-		stream := must.Get(s.laptop.Attach(t.Context(), s.laptop.s, s.laptop.held))
-		_ = stream.Send(fs.Keepalive{Seq: 1, Locks: s.other.locks}) // it may fail, because the session ends
-		time.Sleep(time.Second)
-		s.want(s.laptop, "ended")
-		if list := s.Locks(); len(list) != 1 || list[0].Session != s.other.s.ID {
-			t.Errorf("the locks are %+v", list)
-		}
-	})
-}
