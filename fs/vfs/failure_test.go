@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/blob"
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
@@ -421,5 +422,47 @@ func TestVanishedBlob_MakesTheReaderAskForTheLayoutAgain(t *testing.T) {
 		if string(p) != string(pattern(2, 100_000)) {
 			t.Fatal("not the new data")
 		}
+	})
+}
+
+func TestFinalRefusalOfTheJournal_DropsItsNamesAndKeepsTheSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
+		top := must.Get(m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "top", 0o755)).Ino
+		must.Succeed(t, m.Sync(ctxT(t)))
+		session := m.Session()
+		m.sw.set("commit", errFinal)
+		must.Get(m.Mkdir(ctxT(t), Caller{}, top, "lost", 0o755))
+		mustBeErr(t, m.Sync(ctxT(t)), errFinal)
+		m.sw.set("commit", nil)
+		_, err := m.Lookup(ctxT(t), top, "lost")
+		mustBeErr(t, err, fs.ErrNotExist)
+		must.Get(m.Mkdir(ctxT(t), Caller{}, top, "lost", 0o755))
+		if err := m.Sync(ctxT(t)); err != nil || m.Session() != session {
+			t.Errorf("the next sync: %v, in session %d after %d", err, m.Session(), session)
+		}
+	})
+}
+
+// flipping damages each blob in the memory of the mount, before a node gets it.
+type flipping struct{ Blobs }
+
+func (f flipping) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
+	b.Data[0] = ^pattern(1, 1)[0]
+	return f.Blobs.Stage(ctx, tx, b)
+}
+
+func TestBlobThatIsDamagedInMemory_IsReportedInsteadOfRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		w.wrapBlobs = func(b Blobs) Blobs { return flipping{b} }
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrCorrupt)
+		if n := m.sw.count("stage"); n != 1 {
+			t.Errorf("the blob was sent %d times", n)
+		}
+		h.mustBe(t, nil)
 	})
 }

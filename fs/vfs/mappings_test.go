@@ -354,3 +354,19 @@ func TestMapping_PageFromBeforeACallDoesNotUndoIt(t *testing.T) {
 		})
 	}
 }
+
+// The mount writes many changed parts of a page as one range, with the file's bytes between them.
+func TestMapping_ScatteredStoresKeepTheBytesBetweenThem(t *testing.T) {
+	mappers(t, 2, func(t *testing.T, w *world, _ []*mount, all []*mapper) {
+		k, want := all[0], pattern(1, 3*mapped.PageSize)
+		k.h.mustWrite(t, want, 0)
+		all[1].load(0) // so the first mount keeps a twin of the page
+		k.locked(1, 0, func() {
+			for off := mapped.PageSize; off < 2*mapped.PageSize; off += mapped.PageSize / (2 * scatteredMin) {
+				k.add(off)
+				binary.LittleEndian.PutUint64(want[off:], binary.LittleEndian.Uint64(want[off:])+1)
+			}
+		})
+		all[1].h.mustBe(t, want)
+	})
+}
