@@ -33,11 +33,14 @@ type LockType uint8
 const (
 	LockRead LockType = iota + 1
 	LockWrite
+	// LockReadAtLeast requests a read lock on the bytes on which the owner has no write lock. Nobody
+	// holds a lock of this type. It needs Event.Downgrades.
+	LockReadAtLeast
 )
 
 func (t LockType) String() string {
 	switch t {
-	case LockRead:
+	case LockRead, LockReadAtLeast:
 		return "read"
 	case LockWrite:
 		return "write"
@@ -74,6 +77,9 @@ const (
 	// LockChecked replies to Event.LockChecks for one inode: the locks of all files that programs had
 	// closed when the event arrived are released. Ticket is Event.LockCheck. The call has no Seq.
 	LockChecked
+	// LockDowngrade turns the owner's write locks in the range into read locks. It takes no lock, and so
+	// meets no conflict. It needs Event.Downgrades.
+	LockDowngrade
 )
 
 // LockCall is a request about one file lock.
@@ -87,7 +93,7 @@ type LockCall struct {
 	Open   []uint64 // lower numbers of calls without a reply, rising; at most LockOpenMax
 	Action LockAction
 	Ticket uint64 // for LockWait and LockCancel, not 0: identifies the wait within the session
-	Lock   Lock   // LockUnlock ignores Type
+	Lock   Lock   // LockUnlock and LockDowngrade ignore Type
 
 	// Delegable says that the mount can take over the decisions about the locks of this file
 	// (LockAnswer.Delegated).
@@ -115,7 +121,7 @@ type LockState uint8
 // The outcomes.
 const (
 	// LockGranted: the owner holds the lock (LockTry, LockWait, LockCancel), has released it
-	// (LockUnlock), or could get it (LockTest).
+	// (LockUnlock, LockDowngrade), or could get it (LockTest).
 	LockGranted LockState = iota + 1
 	// LockBusy: another owner's lock conflicts. For LockCancel: the owner does not hold the lock,
 	// and no longer waits for it.

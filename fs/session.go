@@ -220,6 +220,9 @@ type Event struct {
 	// LockRecalls lists files about whose locks the leader has to decide again. The mount responds
 	// with a LockCancel for each, even if it does not know of a delegation (LockAnswer.Delegated).
 	LockRecalls []Ino
+	// LostLocks lists files on which the leader has not accepted the locks of Keepalive.Locks, because the
+	// session may no longer open them. It comes before the Ack of that keepalive.
+	LostLocks []Ino
 	// LockChecks lists files on which a lock of this mount is in the way of another mount's
 	// request. The mount responds with a LockChecked for each, which has the number LockCheck.
 	LockChecks []Ino
@@ -243,6 +246,9 @@ type Event struct {
 	// ManyLeases says that this leader and all later ones accept ManyLeasesMax leases of a session.
 	// Every event says whether that is so.
 	ManyLeases bool
+	// Downgrades says that this leader and all later ones support LockReadAtLeast and LockDowngrade.
+	// Every event says whether that is so.
+	Downgrades bool
 
 	// Suspension is not 0 if the leader has taken the session's leases while it was away. The event
 	// says nothing else, and is the only one of its stream. The mount must attach again, with

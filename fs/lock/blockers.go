@@ -29,6 +29,12 @@ func (t *Table) Obstacles(s fs.SessionID, l *fs.Lock) (list []fs.SessionID) {
 	return list
 }
 
+// HasLocks reports whether the table knows a lock of a session on an inode.
+func (t *Table) HasLocks(s fs.SessionID, ino fs.Ino) bool {
+	i := t.inodes[ino]
+	return i != nil && slices.ContainsFunc(i.holders, func(h *holder) bool { return h.session == s })
+}
+
 // Waiting yields all requests in the queues, with their sessions. The caller must not change the
 // table meanwhile.
 func (t *Table) Waiting() iter.Seq2[fs.SessionID, *fs.Lock] {

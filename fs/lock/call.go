@@ -71,6 +71,8 @@ func (t *Table) act(o owner, at fs.Time, c *fs.LockCall) fs.LockState {
 		return t.wait(o, at, l, c.Ticket)
 	case fs.LockUnlock:
 		return t.unlock(o, l)
+	case fs.LockDowngrade:
+		return t.downgrade(o, l)
 	case fs.LockCancel:
 		return t.cancel(o, l, c.Ticket)
 	}
@@ -137,6 +139,22 @@ func (t *Table) unlock(o owner, l *fs.Lock) fs.LockState {
 	if t.unlockRange(o, l.Ino, l.Start, l.End) {
 		t.serve(l.Ino)
 	}
+	return fs.LockGranted
+}
+
+// downgrade refuses only a session that ignores its limit. The mount has checked that limit, and cannot
+// take a downgrade back.
+func (t *Table) downgrade(o owner, l *fs.Lock) fs.LockState {
+	h := t.holder(o, l.Ino)
+	if h == nil {
+		return fs.LockGranted
+	}
+	e := h.held.lowering(l.Start, l.End)
+	if t.session(o.session).ranges+e.growth() > fs.LocksMax {
+		return fs.LockFull
+	}
+	t.editRanges(h, e)
+	t.serve(l.Ino)
 	return fs.LockGranted
 }
 

@@ -87,6 +87,10 @@ func (n *naive) set(p owner, l *fs.Lock, t fs.LockType) {
 		if n.held[at] == nil {
 			n.held[at] = map[owner]fs.LockType{}
 		}
+		if t == fs.LockReadAtLeast {
+			n.held[at][p] = max(n.held[at][p], fs.LockRead)
+			continue
+		}
 		n.held[at][p] = t
 		if t == 0 {
 			delete(n.held[at], p)
@@ -109,7 +113,7 @@ func (n *naive) blockers(p owner, l *fs.Lock) map[owner]bool {
 
 func (n *naive) covers(p owner, l *fs.Lock) bool {
 	for _, at := range places(l) {
-		if n.held[at][p] != l.Type {
+		if t := n.held[at][p]; t == 0 || t != l.Type && l.Type != fs.LockReadAtLeast {
 			return false
 		}
 	}
@@ -306,11 +310,19 @@ func (w *twin) same(what string, got, want fs.LockState) {
 	}
 }
 
-func (w *twin) Try(*rapid.T) { w.ask(w.session(), w.lock(), 0) }
+func (w *twin) request() fs.Lock {
+	l := w.lock()
+	if l.Kind == fs.LockRange && l.Type == fs.LockRead && rapid.Bool().Draw(w.t, "keeps write locks") {
+		l.Type = fs.LockReadAtLeast
+	}
+	return l
+}
+
+func (w *twin) Try(*rapid.T) { w.ask(w.session(), w.request(), 0) }
 
 func (w *twin) Wait(*rapid.T) {
 	w.tickets++
-	w.ask(w.session(), w.lock(), w.tickets)
+	w.ask(w.session(), w.request(), w.tickets)
 }
 
 // AskAgain repeats a waiting call, as mounts do when they are woken or have attached to a new
@@ -352,18 +364,32 @@ func (w *twin) ask(s fs.SessionID, l fs.Lock, ticket uint64) {
 }
 
 func (w *twin) Unlock(*rapid.T) {
+	w.release(fs.LockUnlock, func(p owner, l *fs.Lock) { w.model.set(p, l, 0) })
+}
+
+func (w *twin) Downgrade(*rapid.T) {
+	w.release(fs.LockDowngrade, func(p owner, l *fs.Lock) {
+		for _, at := range places(l) {
+			if w.model.held[at][p] == fs.LockWrite {
+				w.model.held[at][p] = fs.LockRead
+			}
+		}
+	})
+}
+
+func (w *twin) release(action fs.LockAction, inModel func(owner, *fs.Lock)) {
 	s, l := w.session(), w.lock()
 	if w.model.decidedBy(s, l.Ino) {
-		w.model.set(ownerOf(s, &l), &l, 0)
+		inModel(ownerOf(s, &l), &l)
 		return
 	}
-	got := w.call(s, fs.LockUnlock, l, 0)
+	got := w.call(s, action, l, 0)
 	if w.model.unreclaimed[s] {
 		w.same("grace period", got, fs.LockLater)
 		return
 	}
-	w.same("unlock", got, fs.LockGranted)
-	w.model.set(ownerOf(s, &l), &l, 0)
+	w.same("release", got, fs.LockGranted)
+	inModel(ownerOf(s, &l), &l)
 	w.told = append(w.told, w.model.serve(l.Ino)...)
 }
 

@@ -17,8 +17,8 @@ type Range struct {
 // adjacent ones have different types.
 type Ranges []Range
 
-// Set returns r with a lock of type t on [start, end], in place of earlier ones. It does not modify
-// r.
+// Set returns r with a lock of type t on [start, end], in place of earlier ones; but
+// fs.LockReadAtLeast keeps write locks. It does not modify r.
 func (r Ranges) Set(start, end uint64, t fs.LockType) Ranges {
 	return r.with(r.setting(start, end, t))
 }
@@ -58,9 +58,48 @@ func (r Ranges) clearing(start, end uint64) edit {
 
 // setting returns the edit that locks [start, end].
 func (r Ranges) setting(start, end uint64, t fs.LockType) edit {
+	if t != fs.LockReadAtLeast {
+		return r.replacing(start, end, Range{start, end, t})
+	}
+	var by Ranges
+	next := start
+	for _, x := range r.within(start, end) {
+		if x.Type != fs.LockWrite {
+			continue
+		}
+		if next < x.Start {
+			by = append(by, Range{next, x.Start - 1, fs.LockRead})
+		}
+		by, next = append(by, x), x.End+1
+	}
+	if next <= end {
+		by = append(by, Range{next, end, fs.LockRead})
+	}
+	return r.replacing(start, end, by...)
+}
+
+// lowering returns the edit that turns the write locks in [start, end] into read locks.
+func (r Ranges) lowering(start, end uint64) edit {
+	by := r.within(start, end)
+	for i := range by {
+		by[i].Type = fs.LockRead
+	}
+	return r.replacing(start, end, by...)
+}
+
+// replacing returns the edit that puts sorted ranges in place of the locks in [start, end].
+func (r Ranges) replacing(start, end uint64, by ...Range) edit {
 	e := r.clearing(start, end)
-	e.by = slices.Insert(e.by, e.by.find(start), Range{start, end, t}).merged()
+	e.by = slices.Insert(e.by, e.by.find(start), by...).merged()
 	return e
+}
+
+// within returns a copy of the parts of r that lie in [start, end].
+func (r Ranges) within(start, end uint64) (parts Ranges) {
+	for i := r.find(start); i < len(r) && r[i].Start <= end; i++ {
+		parts = append(parts, Range{max(r[i].Start, start), min(r[i].End, end), r[i].Type})
+	}
+	return parts
 }
 
 // merged joins adjacent ranges of the same type.
@@ -76,8 +115,14 @@ func (r Ranges) merged() Ranges {
 	return out
 }
 
-// Covers reports whether all of [start, end] is locked with type t.
+// Covers reports whether all of [start, end] is locked with type t; for fs.LockReadAtLeast, with any type.
 func (r Ranges) Covers(start, end uint64, t fs.LockType) bool {
+	if t == fs.LockReadAtLeast {
+		for i := r.find(start); i < len(r) && r[i].Start <= start && start <= end; i++ {
+			start = r[i].End + 1
+		}
+		return start > end
+	}
 	i := r.find(end) // adjacent ranges differ in type, so one range must cover everything
 	return i < len(r) && r[i].Type == t && r[i].Start <= start
 }
@@ -91,13 +136,10 @@ func (r Ranges) Overlaps(start, end uint64) bool {
 // Lowered returns r with read locks instead of write locks in [start, end], and whether there were
 // any.
 func (r Ranges) Lowered(start, end uint64) (Ranges, bool) {
-	out, less := r, false
-	for _, x := range r {
-		if x.Type == fs.LockWrite && x.Start <= end && start <= x.End {
-			out, less = out.Set(max(x.Start, start), min(x.End, end), fs.LockRead), true
-		}
+	if _, writes := r.Conflict(start, end, fs.LockRead); !writes {
+		return r, false
 	}
-	return out, less
+	return r.with(r.lowering(start, end)), true
 }
 
 // Conflict returns the first lock in r that conflicts with another owner's lock of type t on

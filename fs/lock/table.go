@@ -249,7 +249,11 @@ func (t *Table) List(ino fs.Ino, limit int) (list []fs.LockStatus, more int) {
 			}
 		}
 		for _, w := range i.queue {
-			add(fs.LockStatus{Session: w.session, Since: w.since, Lock: w.lock, Waiting: true})
+			l := w.lock
+			if l.Type == fs.LockReadAtLeast { // older programs do not know that type
+				l.Type = fs.LockRead
+			}
+			add(fs.LockStatus{Session: w.session, Since: w.since, Lock: l, Waiting: true})
 		}
 	}
 	return list, more

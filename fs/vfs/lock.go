@@ -10,8 +10,9 @@ import (
 // Lock requests a lock on the handle's file for l.Owner; l.Ino is set here. With wait it waits
 // until the lock is granted or ctx ends. If the lock is granted at the moment when ctx ends, the
 // caller has it, and there is no error. The state is LockGranted, LockBusy (without wait),
-// LockDeadlock or LockFull. After an error the lock is not held, or is released in the background.
-// Then a write lock that was to become a read lock may still be a write lock.
+// LockDeadlock or LockFull. After an error the owner has the ranges that it had before, and the mount
+// releases in the background what the leader may have granted. docs/guarantees.md has an exception for
+// older leaders.
 func (h *Handle) Lock(ctx context.Context, l fs.Lock, wait bool) (fs.LockState, error) {
 	ctx = h.f.client.Begin(ctx)
 	if err := h.usable(); err != nil {
@@ -30,7 +31,7 @@ func (h *Handle) Lock(ctx context.Context, l fs.Lock, wait bool) (fs.LockState, 
 // The lock is held until the flush has succeeded. If the data is lost instead, the lock is
 // released, and fsync and close return the error.
 // When ctx ends, or after OpTimeout (ErrUnavailable), Unlock continues in the background. The state
-// is LockGranted, or LockFull if there are too many ranges to split one.
+// is LockGranted, or LockFull if there are too many ranges to split one. ErrFenced: a lock was lost before.
 func (h *Handle) Unlock(ctx context.Context, l fs.Lock) (fs.LockState, error) {
 	l.Ino = h.Ino()
 	return h.f.locks.Unlock(ctx, &h.locks, l)

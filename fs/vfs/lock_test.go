@@ -3,6 +3,8 @@ package vfs
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -12,6 +14,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/raftmeta/state"
 	"dfs/test/must"
 )
 
@@ -56,24 +59,75 @@ func TestLock_WithoutAnAnswerIsReleased(t *testing.T) {
 	})
 }
 
-// The release of the unwanted lock takes the part with it that the owner has held before.
-func TestLock_WithoutAnAnswerOverAHeldRangeFailsTheHandle(t *testing.T) {
+// heldRanges returns the locks at the leader, as in "0-4 read, 5-20 write".
+func (w *world) heldRanges() string {
+	var list []string
+	for _, l := range w.meta.Locks() {
+		list = append(list, fmt.Sprintf("%d-%d %v", l.Start, l.End, l.Type))
+	}
+	return strings.Join(list, ", ")
+}
+
+func TestLock_WithoutAnAnswerOverAHeldRangeLeavesTheOwnersLocks(t *testing.T) {
+	const before = "2-3 read, 5-6 write, 8-20 write"
+	for _, typ := range []fs.LockType{fs.LockRead, fs.LockWrite} {
+		for level, after := range map[uint64]string{state.LevelDowngrades: before, state.LevelDowngrades - 1: ""} {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, memleader.Config{Level: level})
+				m := w.mount(t, Config{OpTimeout: time.Second})
+				h := m.create("f")
+				w.openElsewhere(t, "f")
+				mustLock(t, h, rangeLock(1, fs.LockRead, 2, 3), fs.LockGranted)
+				mustLock(t, h, rangeLock(1, fs.LockWrite, 5, 6), fs.LockGranted)
+				mustLock(t, h, rangeLock(1, fs.LockWrite, 8, 20), fs.LockGranted)
+				m.sw.set("lock.answer", fs.ErrUnavailable)
+				_, err := h.Lock(ctxT(t), rangeLock(1, typ, 0, 9), false)
+				mustBeErr(t, err, fs.ErrUnavailable)
+				if w.heldRanges() == before {
+					t.Fatal("the leader has granted nothing, the test is void")
+				}
+
+				m.sw.set("lock.answer", nil)
+				must.Happen(t, waitMax, "the grant is undone", func() bool { return w.heldRanges() == after })
+				if err := h.LockLost(); (err != nil) != (after == "") {
+					t.Errorf("at level %d, after a request for a %v lock, the handle says %v", level, typ, err)
+				}
+			})
+		}
+	}
+}
+
+func TestDowngrade_WithoutALeaderEndsInTheBackgroundBeforeTheNextRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
 		m := w.mount(t, Config{OpTimeout: time.Second})
 		h := m.create("f")
-		must.Do(m.Sync(ctxT(t)))
-		_, elsewhere, _, err := w.mount(t, Config{}).Open(ctxT(t), h.Ino(), 0) // so the leader decides
-		must.Succeed(t, err)
-		defer elsewhere.Release()
-		mustLock(t, h, rangeLock(1, fs.LockWrite, 5, 20), fs.LockGranted)
-		m.sw.set("lock.answer", fs.ErrUnavailable)
-		_, err = h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false)
-		mustBeErr(t, err, fs.ErrUnavailable)
+		w.openElsewhere(t, "f")
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		m.sw.set("lock", fs.ErrUnavailable)
+		mustLock(t, h, rangeLock(1, fs.LockRead, 0, 5), fs.LockGranted)
+		m.sw.set("lock", nil)
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 1), fs.LockGranted)
+		if got := w.heldRanges(); got != "0-1 write, 2-5 read, 6-9 write" {
+			t.Errorf("the leader has %s", got)
+		}
+	})
+}
 
-		m.sw.set("lock.answer", nil)
-		must.Happen(t, waitMax, "all its locks are given up", func() bool { return len(w.meta.Locks()) == 0 })
-		mustBeErr(t, h.LockLost(), fs.ErrFenced)
+// The mount learns that its session is over only after the program has called.
+func TestUnlock_OfAMountThatIsAwayReportsThatTheLockWasLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Expires: true})
+		m, other := w.leased(t, Config{Boottime: uptime}), w.leased(t, Config{Boottime: uptime})
+		h := m.create("f")
+		theirs := other.open("f", rw)
+		l := rangeLock(1, fs.LockWrite, 0, 9)
+		mustLock(t, h, l, fs.LockGranted)
+		m.cutOff()
+		mustLock(t, theirs, l, fs.LockGranted)
+		m.sw.set("*", nil)
+		_, err := h.Unlock(ctxT(t), l)
+		mustBeErr(t, err, fs.ErrFenced)
 	})
 }
 

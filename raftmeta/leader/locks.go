@@ -180,7 +180,8 @@ func (ls *lockService) recallDelegation(s fs.SessionID, ino fs.Ino) <-chan struc
 // others it has not open, or may not see.
 func (ls *lockService) lock(e *session, c *fs.LockCall) (fs.LockAnswer, error) {
 	_, pinned := e.pins[c.Lock.Ino]
-	if !pinned && e.life.HasReported() && c.Action != fs.LockUnlock && c.Action != fs.LockCancel {
+	releases := c.Action == fs.LockUnlock || c.Action == fs.LockDowngrade || c.Action == fs.LockCancel
+	if !pinned && e.life.HasReported() && !releases {
 		return fs.LockAnswer{}, fmt.Errorf("the session has not pinned it: %w", fs.ErrAccess)
 	}
 	if !pinned && c.Action == fs.LockTest {
@@ -205,12 +206,10 @@ func (ls *lockService) wakeWaiters() {
 	}
 }
 
-// reclaim takes over the locks that a session tells a new leader. mu is held. Locks on inodes that
-// the session has not pinned are ignored: it may not even see these inodes, and could have the
-// session of the real holder ended. If two sessions tell conflicting locks, the second one is
-// ended, so that it does not rely on a lock that it does not have.
+// reclaim takes over the locks that a session tells a new leader. mu is held. If two sessions tell
+// conflicting locks, the second one is ended, so that it does not rely on a lock that it does not have.
 func (ls *lockService) reclaim(e *session, c fs.LockReclaim) error {
-	c.Locks = slices.DeleteFunc(slices.Clone(c.Locks), func(l fs.Lock) bool { _, pinned := e.pins[l.Ino]; return !pinned })
+	c.Locks = ls.withoutUnpinned(e, c.Locks)
 	if !ls.Reclaim(e.ID, fs.TimeOf(time.Now()), c) {
 		ls.t.l.logger.Error("a session claims locks that another one holds; it is ended", "session", e.ID,
 			"host", e.mount.Host, "path", e.mount.Path)
@@ -219,6 +218,22 @@ func (ls *lockService) reclaim(e *session, c fs.LockReclaim) error {
 	}
 	ls.wakeWaiters()
 	return nil
+}
+
+// withoutUnpinned leaves out the claims on inodes that a session has not pinned: it may not even see these
+// inodes, and could have the session of the real holder ended. But the file may also have left the
+// session's subtree while it was locked, so the mount is told. mu is held.
+func (ls *lockService) withoutUnpinned(e *session, claims []fs.Lock) (pinned []fs.Lock) {
+	seen := map[fs.Ino]bool{}
+	for _, l := range claims {
+		if _, ok := e.pins[l.Ino]; ok {
+			pinned = append(pinned, l)
+		} else if !seen[l.Ino] && !ls.HasLocks(e.ID, l.Ino) {
+			e.stream.out.TellLostLocks(l.Ino)
+		}
+		seen[l.Ino] = true
+	}
+	return pinned
 }
 
 // lockTextMax is the number of bytes of host names and paths in one list of locks.

@@ -176,6 +176,7 @@ func (s *stream) Recv() (fs.Event, error) {
 	backlog := s.t.l.cfg.Backlog
 	event.Compacts = backlog != nil && s.t.level.Load() >= state.LevelPlacement && backlog.HasRoom()
 	event.ManyLeases = s.t.level.Load() >= state.LevelManyLeases
+	event.Downgrades = s.t.level.Load() >= state.LevelDowngrades
 	return event, nil
 }
 

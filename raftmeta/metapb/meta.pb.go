@@ -3570,6 +3570,8 @@ type Notice struct {
 	Index           uint64                 `protobuf:"varint,19,opt,name=index,proto3" json:"index,omitempty"`
 	ManyLeases      bool                   `protobuf:"varint,20,opt,name=many_leases,json=manyLeases,proto3" json:"many_leases,omitempty"`
 	RateLimits      []*RateLimit           `protobuf:"bytes,21,rep,name=rate_limits,json=rateLimits,proto3" json:"rate_limits,omitempty"`
+	Downgrades      bool                   `protobuf:"varint,22,opt,name=downgrades,proto3" json:"downgrades,omitempty"`
+	LostLocks       []uint64               `protobuf:"varint,23,rep,packed,name=lost_locks,json=lostLocks,proto3" json:"lost_locks,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3747,6 +3749,20 @@ func (x *Notice) GetManyLeases() bool {
 func (x *Notice) GetRateLimits() []*RateLimit {
 	if x != nil {
 		return x.RateLimits
+	}
+	return nil
+}
+
+func (x *Notice) GetDowngrades() bool {
+	if x != nil {
+		return x.Downgrades
+	}
+	return false
+}
+
+func (x *Notice) GetLostLocks() []uint64 {
+	if x != nil {
+		return x.LostLocks
 	}
 	return nil
 }
@@ -9748,7 +9764,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tcourteous\x18\f \x01(\bR\tcourteous\x12\x18\n" +
 	"\abarrier\x18\r \x01(\x04R\abarrier\x12\x12\n" +
 	"\x04tidy\x18\x0e \x01(\x04R\x04tidy\x12+\n" +
-	"\x04load\x18\x0f \x01(\v2\x17.dfs.meta.v1.LoadReportR\x04load\"\xbb\x05\n" +
+	"\x04load\x18\x0f \x01(\v2\x17.dfs.meta.v1.LoadReportR\x04load\"\xfa\x05\n" +
 	"\x06Notice\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12+\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\x12!\n" +
@@ -9777,7 +9793,12 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\vmany_leases\x18\x14 \x01(\bR\n" +
 	"manyLeases\x127\n" +
 	"\vrate_limits\x18\x15 \x03(\v2\x16.dfs.meta.v1.RateLimitR\n" +
-	"rateLimits\"\x90\x01\n" +
+	"rateLimits\x12\x1e\n" +
+	"\n" +
+	"downgrades\x18\x16 \x01(\bR\n" +
+	"downgrades\x12\x1d\n" +
+	"\n" +
+	"lost_locks\x18\x17 \x03(\x04R\tlostLocks\"\x90\x01\n" +
 	"\x04Lock\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +

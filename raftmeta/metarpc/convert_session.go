@@ -67,16 +67,16 @@ func toNotice(n fs.Event) *metapb.Notice {
 		Tickets: n.Tickets, Extended: n.Extended, Journal: n.Journal, Compacts: n.Compacts, ManyLeases: n.ManyLeases,
 		LockRecalls: each(n.LockRecalls, toIno), ReservesInodes: n.ReservesInodes, Suspension: n.Suspension,
 		Index: n.Index, RateLimits: each(n.RateLimits, toRateLimit),
-		Barrier: n.Barrier, Tidy: n.Tidy,
-		LockChecks: each(n.LockChecks, toIno), LockCheck: n.LockCheck}
+		Barrier: n.Barrier, Tidy: n.Tidy, Downgrades: n.Downgrades,
+		LockChecks: each(n.LockChecks, toIno), LockCheck: n.LockCheck, LostLocks: each(n.LostLocks, toIno)}
 }
 
 func fromNotice(n *metapb.Notice) fs.Event {
 	return fs.Event{Ack: n.GetAck(), Nodes: each(n.GetNodes(), fromNodeInfo), MinReplicas: int(n.GetMinReplicas()),
 		Limits: n.GetLimits(), Term: n.GetTerm(), Revocations: fromRecalls(n), Tickets: n.GetTickets(),
 		Extended: n.GetExtended(), Journal: n.GetJournal(), Compacts: n.GetCompacts(), ManyLeases: n.GetManyLeases(),
-		LockRecalls: each(n.GetLockRecalls(), fromIno),
-		Suspension:  n.GetSuspension(), Barrier: n.GetBarrier(), Tidy: n.GetTidy(),
+		LockRecalls: each(n.GetLockRecalls(), fromIno), LostLocks: each(n.GetLostLocks(), fromIno),
+		Suspension: n.GetSuspension(), Downgrades: n.GetDowngrades(), Barrier: n.GetBarrier(), Tidy: n.GetTidy(),
 		ReservesInodes: n.GetReservesInodes(), LockChecks: each(n.GetLockChecks(), fromIno), LockCheck: n.GetLockCheck(),
 		Index: n.GetIndex(), RateLimits: each(n.GetRateLimits(), fromRateLimit)}
 }

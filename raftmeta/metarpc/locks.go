@@ -108,7 +108,7 @@ func fromLockStatus(s *metapb.LockStatus) fs.LockStatus {
 
 func checkLockRequest(r *metapb.LockRequest) error {
 	action := fs.LockAction(r.GetAction())
-	if r.GetAction() > uint32(fs.LockChecked) || action < fs.LockTry {
+	if r.GetAction() > uint32(fs.LockDowngrade) || action < fs.LockTry {
 		return invalid("lock: action %d", r.GetAction())
 	}
 	if len(r.GetOpen()) > fs.LockOpenMax {
@@ -120,7 +120,7 @@ func checkLockRequest(r *metapb.LockRequest) error {
 	if hasSeq && r.GetSeq() == 0 || hasTicket && r.GetTicket() == 0 {
 		return invalid("lock: sequence number %d and ticket %d with action %d", r.GetSeq(), r.GetTicket(), action)
 	}
-	if err := checkLock(r.GetLock()); err != nil {
+	if err := checkLock(r.GetLock(), fs.LockReadAtLeast); err != nil {
 		return err
 	}
 	if err := checkLocks(r.GetHeld()); err != nil {
@@ -129,11 +129,11 @@ func checkLockRequest(r *metapb.LockRequest) error {
 	return checkSession(r.GetSession())
 }
 
-func checkLock(l *metapb.Lock) error {
+func checkLock(l *metapb.Lock, typeMax fs.LockType) error {
 	switch {
 	case l.GetKind() != uint32(fs.LockRange) && l.GetKind() != uint32(fs.LockFlock):
 		return invalid("a lock of kind %d", l.GetKind())
-	case l.GetType() != uint32(fs.LockRead) && l.GetType() != uint32(fs.LockWrite):
+	case l.GetType() < uint32(fs.LockRead) || l.GetType() > uint32(typeMax):
 		return invalid("a lock of type %d", l.GetType())
 	case l.GetStart() > l.GetEnd() || l.GetEnd() > fs.LockEnd:
 		return invalid("a lock on bytes %d to %d", l.GetStart(), l.GetEnd())
@@ -148,7 +148,7 @@ func checkLocks(list []*metapb.Lock) error {
 		return fmt.Errorf("request refused: %d locks, at most %d: %w", len(list), fs.LocksMax, fs.ErrTooLarge)
 	}
 	for _, l := range list {
-		if err := checkLock(l); err != nil {
+		if err := checkLock(l, fs.LockWrite); err != nil {
 			return err
 		}
 	}

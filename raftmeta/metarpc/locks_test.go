@@ -20,7 +20,7 @@ func TestServer_RefusesMalformedLocks(t *testing.T) {
 		"no session":           func(r *metapb.LockRequest) { r.Session = nil },
 		"no number":            func(r *metapb.LockRequest) { r.Seq = 0 },
 		"no action":            func(r *metapb.LockRequest) { r.Action = 0 },
-		"an unknown action":    func(r *metapb.LockRequest) { r.Action = uint32(fs.LockTest) + 1 },
+		"an unknown action":    func(r *metapb.LockRequest) { r.Action = uint32(fs.LockDowngrade) + 1 },
 		"an action modulo 256": func(r *metapb.LockRequest) { r.Action = 256 + uint32(fs.LockTry) },
 		"a wait, no ticket":    func(r *metapb.LockRequest) { r.Action = uint32(fs.LockWait) },
 		"a cancel, no ticket":  func(r *metapb.LockRequest) { r.Action = uint32(fs.LockCancel) },
@@ -29,9 +29,13 @@ func TestServer_RefusesMalformedLocks(t *testing.T) {
 		"no inode":             func(r *metapb.LockRequest) { r.Lock.Ino = 0 },
 		"an unknown kind":      func(r *metapb.LockRequest) { r.Lock.Kind = 3 },
 		"no type":              func(r *metapb.LockRequest) { r.Lock.Type = 0 },
-		"an end before all":    func(r *metapb.LockRequest) { r.Lock.Start = 2 },
-		"an end behind all":    func(r *metapb.LockRequest) { r.Lock.End = fs.LockEnd + 1 },
-		"a flock of a part":    func(r *metapb.LockRequest) { r.Lock.Kind = uint32(fs.LockFlock) },
+		"an unknown type":      func(r *metapb.LockRequest) { r.Lock.Type = uint32(fs.LockReadAtLeast) + 1 },
+		"a held lock of a type for requests": func(r *metapb.LockRequest) {
+			r.Held = []*metapb.Lock{{Ino: 1, Kind: uint32(fs.LockRange), Type: uint32(fs.LockReadAtLeast)}}
+		},
+		"an end before all": func(r *metapb.LockRequest) { r.Lock.Start = 2 },
+		"an end behind all": func(r *metapb.LockRequest) { r.Lock.End = fs.LockEnd + 1 },
+		"a flock of a part": func(r *metapb.LockRequest) { r.Lock.Kind = uint32(fs.LockFlock) },
 	} {
 		r := &metapb.LockRequest{Session: &metapb.Session{Id: 1, Epoch: 1}, Seq: 1, Action: uint32(fs.LockTry),
 			Lock: &metapb.Lock{Ino: 1, Kind: uint32(fs.LockRange), Type: uint32(fs.LockRead), End: 1}}

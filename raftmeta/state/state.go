@@ -122,6 +122,7 @@ const (
 	LevelSquash            = record.LevelSquash
 	LevelExtraCharges      = record.LevelExtraCharges
 	LevelFreeingReports    = record.LevelFreeingReports
+	LevelDowngrades        = record.LevelDowngrades
 	LevelManyLeases        = record.LevelManyLeases
 	LevelSnapshotSlots     = record.LevelSnapshotSlots
 	LevelSuspensionNumbers = record.LevelSuspensionNumbers

@@ -13,7 +13,7 @@ var mountFaults = []fault{
 		{"fs/lock/ranges.go", "out[n-1].Type == x.Type && ", ""},
 	}},
 	{"locks: the mount forgets locks that the leader still has", test{"./fs/vfs/locktable", "TestReclaim_ReportsTheLeast"}, []edit{
-		{"fs/vfs/locktable/table.go", "t.setHeld(o, lowered)", "t.setHeld(o, lowered[:0])"},
+		{"fs/vfs/locktable/table.go", "o.held.Lowered(l.Start, l.End)\n\t\tt.setHeld(o, lowered)", "o.held.Lowered(l.Start, l.End)\n\t\tt.setHeld(o, lowered[:0])"},
 	}},
 	{"locks: a test overlooks the lock of a suspended session", storedPlan("lock-test-beside-a-suspended-holder"), []edit{
 		{"raftmeta/leader/locks.go", " && c.Action != fs.LockTest { // a test may", " { // a test may"},
@@ -29,7 +29,16 @@ var mountFaults = []fault{
 		{"raftmeta/leader/reads.go", "there && r.overtaken(q.Ino)", "false"},
 	}},
 	{"locks: a downgrade wakes no reader", fixedSeeds, []edit{
-		{"fs/lock/call.go", "t.serve(l.Ino, o)", ""},
+		{"fs/lock/call.go", "t.editRanges(h, e)\n\tt.serve(l.Ino)", "t.editRanges(h, e)"},
+	}},
+	{"locks: a request for a read lock downgrades at once", fixedSeeds, []edit{
+		{"fs/vfs/locks/lock.go", "fs.LockRange && m.client.Nodes.Downgrades()", "fs.LockRange && false"},
+	}},
+	{"locks: a mount relies on a lock that has left its subtree", storedPlan("locked-file-leaves-the-subtree"), []edit{
+		{"fs/vfs/client/keepalive.go", "c.cfg.Locks.LoseFile(ino)", ""},
+	}},
+	{"locks: an unlock hides that the lock was lost", inVFS("TestUnlock_OfAMountThatIsAway"), []edit{
+		{"fs/vfs/locks/unlock.go", "if m.cfg.Cache.Valid() || !m.table.Holds(o, l.Start, l.End) {", "if true {"},
 	}},
 	{"locks: a session resumes although another has had its lock", fixedSeeds, []edit{
 		{"raftmeta/state/view_suspension.go", "s.LockedByOthers.MayHave); i >= 0", "s.LockedByOthers.MayHave); false"},

@@ -58,6 +58,7 @@ type Handover struct {
 	MoreLeases []fs.Lease `json:",omitempty"`
 	// These are the fields of the leader's last fs.Event.
 	Limits, ReservesInodes, Journal bool
+	Downgrades                      bool `json:",omitempty"`
 
 	Locks    Locks
 	Inodes   []Inode

@@ -70,10 +70,12 @@ func (c *Client) Detach(save func(*session.Session)) {
 // Save adds to a Handover what the mount must know before it accepts a change.
 func (n *Nodes) Save(h *ledger.Handover) {
 	h.Limits, h.ReservesInodes, h.Journal = n.Limited(), n.ReserveInodes(), n.AcceptJournal()
+	h.Downgrades = n.Downgrades()
 }
 
 // Restore is the opposite of Save. It is called before the client starts.
 func (n *Nodes) Restore(h *ledger.Handover) {
 	n.last.Limits, n.last.ReservesInodes = h.Limits, h.ReservesInodes
 	n.journal.Store(h.Journal)
+	n.downgrades.Store(h.Downgrades)
 }

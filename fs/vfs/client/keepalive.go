@@ -186,6 +186,10 @@ func (c *Client) handleEvent(s *session.Session, event *fs.Event) {
 	if event.Tidy != 0 && c.tidyAsked.Swap(event.Tidy) != event.Tidy {
 		broadcast.Notify(c.tidyDue)
 	}
+	for _, ino := range event.LostLocks {
+		c.cfg.Logger.Error("the locks on a file are lost, because this mount may no longer open it", "ino", ino)
+		c.cfg.Locks.LoseFile(ino)
+	}
 	c.cache.HandleEvent(event)
 	c.hooks.Recall(event.LockRecalls)
 	if len(event.LockChecks) > 0 {

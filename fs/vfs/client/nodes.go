@@ -11,10 +11,11 @@ import (
 
 // Nodes is what the leader has last said about the storage nodes and their space.
 type Nodes struct {
-	journal  atomic.Bool
-	compacts atomic.Bool
-	barrier  atomic.Uint64
-	note     ledger.Note[[]fs.NodeInfo] // the next process may have to find the cluster by them; may be nil
+	journal    atomic.Bool
+	compacts   atomic.Bool
+	downgrades atomic.Bool
+	barrier    atomic.Uint64
+	note       ledger.Note[[]fs.NodeInfo] // the next process may have to find the cluster by them; may be nil
 
 	mu       sync.Mutex
 	last     fs.Event // the last one with a list of nodes
@@ -24,6 +25,7 @@ type Nodes struct {
 func (n *Nodes) update(event *fs.Event) {
 	n.journal.Store(event.Journal)
 	n.compacts.Store(event.Compacts)
+	n.downgrades.Store(event.Downgrades)
 	if event.Nodes == nil {
 		return
 	}
@@ -45,6 +47,9 @@ func (n *Nodes) AcceptJournal() bool { return n.journal.Load() }
 
 // Compacts returns the last fs.Event.Compacts.
 func (n *Nodes) Compacts() bool { return n.compacts.Load() }
+
+// Downgrades returns the last fs.Event.Downgrades.
+func (n *Nodes) Downgrades() bool { return n.downgrades.Load() }
 
 // Limited reports whether the cluster has quotas, policies or little free space. Then a write must
 // reserve space before its data is taken into memory.

@@ -88,15 +88,17 @@ func (m *Manager) ReturnDelegations(inos []fs.Ino) {
 		m.table.Recalled(ino)
 		nothing := noLock(ino)
 		m.background(&nothing, func(o *locktable.Owner) {
-			ticket, _ := m.table.NewTicket()
-			defer m.table.DropTicket(ticket)
-			m.untilReply(o, func() error {
-				_, err := m.call(m.life, o, fs.LockCall{Action: fs.LockCancel, Ticket: ticket, Lock: nothing},
-					func(fs.LockState) {})
-				return err
-			})
+			m.untilReply(o, func() error { return m.callForNothing(m.life, o) })
 		})
 	}
+}
+
+// callForNothing makes a call to the leader that changes no lock. o is the owner of a noLock.
+func (m *Manager) callForNothing(ctx context.Context, o *locktable.Owner) error {
+	ticket, _ := m.table.NewTicket()
+	defer m.table.DropTicket(ticket)
+	_, err := m.call(ctx, o, fs.LockCall{Action: fs.LockCancel, Ticket: ticket, Lock: noLock(o.Ino())}, func(fs.LockState) {})
+	return err
 }
 
 // untilReply repeats a call about the locks of o until it succeeds, or the mount is closed.

@@ -1,6 +1,7 @@
 package locks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,32 +16,74 @@ import (
 func (m *Manager) Unlock(ctx context.Context, h *Handle, l fs.Lock) (fs.LockState, error) {
 	o := m.table.Find(&l)
 	if o == nil {
-		return fs.LockGranted, nil
+		return fs.LockGranted, h.Lost()
 	}
 	defer m.table.Release(o)
 	all := l // l itself stays on the stack: mostly there are no locks
 	if m.unlockHere(h.Inode, o, &all) {
-		return fs.LockGranted, nil
+		return fs.LockGranted, h.Lost()
 	}
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.OpTimeout)
+	defer cancel()
+	unconfirmed := m.confirmHeld(ctx, o, &all)
 	done := make(chan fs.LockState, 1)
-	if !m.background(&all, func(o *locktable.Owner) { done <- m.unlock(h.Inode, o, &all) }) {
+	if !m.background(&all, func(o *locktable.Owner) { done <- m.release(h.Inode, o, fs.LockUnlock, &all) }) {
 		return 0, fs.ErrClosed
+	}
+	select {
+	case state := <-done:
+		return state, cmp.Or(unconfirmed, h.Lost())
+	case <-ctx.Done():
+		if errors.Is(ctx.Err(), context.Canceled) { // the process was killed, which closes the file
+			m.delayRequests(l.Ino, done)
+		}
+		return 0, fmt.Errorf("unlock inode %d: %w", l.Ino, fs.Unavailable(ctx.Err()))
+	}
+}
+
+// confirmHeld returns nil if no other mount can have had the owner's locks within l so far. A mount
+// that is away learns that only when it is back, and only for the locks that are still in its table.
+func (m *Manager) confirmHeld(ctx context.Context, o *locktable.Owner, l *fs.Lock) error {
+	losses := m.table.Losses()
+	if m.cfg.Cache.Valid() || !m.table.Holds(o, l.Start, l.End) {
+		return nil
+	}
+	nothing := noLock(l.Ino)
+	nobody := m.table.Use(&nothing)
+	defer m.table.Release(nobody)
+	err := m.callForNothing(ctx, nobody)
+	if err == nil && !m.table.Holds(o, l.Start, l.End) && losses != m.table.Losses() {
+		err = errLost
+	}
+	if err != nil {
+		return fmt.Errorf("unlock inode %d: %w", l.Ino, err)
+	}
+	return nil
+}
+
+// downgrade turns the write locks of l.Owner within l's range into read locks. That cannot fail. When ctx
+// ends, or after OpTimeout, it continues in the background.
+func (m *Manager) downgrade(ctx context.Context, n *writeback.Inode, l *fs.Lock) {
+	done := make(chan fs.LockState, 1)
+	if !m.background(l, func(o *locktable.Owner) { done <- m.release(n, o, fs.LockDowngrade, l) }) {
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.OpTimeout)
 	defer cancel()
 	select {
-	case state := <-done:
-		return state, nil
+	case <-done:
 	case <-ctx.Done():
-		if errors.Is(ctx.Err(), context.Canceled) { // the process was killed, which closes the file
-			m.table.Closing(l.Ino)
-			m.tasks.Go(func() {
-				<-done
-				m.table.Closed(all.Ino)
-			})
-		}
-		return 0, fmt.Errorf("unlock inode %d: %w", l.Ino, fs.Unavailable(ctx.Err()))
+		m.delayRequests(l.Ino, done)
 	}
+}
+
+// delayRequests makes requests for locks on a file wait until a release is done.
+func (m *Manager) delayRequests(ino fs.Ino, done <-chan fs.LockState) {
+	m.table.Closing(ino)
+	m.tasks.Go(func() {
+		<-done
+		m.table.Closed(ino)
+	})
 }
 
 // unlockHere releases a range if that needs neither a flush nor the leader. Otherwise it does
@@ -53,25 +96,31 @@ func (m *Manager) unlockHere(n *writeback.Inode, o *locktable.Owner, l *fs.Lock)
 	return m.hasSharedAll(n, o, l) && m.cfg.Cache.Valid() && m.table.UnlockHere(o, l)
 }
 
-// unlock releases a range. The table forgets it after the data that was written under it is visible
-// to others, and before a leader is asked to release it: from then on this mount does not rely on
-// it.
-func (m *Manager) unlock(n *writeback.Inode, o *locktable.Owner, l *fs.Lock) (state fs.LockState) {
+// release unlocks or downgrades a range. The table forgets the lock after the data that was written under
+// it is visible to others, and before a leader is asked to release it: from then on this mount does not
+// rely on it.
+func (m *Manager) release(n *writeback.Inode, o *locktable.Owner, action fs.LockAction, l *fs.Lock) (state fs.LockState) {
 	state = fs.LockGranted
-	removed := false
+	forget := m.table.Remove
+	if action == fs.LockDowngrade {
+		forget = m.table.Lower
+	}
+	forgotten := false
 	m.untilReply(o, func() error {
-		if !removed {
+		if !forgotten {
 			if !m.table.Holds(o, l.Start, l.End) {
 				return nil
 			}
-			if err := m.shareWritten(m.life, n, o, l); err != nil {
-				m.cfg.Logger.Warn("a lock cannot be released yet", "ino", n.Ino(), "err", err)
-				return err
+			if action == fs.LockUnlock || !m.hasSharedAll(n, o, l) {
+				if err := m.shareWritten(m.life, n, o, l); err != nil {
+					m.cfg.Logger.Warn("a lock cannot be released yet", "ino", n.Ino(), "err", err)
+					return err
+				}
 			}
-			m.table.Remove(o, l.Start, l.End)
-			removed = true
+			forget(o, l.Start, l.End)
+			forgotten = true
 		}
-		a, err := m.call(m.life, o, fs.LockCall{Action: fs.LockUnlock, Lock: *l}, func(fs.LockState) {})
+		a, err := m.call(m.life, o, fs.LockCall{Action: action, Lock: *l}, func(fs.LockState) {})
 		if err == nil {
 			state = a.State
 		}
@@ -94,7 +143,7 @@ func (m *Manager) Close(h *Handle) {
 	unlockAll := func() {
 		for _, o := range owners {
 			all := o.All()
-			m.unlock(n, o, &all)
+			m.release(n, o, fs.LockUnlock, &all)
 			m.table.Release(o)
 		}
 		n.ForgetMappings()
@@ -103,6 +152,6 @@ func (m *Manager) Close(h *Handle) {
 		n.Release()
 	}
 	if !m.tasks.Go(unlockAll) {
-		unlockAll() // the mount is being closed, so unlock sends nothing
+		unlockAll() // the mount is being closed, so release sends nothing
 	}
 }

@@ -28,7 +28,7 @@ func (t *Table) Decide(o *Owner, c *fs.LockCall, apply func(fs.LockState)) (a fs
 		return a, false
 	}
 	a.State = fs.LockGranted
-	if c.Action != fs.LockUnlock {
+	if c.Action != fs.LockUnlock && c.Action != fs.LockDowngrade {
 		if conflict, busy := t.conflict(o, &c.Lock); busy {
 			a = fs.LockAnswer{State: fs.LockBusy, Conflict: conflict, Own: true}
 		}

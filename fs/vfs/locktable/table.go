@@ -134,9 +134,9 @@ func (t *Table) loseHandles(o *Owner) {
 // Losses returns a counter that grows whenever a session ends with locks.
 func (t *Table) Losses() uint64 { return t.losses.Load() }
 
-// Requesting is called before l is requested. Until Requested, the leader may or may not have
-// downgraded write locks of the owner to read locks. A conversion of a flock releases the old
-// flock, whatever its outcome.
+// Requesting is called before l is requested. If its type is fs.LockRead, then until Requested the
+// leader may or may not have downgraded write locks of the owner. A conversion of a flock releases the
+// old flock, whatever its outcome.
 func (t *Table) Requesting(o *Owner, l *fs.Lock) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -252,6 +252,22 @@ func (t *Table) Remove(o *Owner, start, end uint64) {
 	t.setHeld(o, o.held.Clear(start, end))
 }
 
+// Lower turns the write locks of an owner in [start, end] into read locks.
+func (t *Table) Lower(o *Owner, start, end uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	lowered, _ := o.held.Lowered(start, end)
+	t.setHeld(o, lowered)
+}
+
+// Held returns the locks of an owner, which the caller must not modify, and the number of locked ranges
+// of all owners.
+func (t *Table) Held(o *Owner) (held lock.Ranges, all int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return o.held, t.ranges
+}
+
 // Reclaim lists the locks that a session certainly holds, for a leader that may not know them. It
 // invalidates the replies to earlier calls. The list goes into the first keepalive of a stream,
 // which ends all delegations.
@@ -310,6 +326,16 @@ func (t *Table) EndSession(s *session.Session) (hadLocks bool) {
 	maps.DeleteFunc(t.delegations, func(_ fs.Ino, d *delegation) bool { return d.session == s })
 	t.nextGeneration()
 	return hadLocks
+}
+
+// LoseFile drops the locks on a file, and fails their handles. The leader does not have these locks.
+func (t *Table) LoseFile(ino fs.Ino) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, o := range t.owners[ino] {
+		t.lose(o)
+		t.removeUnused(o)
+	}
 }
 
 // SessionEnded is EndSession without its result.

@@ -52,7 +52,7 @@ func (o *Outbox) take() (event fs.Event, ok bool, err error) {
 	switch u := &o.urgent; {
 	case o.err != nil:
 		return event, false, o.err
-	case len(u.Revocations) > 0 || u.Extended || u.LockRecalls != nil || u.LockChecks != nil:
+	case len(u.Revocations) > 0 || u.Extended || u.LockRecalls != nil || u.LockChecks != nil || u.LostLocks != nil:
 		n := min(len(u.Revocations), revocationsMax)
 		event, o.urgent = *u, fs.Event{Revocations: u.Revocations[n:]}
 		if len(o.urgent.Revocations) == 0 {
@@ -104,6 +104,11 @@ func (o *Outbox) Extend() {
 // RecallLocks asks the mount to return the delegation of an inode's locks.
 func (o *Outbox) RecallLocks(ino fs.Ino) {
 	o.queue(func() { o.urgent.LockRecalls = append(o.urgent.LockRecalls, ino) })
+}
+
+// TellLostLocks tells the mount that its locks on an inode were not accepted.
+func (o *Outbox) TellLostLocks(ino fs.Ino) {
+	o.queue(func() { o.urgent.LostLocks = append(o.urgent.LostLocks, ino) })
 }
 
 // CheckLocks sends the mount a lock check. Their numbers must rise.

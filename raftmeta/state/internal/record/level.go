@@ -120,6 +120,8 @@ const (
 
 	// LevelTags stores records and commands in the tagged form, if they have a tagged field.
 	LevelTags = 16
+	// LevelDowngrades changes no rule. From it on, all nodes support fs.LockDowngrade.
+	LevelDowngrades = 16
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelTags

@@ -86,10 +86,6 @@ func (r *Run) closeLockers(n *node) {
 
 func (r *Run) closeLocker(l *locker) {
 	r.must("close", l.handle.Flush(r.life))
-	r.releaseLocker(l)
-}
-
-func (r *Run) releaseLocker(l *locker) {
 	r.cluster.Notef(l.on.name, "owner %d closes %d", l.owner, l.file.ino)
 	l.handle.Release()
 	r.lockers = slices.DeleteFunc(r.lockers, func(o *locker) bool { return o == l })
@@ -207,7 +203,7 @@ func (s *step) waitForLock(l *locker, lock fs.Lock) {
 	defer interrupt()
 	var state fs.LockState
 	var err error
-	done, mayBeDowngraded := make(chan struct{}), false
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		state, err = l.handle.Lock(ctx, lock, true)
@@ -226,16 +222,12 @@ func (s *step) waitForLock(l *locker, lock fs.Lock) {
 			if <-done; err == nil {
 				s.judgeLock("stop waiting for", lock, state, fs.LockBusy, nil)
 			}
-			if mayBeDowngraded && l.handle.LockLost() != nil { // see docs/guarantees.md
-				s.releaseLocker(l)
-			}
+			s.must("keep the locks after a signal", l.handle.LockLost())
 			return
 		case 1:
 			s.closeLocker(holder)
 		case 2:
 			s.failover()
-			mayBeDowngraded = lock.Type == fs.LockRead &&
-				slices.Contains(l.held[lock.Kind][lock.Start:min(lock.End, cells-1)+1], fs.LockWrite)
 		default:
 			if held.Type = fs.LockRead; lock.Type == fs.LockRead && held.Kind == fs.LockRange && pick(s, true, false) {
 				s.tryLock(holder, held)

@@ -21,7 +21,8 @@ import (
 type entry struct {
 	cluster.Entry
 	kv *state.Memory // nil in the entries that form the cluster
-	// voidedAt has the last entry that has voided the votes of each node. Entries share it, so it never changes.
+	// voidedAt has the last entry that has voided the votes of each node. Entries share it, so it
+	// never changes.
 	voidedAt map[fs.NodeID]uint64
 	members  *fs.Event // nil until withGossip has read them
 }

@@ -224,8 +224,8 @@ func (p prober) judgeLate() {
 	}
 }
 
-// probeTasks sends a node an empty task of the last leader, and has the leader plan the compaction of coded data.
-// Nothing is copied, because no round of the compactor runs.
+// probeTasks sends a node an empty task of the last leader, and has the leader plan the compaction
+// of coded data. Nothing is copied, because no round of the compactor runs.
 func (s *Nodes) probeTasks() {
 	label := blob.Tx{ID: fs.TxID{Session: blob.RepairSession}}
 	_, _ = s.members[0].proc.do(s.life, &blob.Task{Term: s.raftTerm(s.last().Term) - 1, Label: label}) // do checks the result

@@ -73,8 +73,8 @@ func (s *Nodes) checkComputation() {
 	}
 }
 
-// checkAssembly damages all copies of a blob, or too many of its stripe, in different chunks. The nodes must put
-// the blob together again.
+// checkAssembly damages all copies of a blob, or too many of its stripe, in different chunks. The
+// nodes must put the blob together again.
 func (s *Nodes) checkAssembly(victim *state.BlobRecord) {
 	others, enough := mates(s.View(), victim)
 	others = slices.DeleteFunc(others, func(r *state.BlobRecord) bool { return r.Length <= blob.ChunkSize })

@@ -118,8 +118,8 @@ func (w watchedStore) Delete(ctx context.Context, ids []fs.BlobID) error {
 	return w.Set.Delete(w.mark(ctx), ids)
 }
 
-// chaseMove reads and lists a blob while it moves to another disk. That takes too little time for other callers
-// to meet it.
+// chaseMove reads and lists a blob while it moves to another disk. That takes too little time for
+// other callers to meet it.
 func (p *process) chaseMove(info fs.BlobInfo) {
 	delay := func() time.Duration {
 		return cluster.Between(p.s.Dice("chase"), 10*time.Microsecond, 2*time.Millisecond)

@@ -27,8 +27,9 @@ type claim struct {
 	disturbed bool         // the mount has attached anew during the request
 
 	released model.Moment // the beginning of the first call that may have ended it; 0: none has begun
+	unlocked bool         // that call was an unlock, and has reported no loss
 	freed    model.Moment // the end of the first call that has certainly done so; 0: none has
-	doubted  model.Moment // the beginning of the owner's first request that has failed since
+	doubted  model.Moment // when it was first at risk; see riskLocks
 }
 
 func cellsOf(l fs.Lock) (first, last uint64) { return l.Start, min(l.End, lockCells-1) }
@@ -69,14 +70,23 @@ func (c *caller) claim(k *call, l fs.Lock) (list []*claim) {
 	return list
 }
 
-// release is called when a call begins that ends some claims. If a request has failed before, the mount
-// may have given them up then. It must have said so, by failing the handle.
+// release is called when a call begins that ends some claims. If they were at risk before, the mount
+// may have lost them then. It must have said so, by failing the handle.
 func release(k *call, claims []*claim) {
 	for _, o := range claims {
 		if o.released == 0 && o.doubted != 0 && o.request.handle.LockLost() != nil {
 			o.released = o.doubted
 		}
 		o.released = cmp.Or(o.released, k.Begin)
+	}
+}
+
+// keep undoes release, after a request that has failed.
+func keep(k *call, claims []*claim) {
+	for _, o := range claims {
+		if o.released == k.Begin {
+			o.released = 0
+		}
 	}
 }
 
@@ -124,8 +134,12 @@ func (c *caller) requestLock(h *handle, l fs.Lock, wait bool) {
 		state = 0
 	}
 	disturbed := c.attached > k.Begin || !wasAttached
-	if state == 0 || state != fs.LockGranted && disturbed && downgrades {
-		c.riskLocks(k, l, heldSome)
+	switch {
+	case state == fs.LockGranted:
+	case l.Kind == fs.LockRange && !c.plan.Has(oldLevel):
+		keep(k, replaced)
+	case state == 0 || disturbed && downgrades:
+		c.riskLocks(k, l, heldSome && c.plan.Has(oldLevel))
 	}
 	c.Notef(c.name, "#%d granted: %t", k.ID, state == fs.LockGranted)
 	for _, o := range claims {
@@ -144,8 +158,8 @@ func (c *caller) requestLock(h *handle, l fs.Lock, wait bool) {
 	}
 }
 
-// riskLocks is called for a request whose outcome at the leader the mount may not know. If the owner held a
-// part of the range, it may lose its locks on the file, and its handles then fail; see docs/guarantees.md.
+// riskLocks is called for a request whose outcome at the leader the mount may not know. At an old level, an
+// owner that held a part of the range may lose its locks, and its handles then fail; see docs/guarantees.md.
 func (c *caller) riskLocks(k *call, l fs.Lock, heldSome bool) {
 	for _, o := range c.claimsOf(wholeFile(l)) {
 		o.doubted = cmp.Or(o.doubted, k.Begin)
@@ -157,10 +171,29 @@ func (c *caller) riskLocks(k *call, l fs.Lock, heldSome bool) {
 	}
 }
 
-// hasRiskedLock reports whether riskLocks explains why a handle of a call fails.
+// riskLocksOutOfReach is called when a session attaches. A new leader does not accept its locks on files
+// that have left its subtree. The handles must then fail; see release.
+func (m *mount) riskLocksOutOfReach(id fs.SessionID) {
+	s, ok, _ := m.View().Session(id)
+	if !ok || !m.isSubtree() {
+		return
+	}
+	for ino, claims := range m.claims {
+		if mayPin, _ := m.View().As(&s).Pinnable(ino); mayPin {
+			continue
+		}
+		for _, o := range claims {
+			if o.request.Mount == m.id {
+				o.doubted, o.request.handle.lockAtRisk = cmp.Or(o.doubted, m.attached), true
+			}
+		}
+	}
+}
+
+// hasRiskedLock reports whether a risk explains why a handle of a call fails.
 func (w *world) hasRiskedLock(k *call) bool {
 	isLost := func(h *handle) bool { return h != nil && h.lockAtRisk && h.LockLost() != nil }
-	return w.excuse("lock after a failed request", isLost(k.handle) || isLost(k.source))
+	return w.excuse("lock at risk", isLost(k.handle) || isLost(k.source))
 }
 
 const severalLocks = "route lock of an owner that has others"
@@ -211,6 +244,9 @@ func (c *caller) unlock(h *handle, l fs.Lock) {
 	release(k, claims)
 	if _, err := h.Unlock(k.ctx, l); c.end(k, err) {
 		free(k, claims)
+		for _, o := range claims {
+			o.unlocked = o.released == k.Begin
+		}
 	} else {
 		h.broken = true // the unlock goes on in the background
 	}

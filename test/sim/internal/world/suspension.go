@@ -68,6 +68,7 @@ func (w *world) noteChanged(by fs.SessionID, op fs.Op, r *fs.Result) {
 func (m *mount) noteAttach(id fs.SessionID, held fs.Held) {
 	m.attached = m.tick()
 	m.recovers.Announce()
+	m.riskLocksOutOfReach(id)
 	if s := m.suspensions[id]; s != nil && held.Work.Suspension != 0 {
 		s.work = held.Work
 	}
@@ -94,11 +95,12 @@ func (w *world) noteResumed(id fs.SessionID) {
 }
 
 // backdateReleases is called when a session resumes. If its programs have released all their locks on a file
-// meanwhile, others may have had these locks from the beginning of the suspension on.
+// meanwhile, others may have had these locks from the beginning of the suspension on. Only a close and an
+// unlock that fails may hide that.
 func (w *world) backdateReleases(id fs.SessionID, s *suspension) {
 	for ino, claims := range w.claims {
 		for _, o := range claims {
-			if o.request.session == id && o.released > s.since && !slices.Contains(s.work.Locked, ino) {
+			if o.request.session == id && o.released > s.since && !o.unlocked && !slices.Contains(s.work.Locked, ino) {
 				o.released = s.since
 			}
 		}
