@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -34,7 +35,8 @@ func (h *Handle) Lock(ctx context.Context, l fs.Lock, wait bool) (fs.LockState, 
 // is LockGranted, or LockFull if there are too many ranges to split one. ErrFenced: a lock was lost before.
 func (h *Handle) Unlock(ctx context.Context, l fs.Lock) (fs.LockState, error) {
 	l.Ino = h.Ino()
-	return h.f.locks.Unlock(ctx, &h.locks, l)
+	state, err := h.f.locks.Unlock(ctx, &h.locks, l)
+	return state, cmp.Or(err, h.LockLost())
 }
 
 // CloseLocks releases all record locks (fcntl) that an owner holds on the file. POSIX demands that

@@ -97,6 +97,62 @@ func TestLock_WithoutAnAnswerOverAHeldRangeLeavesTheOwnersLocks(t *testing.T) {
 	}
 }
 
+// waitFor requests a lock in the background, and returns when the leader has queued the request.
+func (w *world) waitFor(ctx context.Context, t *testing.T, h *Handle, l fs.Lock) <-chan error {
+	before, done := len(w.meta.Locks()), make(chan error, 1)
+	go func() {
+		_, err := h.Lock(ctx, l, true)
+		done <- err
+	}()
+	must.Happen(t, waitMax, "the request waits", func() bool { return len(w.meta.Locks()) > before })
+	return done
+}
+
+func TestInterruptedRequest_LeavesTheLockOfAnotherThread(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		h, l := m.create("f"), rangeLock(1, fs.LockWrite, 0, 9)
+		theirs := w.mount(t, Config{}).open("f", rw)
+		mustLock(t, theirs, l, fs.LockGranted)
+		signalled, signal := context.WithCancel(ctxT(t))
+		first, second := w.waitFor(signalled, t, h, l), w.waitFor(ctxT(t), t, h, l)
+		back := make(chan struct{})
+		m.sw.hook("lock", func() error { <-back; return nil })
+		signal()
+		synctest.Wait()
+		must.Get(theirs.Unlock(ctxT(t), l))
+		mustBeErr(t, <-first, context.Canceled)
+		close(back)
+		must.Succeed(t, <-second)
+		must.Happen(t, waitMax, "all calls have ended", m.lockTable.Idle)
+		if got := w.heldRanges(); got != "0-9 write" {
+			t.Errorf("the leader has %q", got)
+		}
+	})
+}
+
+// The leader grants 0-19, and another thread unlocks 0-9 before the first one has learnt of the grant.
+func TestInterruptedRequest_LeavesNoPartOfItsGrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		theirs := w.mount(t, Config{}).open("f", rw)
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		mustLock(t, theirs, rangeLock(1, fs.LockWrite, 10, 19), fs.LockGranted)
+		signalled, signal := context.WithCancel(ctxT(t))
+		waiting := w.waitFor(signalled, t, h, rangeLock(1, fs.LockWrite, 0, 19))
+		m.once("lock", func() {
+			signal()
+			must.Get(theirs.Unlock(ctxT(t), rangeLock(1, fs.LockWrite, 10, 19)))
+		})
+		must.Get(h.Unlock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9)))
+		mustBeErr(t, <-waiting, context.Canceled)
+		must.Happen(t, waitMax, "the leader has no lock", func() bool { return w.heldRanges() == "" })
+	})
+}
+
 func TestDowngrade_WithoutALeaderEndsInTheBackgroundBeforeTheNextRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})

@@ -224,15 +224,19 @@ func (ls *lockService) reclaim(e *session, c fs.LockReclaim) error {
 // inodes, and could have the session of the real holder ended. But the file may also have left the
 // session's subtree while it was locked, so the mount is told. mu is held.
 func (ls *lockService) withoutUnpinned(e *session, claims []fs.Lock) (pinned []fs.Lock) {
-	seen := map[fs.Ino]bool{}
+	refused, seen := map[fs.Ino]bool{}, map[fs.Ino]bool{}
 	for _, l := range claims {
-		if _, ok := e.pins[l.Ino]; ok {
+		_, ok := e.pins[l.Ino]
+		if ok {
 			pinned = append(pinned, l)
-		} else if !seen[l.Ino] && !ls.HasLocks(e.ID, l.Ino) {
+		}
+		if (!ok || e.refusedLocks[l.Ino]) && !seen[l.Ino] && !ls.HasLocks(e.ID, l.Ino) {
+			refused[l.Ino] = true
 			e.stream.out.TellLostLocks(l.Ino)
 		}
 		seen[l.Ino] = true
 	}
+	e.refusedLocks = refused
 	return pinned
 }
 

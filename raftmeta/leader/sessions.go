@@ -68,7 +68,8 @@ type session struct {
 	confirms        bool   // its mount confirms fs.Event.Barrier and Tidy
 	barrier, tidied uint64 // from its last keepalive
 
-	checksLocks bool // its mount replies to lock checks
+	checksLocks  bool            // its mount replies to lock checks
+	refusedLocks map[fs.Ino]bool // the last Event.LostLocks, which may not have arrived
 }
 
 // introduce takes over what the first keepalive of a stream says about the mount's process.

@@ -14,19 +14,22 @@ const abandonMax = 2 * time.Second
 
 // abandon makes sure that a lock is not held without anybody knowing, after a request for it
 // has ended with err and without an outcome. If the lock turns out to be held within abandonMax,
-// the caller has it after all. Otherwise the request is undone in the background.
+// the caller has it after all, with the owner's turn. Otherwise the request is undone in the background.
 func (m *Manager) abandon(r *request, err error) (fs.LockState, error) {
 	var decided atomic.Bool // the first of the two goroutines that sets it handles the outcome
 	outcome := make(chan fs.LockState, 1)
 	started := m.beforeNextRequest(r.lock, func(o *locktable.Owner) {
-		state := m.cancel(o, r)
-		if !decided.Swap(true) {
-			outcome <- state
+		if o.Begin(m.life) != nil {
 			return
 		}
-		if state == fs.LockGranted {
-			m.undo(o, r)
+		state := m.cancel(o, r)
+		if !decided.Swap(true) {
+			if outcome <- state; state == fs.LockGranted {
+				return
+			}
 		}
+		defer o.End()
+		m.undo(o, r, state)
 	})
 	if !started {
 		return 0, fs.ErrClosed
@@ -65,27 +68,35 @@ func (m *Manager) beforeNextRequest(l *fs.Lock, task func(*locktable.Owner)) (st
 	return started
 }
 
-// cancel withdraws a request at the leader. The state is LockGranted if the lock is held
-// nevertheless.
-func (m *Manager) cancel(o *locktable.Owner, r *request) fs.LockState {
-	l, state := r.lock, fs.LockBusy
-	m.untilReply(o, func() error {
-		reply, err := m.callFor(m.life, o, r, fs.LockCall{Action: fs.LockCancel, Ticket: r.ticket, Lock: *l})
-		if err != nil {
-			return err
+// inNextTurn is beforeNextRequest for a task that needs the owner's turn.
+func (m *Manager) inNextTurn(l *fs.Lock, task func(*locktable.Owner)) {
+	m.beforeNextRequest(l, func(o *locktable.Owner) {
+		if o.Begin(m.life) == nil {
+			defer o.End()
+			task(o)
 		}
-		state = reply
-		if l.Kind == fs.LockFlock && !m.table.Holds(o, 0, fs.LockEnd) { // the leader may have the lock that was to be converted
-			_, err = m.call(m.life, o, fs.LockCall{Action: fs.LockUnlock, Lock: *l}, func(fs.LockState) {})
+	})
+}
+
+// cancel withdraws a request at the leader, in the owner's turn. The state is LockGranted if the lock is
+// held nevertheless.
+func (m *Manager) cancel(o *locktable.Owner, r *request) fs.LockState {
+	state := fs.LockBusy
+	m.untilDone(func() error {
+		reply, err := m.callFor(m.life, o, r, fs.LockCall{Action: fs.LockCancel, Ticket: r.ticket, Lock: *r.lock})
+		if err == nil {
+			state = reply
 		}
 		return err
 	})
-	m.table.Requested(o, l, state == fs.LockGranted)
+	m.table.Requested(o, r.lock, state == fs.LockGranted)
 	return state
 }
 
-// undo takes back a grant that the program does not know of. The owner keeps the locks that it had before.
-func (m *Manager) undo(o *locktable.Owner, r *request) {
+// undo leaves the owner with the locks that it had before a request that has failed for the program. It is
+// the owner's turn, and state is the leader's last reply. The leader may have locks without a grant in that
+// reply: a part of an earlier grant, or a flock that was to be converted.
+func (m *Manager) undo(o *locktable.Owner, r *request, state fs.LockState) {
 	l := *r.lock
 	gained := lock.Ranges{{Start: l.Start, End: l.End, Type: l.Type}}
 	var converted lock.Ranges
@@ -98,16 +109,19 @@ func (m *Manager) undo(o *locktable.Owner, r *request) {
 			converted = append(converted, lock.Range{Start: max(x.Start, l.Start), End: min(x.End, l.End)})
 		}
 	}
-	if len(converted) > 0 && (l.Type == fs.LockRead || !m.client.Nodes.Downgrades()) {
-		m.table.LoseHandles(o) // an older leader cannot restore them, and the program must learn that
-		gained, converted = lock.Ranges{{End: fs.LockEnd}}, nil
+	if len(converted) > 0 && (l.Type == fs.LockRead || !m.client.Nodes.Downgrades()) { // an older leader cannot restore them
+		if converted = nil; state == fs.LockGranted {
+			m.table.LoseHandles(o)
+			gained = lock.Ranges{{End: fs.LockEnd}}
+		}
 	}
-	for _, x := range gained {
-		l.Start, l.End = x.Start, x.End
-		m.release(r.Inode, o, fs.LockUnlock, &l)
+	release := func(action fs.LockAction, ranges lock.Ranges) {
+		for _, x := range ranges {
+			l.Start, l.End = x.Start, x.End
+			m.forget(r.Inode, o, action, &l)
+			m.tell(o, action, &l)
+		}
 	}
-	for _, x := range converted {
-		l.Start, l.End = x.Start, x.End
-		m.release(r.Inode, o, fs.LockDowngrade, &l)
-	}
+	release(fs.LockUnlock, gained)
+	release(fs.LockDowngrade, converted)
 }

@@ -88,7 +88,10 @@ func (m *Manager) ReturnDelegations(inos []fs.Ino) {
 		m.table.Recalled(ino)
 		nothing := noLock(ino)
 		m.background(&nothing, func(o *locktable.Owner) {
-			m.untilReply(o, func() error { return m.callForNothing(m.life, o) })
+			if o.Begin(m.life) == nil {
+				defer o.End()
+				m.untilDone(func() error { return m.callForNothing(m.life, o) })
+			}
 		})
 	}
 }
@@ -101,12 +104,8 @@ func (m *Manager) callForNothing(ctx context.Context, o *locktable.Owner) error 
 	return err
 }
 
-// untilReply repeats a call about the locks of o until it succeeds, or the mount is closed.
-func (m *Manager) untilReply(o *locktable.Owner, try func() error) {
-	if o.Begin(m.life) != nil {
-		return
-	}
-	defer o.End()
+// untilDone repeats a step until it succeeds, or the mount is closed.
+func (m *Manager) untilDone(try func() error) {
 	wait := client.Backoff()
 	for m.life.Err() == nil && !m.tasks.Stopped() {
 		if try() == nil {

@@ -78,14 +78,29 @@ func (m *Manager) acquire(ctx context.Context, o *locktable.Owner, h *Handle, l 
 		state, err = m.abandon(r, err)
 	} else {
 		m.table.Requested(o, l, state == fs.LockGranted)
-	}
-	if err == nil && state == fs.LockGranted {
-		if err := m.dropStalePages(ctx, l.Ino); err != nil {
-			m.beforeNextRequest(l, func(o *locktable.Owner) { m.undo(o, r) })
-			return 0, err
+		if wait && state == fs.LockDeadlock { // it may have been granted before, and partly unlocked by another thread
+			m.inNextTurn(l, func(o *locktable.Owner) {
+				r.before, _ = m.table.Held(o)
+				m.undo(o, r, state)
+			})
 		}
 	}
-	return state, err
+	if err != nil || state != fs.LockGranted {
+		return state, err
+	}
+	// It is still the owner's turn, so no other thread can come to rely on the grant.
+	if err := m.dropStalePages(ctx, l.Ino); err != nil {
+		undo := func(o *locktable.Owner) {
+			defer o.End()
+			m.undo(o, r, state)
+		}
+		if !m.beforeNextRequest(l, undo) {
+			o.End()
+		}
+		return 0, err
+	}
+	o.End()
+	return state, nil
 }
 
 // Test asks for a lock of another owner that conflicts with l. There is one if the state is
@@ -101,7 +116,7 @@ func (m *Manager) Test(ctx context.Context, l fs.Lock) (fs.LockAnswer, error) {
 
 // ask asks the leader for a lock. While the request is queued there, it asks again when the
 // leader says that it is worth it, and when another leader, or a new stream to the same one, may
-// have forgotten the request.
+// have forgotten the request. After a grant it is the owner's turn, and the caller must end that.
 func (m *Manager) ask(ctx context.Context, o *locktable.Owner, r *request, c fs.LockCall,
 	again <-chan struct{}) (fs.LockState, error) {
 	for {
@@ -119,13 +134,17 @@ func (m *Manager) ask(ctx context.Context, o *locktable.Owner, r *request, c fs.
 	}
 }
 
-func (m *Manager) askOnce(ctx context.Context, o *locktable.Owner, r *request, c fs.LockCall) (fs.LockState, error) {
+func (m *Manager) askOnce(ctx context.Context, o *locktable.Owner, r *request, c fs.LockCall) (state fs.LockState, err error) {
 	short, cancel := lazycontext.WithTimeout(ctx, m.cfg.OpTimeout) // another call of the owner may be looking for a leader
 	defer cancel()
 	if err := o.Begin(short); err != nil {
 		return 0, err
 	}
-	defer o.End()
+	defer func() {
+		if err != nil || state != fs.LockGranted {
+			o.End()
+		}
+	}()
 	if r.lost.Load() {
 		return 0, errLost
 	}

@@ -1,7 +1,6 @@
 package locks
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,12 +15,12 @@ import (
 func (m *Manager) Unlock(ctx context.Context, h *Handle, l fs.Lock) (fs.LockState, error) {
 	o := m.table.Find(&l)
 	if o == nil {
-		return fs.LockGranted, h.Lost()
+		return fs.LockGranted, nil
 	}
 	defer m.table.Release(o)
 	all := l // l itself stays on the stack: mostly there are no locks
 	if m.unlockHere(h.Inode, o, &all) {
-		return fs.LockGranted, h.Lost()
+		return fs.LockGranted, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.OpTimeout)
 	defer cancel()
@@ -32,9 +31,10 @@ func (m *Manager) Unlock(ctx context.Context, h *Handle, l fs.Lock) (fs.LockStat
 	}
 	select {
 	case state := <-done:
-		return state, cmp.Or(unconfirmed, h.Lost())
+		return state, unconfirmed
 	case <-ctx.Done():
-		if errors.Is(ctx.Err(), context.Canceled) { // the process was killed, which closes the file
+		// The release may not have begun yet, or the process was killed, which closes the file.
+		if unconfirmed != nil || errors.Is(ctx.Err(), context.Canceled) {
 			m.delayRequests(l.Ino, done)
 		}
 		return 0, fmt.Errorf("unlock inode %d: %w", l.Ino, fs.Unavailable(ctx.Err()))
@@ -99,27 +99,43 @@ func (m *Manager) unlockHere(n *writeback.Inode, o *locktable.Owner, l *fs.Lock)
 // release unlocks or downgrades a range. The table forgets the lock after the data that was written under
 // it is visible to others, and before a leader is asked to release it: from then on this mount does not
 // rely on it.
-func (m *Manager) release(n *writeback.Inode, o *locktable.Owner, action fs.LockAction, l *fs.Lock) (state fs.LockState) {
-	state = fs.LockGranted
-	forget := m.table.Remove
-	if action == fs.LockDowngrade {
-		forget = m.table.Lower
+func (m *Manager) release(n *writeback.Inode, o *locktable.Owner, action fs.LockAction, l *fs.Lock) fs.LockState {
+	if o.Begin(m.life) != nil {
+		return fs.LockGranted
 	}
-	forgotten := false
-	m.untilReply(o, func() error {
-		if !forgotten {
-			if !m.table.Holds(o, l.Start, l.End) {
-				return nil
-			}
-			if action == fs.LockUnlock || !m.hasSharedAll(n, o, l) {
-				if err := m.shareWritten(m.life, n, o, l); err != nil {
-					m.cfg.Logger.Warn("a lock cannot be released yet", "ino", n.Ino(), "err", err)
-					return err
-				}
-			}
-			forget(o, l.Start, l.End)
-			forgotten = true
+	defer o.End()
+	if !m.forget(n, o, action, l) {
+		return fs.LockGranted
+	}
+	return m.tell(o, action, l)
+}
+
+// forget is the first step of release. It reports whether the table had a lock within l.
+func (m *Manager) forget(n *writeback.Inode, o *locktable.Owner, action fs.LockAction, l *fs.Lock) (held bool) {
+	m.untilDone(func() error {
+		if !m.table.Holds(o, l.Start, l.End) {
+			return nil
 		}
+		if action == fs.LockUnlock || !m.hasSharedAll(n, o, l) {
+			if err := m.shareWritten(m.life, n, o, l); err != nil {
+				m.cfg.Logger.Warn("a lock cannot be released yet", "ino", n.Ino(), "err", err)
+				return err
+			}
+		}
+		if held = true; action == fs.LockUnlock {
+			m.table.Remove(o, l.Start, l.End)
+		} else {
+			m.table.Lower(o, l.Start, l.End)
+		}
+		return nil
+	})
+	return held
+}
+
+// tell is the second step of release.
+func (m *Manager) tell(o *locktable.Owner, action fs.LockAction, l *fs.Lock) fs.LockState {
+	state := fs.LockGranted
+	m.untilDone(func() error {
 		a, err := m.call(m.life, o, fs.LockCall{Action: action, Lock: *l}, func(fs.LockState) {})
 		if err == nil {
 			state = a.State

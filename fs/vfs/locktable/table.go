@@ -131,7 +131,7 @@ func (t *Table) loseHandles(o *Owner) {
 	}
 }
 
-// Losses returns a counter that grows whenever a session ends with locks.
+// Losses returns a counter that grows whenever the mount loses locks.
 func (t *Table) Losses() uint64 { return t.losses.Load() }
 
 // Requesting is called before l is requested. If its type is fs.LockRead, then until Requested the
@@ -333,6 +333,9 @@ func (t *Table) LoseFile(ino fs.Ino) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, o := range t.owners[ino] {
+		if len(o.held) > 0 {
+			t.losses.Add(1)
+		}
 		t.lose(o)
 		t.removeUnused(o)
 	}

@@ -184,16 +184,16 @@ func (m *mount) riskLocksOutOfReach(id fs.SessionID) {
 		}
 		for _, o := range claims {
 			if o.request.Mount == m.id {
-				o.doubted, o.request.handle.lockAtRisk = cmp.Or(o.doubted, m.attached), true
+				o.doubted, m.lockOutOfReach = cmp.Or(o.doubted, m.attached), true
 			}
 		}
 	}
 }
 
 // hasRiskedLock reports whether a risk explains why a handle of a call fails.
-func (w *world) hasRiskedLock(k *call) bool {
-	isLost := func(h *handle) bool { return h != nil && h.lockAtRisk && h.LockLost() != nil }
-	return w.excuse("lock at risk", isLost(k.handle) || isLost(k.source))
+func (m *mount) hasRiskedLock(k *call) bool {
+	isLost := func(h *handle) bool { return h != nil && (h.lockAtRisk || m.lockOutOfReach) && h.LockLost() != nil }
+	return m.excuse("lock at risk", isLost(k.handle) || isLost(k.source))
 }
 
 const severalLocks = "route lock of an owner that has others"

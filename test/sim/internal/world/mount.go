@@ -43,6 +43,8 @@ type mount struct {
 	refusedOps []refusedOp
 	attached   model.Moment     // when its last Attach reached a leader
 	recovers   broadcast.Change // it attaches, is suspended, resumes, or loses its session or a change
+
+	lockOutOfReach bool // see riskLocksOutOfReach
 }
 
 // process is one worker of a mount.
