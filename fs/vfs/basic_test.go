@@ -411,6 +411,34 @@ func TestReadOnly_RefusesEveryChange(t *testing.T) {
 	})
 }
 
+// These calls bypass the checks of Writer.Do and of a handle.
+func TestReadOnly_RefusesTheChangesOfServers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).mount(t, Config{ReadOnly: true})
+		_, err := m.writer.DoAcquired(ctxT(t), &fs.Setattr{Ino: fs.RootIno, Set: fs.SetMode})
+		mustBeErr(t, err, fs.ErrReadOnly)
+		_, err = m.Repack(ctxT(t), nil)
+		mustBeErr(t, err, fs.ErrReadOnly)
+	})
+}
+
+func TestHandle_ThatIsForReadingOrReleasedChangesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, ctx := newWorld(t, memleader.Config{}).mount(t, Config{}), ctxT(t)
+		h := m.stored("f", []byte("old"))
+		reader, released := m.open("f", syscall.O_RDONLY), m.open("f", rw)
+		released.Release()
+		for other, want := range map[*Handle]error{reader: fs.ErrInvalid, released: fs.ErrClosed} {
+			_, err := other.Write(ctx, []byte("new"), 0)
+			mustBeErr(t, err, want)
+			mustBeErr(t, other.Allocate(ctx, fs.Allocate{Len: 3, Mode: fs.AllocatePunch}), want)
+		}
+		mustBeErr(t, released.Flush(ctx), fs.ErrClosed)
+		mustBeErr(t, released.Fsync(ctx, false), fs.ErrClosed)
+		h.mustBe(t, []byte("old"))
+	})
+}
+
 func TestOpen_KeepsTheCacheOnlyOfWhatNobodyChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})

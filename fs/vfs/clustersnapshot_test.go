@@ -10,6 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/journal"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // A mount tells of new directories only when it commits them, and it has many transactions of them here,
@@ -58,4 +59,24 @@ func TestClusterSnapshot_HasWhatMountsHaveNotCommitted(t *testing.T) {
 			t.Errorf("the snapshots of the directory are %+v, %v", list, err)
 		}
 	})
+}
+
+func TestSameToday_RefusesAFileWhosePermissionsHaveChanged(t *testing.T) {
+	for name, change := range map[string]fs.Setattr{
+		"mode":  {Set: fs.SetMode, Mode: 0o600},
+		"owner": {Set: fs.SetUID, UID: 7},
+		"group": {Set: fs.SetGID, GID: 7},
+	} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{})
+			m, ctx := w.leased(t, Config{}), ctxT(t)
+			ino := m.stored("f", nil).Ino()
+			must.Succeed(t, w.meta.CreateSnapshot(ctx, "s", 1))
+			then, at := m.attr(ino), Place{Dir: fs.RootIno, Name: "f"}
+			then.Ino = ino.In(1)
+			mustBeErr(t, m.SameToday(ctx, &then, at), nil)
+			must.Get(m.Setattr(ctx, ino, change))
+			mustBeErr(t, m.SameToday(ctx, &then, at), fs.ErrAccess)
+		})
+	}
 }

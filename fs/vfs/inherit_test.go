@@ -11,14 +11,16 @@ import (
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // lineage is a mount that one process after the other serves.
 type lineage struct {
 	*mount
 	w       *world
-	ledger  int                // the supervisor's descriptor
-	handles map[uint64]*Handle // by the number that keep has returned
+	ledger  int                   // the supervisor's descriptor
+	handles map[uint64]*Handle    // by the number that keep has returned
+	dirs    map[uint64]*DirHandle // likewise
 	lastID  uint64
 
 	mu      sync.Mutex
@@ -29,7 +31,7 @@ type lineage struct {
 func inherited(t *testing.T, fn func(t *testing.T, a *lineage, b *mount)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
-		a := &lineage{w: w, handles: map[uint64]*Handle{}}
+		a := &lineage{w: w, handles: map[uint64]*Handle{}, dirs: map[uint64]*DirHandle{}}
 		a.begin(t, func(cfg Config, meta fs.Meta, blobs Blobs) (*FS, error) {
 			return NewInheritable(ctxT(t), cfg, meta, blobs)
 		})
@@ -89,6 +91,14 @@ func (l *lineage) keep(h *Handle) uint64 {
 	return l.lastID
 }
 
+func (l *lineage) keepDir(ino fs.Ino) uint64 {
+	d := must.Get(l.OpenDir(ctxT(l.t), ino))
+	l.lastID++
+	d.Keep(l.lastID, 0)
+	l.dirs[l.lastID] = d
+	return l.lastID
+}
+
 func (l *lineage) upgrade() {
 	mustBeErr(l.t, l.Settle(ctxT(l.t)), nil)
 	l.Ledger().Handover.Set(l.Leave())
@@ -116,7 +126,7 @@ func (l *lineage) takeOver(before func()) {
 	}
 	clear(l.handles)
 	for i, h := range l.Resume(p, 1) {
-		l.handles[p.Handles[i].ID] = h.File
+		l.handles[p.Handles[i].ID], l.dirs[p.Handles[i].ID] = h.File, h.Dir
 	}
 }
 
@@ -304,4 +314,46 @@ func TestLostWrite_IsNotClearedByClose(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestCrash_KeepsAnOpenDirectoryWhoseFsyncReportsLostNames(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		a.stored("synced", nil).Release()
+		id := a.keepDir(fs.RootIno)
+		a.create("lost").Release()
+		a.crash(func() { a.sw.set("*", fs.ErrUnavailable) })
+		if got := a.dirs[id].n.Attr(); !got.IsDir() {
+			t.Errorf("before the first reply, the directory is %+v", got)
+		}
+		a.crash(nil)
+		time.Sleep(time.Minute)
+		var names []string
+		must.Succeed(t, a.dirs[id].Read(ctxT(t), 0, func(e fs.Dirent) bool { names = append(names, e.Name); return true }))
+		if !slices.Contains(names, "synced") || slices.Contains(names, "lost") {
+			t.Errorf("the directory has %q", names)
+		}
+		mustBeErr(t, a.dirs[id].Fsync(ctxT(t)), fs.ErrFenced)
+		mustBeErr(t, a.dirs[id].Fsync(ctxT(t)), nil)
+	})
+}
+
+// Version 0.1.0 kept no cursors in the ledger. It listed the unreported errors in its handover.
+func TestUpgrade_FromAProcessWithoutCursorsReportsItsErrorsOnce(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		failed, sound, dir := a.keep(a.create("failed")), a.keep(a.create("sound")), a.mkdir(fs.RootIno, "d")
+		must.Succeed(t, a.Settle(ctxT(t)))
+		h := a.Leave()
+		h.HasCursors = false
+		h.Late, h.LateDirs = map[uint64]fs.Code{failed: fs.CodeNoSpace}, map[fs.Ino]fs.Code{dir: fs.CodeQuota}
+		a.Ledger().Handover.Set(h)
+		must.Succeed(t, a.Close(ctxT(t)))
+		a.takeOver(nil)
+
+		d := a.dirs[a.keepDir(dir)]
+		mustBeErr(t, d.Fsync(ctxT(t)), fs.ErrQuota)
+		mustBeErr(t, d.Fsync(ctxT(t)), nil)
+		mustBeErr(t, a.handles[failed].Fsync(ctxT(t), false), fs.ErrNoSpace)
+		a.handles[failed].mustFlush(t)
+		a.handles[sound].mustFlush(t)
+	})
 }

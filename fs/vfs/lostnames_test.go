@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/internal/losses"
 	"dfs/raftmeta/memleader"
 	"dfs/test/must"
@@ -318,5 +319,69 @@ func TestRefusedCreate_LeavesTheKernelBeforeItsLeaseIsReleased(t *testing.T) {
 		if k.dropped[ino] == 0 {
 			t.Error("the kernel keeps the attributes of an inode that was never made")
 		}
+	})
+}
+
+func TestLostWrite_IsReportedByAnFsyncOfTheDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
+		m.Ledger().SetNamer(func(ino fs.Ino, name *ledger.Name) {
+			if ino != fs.RootIno {
+				name.Set(fs.RootIno, "f", false)
+			}
+		})
+		d := m.openRoot()
+		m.loseAWrite("f")
+		mustBeErr(t, d.Fsync(ctxT(t)), errFinal)
+		mustBeErr(t, m.Sync(ctxT(t)), errFinal)
+	})
+}
+
+// The cluster would refuse the number with ErrAccess, and the caller would not try again.
+func TestSubtreeMount_DoesNotCreateWithAnInodeNumberOfAnEndedSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		whole, ctx := w.leased(t, Config{}), ctxT(t)
+		sub := whole.mkdir(fs.RootIno, "sub")
+		must.Succeed(t, whole.Sync(ctx))
+		w.wrap = func(m fs.Meta) fs.Meta { return withCaller{m} }
+		m := w.mount(t, Config{Mount: fs.Mount{Subtree: "/sub"}})
+		op := &fs.Create{Parent: sub, Name: "f", Ino: must.Get(m.NewIno(ctx)), Type: fs.TypeRegular}
+		m.client.Fenced(expire(t, w, m))
+		_, err := m.client.Transact(ctx, []fs.Op{op})
+		mustBeErr(t, err, fs.ErrFenced)
+		op.Ino = must.Get(m.NewIno(ctx))
+		must.Get(m.client.Transact(ctx, []fs.Op{op}))
+	})
+}
+
+func TestSubtreeMount_GetsLeasesAgainAfterAMoveHasStoppedWaitingForIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		whole, ctx := w.leased(t, Config{}), ctxT(t)
+		sub := whole.mkdir(fs.RootIno, "sub")
+		dir, f := whole.mkdir(sub, "dir"), whole.stored("f", nil)
+		must.Succeed(t, whole.Rename(ctx, fs.RootIno, "f", dir, "f", 0), whole.Sync(ctx))
+		w.wrap = func(m fs.Meta) fs.Meta { return withCaller{m} }
+		m := w.mount(t, Config{Mount: fs.Mount{Subtree: "/sub"}, InlineMax: -1})
+		must.Happen(t, waitMax, "leases may be used", m.cache.Valid)
+		_, h, _, err := m.FS.Open(ctx, f.Ino(), rw)
+		must.Succeed(t, err)
+		defer h.Release()
+		h.mustWrite(t, []byte("one"), 0)
+
+		flush := m.block("stage")
+		brief, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if whole.Rename(brief, sub, "dir", fs.RootIno, "out", 0) == nil {
+			t.Fatal("the move has not waited for the unflushed write")
+		}
+		close(flush.open)
+		time.Sleep(5 * time.Second)
+		if h.mustWrite(t, []byte("two"), 3); !m.cache.Holds(f.Ino(), fs.LeaseExclusive) {
+			t.Error("the mount gets no exclusive lease")
+		}
+		h.mustFlush(t)
+		f.mustBe(t, []byte("onetwo"))
 	})
 }

@@ -370,3 +370,36 @@ func TestMapping_ScatteredStoresKeepTheBytesBetweenThem(t *testing.T) {
 		all[1].h.mustBe(t, want)
 	})
 }
+
+func TestWroteThrough_BytesAreNotWrittenBackAsStores(t *testing.T) {
+	mappers(t, 2, func(t *testing.T, _ *world, _ []*mount, all []*mapper) {
+		k := all[1]
+		all[0].load(0)
+		k.load(0) // two mounts cache the page, so it has a twin
+		k.h.mustWrite(t, []byte("old"), 0)
+		copy(k.pages[0].data[:], "old")
+		k.h.WroteThrough([]byte("old"), 0)
+		page := k.pages[0].data
+		page[8]++ // a program's store
+		got := must.Get(k.h.f.mappings.Changed(k.h.Ino(), 0, page[:]))
+		if want := []fs.Range{{From: 8, To: 9}}; !slices.Equal(got, want) {
+			t.Errorf("the stores are %v, want %v", got, want)
+		}
+	})
+}
+
+func TestWroteThrough_PagesAreNotWrittenBackUnderTheNextSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, page := w.leased(t, Config{}), pattern(1, mapped.PageSize)
+		h := m.stored("f", page)
+		h.WroteThrough(page, 0)
+		slow := &kernel{hold: make(chan struct{}), reached: make(chan struct{}, 9)}
+		m.SetKernel(slow)
+		defer close(slow.hold)
+		go m.client.Fenced(expire(t, w, m))
+		<-slow.reached
+		_, err := m.mappings.Changed(h.Ino(), 0, pattern(2, mapped.PageSize))
+		mustBeErr(t, err, fs.ErrFenced)
+	})
+}

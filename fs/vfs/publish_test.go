@@ -1,7 +1,9 @@
 package vfs
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -262,5 +264,29 @@ func TestRename_ShowsTheNewVersionOfTheOldDirectory(t *testing.T) {
 		if err := m.RmdirIf(ctx, Guards{{Ino: dir, Version: m.attr(dir).Version}}, fs.RootIno, "d"); err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+func TestReplaceFrom_RefusesTheFileItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).mount(t, Config{})
+		h := m.stored("f", []byte("content"))
+		e := m.entryOf("f")
+		_, err := m.ReplaceFrom(ctxT(t), &e.Attr, e, "aside", Metadata{})
+		mustBeErr(t, err, fs.ErrInvalid)
+		h.mustBe(t, []byte("content"))
+	})
+}
+
+func TestStage_ReportsARefusalThatNoOperationHasCaused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).mount(t, Config{})
+		err := m.WithStage(ctxT(t), Caller{}, fs.RootIno, func(ctx context.Context, s *Stage) error {
+			return s.Commit(ctx, slices.Repeat([]fs.Op{&fs.Setattr{Ino: s.Dir(), Set: fs.SetMode}}, fs.TxOpsMax+1))
+		})
+		if refused, ok := errors.AsType[*RefusedOp](err); ok {
+			t.Errorf("operation %d is blamed", refused.Index)
+		}
+		mustBeErr(t, err, fs.ErrTooLarge)
 	})
 }

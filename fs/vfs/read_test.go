@@ -271,3 +271,32 @@ func TestReadPages_ReturnsCachedBytesWithoutACopy(t *testing.T) {
 		}
 	})
 }
+
+// cp skips what lseek calls a hole, so a hole too early would lose data.
+func TestSeekAndFileReader_GoOnBehindTheExtentsOfOneReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n = fs.LayoutMax + 10
+		w, ctx := newWorld(t, memleader.Config{}), ctxT(t)
+		writer := w.mount(t, Config{InlineMax: -1})
+		h, id := writer.stored("f", []byte{1}), w.onlyBlob(t)
+		var extents []fs.Extent // all map the same byte, so they cannot be merged
+		for off := uint64(1); off < n; off++ {
+			extents = append(extents, fs.Extent{Off: off, Len: 1, Blob: id})
+		}
+		for part := range slices.Chunk(extents, extentsPerOp) {
+			must.Get(writer.writer.Do(ctx, &fs.Write{Ino: h.Ino(), Extents: part}))
+		}
+		must.Get(writer.Setattr(ctx, h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 2 * n}))
+		h.mustFlush(t)
+		m := w.mount(t, Config{})
+		if at, err := m.open("f", 0).Seek(ctx, 0, SeekHole); at != n || err != nil {
+			t.Errorf("the hole is at %d, want %d: %v", at, n, err)
+		}
+		r, got := must.Get(m.OpenReader(ctx, h.Ino())), make([]byte, n)
+		defer r.Release()
+		must.Get(r.Read(ctx, got, 0))
+		if want := bytes.Repeat([]byte{1}, n); !bytes.Equal(got, want) {
+			t.Error(diff(got, want))
+		}
+	})
+}

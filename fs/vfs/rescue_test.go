@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/internal/losses"
 	"dfs/raftmeta/memleader"
 	"dfs/test/must"
@@ -465,4 +466,51 @@ func TestRescue_DoesNotCallAFileCompleteOfWhichSomeExtentsAreUnknown(t *testing.
 			other.mustFlush(t)
 		}), 0, 1)
 	})
+}
+
+func TestRescue_FetchesMoreExtentsThanOneReplyHas(t *testing.T) {
+	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+		h := m.create("f")
+		fragment(t, m.mount, h, fs.LayoutMax+10, 2)
+		h.mustFlush(t)
+		want := h.content(t)
+		h.mustWrite(t, []byte("new"), 0)
+		copy(want, "new")
+		m.cache.ForgetLayout(h.Ino())
+		wantSaved(t, m.fence(), "files", h, want)
+	})
+}
+
+// "dfs rescue" compares these permissions with the present ones, so that it shows no file to other users.
+func TestRescue_RecordsThePermissionsOfEachDirectoryAboveAFile(t *testing.T) {
+	for _, loop := range []bool{false, true} { // outdated names may form a loop
+		withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+			outer := must.Get(m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "outer", 0o700)).Ino
+			inner := must.Get(m.Mkdir(ctxT(t), Caller{}, outer, "inner", 0o750)).Ino
+			_, h, err := m.Create(ctxT(t), Caller{}, inner, "f", 0o644, rw)
+			must.Succeed(t, err, m.Sync(ctxT(t)))
+			parents := map[fs.Ino]fs.Ino{h.Ino(): inner, inner: outer, outer: fs.RootIno}
+			want := []uint32{0o750, 0o700, m.attr(fs.RootIno).Mode}
+			if loop {
+				parents[outer], want = inner, want[:2]
+			}
+			m.Ledger().SetNamer(func(ino fs.Ino, name *ledger.Name) { name.Set(parents[ino], "name", ino != h.Ino()) })
+			version := m.attr(inner).Version
+			h.mustWrite(t, []byte("secret"), 0)
+
+			dirs := must.Get(ReadSavedFiles(filepath.Join(m.fence().Dir, "0"))).Dirs
+			var modes []uint32
+			for _, d := range dirs {
+				for _, p := range d.Permissions {
+					modes = append(modes, p.Mode)
+				}
+				if d.Ino != inner || d.Version != version {
+					t.Errorf("the file builds on %+v, want version %d of inode %d", d, version, inner)
+				}
+			}
+			if !slices.Equal(modes, want) {
+				t.Errorf("the modes are %o, want %o", modes, want)
+			}
+		})
+	}
 }

@@ -1,6 +1,8 @@
 package blobreader
 
 import (
+	"context"
+	"errors"
 	"testing"
 
 	"dfs/fs"
@@ -42,5 +44,32 @@ func TestClaims_NameTheirBytesOfTheFile(t *testing.T) {
 	}
 	if len(fetched) != 3 || total != whole.Len { // one range in the middle, then what surrounds it, and nothing twice
 		t.Errorf("%d bytes in %d fetches", total, len(fetched))
+	}
+}
+
+func TestExtentBeyondItsBlob_IsNotRead(t *testing.T) {
+	r, id := New(Config{}), fs.BlobID{Session: 1, Counter: 2}
+	p := Piece{Extent: fs.Extent{Len: 10, Blob: id, BlobOff: 1}, Info: fs.BlobInfo{ID: id, Length: 10}}
+	if err := r.Fill(t.Context(), make([]byte, 10), 0, []Piece{p}, nil); !errors.Is(err, fs.ErrCorrupt) {
+		t.Errorf("Fill: %v", err)
+	}
+	if _, err := r.Fetch(t.Context(), &p); !errors.Is(err, fs.ErrCorrupt) {
+		t.Errorf("Fetch: %v", err)
+	}
+}
+
+// cachingStore is a store with a disk cache.
+type cachingStore struct{ Store }
+
+func (cachingStore) Keep(context.Context, *fs.BlobInfo, uint32, uint32) error { return nil }
+func (cachingStore) Capacity() int64                                          { return 1 }
+
+func TestDiskCache_IsNotUsedByASessionThatMayReadOnlyItsOwnFiles(t *testing.T) {
+	for bound, want := range map[bool]error{false: nil, true: fs.ErrNotSupported} {
+		s := session.New(fs.Session{ID: 3, NeedsFileRef: bound})
+		r := New(Config{Store: cachingStore{}, Session: func() *session.Session { return s }})
+		if err := r.Keep(t.Context(), nil); !errors.Is(err, want) {
+			t.Errorf("bound %v: %v, want %v", bound, err, want)
+		}
 	}
 }

@@ -125,3 +125,15 @@ func TestOldPage_UndoesNoStepOfALongCall(t *testing.T) {
 		t.Errorf("%v is written back: %v", got, err)
 	}
 }
+
+func TestPages_OfAFencedSessionAreNotWrittenBackByTheNextProcess(t *testing.T) {
+	m, old := NewFiles(), session.New(fs.Session{ID: 1})
+	m.BeginRead(5, 0)
+	m.Given(5, &Read{Session: old, Length: PageSize, Covered: true})
+	session.NewCurrent(old).Drop(old)
+	next := NewFiles()
+	next.Restore(session.New(fs.Session{ID: 2}), &m.Save()[0])
+	if _, err := next.Changed(5, 0, []byte{1}); !errors.Is(err, fs.ErrFenced) {
+		t.Errorf("got %v", err)
+	}
+}
