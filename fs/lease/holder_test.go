@@ -164,3 +164,16 @@ func TestReclaim_DoesNotProlongTheTimeOfARevocation(t *testing.T) {
 		t.Error("the lease can be used after the leader may have ended the session")
 	}
 }
+
+func TestRevokedLease_IsNotIdleWhileACallUsesIt(t *testing.T) {
+	h := attached(1)
+	grant(h, 1, Grant{Ino: 7, Mode: Exclusive, Seq: 7})
+	use, _ := h.Begin(7, Shared, 0)
+	h.Recalled(Recall{Ino: 7, Seq: 7})
+	if h.Close(7); h.Idle(7) {
+		t.Error("the lease is idle during the call")
+	}
+	if use.Done(); !h.Idle(7) {
+		t.Error("the lease is not idle after the call")
+	}
+}

@@ -51,6 +51,27 @@ func TestClaims_OfASessionThatNeverBeatsAreBounded(t *testing.T) {
 	}
 }
 
+// With ErrTooLarge the mount would take the transaction for undecided, but an earlier attempt may
+// have been applied.
+func TestCreate_BeyondTheLimitOfPinsMayBeRetried(t *testing.T) {
+	table, s := testTable(), fs.Session{ID: 1}
+	table.add(&state.SessionRecord{Session: s}, true)
+	must.Get(table.pins.pinCreated(t.Context(), s, []fs.Ino{5}))
+	_, err := table.pins.pinCreated(t.Context(), s, make([]fs.Ino, pinsMax))
+	if !errors.Is(err, fs.ErrUnavailable) || len(table.pins.counts) != 1 {
+		t.Errorf("%d pins, %v", len(table.pins.counts), err)
+	}
+}
+
+func TestRefusedCreate_OfAnotherEpochRemovesNoPin(t *testing.T) {
+	table, s := testTable(), fs.Session{ID: 1, Epoch: 2}
+	table.add(&state.SessionRecord{Session: s}, true)
+	must.Get(table.pins.pinCreated(t.Context(), s, []fs.Ino{5}))
+	if table.pins.unpinRefused(fs.Session{ID: 1, Epoch: 1}, []fs.Ino{5}); len(table.pins.counts) != 1 {
+		t.Error("the pin is gone")
+	}
+}
+
 func TestEndedSession_LosesAllItsPins(t *testing.T) {
 	table := testTable()
 	table.add(&state.SessionRecord{Session: fs.Session{ID: 1}}, true)

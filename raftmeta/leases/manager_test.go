@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // limit is how long the sessions may take to acknowledge a recall.
@@ -718,6 +719,46 @@ func TestAvailable_GrantsWithoutRevokingAnything(t *testing.T) {
 		}
 		if list := append(o.recalls(1), o.recalls(2)...); len(list) > 0 {
 			t.Errorf("revoked: %v", list)
+		}
+	})
+}
+
+func TestEndedSession_CanNeitherAttachNorReclaim(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		const ended = 3
+		if err := o.Attach(ended, limit, func([]fs.Revocation) {}); !errors.Is(err, fs.ErrFenced) {
+			t.Errorf("Attach: %v", err)
+		}
+		if err := o.Told(ended, []fs.Lease{{Ino: 5, Mode: fs.LeaseExclusive}}); !errors.Is(err, fs.ErrFenced) {
+			t.Errorf("Told: %v", err)
+		}
+		o.hold(1, fs.LeaseExclusive, 5)
+	})
+}
+
+func TestRestore_FailsUnlessTheSessionGetsAllLeasesForItsWork(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		work := []fs.Base{{Ino: 5, Mode: fs.LeaseExclusive}}
+		end := must.Get(o.Drain(t.Context(), 1))
+		if err := o.Restore(t.Context(), 1, limit, work); !errors.Is(err, fs.ErrUnavailable) {
+			t.Errorf("while exclusive leases are withheld: %v", err)
+		}
+		end()
+		must.Succeed(t, o.Restore(t.Context(), 1, limit, work))
+	})
+}
+
+// The mount already uses the new inode as if it had the lease.
+func TestJournal_CreatesNoInodeWhoseLeaseCannotBeGranted(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.Open(3) // it has no stream for recalls yet
+		call, create := fs.LeaseCall{Want: fs.LeaseExclusive, Journal: true}, &fs.Create{Near: 1, Ino: 5}
+		if w := o.begin(t.Context(), 3, call, nil, create); w.waits() || !errors.Is(w.err, fs.ErrUnavailable) {
+			t.Errorf("without a stream: %v", w.err)
+		}
+		o.attach(3)
+		if w := o.begin(t.Context(), 3, call, nil, create); w.waits() || w.err != nil || len(w.work.Born()) != 1 {
+			t.Errorf("with a stream: %v", w.err)
 		}
 	})
 }

@@ -328,3 +328,29 @@ func TestTrash_CountsAsReclaimableUnlessAManualSnapshotMayHaveIt(t *testing.T) {
 	w.do(&command.MakeSnapshot{Name: "s", Origin: fs.OriginManual})
 	want(0)
 }
+
+func TestGate_RemovesNoTreeWhoseCheckDoesNotEnd(t *testing.T) {
+	for _, cause := range []string{"changes", "time"} {
+		w, g := newWorld(t), &Gate{}
+		w.commit(&fs.Setattr{Ino: fs.RootIno, Set: fs.SetMode, Mode: 0o777})
+		top := w.make(fs.RootIno, "top", fs.TypeDir, 0o755, 7)
+		w.make(top, "file", fs.TypeRegular, 0o644, 7)
+		ctx, cancel := context.WithCancel(t.Context())
+		err := g.Remove(ctx, &Removal{
+			Op:    &fs.RemoveTree{Parent: fs.RootIno, Name: "top", By: fs.Remover{UID: 7}},
+			Local: w.Local,
+			Settle: func(context.Context, []fs.Ino) error {
+				if cause == "time" {
+					cancel()
+					return nil
+				}
+				chmod := &fs.Setattr{Ino: top, Set: fs.SetMode, Mode: 0o755}
+				g.Pass(w.tx(chmod), func() { w.commit(chmod) })
+				return nil
+			},
+			Propose: func() { t.Errorf("%s: the removal is proposed", cause) }})
+		if cancel(); !errors.Is(err, fs.ErrBusy) {
+			t.Errorf("%s: %v", cause, err)
+		}
+	}
+}
