@@ -1,6 +1,8 @@
 package state_test
 
 import (
+	"errors"
+	"fmt"
 	"testing"
 
 	"dfs/fs"
@@ -95,5 +97,25 @@ func TestFlags_AreNoOrdinaryAttribute(t *testing.T) {
 	c.ok(&fs.UpdateAtime{Ino: 2, Seen: before, Time: before + 1})
 	if a := c.attr(2); a.Atime != before {
 		t.Error("a read has changed the atime")
+	}
+}
+
+func TestMayRemoveTree_FindsAnImmutableFileAmongVeryManyExtendedAttributes(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	for ino := fs.Ino(2); ino < 2+512; ino++ { // the check stops reading after 16384
+		c.file(ino, fmt.Sprint(ino))
+		var ops []fs.Op
+		for i := range 33 {
+			ops = append(ops, &fs.Setxattr{Ino: ino, Name: fmt.Sprint("user.", i)})
+		}
+		c.ok(ops...)
+	}
+	c.dir(600, "top")
+	c.make(fs.TypeRegular, 600, 601, "f")
+	c.ok(&fs.Setxattr{Ino: 601, Name: fs.XattrInodeFlags, Value: fs.Immutable.Encode(), Flags: fs.XattrSetFlags})
+	_, _, err := c.view().MayRemoveTree(&fs.RemoveTree{Parent: 1, Name: "top", By: fs.Remover{Root: true}}, neverStop)
+	if !errors.Is(err, fs.ErrPermission) {
+		t.Errorf("got %v", err)
 	}
 }

@@ -103,6 +103,22 @@ func TestCountRemoval_CountsBlobsThatNeedTheNodesParity(t *testing.T) {
 	}
 }
 
+func TestCountRemoval_FindsALastReplicaBehindTheFirstPage(t *testing.T) {
+	c := newCluster(t)
+	c.file(2, "f")
+	const page = 1024
+	for off := range uint64(page) {
+		c.store(2, off, c.info(1))
+	}
+	last := c.info(1)
+	c.store(2, page, last)
+	c.do(&command.SetReplicas{Blob: last.ID, Remove: []fs.NodeID{"n1", "n2"}})
+	r := fs.Removal{Node: "n3"}
+	if err := c.view().CountRemoval(&r, allBut("n4"), neverStop); err != nil || r.Blobs != page+1 || r.Last != 1 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
 func TestUnused_CountsAStripeAsGarbageWithItsLastByte(t *testing.T) {
 	c, _, _ := striped(t)
 	c.do(&command.RaiseLevel{Level: state.NewestLevel})

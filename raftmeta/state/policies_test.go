@@ -278,6 +278,23 @@ func TestPolicy_FollowsAFileThatMoves(t *testing.T) {
 	c.wants(linked.ID, 4)
 }
 
+func TestPolicy_FollowsAFileWithManyExtentsInTheNextScan(t *testing.T) {
+	c := withPolicies(t)
+	c.make(fs.TypeRegular, 2, 10, "f")
+	first, last := c.info(1), c.info(1)
+	c.store(10, 0, first)
+	for i := range uint64(1100) { // more than a rename looks at
+		c.ok(&fs.Write{Ino: 10, Extents: []fs.Extent{{Off: i + 1, Len: 1, Blob: first.ID}}})
+	}
+	c.store(10, 2000, last)
+	c.ok(&fs.Rename{Parent: 2, Name: "f", NewParent: 3, NewName: "f", Time: c.tick()})
+	if raised, _, err := c.view().PolicyScanDue(); err != nil || !raised {
+		t.Errorf("a scan is urgent: %v, %v", raised, err)
+	}
+	c.scanPolicies(2)
+	c.wants(last.ID, 5)
+}
+
 // The nodes look at the compression of all their blobs again when CompressChanged says so. That must
 // happen for each blob that they have already, and not for each new one.
 func TestPolicy_TellsNodesWhenTheCompressionOfOldBlobsChanges(t *testing.T) {

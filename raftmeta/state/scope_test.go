@@ -16,6 +16,7 @@ import (
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
 	"dfs/test/dice"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -453,3 +454,49 @@ func TestScope_BindsEveryOperation(t *testing.T) {
 }
 
 func errOf[T any](_ T, err error) error { return err }
+
+// A mount would take such records for those of the present inode.
+func TestSnapshot_GivesNoRecordsForTheCacheOfAMount(t *testing.T) {
+	c := grove(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
+	v := c.view().Whole()
+	for dir, want := range map[fs.Ino]int{2: 1, fs.Ino(2).In(1): 0} {
+		must.Get(v.Lookup(dir, "f"))
+		inode, name := must.Get(v.InodeRecords(dir)), must.Get(v.NameRecord(dir, "f"))
+		if len(inode) != want || len(name) != want {
+			t.Errorf("directory %x: %d records of the inode and %d of a name, want %d", dir, len(inode), len(name), want)
+		}
+	}
+}
+
+func TestBoundSession_FindsOnlySnapshotsOfItsSubtreeAndPinsNothingInThem(t *testing.T) {
+	c := grove(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
+	v := c.seenBy(c.do(openSquashed(fs.Squash{}, "/in", "/in")).Session)
+	must.Get(v.Lookup(fs.Ino(2).In(fs.SnapshotList), "s"))
+	if _, err := v.Lookup(fs.Ino(2).In(fs.SnapshotList), "none"); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a missing snapshot: %v", err)
+	}
+	if _, err := v.Lookup(fs.Ino(3).In(fs.SnapshotList), "s"); !errors.Is(err, fs.ErrAccess) {
+		t.Errorf("a snapshot of a directory outside: %v", err)
+	}
+	for ino, want := range map[fs.Ino]bool{10: true, 11: false, fs.Ino(10).In(1): false} {
+		if got := must.Get(v.Pinnable(ino)); got != want {
+			t.Errorf("inode %x may be pinned: %v, want %v", ino, got, want)
+		}
+	}
+	if !must.Get(c.view().Whole().Pinnable(999)) {
+		t.Error("a session that is not bound may not pin a missing inode")
+	}
+}
+
+func TestBoundSession_GetsNoStatfsOfADirectoryOutside(t *testing.T) {
+	c := grove(t)
+	v := c.seenBy(c.do(openSquashed(fs.Squash{}, "/in", "/in")).Session)
+	must.Get(v.Statfs(2, fs.Statfs{}))
+	if _, err := v.Statfs(3, fs.Statfs{}); !errors.Is(err, fs.ErrAccess) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -350,3 +350,29 @@ func TestPartial_DoesNotTakeAHiddenXattrForAMissingOne(t *testing.T) {
 		t.Errorf("the ACL, which is never hidden: %v", err)
 	}
 }
+
+// A write removes the capabilities of a file, so the permission to write is enough.
+func TestSquash_RemovesCapabilitiesOnlyFromFilesThatItMayWrite(t *testing.T) {
+	c := shared(t)
+	for _, ino := range []fs.Ino{public, rootsTmp} {
+		c.ok(&fs.Setxattr{Ino: ino, Name: fs.CapabilityXattr, Value: []byte("x")})
+	}
+	s, _ := c.squashed(onlyAlice)
+	c.as(s, func() {
+		c.refused(fs.CodeAccess, &fs.Removexattr{Ino: public, Name: fs.CapabilityXattr})
+		c.ok(&fs.Removexattr{Ino: rootsTmp, Name: fs.CapabilityXattr})
+	})
+}
+
+func TestSquash_IsToldThatAFileIsNoDirectory(t *testing.T) {
+	c := shared(t)
+	s, _ := c.squashed(onlyAlice)
+	c.as(s, func() { c.refused(fs.CodeNotDir, &fs.Unlink{Parent: public, Name: "f"}) })
+}
+
+func TestMalformedACL_PermitsNothing(t *testing.T) {
+	u := state.User{UID: alice}
+	if ok, err := u.Permits(&fs.Attr{Mode: 0o777}, []byte("bad"), state.PermRead); ok || !errors.Is(err, fs.ErrCorrupt) {
+		t.Errorf("permitted %v, %v", ok, err)
+	}
+}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"testing"
 
 	"dfs/fs"
@@ -64,5 +65,11 @@ func TestSuspendedSession_KeepsOnlyWorkThatNobodyElseHasChanged(t *testing.T) {
 		if why := must.Get(NewView(kv).ConflictOf(c.of.ID, &c.work)); (why == "") != c.kept {
 			t.Errorf("with %s, the conflict is %q", name, why)
 		}
+	}
+}
+
+func TestEndedSession_CannotGoOnWithItsWork(t *testing.T) {
+	if _, err := NewView(NewMemory()).ConflictOf(7, &fs.Work{}); !errors.Is(err, fs.ErrFenced) {
+		t.Errorf("got %v", err)
 	}
 }
