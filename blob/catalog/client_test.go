@@ -12,8 +12,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/proto"
 
 	"dfs/blob"
+	"dfs/blob/blobpb"
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
@@ -143,6 +145,30 @@ func TestClient_NeverUsesOlderMetadataThanBefore(t *testing.T) {
 	}
 }
 
+// forgetful is a connection to a node that ignores what the client has seen.
+type forgetful struct{ grpc.ClientConnInterface }
+
+func (f forgetful) Invoke(ctx context.Context, method string, req, reply any, opts ...grpc.CallOption) error {
+	without := proto.Clone(req.(proto.Message)).(*blobpb.JudgeRequest)
+	without.Seen = nil
+	return f.ClientConnInterface.Invoke(ctx, method, without, reply, opts...)
+}
+
+func TestClient_RefusesAReplyFromOlderMetadata(t *testing.T) {
+	h, info := newHistory(t)
+	now, old := h.upTo(len(h.log), 1), h.upTo(len(h.log)-1, 1)
+	c := testClient(t, &Seen{at: now.at}, old)
+	dial := c.dial
+	c.dial = func(addr string) (grpc.ClientConnInterface, error) {
+		conn, err := dial(addr)
+		return forgetful{conn}, err
+	}
+	live := &Copies{Node: "x", List: []blob.Entry{{ID: info.ID}}, Committed: 1}
+	if j, err := c.Judge(t.Context(), live); !errors.Is(err, fs.ErrUnavailable) {
+		t.Errorf("the reply was used: %+v, %v", j, err)
+	}
+}
+
 func TestClient_AsksAnotherNodeIfOneHangs(t *testing.T) {
 	tier.Timing.Test(t)
 	h, info := newHistory(t)
@@ -212,7 +238,8 @@ func TestAccess_IsCheckedAndRemembered(t *testing.T) {
 
 	down := h.upTo(len(h.log), 1)
 	client := testClient(t, &Seen{}, down)
-	for _, c := range []Catalog{client, &Local{Source: m, Seen: &Seen{}}} {
+	local := &Local{Source: m, Seen: &Seen{}}
+	for _, c := range []Catalog{client, local, &Switch{Local: local, HasLocal: func() bool { return true }}} {
 		if err := c.MayStage(t.Context(), s.Owner, tx); err != nil {
 			t.Errorf("%T: the owner may not stage: %v", c, err)
 		}

@@ -28,6 +28,7 @@ type testDisk struct {
 	failed chan error
 	hangs  atomic.Bool
 	onList atomic.Pointer[func()] // called before each List
+	onMiss atomic.Pointer[func()] // called once, after a Get has failed
 }
 
 func (d *testDisk) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error) {
@@ -35,6 +36,16 @@ func (d *testDisk) List(ctx context.Context, after fs.BlobID, limit int) ([]blob
 		(*f)()
 	}
 	return d.Store.List(ctx, after, limit)
+}
+
+func (d *testDisk) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
+	r, err := d.Store.Get(ctx, info, off, n)
+	if err != nil {
+		if f := d.onMiss.Swap(nil); f != nil {
+			(*f)()
+		}
+	}
+	return r, err
 }
 
 func (d *testDisk) Failed() <-chan error    { return d.failed }

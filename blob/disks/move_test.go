@@ -388,3 +388,26 @@ func TestDrain_MovesTheRestAndSaysWhatItLeaves(t *testing.T) {
 		return d.Blobs == 1 && d.Unmovable == 1 && d.Error != ""
 	})
 }
+
+func TestGet_FindsABlobThatMovesToADiskThatWasAlreadyAsked(t *testing.T) {
+	m := newMachine(t, 2, 0)
+	s := m.open()
+	blobs := fill(t, s, 1)
+	first, second := m.paths[0], m.paths[1] // in the order in which Get asks them
+	if stateOf(t, s, first).Blobs == 0 {
+		first, second = second, first
+	}
+	drain := func(path string) {
+		must.Succeed(t, s.Change(path, fs.DiskDrain))
+		must.Happen(t, waitMax, "the disk is empty", func() bool { return stateOf(t, s, path).Blobs == 0 })
+		must.Succeed(t, s.Change(path, fs.DiskUndrain))
+	}
+	drain(first)
+	m.disk(first).onMiss.Store(new(func() { drain(second) }))
+	if missing(t, s, blobs) > 0 {
+		t.Error("the blob is missing")
+	}
+	if stateOf(t, s, first).Blobs != 1 {
+		t.Error("the blob has not moved during the Get")
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // discard makes blobs garbage, by punching holes into their file.
@@ -49,6 +50,32 @@ func TestCollect_WaitsForTheGrace(t *testing.T) {
 		first, second := slices.Index(freed, 1), slices.Index(freed, 2)
 		if first < 20 || first > 22 || second < 30 || second > 32 {
 			t.Errorf("blobs were deleted after %d and %d seconds, want about 20 and 30", first, second)
+		}
+	})
+}
+
+func TestCollect_FindsDueGarbageBehindAPageThatMustWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		k := w.nodes["a"].keeper
+		k.env.Grace = 30 * time.Second
+		first := w.newWriter() // its blobs come first in the list
+		due := written(w, w.newWriter(), 1, w.ids...)
+		discard(w, due)
+		k.collector.Round(t.Context())
+		time.Sleep(31 * time.Second)
+		const page = 1024
+		tx := &fs.Tx{ID: first.next()} // no extent uses its blobs
+		for i := range uint64(page) {
+			tx.Blobs = append(tx.Blobs, fs.BlobInfo{ID: fs.BlobID{Session: first.session.ID, Counter: i + 1}, Length: 1, Replicas: w.ids})
+		}
+		first.commit(tx)
+		w.catchUp()
+		k.collector.Round(t.Context())
+		left := must.Get(state.NewView(w.truth).Garbage(fs.BlobID{}, 2*page))
+		if len(left) != page || w.nodes["b"].has(due[0].id) {
+			t.Errorf("%d blobs are left, want only the %d young ones", len(left), page)
 		}
 	})
 }
