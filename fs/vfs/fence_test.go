@@ -5,10 +5,13 @@ import (
 	"errors"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/session"
 	"dfs/raftmeta/memleader"
 	"dfs/test/must"
 )
@@ -84,4 +87,25 @@ func TestNextSession_BeginsWhenTheLastOnesLeasesAreForgotten(t *testing.T) {
 	}
 	release()
 	must.Happen(t, waitMax, "there is a new session", func() bool { return m.client.Session() != nil })
+}
+
+// The write asks for the time between its two checks of the session.
+func TestWrite_WhoseSessionEndsMeanwhileLeavesNoDirtyData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var onNow atomic.Pointer[func()]
+		m := newWorld(t, memleader.Config{}).start(t, Config{Now: func() time.Time {
+			if f := onNow.Swap(nil); f != nil {
+				(*f)()
+			}
+			return time.Now()
+		}})
+		h := m.stored("f", []byte("old"))
+		synctest.Wait()
+		s := m.client.Session()
+		onNow.Store(new(func() { session.NewCurrent(s).Drop(s) }))
+		mustBeErr(t, errOf(h.Write(ctxT(t), []byte("new"), 0)), fs.ErrFenced)
+		if h.n.IsUnflushed() {
+			t.Error("the next session would flush the data")
+		}
+	})
 }

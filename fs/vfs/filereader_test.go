@@ -9,6 +9,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 func TestFileReader_ShowsOneVersion(t *testing.T) {
@@ -70,5 +71,17 @@ func TestFileReader_CopiesOnlyItsVersion(t *testing.T) {
 			_, err = s.CopyTo(ctxT(t), m.create("copy"), fs.Clone{Len: uint64(size)})
 			mustBeErr(t, err, fs.ErrConflict)
 		}
+	})
+}
+
+// With ErrNotExist a server would tell its client that the file was deleted.
+func TestFileReader_ReportsALostBlobAsDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, ctx := newWorld(t, memleader.Config{}), ctxT(t)
+		h := w.mount(t, Config{InlineMax: -1}).stored("f", []byte("content"))
+		must.Succeed(t, w.store.Delete(ctx, []fs.BlobID{w.onlyBlob(t)}))
+		r := must.Get(w.mount(t, Config{}).OpenReader(ctx, h.Ino()))
+		defer r.Release()
+		mustBeErr(t, errOf(r.Read(ctx, make([]byte, 7), 0)), fs.ErrCorrupt)
 	})
 }

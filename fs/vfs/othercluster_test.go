@@ -49,6 +49,20 @@ func TestNextSession_InWhichIDsMeanSomethingElseIsNotUsed(t *testing.T) {
 	}
 }
 
+// The kernel may check no permissions for this mount, so each local user would get the new rights.
+func TestNextSession_ForOtherUsersIsNotUsed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		w.wrap = func(m fs.Meta) fs.Meta {
+			return &replaced{Meta: m, change: func(s *fs.Session) { s.Squash = fs.Squash{All: true, UID: 7, GID: 7} }}
+		}
+		m := w.mount(t, Config{})
+		m.stored("f", nil).Release()
+		m.client.Fenced(expire(t, w, m))
+		mustBeErr(t, errOf(m.Lookup(ctxT(t), fs.RootIno, "f")), fs.ErrAccess)
+	})
+}
+
 // Mounts of older versions name the cluster only in their sessions.
 func TestSessionOfAnotherCluster_IsNotTakenForTheOneWithItsNumbers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -304,6 +304,26 @@ func TestModeBehindLostData_DoesNotUndoALaterMode(t *testing.T) {
 	})
 }
 
+func TestModeBehindLostData_DoesNotReplaceAModeThatWaitsForAFlush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
+		h := m.createKnown("f")
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o666})
+		g := m.block("flush.prepare.before")
+		m.writer.StartFlush()
+		<-g.reached
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+		m.sw.set("stage", errFinal)
+		close(g.open)
+		synctest.Wait() // the data is lost before another flush begins
+		mustBeErr(t, m.Sync(ctxT(t)), errFinal)
+		if mode := m.attr(h.Ino()).Mode; mode != 0o600 {
+			t.Errorf("mode %o", mode)
+		}
+	})
+}
+
 func TestRefusedMode_IsNotSentForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})

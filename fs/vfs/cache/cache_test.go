@@ -39,6 +39,17 @@ func TestPage_OfAFileThatTheKernelSeemsNotToHaveIsDropped(t *testing.T) {
 	}
 }
 
+func TestRelease_OfAFileWhosePagesKeepComingEndsWithTheLastAttempt(t *testing.T) {
+	c, inos := newCache(), []fs.Ino{5}
+	c.releasing[5] = &release{again: true}
+	if left, _ := c.releaseDropped(inos, false); len(left) != 1 || c.releasing[5] == nil {
+		t.Error("the lease is released although the kernel has a page")
+	}
+	if left, _ := c.releaseDropped(inos, true); len(left) > 0 || c.releasing[5] != nil {
+		t.Error("the lease is never released")
+	}
+}
+
 // A session ends while a lease is being released, and the next session gets a lease on the same
 // inode. Before that one is released, its pages are dropped, too.
 func TestRelease_LeavesTheNextSessionsLeaseAlone(t *testing.T) {

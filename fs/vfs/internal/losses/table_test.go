@@ -35,6 +35,15 @@ func TestReaders_ClearNothingForEachOther(t *testing.T) {
 	}
 }
 
+func TestPeek_ReportsALossAndLeavesItForFsync(t *testing.T) {
+	table := New(ledger.Private(), func() time.Duration { return 0 })
+	c := table.Open(7)
+	table.Record(7, OfData, fs.ErrFenced, nil)
+	if table.Peek(7, &c) == nil || table.ForFsync(7, &c) == nil || table.Peek(7, &c) != nil {
+		t.Error("Peek must report the loss until an fsync has")
+	}
+}
+
 func TestCountThatOverflows_FailsEachFsync(t *testing.T) {
 	table := New(ledger.Private(), func() time.Duration { return 0 })
 	c := table.Open(7)
