@@ -729,8 +729,10 @@ func TestEndedSession_CanNeitherAttachNorReclaim(t *testing.T) {
 		if err := o.Attach(ended, limit, func([]fs.Revocation) {}); !errors.Is(err, fs.ErrFenced) {
 			t.Errorf("Attach: %v", err)
 		}
-		if err := o.Told(ended, []fs.Lease{{Ino: 5, Mode: fs.LeaseExclusive}}); !errors.Is(err, fs.ErrFenced) {
-			t.Errorf("Told: %v", err)
+		for _, held := range [][]fs.Lease{nil, {{Ino: 5, Mode: fs.LeaseExclusive}}} {
+			if err := o.Told(ended, held); !errors.Is(err, fs.ErrFenced) {
+				t.Errorf("Told of %d leases: %v", len(held), err)
+			}
 		}
 		o.hold(1, fs.LeaseExclusive, 5)
 	})

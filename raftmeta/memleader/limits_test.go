@@ -52,3 +52,18 @@ func TestMachineWithTooManySessions_GetsMoreOnlyInPlaceOfThoseThatAreAway(t *tes
 		}
 	})
 }
+
+// The leader checks the tree before the transaction, so it would miss what other operations change.
+func TestRemoveTree_SharesItsTransactionWithNoOtherChange(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		c := newClient(t, s.Cluster, nil)
+		remove := &fs.RemoveTree{Parent: fs.RootIno, Name: "dir", By: fs.Remover{Root: true}, Time: 2}
+		chmod := &fs.Setattr{Ino: s.dir, Set: fs.SetMode, Time: 2}
+		for _, ops := range [][]fs.Op{{chmod, remove}, {remove, chmod}} {
+			if r := must.Get(c.Commit(t.Context(), c.tx(ops...))); r.Err != fs.CodeInvalid {
+				t.Errorf("%T first: %+v", ops[0], r)
+			}
+		}
+		c.must(remove)
+	})
+}

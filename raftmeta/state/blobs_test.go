@@ -188,14 +188,21 @@ func TestPutNode_NeverBringsARemovedNodeBack(t *testing.T) {
 
 // The blobs of a removed node are changed in steps. After each step, the state must agree with itself.
 func TestRemoveNode_IsForgottenInSteps(t *testing.T) {
+	t.Run("with the replica index", func(t *testing.T) { forgetNodeInSteps(t, state.NewestLevel) })
+	t.Run("without it", func(t *testing.T) { forgetNodeInSteps(t, state.LevelStripes) })
+}
+
+// forgetNodeInSteps stores its blobs at a feature level, and removes a node at the newest one.
+func forgetNodeInSteps(t *testing.T, level uint64) {
 	c := newCluster(t)
-	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.do(&command.RaiseLevel{Level: level})
 	c.do(&command.PutNode{Node: fs.NodeInfo{ID: "gone", Addr: "h:1"}, Storing: true})
 	c.file(2, "a")
 	const blobs = 10
 	for n := range uint64(blobs) {
 		c.store(2, 10*n, c.info(10, "n1", "n2", "gone"))
 	}
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
 	c.do(&command.RemoveNode{Node: "gone"})
 	for steps := 0; ; steps++ {
 		if err := state.Check(c.kv); err != nil {

@@ -10,8 +10,10 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/raftmeta/state/internal/record"
 	"dfs/raftmeta/state/statetest"
 	"dfs/test/dice"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -145,5 +147,20 @@ func TestPartial_WithAllNamesKnowsWhichAreFree(t *testing.T) {
 	p.ForgetNames(1, nil)
 	if _, ok := p.Name(1, "free"); ok {
 		t.Error("a forgotten name is known")
+	}
+}
+
+func TestPartial_LearnsNoMalformedRecord(t *testing.T) {
+	c := grove(t)
+	inode := must.Get(c.view().InodeRecords(10))[0]
+	for name, r := range map[string]fs.Record{
+		"no value":      {Key: record.NameKey(2, "f")},
+		"another inode": {Key: record.InodeKey(11), Value: inode.Value},
+		"another kind":  {Key: record.Key1(record.KeyCookie, 10), Value: inode.Value},
+	} {
+		err := state.NewPartial().Learn([]fs.Record{r}, func(fs.Ino, bool) bool { return true })
+		if !errors.Is(err, record.ErrBroken) {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

@@ -83,3 +83,14 @@ func TestCloneFromASnapshot_NeedsThePermissionsOfThenAndToday(t *testing.T) {
 		c.refused(fs.CodeAccess, clone(secret))
 	})
 }
+
+func TestCloneFromASnapshot_NeedsTheSnapshotAndAFileInIt(t *testing.T) {
+	c := shared(t)
+	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
+	c.file(100, "later")
+	inNone := &fs.Clone{Src: public.In(2), Dst: alices, Len: 5}
+	c.refused(fs.CodeNotExist, inNone)
+	c.refused(fs.CodeNotExist, &fs.Clone{Src: fs.Ino(100).In(1), Dst: alices, Len: 5})
+	s, _ := c.squashed(onlyAlice)
+	c.as(s, func() { c.refused(fs.CodeAccess, inNone) })
+}
