@@ -169,6 +169,32 @@ func TestClient_RefusesAReplyFromOlderMetadata(t *testing.T) {
 	}
 }
 
+// terse is a connection to a node that leaves out the first verdict.
+type terse struct{ grpc.ClientConnInterface }
+
+func (c terse) Invoke(ctx context.Context, method string, req, reply any, opts ...grpc.CallOption) error {
+	err := c.ClientConnInterface.Invoke(ctx, method, req, reply, opts...)
+	if r := reply.(*blobpb.JudgeReply); err == nil {
+		r.Verdicts = r.Verdicts[1:]
+	}
+	return err
+}
+
+// The node would apply the verdict of one copy to another.
+func TestClient_RefusesAReplyThatLacksAVerdict(t *testing.T) {
+	h, info := newHistory(t)
+	c := testClient(t, &Seen{}, h.upTo(len(h.log), 1))
+	dial := c.dial
+	c.dial = func(addr string) (grpc.ClientConnInterface, error) {
+		conn, err := dial(addr)
+		return terse{conn}, err
+	}
+	copies := &Copies{Node: "x", List: []blob.Entry{{ID: info.ID}, {ID: fs.BlobID{Session: 9, Counter: 9}}}, Committed: 1}
+	if j, err := c.Judge(t.Context(), copies); !errors.Is(err, fs.ErrInternal) {
+		t.Errorf("the reply was used: %+v, %v", j, err)
+	}
+}
+
 func TestClient_AsksAnotherNodeIfOneHangs(t *testing.T) {
 	tier.Timing.Test(t)
 	h, info := newHistory(t)

@@ -68,7 +68,8 @@ func TestCollect_FindsDueGarbageBehindAPageThatMustWait(t *testing.T) {
 		const page = 1024
 		tx := &fs.Tx{ID: first.next()} // no extent uses its blobs
 		for i := range uint64(page) {
-			tx.Blobs = append(tx.Blobs, fs.BlobInfo{ID: fs.BlobID{Session: first.session.ID, Counter: i + 1}, Length: 1, Replicas: w.ids})
+			id := fs.BlobID{Session: first.session.ID, Counter: i + 1}
+			tx.Blobs = append(tx.Blobs, fs.BlobInfo{ID: id, Length: 1, Replicas: w.ids})
 		}
 		first.commit(tx)
 		w.catchUp()
