@@ -29,6 +29,7 @@ func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 		return result, metacall.Grant{Leases: born}, err
 	})
 	if err == nil && result.Err == fs.CodeQuota && !m.opts.Acknowledged {
+		defer l.sessions.extendUntil(tx.ID.Session)()
 		l.freeQuotas(ctx)
 	}
 	if err == nil && result.Err == fs.CodeOK && l.cfg.Backlog != nil {

@@ -28,6 +28,7 @@ var clusterSpace = fs.QuotaID{}
 
 // Reserve implements fs.Space: it reserves space for what a mount has yet to flush or commit.
 func (l *Leader) Reserve(ctx context.Context, s fs.Session, add fs.Addition, back fs.Return) (fs.Reservation, error) {
+	defer l.sessions.extendUntil(s.ID)() // it may wait for other mounts to report their deletions
 	granted, err := l.decideReservation(ctx, s, &add, back)
 	if err != nil {
 		return fs.Reservation{}, fmt.Errorf("reserve space for inode %d: %w", add.Ino, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"dfs/fs"
@@ -160,6 +161,31 @@ func (t *sessionTable) excuseDelay(id fs.SessionID) {
 	t.leases.Excuse(id)
 	if e := t.sessions[id]; e != nil && e.stream != nil {
 		e.stream.noteFlushing(e)
+	}
+}
+
+// extendEvery is much less than the shortest time-out of a session.
+const extendEvery = 250 * time.Millisecond
+
+// extendUntil gives a session more time to release revoked leases, until done is called. The leader
+// delays a call of the session meanwhile, and the call may keep these leases.
+func (t *sessionTable) extendUntil(id fs.SessionID) (done func()) {
+	var ended atomic.Bool
+	var extend func()
+	extend = func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if e := t.sessions[id]; e != nil && !ended.Load() {
+			if e.stream != nil {
+				e.stream.noteFlushing(e)
+			}
+			time.AfterFunc(extendEvery, extend)
+		}
+	}
+	first := time.AfterFunc(extendEvery, extend)
+	return func() {
+		ended.Store(true)
+		first.Stop()
 	}
 }
 

@@ -37,6 +37,9 @@ var mountFaults = []fault{
 	{"locks: a mount relies on a lock that has left its subtree", storedPlan("locked-file-leaves-the-subtree"), []edit{
 		{"fs/vfs/client/keepalive.go", "c.cfg.Locks.LoseFile(ino)", ""},
 	}},
+	{"a mount loses its session while the leader frees a quota for it", storedPlan("full-quota-beside-an-absent-mount"), []edit{
+		{"raftmeta/leader/commit.go", "defer l.sessions.extendUntil(tx.ID.Session)()", ""},
+	}},
 	{"locks: an unlock hides that the lock was lost", inVFS("TestUnlock_OfAMountThatIsAway"), []edit{
 		{"fs/vfs/locks/unlock.go", "if m.cfg.Cache.Valid() || !m.table.Holds(o, l.Start, l.End) {", "if true {"},
 	}},
