@@ -18,7 +18,8 @@ const expired = "route file that has left the trash in time"
 
 // deleted is a name that a call has removed.
 type deleted struct {
-	*node           // its parent is the directory of that name
+	*node
+	from     *node  // the directory of that name; the node moves on if it has other names
 	as       string // the name
 	isLast   bool   // it was the last name of a file; otherwise the trash promises no content
 	at       time.Time
@@ -35,7 +36,7 @@ func (r *Run) hasTrashTimes() bool {
 
 // noteDeleted is called before the tree loses a name.
 func (r *Run) noteDeleted(n *node, name string) *deleted {
-	d := &deleted{node: n, as: name, isLast: isFile(n) && n.links() == 1, at: time.Now(), keep: 24 * time.Hour}
+	d := &deleted{node: n, from: n.parent, as: name, isLast: isFile(n) && n.links() == 1, at: time.Now(), keep: 24 * time.Hour}
 	for dir := n.parent; dir != nil; dir = dir.parent {
 		if dir.trash != "" {
 			d.keep, _ = time.ParseDuration(dir.trash) // "off" is 0
@@ -147,7 +148,7 @@ func (s *step) inspectDeleted(d *deleted) {
 // readDeleted finds a file by its name if it can. The mount that has deleted it need not have synced.
 func (s *step) readDeleted(d *deleted) {
 	isOlder := slices.ContainsFunc(s.deleted[slices.Index(s.deleted, d)+1:], func(o *deleted) bool {
-		return o.parent == d.parent && o.as == d.as
+		return o.from == d.from && o.as == d.as
 	})
 	if isOlder || !d.parent.isLinked() {
 		s.syncAll()
