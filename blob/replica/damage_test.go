@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/blob"
+	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/task"
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -233,6 +234,32 @@ func TestSlowScrub_DelaysNeitherSuspectsNorARequestedScrub(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			if !n.intact(id) {
 				t.Fatalf("request %d waits for the scrub", i)
+			}
+		}
+	})
+}
+
+// behindTheLog is a catalog that has yet to apply some committed entries.
+type behindTheLog struct{ catalog.Catalog }
+
+func (behindTheLog) Committed(context.Context) (uint64, error) { return 1 << 40, nil }
+
+// The copies may have moved. Nothing would ask for the blob again before the next scrub.
+func TestSearch_ByOldMetadataDoesNotGiveUpABlob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		id, cfg := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"].keeper.env.KeeperConfig
+		for _, n := range w.nodes {
+			n.disk.Damage(id, 3)
+		}
+		for _, isOld := range []bool{false, true} {
+			if isOld {
+				cfg.Catalog = behindTheLog{cfg.Catalog}
+			}
+			env := task.NewEnv(cfg)
+			if env.Diagnose(t.Context(), id); env.Unreadable.Has(id) == isOld {
+				t.Errorf("the metadata is old: %t; the blob counts as unreadable: %t", isOld, env.Unreadable.Has(id))
 			}
 		}
 	})

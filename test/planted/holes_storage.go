@@ -16,6 +16,9 @@ var storageHoles = []fault{
 		{"blob/replica/internal/reconcile/settle.go", "s.MayDropUnlisted(ctx, &b.BlobInfo)",
 			"s.MayDropUnlisted(ctx, &b.BlobInfo) || !e.Staged && s.ReachesAll(&b.BlobInfo)"},
 	}},
+	{"a node with old metadata gives up a blob whose stripe has moved", test{"./blob/replica", "TestSearch_ByOldMetadata"}, []edit{
+		{"blob/replica/internal/task/search.go", "at.Index < committed", "at.Index < min(committed, 0)"},
+	}},
 	{"a damaged second copy stays on its disk for ever", test{"./blob/disks", "TestBlobOnTwoDisks_LosesItsDamaged"}, []edit{
 		{"blob/disks/move.go", "readEither(ctx, from, to, e)", "readWhole(ctx, from, e)"},
 	}},

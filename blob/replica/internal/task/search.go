@@ -77,10 +77,15 @@ func (s *search) run(ctx context.Context, info *fs.BlobInfo, inStripe bool) (*bl
 }
 
 // isCurrent reports whether the search has looked where the metadata lists the blob and its stripe now.
+// Old metadata cannot tell: the blobs of the stripe may have moved since.
 func (s *search) isCurrent(ctx context.Context, sought *fs.BlobInfo) bool {
 	isSame := func(a, b fs.BlobInfo) bool { return a.ID == b.ID && slices.Equal(a.Replicas, b.Replicas) }
-	now, _, err := s.Catalog.Blob(ctx, sought.ID)
-	if err != nil || now == nil || !isSame(now.BlobInfo, *sought) {
+	committed, err := s.Catalog.Committed(ctx)
+	if err != nil {
+		return false
+	}
+	now, at, err := s.Catalog.Blob(ctx, sought.ID)
+	if err != nil || at.Index < committed || now == nil || !isSame(now.BlobInfo, *sought) {
 		return false
 	}
 	return now.Stripe == nil || s.stripe != nil && slices.EqualFunc(now.Stripe.Blobs, s.stripe.Blobs, isSame)
