@@ -28,6 +28,8 @@ type Env struct {
 	Late float64
 	// Distance is added to the time that each message travels, at most.
 	Distance time.Duration
+	// LogSync is added to the time that each log entry takes, as on a slow disk.
+	LogSync time.Duration
 
 	began  time.Time
 	dice   map[string]*dice

@@ -64,7 +64,7 @@ func (t *Term) replicate() {
 
 func (t *Term) Propose(ctx context.Context, cmd []byte, settled func(leader.Outcome)) leader.Outcome {
 	outcome := make(chan leader.Outcome, 1)
-	p := proposal{must.Get(command.Decode(cmd)), time.Now().Add(t.c.Latency(t.c.Dice("log"))), func(o leader.Outcome) {
+	p := proposal{must.Get(command.Decode(cmd)), time.Now().Add(t.c.LogSync + t.c.Latency(t.c.Dice("log"))), func(o leader.Outcome) {
 		if settled != nil {
 			settled(o)
 		}

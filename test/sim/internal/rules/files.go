@@ -290,7 +290,24 @@ func (s *step) setID() {
 	admin = s.asAdmin()
 	admin.walkTo(n)
 	admin.inspect(n)
+	admin.setACLsOfSetgid(n)
 	admin.chmodTo(n, plain)
+}
+
+// setACLsOfSetgid gives a set-gid file another ACL, and then its own again. The kernel asks for the removal
+// of the bit if the caller is not in the file's group.
+func (s *step) setACLsOfSetgid(n *node) {
+	for _, list := range []*acl{pick(s, nil, s.pickACL()), n.acl} {
+		s.chmodTo(n, n.mode|fs.ModeSetgid)
+		op := fs.Setxattr{Ino: n.ino, Name: fs.XattrACLAccess, Value: list.encode(n.mode), KillSetgid: pick(s, true, false)}
+		if s.judge(s.vfs.SetxattrOp(s.ctx, op), "setfacl %d to %+v, without set-gid: %t", n.ino, list, op.KillSetgid) {
+			if n.acl = list; op.KillSetgid {
+				n.mode &^= fs.ModeSetgid
+			}
+			s.changed(n)
+		}
+		s.inspect(n)
+	}
 }
 
 const takesSteps = "route change of more extents than one operation may touch"

@@ -36,11 +36,16 @@ type defaults struct {
 	mode uint32
 }
 
+// encode returns the value of the extended attribute. That of nil only restates the mode.
 func (a *acl) encode(mode uint32) []byte {
 	const none = 1<<32 - 1
 	value := []byte{2, 0, 0, 0}
-	for _, e := range [][3]uint32{{0x01, mode >> 6 & 7, none}, {0x02, a.ofUser, a.named.uid}, {0x04, a.ofOwnGroup, none},
-		{0x08, a.ofGroup, a.named.gid}, {0x10, mode >> 3 & 7, none}, {0x20, mode & 7, none}} {
+	group := [][3]uint32{{0x04, mode >> 3 & 7, none}}
+	if a != nil {
+		group = [][3]uint32{{0x02, a.ofUser, a.named.uid}, {0x04, a.ofOwnGroup, none}, {0x08, a.ofGroup, a.named.gid},
+			{0x10, mode >> 3 & 7, none}}
+	}
+	for _, e := range slices.Concat([][3]uint32{{0x01, mode >> 6 & 7, none}}, group, [][3]uint32{{0x20, mode & 7, none}}) {
 		value = binary.LittleEndian.AppendUint32(append(value, byte(e[0]), 0, byte(e[1]), 0), e[2])
 	}
 	return value

@@ -171,6 +171,11 @@ func (o *openDrive) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (
 	if err := o.await(ctx); err != nil {
 		return nil, err
 	}
+	if o.p.beforeRead != nil {
+		if err := o.p.beforeRead(ctx, info.ID); err != nil {
+			return nil, err
+		}
+	}
 	isUpkeep := blob.WantsOwnCopy(ctx) || callerOf(ctx) == mover
 	if isUpkeep && off == 0 {
 		o.p.s.ambush(o.d, info.ID)

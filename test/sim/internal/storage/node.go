@@ -74,6 +74,8 @@ func (n *node) works() bool { return n.proc.ctx.Err() == nil && !time.Now().Befo
 
 // process is one run of dfsnode.
 type process struct {
+	beforeRead func(context.Context, fs.BlobID) error // may be nil; see interruptScrub
+
 	*node
 	ctx    context.Context
 	kill   context.CancelFunc

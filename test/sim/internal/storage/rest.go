@@ -2,12 +2,14 @@ package storage
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/fs/broadcast"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 )
@@ -48,6 +50,7 @@ func (s *Nodes) Rest() {
 		}
 	}
 	s.eventually(s.leftover)
+	s.interruptScrub()
 	blobs, d := neededBlobs(s.View()), s.Dice("destruction")
 	if len(blobs) > 0 && d.IntN(3) == 0 {
 		s.checkDestruction(&blobs[d.IntN(len(blobs))])
@@ -131,6 +134,40 @@ func (s *Nodes) falseAlarm() error {
 		}
 	}
 	return nil
+}
+
+// interruptScrub may restart a node just when its scrub reads a rotten copy. The next process must go on
+// with that copy.
+func (s *Nodes) interruptScrub() {
+	blobs, dice := neededBlobs(s.View()), s.Dice("interrupted scrub")
+	if len(blobs) == 0 || dice.IntN(2) == 0 {
+		return
+	}
+	b := &blobs[dice.IntN(len(blobs))]
+	n, reached := s.holders(&b.BlobInfo)[0], make(chan struct{}, 1)
+	for _, d := range n.drives {
+		s.tryRot(d, b.ID)
+	}
+	s.Notef("op", "scrub node %s, and restart it at blob %v", n.id, b.ID)
+	n.proc.beforeRead = func(ctx context.Context, id fs.BlobID) error {
+		if id != b.ID || callerOf(ctx) != keeper {
+			return nil
+		}
+		broadcast.Notify(reached)
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	n.proc.refresh()
+	n.proc.keeper.Scrub()
+	select {
+	case <-reached:
+	case <-time.After(calmMax):
+		s.cfg.Failf("copies at rest: the scrub of node %s does not read blob %v", n.id, b.ID)
+	}
+	n.stop()
+	n.start()
+	n.proc.refresh()
+	s.eventually(func() error { return s.missingCopy((*node).isSound) })
 }
 
 func (s *Nodes) scrub() {

@@ -28,10 +28,12 @@ func (c *caller) see(k *call, op func(*model.File)) { c.history.See(&k.Call, mod
 const unseenMax = 10
 
 func (c *caller) write() {
-	h := c.pickHandle()
-	if h == nil {
-		return
+	if h := c.pickHandle(); h != nil {
+		c.writeTo(h)
 	}
+}
+
+func (c *caller) writeTo(h *handle) {
 	if c.writes[h.Ino()]++; c.writes[h.Ino()]%unseenMax == 0 {
 		c.readAt(h, 0, model.Blocks)
 	}

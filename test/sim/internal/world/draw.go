@@ -142,7 +142,7 @@ var families = [][]kind{
 	},
 }
 
-var calls = slices.Concat(families...)
+var calls = slices.Concat(slices.Concat(families...), scenes)
 
 // faults run in the background, while their caller goes on.
 var faults = slices.Concat(commonFaults, storeFaults, nodeFaults)
@@ -299,6 +299,7 @@ func Draw(seed uint64) *plan.Plan {
 	if p.Has(uncached) && !p.Has(ownDirs) && !p.Has(leisurely) {
 		p.Steps = append(drawContest(d, firstCaller), p.Steps...)
 	}
+	p.Steps = append(p.Steps, drawScenes(p)...)
 	return p
 }
 

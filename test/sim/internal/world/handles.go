@@ -42,7 +42,11 @@ func (c *caller) create() { c.createIn(c.pickSlot(), c.pickFlags()|uint32(c.pick
 
 func (c *caller) createIn(slot **handle, flags uint32) {
 	c.closeIn(slot)
-	n := c.pickNewName()
+	c.createAt(slot, c.pickNewName(), flags)
+}
+
+func (c *caller) createAt(slot **handle, n fs.Name, flags uint32) {
+	c.closeIn(slot)
 	flags |= either[uint32](c.world, uncached, vfs.OpenUncached, 0)
 	k := c.begin(0, "create %s, flags %#x", show(n), flags).changing()
 	k.contested, k.names = true, []fs.Name{n}

@@ -87,25 +87,34 @@ func (c *caller) prepareMapping(dir fs.Ino) {
 
 // store is open, mmap, a store, msync and close.
 func (c *caller) store() {
+	c.changeOwnBlock(func(p *pageCache, data []byte, off uint64) error {
+		return c.storeAndSync(p, data, off, func() { time.Sleep(time.Duration(c.pick(4)) * time.Millisecond) })
+	})
+}
+
+// changeOwnBlock has put write and sync the mount's block of the mapped file. It reports whether that has
+// succeeded.
+func (c *caller) changeOwnBlock(put func(p *pageCache, data []byte, off uint64) error) bool {
 	p, block := &c.proc.pages, int(c.id-1)
 	p.inUse.Lock()
 	defer p.inUse.Unlock()
 	k := c.begin(c.mappedFile, "store to block %d of %d, and msync", block, c.mappedFile).changing().reporting()
 	data := bytes.Repeat([]byte{byte(k.value())}, int(c.blocks)) // all bytes change, so they make one extent
-	if c.end(k, c.storeAndSync(p, data, c.blocks.bytes(block))) {
+	if c.end(k, put(p, data, c.blocks.bytes(block))) {
 		if got := c.image(k.ino).content[block]; got != c.blocks.decode(data)[0] {
 			c.failf("msync: #%d has succeeded, but the cluster has %v", k.ID, got)
 		}
 		c.history.Change(&model.Call{ID: k.ID, Span: k.Span}, model.Ino(k.ino), func(f *model.File) { f.Write(block, values(c.blocks.decode(data))) })
-		return
+		return true
 	}
 	// The flush goes on, and only the next store of this mount settles the block.
 	c.history.Change(&model.Call{ID: k.ID, Span: k.Span}, model.Ino(k.ino), func(f *model.File) {
 		f.Allow(model.Field(block), values(c.blocks.decode(data))[0])
 	})
+	return false
 }
 
-func (c *caller) storeAndSync(p *pageCache, data []byte, off uint64) error {
+func (c *caller) storeAndSync(p *pageCache, data []byte, off uint64, between func()) error {
 	a, h, _, err := c.proc.Open(p.ctx, c.mappedFile, syscall.O_RDWR)
 	if err != nil {
 		return err
@@ -115,7 +124,7 @@ func (c *caller) storeAndSync(p *pageCache, data []byte, off uint64) error {
 	if err := p.store(a.Size, data, off); err != nil {
 		return err
 	}
-	time.Sleep(time.Duration(c.pick(4)) * time.Millisecond)
+	between()
 	if p.writeBack(); p.err != nil {
 		return p.err
 	}

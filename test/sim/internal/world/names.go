@@ -81,11 +81,14 @@ func (c *caller) endCreate(k *call, n fs.Name, a fs.Attr, err error) {
 
 func (c *caller) mkdir() { c.mkdirAt(c.pickNewName()) }
 
-func (c *caller) mkdirAt(n fs.Name) fs.Ino {
+func (c *caller) mkdirAt(n fs.Name) fs.Ino { return c.makeDir(n, c.pick(4) < 3) }
+
+// makeDir uses mkdir(2) if isPlain is true, and otherwise the call of gateways, which waits for the leader.
+func (c *caller) makeDir(n fs.Name, isPlain bool) fs.Ino {
 	k := c.begin(0, "mkdir %s", show(n)).changing()
 	var a fs.Attr
 	var err error
-	if c.pick(4) < 3 {
+	if isPlain {
 		a, err = c.proc.Mkdir(k.ctx, user, n.Dir, n.Name, baseMode)
 	} else {
 		a, _, err = c.proc.CreateWith(k.ctx, vfs.NewName{Parent: n.Dir, Name: n.Name, Maker: user},
@@ -156,10 +159,12 @@ func (c *caller) removeTree() {
 	c.history.Names(&k.Call, func(t *model.Tree) { t.RemoveTree(nameOf(n)) }, model.Ino(n.Dir))
 }
 
-func (c *caller) rename() {
-	from, to := c.pickUsedName(), c.pickNewName()
+func (c *caller) rename() { c.renameTo(c.pickUsedName(), c.pickNewName(), c.pick(6)) }
+
+// renameTo makes a plain rename, unless way is 4 or 5.
+func (c *caller) renameTo(from, to fs.Name, way int) {
 	op, verb, rule := fs.Rename{Parent: from.Dir, Name: from.Name, NewParent: to.Dir, NewName: to.Name}, "rename", (*model.Tree).Rename
-	switch c.pick(6) {
+	switch way {
 	case 4:
 		op.Flags, verb, rule = fs.RenameNoReplace, "rename without replacing", (*model.Tree).RenameNoReplace
 	case 5:

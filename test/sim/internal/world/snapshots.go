@@ -30,6 +30,10 @@ func (c *caller) snapshot() {
 		c.operate("RemoveSnapshot", func(ctx context.Context, l *leader.Leader) error { return l.RemoveSnapshot(ctx, name) })
 		return
 	}
+	c.makeSnapshot()
+}
+
+func (c *caller) makeSnapshot() {
 	k := c.begin(0, "snapshot")
 	name, now := fmt.Sprint("s", k.ID), fs.TimeOf(c.now())
 	c.end(k, c.operator.Command(k.ctx, "CreateSnapshot", func(ctx context.Context, l *leader.Leader) error {

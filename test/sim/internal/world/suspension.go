@@ -22,6 +22,7 @@ type suspension struct {
 	began   time.Time
 	since   model.Moment
 	changed map[fs.Ino]bool // by others
+	written []fs.Ino        // those of them whose data has changed
 	work    fs.Work         // of its last Attach
 }
 
@@ -57,6 +58,9 @@ func (w *world) noteChanged(by fs.SessionID, op fs.Op, r *fs.Result) {
 		if id == by {
 			w.failf("suspension: a transaction of the suspended session %d was committed", id)
 		}
+		if write, ok := op.(*fs.Write); ok && write.Ino != w.mappedFile {
+			s.written = append(s.written, write.Ino)
+		}
 		if len(e.Changes) > 0 {
 			for _, ino := range append(e.Changes, r.Attr.Ino, r.Replaced.Ino) {
 				s.changed[ino] = true
@@ -87,6 +91,9 @@ func (w *world) noteResumed(id fs.SessionID) {
 	w.backdateReleases(id, s)
 	m.resumed, m.unseen = w.tick(), map[fs.Ino]model.Moment{}
 	for _, b := range s.work.Bases {
+		if b.Mode == fs.LeaseExclusive && slices.Contains(s.written, b.Ino) {
+			w.failf("suspension: session %d keeps its work on inode %d, although another has written to it", id, b.Ino)
+		}
 		w.Reached[resumedWork]++
 		m.unseen[b.Ino] = s.since
 		w.history.Hidden = append(w.history.Hidden,

@@ -188,7 +188,7 @@ func (w *world) work() {
 		c.mount.callers = append(c.mount.callers, c)
 		callers.Go(func() {
 			for _, s := range w.plan.Steps {
-				if s.Caller == n {
+				if s.Caller == n && find(scenes, s.Kind) == nil {
 					c.take(s)
 				}
 			}
@@ -196,6 +196,16 @@ func (w *world) work() {
 	}
 	callers.Wait()
 	w.faults.Wait()
+	for _, s := range w.plan.Steps {
+		if find(scenes, s.Kind) != nil {
+			w.mounts[s.Caller/2].callers[s.Caller%2].take(s)
+		}
+	}
+	for _, m := range w.mounts {
+		for _, c := range m.callers {
+			c.step = plan.Step{} // of the partners in scenes
+		}
+	}
 }
 
 // tick returns a new moment.
