@@ -74,6 +74,21 @@ func TestSyncFailureThatBadgerOnlyLogs_IsNoYesVote(t *testing.T) {
 	}
 }
 
+func TestSyncFailureThatBadgerOnlyLogs_FailsItsOwnBatch(t *testing.T) {
+	var store atomic.Pointer[Store]
+	cfg := testConfig(t, t.TempDir())
+	cfg.Faults = func(step string) error {
+		if s := store.Load(); s != nil && step == "batch.before" {
+			s.db.Opts().Logger.Errorf("Error while curlf sync: %v\n", errors.New("input/output error"))
+		}
+		return nil
+	}
+	store.Store(openStore(t, cfg))
+	if _, err := store.Load().Stage(t.Context(), blobtest.Tx(1, 1), seeded(1, 1, 10)); !errors.Is(err, fs.ErrUnavailable) {
+		t.Fatalf("stage: %v", err)
+	}
+}
+
 func TestBadgerLogger_ReportsEveryErrorAsAFailureExceptThoseOfReads(t *testing.T) {
 	for text, fatal := range map[string]bool{
 		"Error while curlf sync: %v\n":                     true,

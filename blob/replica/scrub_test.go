@@ -47,6 +47,27 @@ func (s slowStore) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*
 }
 
 // A machine runs for some hours a day. Its copies must be checked all the same.
+func TestScrub_RepeatsAPageThatARestartHasInterrupted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		list, n := written(w, w.newWriter(), 20, w.ids...), w.nodes["b"]
+		last, cfg := list[len(list)-1].id, n.keeper.env.KeeperConfig
+		cfg.ScrubFile, cfg.Store = filepath.Join(t.TempDir(), "scrub"), slowStore{n.disk}
+		n.disk.Damage(last, 3)
+		for restarts, uptime := range []time.Duration{5 * time.Second, time.Minute} {
+			k, err := StartKeeper(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(uptime)
+			if err := k.Close(); err != nil || n.intact(last) != (restarts > 0) {
+				t.Fatalf("after %d restarts, the last copy is intact: %t, %v", restarts, n.intact(last), err)
+			}
+		}
+	})
+}
+
 func TestScrub_ContinuesAfterRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")

@@ -119,3 +119,11 @@ func TestCrowdOfReaders_CostsEachCallABoundedSearch(t *testing.T) {
 	}
 	must.Succeed(t, table.check())
 }
+
+func TestReclaim_OfTooManyLocksRecordsNone(t *testing.T) {
+	table := NewTable()
+	table.Owe(1)
+	if ok := table.Reclaim(1, 1, manyRanges(fs.LocksMax+1, 1)); ok || table.Count(1) > 0 {
+		t.Errorf("accepted: %t, with %d locks", ok, table.Count(1))
+	}
+}

@@ -276,3 +276,31 @@ func TestLimits_ApplyToEachSession(t *testing.T) {
 		t.Errorf("%+v and %d more", list, more)
 	}
 }
+
+func TestDelegation_IsNotGrantedBesideTheLockOfAnotherSession(t *testing.T) {
+	s := newScript(t)
+	s.do(1, fs.LockTry, 0, write(1, 1, 0, 0), fs.LockGranted)
+	s.do(2, fs.LockTry, 0, write(1, 1, 1, 1), fs.LockGranted)
+	for id := fs.SessionID(1); id <= 2; id++ {
+		call := fs.LockCall{Seq: 2, Action: fs.LockTry, Lock: write(1, 1, 10*uint64(id), 10*uint64(id)), Delegable: true}
+		if a := s.Do(id, 1, &call); a.State != fs.LockGranted || a.Delegated {
+			t.Errorf("session %d: %+v", id, a)
+		}
+	}
+}
+
+// The table does not know the locks on a delegated inode, so they cannot name the session.
+func TestRequest_WaitsForTheSessionThatHasTheDelegation(t *testing.T) {
+	s := newScript(t)
+	s.delegate()
+	s.do(2, fs.LockWait, 1, write(1, 1, 20, 20), fs.LockQueued)
+	for id, want := range map[fs.SessionID]bool{1: true, 3: false} {
+		waits := false
+		for waiter := range s.WaitingFor(map[fs.SessionID]bool{id: true}) {
+			waits = waits || waiter == 2
+		}
+		if waits != want {
+			t.Errorf("the request waits for session %d: %t", id, waits)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 const large = 256 << 10
@@ -352,4 +353,45 @@ func TestTruncation_OfAContendedFileTakesTheLease(t *testing.T) {
 			t.Errorf("alone %v after %d direct changes", a.cache.IsAlone(h.Ino()), a.DirectChanges())
 		}
 	})
+}
+
+// The rename comes while the write's blob is staged, and must be committed before the write.
+func TestDirectWrite_DoesNotOvertakeARenameThatHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, writes := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}}), 0
+		hangs := make(chan struct{})
+		w.wrap = func(m fs.Meta) fs.Meta {
+			return &refusing{Meta: unreserving{m}, refuse: func(op fs.Op) bool {
+				if _, is := op.(*fs.Write); is {
+					writes++
+				}
+				if _, is := op.(*fs.Rename); is {
+					<-hangs
+				}
+				return false
+			}}
+		}
+		w.setQuota(t, "/", 0, fs.Limits{Bytes: 1 << 30})
+		m := w.leased(t, Config{})
+		must.Happen(t, waitMax, "the mount knows of the quota", m.client.Nodes.ReserveInodes)
+		h := m.createKnown("f")
+		m.tree() // now the mount knows all names
+		m.once("stage", func() { m.mustRename("f", "g") })
+		if _, err := h.Write(ctxT(t), pattern(1, large), 0); err == nil || writes > 0 {
+			t.Errorf("the mount has sent %d writes: %v", writes, err)
+		}
+		close(hangs)
+		must.Succeed(t, m.Sync(ctxT(t)))
+		h.mustBe(t, nil)
+	})
+}
+
+// unreserving admits all writes, but reserves no bytes for them.
+type unreserving struct{ fs.Meta }
+
+func (m unreserving) Reserve(ctx context.Context, s fs.Session, add fs.Addition, back fs.Return) (fs.Reservation, error) {
+	if add.Bytes > 0 {
+		return fs.Reservation{}, nil
+	}
+	return m.Meta.Reserve(ctx, s, add, back)
 }

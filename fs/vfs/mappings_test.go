@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/mapped"
+	"dfs/fs/vfs/session"
 	"dfs/raftmeta/memleader"
 	"dfs/test/dice"
 	"dfs/test/must"
@@ -384,6 +385,21 @@ func TestWroteThrough_BytesAreNotWrittenBackAsStores(t *testing.T) {
 		got := must.Get(k.h.f.mappings.Changed(k.h.Ino(), 0, page[:]))
 		if want := []fs.Range{{From: 8, To: 9}}; !slices.Equal(got, want) {
 			t.Errorf("the stores are %v, want %v", got, want)
+		}
+	})
+}
+
+func TestWroteThrough_DropsThePagesOfAnOlderSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, page := newWorld(t, memleader.Config{}).leased(t, Config{}), pattern(1, mapped.PageSize)
+		h, dropped := m.stored("f", page), make(chan struct{}, 9)
+		m.SetKernel(pageDropper(func() { dropped <- struct{}{} }))
+		endRead := m.mappings.BeginRead(h.Ino(), 0)
+		m.mappings.Given(h.Ino(), &mapped.Read{Session: new(session.Session), Length: len(page), Alone: true, Covered: true})
+		endRead()
+		h.WroteThrough(page, 0)
+		if synctest.Wait(); len(dropped) == 0 {
+			t.Error("the kernel keeps its pages")
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -349,6 +350,47 @@ func TestRefusedMode_IsNotSentForEver(t *testing.T) {
 		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrAccess) // the mode alone
 		if err := m.Sync(ctxT(t)); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// lastSetattr records the actor of the last Setattr that a mount has sent.
+type lastSetattr struct {
+	fs.Meta
+	set fs.Setattr
+	by  fs.Actor
+}
+
+func (l *lastSetattr) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
+	for i, op := range tx.Ops {
+		if set, ok := op.(*fs.Setattr); ok {
+			l.set, l.by = *set, tx.Actors.Of(i)
+		}
+	}
+	return l.Meta.Commit(ctx, tx)
+}
+
+func TestGroupBehindLostData_NamesNoUserIfItJoinsTheChangeOfAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, last := newWorld(t, memleader.Config{}), &lastSetattr{}
+		w.wrap = func(m fs.Meta) fs.Meta { last.Meta = m; return last }
+		m := w.leased(t, Config{})
+		h := m.createKnown("f")
+		setAs := func(uid uint32, s fs.Setattr) {
+			must.Get(m.Setattr(WithActor(ctxT(t), fs.Actor{Known: true, UID: uid}), h.Ino(), s))
+		}
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		setAs(1, fs.Setattr{Set: fs.SetGID, GID: 7})
+		g := m.block("flush.prepare.before")
+		m.writer.StartFlush()
+		<-g.reached
+		setAs(2, fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+		m.sw.set("stage", errFinal)
+		close(g.open)
+		synctest.Wait() // the data is lost before another flush begins
+		mustBeErr(t, m.Sync(ctxT(t)), errFinal)
+		if last.set.Mode != 0o600 || last.set.GID != 7 || last.by.Known {
+			t.Errorf("the mount has sent %+v for %+v", last.set, last.by)
 		}
 	})
 }

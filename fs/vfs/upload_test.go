@@ -16,6 +16,14 @@ func TestFileWithoutAName_IsChargedToItsDirectoryOnce(t *testing.T) {
 			must.Succeed(t, upload.CheckRoom(ctxT(t), limit))
 			mustBeErr(t, upload.CheckRoom(ctxT(t), limit+1), fs.ErrQuota)
 		},
+		"an announced length beside another file": func(t *testing.T, upload, old *Handle) {
+			old.mustWrite(t, pattern(1, limit/2), 0)
+			must.Succeed(t, old.Fsync(ctxT(t), false))
+			mustBeErr(t, upload.CheckRoom(ctxT(t), limit/2+1), fs.ErrQuota)
+			dir := must.Get(old.f.Lookup(ctxT(t), fs.RootIno, "d")).Ino
+			old.Release()
+			must.Succeed(t, old.f.Unlink(ctxT(t), dir, "f"), old.f.Sync(ctxT(t)), upload.CheckRoom(ctxT(t), limit))
+		},
 		"a write": func(t *testing.T, upload, _ *Handle) {
 			upload.mustWrite(t, pattern(1, limit), 0)
 			_, err := upload.Write(ctxT(t), []byte("x"), limit)

@@ -330,3 +330,33 @@ func TestVoidVotes_AreRefusedWhileTheLevelRises(t *testing.T) {
 		}
 	})
 }
+
+func TestCommit_ThatFailsBeforeItsProposalBlocksNoLease(t *testing.T) {
+	for name, obstacle := range map[string]func(context.Context, *leader.Leader) error{
+		"the level rises":     func(ctx context.Context, l *leader.Leader) error { return l.RaiseLevel(ctx, state.LevelVoidVotes) },
+		"its node is removed": func(ctx context.Context, l *leader.Leader) error { return l.WatchVotes("n1").Seal() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := must.Get(New(Config{Level: state.LevelVoidVotes - 1, Nodes: []fs.NodeInfo{{ID: "n1"}, {ID: "n2"}}}))
+				defer c.Close()
+				c.leader = must.Get(leader.New(t.Context(), c.term, slowLog{memLog{c, c.term}},
+					leader.Config{Operation: time.Minute, Logger: slog.New(slog.DiscardHandler)}))
+				a, other := newClient(t, c, nil), (&scene{Cluster: c, t: t}).newPeer("/mnt", false)
+				defer other.sleep()
+				ino, id := a.create("f"), fs.BlobID{Session: a.s.ID, Counter: 1}
+				tx := a.tx(&fs.Write{Ino: ino, Extents: []fs.Extent{{Len: 1, Blob: id}}})
+				tx.Blobs, tx.StagedAfter = []fs.BlobInfo{{ID: id, Length: 1, Replicas: []fs.NodeID{"n1"}}}, 1
+				go func() { must.Do(obstacle(t.Context(), c.leader)) }()
+				synctest.Wait()
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
+				defer cancel()
+				if _, err := a.Commit(ctx, tx); err == nil {
+					t.Fatal("the commit has succeeded")
+				}
+				time.Sleep(2 * time.Second)
+				other.lease(ino, fs.LeaseExclusive)
+			})
+		})
+	}
+}

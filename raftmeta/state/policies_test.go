@@ -372,3 +372,17 @@ func TestSetPolicy_RefusesWhatIsNotPossible(t *testing.T) {
 		t.Errorf("the trees %+v are left, %v", list, err)
 	}
 }
+
+func TestPolicyScan_LeavesBlobsAloneThatHaveDiedMeanwhile(t *testing.T) {
+	c := withPolicies(t)
+	dead := c.info(20)
+	c.make(fs.TypeRegular, 4, 10, "f")
+	c.store(10, 0, dead)
+	began, five := c.index, fs.Policy{Replicas: 5}
+	c.removeFile(4, 10, "f")
+	c.do(&command.SetBlobPolicies{Began: began,
+		Blobs: []command.BlobPolicy{{Blob: dead.ID, Policy: five}, {Blob: c.info(20).ID, Policy: five}}})
+	if b, _, err := c.view().BlobRecord(dead.ID); err != nil || !b.Policy.IsZero() {
+		t.Errorf("the blob is %+v: %v", b, err)
+	}
+}

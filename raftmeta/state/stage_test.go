@@ -94,3 +94,16 @@ func TestCloneFromASnapshot_NeedsTheSnapshotAndAFileInIt(t *testing.T) {
 	s, _ := c.squashed(onlyAlice)
 	c.as(s, func() { c.refused(fs.CodeAccess, inNone) })
 }
+
+// Older nodes refuse it, and all nodes must decide alike.
+func TestCloneFromASnapshot_IsRefusedToASubtreeBelowTheLevelOfTheTrash(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelTrash - 1})
+	c.dir(2, "d")
+	c.make(fs.TypeRegular, 2, 3, "f")
+	c.make(fs.TypeRegular, 2, 4, "g")
+	c.ok(put(3, 0, 5))
+	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
+	s, _ := c.bind(fs.Mount{Subtree: "/d"})
+	c.as(s, func() { c.refused(fs.CodeAccess, &fs.Clone{Src: fs.Ino(3).In(1), Dst: 4, Len: 5}) })
+}

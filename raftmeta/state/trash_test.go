@@ -247,3 +247,15 @@ func TestFilesUsing_NamesFilesInTheTrash(t *testing.T) {
 		}
 	}
 }
+
+func TestCloneFromTheTrash_SeesEarlierChangesOfItsTransaction(t *testing.T) {
+	c := withTrash(t)
+	c.file(10, "f")
+	c.file(11, "restored")
+	c.store(10, 0, c.info(20))
+	c.ok(&fs.Unlink{Parent: 1, Name: "f"}) // the file is still open, so it is not reaped
+	c.ok(cutTo(10, 5), &fs.Clone{Src: fs.Ino(10).In(fs.Trash), Dst: 11, Len: 20})
+	if size := c.attr(11).Size; size != 5 {
+		t.Errorf("the clone has %d bytes, want 5", size)
+	}
+}
