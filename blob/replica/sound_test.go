@@ -1,8 +1,11 @@
 package replica
 
 import (
+	"context"
 	"testing"
 
+	"dfs/blob/catalog"
+	"dfs/blob/replica/internal/reconcile"
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/test/must"
@@ -40,5 +43,33 @@ func TestOnlySoundCopy_IsNotDropped(t *testing.T) {
 			w.settle()
 			w.close()
 		}
+	}
+}
+
+// countedLookups counts the calls of Blob.
+type countedLookups struct {
+	catalog.Catalog
+	calls int
+}
+
+func (c *countedLookups) Blob(ctx context.Context, id fs.BlobID) (*catalog.Blob, catalog.Position, error) {
+	c.calls++
+	return c.Catalog.Blob(ctx, id)
+}
+
+// Otherwise the node reads all replicas again, and drops its copy even if that fails.
+func TestSurplusCopy_IsConfirmedOnceForSeveralDecisions(t *testing.T) {
+	w := newWorld(t, six[:3]...)
+	defer w.close()
+	id, n := written(w, w.newWriter(), 1, six[:3]...)[0].id, w.nodes[six[2]]
+	w.settle()
+	w.setPolicy(fs.Policy{Replicas: 2})
+	w.decide(&command.SetReplicas{Blob: id, Remove: six[2:3]})
+	w.catchUp()
+	lookups := &countedLookups{Catalog: n.keeper.env.Catalog}
+	n.keeper.env.Catalog = lookups
+	must.Succeed(t, n.keeper.settler.SettleDecided(t.Context(), reconcile.Decision{Blobs: []fs.BlobID{id, id}}))
+	if lookups.calls != 1 || n.isLive(id) {
+		t.Errorf("%d confirmations; the copy stays: %t", lookups.calls, n.isLive(id))
 	}
 }

@@ -165,12 +165,14 @@ func (s *Settler) settle(ctx context.Context, entries []blob.Entry, unconfirmed 
 	elsewhere := map[fs.BlobID]bool{}
 	var again []blob.Entry
 	for _, e := range plan.surplus {
-		b, _, err := s.Catalog.Blob(ctx, e.ID)
-		if err != nil {
-			return 0, fmt.Errorf("read the metadata: %w", err)
+		if _, asked := elsewhere[e.ID]; !asked { // several decisions may name one blob
+			b, _, err := s.Catalog.Blob(ctx, e.ID)
+			if err != nil {
+				return 0, fmt.Errorf("read the metadata: %w", err)
+			}
+			elsewhere[e.ID] = b == nil || s.MayDropUnlisted(ctx, &b.BlobInfo) // nil: it is garbage
 		}
-		if b == nil || s.MayDropUnlisted(ctx, &b.BlobInfo) { // nil: it is garbage
-			elsewhere[e.ID] = true
+		if elsewhere[e.ID] {
 			again = append(again, e)
 		}
 	}
