@@ -29,6 +29,8 @@ type pageCache struct {
 	file   *vfs.Handle
 	dirty  []byte // nil: nothing has to be written back
 	err    error  // of the write-back
+
+	failedDrops int // the mount may release its lease without the stores after such a drop
 }
 
 func (p *pageCache) DropPages(ino fs.Ino) bool {
@@ -45,6 +47,7 @@ func (p *pageCache) DropPages(ino fs.Ino) bool {
 	case <-done:
 		return true
 	case <-time.After(time.Second):
+		p.failedDrops++
 		return false
 	}
 }

@@ -135,7 +135,7 @@ func (c *caller) rotation() {
 }
 
 // revokedStores has another mount write to the mapped file between a store and its msync. The first mount
-// must commit the store before it releases its lease.
+// must commit the store before it releases its lease, unless the kernel holds the page back for a second.
 func (c *caller) revokedStores() {
 	if c.mappedFile == 0 {
 		return
@@ -144,7 +144,7 @@ func (c *caller) revokedStores() {
 	var write *call
 	stored := c.changeOwnBlock(func(p *pageCache, data []byte, off uint64) error {
 		return c.storeAndSync(p, data, off, func() {
-			other, began := c.neighbour(), time.Now()
+			other, began, failedDrops := c.neighbour(), time.Now(), p.failedDrops
 			held := c.proc.Probe().Cache.Holds(c.mappedFile, fs.LeaseShared)
 			other.changeOwnBlock(func(theirs *pageCache, own []byte, at uint64) error {
 				_, h, _, err := other.proc.Open(theirs.ctx, c.mappedFile, syscall.O_RDWR)
@@ -155,7 +155,7 @@ func (c *caller) revokedStores() {
 				if _, err := h.Write(theirs.ctx, own, at); err != nil {
 					return err
 				}
-				isPrompt := time.Since(began) < c.sessionTimeout()/4
+				isPrompt := time.Since(began) < c.sessionTimeout()/4 && p.failedDrops == failedDrops
 				write = other.last
 				isLate = held && isPrompt && c.image(c.mappedFile).content[c.id-1] != c.blocks.decode(data)[0]
 				return h.Fsync(theirs.ctx, false)

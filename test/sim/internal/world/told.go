@@ -108,7 +108,7 @@ func (w *world) checkJobTold(lost *call, known model.Moment, later []*call) {
 	fsyncFailed := false
 	for i, k := range own {
 		switch {
-		case k.step == "store": // that has no job
+		case k.ino != 0 && k.ino == w.mappedFile: // a store has no job
 		case k.err == errDied || k.tellsJob():
 			first, fsyncFailed = cmp.Or(first, k), fsyncFailed || k.isFsync()
 		case k.Begin < known || !k.OK():
