@@ -131,6 +131,17 @@ func (s *step) removeNode(n *node) bool {
 	return err == nil
 }
 
+// removeFromAppendOnly makes a directory append-only, and tries to remove one of its names. It runs only at
+// the end, because the other steps do not know that such a directory accepts new names.
+func (s *step) removeFromAppendOnly() {
+	n := s.find(func(n *node) bool { return n.parent != nil && n.flags == 0 && len(n.children) == 0 })
+	if n != nil && s.judge(s.vfs.SetFlags(s.ctx, n.parent.ino, fs.AppendOnly), "chattr %d to append-only", n.parent.ino) {
+		n.parent.flags = fs.AppendOnly
+		s.changed(n.parent)
+		s.removeNode(n)
+	}
+}
+
 // removeTree is dfs rm -r. The cluster must refuse it unless the user could remove each name.
 func (s *step) removeTree() {
 	top := s.find(func(n *node) bool { return n.isDir() && s.isMovable(n) && len(n.children) > 0 })

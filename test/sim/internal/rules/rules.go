@@ -151,6 +151,8 @@ func (r *Run) End() {
 	s.inspectTrashAfter(commitMax + fs.TrashTimeMin + cluster.TrashLag + time.Second)
 	s.listLocks()
 	r.closeLockers(nil)
+	s.lockAfterCloses()
+	s.removeFromAppendOnly()
 	for _, m := range r.mounts {
 		m.release()
 		r.must("umount", m.vfs.Close(r.life))

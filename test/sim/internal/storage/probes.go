@@ -36,6 +36,7 @@ func (s *Nodes) probe() {
 			p.tryCommands()
 			p.judgeLate()
 			p.askDependence()
+			p.tryRemoval()
 		}
 		time.Sleep(probeEvery)
 	}
@@ -104,6 +105,25 @@ func (p prober) tryCommands() {
 		for _, i := range p.Perm(len(blobs)) {
 			e = p.tryAndCheck(e, &command.SetReplicas{Blob: blobs[i], Remove: recordOf(e.View, blobs[i]).Replicas})
 		}
+	}
+}
+
+// tryRemoval now and then removes a node, and takes it off the replica lists in small pages. No run has
+// enough blobs for a second page of the leader's size.
+func (p prober) tryRemoval() {
+	e := p.last()
+	if p.IntN(16) > 0 || len(must.Get(e.Nodes())) <= cluster.Replicas {
+		return
+	}
+	id, page := pick(p, p.nodes).id, 1+p.IntN(1+len(p.blobs)/3)
+	if e = p.try(e, &command.RemoveNode{Node: id}); !e.Succeeded {
+		return
+	}
+	for e.Succeeded && must.Get(e.ForgettingReplicas()) {
+		e = p.try(e, &command.ForgetReplicas{Blobs: page})
+	}
+	if err := state.Check(e.kv); err != nil {
+		p.cfg.Failf("fsck: after a removal of node %s in pages of %d blobs: %v", id, page, err)
 	}
 }
 
