@@ -19,6 +19,7 @@ func (s *suite) runOptions(t *testing.T) {
 	if s.damaged != nil {
 		t.Run("Damage_IsCorruptAndNeverReturnedAsData", s.testDamage)
 		t.Run("Damage_IsRepairedByStagingAgain", s.testRepair)
+		t.Run("Damage_OfAStagedBlobIsRepairedByStagingAgain", s.testRepairOfStaged)
 	}
 	if s.reopened != nil {
 		t.Run("Reopened_HasAllBlobsThatWereStaged", s.testReopen)
@@ -97,6 +98,18 @@ func (s *suite) testRepair(t *testing.T) {
 	sub.mustStage(Tx(2, 1), b) // the store must replace the damaged copy before it votes yes
 	sub.checkBlob(b)
 	sub.checkList(entry(b, nil))
+}
+
+func (s *suite) testRepairOfStaged(t *testing.T) {
+	store, damage := s.damaged(t)
+	sub := tester{t, store}
+	b, tx := newBlob(ID(1, 1), 3*blob.ChunkSize), Tx(1, 1)
+	sub.mustStage(tx, b)
+	damage(t, b.ID, 5)
+	sub.checkGetFails(b, fs.ErrCorrupt)
+	sub.mustStage(tx, b)
+	sub.checkBlob(b)
+	sub.checkList(entry(b, &tx))
 }
 
 func (s *suite) testReopen(t *testing.T) {

@@ -327,6 +327,10 @@ func TestDiskThatIsOpened_DoesNotMakeTheNodeSeemFull(t *testing.T) {
 	if u, err := s.Usage(t.Context()); err != nil || u.TotalBytes != 0 || u.ReadOnly {
 		t.Errorf("the space is said to be known, or no blobs are taken: %+v, %v", u, err)
 	}
+	more := blob.New(blobtest.ID(9, 2), large.Data)
+	if _, err := s.Stage(t.Context(), blobtest.Tx(9, 1), more); !errors.Is(err, fs.ErrUnavailable) {
+		t.Errorf("stage a blob that fits only on the disk that is being opened: %v, want ErrUnavailable", err)
+	}
 }
 
 func TestHangingDisk_GetsNoNewBlobs(t *testing.T) {

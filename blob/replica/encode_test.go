@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/blob"
+	"dfs/blob/blobtest"
 	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/repair"
 	"dfs/blob/stripe"
@@ -185,6 +187,26 @@ func TestEncode_LeavesOutWhatItShould(t *testing.T) {
 				t.Errorf("%d stripes were made", n)
 			}
 		})
+	}
+}
+
+// All blobs are on a, b and c, so one of a stripe's four must move to another node.
+func TestEncode_MakesNoStripeIfADataBlobCannotBeCopied(t *testing.T) {
+	w := newWorld(t, six...)
+	defer w.close()
+	w.decide(&command.RaiseLevel{Level: state.LevelStripes})
+	list := written(w, w.newWriter(), 4, "a", "b", "c")
+	w.code = stripe.Code{Data: 4, Parity: 2}
+	for _, id := range six[3:] {
+		for _, p := range list { // other bytes under the same id make the node refuse the copy
+			if _, err := w.nodes[id].disk.Stage(t.Context(), blobtest.Tx(1, 1), blob.New(p.id, []byte("other"))); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	w.nodes["a"].keeper.encoder.Round(t.Context())
+	if n := len(w.stripes()); n != 0 {
+		t.Errorf("%d stripes were made", n)
 	}
 }
 

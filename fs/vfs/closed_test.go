@@ -44,6 +44,27 @@ func TestLock_OfAFileWhoseReleaseIsStillQueuedIsGranted(t *testing.T) {
 	}
 }
 
+func TestLock_IsGrantedWhileTheReleasesOfSeveralMountsAreQueued(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		next, shared := w.mount(t, Config{}).createKnown("f"), wholeFile(1)
+		shared.Type = fs.LockRead
+		var closes []func()
+		for range 3 {
+			m := w.mount(t, Config{})
+			q, h := m.withQueue(), m.open("f", rw)
+			mustLock(t, h, shared, fs.LockGranted)
+			must.Succeed(t, h.Flush(ctxT(t)))
+			closes = append(closes, func() { q.closing <- h })
+		}
+		mustLock(t, next, wholeFile(2), fs.LockBusy)
+		for _, queueRelease := range closes {
+			queueRelease()
+		}
+		mustLock(t, next, wholeFile(2), fs.LockGranted)
+	})
+}
+
 func TestLock_WaitsForTheFlushOfAClosedFileOnAnotherMount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})

@@ -29,6 +29,24 @@ func TestRemovedFile_DoesNotOpenWithoutItsLastWrites(t *testing.T) {
 	})
 }
 
+func TestRemovedFile_ThatIsClosedEverywhereDoesNotOpenOnAnotherMount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{TimeoutMillis: 600_000, ReapDelay: time.Hour})
+		a, b, ctx := w.leased(t, Config{}), w.leased(t, Config{}), ctxT(t)
+		a.switchTrashOff()
+		h := a.create("f")
+		must.Succeed(t, a.Unlink(ctx, fs.RootIno, "f"), a.Sync(ctx))
+		h.mustWrite(t, []byte("data"), 0)
+		h.Release()
+		must.Happen(t, waitMax, "the leader knows of the close", func() bool {
+			a.client.Pins.ReportNow()
+			return !a.client.Pins.Has(h.Ino())
+		})
+		_, _, _, err := b.Open(ctx, h.Ino(), rw|OpenIfUsed)
+		mustBeErr(t, err, fs.ErrNotExist)
+	})
+}
+
 func TestRemovedFile_HasItsLastWritesForAnotherMount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{TimeoutMillis: 600_000, ReapDelay: time.Hour})

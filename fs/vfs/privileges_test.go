@@ -33,6 +33,22 @@ func (m *mount) capable(ino fs.Ino) bool {
 	return err == nil
 }
 
+func TestCapabilities_OutlastTheFlushOfAnEarlierWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.mount(t, Config{}), w.mount(t, Config{})
+		h := m.createKnown("f")
+		h.mustWrite(t, []byte("program"), 0)
+		m.setCapabilities(h.Ino())
+		if err := h.Fsync(ctxT(t), false); err != nil {
+			t.Fatal(err)
+		}
+		if !m.capable(h.Ino()) || !other.capable(h.Ino()) {
+			t.Error("the capabilities are gone")
+		}
+	})
+}
+
 func TestEveryChange_RemovesCapabilitiesWhoeverMakesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})

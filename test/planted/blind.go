@@ -49,4 +49,53 @@ var blindFaults = []fault{
 			"\tif err := checks.Wait(); err != nil {\n\t\treturn err\n\t}\n\ts.After, s.Done = page.Last, page.End\n",
 			"\ts.After, s.Done = page.Last, page.End\n\tif err := checks.Wait(); err != nil {\n\t\treturn err\n\t}\n"},
 	}},
+	{"a lock is refused after a check of only the first mount in the way",
+		inVFS("TestLock_IsGrantedWhileTheReleases"), []edit{
+			{"raftmeta/leader/locks.go",
+				"slices.Contains(checked, holder.ID)",
+				"slices.ContainsFunc(checked, func(id fs.SessionID) bool { return id != 0 })"},
+		}},
+	{"a removed file can be pinned although no other mount has it open",
+		inVFS("TestRemovedFile_ThatIsClosedEverywhere"), []edit{
+			{"raftmeta/leader/pins.go", "reaping || removed && !t.pins.mayBeOpenElsewhere(e, ino) {", "reaping {"},
+		}},
+	{"the reply to an earlier keepalive confirms a later release",
+		test{"./fs/vfs/cache", "TestRelease_IsNotConfirmed"}, []edit{
+			{"fs/vfs/cache/keepalives.go", "return r.keepalive <= seq })", "return r.keepalive != unsent })"},
+		}},
+	{"a page that the kernel gets during a drop causes no second drop", test{"./fs/vfs/cache", "TestPage_OfAFile"}, []edit{
+		{"fs/vfs/cache/pages.go", "\t\t\tr.again = true\n\t\t\treturn true\n", "\t\t\treturn true\n"},
+	}},
+	{"capabilities are set before earlier writes are flushed", inVFS("TestCapabilities_Outlast"), []edit{
+		{"fs/vfs/xattr.go",
+			"r, err = f.writer.DoFlushed(ctx, ino, op)",
+			"r, err = writeback.Last(f.writer.Do(ctx, op))"},
+		{"fs/vfs/writeback/setattr.go", "range slices.DeleteFunc(inos, w.isClean) {", "range inos[:0] {"}, // a second guard
+	}},
+	{"names can be removed from an append-only directory", test{"./raftmeta/state", "TestFlags_ForbidChanges"}, []edit{
+		{"raftmeta/state/internal/posix/attributes.go", "ns.forbid(dir, fixed)", "ns.forbid(dir, fs.Immutable)"},
+	}},
+	{"a removed node is taken off only the first page of its blobs",
+		test{"./raftmeta/state", "TestRemoveNode_IsForgotten"}, []edit{
+			{"raftmeta/state/internal/machine/nodes.go", "len(listing) == limit {", "len(listing) > limit {"},
+		}},
+	{"a damaged copy that is still staged is not replaced",
+		test{"./blob/badgerstore", "PassesTheSuite//Damage_OfAStaged"}, []edit{
+			{"blob/badgerstore/stage.go",
+				"s.verifiedValue(b.txn, p.id, old); err != nil {",
+				"s.verifiedValue(b.txn, p.id, old); err != nil && !old.staged {"},
+		}},
+	{"a drop compares only the session of a label", test{"./blob/badgerstore", "PassesTheSuite//Drop_Keeps"}, []edit{
+		{"blob/badgerstore/change.go", "r.tx.ID == d.Tx {", "r.tx.ID.Session == d.Tx.Session {"},
+	}},
+	{"a node reports that it is full while a disk is being opened",
+		test{"./blob/disks", "TestDiskThatIsOpened_DoesNot"}, []edit{
+			{"blob/disks/calls.go", "if !complete || len(open) == 0 {", "if !complete && len(open) == 0 {"},
+		}},
+	{"a stripe is made although the copy of a data blob has failed",
+		test{"./blob/replica", "TestEncode_MakesNoStripeIf"}, []edit{
+			{"blob/replica/internal/work/encode.go",
+				"\t\treturn b, env.StagePaced(ctx, on, label, b)\n",
+				"\t\tenv.StagePaced(ctx, on, label, b)\n\t\treturn b, nil\n"},
+		}},
 }

@@ -114,6 +114,26 @@ func TestRelease_ProlongsNoLeaseBeforeTheLeaderHasIt(t *testing.T) {
 	}
 }
 
+func TestRelease_IsNotConfirmedByTheReplyToAnEarlierKeepalive(t *testing.T) {
+	const timeout = 10 * time.Second
+	c, now := newCache(), time.Duration(0)
+	c.cfg.Boottime = func() time.Duration { return now }
+	c.grant(6, fs.LeaseShared)
+	now = time.Hour - timeout/2
+	c.BeginKeepalive(2)
+	c.HandleEvent(&fs.Event{Term: 1, Revocations: []fs.Revocation{{Ino: 7, Seq: 1}}})
+	if releases := c.BeginKeepalive(3); len(releases) != 1 {
+		t.Fatalf("the keepalive has the releases %v", releases)
+	}
+	c.Renew(2, timeout)
+	if now = time.Hour; c.Holds(6, fs.LeaseShared) {
+		t.Error("the other lease is used, although the release may be lost")
+	}
+	if c.Renew(3, timeout); !c.Holds(6, fs.LeaseShared) {
+		t.Error("the other lease is not used after the reply")
+	}
+}
+
 func TestLapsedSharedLease_DoesNotBecomeExclusive(t *testing.T) {
 	c := newCache()
 	c.grant(5, fs.LeaseShared)
