@@ -37,6 +37,11 @@ func (t *Table) delegate(s fs.SessionID, c *fs.LockCall, state fs.LockState) boo
 	if !c.Delegable || !takes || state != fs.LockGranted || len(t.unreclaimed) > 0 {
 		return false
 	}
+	if c.Seq < t.session(s).top {
+		// A later call has overtaken this one. A keepalive that was sent between the two would return the
+		// delegation with a list that lacks the later call's lock; see returnAll.
+		return false
+	}
 	i := t.inodes[c.Lock.Ino]
 	if len(i.queue) > 0 || slices.ContainsFunc(i.holders, func(h *holder) bool { return h.session != s }) {
 		return false

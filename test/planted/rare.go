@@ -200,4 +200,7 @@ var rareFaults = []fault{
 	{"stat misses an atime that is sent meanwhile", inVFS("TestGetattr_ShowsAnAtime"), []edit{
 		{"fs/vfs/atime/reads.go", "show(v.reads, a)", ""},
 	}},
+	{"a lock call that a later one has overtaken gets a delegation", test{"./fs/lock", "TestLateKeepalive_Keeps"}, []edit{
+		{"fs/lock/delegation.go", "if c.Seq < t.session(s).top {", "if false {"},
+	}},
 }
