@@ -3,6 +3,7 @@ package world
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"time"
@@ -137,7 +138,9 @@ func (c *caller) requestLock(h *handle, l fs.Lock, wait bool) {
 	switch {
 	case state == fs.LockGranted:
 	case l.Kind == fs.LockRange && !c.plan.Has(oldLevel):
-		keep(k, replaced)
+		if !errors.Is(k.err, fs.ErrFenced) && k.err != errDied { // the session may have ended after a downgrade
+			keep(k, replaced)
+		}
 	case state == 0 || disturbed && downgrades:
 		c.riskLocks(k, l, heldSome && c.plan.Has(oldLevel))
 	}
