@@ -58,6 +58,12 @@ type Status struct {
 	Mirror   Mirror   `json:",omitzero"`
 	// Backups has the places to which "dfs backup" copies the cluster.
 	Backups []BackupStatus `json:",omitempty"`
+	// Standing has no texts, and is empty below feature level 16.
+	Standing Standing `json:",omitempty"`
+	// CertificateEnd is when the certificate of the responding node ends; 0 without TLS.
+	CertificateEnd Time `json:",omitempty"`
+	// AuditError says why the responding node cannot write its audit log.
+	AuditError string `json:",omitempty"`
 	// Encrypted says that the responding node encrypts its disks.
 	Encrypted bool `json:",omitempty"`
 	// These describe only the responding node: its clock, and its work since it was started.
@@ -177,7 +183,7 @@ type Upkeep struct {
 	Missing  uint64 // own copies found missing or damaged, not restored yet; an estimate until the inspection ends
 	// Whole is the Raft index at the beginning of the last inspection that left no copy missing:
 	// the node has all blobs that it should have had by then. 0: no such inspection since the
-	// start.
+	// start, or since a disk has failed.
 	Whole uint64 `json:"Whole"`
 	// ScrubBegan is when the last check of all bytes began; ScrubDone is the share of the blobs that
 	// it has reached, 0 … 1.

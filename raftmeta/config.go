@@ -43,6 +43,11 @@ type Config struct {
 	// Reach returns nil if a member without metadata serves requests at its address. Nil: no such member
 	// ever counts for min-replicas.
 	Reach func(ctx context.Context, addr string) error
+	// Doubts returns the members whose copies are not known to be there and readable, each with a sentence
+	// that says why. A removal relies on none of them. Nil: the metadata is taken at its word.
+	Doubts func(context.Context) (map[fs.NodeID]string, error)
+	// Noted gets the acts of operators at this node, for the history. It must not block, and may be nil.
+	Noted func(fs.HistoryEntry)
 	// RunsAt reports whether another process replies at addr as this node of this cluster, with the
 	// same metadata directory. Nil: nobody is asked.
 	RunsAt  func(ctx context.Context, addr string, node fs.NodeInfo, cluster string) bool

@@ -176,13 +176,26 @@ func (n *Node) openDir() (err error) {
 	return errors.Join(correctErr, n.divergence.suspected())
 }
 
-// NoteAct adds an operator's act that concerns only this node to its audit log, if there is one.
+// NoteAct adds an operator's act that concerns only this node to the history, and to its audit log if
+// there is one.
 func (n *Node) NoteAct(ctx context.Context, event, name string) {
-	if n.audit != nil {
-		line := audit.OfAct(fs.OperatorOf(ctx), event, name, "on node "+string(n.cfg.ID))
-		line.Time = time.Now()
+	line := audit.OfAct(fs.OperatorOf(ctx), event, name, "on node "+string(n.cfg.ID))
+	if line.Time = time.Now(); n.audit != nil {
 		n.audit.Add(0, line)
 	}
+	if n.cfg.Noted != nil {
+		n.cfg.Noted(line.ForHistory(fs.TimeOf(line.Time)))
+	}
+}
+
+// AuditError returns fs.Status.AuditError.
+func (n *Node) AuditError() string {
+	if n.audit != nil {
+		if err := n.audit.Failure(); err != nil {
+			return err.Error()
+		}
+	}
+	return ""
 }
 
 func (n *Node) isRaftLeader() bool {

@@ -13,6 +13,7 @@ import (
 	"dfs/fs/spans"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/audit"
 	"dfs/raftmeta/internal/machine"
 	"dfs/raftmeta/internal/refusal"
 	"dfs/raftmeta/leader"
@@ -88,11 +89,25 @@ func (p *proposer) submit(ctx context.Context, one *proposal) (a leader.Outcome)
 		if err := p.n.cfg.Faults.At("propose.after"); err != nil {
 			return leader.Outcome{Err: err}
 		}
+		if a.Err == nil && a.Answer.Err == fs.CodeOK && a.Answer.Tx == nil && fs.OperatorOf(ctx) != (fs.Operator{}) {
+			p.noteAct(one.data)
+		}
 		return a
 	case <-ctx.Done():
 		return leader.Outcome{Err: context.Cause(ctx)}
 	case <-p.n.ctx.Done():
 		return leader.Outcome{Err: fmt.Errorf("the node has stopped: %w", fs.ErrUnavailable)}
+	}
+}
+
+// noteAct tells the history of a command that an operator has given, unless it is there already.
+func (p *proposer) noteAct(data []byte) {
+	cmd, by, err := command.DecodeWithOperator(data)
+	if _, isNoted := cmd.(*command.NoteHistory); err != nil || isNoted || p.n.cfg.Noted == nil {
+		return
+	}
+	if line, ok := audit.OfCommand(cmd, by); ok {
+		p.n.cfg.Noted(line.ForHistory(fs.TimeOf(time.Now())))
 	}
 }
 

@@ -1,8 +1,10 @@
 package raftmeta
 
 import (
+	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -165,6 +167,36 @@ func TestRemoveNode_SparesTheLastReplicaOfABlob(t *testing.T) {
 			})
 			return err == nil && done
 		})
+	})
+}
+
+func TestRemoveNode_ReliesOnNoCopyInDoubt(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		var answers []map[fs.NodeID]string // to the next questions
+		c := newCluster(t, 3, func(cfg *Config) {
+			cfg.Doubts = func(context.Context) (doubts map[fs.NodeID]string, _ error) {
+				if len(answers) > 0 {
+					doubts, answers = answers[0], answers[1:]
+				}
+				return doubts, nil
+			}
+		})
+		leader, dead, s := c.leader(), c.follower().cfg.ID, c.session()
+		file, holder := s.create("a"), leader.cfg.ID
+		blob := fs.BlobInfo{ID: fs.BlobID{Session: s.ID, Counter: 1}, Length: 10, Replicas: []fs.NodeID{dead, holder}}
+		tx := s.tx(file, &fs.Write{Ino: file.Ino, Time: 1, Extents: []fs.Extent{{Len: 10, Blob: blob.ID}}})
+		tx.Blobs = []fs.BlobInfo{blob}
+		c.must(leader, tx)
+		c.stop(dead)
+		must.Happen(c.t, waitMax, "the leader misses it", func() bool { return !c.plan(dead).Alive })
+		doubt := map[fs.NodeID]string{holder: "it opens a disk"}
+		for when, list := range map[string][]map[fs.NodeID]string{"before": {doubt}, "after": {nil, doubt}} {
+			answers = list
+			if err := leader.RemoveNode(c.ctx(), dead, false); !errors.Is(err, fs.ErrBusy) || !strings.Contains(err.Error(), doubt[holder]) {
+				t.Fatalf("with a doubt %s the count: %v", when, err)
+			}
+		}
+		must.Succeed(t, leader.RemoveNode(c.ctx(), dead, false))
 	})
 }
 

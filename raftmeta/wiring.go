@@ -50,7 +50,7 @@ func (n *Node) connect() {
 	n.roster = &membership.Roster{
 		ID: c.ID, Server: n.server, Voters: c.Voters, Metadata: c.Metadata, Level: c.newestLevel(),
 		Ctx: n.ctx, State: n.store.State, Adapter: n.adapter, Faults: c.Faults, Logger: n.logger,
-		Raft: n.raft.Load, ClusterID: n.ClusterID, Gossip: c.Gossip, Reach: c.Reach, RunsAt: c.RunsAt,
+		Raft: n.raft.Load, ClusterID: n.ClusterID, Gossip: c.Gossip, Reach: c.Reach, RunsAt: c.RunsAt, Doubts: c.Doubts,
 		Applied: func(id fs.NodeID) uint64 { return c.Details(id).Applied },
 		Timings: membership.Timings{Heartbeat: t.Heartbeat, Operation: t.Operation, Stable: t.Stable, Failed: t.Failed,
 			Forsake: t.Forsake, Release: t.Release},

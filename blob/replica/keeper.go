@@ -165,7 +165,8 @@ type Counts struct {
 	// Results of the last inspection:
 	Unknown uint64 // live copies that the metadata did not list here, and that could not be deleted yet
 	Missing uint64 // missing or damaged copies that have not been replaced yet
-	// Whole is the Raft index at the start of the last inspection that left no copy missing, or 0.
+	// Whole is the Raft index at the start of the last inspection that left no copy missing, or 0 if
+	// there was none since the last call of Keeper.Inspect.
 	Whole uint64
 
 	// When the last scrub began, and the share of the blobs that it has reached.

@@ -12,6 +12,7 @@ import (
 	"dfs/cmd/dfs/internal/doctor"
 	"dfs/cmd/dfs/internal/files"
 	"dfs/cmd/dfs/internal/gateways"
+	"dfs/cmd/dfs/internal/health"
 	"dfs/cmd/dfs/internal/identity"
 	"dfs/cmd/dfs/internal/inspect"
 	"dfs/cmd/dfs/internal/limits"
@@ -46,7 +47,8 @@ func command(env []string) *cobra.Command {
 	}
 	a := admin.NewOptions(root, env)
 	addGroup(root, "Check the cluster:",
-		inspect.StatusCommand(a), doctor.Command(a), inspect.TopCommand(a), mounts.Command(a),
+		inspect.StatusCommand(a), doctor.Command(a), health.EventsCommand(a), health.AcceptCommand(a),
+		inspect.TopCommand(a), mounts.Command(a),
 		mounts.TraceCommand(a), inspect.RaftCommand(a), inspect.TxCommand(a), doctor.DebugCommand(a))
 	addGroup(root, "Work with files:", append(files.Commands(a),
 		inspect.ExplainCommand(a), inspect.WatchCommand(a), inspect.LockCommand(a), gateways.Command(a),

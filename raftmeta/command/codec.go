@@ -286,6 +286,8 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		WireMirror(c, &m.Mirror)
 	case *SetRateLimit:
 		WireRateLimit(c, &m.RateLimit)
+	case *NoteHistory:
+		wire.Slice(c, &m.Entries, WireHistoryEntry)
 	case *NoteBackup:
 		WireBackup(c, &m.BackupStatus)
 		c.Bool(&m.Remove)

@@ -310,6 +310,9 @@ type NoteBackup struct {
 	Remove bool
 }
 
+// NoteHistory adds entries to the history of the cluster. It needs feature level 16.
+type NoteHistory struct{ Entries []fs.HistoryEntry }
+
 type kind uint8
 
 // commandTypes has the type of each kind of command. Kinds are stored on disk, so their numbers must
@@ -363,6 +366,7 @@ var commandTypes = []reflect.Type{
 	46: reflect.TypeFor[NoteBackup](),
 	47: reflect.TypeFor[FreeTail](),
 	48: reflect.TypeFor[SetRateLimit](),
+	49: reflect.TypeFor[NoteHistory](),
 }
 
 func (*Tx) isCommand()                 {}
@@ -407,6 +411,7 @@ func (*VoidVotes) isCommand()          {}
 func (*SetMirror) isCommand()          {}
 func (*FreeTail) isCommand()           {}
 func (*SetRateLimit) isCommand()       {}
+func (*NoteHistory) isCommand()        {}
 func (*NoteBackup) isCommand()         {}
 func (*SetRepair) isCommand()          {}
 func (*Suspend) isCommand()            {}

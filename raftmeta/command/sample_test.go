@@ -97,6 +97,7 @@ func commands() []Command {
 		&NoteBackup{fs.BackupStatus{Place: "p", Every: 1, Complete: true, Time: 2}, true},
 		&FreeTail{Extents: 1},
 		&SetRateLimit{fs.RateLimit{RateLimitOf: fs.RateLimitOf{Account: "a", Host: "h", Path: "/p"}, Bytes: 1, Calls: 2}},
+		&NoteHistory{[]fs.HistoryEntry{{Time: 1, Kind: fs.HistoryBegan, Name: "n", Subject: "s", Text: "t", Until: 2}}},
 	}
 }
 

@@ -199,6 +199,17 @@ func WireBackup(c *wire.Coder, b *fs.BackupStatus) {
 	c.EndTags()
 }
 
+// WireHistoryEntry codes an entry of the history.
+func WireHistoryEntry(c *wire.Coder, e *fs.HistoryEntry) {
+	wire.Int(c, &e.Time)
+	c.String((*string)(&e.Kind))
+	c.String(&e.Name)
+	c.String(&e.Subject)
+	c.String(&e.Text)
+	wire.Int(c, &e.Until)
+	c.EndTags()
+}
+
 // WireRateLimit codes a rate limit.
 func WireRateLimit(c *wire.Coder, l *fs.RateLimit) {
 	c.String(&l.Account)

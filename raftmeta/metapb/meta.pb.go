@@ -4659,6 +4659,7 @@ func (x *JoinReply) GetRecovered() uint64 {
 type RemovalRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Without       []string               `protobuf:"bytes,2,rep,name=without,proto3" json:"without,omitempty"` // nodes whose copies do not count; ignored below feature level 16
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4698,6 +4699,13 @@ func (x *RemovalRequest) GetNode() string {
 		return x.Node
 	}
 	return ""
+}
+
+func (x *RemovalRequest) GetWithout() []string {
+	if x != nil {
+		return x.Without
+	}
+	return nil
 }
 
 type RemovalReply struct {
@@ -5024,6 +5032,9 @@ type StatusReply struct {
 	Backups           []*BackupStatus        `protobuf:"bytes,32,rep,name=backups,proto3" json:"backups,omitempty"`
 	Consumers         []*ConsumerLoad        `protobuf:"bytes,33,rep,name=consumers,proto3" json:"consumers,omitempty"`
 	RateLimits        []*RateLimit           `protobuf:"bytes,34,rep,name=rate_limits,json=rateLimits,proto3" json:"rate_limits,omitempty"`
+	Standing          []*HistoryEntry        `protobuf:"bytes,35,rep,name=standing,proto3" json:"standing,omitempty"`
+	CertificateEnd    int64                  `protobuf:"fixed64,36,opt,name=certificate_end,json=certificateEnd,proto3" json:"certificate_end,omitempty"`
+	AuditError        []byte                 `protobuf:"bytes,37,opt,name=audit_error,json=auditError,proto3" json:"audit_error,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -5292,6 +5303,27 @@ func (x *StatusReply) GetConsumers() []*ConsumerLoad {
 func (x *StatusReply) GetRateLimits() []*RateLimit {
 	if x != nil {
 		return x.RateLimits
+	}
+	return nil
+}
+
+func (x *StatusReply) GetStanding() []*HistoryEntry {
+	if x != nil {
+		return x.Standing
+	}
+	return nil
+}
+
+func (x *StatusReply) GetCertificateEnd() int64 {
+	if x != nil {
+		return x.CertificateEnd
+	}
+	return 0
+}
+
+func (x *StatusReply) GetAuditError() []byte {
+	if x != nil {
+		return x.AuditError
 	}
 	return nil
 }
@@ -9126,6 +9158,135 @@ func (x *DeltaRequest) GetAgain() []uint64 {
 	return nil
 }
 
+// See fs.HistoryEntry.
+type HistoryEntry struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Time          int64                  `protobuf:"fixed64,1,opt,name=time,proto3" json:"time,omitempty"`
+	Kind          []byte                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Name          []byte                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Subject       []byte                 `protobuf:"bytes,4,opt,name=subject,proto3" json:"subject,omitempty"`
+	Text          []byte                 `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
+	Until         int64                  `protobuf:"fixed64,6,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryEntry) Reset() {
+	*x = HistoryEntry{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[118]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryEntry) ProtoMessage() {}
+
+func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[118]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
+func (*HistoryEntry) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{118}
+}
+
+func (x *HistoryEntry) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *HistoryEntry) GetKind() []byte {
+	if x != nil {
+		return x.Kind
+	}
+	return nil
+}
+
+func (x *HistoryEntry) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *HistoryEntry) GetSubject() []byte {
+	if x != nil {
+		return x.Subject
+	}
+	return nil
+}
+
+func (x *HistoryEntry) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
+func (x *HistoryEntry) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+type HistoryEntries struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Entries       []*HistoryEntry        `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryEntries) Reset() {
+	*x = HistoryEntries{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryEntries) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryEntries) ProtoMessage() {}
+
+func (x *HistoryEntries) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryEntries.ProtoReflect.Descriptor instead.
+func (*HistoryEntries) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{119}
+}
+
+func (x *HistoryEntries) GetEntries() []*HistoryEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
 // See fs.BackupStatus.
 type BackupStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9139,7 +9300,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[118]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9151,7 +9312,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[118]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9164,7 +9325,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{118}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *BackupStatus) GetPlace() []byte {
@@ -9208,7 +9369,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9220,7 +9381,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9233,7 +9394,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{119}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *RateLimit) GetAccount() []byte {
@@ -9286,7 +9447,7 @@ type ConsumerLoad struct {
 
 func (x *ConsumerLoad) Reset() {
 	*x = ConsumerLoad{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9298,7 +9459,7 @@ func (x *ConsumerLoad) String() string {
 func (*ConsumerLoad) ProtoMessage() {}
 
 func (x *ConsumerLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9311,7 +9472,7 @@ func (x *ConsumerLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumerLoad.ProtoReflect.Descriptor instead.
 func (*ConsumerLoad) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{120}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ConsumerLoad) GetUid() uint32 {
@@ -9372,7 +9533,7 @@ type LoadReport struct {
 
 func (x *LoadReport) Reset() {
 	*x = LoadReport{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9384,7 +9545,7 @@ func (x *LoadReport) String() string {
 func (*LoadReport) ProtoMessage() {}
 
 func (x *LoadReport) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9397,7 +9558,7 @@ func (x *LoadReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReport.ProtoReflect.Descriptor instead.
 func (*LoadReport) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{121}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *LoadReport) GetConsumers() []*ConsumerLoad {
@@ -9419,7 +9580,7 @@ type ActorRun struct {
 
 func (x *ActorRun) Reset() {
 	*x = ActorRun{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9431,7 +9592,7 @@ func (x *ActorRun) String() string {
 func (*ActorRun) ProtoMessage() {}
 
 func (x *ActorRun) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9444,7 +9605,7 @@ func (x *ActorRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActorRun.ProtoReflect.Descriptor instead.
 func (*ActorRun) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{122}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ActorRun) GetFrom() uint32 {
@@ -9873,9 +10034,10 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tJoinReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12!\n" +
 	"\fstorage_only\x18\x02 \x01(\bR\vstorageOnly\x12\x1c\n" +
-	"\trecovered\x18\x03 \x01(\x04R\trecovered\"$\n" +
+	"\trecovered\x18\x03 \x01(\x04R\trecovered\">\n" +
 	"\x0eRemovalRequest\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\tR\x04node\"\xb9\x02\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\awithout\x18\x02 \x03(\tR\awithout\"\xb9\x02\n" +
 	"\fRemovalReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aremoved\x18\x02 \x01(\bR\aremoved\x12\x14\n" +
@@ -9899,8 +10061,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x15GiveUpReplicasRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
 	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\x12\x14\n" +
-	"\x05votes\x18\x03 \x01(\bR\x05votes\"\x8f\n" +
-	"\n" +
+	"\x05votes\x18\x03 \x01(\bR\x05votes\"\x90\v\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -9939,7 +10100,11 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\abackups\x18  \x03(\v2\x19.dfs.meta.v1.BackupStatusR\abackups\x127\n" +
 	"\tconsumers\x18! \x03(\v2\x19.dfs.meta.v1.ConsumerLoadR\tconsumers\x127\n" +
 	"\vrate_limits\x18\" \x03(\v2\x16.dfs.meta.v1.RateLimitR\n" +
-	"rateLimits\"Z\n" +
+	"rateLimits\x125\n" +
+	"\bstanding\x18# \x03(\v2\x19.dfs.meta.v1.HistoryEntryR\bstanding\x12'\n" +
+	"\x0fcertificate_end\x18$ \x01(\x10R\x0ecertificateEnd\x12\x1f\n" +
+	"\vaudit_error\x18% \x01(\fR\n" +
+	"auditError\"Z\n" +
 	"\bIncident\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -10271,7 +10436,16 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\fR\x04path\x12\x14\n" +
-	"\x05again\x18\x04 \x03(\x04R\x05again\"j\n" +
+	"\x05again\x18\x04 \x03(\x04R\x05again\"\x8e\x01\n" +
+	"\fHistoryEntry\x12\x12\n" +
+	"\x04time\x18\x01 \x01(\x10R\x04time\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\fR\x04kind\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\fR\x04name\x12\x18\n" +
+	"\asubject\x18\x04 \x01(\fR\asubject\x12\x12\n" +
+	"\x04text\x18\x05 \x01(\fR\x04text\x12\x14\n" +
+	"\x05until\x18\x06 \x01(\x10R\x05until\"E\n" +
+	"\x0eHistoryEntries\x123\n" +
+	"\aentries\x18\x01 \x03(\v2\x19.dfs.meta.v1.HistoryEntryR\aentries\"j\n" +
 	"\fBackupStatus\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\fR\x05place\x12\x14\n" +
 	"\x05every\x18\x02 \x01(\x03R\x05every\x12\x1a\n" +
@@ -10367,7 +10541,10 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\aMirrors\x12.\n" +
 	"\x03Get\x12\x12.dfs.meta.v1.Empty\x1a\x13.dfs.meta.v1.Mirror\x12.\n" +
 	"\x03Set\x12\x13.dfs.meta.v1.Mirror\x1a\x12.dfs.meta.v1.Empty\x12;\n" +
-	"\x05Delta\x12\x19.dfs.meta.v1.DeltaRequest\x1a\x15.dfs.meta.v1.DumpPart0\x012z\n" +
+	"\x05Delta\x12\x19.dfs.meta.v1.DeltaRequest\x1a\x15.dfs.meta.v1.DumpPart0\x012\x82\x01\n" +
+	"\aHistory\x127\n" +
+	"\x04Note\x12\x1b.dfs.meta.v1.HistoryEntries\x1a\x12.dfs.meta.v1.Empty\x12>\n" +
+	"\x04Read\x12\x19.dfs.meta.v1.HistoryEntry\x1a\x1b.dfs.meta.v1.HistoryEntries2z\n" +
 	"\aBackups\x125\n" +
 	"\x04Note\x12\x19.dfs.meta.v1.BackupStatus\x1a\x12.dfs.meta.v1.Empty\x128\n" +
 	"\aUnwatch\x12\x19.dfs.meta.v1.BackupStatus\x1a\x12.dfs.meta.v1.Empty2\x80\x01\n" +
@@ -10389,7 +10566,7 @@ func file_raftmeta_metapb_meta_proto_rawDescGZIP() []byte {
 	return file_raftmeta_metapb_meta_proto_rawDescData
 }
 
-var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 123)
+var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 125)
 var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*Empty)(nil),                    // 0: dfs.meta.v1.Empty
 	(*JoinToken)(nil),                // 1: dfs.meta.v1.JoinToken
@@ -10509,11 +10686,13 @@ var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*Mirror)(nil),                   // 115: dfs.meta.v1.Mirror
 	(*UncopiedFile)(nil),             // 116: dfs.meta.v1.UncopiedFile
 	(*DeltaRequest)(nil),             // 117: dfs.meta.v1.DeltaRequest
-	(*BackupStatus)(nil),             // 118: dfs.meta.v1.BackupStatus
-	(*RateLimit)(nil),                // 119: dfs.meta.v1.RateLimit
-	(*ConsumerLoad)(nil),             // 120: dfs.meta.v1.ConsumerLoad
-	(*LoadReport)(nil),               // 121: dfs.meta.v1.LoadReport
-	(*ActorRun)(nil),                 // 122: dfs.meta.v1.ActorRun
+	(*HistoryEntry)(nil),             // 118: dfs.meta.v1.HistoryEntry
+	(*HistoryEntries)(nil),           // 119: dfs.meta.v1.HistoryEntries
+	(*BackupStatus)(nil),             // 120: dfs.meta.v1.BackupStatus
+	(*RateLimit)(nil),                // 121: dfs.meta.v1.RateLimit
+	(*ConsumerLoad)(nil),             // 122: dfs.meta.v1.ConsumerLoad
+	(*LoadReport)(nil),               // 123: dfs.meta.v1.LoadReport
+	(*ActorRun)(nil),                 // 124: dfs.meta.v1.ActorRun
 }
 var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	1,   // 0: dfs.meta.v1.PutTokenRequest.token:type_name -> dfs.meta.v1.JoinToken
@@ -10521,7 +10700,7 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	6,   // 2: dfs.meta.v1.AccountsReply.accounts:type_name -> dfs.meta.v1.Account
 	11,  // 3: dfs.meta.v1.RevokedCertificatesReply.certificates:type_name -> dfs.meta.v1.RevokedCertificate
 	17,  // 4: dfs.meta.v1.CommitRequest.wish:type_name -> dfs.meta.v1.Wish
-	122, // 5: dfs.meta.v1.CommitRequest.actors:type_name -> dfs.meta.v1.ActorRun
+	124, // 5: dfs.meta.v1.CommitRequest.actors:type_name -> dfs.meta.v1.ActorRun
 	18,  // 6: dfs.meta.v1.CommitReply.leases:type_name -> dfs.meta.v1.Leases
 	19,  // 7: dfs.meta.v1.Leases.listings:type_name -> dfs.meta.v1.DirListing
 	26,  // 8: dfs.meta.v1.DirListing.entries:type_name -> dfs.meta.v1.Dirent
@@ -10557,11 +10736,11 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	75,  // 38: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
 	18,  // 39: dfs.meta.v1.Beat.acks:type_name -> dfs.meta.v1.Leases
 	53,  // 40: dfs.meta.v1.Beat.locks:type_name -> dfs.meta.v1.LockClaim
-	121, // 41: dfs.meta.v1.Beat.load:type_name -> dfs.meta.v1.LoadReport
+	123, // 41: dfs.meta.v1.Beat.load:type_name -> dfs.meta.v1.LoadReport
 	57,  // 42: dfs.meta.v1.Notice.nodes:type_name -> dfs.meta.v1.NodeInfo
 	18,  // 43: dfs.meta.v1.Notice.recalls:type_name -> dfs.meta.v1.Leases
 	18,  // 44: dfs.meta.v1.Notice.optional_recalls:type_name -> dfs.meta.v1.Leases
-	119, // 45: dfs.meta.v1.Notice.rate_limits:type_name -> dfs.meta.v1.RateLimit
+	121, // 45: dfs.meta.v1.Notice.rate_limits:type_name -> dfs.meta.v1.RateLimit
 	38,  // 46: dfs.meta.v1.LockRequest.session:type_name -> dfs.meta.v1.Session
 	50,  // 47: dfs.meta.v1.LockRequest.lock:type_name -> dfs.meta.v1.Lock
 	50,  // 48: dfs.meta.v1.LockRequest.held:type_name -> dfs.meta.v1.Lock
@@ -10583,184 +10762,190 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	68,  // 64: dfs.meta.v1.StatusReply.snapshots:type_name -> dfs.meta.v1.SnapshotsStatus
 	73,  // 65: dfs.meta.v1.StatusReply.repair:type_name -> dfs.meta.v1.RepairSettings
 	115, // 66: dfs.meta.v1.StatusReply.mirror:type_name -> dfs.meta.v1.Mirror
-	118, // 67: dfs.meta.v1.StatusReply.backups:type_name -> dfs.meta.v1.BackupStatus
-	120, // 68: dfs.meta.v1.StatusReply.consumers:type_name -> dfs.meta.v1.ConsumerLoad
-	119, // 69: dfs.meta.v1.StatusReply.rate_limits:type_name -> dfs.meta.v1.RateLimit
-	69,  // 70: dfs.meta.v1.SnapshotsStatus.expired:type_name -> dfs.meta.v1.ExpiredSnapshot
-	57,  // 71: dfs.meta.v1.NodeStatus.info:type_name -> dfs.meta.v1.NodeInfo
-	38,  // 72: dfs.meta.v1.SessionStatus.session:type_name -> dfs.meta.v1.Session
-	37,  // 73: dfs.meta.v1.SessionStatus.mount:type_name -> dfs.meta.v1.Mount
-	75,  // 74: dfs.meta.v1.SessionStatus.activity:type_name -> dfs.meta.v1.Activity
-	81,  // 75: dfs.meta.v1.TransactionsReply.transactions:type_name -> dfs.meta.v1.TxStatus
-	13,  // 76: dfs.meta.v1.TxStatus.id:type_name -> dfs.meta.v1.TxID
-	31,  // 77: dfs.meta.v1.TxStatus.blobs:type_name -> dfs.meta.v1.BlobInfo
-	84,  // 78: dfs.meta.v1.RaftReply.servers:type_name -> dfs.meta.v1.RaftServer
-	21,  // 79: dfs.meta.v1.ExplainReply.attr:type_name -> dfs.meta.v1.Attr
-	30,  // 80: dfs.meta.v1.ExplainReply.extents:type_name -> dfs.meta.v1.Extent
-	87,  // 81: dfs.meta.v1.ExplainReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
-	57,  // 82: dfs.meta.v1.ExplainReply.nodes:type_name -> dfs.meta.v1.NodeInfo
-	31,  // 83: dfs.meta.v1.BlobOrigin.info:type_name -> dfs.meta.v1.BlobInfo
-	13,  // 84: dfs.meta.v1.BlobOrigin.tx:type_name -> dfs.meta.v1.TxID
-	14,  // 85: dfs.meta.v1.BlobOrigin.stripe:type_name -> dfs.meta.v1.BlobID
-	88,  // 86: dfs.meta.v1.SetQuotaRequest.of:type_name -> dfs.meta.v1.QuotaOf
-	89,  // 87: dfs.meta.v1.SetQuotaRequest.limits:type_name -> dfs.meta.v1.Limits
-	91,  // 88: dfs.meta.v1.QuotasRequest.after:type_name -> dfs.meta.v1.QuotaID
-	91,  // 89: dfs.meta.v1.Quota.id:type_name -> dfs.meta.v1.QuotaID
-	89,  // 90: dfs.meta.v1.Quota.limits:type_name -> dfs.meta.v1.Limits
-	94,  // 91: dfs.meta.v1.Quota.policy:type_name -> dfs.meta.v1.Policy
-	94,  // 92: dfs.meta.v1.SetPolicyRequest.policy:type_name -> dfs.meta.v1.Policy
-	93,  // 93: dfs.meta.v1.QuotasReply.quotas:type_name -> dfs.meta.v1.Quota
-	98,  // 94: dfs.meta.v1.WatchRequest.after:type_name -> dfs.meta.v1.Position
-	98,  // 95: dfs.meta.v1.Changes.from:type_name -> dfs.meta.v1.Position
-	98,  // 96: dfs.meta.v1.Changes.upto:type_name -> dfs.meta.v1.Position
-	100, // 97: dfs.meta.v1.Changes.list:type_name -> dfs.meta.v1.Change
-	98,  // 98: dfs.meta.v1.Change.at:type_name -> dfs.meta.v1.Position
-	14,  // 99: dfs.meta.v1.BlobsRequest.after:type_name -> dfs.meta.v1.BlobID
-	87,  // 100: dfs.meta.v1.BlobsReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
-	14,  // 101: dfs.meta.v1.CheckRequest.lost:type_name -> dfs.meta.v1.BlobID
-	105, // 102: dfs.meta.v1.CheckReply.report:type_name -> dfs.meta.v1.MetadataReport
-	108, // 103: dfs.meta.v1.SnapshotsReply.snapshots:type_name -> dfs.meta.v1.Snapshot
-	109, // 104: dfs.meta.v1.SnapshotsReply.schedule:type_name -> dfs.meta.v1.SnapshotSchedule
-	111, // 105: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
-	113, // 106: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
-	111, // 107: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
-	116, // 108: dfs.meta.v1.Mirror.damaged:type_name -> dfs.meta.v1.UncopiedFile
-	120, // 109: dfs.meta.v1.LoadReport.consumers:type_name -> dfs.meta.v1.ConsumerLoad
-	15,  // 110: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
-	20,  // 111: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
-	23,  // 112: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
-	24,  // 113: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
-	25,  // 114: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
-	24,  // 115: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
-	29,  // 116: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
-	33,  // 117: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
-	24,  // 118: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
-	24,  // 119: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
-	37,  // 120: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
-	38,  // 121: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
-	45,  // 122: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
-	40,  // 123: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
-	41,  // 124: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
-	51,  // 125: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
-	42,  // 126: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
-	59,  // 127: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
-	61,  // 128: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
-	63,  // 129: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
-	64,  // 130: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
-	65,  // 131: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
-	2,   // 132: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
-	0,   // 133: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
-	4,   // 134: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
-	5,   // 135: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
-	6,   // 136: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
-	7,   // 137: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
-	8,   // 138: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
-	0,   // 139: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
-	0,   // 140: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
-	10,  // 141: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
-	10,  // 142: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
-	0,   // 143: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
-	0,   // 144: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
-	0,   // 145: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
-	71,  // 146: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
-	83,  // 147: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
-	79,  // 148: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
-	13,  // 149: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
-	0,   // 150: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
-	85,  // 151: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
-	54,  // 152: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
-	90,  // 153: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
-	88,  // 154: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
-	92,  // 155: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
-	95,  // 156: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
-	107, // 157: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	107, // 158: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	0,   // 159: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
-	109, // 160: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
-	112, // 161: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
-	97,  // 162: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
-	101, // 163: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
-	103, // 164: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
-	0,   // 165: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
-	0,   // 166: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
-	73,  // 167: dfs.meta.v1.Repair.Set:input_type -> dfs.meta.v1.RepairSettings
-	0,   // 168: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
-	115, // 169: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
-	117, // 170: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
-	118, // 171: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
-	118, // 172: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
-	119, // 173: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
-	38,  // 174: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
-	16,  // 175: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
-	16,  // 176: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
-	22,  // 177: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
-	22,  // 178: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
-	27,  // 179: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
-	28,  // 180: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
-	32,  // 181: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
-	34,  // 182: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
-	35,  // 183: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
-	36,  // 184: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
-	38,  // 185: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
-	0,   // 186: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
-	49,  // 187: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
-	22,  // 188: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
-	44,  // 189: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
-	52,  // 190: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
-	43,  // 191: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
-	60,  // 192: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
-	62,  // 193: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
-	0,   // 194: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
-	0,   // 195: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
-	0,   // 196: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
-	0,   // 197: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
-	3,   // 198: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
-	0,   // 199: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
-	0,   // 200: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
-	0,   // 201: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 202: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 203: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
-	9,   // 204: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
-	9,   // 205: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
-	0,   // 206: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
-	0,   // 207: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
-	12,  // 208: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
-	66,  // 209: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
-	0,   // 210: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
-	0,   // 211: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
-	0,   // 212: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
-	80,  // 213: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
-	81,  // 214: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
-	82,  // 215: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
-	86,  // 216: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
-	55,  // 217: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
-	0,   // 218: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
-	0,   // 219: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
-	96,  // 220: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
-	0,   // 221: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
-	0,   // 222: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
-	0,   // 223: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
-	110, // 224: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
-	0,   // 225: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
-	114, // 226: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
-	99,  // 227: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
-	102, // 228: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
-	104, // 229: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
-	106, // 230: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
-	0,   // 231: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
-	0,   // 232: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
-	115, // 233: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
-	0,   // 234: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
-	106, // 235: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
-	0,   // 236: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
-	0,   // 237: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
-	0,   // 238: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
-	0,   // 239: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
-	175, // [175:240] is the sub-list for method output_type
-	110, // [110:175] is the sub-list for method input_type
-	110, // [110:110] is the sub-list for extension type_name
-	110, // [110:110] is the sub-list for extension extendee
-	0,   // [0:110] is the sub-list for field type_name
+	120, // 67: dfs.meta.v1.StatusReply.backups:type_name -> dfs.meta.v1.BackupStatus
+	122, // 68: dfs.meta.v1.StatusReply.consumers:type_name -> dfs.meta.v1.ConsumerLoad
+	121, // 69: dfs.meta.v1.StatusReply.rate_limits:type_name -> dfs.meta.v1.RateLimit
+	118, // 70: dfs.meta.v1.StatusReply.standing:type_name -> dfs.meta.v1.HistoryEntry
+	69,  // 71: dfs.meta.v1.SnapshotsStatus.expired:type_name -> dfs.meta.v1.ExpiredSnapshot
+	57,  // 72: dfs.meta.v1.NodeStatus.info:type_name -> dfs.meta.v1.NodeInfo
+	38,  // 73: dfs.meta.v1.SessionStatus.session:type_name -> dfs.meta.v1.Session
+	37,  // 74: dfs.meta.v1.SessionStatus.mount:type_name -> dfs.meta.v1.Mount
+	75,  // 75: dfs.meta.v1.SessionStatus.activity:type_name -> dfs.meta.v1.Activity
+	81,  // 76: dfs.meta.v1.TransactionsReply.transactions:type_name -> dfs.meta.v1.TxStatus
+	13,  // 77: dfs.meta.v1.TxStatus.id:type_name -> dfs.meta.v1.TxID
+	31,  // 78: dfs.meta.v1.TxStatus.blobs:type_name -> dfs.meta.v1.BlobInfo
+	84,  // 79: dfs.meta.v1.RaftReply.servers:type_name -> dfs.meta.v1.RaftServer
+	21,  // 80: dfs.meta.v1.ExplainReply.attr:type_name -> dfs.meta.v1.Attr
+	30,  // 81: dfs.meta.v1.ExplainReply.extents:type_name -> dfs.meta.v1.Extent
+	87,  // 82: dfs.meta.v1.ExplainReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
+	57,  // 83: dfs.meta.v1.ExplainReply.nodes:type_name -> dfs.meta.v1.NodeInfo
+	31,  // 84: dfs.meta.v1.BlobOrigin.info:type_name -> dfs.meta.v1.BlobInfo
+	13,  // 85: dfs.meta.v1.BlobOrigin.tx:type_name -> dfs.meta.v1.TxID
+	14,  // 86: dfs.meta.v1.BlobOrigin.stripe:type_name -> dfs.meta.v1.BlobID
+	88,  // 87: dfs.meta.v1.SetQuotaRequest.of:type_name -> dfs.meta.v1.QuotaOf
+	89,  // 88: dfs.meta.v1.SetQuotaRequest.limits:type_name -> dfs.meta.v1.Limits
+	91,  // 89: dfs.meta.v1.QuotasRequest.after:type_name -> dfs.meta.v1.QuotaID
+	91,  // 90: dfs.meta.v1.Quota.id:type_name -> dfs.meta.v1.QuotaID
+	89,  // 91: dfs.meta.v1.Quota.limits:type_name -> dfs.meta.v1.Limits
+	94,  // 92: dfs.meta.v1.Quota.policy:type_name -> dfs.meta.v1.Policy
+	94,  // 93: dfs.meta.v1.SetPolicyRequest.policy:type_name -> dfs.meta.v1.Policy
+	93,  // 94: dfs.meta.v1.QuotasReply.quotas:type_name -> dfs.meta.v1.Quota
+	98,  // 95: dfs.meta.v1.WatchRequest.after:type_name -> dfs.meta.v1.Position
+	98,  // 96: dfs.meta.v1.Changes.from:type_name -> dfs.meta.v1.Position
+	98,  // 97: dfs.meta.v1.Changes.upto:type_name -> dfs.meta.v1.Position
+	100, // 98: dfs.meta.v1.Changes.list:type_name -> dfs.meta.v1.Change
+	98,  // 99: dfs.meta.v1.Change.at:type_name -> dfs.meta.v1.Position
+	14,  // 100: dfs.meta.v1.BlobsRequest.after:type_name -> dfs.meta.v1.BlobID
+	87,  // 101: dfs.meta.v1.BlobsReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
+	14,  // 102: dfs.meta.v1.CheckRequest.lost:type_name -> dfs.meta.v1.BlobID
+	105, // 103: dfs.meta.v1.CheckReply.report:type_name -> dfs.meta.v1.MetadataReport
+	108, // 104: dfs.meta.v1.SnapshotsReply.snapshots:type_name -> dfs.meta.v1.Snapshot
+	109, // 105: dfs.meta.v1.SnapshotsReply.schedule:type_name -> dfs.meta.v1.SnapshotSchedule
+	111, // 106: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
+	113, // 107: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
+	111, // 108: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
+	116, // 109: dfs.meta.v1.Mirror.damaged:type_name -> dfs.meta.v1.UncopiedFile
+	118, // 110: dfs.meta.v1.HistoryEntries.entries:type_name -> dfs.meta.v1.HistoryEntry
+	122, // 111: dfs.meta.v1.LoadReport.consumers:type_name -> dfs.meta.v1.ConsumerLoad
+	15,  // 112: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
+	20,  // 113: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
+	23,  // 114: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
+	24,  // 115: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
+	25,  // 116: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
+	24,  // 117: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
+	29,  // 118: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
+	33,  // 119: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
+	24,  // 120: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
+	24,  // 121: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
+	37,  // 122: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
+	38,  // 123: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
+	45,  // 124: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
+	40,  // 125: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
+	41,  // 126: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
+	51,  // 127: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
+	42,  // 128: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
+	59,  // 129: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
+	61,  // 130: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
+	63,  // 131: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
+	64,  // 132: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
+	65,  // 133: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
+	2,   // 134: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
+	0,   // 135: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
+	4,   // 136: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
+	5,   // 137: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
+	6,   // 138: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
+	7,   // 139: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
+	8,   // 140: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
+	0,   // 141: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
+	0,   // 142: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
+	10,  // 143: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
+	10,  // 144: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
+	0,   // 145: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
+	0,   // 146: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
+	0,   // 147: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
+	71,  // 148: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
+	83,  // 149: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
+	79,  // 150: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
+	13,  // 151: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
+	0,   // 152: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
+	85,  // 153: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
+	54,  // 154: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
+	90,  // 155: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
+	88,  // 156: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
+	92,  // 157: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
+	95,  // 158: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
+	107, // 159: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	107, // 160: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	0,   // 161: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
+	109, // 162: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
+	112, // 163: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
+	97,  // 164: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
+	101, // 165: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
+	103, // 166: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
+	0,   // 167: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
+	0,   // 168: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
+	73,  // 169: dfs.meta.v1.Repair.Set:input_type -> dfs.meta.v1.RepairSettings
+	0,   // 170: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
+	115, // 171: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
+	117, // 172: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
+	119, // 173: dfs.meta.v1.History.Note:input_type -> dfs.meta.v1.HistoryEntries
+	118, // 174: dfs.meta.v1.History.Read:input_type -> dfs.meta.v1.HistoryEntry
+	120, // 175: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
+	120, // 176: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
+	121, // 177: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
+	38,  // 178: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
+	16,  // 179: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
+	16,  // 180: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
+	22,  // 181: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
+	22,  // 182: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
+	27,  // 183: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
+	28,  // 184: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
+	32,  // 185: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
+	34,  // 186: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
+	35,  // 187: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
+	36,  // 188: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
+	38,  // 189: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
+	0,   // 190: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
+	49,  // 191: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
+	22,  // 192: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
+	44,  // 193: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
+	52,  // 194: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
+	43,  // 195: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
+	60,  // 196: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
+	62,  // 197: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
+	0,   // 198: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
+	0,   // 199: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
+	0,   // 200: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
+	0,   // 201: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
+	3,   // 202: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
+	0,   // 203: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
+	0,   // 204: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
+	0,   // 205: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 206: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 207: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
+	9,   // 208: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
+	9,   // 209: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
+	0,   // 210: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
+	0,   // 211: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
+	12,  // 212: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
+	66,  // 213: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
+	0,   // 214: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
+	0,   // 215: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
+	0,   // 216: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
+	80,  // 217: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
+	81,  // 218: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
+	82,  // 219: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
+	86,  // 220: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
+	55,  // 221: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
+	0,   // 222: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
+	0,   // 223: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
+	96,  // 224: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
+	0,   // 225: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
+	0,   // 226: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
+	0,   // 227: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
+	110, // 228: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
+	0,   // 229: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
+	114, // 230: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
+	99,  // 231: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
+	102, // 232: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
+	104, // 233: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
+	106, // 234: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
+	0,   // 235: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
+	0,   // 236: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
+	115, // 237: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
+	0,   // 238: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
+	106, // 239: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
+	0,   // 240: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
+	119, // 241: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
+	0,   // 242: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
+	0,   // 243: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
+	0,   // 244: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
+	0,   // 245: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
+	179, // [179:246] is the sub-list for method output_type
+	112, // [112:179] is the sub-list for method input_type
+	112, // [112:112] is the sub-list for extension type_name
+	112, // [112:112] is the sub-list for extension extendee
+	0,   // [0:112] is the sub-list for field type_name
 }
 
 func init() { file_raftmeta_metapb_meta_proto_init() }
@@ -10780,9 +10965,9 @@ func file_raftmeta_metapb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftmeta_metapb_meta_proto_rawDesc), len(file_raftmeta_metapb_meta_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   123,
+			NumMessages:   125,
 			NumExtensions: 0,
-			NumServices:   7,
+			NumServices:   8,
 		},
 		GoTypes:           file_raftmeta_metapb_meta_proto_goTypes,
 		DependencyIndexes: file_raftmeta_metapb_meta_proto_depIdxs,

@@ -17,8 +17,15 @@ func (c *Client) Join(ctx context.Context, node fs.NodeInfo, cluster string) (j 
 }
 
 // Removal implements fs.Membership, at the leader.
-func (c *Client) Removal(ctx context.Context, node fs.NodeID) (r *fs.Removal, err error) {
-	err = longAtLeader(ctx, c, "removal", &metapb.RemovalRequest{Node: string(node)}, checkRemoval, metapb.ClusterClient.Removal,
+func (c *Client) Removal(ctx context.Context, node fs.NodeID) (*fs.Removal, error) {
+	return c.RemovalWithout(ctx, node, nil)
+}
+
+// RemovalWithout is Removal, if the copies on some other nodes do not count. Below feature level 16, the
+// leader may ignore these nodes.
+func (c *Client) RemovalWithout(ctx context.Context, node fs.NodeID, without []fs.NodeID) (r *fs.Removal, err error) {
+	req := &metapb.RemovalRequest{Node: string(node), Without: each(without, toNodeID)}
+	err = longAtLeader(ctx, c, "removal", req, checkRemoval, metapb.ClusterClient.Removal,
 		func(rep *metapb.RemovalReply) { r = fromRemoval(rep) })
 	return r, err
 }

@@ -26,6 +26,7 @@ func toStatus(s *fs.Status) *metapb.StatusReply {
 		Restores: each(s.Restores, func(path string) []byte { return []byte(path) }), Encrypted: s.Encrypted,
 		Mirror: toMirror(s.Mirror), Backups: each(s.Backups, toBackupStatus),
 		Consumers: each(s.Consumers, toConsumerLoad), RateLimits: each(s.RateLimits, toRateLimit),
+		Standing: each(s.Standing, toHistoryEntry), CertificateEnd: int64(s.CertificateEnd), AuditError: []byte(s.AuditError),
 	}
 }
 
@@ -49,6 +50,8 @@ func fromStatus(s *metapb.StatusReply) *fs.Status {
 		Restores: each(s.GetRestores(), func(path []byte) string { return string(path) }), Encrypted: s.GetEncrypted(),
 		Mirror: fromMirror(s.GetMirror()), Backups: each(s.GetBackups(), fromBackupStatus),
 		Consumers: each(s.GetConsumers(), fromConsumerLoad), RateLimits: each(s.GetRateLimits(), fromRateLimit),
+		Standing: each(s.GetStanding(), fromHistoryEntry), CertificateEnd: fs.Time(s.GetCertificateEnd()),
+		AuditError: string(s.GetAuditError()),
 	}
 }
 

@@ -39,12 +39,16 @@ type Services struct {
 	Mirrors      fs.Mirrors
 	Watcher      fs.Watcher
 	Auditor      fs.Auditor
-	FlushMounts  func(context.Context) error                    // see Client.FlushMounts
-	SetRepair    func(context.Context, fs.RepairSettings) error // see Client.SetRepair
-	VoidVotes    func(context.Context, fs.NodeID) error         // see Client.VoidVotes
-	Logger       *slog.Logger                                   // nil: no logging
-	SetRateLimit func(context.Context, fs.RateLimit) error      // see Client.SetRateLimit
-	EndSession   func(context.Context, fs.Session) error        // see Client.EndSession
+	FlushMounts  func(context.Context) error                                         // see Client.FlushMounts
+	SetRepair    func(context.Context, fs.RepairSettings) error                      // see Client.SetRepair
+	VoidVotes    func(context.Context, fs.NodeID) error                              // see Client.VoidVotes
+	Logger       *slog.Logger                                                        // nil: no logging
+	SetRateLimit func(context.Context, fs.RateLimit) error                           // see Client.SetRateLimit
+	EndSession   func(context.Context, fs.Session) error                             // see Client.EndSession
+	NoteHistory  func(context.Context, []fs.HistoryEntry) error                      // see Client.NoteHistory
+	History      func(ctx context.Context, since fs.Time) ([]fs.HistoryEntry, error) // see Client.History
+	// RemovalWithout serves Client.RemovalWithout.
+	RemovalWithout func(ctx context.Context, node fs.NodeID, without []fs.NodeID) (*fs.Removal, error)
 	// NoteAct is told of each act of an operator that passes through no log entry. It may be nil.
 	NoteAct func(ctx context.Context, event, name string)
 	// NoteBackup serves Client.NoteBackup and Client.UnwatchBackups.
@@ -65,6 +69,7 @@ func Register(r grpc.ServiceRegistrar, s Services) *Server {
 		metapb.RegisterRepairServer(r, repairServer{cluster: cluster})
 		metapb.RegisterMirrorsServer(r, mirrorsServer{cluster: cluster})
 		metapb.RegisterBackupsServer(r, backupsServer{cluster: cluster})
+		metapb.RegisterHistoryServer(r, historyServer{cluster: cluster})
 		metapb.RegisterRestraintsServer(r, restraintsServer{cluster: cluster})
 		metapb.RegisterMountsServer(r, mountsServer{cluster: cluster})
 	}

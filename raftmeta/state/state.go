@@ -122,6 +122,7 @@ const (
 	LevelSquash            = record.LevelSquash
 	LevelExtraCharges      = record.LevelExtraCharges
 	LevelFreeingReports    = record.LevelFreeingReports
+	LevelHistory           = record.LevelHistory
 	LevelDowngrades        = record.LevelDowngrades
 	LevelManyLeases        = record.LevelManyLeases
 	LevelSnapshotSlots     = record.LevelSnapshotSlots

@@ -21,6 +21,7 @@ func (c *Console) operatorRoutes() map[string]http.Handler {
 		"POST /console/quota/remove":      change(log, c.removeQuota),
 		"POST /console/policy/set":        change(log, c.setPolicy),
 		"POST /console/policy/remove":     change(log, c.removePolicy),
+		"GET /console/events.json":        data(c.events),
 		"GET /console/accounts.json":      data(c.accounts),
 		"POST /console/account/add":       change(log, c.addAccount),
 		"POST /console/account/reset":     change(log, c.resetAccount),

@@ -14,6 +14,7 @@ type overview struct {
 	Node      fs.NodeID  // that replies
 	Status    *fs.Status // of the node that knows most about the cluster
 	Findings  []diagnosis.Finding
+	Accepted  []diagnosis.Finding
 	Nodes     []nodeView
 	Consumers []diagnosis.Consumer
 }
@@ -32,7 +33,8 @@ func (c *Console) examine(ctx context.Context) (overview, error) {
 	if err != nil {
 		return overview{}, err
 	}
-	o := overview{Node: c.cfg.Node, Status: x.Status, Findings: x.Findings(), Consumers: diagnosis.Consumers(x.Status)}
+	o := overview{Node: c.cfg.Node, Status: x.Status, Findings: x.Findings(), Accepted: x.Accepted(),
+		Consumers: diagnosis.Consumers(x.Status)}
 	for i := range x.Nodes {
 		n, v := &x.Nodes[i], nodeView{ID: x.Nodes[i].ID}
 		if n.Err != nil {
@@ -51,9 +53,9 @@ func (c *Console) overviewFor(ctx context.Context) (overview, error) {
 	o, err := c.overview.get(ctx)
 	if _, ok := operatorOf(ctx); !ok {
 		o.Consumers = nil
-		o.Findings = slices.DeleteFunc(slices.Clone(o.Findings), func(f diagnosis.Finding) bool {
-			return strings.HasPrefix(f.Name, "quota-")
-		})
+		isQuota := func(f diagnosis.Finding) bool { return strings.HasPrefix(f.Name, "quota-") }
+		o.Findings = slices.DeleteFunc(slices.Clone(o.Findings), isQuota)
+		o.Accepted = slices.DeleteFunc(slices.Clone(o.Accepted), isQuota)
 	}
 	return o, err
 }

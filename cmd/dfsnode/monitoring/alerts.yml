@@ -1,18 +1,56 @@
-# Alert rules for Prometheus; add this file to `rule_files:`. The rules expect that one job named dfs scrapes the metrics
-# ports of one cluster's nodes (default 7490). For each alert, "dfs doctor" says what to do.
+# Alert rules for Prometheus; add this file to `rule_files:`. The rules expect a job for each cluster, named dfs or
+# dfs-SOMETHING, that scrapes the metrics ports of its nodes (default 7490). For each alert, "dfs doctor" says what to do.
 groups:
   - name: dfs
     rules:
       - alert: DfsNodeDown
-        expr: up{job="dfs"} == 0
+        expr: up{job=~"dfs(-.+)?"} == 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Prometheus cannot reach dfsnode at {{ $labels.instance }}"
           description: "Start the node. If it will not come back, remove it with dfs node remove."
 
+      # A node that waits for space, a name server or a disk serves only the metrics of its process.
+      - alert: DfsNodeDoesNotStart
+        expr: up{job=~"dfs(-.+)?"} == 1 and on (job, instance) dfs_raft_commit_seconds_count unless on (job, instance) dfs_raft_term
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "dfsnode at {{ $labels.instance }} runs, but has not started to work"
+          description: "Its log says what it waits for."
+
+      # These two report every finding that has no rule of its own below, unless it was accepted with dfs accept.
+      - alert: DfsCriticalFinding
+        expr: >-
+          max by (job, finding, subject) (dfs_finding{severity="critical",
+          finding!~"no-quorum|replica-lost|metadata-full|mirror-stopped"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.finding }} {{ $labels.subject }}"
+          description: "dfs doctor gives the cause, and what to do."
+
+      - alert: DfsFinding
+        expr: >-
+          max by (job, finding, subject) (dfs_finding{severity=~"warning|unknown",
+          finding!~"quorum-margin|versions|under-replicated|mirror-behind|mirror-lacks-data|backup-overdue|quota-.*|disk-.*full|disk-failed|replica-damaged"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.finding }} {{ $labels.subject }}"
+          description: "dfs doctor gives the cause, and what to do. If you have chosen this, run dfs accept."
+
+      - alert: DfsHealthUnknown
+        expr: max by (job) (dfs_health_judged) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "no node reports the findings of the cluster"
+          description: "Let Prometheus scrape all nodes with metadata, and upgrade the leader. Run dfs doctor meanwhile."
+
       - alert: DfsNoQuorum
-        expr: max(dfs_raft_quorum) == 0 or absent(dfs_raft_quorum)
+        expr: max by (job) (dfs_raft_quorum) == 0 or (count by (job) (up{job=~"dfs(-.+)?"}) unless on (job) dfs_raft_quorum) or absent(dfs_raft_quorum)
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -20,7 +58,9 @@ groups:
           description: "Start the voters that are down; dfs raft status names them. The alert also fires if no node can be scraped."
 
       - alert: DfsNoVoterToSpare
-        expr: max(dfs_raft_voters) > 1 and max(dfs_raft_voters_alive) <= floor(max(dfs_raft_voters) / 2) + 1
+        expr: >-
+          (max by (job) (dfs_raft_voters) > 1 and max by (job) (dfs_raft_voters_alive) <= floor(max by (job) (dfs_raft_voters) / 2) + 1)
+          unless on (job) dfs_finding{finding=~"quorum-margin", severity="accepted"}
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -28,14 +68,14 @@ groups:
           description: "Start the voters that are down, or add nodes: a cluster of two voters cannot lose any."
 
       - alert: DfsLeaderChanges
-        expr: max(increase(dfs_raft_leader_changes_total[15m])) > 5
+        expr: max by (job) (increase(dfs_raft_leader_changes_total[15m])) > 5
         labels: {severity: warning}
         annotations:
           summary: "the leader changes often"
           description: "A machine or a disk stalls for longer than a heartbeat: check dfs_raft_fsync_seconds and the network."
 
       - alert: DfsSlowFsync
-        expr: histogram_quantile(0.99, sum by (le, instance) (rate(dfs_raft_fsync_seconds_bucket[5m]))) > 0.25
+        expr: histogram_quantile(0.99, sum by (le, job, instance) (rate(dfs_raft_fsync_seconds_bucket[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -59,7 +99,7 @@ groups:
           description: "Check its disk and CPU. If they work, it catches up by itself."
 
       - alert: DfsRedundancyMissing
-        expr: max(dfs_min_replicas) < max(dfs_min_replicas_wanted) or max(dfs_gossip_alive_nodes) < max(dfs_replicas_wanted)
+        expr: max by (job) (dfs_min_replicas) < max by (job) (dfs_min_replicas_wanted) or max by (job) (dfs_gossip_alive_nodes) < max by (job) (dfs_replicas_wanted)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -67,12 +107,14 @@ groups:
           description: "Start or add nodes."
 
       - alert: DfsBlobsUnderReplicated
-        expr: max(dfs_blobs_under_replicated) > 0
+        expr: >-
+          (max by (job) (dfs_blobs_under_replicated) > 0)
+          unless on (job) dfs_finding{finding=~"under-replicated", severity="accepted"}
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} blobs have lacked replicas for half an hour"
-          description: "Repair makes no progress: start the dead nodes, or add new ones."
+          description: "dfs repair shows the progress. If there is none, start the dead nodes, or add new ones."
 
       - alert: DfsReplicaDamaged
         expr: increase(dfs_replicas_healed_total[1d]) > 0
@@ -97,7 +139,7 @@ groups:
           description: "Free space or add nodes."
 
       - alert: DfsQuotaNearlyFull
-        expr: max(dfs_quotas_nearly_full) > 0
+        expr: max by (job) (dfs_quotas_nearly_full) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -143,7 +185,9 @@ groups:
           description: "They are damaged in its source. dfs doctor names them."
 
       - alert: DfsMirrorBehind
-        expr: dfs_mirror_lag_seconds > dfs_mirror_lag_limit_seconds
+        expr: >-
+          (dfs_mirror_lag_seconds > dfs_mirror_lag_limit_seconds)
+          unless on (job) dfs_finding{finding=~"mirror-behind", severity="accepted"}
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -169,7 +213,9 @@ groups:
           description: "Run dfs backup, and find out why it has not run."
 
       - alert: DfsVersionsDiffer
-        expr: count(count by (version) (dfs_build_info)) > 1
+        expr: >-
+          (count by (job) (count by (job, version) (dfs_build_info)) > 1)
+          unless on (job) dfs_finding{finding=~"versions", severity="accepted"}
         for: 1h
         labels: {severity: warning}
         annotations:

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"dfs/cluster/pki"
+	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/raftmeta"
 	"dfs/raftmeta/metarpc"
@@ -41,9 +42,12 @@ func (a nodeAdmin) Status(ctx context.Context) (*fs.Status, error) {
 	}
 	s.Activity, s.Disks = a.n.metrics.RPC.Activity(), a.n.diskStatus(ctx)
 	s.Upkeep = fs.Upkeep{Repaired: k.Repaired, Healed: k.Healed, Lost: k.Damaged, Unknown: k.Unknown,
-		Missing: k.Missing, Whole: k.Whole, ScrubBegan: fs.TimeOf(k.ScrubBegan), ScrubDone: k.ScrubDone,
+		Missing: k.Missing, Whole: a.n.losses.whole(k.Whole), ScrubBegan: fs.TimeOf(k.ScrubBegan), ScrubDone: k.ScrubDone,
 		Collected: k.Collected, Dropped: k.Dropped, ScrubOverdue: k.ScrubOverdue}
-	s.Certificates = nil
+	s.Certificates, s.CertificateEnd, s.AuditError = nil, 0, a.n.meta.AuditError()
+	if tls := a.n.certs.tls; tls != nil {
+		s.CertificateEnd = fs.TimeOf(tls.Leaf().NotAfter)
+	}
 	if fs.CallerOf(ctx).Owner.Role == string(pki.RoleAdmin) {
 		s.Certificates = a.n.transport.CertificatesSeen()
 	}
@@ -188,15 +192,10 @@ func (a nodeAuditor) flushMounts(ctx context.Context) error {
 // ready returns nil if this node can serve mounts, and otherwise the reason why not.
 func (n *Node) ready(ctx context.Context) error {
 	s, err := n.currentStatus(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case s.Cluster == "":
-		return fmt.Errorf("this node belongs to no cluster yet: %w", fs.ErrUnavailable)
-	case !s.Quorum:
-		return fmt.Errorf("no quorum: %w", fs.ErrUnavailable)
 	}
-	return nil
+	return diagnosis.Ready(s)
 }
 
 // health is the standard gRPC health service. The service "" reports whether the process runs, and

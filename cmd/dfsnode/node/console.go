@@ -24,20 +24,8 @@ import (
 // which wait for a new leader.
 func (h *httpPorts) newConsole(files *rest.Server, client, patient *metarpc.Client) *console.Console {
 	return console.New(console.Config{
-		Node: h.n.dir.ID,
-		Examine: func(ctx context.Context) (*diagnosis.Examination, error) {
-			s, err := h.n.currentStatus(ctx)
-			if err != nil {
-				return nil, err
-			}
-			x := &diagnosis.Examination{Nodes: diagnosis.AskMembers(ctx, client, s), Insecure: h.n.cfg.Insecure}
-			x.Status = diagnosis.BestStatus(s, x.Nodes)
-			if h.n.applied() == 0 && x.Status.Quorum { // this node has no metadata
-				_ = x.ReadQuotas(diagnosis.QuotasOf(ctx, client)) // if the leader fails now, the rest matters more
-				return x, nil
-			}
-			return x, h.n.meta.Local(func(v state.View, _ uint64) error { return x.ReadQuotas(v.Quotas) })
-		},
+		Node:    h.n.dir.ID,
+		Examine: func(ctx context.Context) (*diagnosis.Examination, error) { return h.n.examine(ctx, client) },
 		Leader: func(ctx context.Context) (*fs.Status, error) {
 			s, err := h.n.currentStatus(ctx)
 			if err != nil {

@@ -11,9 +11,6 @@ import (
 	"dfs/cmd/dfsnode/diskprocess"
 	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/fs"
-	"dfs/fs/broadcast"
-	"dfs/fs/retry"
-	"dfs/raftmeta/metarpc"
 )
 
 // localStore is the store of this node: on one disk or on several.
@@ -84,27 +81,6 @@ func (n *Node) changeDisk(path string, change fs.DiskChange) error {
 
 // diskLost tells the leader and the keeper that a disk has failed. It does not block.
 func (n *Node) diskLost() {
-	broadcast.Notify(n.member.votesLost)
+	n.losses.add()
 	n.keeper.tell((*replica.Keeper).Inspect)()
-}
-
-// reportLostVotes has the leader void this node's votes whenever it may have lost staged blobs, until ctx
-// ends. Inspections find the blobs of transactions that were committed before that.
-func (n *Node) reportLostVotes(ctx context.Context) error {
-	void := func(c *metarpc.Client) error { return c.VoidVotes(ctx, n.dir.ID) }
-	for {
-		select {
-		case <-n.member.votesLost:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		for wait := (retry.Backoff{Min: joinPause, Max: joinPauseMax}); ctx.Err() == nil; _ = wait.Sleep(ctx) {
-			err := n.peers.AtLeader(n.ring.Cluster(), joinTimeout, void)
-			if err == nil {
-				n.log.Info("told the leader to have unfinished writes to this node repeated")
-				break
-			}
-			n.log.Debug("cannot tell the leader that staged blobs may be lost; retrying", "err", err)
-		}
-	}
 }

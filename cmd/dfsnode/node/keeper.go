@@ -42,13 +42,15 @@ type keeperHost struct {
 	running atomic.Pointer[replica.Keeper]   // nil before the node is a member
 	members atomic.Pointer[balance.Balancer] // has the list of nodes; nil before the node is a member
 	// suspects wait here for the keeper. A node serves reads before that runs.
-	suspects chan fs.BlobID
-	scrubs   chan struct{} // so does a request for a scrub
-	damage   replica.DamageList
+	suspects    chan fs.BlobID
+	scrubs      chan struct{} // so does a request for a scrub
+	inspections chan struct{} // and one for an inspection
+	damage      replica.DamageList
 }
 
 func newKeeperHost(n *Node) *keeperHost {
-	return &keeperHost{n: n, suspects: make(chan fs.BlobID, suspectsMax), scrubs: make(chan struct{}, 1)}
+	return &keeperHost{n: n, suspects: make(chan fs.BlobID, suspectsMax), scrubs: make(chan struct{}, 1),
+		inspections: make(chan struct{}, 1)}
 }
 
 // run runs the keeper, which commits, repairs and deletes blobs, and compaction, until ctx ends.
@@ -153,6 +155,8 @@ func (kh *keeperHost) feed(ctx context.Context, keeper *replica.Keeper, b *balan
 			keeper.Suspect(id)
 		case <-kh.scrubs:
 			keeper.Scrub()
+		case <-kh.inspections:
+			keeper.Inspect()
 		case <-tick.C:
 			served = kh.countHTTP(served)
 			settings, err := kh.updateNodes(ctx, b)
@@ -181,6 +185,9 @@ func (kh *keeperHost) counts() replica.Counts {
 
 // scrub has the keeper begin a scrub as soon as it runs.
 func (kh *keeperHost) scrub() { broadcast.Notify(kh.scrubs) }
+
+// inspect has the keeper begin an inspection as soon as it runs.
+func (kh *keeperHost) inspect() { broadcast.Notify(kh.inspections) }
 
 // suspect has a copy checked that a reader has found missing or damaged.
 func (kh *keeperHost) suspect(id fs.BlobID) {

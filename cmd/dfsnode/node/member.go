@@ -9,7 +9,6 @@ import (
 
 	"dfs/cluster"
 	"dfs/fs"
-	"dfs/fs/broadcast"
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/metarpc"
@@ -29,7 +28,6 @@ const (
 type membership struct {
 	n         *Node
 	bootstrap *cluster.Bootstrap // nil if the node only joins clusters
-	votesLost chan struct{}      // wakes Node.reportLostVotes
 }
 
 // openBootstrap prepares for forming a cluster, unless the node belongs to one or may only join.
@@ -65,7 +63,9 @@ func (ms *membership) run(ctx context.Context) error {
 		}
 	}
 	if ms.bootstrap == nil || !ms.bootstrap.IsFounderOf(id) {
-		broadcast.Notify(ms.votesLost) // a disk may have been emptied or exchanged while the node was stopped
+		ms.n.losses.add() // a disk may have been emptied or exchanged while the node was stopped
+	} else {
+		ms.n.keeper.inspect()
 	}
 	if err := ms.announce(ctx, id); err != nil {
 		return err

@@ -27,6 +27,7 @@ import (
 	"dfs/cluster"
 	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/cmd/dfsnode/node/internal/incidents"
+	"dfs/cmd/dfsnode/node/internal/monitor"
 	"dfs/cmd/dfsnode/node/internal/nodemetrics"
 	"dfs/cmd/dfsnode/node/internal/peers"
 	"dfs/cmd/internal/config"
@@ -85,6 +86,8 @@ type Node struct {
 	http    *httpPorts
 	files   *filesSession
 	backlog *compact.Backlog
+	losses  losses
+	monitor *monitor.Monitor
 
 	bound     chan struct{} // closed by bind
 	cluster   string        // the id; set by bind
@@ -105,9 +108,10 @@ type closer struct {
 func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 	n := &Node{cfg: cfg, deps: deps, log: deps.Logger, metrics: nodemetrics.New(deps.Logger),
 		failures: make(chan error, 8), bound: make(chan struct{})}
-	n.member, n.keeper, n.http = &membership{n: n, votesLost: make(chan struct{}, 1)}, newKeeperHost(n), &httpPorts{n: n}
+	n.member, n.keeper, n.http = &membership{n: n}, newKeeperHost(n), &httpPorts{n: n}
 	n.certs = &certificates{n: n, revoking: make(chan struct{}, 1)}
-	n.backlog = compact.NewBacklog()
+	n.backlog, n.losses.due = compact.NewBacklog(), make(chan struct{}, 1)
+	n.monitor = monitor.New(monitor.Config{Glance: n.glance, Examine: n.examineWithOwnClient, Note: n.noteAtLeader, Log: n.log})
 	n.files = &filesSession{n: n, lock: make(chan struct{}, 1)}
 	defer func() {
 		if err != nil {
@@ -147,6 +151,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.member.run(ctx) })
 	g.Go(n.onceBound(ctx, n.keeper.run))
 	g.Go(n.onceBound(ctx, n.reportLostVotes))
+	g.Go(n.onceBound(ctx, n.watchHealth))
 	return g.Wait()
 }
 

@@ -92,6 +92,7 @@ func (n *Node) openMeta(ctx context.Context) (err error) {
 			Committed: func(d time.Duration) { n.metrics.Commit.Observe(d.Seconds()) },
 		},
 		Space: n.space, Keys: n.keys, Voters: n.cfg.Voters, Metadata: n.cfg.Metadata, Reach: n.peers.Reach,
+		Doubts: n.doubts, Noted: n.monitor.Add,
 		Timings: n.deps.Timings, Faults: n.deps.Faults, Logger: n.log, RunsAt: n.peers.RunsAt, NoLease: n.cfg.NoReadLease,
 		MaxLevel: n.cfg.MaxFeatureLevel, RootUID: uid, RootGID: gid, AuditLog: n.cfg.AuditTarget(),
 		LeaseBytes: min(int64(n.cfg.Memory)/8, 512<<20), // more would delay a new leader, which must learn them all
@@ -133,8 +134,9 @@ func (n *Node) serve(context.Context) error {
 		Meta: n.meta, Membership: n.meta, Tokens: n.meta, Accounts: n.meta, Locks: n.meta, Quotas: n.meta,
 		Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta, SetRepair: n.meta.SetRepair,
 		VoidVotes: n.meta.VoidVotes, NoteBackup: n.meta.NoteBackup, SetRateLimit: n.meta.SetRateLimit,
-		EndSession: n.meta.EndSession,
-		Admin:      n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
+		EndSession: n.meta.EndSession, NoteHistory: n.meta.NoteHistory, History: n.meta.History,
+		RemovalWithout: n.meta.RemovalWithout,
+		Admin:          n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
 		Scrub: n.keeper.scrub, ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
 		Mirrors: nodeAuditor{keeperMeta{n.meta, n}}, NoteAct: n.meta.NoteAct,
 	})

@@ -26,6 +26,7 @@ import (
 // allowed repeats the access rules by hand, so that nobody changes them by accident.
 var allowed = map[pki.Role]string{
 	pki.RoleNode: `
+		/dfs.meta.v1.History/Note /dfs.meta.v1.History/Read
 		/dfs.meta.v1.Backups/Note
 		/dfs.cluster.v1.Cluster/Hello /dfs.cluster.v1.Cluster/Promise
 		/dfs.cluster.v1.Certificates/Renew /dfs.meta.v1.DiskUsage/Count /dfs.meta.v1.Mirrors/Delta
@@ -55,6 +56,7 @@ var allowed = map[pki.Role]string{
 		/dfs.blob.v1.Blobs/Stage /dfs.blob.v1.Blobs/Get /dfs.blob.v1.Blobs/Usage
 		/dfs.blob.v1.Chain/Announce /dfs.blob.v1.Chain/Stage`,
 	pki.RoleAdmin: `
+		/dfs.meta.v1.History/Note /dfs.meta.v1.History/Read
 		/dfs.cluster.v1.Certificates/Renew /dfs.meta.v1.DiskUsage/Count
 		/dfs.meta.v1.Cluster/PutToken /dfs.meta.v1.Cluster/Tokens /dfs.meta.v1.Cluster/RevokeToken
 		/dfs.meta.v1.Cluster/PutAccount /dfs.meta.v1.Cluster/ResetAccount /dfs.meta.v1.Cluster/RemoveAccount /dfs.meta.v1.Cluster/Accounts

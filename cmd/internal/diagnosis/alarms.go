@@ -26,13 +26,19 @@ const (
 	replyTimeMax   = 500 * time.Millisecond // of a status request whose reply is used to compare clocks
 )
 
+// An alarm adds a finding about one subject. cause is a format for args.
+type alarm func(name, remedy, cause string, args ...any)
+
 // Alarms returns the problems that a node's status shows, the worst first. The most important words of
 // each cause are in capitals.
 func Alarms(s *fs.Status) []Finding {
 	var list []Finding
-	add := func(name, remedy, cause string, args ...any) {
-		list = append(list, Finding{name, fmt.Sprintf(cause, args...), remedy})
+	about := func(subject string) alarm {
+		return func(name, remedy, cause string, args ...any) {
+			list = append(list, NewFinding(name, subject, fmt.Sprintf(cause, args...), remedy))
+		}
 	}
+	add := about("")
 	for _, in := range s.Incidents {
 		list = append(list, incidentFindings(in, s.Quorum)...)
 	}
@@ -50,11 +56,12 @@ func Alarms(s *fs.Status) []Finding {
 			"move its metadata directory away, and start it again",
 			"METADATA DIFFERS between the nodes %s, and no majority agrees on one version", shorten(names, 4))
 	}
-	if able := writable(s); able < s.MinReplicas {
+	unheard := count(s.Nodes, func(n *fs.NodeStatus) bool { return n.Member && n.State == fs.NodeUnknown })
+	if able := writable(s); able+unheard < s.MinReplicas {
 		add("writes-fail", "start or add nodes, or free space on those that are full",
 			"WRITES OF FILE DATA FAIL: %d nodes are alive and have space, %d copies are needed", able, s.MinReplicas)
 	}
-	redundancyAlarms(s, add)
+	redundancyAlarms(s, about)
 	if u := s.Blobs.UnderReplicated; u > 0 {
 		remedy := "nothing while the number falls; otherwise start the dead nodes, or add new ones"
 		if !s.Quorum {
@@ -72,12 +79,16 @@ func Alarms(s *fs.Status) []Finding {
 			s.Repair.PausedUntil.Std().Sub(s.Time.Std()).Round(time.Second))
 	}
 	for _, dir := range s.Restores {
-		add("restore-unfinished", "if \"dfs restore\" has stopped, run the same command again; to give up, remove that directory",
+		about(dir)("restore-unfinished",
+			"if \"dfs restore\" has stopped, run the same command again; to give up, remove that directory",
 			"RESTORE UNFINISHED: its files are still in %q", dir)
 	}
 	mirrorAlarms(s, add)
-	backupAlarms(s, add)
-	nodeAlarms(s, add)
+	backupAlarms(s, about)
+	nodeAlarms(s, about)
+	for i := range s.Nodes {
+		list = append(list, flapping(s, s.Nodes[i].ID)...)
+	}
 	if versions := versions(s); len(versions) > 1 {
 		add("versions", "upgrade all nodes and mounts to the same version, one at a time",
 			"VERSIONS DIFFER: %s", strings.Join(versions, "; "))
@@ -87,6 +98,7 @@ func Alarms(s *fs.Status) []Finding {
 		if m.Mount.Courteous && m.Recalls == 0 || m.Away { // nobody waits for it, and its silence costs it nothing
 			continue
 		}
+		add := about(fmt.Sprint("session ", m.ID))
 		slowMountAlarm(m, add)
 		silentAfter := max(silentMountAfter, time.Duration(m.TimeoutMillis)*time.Millisecond/2)
 		if idle := time.Duration(m.IdleMillis) * time.Millisecond; idle > silentAfter {
@@ -105,7 +117,7 @@ func Alarms(s *fs.Status) []Finding {
 
 // slowMountAlarm reports a mount that other mounts wait for, because it has not released its leases
 // yet.
-func slowMountAlarm(m *fs.SessionStatus, add func(name, remedy, cause string, args ...any)) {
+func slowMountAlarm(m *fs.SessionStatus, add alarm) {
 	waited := time.Duration(m.RecallMillis) * time.Millisecond
 	if waited <= slowMountAfter {
 		return
@@ -160,13 +172,8 @@ func marginRemedy(s *fs.Status) string {
 }
 
 // redundancyAlarms reports too few copies of the data and too few voters.
-func redundancyAlarms(s *fs.Status, add func(name, remedy, cause string, args ...any)) {
-	storing := 0
-	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.Member && n.State == fs.NodeAlive {
-			storing++
-		}
-	}
+func redundancyAlarms(s *fs.Status, about func(subject string) alarm) {
+	add, storing := about(""), count(s.Nodes, func(n *fs.NodeStatus) bool { return n.Member && n.State == fs.NodeAlive })
 	switch {
 	case s.CatchingUp():
 		add("catching-up", "wait a moment, or ask another node", "CATCHING UP: node %s has not applied its log yet", s.Node)
@@ -177,8 +184,10 @@ func redundancyAlarms(s *fs.Status, add func(name, remedy, cause string, args ..
 	case storing < s.Replicas:
 		add("redundancy", "start or add nodes", "REDUNDANCY BELOW what is wanted: %d nodes are alive for %d replicas",
 			storing, s.Replicas)
-	case s.Replicas < replicasSafe:
-		add("redundancy", "for more copies, run \"dfs policy set / --replicas 3\"; the default and this alarm stay",
+	}
+	if 0 < s.Replicas && s.Replicas < replicasSafe {
+		about("replicas")("redundancy", `for more copies, run "dfs policy set / --replicas 3"; `+
+			`the default and this finding stay, until "dfs accept redundancy replicas"`,
 			"REDUNDANCY BELOW THREE: the cluster keeps %d replicas of each blob", s.Replicas)
 	}
 	if voters, alive := s.Electorate(); s.Quorum && voters > 1 && alive == voters/2+1 {
@@ -187,27 +196,23 @@ func redundancyAlarms(s *fs.Status, add func(name, remedy, cause string, args ..
 	}
 }
 
-func nodeAlarms(s *fs.Status, add func(name, remedy, cause string, args ...any)) {
+func nodeAlarms(s *fs.Status, about func(subject string) alarm) {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if !n.Member {
 			continue
 		}
-		l := &n.Load
+		add, l := about(string(n.ID)), &n.Load
 		lag := lag(s, n)
 		switch {
 		case n.State.IsGone() && keepsDropped(s.Incidents, n.ID):
 			continue // it must not be replaced before the operator has decided
 		case n.State.IsGone():
-			cause, remedy := "NODE %s is dead", fmt.Sprintf("start dfsnode on its machine (%s)", n.Addr)
+			cause := "NODE %s is dead"
 			if n.State == fs.NodeLeft {
 				cause = "NODE %s was stopped"
 			}
-			if s.Quorum {
-				remedy += "; if its disk is lost, with an empty data directory; if the node will not come back: " +
-					"dfs node remove " + string(n.ID)
-			}
-			add("node-down", remedy, cause, n.ID)
+			add(fs.NameNodeDown, downRemedy(s, n), cause, n.ID)
 			continue
 		case n.VoteLost && s.Quorum:
 			add("vote-lost", "nothing: within seconds the leader accepts it as a new member, "+
@@ -246,11 +251,26 @@ func nodeAlarms(s *fs.Status, add func(name, remedy, cause string, args ...any))
 	}
 }
 
-// writable returns how many nodes can store new blobs now.
-func writable(s *fs.Status) (n int) {
-	for i := range s.Nodes {
-		x := &s.Nodes[i]
-		if x.Member && x.State.Works() && !x.Load.ReadOnly {
+func downRemedy(s *fs.Status, n *fs.NodeStatus) string {
+	remedy := fmt.Sprintf("start dfsnode on its machine (%s)", n.Addr)
+	if s.Quorum {
+		remedy += "; if its disk is lost, with an empty data directory; if the node will not come back: " +
+			"dfs node remove " + string(n.ID)
+	}
+	return remedy
+}
+
+// writable returns how many nodes can store new blobs now. A draining node counts as read-only, but helps
+// out if there are too few others.
+func writable(s *fs.Status) int {
+	return count(s.Nodes, func(n *fs.NodeStatus) bool {
+		return n.Member && n.State.Works() && (!n.Load.ReadOnly || n.Draining && n.Load.DiskFreeBytes > 0)
+	})
+}
+
+func count(nodes []fs.NodeStatus, matches func(*fs.NodeStatus) bool) (n int) {
+	for i := range nodes {
+		if matches(&nodes[i]) {
 			n++
 		}
 	}
@@ -295,10 +315,10 @@ func shorten(names []string, limit int) string {
 	return strings.Join(names, ", ")
 }
 
-func backupAlarms(s *fs.Status, add func(name, remedy, cause string, args ...any)) {
+func backupAlarms(s *fs.Status, about func(subject string) alarm) {
 	for _, b := range s.Backups {
 		if b.IsOverdue(s.Time) {
-			add("backup-overdue",
+			about(b.Place)("backup-overdue",
 				`start "dfs backup --every", or read its log; to give the place up, run "dfs backup unwatch"`,
 				"BACKUP OVERDUE: no complete one to %q since %s, with one due every %v",
 				b.Place, b.Time.Std().Format(time.DateTime), b.Every)
@@ -306,7 +326,7 @@ func backupAlarms(s *fs.Status, add func(name, remedy, cause string, args ...any
 	}
 }
 
-func mirrorAlarms(s *fs.Status, add func(name, remedy, cause string, args ...any)) {
+func mirrorAlarms(s *fs.Status, add alarm) {
 	m := &s.Mirror
 	if damaged := m.DamagedFiles(); m.Active() && len(damaged) > 0 {
 		var paths []string

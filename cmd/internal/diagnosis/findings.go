@@ -1,5 +1,6 @@
-// Package diagnosis finds the problems of a cluster, and says what to do about each. "dfs doctor" and the
-// nodes' web console show the same findings.
+// Package diagnosis finds the problems of a cluster, and says what to do about each. Examination.Judge is the
+// one judgement of health: "dfs status", "dfs doctor", the web console, /readyz, the metrics and the history
+// show its result. Examination.Objections says from the same evidence what may stop.
 package diagnosis
 
 import (
@@ -7,8 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
+	"slices"
 	"time"
+
+	"github.com/dustin/go-humanize"
 
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
@@ -29,22 +32,15 @@ type Examination struct {
 // CertificateProblem begins the value of "certificate" in a mount's status file, if there is a problem.
 const CertificateProblem = "PROBLEM: "
 
-type Finding struct {
-	Name   string // identifies the kind of problem for programs
-	Cause  string // one line
-	Remedy string // one line: what the operator should do
-}
-
-func (f *Finding) String() string {
-	return fmt.Sprintf("! %s\n  → %s\n", printable.Line(strings.ReplaceAll(f.Cause, "\n", " ")), printable.Line(f.Remedy))
-}
-
-// Findings returns all problems, the worst first. The list is empty, and not nil, if there are none.
-func (x *Examination) Findings() []Finding {
+// all returns the findings in the order in which they explain each other.
+func (x *Examination) all() []Finding {
 	list := []Finding{} // not nil: it must be [] in JSON
-	add := func(name, cause, remedy string) { list = append(list, Finding{name, cause, remedy}) }
+	about := func(subject string) adder {
+		return func(name, cause, remedy string) { list = append(list, NewFinding(name, subject, cause, remedy)) }
+	}
+	add := about("")
 	switch {
-	case errors.Is(x.Unreachable, fs.ErrPermission):
+	case errors.Is(x.Unreachable, fs.ErrPermission), errors.Is(x.Unreachable, fs.ErrNotExist): // or lacks a certificate
 		add("refused", fmt.Sprintf("this command cannot use the cluster: %v", x.Unreachable),
 			"do as this says, or use another certificate with --tls-dir")
 	case x.Unreachable != nil:
@@ -57,13 +53,19 @@ func (x *Examination) Findings() []Finding {
 		list = append(list, Alarms(x.withAllIncidents())...)
 		for i := range x.Down {
 			if d := &x.Down[i]; d.Last > 0 && !d.Alive {
-				add("data-unavailable", fmt.Sprintf("FILES CANNOT BE READ: %d blobs have a replica on node %s, "+
-					"which does not work, and on no node that works", d.Last, d.Node),
+				about(string(d.Node))("data-unavailable",
+					fmt.Sprintf("FILES CANNOT BE READ: %d blobs have a replica on node %s, "+
+						"which does not work, and on no node that works", d.Last, d.Node),
 					fmt.Sprintf("start node %s with the data that it had; \"dfs fsck\" names the files", d.Node))
 			}
 		}
+		if atRisk := x.Status.Relocation.AtRiskBytes[0]; atRisk > 0 && !has(list, "data-unavailable") {
+			add("data-unavailable", fmt.Sprintf("FILES CANNOT BE READ: %s of data have no copy on a node that works",
+				humanize.IBytes(atRisk)),
+				`start the nodes that are down, with the data that they had; "dfs fsck" names the files`)
+		}
 		for _, id := range x.Uncounted {
-			add("data-uncounted",
+			about(string(id))("data-uncounted",
 				fmt.Sprintf("there was too little time to check whether all files can be read without node %s", id),
 				`run "dfs doctor --timeout 30m"`)
 		}
@@ -74,28 +76,48 @@ func (x *Examination) Findings() []Finding {
 			}
 		}
 	}
-	diagnoseNodes(x, add)
+	diagnoseNodes(x, about)
+	blameTrash(list)
 	return list
 }
 
-func diagnoseNodes(x *Examination, add func(name, cause, remedy string)) {
-	dead := map[fs.NodeID]bool{} // reported already
-	if x.Status != nil {
-		for i := range x.Status.Nodes {
-			dead[x.Status.Nodes[i].ID] = x.Status.Nodes[i].State.IsGone()
+// An adder adds a finding about one subject.
+type adder func(name, cause, remedy string)
+
+func has(list []Finding, names ...string) bool {
+	return slices.ContainsFunc(list, func(f Finding) bool { return slices.Contains(names, f.Name) })
+}
+
+// blameTrash changes the remedy for blobs that lack replicas if no node and no present policy explains that.
+func blameTrash(list []Finding) {
+	if has(list, "no-quorum", fs.NameNodeDown, "node-silent", "policy-replicas", "disk-full", "no-disk", "repair-paused") {
+		return
+	}
+	for i := range list {
+		if list[i].Name == "under-replicated" {
+			list[i].Remedy = "nothing while the number falls. Otherwise add nodes; or the blobs are in the trash " +
+				`or a snapshot, which keep the replicas of a removed policy until they expire or are removed`
 		}
 	}
+}
+
+func diagnoseNodes(x *Examination, about func(subject string) adder) {
 	for i := range x.Nodes {
 		n := &x.Nodes[i]
+		add, member := about(string(n.ID)), x.member(n.ID)
 		switch {
-		case n.Err != nil && !dead[n.ID]:
+		case n.Err == nil:
+			diagnoseNode(x.Status, n, about)
+		case member != nil && member.State.IsGone(): // reported already
+		case member != nil && member.State == fs.NodeUnknown:
+			add(fs.NameNodeDown, fmt.Sprintf("NODE %s does not answer, and has not been heard of", n.ID),
+				downRemedy(x.Status, member))
+		default:
 			cause := fmt.Sprintf("node %s at %s does not answer", n.ID, n.Addr)
 			if !errors.Is(n.Err, context.DeadlineExceeded) { // its text says no more
 				cause = fmt.Sprintf("%s: %v", cause, n.Err)
 			}
 			add("node-silent", cause, "check its process, its log, and the network between it and this machine")
-		case n.Err == nil:
-			diagnoseNode(x.Status, n, add)
 		}
 		if x.Insecure && !loopback(n.Addr) {
 			add("no-tls", fmt.Sprintf("traffic with node %s at %s is neither encrypted nor authenticated", n.ID, n.Addr),
@@ -103,23 +125,42 @@ func diagnoseNodes(x *Examination, add func(name, cause, remedy string)) {
 		}
 	}
 	if a, b := skew(x.Nodes); a != nil {
-		add("clock-skew", fmt.Sprintf("the clocks of nodes %s and %s differ by %s",
+		about("")("clock-skew", fmt.Sprintf("the clocks of nodes %s and %s differ by %s",
 			a.ID, b.ID, (b.Offset-a.Offset).Round(time.Millisecond)),
 			"synchronize the clocks of all machines with NTP (chrony or systemd-timesyncd): "+
 				"otherwise file times differ between mounts and nodes")
 	}
 }
 
-func diagnoseNode(s *fs.Status, n *NodeAnswer, add func(name, cause, remedy string)) {
+// certificateLeftMin is less than a certificate has left when its renewal begins, unless it was issued for
+// a few days only.
+const certificateLeftMin = 7 * 24 * time.Hour
+
+func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder) {
+	add := about(string(n.ID))
 	if s.Quorum && !n.Status.Quorum && n.Status.Cluster != "" {
 		add("node-cut-off", fmt.Sprintf("node %s sees no quorum, though node %s does: it is cut off from the leader, "+
 			"and its answers may be out of date", n.ID, s.Node),
 			"check the network between it and the other nodes; mounts that can reach only this node fail")
 	}
 	for i := range n.Status.Disks {
-		diagnoseDisk(n.ID, &n.Status.Disks[i], add)
+		d := &n.Status.Disks[i]
+		diagnoseDisk(n.ID, d, about(string(n.ID)+":"+d.Path))
+	}
+	if end := n.Status.CertificateEnd; end != 0 && time.Duration(end-n.Status.Time) < certificateLeftMin {
+		add("certificate-ends", fmt.Sprintf("THE CERTIFICATE OF NODE %s ENDS at %s", n.ID, end.Std().Local().Format(timeLayout)),
+			`the node's log says why it is not renewed; or run "dfs ca renew"`)
+	}
+	if why := n.Status.AuditError; why != "" {
+		add("audit-stopped", fmt.Sprintf("THE AUDIT LOG OF NODE %s HAS STOPPED: %s", n.ID, why),
+			"free space on its disk, or mend the path of --audit-log; the lines wait in memory until there are too many")
 	}
 	u := &n.Status.Upkeep
+	if u.Whole == 0 && u.Missing == 0 && n.Status.Cluster != "" && s.Quorum && !hasDisk(n.Status, fs.DiskOpening) {
+		add("copies-unknown",
+			fmt.Sprintf("node %s has not yet checked that it has its copies, since its start or the failure of a disk", n.ID),
+			"wait, and stop no other node meanwhile; if it takes long, see the node's log")
+	}
 	if u.ScrubOverdue {
 		add("scrub-overdue", fmt.Sprintf("the disks of node %s are overdue for their check: it began on %s, and %.0f%% are done",
 			n.ID, u.ScrubBegan.Std().Local().Format(time.DateOnly), 100*u.ScrubDone),
@@ -144,8 +185,11 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, add func(name, cause, remedy stri
 	}
 }
 
-func diagnoseDisk(node fs.NodeID, d *fs.DiskStatus, add func(name, cause, remedy string)) {
+func diagnoseDisk(node fs.NodeID, d *fs.DiskStatus, add adder) {
 	switch {
+	case d.State == fs.DiskOpening:
+		add("disk-opening", fmt.Sprintf("disk %s of node %s is being opened, so its copies cannot be read yet", d.Path, node),
+			"wait, and stop no other node meanwhile: a full disk takes minutes")
 	case d.State == fs.DiskFailed:
 		add("disk-failed", fmt.Sprintf("DISK FAILED on node %s: it continues without %s: %s", node, d.Path, d.Error),
 			fmt.Sprintf("mount the disk, or replace it; then run: dfs node disk open %s %s (with --new for an empty "+

@@ -79,9 +79,9 @@ func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 	var list []Finding
 	replicas := cmp.Or(p.Replicas, s.Replicas)
 	if nodes < replicas && !p.IsZero() {
-		f := Finding{"policy-replicas",
+		f := NewFinding("policy-replicas", dir,
 			fmt.Sprintf("THE POLICY OF %s wants %d replicas, and %s has %d nodes that work", dir, replicas, where, nodes),
-			"start or add nodes, or change the policy"}
+			"start or add nodes, or change the policy")
 		if zones != nil {
 			f.Remedy += ": until then some replicas are in other zones"
 		}
@@ -91,13 +91,14 @@ func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 	switch {
 	case err != nil || data == 0: // the cluster has checked it; without a code there is nothing to say
 	case parity < replicas-1:
-		list = append(list, Finding{"policy-code", fmt.Sprintf("THE POLICY OF %s has no effect on its code %s: "+
-			"that survives the loss of fewer nodes than %d replicas", dir, p.Code, replicas),
-			fmt.Sprintf("set a code with at least %d parity blobs, or fewer replicas", replicas-1)})
+		list = append(list, NewFinding("policy-code", dir,
+			fmt.Sprintf("THE POLICY OF %s has no effect on its code %s: "+
+				"that survives the loss of fewer nodes than %d replicas", dir, p.Code, replicas),
+			fmt.Sprintf("set a code with at least %d parity blobs, or fewer replicas", replicas-1)))
 	case data+parity > nodes:
-		list = append(list, Finding{"policy-code",
+		list = append(list, NewFinding("policy-code", dir,
 			fmt.Sprintf("THE POLICY OF %s wants the code %s, and %s has %d nodes that work", dir, p.Code, where, nodes),
-			"start or add nodes, or change the policy: until then files stay replicated"})
+			"start or add nodes, or change the policy: until then files stay replicated"))
 	}
 	return list
 }

@@ -82,14 +82,22 @@ func QuotaAlarms(full []fs.Quota) (list []Finding) {
 		if share(q.Used.Bytes, q.Limits.Bytes) < Fullness(q) {
 			used = fmt.Sprintf("%d of %d inodes", q.Used.Inodes, q.Limits.Inodes)
 		}
-		list = append(list, Finding{name,
-			fmt.Sprintf("%s: %s uses %s (%d%%)", cause, printable.Name(QuotaOwner(q)), used, uint64(100*Fullness(q))), remedy})
+		list = append(list, NewFinding(name, quotaSubject(q),
+			fmt.Sprintf("%s: %s uses %s (%d%%)", cause, printable.Name(QuotaOwner(q)), used, uint64(100*Fullness(q))), remedy))
 	}
 	if more := len(full) - quotasNamed; more > 0 {
-		list = append(list, Finding{"quota-nearly-full",
-			fmt.Sprintf("QUOTAS NEARLY FULL: %d more; \"dfs quota ls\" lists all", more), remedy})
+		list = append(list, NewFinding("quota-nearly-full", "",
+			fmt.Sprintf("QUOTAS NEARLY FULL: %d more; \"dfs quota ls\" lists all", more), remedy))
 	}
 	return list
+}
+
+// quotaSubject has no path, because others than operators see subjects.
+func quotaSubject(q *fs.Quota) string {
+	if q.ID.IsTree() {
+		return fmt.Sprint("inode ", q.ID.Number)
+	}
+	return q.ID.Of("").String()
 }
 
 // QuotaOwner returns the directory, user or group of a quota, with the name of a user or group if this

@@ -1,7 +1,9 @@
 package audit
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -16,6 +18,16 @@ func OfAct(by fs.Operator, event, name, detail string) Line {
 func OfCommand(cmd command.Command, by fs.Operator) (l Line, ok bool) {
 	event, name, detail := describe(cmd, by != fs.Operator{})
 	return OfAct(by, event, name, detail), event != ""
+}
+
+// ForHistory returns the entry of the history for the line of an act.
+func (l *Line) ForHistory(at fs.Time) fs.HistoryEntry {
+	text := strings.Join(strings.Fields(l.Event+" "+l.Name), " ")
+	if l.Detail != "" {
+		text += ": " + l.Detail
+	}
+	return fs.HistoryEntry{Time: at, Kind: fs.HistoryAct, Name: l.Event, Subject: l.Name,
+		Text: text + " (" + cmp.Or(l.Operator, l.Certificate, "an operator") + ")"}
 }
 
 // describe names each field that it shows, so that a new one cannot bring a secret into the log.
@@ -79,6 +91,16 @@ func describe(cmd command.Command, hasOperator bool) (event, name, detail string
 	case *command.SetReplicas:
 		if hasOperator && len(m.Remove) > 0 {
 			return "fsck-repair", fmt.Sprint("blob ", m.Blob), "gives up the copy on node " + string(m.Remove[0])
+		}
+	case *command.NoteHistory:
+		var names []string
+		for _, e := range m.Entries {
+			if e.Kind == fs.HistoryAccepted || e.Kind == fs.HistoryUnaccepted {
+				names, detail = append(names, strings.TrimSpace(e.Name+" "+e.Subject)), string(e.Kind)
+			}
+		}
+		if names != nil {
+			return "accept", strings.Join(names, ", "), detail
 		}
 	case *command.NoteBackup:
 		if m.Remove {

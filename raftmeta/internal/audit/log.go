@@ -44,11 +44,12 @@ type Log struct {
 
 	due, closing, closed chan struct{}
 
-	mu     sync.Mutex
-	queue  []Line
-	queued int    // bytes
-	upTo   uint64 // the last entry that is covered by the queue, or by what was written
-	missed gap    // comes after the queue
+	mu      sync.Mutex
+	queue   []Line
+	queued  int    // bytes
+	upTo    uint64 // the last entry that is covered by the queue, or by what was written
+	failure error  // of the last write
+	missed  gap    // comes after the queue
 }
 
 // gap is a range of entries without lines, which ends at Log.upTo. The zero value is none.
@@ -113,6 +114,13 @@ func (l *Log) Miss(upTo uint64, why string) {
 	}
 }
 
+// Failure returns the error of the last write.
+func (l *Log) Failure() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.failure
+}
+
 // beginGap, endGap and enqueue are called with mu held.
 func (l *Log) beginGap(why string) {
 	if l.missed.from == 0 {
@@ -165,7 +173,11 @@ func (l *Log) flush(mark string) {
 		broadcast.Notify(l.due)
 	}
 	l.mu.Unlock()
-	if err := l.write(lines); err != nil {
+	err := l.write(lines)
+	l.mu.Lock()
+	l.failure = err
+	l.mu.Unlock()
+	if err != nil {
 		l.logger.Warn("cannot write the audit log; its lines wait in memory until there are too many", "err", err)
 		broadcast.Notify(l.due)
 		return

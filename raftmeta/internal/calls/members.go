@@ -79,11 +79,16 @@ func (a *Admin) RemoveNode(ctx context.Context, id fs.NodeID, force bool) error 
 
 // Removal implements fs.Membership.
 func (a *Admin) Removal(ctx context.Context, id fs.NodeID) (*fs.Removal, error) {
+	return a.RemovalWithout(ctx, id, nil)
+}
+
+// RemovalWithout is Removal, if the copies on some other nodes do not count.
+func (a *Admin) RemovalWithout(ctx context.Context, id fs.NodeID, without []fs.NodeID) (*fs.Removal, error) {
 	members, err := a.members(ctx)
 	if err != nil {
 		return nil, err
 	}
-	plan, err := members.Removal(ctx, id)
+	plan, err := members.Removal(ctx, id, without)
 	if err != nil {
 		return nil, fmt.Errorf("removal of node %s: %w", id, err)
 	}

@@ -57,6 +57,9 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 		if s.Backups, err = v.Backups(); err != nil {
 			return err
 		}
+		if s.Standing, err = v.Standing(); err != nil {
+			return err
+		}
 		if s.RateLimits, err = v.RateLimits(); err != nil {
 			return err
 		}
@@ -85,12 +88,15 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 	if err != nil {
 		return nil, fmt.Errorf("status: %w", err)
 	}
+	for i := range s.Standing {
+		s.Standing[i].Text = "" // it is for operators
+	}
 	if role := fs.CallerOf(ctx).Owner.Role; role != "" && role != "admin" && role != "node" {
 		s.Consumers, s.RateLimits = nil, nil // they name users and accounts
 	}
 	if fs.CallerOf(ctx).Owner.Scope.HidesFiles() {
 		s.Sessions, s.Restores, s.Mirror.Path = nil, nil, "" // this caller must not see other mounts and paths
-		s.Backups = nil
+		s.Backups, s.Standing = nil, nil
 		s.Mirror.Damaged = nil
 	}
 	s.Sessions = slices.DeleteFunc(s.Sessions, func(s fs.SessionStatus) bool { return s.Mount.Path == fs.CompactorPath })
@@ -100,6 +106,16 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 	}
 	s.Nodes = in.nodeStatuses(s.Applied)
 	return s, nil
+}
+
+// History returns the history from a time on, as far as this node has applied the log. So it works
+// without a quorum.
+func (in *Inspector) History(_ context.Context, since fs.Time) (list []fs.HistoryEntry, err error) {
+	err = machine.Read(in.n.State, func(v *storage.ReadView) error {
+		list, err = v.History(since)
+		return err
+	})
+	return list, err
 }
 
 // nodeStatuses returns the members and the other nodes that gossip knows, sorted by id.

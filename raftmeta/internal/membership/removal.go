@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -28,7 +29,8 @@ import (
 // vote for this change; dismiss tells it when to stop. If the leader crashes in between, the next
 // one completes the removal.
 //
-// Without force it first counts the node's blobs, as Removal does.
+// Without force it first counts the node's blobs, as Removal does. It relies only on nodes that are known
+// to have their copies, before and after that count.
 func (r *Manager) Remove(ctx context.Context, id fs.NodeID, force bool) (err error) {
 	counted, reliedOn := &fs.Removal{}, []fs.NodeID(nil)
 	votes := r.log.WatchVotes(id)
@@ -39,7 +41,7 @@ func (r *Manager) Remove(ctx context.Context, id fs.NodeID, force bool) (err err
 		if err != nil && !errors.Is(err, fs.ErrNotSupported) {
 			return err
 		}
-		if counted, reliedOn, err = r.count(ctx, id); err != nil {
+		if counted, reliedOn, err = r.countSure(ctx, id); err != nil {
 			return err
 		}
 	}
@@ -225,13 +227,47 @@ func (r *Manager) living() (ids []fs.NodeID) {
 	return ids
 }
 
-// count is removal with the node's blobs. It also returns the nodes on whose copies the result relies.
-// It may take minutes, so the caller must not hold r.mu.
-func (r *Manager) count(ctx context.Context, id fs.NodeID) (plan *fs.Removal, living []fs.NodeID, err error) {
+// countSure is count without the nodes whose copies are in doubt. It returns ErrBusy if blobs depend on these.
+func (r *Manager) countSure(ctx context.Context, id fs.NodeID) (plan *fs.Removal, reliedOn []fs.NodeID, err error) {
+	before, err := r.doubts(ctx, id)
+	if err != nil {
+		return nil, nil, err
+	}
+	if plan, reliedOn, err = r.count(ctx, id, slices.Collect(maps.Keys(before))); err != nil || plan.Blobs == 0 {
+		return plan, reliedOn, err
+	}
+	if plan.Last > 0 && len(before) > 0 {
+		return nil, nil, fmt.Errorf("%d blobs have no other copy that is known to be readable: %s: %w", plan.Last,
+			strings.Join(slices.Sorted(maps.Values(before)), "; "), fs.ErrBusy)
+	}
+	after, err := r.doubts(ctx, id)
+	for _, other := range reliedOn {
+		if doubt, ok := after[other]; ok {
+			return nil, nil, fmt.Errorf("%s; try again: %w", doubt, fs.ErrBusy)
+		}
+	}
+	return plan, reliedOn, err
+}
+
+// doubts returns the Doubts about the working members other than id.
+func (r *Manager) doubts(ctx context.Context, id fs.NodeID) (map[fs.NodeID]string, error) {
+	if r.Doubts == nil {
+		return nil, nil
+	}
+	doubts, err := r.Doubts(ctx)
+	living := r.living()
+	maps.DeleteFunc(doubts, func(other fs.NodeID, _ string) bool { return other == id || !slices.Contains(living, other) })
+	return doubts, err
+}
+
+// count is removal with the node's blobs, if the copies on some other nodes do not count either. It also
+// returns the nodes on whose copies the result relies. It may take minutes, so the caller must not hold r.mu.
+func (r *Manager) count(ctx context.Context, id fs.NodeID, without []fs.NodeID) (plan *fs.Removal,
+	living []fs.NodeID, err error) {
 	if plan, err = r.removal(ctx, id); err != nil {
 		return nil, nil, err
 	}
-	living = r.living()
+	living = slices.DeleteFunc(r.living(), func(other fs.NodeID) bool { return slices.Contains(without, other) })
 	stop := func() error {
 		if r.ctx.Err() != nil {
 			return r.log.NotLeader()
@@ -244,10 +280,10 @@ func (r *Manager) count(ctx context.Context, id fs.NodeID) (plan *fs.Removal, li
 	return plan, living, err
 }
 
-// Removal says what the removal of a node would mean. It reads the records of all blobs of the node,
-// for as long as ctx allows.
-func (r *Manager) Removal(ctx context.Context, id fs.NodeID) (*fs.Removal, error) {
-	plan, _, err := r.count(ctx, id)
+// Removal says what the removal of a node would mean, without the copies on some other nodes. It reads
+// the records of all blobs of the node, for as long as ctx allows.
+func (r *Manager) Removal(ctx context.Context, id fs.NodeID, without []fs.NodeID) (*fs.Removal, error) {
+	plan, _, err := r.count(ctx, id, without)
 	if err != nil {
 		return nil, err
 	}

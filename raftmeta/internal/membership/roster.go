@@ -36,6 +36,7 @@ type Roster struct {
 	Gossip    func() []fs.NodeInfo
 	Applied   func(fs.NodeID) uint64 // the Raft index that gossip knows for a node
 	Reach     func(ctx context.Context, addr string) error
+	Doubts    func(context.Context) (map[fs.NodeID]string, error)
 	RunsAt    func(ctx context.Context, addr string, node fs.NodeInfo, cluster string) bool
 }
 

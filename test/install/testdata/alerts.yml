@@ -57,3 +57,33 @@ tests:
           - {labels: '{alertname="DfsMirrorStopped"}', value: 1}
           - {labels: '{alertname="DfsMirrorLacksData"}', value: 1}
           - {labels: '{alertname="DfsMirrorBehind"}', value: 1}
+
+  - name: one of two clusters has lost its quorum, and a node of the other does not start
+    interval: 1m
+    input_series:
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 0+0x10}
+      - {series: 'dfs_raft_quorum{job="dfs-mirror",instance="m"}', values: 1+0x10}
+      - {series: 'up{job="dfs-mirror",instance="n"}', values: 1+0x10}
+      - {series: 'dfs_raft_commit_seconds_count{job="dfs-mirror",instance="n"}', values: 0+0x10}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="DfsNoQuorum", job="dfs"}', value: 1}
+          - {labels: '{alertname="DfsNodeDoesNotStart", job="dfs-mirror"}', value: 1}
+
+  - name: findings fire, unless they are accepted
+    interval: 1m
+    input_series:
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x15}
+      - {series: 'dfs_raft_voters{job="dfs",instance="a"}', values: 2+0x15}
+      - {series: 'dfs_raft_voters_alive{job="dfs",instance="a"}', values: 2+0x15}
+      - {series: 'dfs_finding{job="dfs",instance="a",finding="quorum-margin",severity="accepted"}', values: 1+0x15}
+      - {series: 'dfs_finding{job="dfs",instance="a",finding="copies-unknown",subject="b",severity="unknown"}', values: 1+0x15}
+      - {series: 'dfs_finding{job="dfs",instance="a",finding="writes-fail",severity="critical"}', values: 1+0x15}
+    promql_expr_test:
+      - expr: count by (alertname, finding) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="DfsFinding", finding="copies-unknown"}', value: 1}
+          - {labels: '{alertname="DfsCriticalFinding", finding="writes-fail"}', value: 1}

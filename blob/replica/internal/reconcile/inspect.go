@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +22,8 @@ import (
 const (
 	// inspectDelay is the pause before the first inspection. The node may first have to catch up.
 	inspectDelay = 5 * time.Second
+	// inspectRetryMax bounds the pause after an inspection that has failed, as while a disk opens.
+	inspectRetryMax = 20 * time.Second
 	// InspectRest is the minimum pause after an inspection, per blob examined, up to
 	// inspectRestMax. A node with metadata scans the whole blob table for each other node, in at
 	// most a hundredth of this time. So a hundred nodes together use about half a core for it.
@@ -37,6 +40,9 @@ type Inspector struct {
 	suspects  chan fs.BlobID
 	// again says that a copy was not healed for a reason that may pass, so an inspection is due.
 	again atomic.Bool
+
+	mu     sync.Mutex // held while Counters.Whole changes
+	losses uint64     // calls of Request; an inspection that one has overtaken proves nothing
 
 	rechecks                    *rate.Limiter // of suspects that are in the damage list
 	healsLogged, failuresLogged *rate.Limiter
@@ -67,6 +73,7 @@ func (in *Inspector) Run(ctx context.Context) {
 		var err error
 		if last, err = in.Inspect(ctx); err != nil && ctx.Err() == nil {
 			in.Log.Warn("an inspection of the blob store failed; the next one starts from the beginning", "err", err)
+			pause = min(pause, inspectRetryMax/2)
 		}
 	}
 }
@@ -79,28 +86,37 @@ func (in *Inspector) hasChanged(ctx context.Context, last *catalog.Pass) bool {
 
 // Inspect compares the store with the metadata, in both directions.
 func (in *Inspector) Inspect(ctx context.Context) (p catalog.Pass, err error) {
+	in.mu.Lock()
+	losses := in.losses
+	in.mu.Unlock()
 	o, err := in.Catalog.Overview(ctx, in.Node)
 	if err != nil {
-		return p, fmt.Errorf("read the metadata: %w", err)
+		return catalog.Pass{Unfinished: true}, fmt.Errorf("read the metadata: %w", err)
 	}
 	p = catalog.BeginPass(o.At)
 	healed := in.Counters.Healed.Load()
 	in.again.Store(false)
 	in.Unreadable.Refresh()
-	if err := in.InspectStore(ctx); err != nil {
-		return p, err
+	if err = in.InspectStore(ctx); err == nil {
+		p.Records, err = in.inspectExpected(ctx, losses)
 	}
-	p.Records, err = in.inspectExpected(ctx)
 	p.Unfinished = err != nil || in.Counters.Unknown.Load() > 0 || in.Counters.Healed.Load() > healed
 	return p, err
 }
 
-// Request makes Run inspect at once, and then as often as after a start. It never blocks.
-func (in *Inspector) Request() { broadcast.Notify(in.requested) }
+// Request says that the store may have lost blobs, so that earlier inspections no longer count. It makes
+// Run inspect at once, and then as often as after a start. It never blocks.
+func (in *Inspector) Request() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.losses++
+	in.Counters.Whole.Store(0)
+	broadcast.Notify(in.requested)
+}
 
 // inspectExpected checks that the store has all blobs that the metadata lists on this node, and
 // heals missing ones. It returns how many records of the blob table were examined.
-func (in *Inspector) inspectExpected(ctx context.Context) (examined uint64, err error) {
+func (in *Inspector) inspectExpected(ctx context.Context, losses uint64) (examined uint64, err error) {
 	missing, began := uint64(0), uint64(0)
 	unneeded := in.Damage.Snapshot()
 	for page := (&catalog.Page{}); !page.End; {
@@ -122,7 +138,9 @@ func (in *Inspector) inspectExpected(ctx context.Context) (examined uint64, err 
 		}
 	}
 	in.removeUnneeded(ctx, unneeded, began)
-	if in.Counters.Missing.Store(missing); missing == 0 {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.Counters.Missing.Store(missing); missing == 0 && losses == in.losses {
 		in.Counters.Whole.Store(began)
 	}
 	return examined, nil

@@ -138,7 +138,11 @@ func (r *Repairer) obstacles(s *fs.Relocation, postponed, damaged int64) (lines 
 		add("no other node can take a copy of %s; add or start a node, or free space", blobs(int(s.Stuck)))
 	}
 	for _, id := range r.nodes.down() {
-		if n := r.nodes[id]; n.keeps && s.AtRiskBytes != [4]uint64{} {
+		switch n := r.nodes[id]; {
+		case !n.keeps || s.AtRiskBytes == [4]uint64{}:
+		case n.maintained:
+			add("node %s is down for maintenance; its data is copied if it has not returned when that ends", id)
+		default:
 			add("node %s is down; its data is copied in %s unless it returns, or at once after \"dfs node drain %[1]s\"",
 				id, max(r.ReplaceAfter-time.Since(n.downSince), 0).Round(time.Second))
 		}

@@ -18,9 +18,10 @@ type Topology map[fs.NodeID]*member
 
 type member struct {
 	fs.NodeInfo
-	downSince time.Time // when this leader noticed that the node does not work; zero: it works
-	// keeps says that the node's replicas count: it is not draining, and it works or has been down
-	// for less than ReplaceAfter.
+	downSince  time.Time // since when the node does not work, with its recent outages; zero: it works
+	maintained bool      // an operator has announced that
+	// keeps says that the node's replicas count: it is not draining, and it works, is maintained, or has
+	// been down for less than ReplaceAfter.
 	keeps bool
 	takes bool // the node accepts new replicas
 
@@ -38,25 +39,29 @@ type member struct {
 
 func (n *member) isLeaving() bool { return n.Draining || !n.State.Works() }
 
-func (n *member) update(info fs.NodeInfo, replaceAfter time.Duration) {
-	works := info.State.Works()
+func (n *member) update(info fs.NodeInfo, replaceAfter time.Duration, standing fs.Standing) {
+	now, works := time.Now(), info.State.Works()
 	if works {
 		n.downSince = time.Time{}
-	} else if n.downSince.IsZero() {
-		n.downSince = time.Now()
+	} else if since := now.Add(-standing.Downtime(info.ID, fs.TimeOf(now))); n.downSince.IsZero() || since.Before(n.downSince) {
+		n.downSince = since
 	}
-	n.NodeInfo = info
-	n.keeps = !n.Draining && (works || time.Since(n.downSince) < replaceAfter)
+	n.NodeInfo, n.maintained = info, standing.Accepts(fs.NameMaintenance, string(info.ID), fs.TimeOf(now))
+	n.keeps = !n.Draining && (works || n.maintained || now.Sub(n.downSince) < replaceAfter)
 	n.takes = n.State == fs.NodeAlive && !n.Load.ReadOnly && !n.Draining
 }
 
 // readTopology updates the members in place, because jobs refer to them.
 func (r *Repairer) readTopology() error {
 	var members []fs.NodeInfo
+	var standing fs.Standing
 	err := r.Meta.View(func(v state.View, _ catalog.Position) error {
 		err := r.survey.readRezoned(v)
 		if err == nil {
 			members, err = v.Nodes()
+		}
+		if err == nil {
+			standing, err = v.Standing()
 		}
 		return err
 	})
@@ -70,7 +75,7 @@ func (r *Repairer) readTopology() error {
 		}
 		n := cmp.Or(r.nodes[info.ID], &member{keeps: true})
 		kept, took := n.keeps, n.takes
-		if n.update(info, r.ReplaceAfter); kept && !n.keeps {
+		if n.update(info, r.ReplaceAfter, standing); kept && !n.keeps {
 			r.Log.Info("the replicas of a node are copied to others", "node", n.ID, "state", n.State, "draining", n.Draining)
 		}
 		if n.takes && !took {

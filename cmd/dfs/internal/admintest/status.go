@@ -11,7 +11,7 @@ import (
 // Healthy returns the status of a cluster of three nodes without problems.
 func Healthy() *fs.Status {
 	s := &fs.Status{Cluster: "c1", Node: "a", Leader: "a", Term: 3, Quorum: true, Applied: 10, Commit: 10, Replicas: 3,
-		MinReplicas: 2, MinReplicasWanted: 2,
+		MinReplicas: 2, MinReplicasWanted: 2, Upkeep: fs.Upkeep{Whole: 10},
 		Sessions: []fs.SessionStatus{{Session: fs.Session{ID: 7}, Mount: fs.Mount{Host: "m", Path: "/mnt/x",
 			Version: "v1"}, IdleMillis: 900}}}
 	for _, id := range []fs.NodeID{"a", "b", "c"} {

@@ -26,7 +26,7 @@ func diagnose(x *examination) []diagnosis.Finding {
 	list = append(list, certificateFindings(x)...)
 	if x.Machine != nil {
 		diagnoseMachine(x.Machine, func(name, cause, remedy string) {
-			list = append(list, diagnosis.Finding{Name: name, Cause: cause, Remedy: remedy})
+			list = append(list, diagnosis.NewFinding(name, "", cause, remedy))
 		})
 	}
 	return list

@@ -20,11 +20,14 @@ import (
 )
 
 const doctorLong = `Checks the cluster and this machine. For each problem it prints the cause and what to do. It changes
-nothing. The exit code is 0 if there are no problems and 1 otherwise.
+nothing. The exit code is 0 if there are no problems and 1 otherwise. What is not known yet counts as a
+problem. What an operator has accepted ("dfs accept") does not.
 
 In the cluster it checks the quorum, redundancy, nodes that are dead or behind, full disks and
 quotas, missing and damaged replicas, different versions and clocks, mounts that do not answer or have
 lost unsynced changes, and traffic without TLS.
+
+Without --addr it asks the node of this machine, at whichever address that listens on port 7400.
 
 On this machine it checks /dev/fuse, the limit for open files, dead mounts, mounts whose certificate
 is revoked or has expired, and the filesystem of a node's data directory. Notes at the end say what the
@@ -62,13 +65,16 @@ func examine(ctx context.Context, a *admin.Options, dir string) (*examination, e
 		return nil, err
 	}
 	x := &examination{Examination: diagnosis.Examination{Insecure: a.Insecure}, Machine: m, Reports: readMountReports(m.Mounts)}
+	if addr, ok := localNode(); ok && a.Addr == config.DefaultAddr {
+		local := *a
+		local.Addr, a = addr, &local
+	}
 	x.Unreachable = a.Connect(ctx, func(ctx context.Context, c *metarpc.Client) error {
 		s, err := c.Status(ctx)
 		if err != nil {
 			return err
 		}
-		x.Nodes = diagnosis.AskMembers(ctx, c, s)
-		x.Status = diagnosis.BestStatus(s, x.Nodes)
+		x.Examination = *diagnosis.Examine(ctx, c, s, a.Insecure)
 		if x.Status.Quorum {
 			x.Down, x.Uncounted = diagnosis.AskDown(ctx, c, x.Status)
 			err = x.ReadQuotas(diagnosis.QuotasOf(ctx, c))
@@ -92,6 +98,9 @@ func writeFindings(w io.Writer, x *examination, list []diagnosis.Finding) error 
 	if len(list) == 0 {
 		output.Printf(out, "no problems found on this machine and in cluster %s with %s\n",
 			x.Status.Cluster, printable.Plural(len(x.Nodes), "node"))
+	}
+	for _, f := range x.Accepted() {
+		output.Printf(out, "accepted: %s\n", f.Cause)
 	}
 	return output.Write(w, out.String()+limitNotes(x))
 }

@@ -79,7 +79,7 @@ func lossFindings(x *examination) (list []diagnosis.Finding) {
 				saved = "says that " + r.rescue
 			}
 		}
-		list = append(list, diagnosis.Finding{
+		list = append(list, diagnosis.Finding{Severity: diagnosis.Critical,
 			Name:  "mount-lost-changes",
 			Cause: fmt.Sprintf("the mount at %s on %s has lost %s", s.Mount.Path, s.Mount.Host, what),
 			Remedy: fmt.Sprintf("write these files again; %s on that machine names them, and %s. This finding ends after "+
@@ -93,7 +93,7 @@ func lossFindings(x *examination) (list []diagnosis.Finding) {
 func certificateFindings(x *examination) (list []diagnosis.Finding) {
 	for _, dir := range slices.Sorted(maps.Keys(x.Reports)) {
 		if problem := x.Reports[dir].certificate; problem != "" {
-			list = append(list, diagnosis.Finding{
+			list = append(list, diagnosis.Finding{Severity: diagnosis.Critical,
 				Name:   "mount-certificate",
 				Cause:  fmt.Sprintf("the mount at %s cannot use its cluster: %s", dir, problem),
 				Remedy: "do as this says; the mount then goes on by itself",

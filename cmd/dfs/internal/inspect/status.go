@@ -39,31 +39,36 @@ is the last state that the node knows.`,
 		if err != nil {
 			return nil, err
 		}
-		if ready && (!s.Quorum || s.CatchingUp()) {
-			return nil, fmt.Errorf("node %s is not ready: %w", s.Node, fs.ErrUnavailable)
-		}
 		r := &statusReport{Status: *s, CatchingUp: s.CatchingUp()}
 		if ready {
-			return r, nil
+			return r, diagnosis.Ready(s)
 		}
-		r.Relocation = diagnosis.FromLeader(ctx, c, s).Relocation
-		if s.Quorum {
+		asking, cancel := context.WithTimeout(ctx, examineMax)
+		defer cancel()
+		x := diagnosis.Examine(asking, c, s, a.Insecure)
+		if x.Status.Quorum {
+			// Only the leader lists quotas. If it fails now, the rest of the status matters all the more.
 			ctx, cancel := diagnosis.Half(ctx)
 			defer cancel()
-			// Only the leader lists quotas. If it fails now, the rest of the status matters all the more.
-			r.FullQuotas, _ = diagnosis.FullQuotas(diagnosis.QuotasOf(ctx, c))
+			_ = x.ReadQuotas(diagnosis.QuotasOf(ctx, c))
 		}
+		r.Relocation, r.FullQuotas, r.Findings = x.Status.Relocation, x.FullQuotas, x.Findings()
 		return r, nil
 	})
-	cmd.Flags().BoolVar(&ready, "ready", false, "for probes: ask one node only, and exit with 1 unless it reaches a leader")
+	cmd.Flags().BoolVar(&ready, "ready", false,
+		"for probes: ask one node only, and exit with 1 unless it reaches a leader and has opened its disks")
 	return cmd
 }
+
+// examineMax bounds the wait for a node that hangs. diagnosis.AskMembers takes half of it.
+const examineMax = 6 * time.Second
 
 // statusReport is what "dfs status" shows.
 type statusReport struct {
 	fs.Status
-	FullQuotas []fs.Quota // see diagnosis.FullQuotas; empty without a leader
-	CatchingUp bool       `json:",omitempty"` // see fs.Status.CatchingUp
+	FullQuotas []fs.Quota          // see diagnosis.FullQuotas; empty without a leader
+	Findings   []diagnosis.Finding `json:",omitempty"`
+	CatchingUp bool                `json:",omitempty"` // see fs.Status.CatchingUp
 }
 
 // writeStatus prints r as text.
@@ -98,7 +103,7 @@ func writeHead(out *strings.Builder, r *statusReport) {
 	}
 	output.Printf(out, "cluster %s   %s   leader %s (term %d)   seen by %s\n",
 		s.Cluster, quorum, leaderName(s.Leader), s.Term, s.Node)
-	writeAlarms(out, append(diagnosis.Alarms(s), diagnosis.QuotaAlarms(r.FullQuotas)...))
+	writeAlarms(out, r.Findings)
 }
 
 // alarmsShown limits the alarms so that the status fits on one screen. "dfs doctor" shows all of

@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"dfs/cmd/dfs/internal/admintest"
+	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 )
 
 func render(t *testing.T, s *fs.Status) string {
 	t.Helper()
 	out := &strings.Builder{}
-	if err := writeStatus(out, &statusReport{Status: *s}); err != nil {
+	if err := writeStatus(out, &statusReport{Status: *s, Findings: (&diagnosis.Examination{Status: s}).Findings()}); err != nil {
 		t.Fatal(err)
 	}
 	return out.String()

@@ -36,9 +36,9 @@ const nodeRemoveLong = `Removes a node for good. The command first prints the co
 go on. The node is no member any more, its blobs are copied to other nodes, and its process ends if it
 is running. Removing a node again changes nothing.
 
-The command refuses to remove a node that is alive or has the last replica of a blob, and while
-another node lacks replicas, unless --force is given. It always refuses if there would be no quorum
-without the node.
+The command refuses to remove a node that is alive, or that has the last copy of a blob that is known
+to be readable, unless --force is given; see "dfs node ok-to-stop". It always refuses if there would
+be no quorum without the node.
 
 The node's name cannot be used again. To use the machine again, delete the node's data directory and
 start dfsnode with another --name, or without --name.`

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,10 +15,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/health"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
-	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -28,7 +29,7 @@ func Command(a *admin.Options) *cobra.Command {
 		Use:   "node",
 		Short: "List, drain, replace and remove nodes",
 		Long:  nodeLong,
-	}, nodeLsCommand(a), nodeDrainCommand(a), nodeUndrainCommand(a),
+	}, nodeLsCommand(a), health.OkToStopCommand(a), health.MaintenanceCommand(a), nodeDrainCommand(a), nodeUndrainCommand(a),
 		nodeReplaceCommand(a), nodeRemoveCommand(a), diskCommand(a))
 }
 
@@ -99,7 +100,9 @@ func (c confirmedRemoval) RemoveNode(ctx context.Context, id fs.NodeID, force bo
 		if err != nil {
 			return err
 		}
-		s.Nodes = slices.DeleteFunc(s.Nodes, func(n fs.NodeStatus) bool { return n.ID == id || !n.State.Works() })
+		s.Nodes = slices.DeleteFunc(s.Nodes, func(n fs.NodeStatus) bool { // a newer leader asks them itself
+			return n.ID == id || !n.State.Works() || diagnosis.HasHistory(s)
+		})
 		asking, cancel := context.WithTimeout(ctx, c.timeout)
 		defer cancel()
 		if err := checkNoneLacks(diagnosis.AskMembers(asking, c.Client, s)); err != nil {
@@ -112,14 +115,12 @@ func (c confirmedRemoval) RemoveNode(ctx context.Context, id fs.NodeID, force bo
 	return c.Client.RemoveNode(ctx, id, force)
 }
 
-// checkNoneLacks refuses a removal while another node lacks replicas. The leader counts these as present.
+// checkNoneLacks refuses a removal while the copies of another node are in doubt. An older leader counts
+// these as present.
 func checkNoneLacks(others []diagnosis.NodeAnswer) error {
-	for _, n := range others {
-		if n.Err == nil && n.Status.Upkeep.Missing > 0 {
-			return fmt.Errorf("%w: node %s lacks %s, and this node may have the only other copies; wait until "+
-				`"dfs doctor" no longer reports that, or use --force`,
-				errRefused, n.ID, printable.Plural(int(n.Status.Upkeep.Missing), "replica"))
-		}
+	if doubts := slices.Sorted(maps.Values(diagnosis.Doubts(others))); len(doubts) > 0 {
+		return fmt.Errorf("%w: %s, and this node may have the only other copies; wait until "+
+			`"dfs doctor" no longer reports that, or use --force`, errRefused, strings.Join(doubts, "; "))
 	}
 	return nil
 }

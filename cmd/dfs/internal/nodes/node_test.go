@@ -100,7 +100,7 @@ func TestNodeRemoval_WaitsForALongCountUnlessForced(t *testing.T) {
 }
 
 func TestNodeRemoval_WaitsForANodeThatRefillsADisk(t *testing.T) {
-	others := []diagnosis.NodeAnswer{{ID: "a", Status: &fs.Status{}}, {ID: "b", Err: fs.ErrUnavailable}}
+	others := []diagnosis.NodeAnswer{{ID: "a", Status: &fs.Status{Node: "a", Upkeep: fs.Upkeep{Whole: 9}}}}
 	if err := checkNoneLacks(others); err != nil {
 		t.Error(err)
 	}

@@ -3,6 +3,7 @@ import { render } from './lib/preact.js'
 import { accountList, accounts } from './accounts.js'
 import { askJSON, forgetToken, hasToken, setToken } from './api.js'
 import { closeForm, overlays } from './dialog.js'
+import { eventList, events } from './events.js'
 import { closeFiles, files, openFiles } from './files.js'
 import { nodes } from './nodes.js'
 import { observe, overview, problems } from './overview.js'
@@ -25,6 +26,7 @@ const allPages = [
   { name: 'Policies', path: '#/policies', view: policies, open: limits.read, refresh: limits.refresh, needs: 'Operator' },
   { name: 'Accounts', path: '#/accounts', view: accounts, open: accountList.read, refresh: accountList.refresh, needs: 'Operator' },
   { name: 'Nodes', path: '#/nodes', view: nodes, needs: 'Cluster' },
+  { name: 'Events', path: '#/events', view: events, open: eventList.read, refresh: eventList.refresh, needs: 'Operator' },
 ]
 
 // What a user reads who follows a link to a page that needs a right that the user lacks.

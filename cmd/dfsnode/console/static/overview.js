@@ -4,14 +4,13 @@ import { consumers } from './consumers.js'
 import { plots } from './plots.js'
 import { ago, bar, bytes, count, few, html, icon, millis, moment, percent, plural, std } from './ui.js'
 
-// These problems mean that something fails now. The others can wait for a moment.
-const severe = new Set(['no-quorum', 'writes-fail', 'metadata-full', 'metadata-differs', 'replica-lost', 'no-cluster'])
+const isSevere = (f) => f.Severity === 'critical'
 
 // A node that does not work explains these, so they need no advice of their own.
 const consequences = new Set(['redundancy', 'quorum-margin', 'under-replicated'])
 
 // rank puts what fails now first, then nodes that do not work, which explain most of the other problems.
-const rank = ({ Name }) => (severe.has(Name) ? 0 : Name.startsWith('node-') ? 1 : 2)
+const rank = (f) => (isSevere(f) ? 0 : f.Name.startsWith('node-') ? 1 : 2)
 
 // problems returns the findings, the worst first. The first node that is down has its consequences.
 export function problems({ Findings: list }) {
@@ -37,13 +36,13 @@ export function overview(cluster) {
   if (!cluster) return null
   return html`
     <h1 class="hidden">Overview</h1>
-    ${findings(cluster)} ${summary(cluster.Status)} ${plots()} ${nodes(cluster)} ${mounts(cluster.Status)} ${consumers(cluster)} ${upkeep(cluster)}`
+    ${findings(cluster)} ${summary(cluster)} ${plots()} ${nodes(cluster)} ${mounts(cluster.Status)} ${consumers(cluster)} ${upkeep(cluster)}`
 }
 
 function findings(cluster) {
   const { Status: s, Findings: all } = cluster
   const slow = slowness(s)
-  const over = [...remembered.values()].filter((old) => !all.some((f) => f.Name === old.Name))
+  const over = [...remembered.values()].filter((old) => ![...all, ...(cluster.Accepted ?? [])].some((f) => f.Name === old.Name))
   return html`
     <section aria-label="Problems" class="problems">
       ${!all.length && html`
@@ -51,10 +50,12 @@ function findings(cluster) {
           <div><b>Everything works</b><p>${plural(members(s).length, 'node')}, ${plural(s.Sessions?.length ?? 0, 'mount')}, no problems found.</p></div>
         </div>`}
       ${problems(cluster).map((f) => html`
-        <div class="notice ${severe.has(f.Name) ? 'bad' : 'warn'}">${icon('problem')}
+        <div class="notice ${isSevere(f) ? 'bad' : 'warn'}">${icon('problem')}
           <div><b>${f.Cause}</b><p>What to do: ${f.Remedy}${f.Name.startsWith('quota-') && html`. <a href="#/quotas">Open the quotas</a>`}</p>
             ${f.effects?.length > 0 && html`<p>Until then:</p><ul>${f.effects.map((e) => html`<li>${e.Cause}</li>`)}</ul>`}</div>
         </div>`)}
+      ${cluster.Accepted?.length > 0 && html`
+        <div class="notice past">${icon('ok')}<div><b>Accepted by an operator</b>${cluster.Accepted.map((f) => html`<p>${f.Cause}</p>`)}</div></div>`}
       ${slow.length > 0 && html`
         <div class="notice past">${icon('slow')}<div><b>What makes it slow now</b>${slow.map((reason) => html`<p>${reason}</p>`)}</div></div>`}
       ${over.length > 0 && html`
@@ -73,19 +74,20 @@ function lastBackup(s) {
       <p>${last ? `${moment(std(last.Time))}, to ${last.Place}` : '"dfs backup" makes one'}</p></div>`
 }
 
-function summary(s) {
+function summary({ Status: s, Findings: all }) {
   if (!s.Replicas || (s.Quorum && !s.Commit)) return html`<p>Node ${s.Node} does not know the files yet.</p>`
   const alive = members(s).filter((n) => n.State === 'alive')
   const away = members(s).filter((n) => n.State !== 'alive').map((n) => n.ID)
   const copies = Math.max(1, Math.min(s.Replicas, alive.length))
   const lacking = s.Blobs.UnderReplicated
+  const doubt = all.find((f) => f.Severity === 'unknown' || f.Name === 'replica-lost' || f.Name === 'replicas-missing')
   return html`
     <section class="tiles" aria-label="Summary">
       <div><h2>Files and folders</h2><p class="big">${count(s.Inodes)}</p><p>with ${bytes(s.Blobs.LiveBytes)} of data</p></div>
       <div><h2>Free space</h2><p class="big">${bytes(sum(alive, (n) => n.Load.DiskFreeBytes) / copies)}</p>
         <p>for new files, each with ${copies === 1 ? 'one copy' : `${copies} copies`}</p></div>
-      <div><h2>Copies of the data</h2><p class="big">${lacking || away.length ? 'Incomplete' : 'Complete'}</p>
-        <p>${lacking ? `${count(lacking)} of ${count(s.Blobs.Count)} blobs lack a copy` : away.length ? `without ${away.join(', ')}` : `${copies} of each file`}</p></div>
+      <div><h2>Copies of the data</h2><p class="big">${lacking || away.length ? 'Incomplete' : !doubt ? 'Complete' : doubt.Severity === 'unknown' ? 'Not known' : 'Incomplete'}</p>
+        <p>${lacking ? `${count(lacking)} of ${count(s.Blobs.Count)} blobs lack a copy` : away.length ? `without ${away.join(', ')}` : doubt ? 'see above' : `${copies} of each file`}</p></div>
       ${lastBackup(s)}
     </section>`
 }

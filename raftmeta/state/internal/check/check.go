@@ -170,6 +170,8 @@ func (a *audit) global(key, value []byte) error {
 		return record.Decode(value, &record.RateLimits{})
 	case record.KeyBackups:
 		return record.Decode(value, &record.Backups{})
+	case record.KeyStanding:
+		return record.Decode(value, &record.Standing{})
 	case record.KeyRepair:
 		return record.Decode(value, &record.Repair{})
 	case record.KeySchedule:
@@ -183,6 +185,9 @@ func (a *audit) global(key, value []byte) error {
 	}
 	if bytes.HasPrefix(key, []byte(record.KeyRezoned)) || bytes.HasPrefix(key, []byte(record.KeyRecompressed)) {
 		return record.Decode(value, &record.BlobChanges{})
+	}
+	if bytes.HasPrefix(key, []byte(record.KeyEvent)) {
+		return record.Decode(value, &record.Event{})
 	}
 	if bytes.HasPrefix(key, []byte(record.KeyTail)) {
 		return a.tailKey(key)

@@ -114,6 +114,8 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		err = c.Put([]byte(record.KeyRepair), &record.Repair{RepairSettings: m.RepairSettings})
 	case *command.SetRateLimit:
 		err = c.setRateLimit(m.RateLimit)
+	case *command.NoteHistory:
+		err = c.noteHistory(m)
 	case *command.NoteBackup:
 		err = c.noteBackup(m)
 	case *command.SetMirror:

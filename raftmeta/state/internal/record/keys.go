@@ -48,6 +48,8 @@ const (
 
 	KeyAccounting   = "!accounting"
 	KeyBackupMarks  = "!marks"
+	KeyEvent        = "!event" // !event<number>
+	KeyStanding     = "!standing"
 	KeyExpiries     = "!expiries"
 	KeyIndexing     = "!indexing"
 	KeyBackups      = "!backups"

@@ -122,6 +122,8 @@ const (
 	LevelTags = 16
 	// LevelDowngrades changes no rule. From it on, all nodes support fs.LockDowngrade.
 	LevelDowngrades = 16
+	// LevelHistory adds command.NoteHistory. From it on, all nodes count a removal without further nodes.
+	LevelHistory = 16
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelTags
@@ -194,6 +196,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelTails
 	case *command.SetRateLimit:
 		needs = LevelRateLimits
+	case *command.NoteHistory:
+		needs = LevelHistory
 	case *command.NoteBackup:
 		needs = LevelBackups
 	case *command.Suspend:

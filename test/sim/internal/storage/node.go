@@ -175,7 +175,7 @@ func (p *process) refresh() {
 // nodes on that word.
 func (p *process) checkWhole() {
 	index := p.keeper.Counts().Whole
-	if index == p.whole {
+	if index == p.whole || index == 0 { // 0 claims nothing
 		return
 	}
 	p.whole = index

@@ -4,10 +4,12 @@ package nodemetrics
 
 import (
 	"log/slog"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"dfs/blob/replica"
+	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/metrics"
 	"dfs/fs"
 	"dfs/raftmeta/space"
@@ -50,6 +52,8 @@ type State struct {
 	LeaderChanges uint64
 	AliveNodes    int // according to gossip
 	FullQuotas    int // at the leader: how many quotas are more than 90 % full
+	Findings      []diagnosis.Finding
+	HasJudged     bool // otherwise Findings is unknown
 }
 
 // An emitter gets the name, the value and the description of a metric.
@@ -77,6 +81,10 @@ func metadataValues(s *State, gauge emitter) {
 
 func nodeValues(s *State, gauge, counter emitter) {
 	voters, alive := s.Status.Electorate()
+	gauge("dfs_health_judged", flag(s.HasJudged),
+		"1 while this node reports the findings of the cluster: as the leader, or because it sees no quorum.")
+	gauge("dfs_certificate_end_timestamp_seconds", float64(s.Status.CertificateEnd.Std().Unix()),
+		"When the certificate of this node ends; 0 without TLS.")
 	gauge("dfs_raft_term", float64(s.Raft.Term), "Raft term.")
 	gauge("dfs_raft_is_leader", flag(s.IsLeader), "1 while this node leads.")
 	gauge("dfs_raft_quorum", flag(s.Raft.Quorum), "1 while this node knows that there is a leader with a majority.")
@@ -193,9 +201,10 @@ func diskValues(d *fs.DiskStatus, gauge emitter) {
 // stateCollector is a prometheus.Collector that reads a node's state at each scrape.
 type stateCollector func() *State
 
-// Describe implements prometheus.Collector. An empty state with one disk and one follower has all metrics.
+// Describe implements prometheus.Collector. An empty state with one disk, finding and follower has all metrics.
 func (stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	s := &State{Status: &fs.Status{Disks: make([]fs.DiskStatus, 1)}, Raft: &fs.RaftStatus{}}
+	s := &State{Status: &fs.Status{Disks: make([]fs.DiskStatus, 1)}, Raft: &fs.RaftStatus{},
+		Findings: make([]diagnosis.Finding, 1)}
 	collect(s, map[fs.NodeID]uint64{"": 0}, func(m prometheus.Metric) { ch <- m.Desc() })
 }
 
@@ -215,6 +224,18 @@ func collect(s *State, lags map[fs.NodeID]uint64, send func(prometheus.Metric)) 
 	for i := range s.Status.Disks {
 		d := &s.Status.Disks[i]
 		diskValues(d, emit(prometheus.GaugeValue, []string{"disk"}, d.Path))
+	}
+	sent := map[[2]string]bool{} // a second series with the same labels would fail the scrape
+	for _, f := range s.Findings {
+		severity, subject := string(f.Severity), strings.ToValidUTF8(f.Subject, "?")
+		if f.Accepted {
+			severity = "accepted"
+		}
+		if labels := [2]string{f.Name, subject}; !sent[labels] {
+			sent[labels] = true
+			emit(prometheus.GaugeValue, []string{"finding", "subject", "severity"}, f.Name, subject, severity)("dfs_finding", 1,
+				"1 for each finding of dfs doctor about the cluster. The severity is critical, unknown, warning or accepted.")
+		}
 	}
 	for node, lag := range lags {
 		emit(prometheus.GaugeValue, []string{"node"}, string(node))("dfs_raft_follower_lag_entries", float64(lag),

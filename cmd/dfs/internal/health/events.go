@@ -1,0 +1,58 @@
+package health
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/manage"
+	"dfs/fs"
+	"dfs/raftmeta/metarpc"
+)
+
+const eventsLong = `Shows what has happened, the oldest first: findings that began and ended, starts of nodes, changes of
+the leader, and the acts of operators. A finding is shown if it lasts for about ten seconds.
+
+The cluster keeps the last 8000 events in its metadata. The command works without a quorum, too. The
+nodes add what they have seen meanwhile when the quorum is back.`
+
+// EventsCommand returns the command "dfs events".
+func EventsCommand(a *admin.Options) *cobra.Command {
+	since := "7d"
+	cmd := admin.ReportCommand(a, &cobra.Command{
+		Use:   "events",
+		Short: "Show what has happened in the cluster",
+		Long:  eventsLong,
+		Args:  cli.NoArgs,
+	}, writeEvents, func(ctx context.Context, c *metarpc.Client, _ []string) ([]fs.HistoryEntry, error) {
+		age, err := config.ParseDuration(since)
+		if err != nil {
+			return nil, admin.UsageError("--since: %v", err)
+		}
+		s, err := diagnosis.CurrentStatus(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		if !s.CatchingUp() && !diagnosis.HasHistory(s) {
+			return nil, errNoHistory
+		}
+		return manage.History(ctx, c, s, age)
+	})
+	cmd.Flags().StringVar(&since, "since", since, "show the events of this `time`, such as 12h or 30d; 0: all")
+	return cmd
+}
+
+func writeEvents(w io.Writer, list []fs.HistoryEntry) error {
+	t := output.NewTable(w, "TIME\tEVENT\tWHAT")
+	for _, e := range list {
+		output.Printf(t, "%s\t%s\t%s\n", e.Time.Std().Local().Format(time.DateTime), e.Kind, e.Text)
+	}
+	return t.Flush()
+}

@@ -1,0 +1,160 @@
+package diagnosis
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"dfs/cmd/internal/printable"
+	"dfs/fs"
+)
+
+// Doubts returns the nodes whose copies are not known to be there and readable, each with the reason.
+// The metadata only claims that copies exist, and a count that is zero before the first count is no evidence.
+func Doubts(nodes []NodeAnswer) map[fs.NodeID]string {
+	doubts := map[fs.NodeID]string{}
+	for i := range nodes {
+		if doubt := doubtOf(&nodes[i]); doubt != "" {
+			doubts[nodes[i].ID] = fmt.Sprintf("node %s %s", nodes[i].ID, doubt)
+		}
+	}
+	return doubts
+}
+
+func doubtOf(n *NodeAnswer) string {
+	switch {
+	case n.Err != nil:
+		return "does not answer"
+	case n.Status.Node != n.ID:
+		return "does not answer at its address"
+	case hasDisk(n.Status, fs.DiskOpening):
+		return "is still opening a disk"
+	case hasDisk(n.Status, fs.DiskHangs):
+		return "has a disk that hangs"
+	case n.Status.Upkeep.Missing > 0:
+		return "lacks " + printable.Plural(n.Status.Upkeep.Missing, "replica")
+	case n.Status.Upkeep.Whole == 0:
+		return "has not yet checked that it has its copies"
+	}
+	return ""
+}
+
+func hasDisk(s *fs.Status, state fs.DiskState) bool {
+	return slices.ContainsFunc(s.Disks, func(d fs.DiskStatus) bool { return d.State == state })
+}
+
+// Departure is the question whether some nodes and disks may stop now, or go for good.
+type Departure struct {
+	Nodes   []fs.NodeID
+	Disks   map[fs.NodeID][]string // paths; those of Nodes do not matter
+	ForGood bool
+}
+
+// Counter returns what the removal of a node would mean if the copies on some other nodes did not count.
+type Counter func(node fs.NodeID, without []fs.NodeID) (*fs.Removal, error)
+
+// Objections returns the reasons against a departure; none if it is safe. It calls count last, because that
+// reads the records of all blobs of a node.
+func (x *Examination) Objections(d *Departure, count Counter) (list []string) {
+	if !x.Status.Quorum || x.Status.CatchingUp() {
+		return []string{"the cluster has no quorum"}
+	}
+	losing := x.losing(d)
+	if list = append(x.objectVoters(d), x.objectWriters(d)...); len(list) > 0 {
+		return list
+	}
+	doubts := Doubts(x.Nodes)
+	maps.DeleteFunc(doubts, func(id fs.NodeID, _ string) bool { return slices.Contains(losing, id) })
+	without := slices.Concat(losing, slices.Sorted(maps.Keys(doubts)))
+	reasons := slices.Sorted(maps.Values(doubts))
+	isWorking := func(id fs.NodeID) bool { n := x.member(id); return n != nil && !n.State.IsGone() }
+	for _, id := range losing {
+		others := slices.DeleteFunc(slices.Clone(without), func(other fs.NodeID) bool { return other == id })
+		if !HasHistory(x.Status) && slices.ContainsFunc(others, isWorking) { // the leader would count their copies
+			return append(reasons, "below feature level 16, only one node can go at a time, and all others must be complete")
+		}
+		switch r, err := count(id, others); {
+		case err != nil:
+			list = append(list, fmt.Sprintf("the blobs of node %s were not counted: %v", id, err))
+		case r.Last > 0:
+			list = append(list, fmt.Sprintf("%s on node %s would have no other copy that is known to be readable",
+				printable.Plural(r.Last, "blob"), id))
+		}
+	}
+	if len(list) > 0 {
+		list = append(list, reasons...)
+	}
+	return list
+}
+
+// losing returns the nodes whose copies a departure affects. The metadata does not say which disk has a copy,
+// so one disk counts as all of its node, unless the node does not use it, or it is empty and stays so.
+func (x *Examination) losing(d *Departure) []fs.NodeID {
+	list := slices.Clone(d.Nodes)
+	for id, paths := range d.Disks {
+		n := x.answer(id)
+		if n == nil || n.Err != nil || slices.ContainsFunc(n.Status.Disks, func(disk fs.DiskStatus) bool {
+			isRefilled := disk.State == fs.DiskFailed && doubtOf(n) == ""
+			isDrained := disk.State == fs.DiskWorks && disk.Draining && disk.Blobs == 0
+			return slices.Contains(paths, disk.Path) && !isRefilled && !isDrained
+		}) {
+			list = append(list, id)
+		}
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// objectVoters requires a majority of voters that answer and have caught up.
+func (x *Examination) objectVoters(d *Departure) []string {
+	voters, able := 0, 0
+	for i := range x.Status.Nodes {
+		n := &x.Status.Nodes[i]
+		leaves := slices.Contains(d.Nodes, n.ID)
+		if !n.Member || !n.Voter || leaves && d.ForGood && len(d.Nodes) == 1 { // several are removed one after the other
+			continue
+		}
+		voters++
+		if a := x.answer(n.ID); !leaves && !n.VoteLost && a != nil && a.Err == nil && a.Status.Quorum &&
+			!a.Status.CatchingUp() && a.Status.Applied+lagMax >= x.Status.Commit {
+			able++
+		}
+	}
+	if able > voters/2 {
+		return nil
+	}
+	return []string{fmt.Sprintf("there would be no quorum: %d of %d voters would work", able, voters)}
+}
+
+// objectWriters requires enough nodes for new data. After a removal, the cluster needs fewer.
+func (x *Examination) objectWriters(d *Departure) []string {
+	rest := *x.Status
+	rest.Nodes = slices.DeleteFunc(slices.Clone(rest.Nodes), func(n fs.NodeStatus) bool {
+		a := x.answer(n.ID)
+		return slices.Contains(d.Nodes, n.ID) || a == nil || a.Err != nil ||
+			!slices.ContainsFunc(a.Status.Disks, func(disk fs.DiskStatus) bool {
+				return disk.State == fs.DiskWorks && !slices.Contains(d.Disks[n.ID], disk.Path)
+			})
+	})
+	if able := writable(&rest); able < rest.MinReplicas && !d.ForGood {
+		return []string{fmt.Sprintf("writes would fail: %s would take data, and %d copies are needed",
+			printable.Plural(able, "node"), rest.MinReplicas)}
+	}
+	return nil
+}
+
+func (x *Examination) answer(id fs.NodeID) *NodeAnswer {
+	if i := slices.IndexFunc(x.Nodes, func(n NodeAnswer) bool { return n.ID == id }); i >= 0 {
+		return &x.Nodes[i]
+	}
+	return nil
+}
+
+func (x *Examination) member(id fs.NodeID) *fs.NodeStatus {
+	if x.Status != nil {
+		if i := slices.IndexFunc(x.Status.Nodes, func(n fs.NodeStatus) bool { return n.ID == id && n.Member }); i >= 0 {
+			return &x.Status.Nodes[i]
+		}
+	}
+	return nil
+}

@@ -1,0 +1,39 @@
+package calls
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+)
+
+// Bounds of the strings of an entry, bytes. With them, the whole history fits into one reply.
+const nameMax, subjectMax, textMax = 24, 128, 312
+
+// NoteHistory adds entries to the history; see command.NoteHistory. It shortens long texts. Only operators
+// accept findings, and it adds their name.
+func (a *Admin) NoteHistory(ctx context.Context, entries []fs.HistoryEntry) error {
+	if len(entries) > fs.HistoryBatchMax {
+		return fmt.Errorf("note %d entries of the history: %w", len(entries), fs.ErrTooLarge)
+	}
+	entries = slices.Clone(entries)
+	for i := range entries {
+		e := &entries[i]
+		if e.Kind == fs.HistoryAccepted || e.Kind == fs.HistoryUnaccepted {
+			if role := fs.CallerOf(ctx).Owner.Role; role != "" && role != "admin" {
+				return fmt.Errorf("accept a finding or announce maintenance: %w", fs.ErrPermission)
+			}
+			by := fs.OperatorOf(ctx)
+			e.Text = strings.TrimSpace(e.Text + " (" + cmp.Or(by.User, by.Certificate, "an operator") + ")")
+		}
+		cut := func(s string, limit int) string { return s[:min(len(s), limit)] }
+		e.Kind = fs.HistoryKind(cut(string(e.Kind), nameMax))
+		e.Name, e.Subject, e.Text = cut(e.Name, nameMax), cut(e.Subject, subjectMax), cut(e.Text, textMax)
+	}
+	_, err := a.node.Change(ctx, &command.NoteHistory{Entries: entries})
+	return err
+}
