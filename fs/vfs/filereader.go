@@ -136,11 +136,8 @@ func (s *FileReader) Read(ctx context.Context, p []byte, off uint64) (int, error
 			return len(p), nil
 		}
 		if again, err := tries.next(ctx, err); !again {
-			switch {
-			case errors.Is(err, context.DeadlineExceeded):
+			if errors.Is(err, context.DeadlineExceeded) {
 				err = fs.Unavailable(err)
-			case errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrStale):
-				err = fmt.Errorf("%v: %w", err, fs.ErrCorrupt) // the file is still at that Version, and no node has the blob
 			}
 			return 0, fmt.Errorf("read inode %d at %d: %w", s.ino, off, err)
 		}

@@ -219,9 +219,9 @@ func TestHardMount_StillReturnsRealErrors(t *testing.T) {
 		h, p := m.create("f"), pattern(1, 200<<10)
 		h.mustWrite(t, p, 0)
 		h.mustFlush(t)
-		for _, real := range []error{fs.ErrCorrupt, fs.ErrNotExist, fs.ErrAccess} {
+		for real, want := range map[error]error{fs.ErrCorrupt: fs.ErrCorrupt, fs.ErrNotExist: fs.ErrCorrupt, fs.ErrAccess: fs.ErrAccess} {
 			m.sw.set("get", real)
-			mustBeErr(t, errorOf(h.Read(ctxT(t), p, 0)), real)
+			mustBeErr(t, errorOf(h.Read(ctxT(t), p, 0)), want)
 		}
 		m.sw.set("stage", errFinal)
 		h.mustWrite(t, p, 0)

@@ -42,8 +42,6 @@ func (h *Handle) Read(ctx context.Context, p []byte, off uint64) (int, error) {
 // read is Read once the attributes are known. If l is not nil, some bytes may be in l instead of p.
 func (h *Handle) read(ctx context.Context, p []byte, off uint64, l *blobreader.Lender) (k int, _ error) {
 	metSteps, err := h.n.OutsideSteps(ctx, func() (err error) {
-		ctx, cancel := lazycontext.WithTimeout(ctx, h.f.cfg.OpTimeout)
-		defer cancel()
 		k, err = h.readData(ctx, p, off, l)
 		return err
 	})
@@ -65,13 +63,15 @@ func (h *Handle) read(ctx context.Context, p []byte, off uint64, l *blobreader.L
 
 // readData is read without the access time and the read-ahead.
 func (h *Handle) readData(ctx context.Context, p []byte, off uint64, l *blobreader.Lender) (int, error) {
+	ctx, cancel := lazycontext.WithTimeout(ctx, h.f.cfg.OpTimeout)
+	defer cancel()
 	tries := readAttempts{e: h.f.engine}
 	defer tries.end()
 	for {
 		l.Reset()
 		k, err := h.readOnce(ctx, p, off, l)
 		if again, err := tries.next(ctx, err); !again {
-			return k, fs.StaleIfGone(err)
+			return k, err
 		}
 		h.f.cache.ForgetLayout(h.Ino())
 	}
@@ -86,20 +86,30 @@ type readAttempts struct {
 }
 
 // next takes the result of an attempt. It reports whether to make another one, and otherwise returns
-// the error of the read. On a hard mount, attempts that reach no storage node do not count.
+// the error of the read. Attempts that only miss a node or a disk do not count: the read waits for
+// these until ctx ends.
 func (a *readAttempts) next(ctx context.Context, err error) (again bool, _ error) {
-	if !a.e.cfg.Hard || !client.IsOutage(err) {
+	if !client.IsOutage(err) {
 		a.failed++
-		return vanished(err) && a.failed < readTries && ctx.Err() == nil, err
+		return vanished(err) && a.failed < readTries && ctx.Err() == nil, corruptIfGone(err)
 	}
 	if !a.waiting {
 		a.waiting, a.wait = true, client.Backoff()
 		a.e.outage.reads.Add(1)
 	}
 	if a.wait.Sleep(ctx) != nil {
-		return false, fmt.Errorf("%v: %w", err, ctx.Err())
+		return false, fmt.Errorf("%v: %w", err, fs.Unavailable(ctx.Err()))
 	}
 	return true, nil
+}
+
+// corruptIfGone turns the ErrNotExist of a blob into ErrCorrupt: the file still refers to the blob, and no
+// node has it. If the file itself is gone, the error is ErrStale already.
+func corruptIfGone(err error) error {
+	if errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrStale) {
+		return fmt.Errorf("%v: %w", err, fs.ErrCorrupt)
+	}
+	return err
 }
 
 func (a *readAttempts) end() {
@@ -112,8 +122,7 @@ func (a *readAttempts) end() {
 // node that checks permissions refuses data that the file does not map any more. A damaged copy may
 // have become part of a stripe, from which its bytes can be rebuilt.
 func vanished(err error) bool {
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrUnavailable) || errors.Is(err, fs.ErrAccess) ||
-		errors.Is(err, fs.ErrCorrupt)
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) || errors.Is(err, fs.ErrCorrupt)
 }
 
 func (h *Handle) readOnce(ctx context.Context, p []byte, off uint64, l *blobreader.Lender) (done int, err error) {
