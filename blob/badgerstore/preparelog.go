@@ -28,6 +28,33 @@ func prepareLogs(dir string) error {
 	return errors.Join(err, group.Wait())
 }
 
+// evictNewestLogs runs before anything reads the logs. After a failed sync the kernel may keep pages in
+// its cache that are not on the disk, and never writes them again. If the store read those pages, it would
+// vote for a blob that a power cut loses. Only the logs of the last write can have them.
+func evictNewestLogs(dir string) error {
+	newest, err := newestLog(dir)
+	if err != nil {
+		return err
+	}
+	names, err := namesIn(dir)
+	for _, name := range names {
+		if filepath.Ext(name) == ".mem" || name == logName(newest) || name == logName(newest-1) {
+			err = errors.Join(err, evict(filepath.Join(dir, name)))
+		}
+	}
+	return err
+}
+
+// evict removes the clean pages of a file from the kernel's cache.
+func evict(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // a filesystem may take no advice
+	return f.Close()
+}
+
 // prepareLog mends two things for which Badger would refuse the whole store:
 //   - A power cut leaves an empty file if it comes while Badger creates it. Nothing was synced to such a
 //     file, because that would have stored its size, too.

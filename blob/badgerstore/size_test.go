@@ -225,3 +225,20 @@ func TestSize_ColdStart(t *testing.T) {
 		}
 	})
 }
+
+// After a failed sync, the kernel's cache may have bytes that the disk lacks.
+func TestOpen_ReadsTheNewestLogFromTheDisk(t *testing.T) {
+	dir, moved := countingDisk(t)
+	cfg := testConfig(t, filepath.Join(dir, "store"))
+	s := openStore(t, cfg)
+	fillBy(t, s, 1, 2, 4*mib, 1)
+	closeStore(t, s)
+	for _, path := range files(t, cfg.Dir, ".vlog") {
+		must.Get(os.ReadFile(path))
+	}
+	before := moved()
+	closeStore(t, openStore(t, cfg))
+	if n := moved() - before; n < 8*mib {
+		t.Errorf("the disk has delivered only %.0f bytes", n)
+	}
+}

@@ -93,7 +93,8 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = errors.Join(prepareLogs(s.space.dir), repairDiscards(s.space.dir), tables.Check(s.space.dir, nil))
+	err = errors.Join(evictNewestLogs(s.space.dir), prepareLogs(s.space.dir), repairDiscards(s.space.dir),
+		tables.Check(s.space.dir, nil))
 	if err == nil {
 		err = errors.Join(sealDamagedLog(s.space.dir), salvageMemtables(s.space.dir, s.cfg.Logger))
 	}
