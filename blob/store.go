@@ -36,9 +36,9 @@ type Store interface {
 	// Delete deletes blobs, staged or live. It works on a full disk. It ignores unknown ids.
 	Delete(ctx context.Context, ids []fs.BlobID) error
 	// Get returns the chunks that cover the bytes [off, off+n) of a blob, staged or live. The range
-	// must lie within info.Length. ErrNotExist: the store does not have the blob. ErrCorrupt: its
-	// copy does not match the checksums. If ctx has a FileRef, a node may reply with just the bytes
-	// asked for (see Range.Cut), or with ErrAccess if the FileRef is wrong.
+	// must lie within info.Length. ErrNotExist: the store does not have the blob; see also
+	// DiskFailedError. ErrCorrupt: its copy does not match the checksums. If ctx has a FileRef, a node
+	// may reply with just the bytes asked for (see Range.Cut), or with ErrAccess if the FileRef is wrong.
 	Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*Range, error)
 	// List returns the blobs with ids above after, in ascending order: at most limit (1 to
 	// ListMax). Fewer than limit mean that the list has ended. After an error the caller must not

@@ -12,7 +12,6 @@ import (
 
 	"dfs/blob"
 	"dfs/blob/blobpb"
-	"dfs/cluster/rpcerr"
 	"dfs/fs"
 )
 
@@ -60,7 +59,7 @@ func (c *Client) withNode(ctx context.Context) context.Context {
 // callError converts the error of a call to one of package fs, and adds the node and what was
 // attempted.
 func (c *Client) callError(what string, err error) error {
-	return fmt.Errorf("node %s: %s: %w", c.node, what, rpcerr.FromStatus(err))
+	return fmt.Errorf("node %s: %s: %w", c.node, what, fromStatus(err))
 }
 
 // Stage implements blob.Store.

@@ -86,7 +86,7 @@ func serve[R any](ctx context.Context, s *Server, work func() (*R, error)) (*R, 
 		}
 	}
 	reply, err := work()
-	return reply, rpcerr.ToStatus(err)
+	return reply, toStatus(err)
 }
 
 // serveChange is serve for requests with an empty reply.
@@ -233,9 +233,7 @@ func (s *Server) get(ctx context.Context, info *fs.BlobInfo, req *blobpb.GetRequ
 		_, err = r.Verify(recorded, req.Off, req.N)
 	}
 	if err != nil {
-		// Return only the error code. The text may contain checksums, which tell about other files'
-		// bytes.
-		return nil, fmt.Errorf("get blob %s: %w", recorded.ID, fs.FromCode(fs.CodeOf(err)))
+		return nil, withoutText(recorded.ID, err)
 	}
 	return r.Cut(req.Off, req.N), nil
 }

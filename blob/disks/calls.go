@@ -113,7 +113,7 @@ func (s *Set) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.
 }
 
 func (s *Set) get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
-	open, complete := s.working()
+	open, complete, failedSince := s.workingAndFailed()
 	order(open, info.ID)
 	var fault error
 	for _, m := range open {
@@ -130,6 +130,8 @@ func (s *Set) get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.
 		return nil, fault
 	case !complete:
 		return nil, fmt.Errorf("get blob %s: it may be on a disk that is being opened: %w", info.ID, fs.ErrUnavailable)
+	case !failedSince.IsZero():
+		return nil, fmt.Errorf("get blob %s: %w", info.ID, &blob.DiskFailedError{Since: failedSince})
 	}
 	return nil, fmt.Errorf("get blob %s: %w", info.ID, fs.ErrNotExist)
 }

@@ -24,22 +24,25 @@ type disk struct {
 	path string
 	home bool
 	hash uint64 // of the path; see order
+	// requests has the operator's request to open the disk, until the opener takes it. Senders hold Set.mu.
+	requests chan fs.DiskChange
 
 	state    state
 	store    Store // nil unless the disk is working
 	size     uint64
 	err      error // why the disk has failed
 	failures int   // since the Set was opened
-	failedAt time.Time
-	listed   bool // in Config.Record
+	listed   bool  // in Config.Record
 	draining bool
 	left     leftover // of the last attempt to drain it
+	// failedSince is when the state became failed. If the disk has failed again and again, it is the first time.
+	failedSince time.Time
 
 	ids idBound
 }
 
 func newDisk(path string, used []listedDisk) *disk {
-	d := &disk{path: path, hash: hashOf(path)}
+	d := &disk{path: path, hash: hashOf(path), requests: make(chan fs.DiskChange, 1)}
 	if i := slices.IndexFunc(used, func(u listedDisk) bool { return u.Path == path }); i >= 0 {
 		d.listed, d.draining = true, used[i].Draining
 	}
@@ -62,69 +65,18 @@ func (d *disk) status() fs.DiskStatus {
 	return st
 }
 
-// reopenAfter is the time between two failures after which a disk is opened again at once.
-const reopenAfter = 10 * time.Minute
-
-// run opens a disk, and watches it until it has failed for good or the Set is closed.
-func (s *Set) run(d *disk, create bool) {
-	var before error // the failure after which the disk is opened again
-	for {
-		store, err := s.cfg.Open(s.ctx, d.path, create)
-		if err == nil {
-			err = s.opened(d, store)
-		}
-		worked := err == nil
-		if worked {
-			create = false
-			select {
-			case err = <-store.Failed():
-			case <-s.ctx.Done():
-			}
-			s.setState(func() { d.state, d.store = opening, nil })
-		}
-		if store != nil {
-			if e := store.Close(); e != nil && err == nil {
-				s.log.Warn("a disk was not closed cleanly; the next start recovers it", "disk", d.path, "err", e)
-			}
-		}
-		if s.ctx.Err() != nil {
-			return
-		}
-		if !worked && before != nil {
-			err = fmt.Errorf("%w; after that the disk could not be opened again: %w", before, err)
-		}
-		if !s.mayReopen(d, worked, before) {
-			s.setState(func() { d.state, d.err = failed, err })
-			s.log.Error("this node continues without one of its disks; "+
-				"it copies the blobs that it had there from other nodes", "disk", d.path, "err", err)
-			s.cfg.Lost()
-			return
-		}
-		s.log.Warn("the store on a disk has failed and is opened again", "disk", d.path, "err", err)
-		before = err
-	}
-}
-
-// mayReopen reports whether a disk may be opened again after a failure. It counts the failure, unless
-// the disk has not worked since the one before.
-func (s *Set) mayReopen(d *disk, worked bool, before error) bool {
-	if !worked && before != nil {
-		return false
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	again := worked && time.Since(d.failedAt) > reopenAfter
-	d.failures++
-	d.failedAt = time.Now()
-	return again
-}
-
 // opened adds an open store to the Set. It first records that the node uses the disk.
 func (s *Set) opened(d *disk, store Store) error {
 	u, err := store.Usage(s.ctx)
 	if err != nil {
 		return err
 	}
+	isLate := false
+	defer func() {
+		if isLate {
+			s.cfg.Lost()
+		}
+	}()
 	s.binding.Lock()
 	defer s.binding.Unlock()
 	s.mu.RLock()
@@ -145,6 +97,11 @@ func (s *Set) opened(d *disk, store Store) error {
 		}
 	}
 	d.state, d.store, d.size, d.err = working, store, u.TotalBytes, nil
+	select {
+	case <-d.requests: // it came during this attempt
+	default:
+	}
+	isLate = s.isServing
 	d.ids.forget()
 	s.wakeMover()
 	s.changed.Announce()
@@ -170,29 +127,6 @@ func (s *Set) watchHome(d *disk) {
 		s.failed <- err
 	case <-s.ctx.Done():
 	}
-}
-
-// openAgain opens a disk that has failed. create says that the operator may have put a new disk in its
-// place, which then gets a new store. The state of the old disk, drained or with failures, is forgotten.
-func (s *Set) openAgain(d *disk, create bool) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if d.state != failed {
-		return fmt.Errorf("disk %s has not failed: %w", d.path, fs.ErrExist)
-	}
-	if s.ctx.Err() != nil {
-		return fs.ErrClosed
-	}
-	if create {
-		if err := s.setDraining(d, false); err != nil {
-			return err
-		}
-		d.failures = 0
-	}
-	d.state, d.failedAt = opening, time.Time{}
-	s.changed.Announce()
-	s.loops.Go(func() { s.run(d, create) })
-	return nil
 }
 
 // drain begins or ends the draining of a disk.
@@ -245,6 +179,13 @@ type member struct {
 // working returns the working disks. complete is false if a disk is being opened, so that nobody
 // knows its blobs.
 func (s *Set) working() (list []member, complete bool) {
+	list, complete, _ = s.workingAndFailed()
+	return list, complete
+}
+
+// workingAndFailed is working, and also returns since when a disk that may have blobs has failed: with
+// several the latest time, and with none the zero time.
+func (s *Set) workingAndFailed() (list []member, complete bool, failedSince time.Time) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	complete = true
@@ -254,9 +195,13 @@ func (s *Set) working() (list []member, complete bool) {
 			list = append(list, member{d, d.store, d.size, d.draining})
 		case opening:
 			complete = false
+		case failed:
+			if d.listed && d.failedSince.After(failedSince) {
+				failedSince = d.failedSince
+			}
 		}
 	}
-	return list, complete
+	return list, complete, failedSince
 }
 
 // works reports whether m is still in use.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -29,6 +30,8 @@ type testDisk struct {
 	hangs  atomic.Bool
 	onList atomic.Pointer[func()] // called before each List
 	onMiss atomic.Pointer[func()] // called once, after a Get has failed
+
+	closeErr error
 }
 
 func (d *testDisk) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error) {
@@ -51,7 +54,7 @@ func (d *testDisk) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*
 func (d *testDisk) Failed() <-chan error    { return d.failed }
 func (d *testDisk) Hangs() bool             { return d.hangs.Load() }
 func (d *testDisk) SetCluster(string) error { return nil }
-func (d *testDisk) Close() error            { return nil }
+func (d *testDisk) Close() error            { return d.closeErr }
 func (d *testDisk) Staged(ctx context.Context) ([]blob.Entry, error) {
 	all, err := d.List(ctx, fs.BlobID{}, blob.ListMax)
 	return slices.DeleteFunc(all, func(e blob.Entry) bool { return !e.Staged }), err
@@ -64,7 +67,9 @@ type machine struct {
 	paths  []string
 	faults fs.Faults
 	fence  func(fs.Epoch, fs.SessionID) bool
-	lost   chan struct{}
+	log    *slog.Logger
+	lost   atomic.Int64
+	opens  atomic.Int64
 	bad    chan fs.BlobID
 	moved  atomic.Int64
 	slow   chan struct{} // if set, a disk is opened only when it is closed
@@ -75,7 +80,7 @@ type machine struct {
 
 func newMachine(t *testing.T, disks int, bytes uint64) *machine {
 	m := &machine{t: t, record: filepath.Join(t.TempDir(), "DISKS"), mounted: map[string]*testDisk{},
-		lost: make(chan struct{}, 100), bad: make(chan fs.BlobID, 100)}
+		bad: make(chan fs.BlobID, 100)}
 	for i := range disks {
 		path := fmt.Sprintf("/mnt/%d", i+1)
 		m.paths = append(m.paths, path)
@@ -107,10 +112,17 @@ func (m *machine) pull(path string) {
 	d.failed <- errors.New("pulled")
 }
 
+func (m *machine) putBack(path string, d *testDisk) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mounted[path] = d
+}
+
 func (m *machine) open() *Set {
-	s, err := Open(m.t.Context(), Config{Paths: m.paths, Record: m.record, Faults: m.faults, Fence: m.fence,
-		Lost: func() { m.lost <- struct{}{} }, Bad: func(id fs.BlobID) { m.bad <- id }, Moved: func() { m.moved.Add(1) },
+	s, err := Open(m.t.Context(), Config{Paths: m.paths, Record: m.record, Faults: m.faults, Fence: m.fence, Logger: m.log,
+		Lost: func() { m.lost.Add(1) }, Bad: func(id fs.BlobID) { m.bad <- id }, Moved: func() { m.moved.Add(1) },
 		Open: func(_ context.Context, path string, _ bool) (Store, error) {
+			m.opens.Add(1)
 			if m.slow != nil {
 				<-m.slow
 			}
@@ -196,6 +208,11 @@ func stateOf(t *testing.T, s *Set, path string) fs.DiskStatus {
 	return fs.DiskStatus{}
 }
 
+func awaitFailed(t *testing.T, s *Set, path string) {
+	t.Helper()
+	must.Happen(t, waitMax, "the disk has failed", func() bool { return stateOf(t, s, path).State == fs.DiskFailed })
+}
+
 func TestNewBlobs_AreSpreadByTheSizeOfTheDisks(t *testing.T) {
 	m := newMachine(t, 1, 1<<30)
 	m.paths = append(m.paths, "/mnt/large")
@@ -213,7 +230,7 @@ func TestPulledDisk_CostsOnlyItsBlobs(t *testing.T) {
 	blobs := fill(t, s, 300)
 	on := int(stateOf(t, s, m.paths[1]).Blobs)
 	m.pull(m.paths[1])
-	<-m.lost
+	awaitFailed(t, s, m.paths[1])
 	if d := stateOf(t, s, m.paths[1]); d.Failures != 1 || !strings.Contains(d.Error, "pulled") {
 		t.Errorf("the disk is %+v", d)
 	}
@@ -251,11 +268,11 @@ func TestReplacementOfADrainedDisk_IsNotDrained(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.pull(m.paths[1])
-	<-m.lost
+	awaitFailed(t, s, m.paths[1])
 	if err := s.Change(m.paths[1], fs.DiskNew); err != nil { // too early
 		t.Fatal(err)
 	}
-	<-m.lost
+	awaitFailed(t, s, m.paths[1])
 	m.plug(m.paths[1], 0)
 	if err := s.Change(m.paths[1], fs.DiskNew); err != nil {
 		t.Fatal(err)
@@ -280,11 +297,11 @@ func TestStoreThatIsOpenedAgain_ReportsNothingAsMissing(t *testing.T) {
 		d := stateOf(t, s, m.paths[0])
 		return d.Failures == 1 && d.State == fs.DiskWorks
 	})
-	if n := missing(t, s, blobs); n != 0 || len(m.lost) > 0 {
+	if n := missing(t, s, blobs); n != 0 {
 		t.Errorf("%d blobs are missing", n)
 	}
 	m.disk(m.paths[0]).failed <- fs.ErrUnavailable
-	<-m.lost // the second failure counts
+	awaitFailed(t, s, m.paths[0]) // the second failure counts
 	if d := stateOf(t, s, m.paths[0]); d.State != fs.DiskFailed || d.Error == "" {
 		t.Errorf("after two failures the disk is %+v", d)
 	}
@@ -364,7 +381,7 @@ func TestDiskThatHangsOrHasFailed_IsNotReportedAsFull(t *testing.T) {
 	m.disk(m.paths[1]).hangs.Store(false)
 	for i, want := range []error{fs.ErrNoSpace, fs.ErrUnavailable} {
 		m.pull(m.paths[i])
-		must.Happen(t, waitMax, "the disk has failed", func() bool { return stateOf(t, s, m.paths[i]).State == fs.DiskFailed })
+		awaitFailed(t, s, m.paths[i])
 		stage(fmt.Sprintf("%d of 2 disks have failed", i+1), want)
 	}
 }

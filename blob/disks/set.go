@@ -41,12 +41,13 @@ type Config struct {
 	// Record is the file that lists the disks that the node has used.
 	Record string
 	// Open opens the store on the disk at path. If there is none, it creates one if create is set,
-	// and otherwise returns ErrNotExist. It must return when ctx ends.
+	// and otherwise returns ErrNotExist. It must return when ctx ends. If its error, or that of
+	// Store.Close, has a method Ended() <-chan struct{}, the next attempt waits for that channel.
 	Open func(ctx context.Context, path string, create bool) (Store, error)
 	// Fence reports whether the session with this epoch has ended; nil: no session has.
 	Fence func(fs.Epoch, fs.SessionID) bool
-	// Lost is called when a disk has failed, so that blobs may be missing. It must not block. It may
-	// be nil.
+	// Lost is called when the Set may have other blobs than before: a disk has failed, or was opened
+	// after Open had returned. It must not block. It may be nil.
 	Lost func()
 	// Bad is called with a blob that cannot be moved because it is damaged. It must not block. It may
 	// be nil.
@@ -79,6 +80,8 @@ type Set struct {
 	disks   []*disk      // the home disk first; the list never changes
 	cluster string
 	changed broadcast.Change // announced when a disk changes its state
+	// isServing is set when Open returns. From then on the caller must be told of each disk that opens.
+	isServing bool
 
 	locks locks         // of blobs; see move
 	lists sync.RWMutex  // held shared by List; see move
@@ -135,11 +138,12 @@ func Open(ctx context.Context, cfg Config) (*Set, error) {
 	s.warnForgotten(used)
 	for _, d := range s.disks {
 		if !d.home {
-			s.loops.Go(func() { s.run(d, !d.listed) })
+			s.loops.Go(func() { s.run(d) })
 		}
 	}
 	s.loops.Go(func() { s.moveLoop(s.ctx) })
 	s.awaitOpened(ctx)
+	s.setState(func() { s.isServing = true })
 	return s, nil
 }
 
@@ -246,7 +250,7 @@ func (s *Set) Change(path string, change fs.DiskChange) error {
 	case fs.DiskDrain, fs.DiskUndrain:
 		return s.drain(d, change == fs.DiskDrain)
 	case fs.DiskOpen, fs.DiskNew:
-		return s.openAgain(d, change == fs.DiskNew)
+		return s.openAgain(d, change)
 	}
 	return fmt.Errorf("unknown change %q of a disk: %w", change, fs.ErrNotSupported)
 }

@@ -262,3 +262,19 @@ func TestDrain_MovesBlobsOfAStripe(t *testing.T) {
 		t.Errorf("the blob of the drained node is on %v, want g", got)
 	}
 }
+
+func TestCompute_TellsALostBlobFromOneThatCannotBeReached(t *testing.T) {
+	w, ids := newStripe(t)
+	info, _, _ := state.NewView(w.truth).Blob(ids[0])
+	lose := func(i int) { _ = w.nodes[six[i]].disk.Delete(t.Context(), ids[i:i+1]) }
+	lose(0)
+	lose(1)
+	w.nodes[six[2]].down.Store(true)
+	if _, err := w.nodes["f"].keeper.Compute(t.Context(), &info, 0, 1); fs.CodeOf(err) != fs.CodeUnavailable {
+		t.Errorf("a node is down: %v", err)
+	}
+	lose(3)
+	if _, err := w.nodes["f"].keeper.Compute(t.Context(), &info, 0, 1); fs.CodeOf(err) != fs.CodeCorrupt {
+		t.Errorf("three blobs are gone: %v", err)
+	}
+}

@@ -1,9 +1,14 @@
 package replica
 
 import (
+	"context"
+	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"dfs/blob"
+	"dfs/blob/memstore"
 	"dfs/fs"
 	"dfs/test/must"
 )
@@ -47,4 +52,75 @@ func TestUnreadableBlob_ConfirmsNoReplica(t *testing.T) {
 	if env.IsConfirmed(t.Context(), &w.table()[0].BlobInfo, nil, 1) {
 		t.Error("a replica counts as sound although nobody has read it")
 	}
+}
+
+// withFailedDisk is the store of a node whose other disks are full.
+type withFailedDisk struct {
+	*memstore.Store
+	since time.Time
+}
+
+func failDisk(n *node) {
+	n.keeper.env.Store = withFailedDisk{memstore.New(memstore.Config{Node: n.id, CapacityBytes: 1}), time.Now()}
+}
+
+func (s withFailedDisk) Get(context.Context, *fs.BlobInfo, uint32, uint32) (*blob.Range, error) {
+	return nil, &blob.DiskFailedError{Since: s.since}
+}
+
+func TestFailedDisk_KeepsItsReplicasUntilReplaceAfter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"]
+		w.settle()
+		n.keeper.env.ReplaceAfter = time.Minute
+		expect := func(when string, isListed bool, missing uint64) {
+			t.Helper()
+			must.Succeed(t, n.keeper.inspectOnce(t.Context()))
+			if c := n.keeper.Counts(); slices.Contains(w.replicas(id), "b") != isListed || c.Missing != missing || c.Healed > 0 {
+				t.Errorf("%s: the replicas are %v, and the counts %+v", when, w.replicas(id), c)
+			}
+		}
+		failDisk(n)
+		time.Sleep(59 * time.Second)
+		expect("before the time", true, 1)
+		n.keeper.env.Store = n.disk
+		expect("after the return", true, 0)
+		failDisk(n)
+		time.Sleep(time.Minute)
+		expect("after the time", false, 1)
+	})
+}
+
+func TestReturnedCopy_IsListedAgainWithoutATransfer(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	id := written(w, w.newWriter(), 1, w.ids...)[0].id
+	w.settle()
+	must.Succeed(t, w.nodes["b"].GiveUpReplicas(t.Context(), []fs.BlobID{id}))
+	w.catchUp()
+	sources := &readNodes{}
+	w.nodes["b"].pool.Open = sources.through(w)
+	w.nodes["a"].keeper.repairer.Round(t.Context())
+	if len(w.replicas(id)) != 3 || !slices.Equal(sources.ids, []fs.NodeID{"b"}) {
+		t.Errorf("the replicas are %v, and the target has read from %v", w.replicas(id), sources.ids)
+	}
+}
+
+// readNodes records the nodes that get a Get.
+type readNodes struct{ ids []fs.NodeID }
+
+type recordedStore struct {
+	*remote
+	in *readNodes
+}
+
+func (r *readNodes) through(w *world) func(fs.NodeInfo) (blob.Store, error) {
+	return func(n fs.NodeInfo) (blob.Store, error) { return recordedStore{&remote{w.nodes[n.ID]}, r}, nil }
+}
+
+func (s recordedStore) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
+	s.in.ids = append(s.in.ids, s.n.id)
+	return s.remote.Get(ctx, info, off, n)
 }

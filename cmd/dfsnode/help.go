@@ -85,7 +85,8 @@ stays in --dir, and so does the file data that is there already:
     dfsnode --dir /var/lib/dfs --store /mnt/a --store /mnt/b …
 
 If such a disk fails, fills up or is pulled out, the node continues without it. It copies the lost
-data from other nodes to its other disks. Two copies of the same data are never on the same node.
+data from other nodes to its other disks. Two copies of the same data are never on the same node. The
+node keeps trying to open the disk, and uses it again when it is back.
 
 Each DIR must be the mount point of a disk, or a directory on it. The node never starts to store data
 on a disk that is not mounted: DIR must be on another filesystem than --dir, and a disk that was used

@@ -13,10 +13,12 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+	"golang.org/x/time/rate"
 
 	"dfs/blob"
 	"dfs/blob/blobtest"
 	"dfs/fs"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -187,4 +189,30 @@ func TestStoreThatClosesSlowly_EndsBeforeTheNodeGivesUp(t *testing.T) {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})
+}
+
+func TestFullDisk_RefusesChangesAndKeepsItsProcess(t *testing.T) {
+	disk := t.TempDir()
+	if err := unix.Mount("none", disk, "tmpfs", 0, "size=128m"); err != nil {
+		t.Skipf("mounting a disk needs root: %v", err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
+	p, ids, filler := mustStart(t, Config{Path: disk, Create: true}), []fs.BlobID{blobtest.ID(1, 1)}, filepath.Join(disk, "filler")
+	must.Succeed(t, stage(t, p, 1))
+	if err := os.WriteFile(filler, make([]byte, 128<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
+		t.Fatal(err)
+	}
+	if err := p.Commit(t.Context(), ids); !errors.Is(err, fs.ErrNoSpace) {
+		t.Errorf("a write to the full disk: %v", err)
+	}
+	must.Succeed(t, os.Remove(filler), p.Commit(t.Context(), ids))
+}
+
+func TestStartLog_LimitsTheMessagesOfFailingAttempts(t *testing.T) {
+	p := &Process{cfg: Config{StartLog: rate.NewLimiter(0, 1)}, opened: make(chan struct{})}
+	first, second := p.levelFor(slog.LevelError), p.levelFor(slog.LevelError)
+	close(p.opened)
+	if open := p.levelFor(slog.LevelError); first != slog.LevelError || second != slog.LevelDebug || open != slog.LevelError {
+		t.Errorf("the levels are %v, %v, and with an open store %v", first, second, open)
+	}
 }

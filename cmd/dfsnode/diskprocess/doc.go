@@ -15,6 +15,8 @@ package diskprocess
 import (
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"dfs/blob"
 	"dfs/fs"
 )
@@ -32,6 +34,9 @@ type Config struct {
 	Compress               bool
 	ReserveBytes, MaxBytes uint64 // see badgerstore.Config
 	Debug                  bool   // log debug messages, too
+	// StartLog limits the messages that are logged until the store is open. All attempts to open one disk
+	// share it. nil: no limit.
+	StartLog *rate.Limiter `json:"-"`
 }
 
 // command is sent to a running process.
@@ -54,4 +59,5 @@ const (
 	hangsAfter  = 5 * time.Second // without a report
 	hangMax     = time.Minute     // without a report; then the disk has failed
 	closeMax    = 5 * time.Second
+	killMax     = time.Second // until a killed process counts as waiting for its disk
 )

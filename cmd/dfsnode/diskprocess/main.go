@@ -174,7 +174,7 @@ func (s *server) openStore() (store *badgerstore.Store, err error) {
 	for began := time.Now(); ; {
 		store, err = badgerstore.Open(context.Background(),
 			badgerstore.Config{Dir: s.dir(), NodeID: s.cfg.Node, ReserveBytes: s.cfg.ReserveBytes,
-				MaxBytes: s.cfg.MaxBytes, Keys: keys, Compress: s.cfg.Compress, Logger: s.log})
+				MaxBytes: s.cfg.MaxBytes, Keys: keys, Compress: s.cfg.Compress, Shared: sharedDisk(s.dir()), Logger: s.log})
 		if !errors.Is(err, fs.ErrBusy) || time.Since(began) > busyMax {
 			return store, err
 		}

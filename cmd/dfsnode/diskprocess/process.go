@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -32,6 +31,7 @@ type Process struct {
 
 	opened chan struct{} // closed when the store is open
 	ended  chan struct{} // closed when the process has ended, or was given up
+	gone   chan struct{} // closed when the process does not exist any more
 	failed chan error    // receives the reason
 
 	mu      sync.Mutex
@@ -44,7 +44,7 @@ type Process struct {
 // Start starts a process and waits until it has opened its store.
 func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Process, error) {
 	p := &Process{cfg: cfg, log: log.With("disk", cfg.Path), opened: make(chan struct{}), ended: make(chan struct{}),
-		failed: make(chan error, 1), heard: time.Now()}
+		gone: make(chan struct{}), failed: make(chan error, 1), heard: time.Now()}
 	if err := p.start(); err != nil {
 		return nil, fmt.Errorf("start the process for disk %s: %w", cfg.Path, err)
 	}
@@ -100,6 +100,7 @@ func (p *Process) start() error {
 		close(p.ended)
 		_ = p.child.Kill() // it may have ended, or hang in the disk until that responds
 		_ = cmd.Wait()     // the reason is known
+		close(p.gone)
 	}()
 	return p.send(&p.cfg)
 }
@@ -207,7 +208,8 @@ func (p *Process) relay(from *os.File) {
 	if len(crash) == 0 {
 		return
 	}
-	p.log.Error("the process for a disk has crashed", "output", strings.Join(crash, "\n"))
+	p.log.Log(context.Background(), p.levelFor(slog.LevelError), "the process for a disk has crashed",
+		"output", strings.Join(crash, "\n"))
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.crash = crash[0]
@@ -231,8 +233,21 @@ func (p *Process) logLine(line string) bool {
 			attrs = append(attrs, slog.Any(key, value))
 		}
 	}
-	p.log.LogAttrs(context.Background(), level, text, attrs...)
+	p.log.LogAttrs(context.Background(), p.levelFor(level), text, attrs...)
 	return true
+}
+
+// levelFor counts a message against Config.StartLog while the store is not open. It returns level, or
+// the debug level above the limit.
+func (p *Process) levelFor(level slog.Level) slog.Level {
+	select {
+	case <-p.opened:
+	default:
+		if level > slog.LevelDebug && p.cfg.StartLog != nil && !p.cfg.StartLog.Allow() {
+			return slog.LevelDebug
+		}
+	}
+	return level
 }
 
 // Failed implements disks.Store.
@@ -266,18 +281,33 @@ func (p *Process) SetCluster(id string) error {
 	return &processError{fmt.Sprintf("it has the file data of cluster %s, not of this one (%s)", own, id), fs.ErrWrongCluster}
 }
 
-// Close makes the process close its store and end. If that takes too long, the process is killed.
+// Close makes the process close its store and end. If that takes too long, the process is killed. If
+// it still exists then, the error tells disks.Set when it ends.
 func (p *Process) Close() error {
 	err := p.stdin.Close()
-	select {
-	case <-p.ended:
-	case <-time.After(closeMax):
-		err = errors.Join(err, p.child.Kill(),
-			fmt.Errorf("disk %s was not closed within %s: %w", p.cfg.Path, closeMax, fs.ErrTimeout))
-	}
-	if errors.Is(err, os.ErrProcessDone) || errors.Is(err, io.ErrClosedPipe) {
-		err = nil
+	if !p.endsWithin(closeMax) {
+		_ = p.child.Kill() // it may have ended just now
+		err = fmt.Errorf("disk %s was not closed within %s: %w", p.cfg.Path, closeMax, fs.ErrTimeout)
+		if !p.endsWithin(killMax) {
+			err = lingeringError{p.gone}
+		}
 	}
 	p.calls.Close()
 	return errors.Join(err, p.pipe.conn.Close())
 }
+
+func (p *Process) endsWithin(limit time.Duration) bool {
+	select {
+	case <-p.gone:
+		return true
+	case <-time.After(limit):
+		return false
+	}
+}
+
+// lingeringError says that a killed process has not ended. Linux cannot end one that waits for a disk.
+type lingeringError struct{ gone <-chan struct{} }
+
+func (lingeringError) Error() string            { return "its process still waits for the disk" }
+func (lingeringError) Unwrap() error            { return fs.ErrTimeout }
+func (e lingeringError) Ended() <-chan struct{} { return e.gone }

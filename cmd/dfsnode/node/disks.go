@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"dfs/blob/badgerstore"
 	"dfs/blob/disks"
@@ -36,7 +39,7 @@ func (n *Node) openDisks(ctx context.Context) (err error) {
 		return nil
 	}
 	cfg := disks.Config{Paths: n.cfg.Stores, HomePath: n.dir.Sub(datadir.Blobs),
-		Record: n.dir.Sub(datadir.Disks), Open: n.openDisk, Fence: n.fenced,
+		Record: n.dir.Sub(datadir.Disks), Open: n.diskOpener(), Fence: n.fenced,
 		Lost: n.diskLost, Bad: n.keeper.suspect, IsDamaged: n.keeper.damage.Has,
 		Moved: n.keeper.tell((*replica.Keeper).Moved), Faults: n.deps.Faults, Logger: n.log}
 	if n.home != nil {
@@ -50,14 +53,21 @@ func (n *Node) openDisks(ctx context.Context) (err error) {
 	return nil
 }
 
-func (n *Node) openDisk(ctx context.Context, path string, create bool) (disks.Store, error) {
-	p, err := diskprocess.Start(ctx, diskprocess.Config{Path: path, Node: n.dir.ID, Create: create, Apart: n.dir.Path,
-		Keys: n.keys.Plain(), Compress: n.cfg.Compress, ReserveBytes: uint64(n.cfg.Reserve),
-		MaxBytes: uint64(n.cfg.MaxBytes), Debug: n.log.Enabled(ctx, slog.LevelDebug)}, n.log)
-	if err != nil {
-		return nil, err // not p, which is nil but would not be as a disks.Store
+// diskOpener returns the function for disks.Config.Open.
+func (n *Node) diskOpener() func(context.Context, string, bool) (disks.Store, error) {
+	startLogs := map[string]*rate.Limiter{} // a failed disk is tried twice a minute, for ever
+	for _, path := range n.cfg.Stores {
+		startLogs[path] = rate.NewLimiter(rate.Every(10*time.Minute), 32)
 	}
-	return p, nil
+	return func(ctx context.Context, path string, create bool) (disks.Store, error) {
+		p, err := diskprocess.Start(ctx, diskprocess.Config{Path: path, Node: n.dir.ID, Create: create, Apart: n.dir.Path,
+			Keys: n.keys.Plain(), Compress: n.cfg.Compress, ReserveBytes: uint64(n.cfg.Reserve),
+			MaxBytes: uint64(n.cfg.MaxBytes), Debug: n.log.Enabled(ctx, slog.LevelDebug), StartLog: startLogs[path]}, n.log)
+		if err != nil {
+			return nil, err // not p, which is nil but would not be as a disks.Store
+		}
+		return p, nil
+	}
 }
 
 func (n *Node) diskStatus(ctx context.Context) []fs.DiskStatus {
@@ -79,7 +89,7 @@ func (n *Node) changeDisk(path string, change fs.DiskChange) error {
 	return n.disks.Change(path, change)
 }
 
-// diskLost tells the leader and the keeper that a disk has failed. It does not block.
+// diskLost tells the leader and the keeper that a disk has failed or returned. It does not block.
 func (n *Node) diskLost() {
 	n.losses.add()
 	n.keeper.tell((*replica.Keeper).Inspect)()

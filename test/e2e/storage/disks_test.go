@@ -140,9 +140,8 @@ func TestUnmountedDisk_IsLeftAloneAndADrainedOneIsEmpty(t *testing.T) {
 		t.Errorf("the node writes to the mount point of a disk that is not mounted: %v, %v", list, err)
 	}
 	a.Mount()
-	if r := c.Dfs(c.Addrs(), "node", "disk", "open", n.Name, a.Dir); r.Failure() != nil {
-		t.Fatal(r.Out, r.Err)
-	}
+	rig.AwaitDisk(t, c, n, a.Dir, "returns by itself", func(d fs.DiskStatus) bool { return d.State == fs.DiskWorks })
+	rig.Operate(t, c, 0, "node", "disk", "open", n.Name, a.Dir) // a script may still do that
 
 	home := filepath.Join(n.Data, "blobs")
 	for _, path := range []string{a.Dir, home} {

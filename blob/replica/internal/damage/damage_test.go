@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"dfs/fs"
 	"dfs/test/must"
@@ -63,4 +65,20 @@ func TestUnreadable_EndsOnlyWhenASourceMayBeBack(t *testing.T) {
 			t.Errorf("wrong after %+v", step)
 		}
 	}
+}
+
+func TestBlobOnAFailedDisk_IsSoughtAgainAfterLongerAndLongerPauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u, id, searches := &Unreadable{Members: func() []fs.NodeInfo { return nil }}, fs.BlobID{Session: 1, Counter: 1}, 0
+		for end := time.Now().Add(time.Hour); time.Now().Before(end); time.Sleep(time.Second) {
+			if epoch := u.Refresh(); !u.Has(id) {
+				u.Add(id, epoch)
+				u.ExpectDisk()
+				searches++
+			}
+		}
+		if searches != 6 {
+			t.Errorf("%d searches in an hour, want those after 0, 1, 3, 7, 15 and 31 minutes", searches)
+		}
+	})
 }

@@ -2,6 +2,7 @@ package damage
 
 import (
 	"sync"
+	"time"
 
 	"dfs/fs"
 )
@@ -16,7 +17,13 @@ type Unreadable struct {
 	ids   Set
 	epoch uint64
 	sizes map[fs.NodeID]uint64 // of the disks of the nodes that worked at the last look
+
+	endsAt time.Time     // of the epoch; zero: never. See ExpectDisk.
+	lasted time.Duration // the last epoch, if endsAt has ended it
 }
+
+// The epochs that ExpectDisk ends last twice as long each time, within these bounds.
+const epochMin, epochMax = time.Minute, 24 * time.Hour
 
 // A node has gained a disk if its size grows by more than one part in growthParts. Some filesystems
 // change their size a little all the time.
@@ -35,8 +42,11 @@ func (u *Unreadable) Refresh() (epoch uint64) {
 		}
 		sizes[n.ID] = n.Load.DiskTotalBytes
 		if before, worked := u.sizes[n.ID]; !worked || sizes[n.ID] > before+before/growthParts {
-			u.ids, u.epoch = Set{}, u.epoch+1
+			u.beginEpoch(0)
 		}
+	}
+	if !u.endsAt.IsZero() && time.Now().After(u.endsAt) {
+		u.beginEpoch(u.nextLength())
 	}
 	u.sizes = sizes
 	return u.epoch
@@ -46,7 +56,23 @@ func (u *Unreadable) Refresh() (epoch uint64) {
 func (u *Unreadable) Reset() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.ids, u.epoch = Set{}, u.epoch+1
+	u.beginEpoch(0)
+}
+
+func (u *Unreadable) beginEpoch(lasted time.Duration) {
+	u.ids, u.epoch, u.endsAt, u.lasted = Set{}, u.epoch+1, time.Time{}, lasted
+}
+
+func (u *Unreadable) nextLength() time.Duration { return min(max(2*u.lasted, epochMin), epochMax) }
+
+// ExpectDisk makes the epoch end after some time, because a failed disk may have one of the blobs. Its
+// node does not grow at its return if the disk is being drained, or shares a filesystem with another one.
+func (u *Unreadable) ExpectDisk() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.endsAt.IsZero() {
+		u.endsAt = time.Now().Add(u.nextLength())
+	}
 }
 
 // Add adds a blob, unless the epoch in which the search for it began is over.

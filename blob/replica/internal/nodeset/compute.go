@@ -104,6 +104,7 @@ func (j *Computation) collect(ctx context.Context) ([][]byte, error) {
 	}
 	call.want = max(0, j.Code.Data-known)
 	call.min = call.want
+	spare := len(call.queue) + len(call.fallback) - call.want
 	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
 	defer cancel()
 	err := call.run(ctx)
@@ -112,8 +113,12 @@ func (j *Computation) collect(ctx context.Context) ([][]byte, error) {
 		parts[i] = s.value
 	}
 	if missing := call.want - len(call.successes); missing > 0 {
-		return nil, fmt.Errorf("%d more of the other blobs are needed (%s): %w", missing, reasons(call.failures),
-			errors.Join(err, fs.ErrUnavailable))
+		err = errors.Join(err, fs.ErrUnavailable)
+		gone := slices.DeleteFunc(slices.Clone(call.failures), func(f failure) bool { return !isGone(f.err) })
+		if len(gone) > spare {
+			err = fs.ErrCorrupt // waiting would not help
+		}
+		return nil, fmt.Errorf("%d more of the other blobs are needed (%s): %w", missing, reasons(call.failures), err)
 	}
 	return parts, nil
 }
@@ -121,8 +126,8 @@ func (j *Computation) collect(ctx context.Context) ([][]byte, error) {
 // read gets the range of another blob of the stripe, padded with zeros.
 func (j *Computation) read(ctx context.Context, b *fs.BlobInfo) (part []byte, err error) {
 	n := min(j.to, b.Length) - j.from
-	err = fmt.Errorf("blob %s has no replica: %w", b.ID, fs.ErrNotExist)
-	for _, node := range slices.Concat(j.pool.Candidates(b)) { // also a node that has failed, which may be back
+	err = fmt.Errorf("blob %s has no replica: %w", b.ID, fs.ErrUnavailable) // an unlisted copy may return
+	for _, node := range slices.Concat(j.pool.Candidates(b)) {              // also a node that has failed, which may be back
 		if !slices.Contains(b.Replicas, node.ID) {
 			continue
 		}

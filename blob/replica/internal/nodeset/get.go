@@ -114,15 +114,14 @@ func (p *Pool) Read(ctx context.Context, node fs.NodeInfo, info *fs.BlobInfo, of
 }
 
 // getError returns the error of a Get for which no node had intact bytes. It returns ErrNotExist or
-// ErrCorrupt only if every node in info.Replicas has replied with one of these.
+// ErrCorrupt only if every node in info.Replicas has replied with one of these, and none of them may get
+// the blob back with a failed disk.
 func getError(info *fs.BlobInfo, failures []failure) error {
 	corrupt, said := false, map[fs.NodeID]bool{}
 	for _, f := range failures {
 		switch {
-		case errors.Is(f.err, fs.ErrCorrupt):
-			corrupt, said[f.node] = true, true
-		case errors.Is(f.err, fs.ErrNotExist):
-			said[f.node] = true
+		case isGone(f.err):
+			corrupt, said[f.node] = corrupt || errors.Is(f.err, fs.ErrCorrupt), true
 		case len(info.Replicas) == 0:
 			return fs.ErrUnavailable
 		}
@@ -134,4 +133,9 @@ func getError(info *fs.BlobInfo, failures []failure) error {
 		return fs.ErrCorrupt
 	}
 	return fs.ErrNotExist
+}
+
+// isGone reports whether a node has replied that its copy is damaged, or is missing for good.
+func isGone(err error) bool {
+	return errors.Is(err, fs.ErrCorrupt) || errors.Is(err, fs.ErrNotExist) && !errors.As(err, new(*blob.DiskFailedError))
 }

@@ -125,3 +125,15 @@ func TestGet_DistinguishesMissingDamagedAndUnreachableReplicas(t *testing.T) {
 		})
 	}
 }
+
+func TestGet_DoesNotTakeABlobOnAFailedDiskForLost(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, c *cluster) {
+		c.disks["a"].err = &blob.DiskFailedError{}
+		if _, err := c.get(1, "a", "b"); fs.CodeOf(err) != fs.CodeUnavailable || !c.set.pool.IsHealthy("a") {
+			t.Errorf("%v; the node counts as healthy: %v", err, c.set.pool.IsHealthy("a"))
+		}
+		if _, err := c.get(1, "b", "c"); fs.CodeOf(err) != fs.CodeNotExist {
+			t.Errorf("a blob that the node should not have: %v", err)
+		}
+	})
+}

@@ -51,6 +51,10 @@ func (in *Inspector) healOrRecord(ctx context.Context, id fs.BlobID, fault error
 	case errors.Is(fault, fs.ErrNotExist) && in.mayBeDeleted(ctx, id):
 		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelInfo), "a blob is missing, but it may have been deleted, "+
 			"because this node's metadata is old; the next inspection tells", "blob", id.String(), "err", err)
+	case errors.Is(err, errAwaitsDisk):
+		in.Damage.Add(id) // so the copy counts again only after it has been verified
+		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelInfo), "a copy of a blob may be on a failed disk, "+
+			"and no other disk of this node has space; the node waits for the disk", "blob", id.String())
 	default:
 		in.Damage.Add(id)
 		in.Counters.Lost.Add(1)
@@ -99,7 +103,7 @@ func (in *Inspector) heal(ctx context.Context, id fs.BlobID, fault error) (bool,
 	// last one that is listed.
 	dispensable := errors.Is(fault, fs.ErrNotExist) && (len(r.Replicas) > 1 || r.Stripe != nil)
 	if u, err := in.Store.Usage(ctx); err == nil && u.ReadOnly && dispensable {
-		return false, errors.Join(fs.ErrNoSpace, in.giveUpReplica(ctx, id))
+		return false, errors.Join(fs.ErrNoSpace, in.giveUpReplica(ctx, &r.BlobInfo))
 	}
 	b, err := in.ReadToHeal(ctx, r, fault)
 	if err != nil {
@@ -112,7 +116,7 @@ func (in *Inspector) heal(ctx context.Context, id fs.BlobID, fault error) (bool,
 	label := in.labels.Next(blob.HealSession, at, 0)
 	err = in.Step("heal.stage", func() error { return in.restage(ctx, label, b) })
 	if errors.Is(err, fs.ErrNoSpace) {
-		return false, errors.Join(err, in.giveUpReplica(ctx, id))
+		return false, errors.Join(err, in.giveUpReplica(ctx, &r.BlobInfo))
 	}
 	if err != nil {
 		return false, err
@@ -146,11 +150,20 @@ func (in *Inspector) expectedHere(ctx context.Context, id fs.BlobID) (*catalog.B
 	return r, at, err
 }
 
+var errAwaitsDisk = errors.New("the node waits for a failed disk")
+
 // giveUpReplica asks the leader to remove this node from the blob's replicas, so that repair makes
-// a copy elsewhere.
-func (in *Inspector) giveUpReplica(ctx context.Context, id fs.BlobID) error {
+// a copy elsewhere. A failed disk gets as much time to return as a dead node does.
+func (in *Inspector) giveUpReplica(ctx context.Context, info *fs.BlobInfo) error {
+	_, err := blob.Verify(ctx, in.Store, info)
+	if !task.IsBadCopy(err) { // the disk has returned meanwhile, or is being opened
+		return errAwaitsDisk
+	}
+	if disk, ok := errors.AsType[*blob.DiskFailedError](err); ok && time.Since(disk.Since) < in.ReplaceAfter {
+		return errAwaitsDisk
+	}
 	return in.Step("heal.disown", func() error {
-		if err := in.Meta.GiveUpReplicas(ctx, []fs.BlobID{id}); err != nil {
+		if err := in.Meta.GiveUpReplicas(ctx, []fs.BlobID{info.ID}); err != nil {
 			return fmt.Errorf("remove this node from the blob's replicas: %w", err)
 		}
 		return nil

@@ -34,7 +34,7 @@ type KeeperConfig struct {
 	Grace        time.Duration // delay before a garbage blob is deleted; default 30 s
 	InspectEvery time.Duration // period of comparing store and metadata; default 10 min
 	ScrubEvery   time.Duration // period of verifying all bytes in the store; default 7 days
-	ReplaceAfter time.Duration // delay before a dead node's replicas are replaced; default 10 min
+	ReplaceAfter time.Duration // delay before the replicas of a dead node or a failed disk move; default 10 min
 
 	// RepairParallel limits concurrent heals, Delete calls for garbage, and the tasks in which one node
 	// takes part: half as the source, and half as the target. Default 8.

@@ -28,6 +28,7 @@ type search struct {
 	faults map[copyID]error
 	rotten bool // a copy is damaged, and may have intact chunks
 	unsure bool // a working node has not said whether its copy is intact
+	isAway bool // a node may have a copy on a failed disk
 }
 
 type copyID struct {
@@ -71,7 +72,9 @@ func (s *search) run(ctx context.Context, info *fs.BlobInfo, inStripe bool) (*bl
 		}
 	}
 	if !s.unsure && ctx.Err() == nil && s.isCurrent(ctx, info) {
-		s.Unreadable.Add(info.ID, epoch)
+		if s.Unreadable.Add(info.ID, epoch); s.isAway {
+			s.Unreadable.ExpectDisk()
+		}
 	}
 	return nil, failed
 }
@@ -182,5 +185,6 @@ func (s *search) note(node fs.NodeInfo, id fs.BlobID, fault error) {
 	defer s.mu.Unlock()
 	s.faults[copyID{node.ID, id}] = fault
 	s.rotten = s.rotten || errors.Is(fault, fs.ErrCorrupt)
+	s.isAway = s.isAway || errors.As(fault, new(*blob.DiskFailedError))
 	s.unsure = s.unsure || !IsBadCopy(fault) && !node.State.IsGone()
 }

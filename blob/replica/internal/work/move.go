@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"dfs/blob"
 	"dfs/blob/replica/internal/task"
@@ -21,13 +22,14 @@ func moveAll(ctx context.Context, env *task.Env, label blob.Tx, moves []blob.Mov
 		return nil, err
 	}
 	results, blobs := make([]blob.MoveResult, len(moves)), make([]*blob.Blob, len(moves))
+	sources := sourcesOf(ctx, env, moves)
 	var err error // of the last read
 	for i, m := range moves {
 		if m.Target == "" {
 			continue
 		}
 		if !errors.Is(err, context.DeadlineExceeded) { // or a hung source would cost a time-out for each blob
-			blobs[i], err = env.ReadWhole(ctx, "repair.read", &m.Blob, m.InStripe, m.Source)
+			blobs[i], err = env.ReadWhole(ctx, "repair.read", &m.Blob, m.InStripe, sources[i])
 		}
 		results[i].ReadError = errorText(err)
 	}
@@ -45,6 +47,25 @@ func moveAll(ctx context.Context, env *task.Env, label blob.Tx, moves []blob.Mov
 		results[i].Confirmed = confirm(ctx, env, m, results[i].Staged)
 	}
 	return &blob.TaskResult{Moves: results}, ctx.Err()
+}
+
+// ownCopiesWait limits the search for own copies, because a disk may hang.
+const ownCopiesWait = time.Second
+
+// sourcesOf returns the node to read first for each move. If the target still has an unlisted copy, as
+// on a disk that has returned, that copy is verified in place and needs no transfer.
+func sourcesOf(ctx context.Context, env *task.Env, moves []blob.Move) []fs.NodeID {
+	ctx, cancel := context.WithTimeout(ctx, ownCopiesWait)
+	defer cancel()
+	sources := make([]fs.NodeID, len(moves))
+	for i, m := range moves {
+		if sources[i] = m.Source; m.Target == env.Node {
+			if _, err := env.Store.Get(ctx, &m.Blob, 0, 1); err == nil {
+				sources[i] = env.Node
+			}
+		}
+	}
+	return sources
 }
 
 func checkMoves(moves []blob.Move) error {

@@ -26,8 +26,8 @@ const diskOpenLong = `Makes a node use a disk again that has failed, was not mou
 in its old place. If it is a new, empty one, give --new: the node then starts to store file data on
 it. What was lost has been copied to other disks already.
 
-Restarting the node opens all its disks again, too, apart from new ones. As a service of systemd, the
-node may not see disks that were mounted after its start. Then restart it first.`
+The node also tries each failed disk by itself, so only a new disk needs this command. As a service of
+systemd, the node may not see disks that were mounted after its start. Then restart it first.`
 
 const nodeReplaceLong = `Moves all file data of a node to other nodes, and then removes the node for good. Start the new node
 before. If the old one has failed already, its data is copied from the other replicas.`

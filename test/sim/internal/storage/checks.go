@@ -189,9 +189,14 @@ func (s *Nodes) checkCode(c *command.MakeStripe) {
 }
 
 // checkGivingUp fails the run if a node gives up a copy that may be needed: one that no fault has hit, or a
-// damaged one before the node has read the blob from others.
+// damaged one before the node has read the blob from others. A disk that is away must get its time.
 func (p *process) checkGivingUp(id fs.BlobID) {
-	if needed(p.s.View(), id) == nil || !p.has(id) || time.Since(p.missed[id]) < actMax {
+	for _, d := range p.drives {
+		if d.copies[id] != nil && p.spoilt[id].IsZero() && time.Now().Before(d.awayUntil) && time.Since(d.failedAt) < replaceAfter {
+			p.s.cfg.Failf("removal: node %s gives up blob %v, although disk %s has only just failed", p.id, id, d.path)
+		}
+	}
+	if needed(p.s.View(), id) == nil || !p.has(id) || time.Since(p.missed[id]) < actMax || p.wasAway(time.Now().Add(-actMax)) {
 		return
 	}
 	hasRead := slices.ContainsFunc(p.s.joined, func(n *node) bool { return n != p.node && n.wasReadBy(p, id) })

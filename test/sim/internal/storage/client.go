@@ -96,7 +96,8 @@ func (c *Client) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*bl
 	if err == nil {
 		c.s.checkBytes(info.ID, r.Off, r.Data)
 	}
-	if isDamage(err) && slices.ContainsFunc(info.Replicas, func(id fs.NodeID) bool { return !isDamage(got[id]) }) {
+	mayHave := func(id fs.NodeID) bool { return !isDamage(got[id]) || errors.As(got[id], new(*blob.DiskFailedError)) }
+	if isDamage(err) && slices.ContainsFunc(info.Replicas, mayHave) {
 		c.s.cfg.Failf("missing: blob %v counts as lost, but %v have replied %v", info.ID, info.Replicas, got)
 	}
 	return r, err

@@ -30,6 +30,10 @@ type drive struct {
 	closedUntil             time.Time // opening it takes so long
 	unusedUntil             time.Time // it is broken or drained, so its space does not count
 	hasRestarted            bool      // so the set of disks may give it up after its next failure
+
+	goneUntil time.Time // it cannot be opened, but keeps its blobs
+	awayUntil time.Time // the set of disks may lack its blobs
+	failedAt  time.Time // when it first failed in this process
 }
 
 // medium has the blobs of a drive.
@@ -43,6 +47,17 @@ func (d *drive) list() []blob.Entry {
 		return nil
 	}
 	return must.Get(d.blobs.List(context.Background(), fs.BlobID{}, blob.ListMax))
+}
+
+// fail ends the process that has opened the drive.
+func (d *drive) fail() {
+	d.failedAt = cmp.Or(d.failedAt, time.Now())
+	d.failed <- errBroken
+}
+
+// wasAway reports whether a drive of the node has been away with its blobs since some time.
+func (n *node) wasAway(since time.Time) bool {
+	return slices.ContainsFunc(n.drives, func(d *drive) bool { return !d.awayUntil.Before(since) })
 }
 
 // erase loses all blobs.
@@ -76,6 +91,9 @@ func (p *process) openDrive(ctx context.Context, path string, create bool) (disk
 	d := p.drives[slices.IndexFunc(p.drives, func(d *drive) bool { return d.path == path })]
 	if err := retry.Sleep(ctx, time.Until(d.closedUntil)); err != nil {
 		return nil, err
+	}
+	if time.Now().Before(d.goneUntil) {
+		return nil, errBroken
 	}
 	if d.spare.blobs != nil {
 		d.medium, d.spare = d.spare, medium{}

@@ -204,33 +204,57 @@ func (d *drive) status() fs.DiskStatus {
 }
 
 func (d *drive) awaitState(want fs.DiskState) {
+	end := time.Now().Add(calmMax)
 	for time.Sleep(time.Millisecond); d.status().State != want; {
+		if time.Now().After(end) {
+			d.node.s.cfg.Failf("disk: %s is in the state %q, and not %q", d.path, d.status().State, want)
+		}
 		time.Sleep(100 * time.Millisecond)
 	}
 }
 
-// ReplaceDisk breaks a disk of a running node, perhaps after draining it. Later it puts in a new one, or the
-// old one with its blobs.
+// ReplaceDisk breaks a disk of a running node, perhaps after draining it. Later an operator puts in a new
+// one, or the old one returns by itself with its blobs.
 func (f Fault) ReplaceDisk() {
 	f.withDrive(func(d *drive) {
 		store := d.node.proc.store
 		if f.Pick(2) == 0 && store.Change(d.path, fs.DiskDrain) == nil {
 			f.await(func() bool { return d.status().Blobs == 0 })
 		}
-		if old, change := d.medium, fs.DiskNew; f.tryErase(d) {
-			d.failed <- errBroken
+		if old := d.medium; f.tryErase(d) {
+			d.fail()
 			time.Sleep(f.Lasts)
 			d.awaitState(fs.DiskFailed)
-			if f.Pick(2) == 0 {
+			if d.hasRestarted = f.Pick(2) == 0; d.hasRestarted {
 				f.Notef(string(d.node.id), "gets disk %s back", d.path)
-				d.spare, change = old, fs.DiskOpen
+				d.spare = old
+			} else {
+				must.Do(store.Change(d.path, fs.DiskNew))
 			}
-			must.Do(store.Change(d.path, change))
 			d.awaitState(fs.DiskWorks)
-			d.hasRestarted = false
 		}
 		must.Do(store.Change(d.path, fs.DiskUndrain))
 	})
+}
+
+// UnplugDisks takes disks away for a while, perhaps those of all nodes. They return with their blobs, and no
+// operator helps.
+func (f Fault) UnplugDisks() {
+	drives := slices.DeleteFunc(slices.Clone(f.pickDrives()), func(d *drive) bool { return d.node.busy || f.node(d.node.id) == nil })
+	never := time.Now().AddDate(1, 0, 0)
+	for _, d := range drives {
+		d.node.busy, d.hasRestarted = true, true
+		d.goneUntil, d.awayUntil, d.unusedUntil = time.Now().Add(f.Lasts), never, never
+		d.fail()
+	}
+	time.Sleep(f.Lasts)
+	for _, d := range drives {
+		d.awaitState(fs.DiskWorks)
+		d.awayUntil, d.unusedUntil = time.Now(), time.Now()
+	}
+	for _, d := range drives {
+		d.node.busy = false
+	}
 }
 
 // DrainDisk moves the blobs of a disk to another one, and keeps the disk.
@@ -248,7 +272,7 @@ func (f Fault) RestartDisk() {
 	f.withNode(func(n *node) {
 		if d := n.drives[f.Pick(f.cfg.Disks)]; !d.hasRestarted {
 			d.hasRestarted, d.closedUntil = true, time.Now().Add(f.Lasts)
-			d.failed <- errBroken
+			d.fail()
 			time.Sleep(f.Lasts)
 			d.awaitState(fs.DiskWorks)
 		}

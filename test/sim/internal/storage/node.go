@@ -114,14 +114,14 @@ func (n *node) start() {
 		Lost: func() { broadcast.Notify(lost) }, Bad: func(id fs.BlobID) { p.keeper.Suspect(id) },
 		IsDamaged: n.damage.Has}
 	for _, d := range n.drives {
-		cfg.Paths, d.hasRestarted = append(cfg.Paths, d.path), false
+		cfg.Paths, d.hasRestarted, d.failedAt = append(cfg.Paths, d.path), false, time.Time{}
 	}
 	p.store = must.Get(disks.Open(p.ctx, cfg))
 	p.learnNodes()
 	p.keeper = must.Get(replica.StartKeeper(replica.KeeperConfig{Node: n.id, Store: p.storeFor(keeper), Set: p.peers.Set, Meta: p,
 		Catalog: watchedCatalog{&catalog.Local{Source: source{p}, Seen: &catalog.Seen{}, Wait: catalog.WaitMax}, p},
 		Term:    p.firstTerm, KeepUnlisted: n.hasAside, IsDisputed: s.isDisputed, Grace: grace, Repack: p.repack,
-		SweepEvery: 5 * time.Second, InspectEvery: inspectEvery, ScrubEvery: s.cfg.ScrubEvery, ReplaceAfter: 4 * time.Second,
+		SweepEvery: 5 * time.Second, InspectEvery: inspectEvery, ScrubEvery: s.cfg.ScrubEvery, ReplaceAfter: replaceAfter,
 		Code: func(*state.BlobRecord) stripe.Code { return s.cfg.Code }, CodeAfter: 2 * time.Second, CodeBytesMin: 1,
 		ScrubFile: filepath.Join(n.dir, "scrub"), Damage: &n.damage, Logger: log}))
 	must.Do(p.store.SetCluster("sim"))
@@ -130,7 +130,10 @@ func (n *node) start() {
 	go p.run(lost)
 }
 
-const inspectEvery = 10 * time.Second
+const (
+	inspectEvery = 10 * time.Second
+	replaceAfter = 4 * time.Second
+)
 
 // run has the node's votes voided at its start and after the loss of a disk, and closes it at its end.
 func (p *process) run(lost <-chan struct{}) {

@@ -75,7 +75,8 @@ func (w watchedStore) checkFull(since time.Time) {
 func (w watchedStore) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
 	began := time.Now()
 	r, err := w.Set.Get(w.mark(ctx), info, off, n)
-	if errors.Is(err, fs.ErrNotExist) && w.p.hasHadSince(info.ID, began) {
+	isExcused := errors.As(err, new(*blob.DiskFailedError)) && w.p.wasAway(began)
+	if errors.Is(err, fs.ErrNotExist) && w.p.hasHadSince(info.ID, began) && !isExcused {
 		w.failf("missing: node %s says that it lacks blob %v, which it has", w.p.id, info.ID)
 	}
 	return r, err
@@ -84,8 +85,8 @@ func (w watchedStore) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32)
 func (w watchedStore) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error) {
 	began := time.Now()
 	list, err := w.Set.List(w.mark(ctx), after, limit)
-	if err != nil {
-		return nil, err
+	if err != nil || w.p.wasAway(began) {
+		return list, err
 	}
 	for _, d := range w.p.drives {
 		for id := range d.copies {

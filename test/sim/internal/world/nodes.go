@@ -24,6 +24,7 @@ var nodeFaults = []kind{
 	{"node-lags", 3, atNodes(storage.Fault.Lag)}, {"address-swapped", 1, atNodes(storage.Fault.SwapAddress)},
 	{"late-requests", 2, atNodes(storage.Fault.DelayRequests)}, {"recovery", 1, atNodes(storage.Fault.Recover)},
 	{"disk-drained", 2, atNodes(storage.Fault.DrainDisk)}, {"compactor", 2, (*caller).compactor},
+	{"disks-unplugged", 3, atNodes(storage.Fault.UnplugDisks)},
 }
 
 func (w *world) newNodes() *storage.Nodes {

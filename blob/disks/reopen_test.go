@@ -1,0 +1,134 @@
+package disks
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/blob"
+	"dfs/fs"
+	"dfs/test/must"
+)
+
+// lineCounter counts the messages of a log.
+type lineCounter struct{ atomic.Int64 }
+
+func (c *lineCounter) Write(p []byte) (int, error) {
+	c.Add(1)
+	return len(p), nil
+}
+
+func expectState(t *testing.T, s *Set, path string, want fs.DiskState) {
+	t.Helper()
+	synctest.Wait()
+	if d := stateOf(t, s, path); d.State != want {
+		t.Fatalf("the disk is %+v, want the state %q", d, want)
+	}
+}
+
+func TestMissingDisk_IsTriedForEverAndReturnsWithItsBlobs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, lines := newMachine(t, 2, 0), &lineCounter{}
+		m.log = slog.New(slog.NewTextHandler(lines, nil))
+		s, path := m.open(), m.paths[0]
+		blobs, d, pulledAt := fill(t, s, 50), m.disk(path), time.Now()
+		m.pull(path)
+		time.Sleep(24 * time.Hour)
+		expectState(t, s, path, fs.DiskFailed)
+		if failures, tries := stateOf(t, s, path).Failures, m.opens.Load(); failures != 1 || tries > 24*60*4+20 || lines.Load() > 30 {
+			t.Errorf("a day has brought %d failures, %d attempts and %d lines in the log", failures, tries, lines.Load())
+		}
+		info := must.Get(d.List(t.Context(), fs.BlobID{}, 1))[0]
+		_, err := s.Get(t.Context(), &fs.BlobInfo{ID: info.ID, Length: info.Length, Sum: info.Sum}, 0, 1)
+		if away, ok := errors.AsType[*blob.DiskFailedError](err); !ok || !away.Since.Equal(pulledAt) {
+			t.Errorf("a blob on the failed disk: %v", err)
+		}
+
+		m.slow = make(chan struct{})
+		told := m.lost.Load()
+		m.putBack(path, d)
+		time.Sleep(openPauseMax)
+		expectState(t, s, path, fs.DiskFailed) // while it is being opened, the keeper can go on
+		must.Get(s.List(t.Context(), fs.BlobID{}, 1))
+		close(m.slow)
+		expectState(t, s, path, fs.DiskWorks)
+		if n := missing(t, s, blobs); n > 0 || m.lost.Load() != told+1 {
+			t.Errorf("%d blobs are missing, and the return was reported %d times", n, m.lost.Load()-told)
+		}
+		must.Succeed(t, s.Change(path, fs.DiskOpen)) // the operator comes too late
+	})
+}
+
+func TestDiskThatFailsAgainAndAgain_IsOpenedLessAndLessOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, 1, 0)
+		s, path := m.open(), m.paths[0]
+		for end := time.Now().Add(time.Hour); time.Now().Before(end); time.Sleep(time.Second) {
+			if stateOf(t, s, path).State == fs.DiskWorks {
+				m.disk(path).failed <- errors.New("sync failed")
+			}
+		}
+		if n := m.opens.Load(); n < 10 || n > 25 {
+			t.Errorf("the disk was opened %d times in an hour", n)
+		}
+		time.Sleep(flapPauseMax + stableAfter + time.Second)
+		expectState(t, s, path, fs.DiskWorks)
+		m.disk(path).failed <- errors.New("killed")
+		expectState(t, s, path, fs.DiskWorks) // the old failures do not count any more
+	})
+}
+
+// stuckProcess is the error of a store whose process cannot be killed.
+type stuckProcess chan struct{}
+
+func (stuckProcess) Error() string            { return "stuck" }
+func (p stuckProcess) Ended() <-chan struct{} { return p }
+
+func TestHungDisk_IsOpenedWhenItsProcessHasEndedOrTheOperatorAsks(t *testing.T) {
+	for _, byOperator := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			m, process := newMachine(t, 1, 0), make(stuckProcess)
+			s, path := m.open(), m.paths[0]
+			m.disk(path).closeErr = process
+			m.disk(path).failed <- errors.New("no answer")
+			time.Sleep(time.Hour)
+			expectState(t, s, path, fs.DiskFailed)
+			if d := stateOf(t, s, path); m.opens.Load() != 1 || !strings.Contains(d.Error, "no answer; stuck") {
+				t.Errorf("the disk was opened %d times, and is %+v", m.opens.Load(), d)
+			}
+			if byOperator {
+				must.Succeed(t, s.Change(path, fs.DiskOpen))
+			} else {
+				close(process)
+			}
+			expectState(t, s, path, fs.DiskWorks)
+		})
+	}
+}
+
+// An empty disk in the place of a failed one may be the wrong one.
+func TestLaterAttempts_CreateAStoreOnlyOnADiskThatWasNeverUsed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, 1, 0)
+		must.Succeed(t, m.open().Close())
+		var onUsed, onNew atomic.Int64
+		s := must.Get(Open(t.Context(), Config{Paths: []string{m.paths[0], "/mnt/new"}, Record: m.record,
+			Open: func(_ context.Context, path string, create bool) (Store, error) {
+				if create {
+					map[bool]*atomic.Int64{true: &onUsed, false: &onNew}[path == m.paths[0]].Add(1)
+				}
+				return nil, fs.ErrNotExist
+			}}))
+		defer func() { must.Succeed(t, s.Close()) }()
+		must.Succeed(t, s.Change(m.paths[0], fs.DiskNew))
+		time.Sleep(time.Hour)
+		if onUsed.Load() != 1 || onNew.Load() < 2 {
+			t.Errorf("%d attempts to create a store on the used disk, and %d on the new one", onUsed.Load(), onNew.Load())
+		}
+	})
+}
