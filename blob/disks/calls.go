@@ -206,35 +206,3 @@ func (s *Set) Staged(ctx context.Context) (list []blob.Entry, err error) {
 	}
 	return list, nil
 }
-
-// Usage implements blob.Store. The space of a disk that is being drained does not count, so that
-// the cluster moves replicas to other nodes if this one gets too full. If a disk is being opened and
-// the others are more than half full, the space is unknown and both numbers are 0. Otherwise the node
-// could seem full, and the cluster would purge the trash.
-func (s *Set) Usage(ctx context.Context) (all blob.Usage, err error) {
-	if ctx.Err() != nil {
-		return all, context.Cause(ctx)
-	}
-	open, complete := s.working()
-	all.ReadOnly = true
-	for _, m := range open {
-		u, err := m.store.Usage(ctx)
-		if err != nil {
-			if m.home {
-				return all, err
-			}
-			continue
-		}
-		all.UsedBytes, all.Content = all.UsedBytes+u.UsedBytes, all.Content+u.Content
-		all.Blobs, all.Staged = all.Blobs+u.Blobs, all.Staged+u.Staged
-		if !m.draining {
-			all.TotalBytes, all.FreeBytes = all.TotalBytes+u.TotalBytes, all.FreeBytes+u.FreeBytes
-			all.FreeingBytes += u.FreeingBytes
-			all.ReadOnly = all.ReadOnly && u.ReadOnly
-		}
-	}
-	if !complete && all.FreeBytes < all.TotalBytes/2 {
-		all.TotalBytes, all.FreeBytes, all.FreeingBytes = 0, 0, 0
-	}
-	return all, nil
-}

@@ -32,6 +32,7 @@ type testDisk struct {
 	onMiss atomic.Pointer[func()] // called once, after a Get has failed
 
 	closeErr error
+	device   uint64
 }
 
 func (d *testDisk) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error) {
@@ -51,6 +52,7 @@ func (d *testDisk) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*
 	return r, err
 }
 
+func (d *testDisk) Device() uint64          { return d.device }
 func (d *testDisk) Failed() <-chan error    { return d.failed }
 func (d *testDisk) Hangs() bool             { return d.hangs.Load() }
 func (d *testDisk) SetCluster(string) error { return nil }
@@ -414,4 +416,24 @@ func TestDrop_IsCounted(t *testing.T) {
 	if err := s.Drop(t.Context(), nil); err != nil || s.Drops() != 1 {
 		t.Errorf("%d drops, %v", s.Drops(), err)
 	}
+}
+
+func TestStoresOnOneFilesystem_CountItsSpaceOnce(t *testing.T) {
+	m := newMachine(t, 3, 1<<30)
+	for i, device := range []uint64{7, 7, 8} {
+		m.disk(m.paths[i]).device = device
+	}
+	s := m.open()
+	expect := func(when string, gib uint64) {
+		t.Helper()
+		if u := must.Get(s.Usage(t.Context())); u.TotalBytes != gib<<30 || u.FreeBytes != gib<<30 {
+			t.Errorf("%s: %+v, want %d GiB", when, u, gib)
+		}
+	}
+	expect("two filesystems", 2)
+	s.cfg.MaxBytes = 1 << 30
+	expect("three stores with a limit", 3)
+	s.cfg.MaxBytes = 0
+	must.Succeed(t, s.Change(m.paths[0], fs.DiskDrain))
+	expect("one of the two stores is drained", 2)
 }

@@ -14,7 +14,8 @@ import (
 	"dfs/fs/broadcast"
 )
 
-// Store is the store on one disk.
+// Store is the store on one disk. It may have a method Device() uint64 that identifies its filesystem,
+// so that stores which share one count its space once.
 type Store interface {
 	blob.Store
 	// Staged returns all staged blobs, without a look at the others.
@@ -44,6 +45,8 @@ type Config struct {
 	// and otherwise returns ErrNotExist. It must return when ctx ends. If its error, or that of
 	// Store.Close, has a method Ended() <-chan struct{}, the next attempt waits for that channel.
 	Open func(ctx context.Context, path string, create bool) (Store, error)
+	// MaxBytes is the limit that each store has for its files; 0: none.
+	MaxBytes uint64
 	// Fence reports whether the session with this epoch has ended; nil: no session has.
 	Fence func(fs.Epoch, fs.SessionID) bool
 	// Lost is called when the Set may have other blobs than before: a disk has failed, or was opened

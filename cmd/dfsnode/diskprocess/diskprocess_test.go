@@ -216,3 +216,22 @@ func TestStartLog_LimitsTheMessagesOfFailingAttempts(t *testing.T) {
 		t.Errorf("the levels are %v, %v, and with an open store %v", first, second, open)
 	}
 }
+
+// The data directory is on a disk of its own.
+func TestNewStoreOnTheSystemDisk_NeedsItsDirectory(t *testing.T) {
+	const elsewhere = "/proc"
+	system := t.TempDir()
+	s := &server{cfg: Config{Path: filepath.Join(system, "mnt"), Create: true, Apart: elsewhere}}
+	must.Succeed(t, os.Mkdir(s.cfg.Path, 0o700), s.checkPlace(elsewhere))
+	if err := s.checkPlace(system); !errors.Is(err, fs.ErrInvalid) || !strings.Contains(err.Error(), "not mounted") {
+		t.Errorf("an empty mount point: %v", err)
+	}
+	must.Succeed(t, os.Mkdir(s.dir(), 0o700), s.checkPlace(system))
+}
+
+func TestProcess_KnowsItsFilesystem(t *testing.T) {
+	p := mustStart(t, Config{Create: true})
+	if want := must.Get(DeviceOf(p.cfg.Path)); p.Device() != want {
+		t.Errorf("the device is %d, want %d", p.Device(), want)
+	}
+}

@@ -26,8 +26,8 @@ type Config struct {
 	Path   string // of the disk; the store is in the directory "blobs" there
 	Node   fs.NodeID
 	Create bool // start a new store if there is none
-	// Apart is a directory on the system's disk. A new store is not created on the same filesystem:
-	// then the disk is not mounted.
+	// Apart is the node's data directory. A new store is not created on its filesystem, nor by mistake on
+	// that of "/": then the disk is not mounted.
 	Apart string
 
 	Keys                   [][]byte // as returned by keyring.Keys.Plain
@@ -46,6 +46,7 @@ type command struct{ Cluster string }
 type report struct {
 	Usage   *blob.Usage // set when the store is open
 	Cluster string      // the id in the store; sent with Usage
+	Device  uint64      // of the store's filesystem; sent with Usage
 	Error   string      // why the process ends
 	Code    fs.Code     // of the error
 }

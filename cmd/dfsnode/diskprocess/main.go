@@ -14,8 +14,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"dfs/blob/badgerstore"
 	"dfs/blob/blobrpc"
 	"dfs/cluster/directcall"
@@ -136,6 +134,10 @@ const probeEvery = 10 * time.Second
 // disk.
 func (s *server) probe(store *badgerstore.Store) error {
 	ctx := context.Background() // if the disk hangs, this process is killed
+	device, err := DeviceOf(s.dir())
+	if err != nil {
+		return err
+	}
 	for probed := (time.Time{}); ; time.Sleep(reportEvery) {
 		if time.Since(probed) > probeEvery {
 			if err := service.ProbeDisk(s.dir(), nil); err != nil {
@@ -150,7 +152,7 @@ func (s *server) probe(store *badgerstore.Store) error {
 		if err != nil {
 			return err
 		}
-		s.report(&report{Usage: &u, Cluster: store.Cluster()})
+		s.report(&report{Usage: &u, Cluster: store.Cluster(), Device: device})
 	}
 }
 
@@ -164,7 +166,7 @@ func (s *server) openStore() (store *badgerstore.Store, err error) {
 	done := make(chan struct{})
 	defer close(done)
 	go s.reportProgress(done)
-	if err := s.checkPlace(); err != nil {
+	if err := s.checkPlace("/"); err != nil {
 		return nil, err
 	}
 	keys, err := keyring.FromPlain(s.cfg.Keys)
@@ -196,24 +198,4 @@ func (s *server) reportProgress(done <-chan struct{}) {
 			}
 		}
 	}
-}
-
-// checkPlace makes sure that no store is created where the disk should be mounted.
-func (s *server) checkPlace() error {
-	_, err := os.Stat(filepath.Join(s.dir(), badgerstore.FormatFile))
-	if !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	if !s.cfg.Create {
-		return &processError{"there is no file data of this node: the disk is not mounted, or is another one", fs.ErrNotExist}
-	}
-	var disk, system unix.Stat_t
-	if err := errors.Join(unix.Stat(s.cfg.Path, &disk), unix.Stat(s.cfg.Apart, &system)); err != nil {
-		return err
-	}
-	if disk.Dev == system.Dev {
-		const text = "the disk is not mounted: its directory is on the same filesystem as the data directory "
-		return &processError{text + s.cfg.Apart, fs.ErrInvalid}
-	}
-	return nil
 }

@@ -38,6 +38,7 @@ type Process struct {
 	heard   time.Time // when the last report arrived
 	usage   blob.Usage
 	cluster string // the id in the store; empty: none yet
+	device  uint64
 	crash   string // the first line that the process has written about its crash
 }
 
@@ -162,7 +163,7 @@ func (p *Process) heardFrom(r *report) {
 	if r.Usage == nil {
 		return
 	}
-	p.usage, p.cluster = *r.Usage, r.Cluster
+	p.usage, p.cluster, p.device = *r.Usage, r.Cluster, r.Device
 	select {
 	case <-p.opened:
 	default:
@@ -265,6 +266,13 @@ func (p *Process) Usage(context.Context) (blob.Usage, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.usage, nil
+}
+
+// Device returns the device number of the store's filesystem; see disks.Store.
+func (p *Process) Device() uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.device
 }
 
 // SetCluster implements disks.Store. If the disk belongs to another cluster, it returns when the

@@ -26,7 +26,12 @@ type localStore interface {
 
 // homeStore is the store on the disk with the metadata, as one of several. If that disk hangs, the
 // whole node does.
-type homeStore struct{ *badgerstore.Store }
+type homeStore struct {
+	*badgerstore.Store
+	device uint64
+}
+
+func (h homeStore) Device() uint64 { return h.device }
 
 func (homeStore) Hangs() bool { return false }
 
@@ -41,9 +46,13 @@ func (n *Node) openDisks(ctx context.Context) (err error) {
 	cfg := disks.Config{Paths: n.cfg.Stores, HomePath: n.dir.Sub(datadir.Blobs),
 		Record: n.dir.Sub(datadir.Disks), Open: n.diskOpener(), Fence: n.fenced,
 		Lost: n.diskLost, Bad: n.keeper.suspect, IsDamaged: n.keeper.damage.Has,
-		Moved: n.keeper.tell((*replica.Keeper).Moved), Faults: n.deps.Faults, Logger: n.log}
+		Moved: n.keeper.tell((*replica.Keeper).Moved), MaxBytes: uint64(n.cfg.MaxBytes), Faults: n.deps.Faults, Logger: n.log}
 	if n.home != nil {
-		cfg.Home = homeStore{n.home}
+		device, err := diskprocess.DeviceOf(cfg.HomePath)
+		if err != nil {
+			return err
+		}
+		cfg.Home = homeStore{n.home, device}
 	}
 	if n.disks, err = disks.Open(ctx, cfg); err != nil {
 		return err
