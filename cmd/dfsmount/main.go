@@ -16,6 +16,7 @@ import (
 	"dfs/cluster"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/memlimit"
 	"dfs/cmd/internal/supervisor"
 	"dfs/cmd/internal/version"
 )
@@ -146,6 +147,7 @@ func (m *mounter) configure(cmd *cobra.Command, args []string) (err error) {
 	if err := config.Load(cmd.Flags(), m.env); err != nil {
 		return err
 	}
+	config.FitMountMemory(&m.Mount, cmd.Flags(), memlimit.Bytes())
 	if err := m.chooseSubtree(cmd.Context(), cmd.Flags()); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/memlimit"
 	"dfs/cmd/internal/supervisor"
 )
 
@@ -94,5 +95,6 @@ func (m *mounter) applySettings(s supervisor.Settings) (err error) {
 		}
 	}
 	m.fuse, err = parseOptions(options, flags, false)
+	config.FitMountMemory(&m.Mount, flags, memlimit.Bytes())
 	return err
 }

@@ -18,6 +18,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/logfile"
+	"dfs/cmd/internal/memlimit"
 	"dfs/cmd/internal/pidfile"
 	"dfs/cmd/internal/profiles"
 	"dfs/cmd/internal/tracing"
@@ -47,6 +48,9 @@ func command(env []string) *cobra.Command {
 				return err
 			}
 			options.NoteGiven(cmd.Flags())
+			if os.Getenv("GOMEMLIMIT") == "" { // otherwise the operator has chosen a limit
+				config.FitNodeMemory(options, cmd.Flags(), memlimit.Bytes())
+			}
 			if len(args) == 1 { // in addition to --join, which a configuration file may set
 				options.Join = strings.Trim(options.Join+","+args[0], ",")
 			}
@@ -68,7 +72,11 @@ func run(cmd *cobra.Command, options *config.Node, env []string) (err error) {
 	log := options.Log.New(cmd.ErrOrStderr())
 	logfile.ReopenAtHangup(log)
 	if options.Memory > 0 {
-		debug.SetMemoryLimit(int64(options.Memory))
+		debug.SetMemoryLimit(int64(config.OwnMemory(options)))
+		log.Info("memory is limited", "memory", options.Memory.String())
+	}
+	if warning := config.MemoryWarning(options, memlimit.Bytes()); warning != "" {
+		log.Warn(warning)
 	}
 	manager, err := service.New(log)
 	if err != nil {

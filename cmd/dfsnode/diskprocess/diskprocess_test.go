@@ -12,13 +12,16 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
 	"dfs/blob"
+	"dfs/blob/blobrpc"
 	"dfs/blob/blobtest"
 	"dfs/fs"
 	"dfs/test/must"
+	"dfs/test/size"
 	"dfs/test/tier"
 )
 
@@ -233,5 +236,19 @@ func TestProcess_KnowsItsFilesystem(t *testing.T) {
 	p := mustStart(t, Config{Create: true})
 	if want := must.Get(DeviceOf(p.cfg.Path)); p.Device() != want {
 		t.Errorf("the device is %d, want %d", p.Device(), want)
+	}
+}
+
+func TestManyWriters_LeaveTheProcessWithinItsMemory(t *testing.T) {
+	p := mustStart(t, Config{Create: true, MemoryBytes: 128 << 20})
+	data := blobtest.Bytes(fs.BlobMax, 1)
+	var writers errgroup.Group
+	for id := range uint64(blobrpc.ConcurrentCalls) {
+		b := blob.New(blobtest.ID(1, id+1), data)
+		writers.Go(func() error { _, err := p.Stage(t.Context(), blobtest.Tx(1, 1), b); return err })
+	}
+	must.Succeed(t, writers.Wait())
+	if mib := size.OfProcess(t, p.child.Pid, "status", "RssAnon") / 1024; mib > 128 {
+		t.Errorf("the process has %.0f MiB", mib)
 	}
 }

@@ -33,6 +33,7 @@ type Config struct {
 	Keys                   [][]byte // as returned by keyring.Keys.Plain
 	Compress               bool
 	ReserveBytes, MaxBytes uint64 // see badgerstore.Config
+	MemoryBytes            uint64 // that the process tries not to exceed; 0: no limit
 	Debug                  bool   // log debug messages, too
 	// StartLog limits the messages that are logged until the store is open. All attempts to open one disk
 	// share it. nil: no limit.

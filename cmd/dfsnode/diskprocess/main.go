@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"syscall"
@@ -56,6 +57,9 @@ func (s *server) report(r *report) {
 func (s *server) run() (err error) {
 	if err := s.in.Decode(&s.cfg); err != nil {
 		return fmt.Errorf("this process was not started by a node: %w", err)
+	}
+	if s.cfg.MemoryBytes > 0 {
+		debug.SetMemoryLimit(int64(s.cfg.MemoryBytes))
 	}
 	level := slog.LevelInfo
 	if s.cfg.Debug {

@@ -29,6 +29,8 @@ type Process struct {
 	child *os.Process
 	stdin *os.File
 
+	reads, writes budget // apart, so that reads do not wait for syncs
+
 	opened chan struct{} // closed when the store is open
 	ended  chan struct{} // closed when the process has ended, or was given up
 	gone   chan struct{} // closed when the process does not exist any more
@@ -45,7 +47,8 @@ type Process struct {
 // Start starts a process and waits until it has opened its store.
 func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Process, error) {
 	p := &Process{cfg: cfg, log: log.With("disk", cfg.Path), opened: make(chan struct{}), ended: make(chan struct{}),
-		gone: make(chan struct{}), failed: make(chan error, 1), heard: time.Now()}
+		gone: make(chan struct{}), failed: make(chan error, 1), heard: time.Now(),
+		reads: newBudget(cfg.MemoryBytes), writes: newBudget(cfg.MemoryBytes)}
 	if err := p.start(); err != nil {
 		return nil, fmt.Errorf("start the process for disk %s: %w", cfg.Path, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"dfs/blob/replica"
 	"dfs/cmd/dfsnode/diskprocess"
 	"dfs/cmd/dfsnode/node/internal/datadir"
+	"dfs/cmd/internal/config"
 	"dfs/fs"
 )
 
@@ -71,7 +72,8 @@ func (n *Node) diskOpener() func(context.Context, string, bool) (disks.Store, er
 	return func(ctx context.Context, path string, create bool) (disks.Store, error) {
 		p, err := diskprocess.Start(ctx, diskprocess.Config{Path: path, Node: n.dir.ID, Create: create, Apart: n.dir.Path,
 			Keys: n.keys.Plain(), Compress: n.cfg.Compress, ReserveBytes: uint64(n.cfg.Reserve),
-			MaxBytes: uint64(n.cfg.MaxBytes), Debug: n.log.Enabled(ctx, slog.LevelDebug), StartLog: startLogs[path]}, n.log)
+			MaxBytes: uint64(n.cfg.MaxBytes), MemoryBytes: uint64(config.DiskMemory(&n.cfg)),
+			Debug: n.log.Enabled(ctx, slog.LevelDebug), StartLog: startLogs[path]}, n.log)
 		if err != nil {
 			return nil, err // not p, which is nil but would not be as a disks.Store
 		}

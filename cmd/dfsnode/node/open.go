@@ -21,6 +21,7 @@ import (
 	"dfs/cluster"
 	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/cmd/dfsnode/node/internal/incidents"
+	"dfs/cmd/internal/config"
 	"dfs/fs"
 	"dfs/raftmeta"
 	"dfs/raftmeta/consensus"
@@ -95,7 +96,7 @@ func (n *Node) openMeta(ctx context.Context) (err error) {
 		Doubts: n.doubts, Noted: n.monitor.Add,
 		Timings: n.deps.Timings, Faults: n.deps.Faults, Logger: n.log, RunsAt: n.peers.RunsAt, NoLease: n.cfg.NoReadLease,
 		MaxLevel: n.cfg.MaxFeatureLevel, RootUID: uid, RootGID: gid, AuditLog: n.cfg.AuditTarget(),
-		LeaseBytes: min(int64(n.cfg.Memory)/8, 512<<20), // more would delay a new leader, which must learn them all
+		LeaseBytes: min(int64(config.OwnMemory(&n.cfg))/8, 512<<20), // more would delay a new leader, which must learn them all
 	})
 	if errors.Is(err, fs.ErrExist) {
 		return n.member.nameTaken(err)

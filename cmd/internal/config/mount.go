@@ -76,15 +76,15 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&m.Subtree, "subtree", "", "mount only this directory, given as a path from the root of the "+
 		"filesystem or in another mount (default: the directory that the certificate is restricted to, or the root)")
 	flags.BoolVar(&m.ReadOnly, "read-only", false, "mount read-only; the cluster refuses changes by this mount, too")
-	m.DirtyMax = 64 << 20
+	m.DirtyMax = dirtyMaxDefault
 	flags.Var(&m.DirtyMax, "dirty-max", "most file data to hold in memory before it is flushed")
 	m.InlineMax = fs.InlineMax
 	flags.Var(&m.InlineMax, "inline-max", "store files of up to this size with the metadata, "+
 		"which is faster but takes space on the metadata servers; at most 64KiB")
-	m.CacheMemory = 128 << 20
+	m.CacheMemory = cacheMemoryDefault
 	flags.Var(&m.CacheMemory, "cache-memory",
 		"most file data to keep in memory after reading it; the kernel's page cache comes on top")
-	m.CacheMetadata = 256 << 20
+	m.CacheMetadata = cacheMetadataDefault
 	flags.Var(&m.CacheMetadata, "cache-metadata",
 		"most metadata to keep in memory: names, attributes, and where file data is stored")
 	flags.StringVar(&m.CacheDir, "cache-dir", "", "keep file data in this directory on a local disk after reading it, "+

@@ -133,8 +133,9 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.DurationVar(&n.CodeAfter, "code-after", time.Hour, "how long file data must exist before it is erasure-coded")
 	flags.DurationVar(&n.ScrubInterval, "scrub-interval", 7*24*time.Hour,
 		"how often this node reads all its file data and replaces damaged copies")
-	flags.Var(&n.Memory, "memory", "memory that this process tries not to exceed, at least 512MiB; the kernel's cache "+
-		"of its files comes on top (default: no limit; plan 2GB for ten million files, and more for dfs du)")
+	flags.Var(&n.Memory, "memory", "memory that the node tries not to exceed, with the processes of its disks: at least "+
+		"512MiB, or 0 for no limit; the kernel's cache of its files comes on top (default: two thirds of the limit of its "+
+		"container or unit, if there is one; plan 2GB for ten million files, and more for dfs du)")
 	flags.Var(&n.Reserve, "reserve",
 		"disk space that file data never uses (default: 5% of the disk, and at least 1GiB if the disk is large enough)")
 	flags.Var(&n.MaxBytes, "max-bytes", "most disk space that file data may use (default: the whole disk)")
@@ -209,9 +210,6 @@ func DefaultDir() string {
 	}
 	return "dfs-data"
 }
-
-// memoryMin is the least --memory. With less, collecting garbage would take most of the processor time.
-const memoryMin = Bytes(512 << 20)
 
 // Validate checks the values, without any access to the machine or the network. It also sets
 // defaults that depend on other options.
