@@ -1,6 +1,7 @@
 package diskprocess
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"os"
@@ -250,5 +251,18 @@ func TestManyWriters_LeaveTheProcessWithinItsMemory(t *testing.T) {
 	must.Succeed(t, writers.Wait())
 	if mib := size.OfProcess(t, p.child.Pid, "status", "RssAnon") / 1024; mib > 128 {
 		t.Errorf("the process has %.0f MiB", mib)
+	}
+}
+
+func TestCall_EndsWhenItsProcessIsGivenUp(t *testing.T) {
+	p := mustStart(t, Config{Create: true})
+	must.Succeed(t, p.child.Signal(syscall.SIGSTOP))
+	defer func() { must.Succeed(t, p.child.Kill()) }()
+	must.Succeed(t, unix.Waitid(unix.P_PID, p.child.Pid, &unix.Siginfo{}, unix.WSTOPPED|unix.WNOWAIT, nil))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	time.AfterFunc(10*time.Millisecond, p.end) // as after hangMax, if the process cannot be killed
+	if _, err := p.List(ctx, fs.BlobID{}, 1); !errors.Is(err, fs.ErrUnavailable) || ctx.Err() != nil {
+		t.Errorf("got %v, and the caller's context has %v", err, ctx.Err())
 	}
 }

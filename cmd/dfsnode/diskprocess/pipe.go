@@ -39,6 +39,24 @@ func (p *pipe) dial(context.Context) (directcall.Conn, error) {
 	return directcall.Conn{Conn: ours, TCP: ours, Retired: func() bool { return false }}, nil
 }
 
+// endingConn ends all calls when their process is given up. A process that waits for its disk cannot be
+// killed, and so keeps its sockets open.
+type endingConn struct {
+	grpc.ClientConnInterface
+	ended context.Context
+}
+
+func (c endingConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.ended, cancel)()
+	err := c.ClientConnInterface.Invoke(ctx, method, args, reply, opts...)
+	if err != nil && c.ended.Err() != nil {
+		return status.Error(codes.Unavailable, "the disk has failed")
+	}
+	return err
+}
+
 // socketPair returns two connected Unix sockets, the second one for another process.
 func socketPair() (*net.UnixConn, *os.File, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)

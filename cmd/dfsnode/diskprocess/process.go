@@ -32,9 +32,11 @@ type Process struct {
 	reads, writes budget // apart, so that reads do not wait for syncs
 
 	opened chan struct{} // closed when the store is open
-	ended  chan struct{} // closed when the process has ended, or was given up
 	gone   chan struct{} // closed when the process does not exist any more
 	failed chan error    // receives the reason
+
+	ended context.Context // is cancelled when the process has ended, or was given up
+	end   context.CancelFunc
 
 	mu      sync.Mutex
 	heard   time.Time // when the last report arrived
@@ -46,16 +48,17 @@ type Process struct {
 
 // Start starts a process and waits until it has opened its store.
 func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Process, error) {
-	p := &Process{cfg: cfg, log: log.With("disk", cfg.Path), opened: make(chan struct{}), ended: make(chan struct{}),
+	p := &Process{cfg: cfg, log: log.With("disk", cfg.Path), opened: make(chan struct{}),
 		gone: make(chan struct{}), failed: make(chan error, 1), heard: time.Now(),
 		reads: newBudget(cfg.MemoryBytes), writes: newBudget(cfg.MemoryBytes)}
+	p.ended, p.end = context.WithCancel(context.Background())
 	if err := p.start(); err != nil {
 		return nil, fmt.Errorf("start the process for disk %s: %w", cfg.Path, err)
 	}
 	select {
 	case <-p.opened:
 		return p, nil
-	case <-p.ended:
+	case <-p.ended.Done():
 		return nil, errors.Join(<-p.failed, p.Close())
 	case <-ctx.Done():
 		return nil, errors.Join(context.Cause(ctx), p.Close())
@@ -69,7 +72,7 @@ func (p *Process) start() error {
 	}
 	p.pipe = &pipe{conn: ours}
 	p.calls = directcall.NewClient(directcall.ClientConfig{Dial: p.pipe.dial, ReplyMax: blobrpc.MessageBytesMax, Log: p.log})
-	p.Client = blobrpc.NewClient(p.calls, p.cfg.Node)
+	p.Client = blobrpc.NewClient(endingConn{p.calls, p.ended}, p.cfg.Node)
 
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Args = []string{"dfsnode: " + p.cfg.Path}
@@ -101,7 +104,7 @@ func (p *Process) start() error {
 	go func() {
 		err := p.watch(reports, logged)
 		p.failed <- err
-		close(p.ended)
+		p.end()
 		_ = p.child.Kill() // it may have ended, or hang in the disk until that responds
 		_ = cmd.Wait()     // the reason is known
 		close(p.gone)
@@ -288,7 +291,7 @@ func (p *Process) SetCluster(id string) error {
 	if own == "" || own == id {
 		return err
 	}
-	<-p.ended
+	<-p.ended.Done()
 	return &processError{fmt.Sprintf("it has the file data of cluster %s, not of this one (%s)", own, id), fs.ErrWrongCluster}
 }
 
