@@ -10,6 +10,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"dfs/cluster/internal/endpoint"
 	"dfs/fs"
@@ -93,6 +96,18 @@ func CheckPlaintext(ctx context.Context, addrs []string, insecure bool) error {
 	return endpoint.PlaintextPolicy{Insecure: insecure}.CheckAny(ctx, addrs)
 }
 
+// LookupHost returns at least one IP address of a host. While the name servers are slow or down, it
+// returns their last answer. The error is a *net.DNSError.
+func LookupHost(ctx context.Context, host string) ([]netip.Addr, error) {
+	ips, err := endpoint.Names.Lookup(ctx, host)
+	return slices.Clone(ips), err
+}
+
+// AwaitNames looks up the hosts of addrs at the same time, and waits until one of them is known. A
+// client calls it first, because a lookup may take longer than a call waits for one node. It
+// reports no error: the connections do.
+func AwaitNames(ctx context.Context, addrs []string) { endpoint.Names.AwaitAny(ctx, addrs) }
+
 // AdvertiseFor chooses the host that this machine should listen on and advertise to others. If bind
 // names a host, that is the result. Otherwise it is the source address that the kernel would use to
 // reach the first address in join that is not on this machine's loopback; no packet is sent for
@@ -102,11 +117,13 @@ func AdvertiseFor(ctx context.Context, join []string, bind string) (string, erro
 	if bind != "" && !endpoint.IsWildcard(bind) {
 		return bind, nil
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var failed error
-	for _, addr := range join {
-		ip, err := routeTo(ctx, addr)
+	for i, answer := range endpoint.Names.LookupAll(ctx, join) {
+		ip, err := routeTo(ctx, <-answer)
 		if err != nil {
-			failed = err
+			failed = fmt.Errorf("no route to %s: %w", join[i], err)
 			continue
 		}
 		if !ip.IsLoopback() {
@@ -119,20 +136,32 @@ func AdvertiseFor(ctx context.Context, join []string, bind string) (string, erro
 	return "127.0.0.1", nil
 }
 
-// routeTo returns the source address that the kernel would use to reach addr. Connecting a UDP
+// routeTo returns the source address that the kernel would use to reach a host. Connecting a UDP
 // socket looks up the route and sends nothing.
-func routeTo(ctx context.Context, addr string) (netip.Addr, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "udp", addr)
-	if err != nil {
-		return netip.Addr{}, fmt.Errorf("no route to %s: %w", addr, err)
+func routeTo(ctx context.Context, host endpoint.Answer) (netip.Addr, error) {
+	err := host.Err
+	for _, ip := range host.IPs {
+		var conn net.Conn
+		conn, err = routeDialer.DialContext(ctx, "udp", netip.AddrPortFrom(ip, PortGossip).String())
+		if err == nil {
+			defer conn.Close() // nothing was written to this UDP socket
+			return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap(), nil
+		}
 	}
-	defer conn.Close() // nothing was written to this UDP socket
-	local, err := netip.ParseAddrPort(conn.LocalAddr().String())
-	if err != nil {
-		return netip.Addr{}, fmt.Errorf("local address towards %s: %w", addr, err)
-	}
-	return local.Addr().Unmap(), nil
+	return netip.Addr{}, err
 }
+
+// preferSourcePublic is IPV6_PREFER_SRC_PUBLIC of linux/in6.h; see RFC 5014.
+const preferSourcePublic = 0x0002
+
+// routeDialer prefers lasting source addresses. With use_tempaddr=2 the kernel would choose a
+// temporary one (RFC 6724, rule 7), which it removes after some days.
+var routeDialer = net.Dialer{Control: func(_, _ string, socket syscall.RawConn) error {
+	return socket.Control(func(fd uintptr) {
+		// It fails for IPv4, which has no temporary addresses.
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_ADDR_PREFERENCES, preferSourcePublic)
+	})
+}}
 
 // ListenSocket opens a Unix socket at path, for programs of the same user and of root. It replaces
 // a socket that an earlier process has left, or still uses.

@@ -3,12 +3,16 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"dfs/cluster/internal/clustertest"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 func TestParseAddrs_ReadsHostsPortsAndV6(t *testing.T) {
@@ -72,4 +76,18 @@ func TestAdvertiseFor_PicksAnAddressThatOthersCanReach(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "--listen") || !strings.Contains(err.Error(), "no-such-host..invalid") {
 		t.Errorf("only an unknown name: %v", err)
 	}
+}
+
+func TestRouteDialer_PrefersALastingIPv6Address(t *testing.T) {
+	conn, err := routeDialer.DialContext(t.Context(), "udp", "[::1]:7401")
+	if err != nil {
+		t.Skipf("this machine has no IPv6: %v", err)
+	}
+	defer conn.Close()
+	must.Succeed(t, must.Get(conn.(*net.UDPConn).SyscallConn()).Control(func(fd uintptr) {
+		got, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_ADDR_PREFERENCES)
+		if err != nil || got&preferSourcePublic == 0 {
+			t.Errorf("the preferences are %#x, %v", got, err)
+		}
+	}))
 }

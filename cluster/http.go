@@ -25,25 +25,28 @@ import (
 func HTTPClient(insecure bool, credentials *pki.Credentials) *http.Client {
 	dialer := &net.Dialer{Timeout: rpc.ConnectTimeout, Control: endpoint.PlaintextPolicy{Insecure: insecure}.Control}
 	transport := &http.Transport{
-		DialContext: dialer.DialContext, ResponseHeaderTimeout: time.Minute, ExpectContinueTimeout: time.Second,
+		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+			return endpoint.Names.Dial(ctx, dialer, addr)
+		},
+		ResponseHeaderTimeout: time.Minute, ExpectContinueTimeout: time.Second,
 		MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute, DisableCompression: true,
 	}
 	if credentials != nil {
-		transport.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			return dialHTTPS(ctx, network, addr, credentials)
+		transport.DialTLSContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+			return dialHTTPS(ctx, addr, credentials)
 		}
 	}
 	return &http.Client{Transport: transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
-func dialHTTPS(ctx context.Context, network, addr string, credentials *pki.Credentials) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, rpc.ConnectTimeout)
-	defer cancel()
-	raw, err := (&net.Dialer{}).DialContext(ctx, network, addr)
+func dialHTTPS(ctx context.Context, addr string, credentials *pki.Credentials) (net.Conn, error) {
+	raw, err := endpoint.Names.Dial(ctx, &net.Dialer{Timeout: rpc.ConnectTimeout}, addr)
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, rpc.ConnectTimeout)
+	defer cancel()
 	conn := tls.Client(raw, credentials.Client())
 	err = conn.HandshakeContext(ctx)
 	if err == nil {

@@ -1,5 +1,5 @@
 // Package endpoint has what all ports of a node have in common: the rule that plaintext stays on loopback, errors
-// that name the flag to change, and the address that is advertised to other nodes.
+// that name the flag to change, the address that is advertised to other nodes, and the lookup of names.
 package endpoint
 
 import (

@@ -43,10 +43,10 @@ func (e PlaintextPolicy) CheckAny(ctx context.Context, addrs []string) error {
 	if e.Insecure || len(addrs) == 0 {
 		return nil
 	}
-	for _, addr := range addrs {
-		host, _, _ := net.SplitHostPort(addr)
-		ips, err := net.DefaultResolver.LookupHost(ctx, host)
-		if err != nil || slices.ContainsFunc(ips, func(ip string) bool { return e.Check(net.JoinHostPort(ip, "0")) == nil }) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for _, answer := range Names.LookupAll(ctx, addrs) {
+		if a := <-answer; a.Err != nil || slices.ContainsFunc(a.IPs, netip.Addr.IsLoopback) {
 			return nil // the connection reports an unknown name
 		}
 	}

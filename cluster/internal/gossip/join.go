@@ -2,11 +2,13 @@ package gossip
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"net"
 	"slices"
 	"time"
 
+	"dfs/cluster/internal/endpoint"
 	"dfs/fs"
 	"dfs/fs/retry"
 )
@@ -15,10 +17,10 @@ import (
 // partition no node would contact the other side again.
 const (
 	joinDelayMin      = 200 * time.Millisecond
-	joinDelayMax      = 3 * time.Second // while no other member is alive
-	rejoinDelay       = 5 * time.Second // while other members are alive
-	joinTargetsMax    = 8               // addresses tried in one round
-	lookupTimeout     = 2 * time.Second
+	joinDelayMax      = 3 * time.Second  // while no other member is alive
+	rejoinDelay       = 5 * time.Second  // while other members are alive
+	joinTargetsMax    = 8                // addresses tried in one round
+	lookupWait        = 2 * time.Second  // a slower lookup serves a later round
 	aloneWarnAfter    = 10 * time.Second // joins fail normally while the other nodes are starting
 	aloneWarnInterval = time.Minute      // between two warnings
 )
@@ -27,8 +29,19 @@ const (
 func (r *Ring) joinLoop(ctx context.Context) {
 	wait := retry.Backoff{Min: joinDelayMin, Max: joinDelayMax}
 	complain := time.Now().Add(aloneWarnAfter)
+	complainOfNames := complain
+	warn := func(next *time.Time, msg string, args ...any) {
+		if now := time.Now(); now.After(*next) && r.alone() {
+			*next = now.Add(aloneWarnInterval)
+			r.log.Warn(msg, args...)
+		}
+	}
 	for ctx.Err() == nil {
-		targets := r.joinTargets(ctx)
+		configured, unknown := lookup(ctx, r.cfg.Join)
+		if unknown != nil && ctx.Err() == nil {
+			warn(&complainOfNames, "cannot look up names of --join, trying again", "err", unknown)
+		}
+		targets := r.joinTargets(configured)
 		joined := 0
 		for _, addr := range targets {
 			if ctx.Err() != nil {
@@ -38,12 +51,8 @@ func (r *Ring) joinLoop(ctx context.Context) {
 			joined += n
 			if err != nil {
 				r.log.Debug("join failed, trying again later", "gossip", addr, "err", err)
-				if now := time.Now(); now.After(complain) && r.alone() {
-					complain = now.Add(aloneWarnInterval)
-					r.log.Warn("no other node answers yet, trying again; if the error is EOF, "+
-						"the other node may have another gossip key",
-						"gossip", addr, "err", err)
-				}
+				warn(&complain, "no other node answers yet, trying again; if the error is EOF, "+
+					"the other node may have another gossip key", "gossip", addr, "err", err)
 			}
 		}
 		if joined < len(targets) && r.alone() {
@@ -58,7 +67,7 @@ func (r *Ring) joinLoop(ctx context.Context) {
 
 // joinTargets returns addresses to contact, in random order: those configured and those of dead
 // members, unless a living member is known there.
-func (r *Ring) joinTargets(ctx context.Context) []string {
+func (r *Ring) joinTargets(configured []string) []string {
 	covered := map[string]bool{r.gossip: true}
 	var wanted []string
 	for _, m := range r.Details() {
@@ -69,9 +78,7 @@ func (r *Ring) joinTargets(ctx context.Context) []string {
 			wanted = append(wanted, m.Gossip)
 		}
 	}
-	for _, addr := range r.cfg.Join {
-		wanted = append(wanted, lookup(ctx, addr)...)
-	}
+	wanted = append(wanted, configured...)
 	var targets []string
 	for _, addr := range wanted {
 		if !covered[addr] {
@@ -83,23 +90,19 @@ func (r *Ring) joinTargets(ctx context.Context) []string {
 	return targets[:min(len(targets), joinTargetsMax)]
 }
 
-// lookup resolves host:port to ip:port. It returns nothing if the name cannot be resolved now.
-func lookup(ctx context.Context, hostport string) []string {
-	host, port, err := net.SplitHostPort(hostport)
-	if err != nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+// lookup resolves each host:port to ip:port. The error is about the names that have no address now.
+func lookup(ctx context.Context, hostports []string) (addrs []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, lookupWait)
 	defer cancel()
-	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-	if err != nil {
-		return nil
+	for i, answer := range endpoint.Names.LookupAll(ctx, hostports) {
+		a := <-answer
+		err = errors.Join(err, a.Err)
+		_, port, _ := net.SplitHostPort(hostports[i]) // a.Err has the error
+		for _, ip := range a.IPs {
+			addrs = append(addrs, net.JoinHostPort(ip.String(), port))
+		}
 	}
-	var addrs []string
-	for _, ip := range ips {
-		addrs = append(addrs, net.JoinHostPort(ip.Unmap().String(), port))
-	}
-	return addrs
+	return addrs, err
 }
 
 // alone reports whether no other member is alive.

@@ -188,7 +188,7 @@ func TestJoinTargets_IncludeDeadMembersAndLeaveOutLivingOnes(t *testing.T) {
 	r.table.markGone("c", now)
 	r.table.alive("d", "127.0.0.1:4", report{leaving: true}, now)
 	r.table.markGone("d", now)
-	got := r.joinTargets(t.Context())
+	got := joinTargetsOf(t, r)
 	got = slices.DeleteFunc(got, func(s string) bool { return s == "[::1]:5" })
 	slices.Sort(got)
 	if want := []string{"127.0.0.1:3", "127.0.0.1:5"}; !slices.Equal(got, want) {
@@ -199,7 +199,7 @@ func TestJoinTargets_IncludeDeadMembersAndLeaveOutLivingOnes(t *testing.T) {
 		r.table.alive(id, fmt.Sprint("127.0.0.1:", 100+i), report{}, now)
 		r.table.markGone(id, now)
 	}
-	if n := len(r.joinTargets(t.Context())); n != joinTargetsMax {
+	if n := len(joinTargetsOf(t, r)); n != joinTargetsMax {
 		t.Errorf("%d targets in one round, want %d", n, joinTargetsMax)
 	}
 }
@@ -377,4 +377,9 @@ func TestRing_MemberIsDeadIfANodeOfAnotherClusterHasItsNameAndAddress(t *testing
 		m := member(a, "b")
 		return m.State == fs.NodeAlive && m.Gossip == moved.Gossip()
 	})
+}
+
+func joinTargetsOf(t *testing.T, r *Ring) []string {
+	configured, _ := lookup(t.Context(), r.cfg.Join) // names without an address are left out
+	return r.joinTargets(configured)
 }

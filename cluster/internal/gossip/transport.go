@@ -197,9 +197,9 @@ func resolveBind(ctx context.Context, hostport string) (netip.AddrPort, error) {
 		return netip.AddrPort{}, fmt.Errorf("gossip address %q: %w: %w", hostport, err, fs.ErrInvalid)
 	}
 	host = cmp.Or(host, "0.0.0.0")
-	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	ips, err := endpoint.Names.Lookup(ctx, host)
 	if err != nil {
 		return netip.AddrPort{}, fmt.Errorf("gossip address %q: %w: %w", hostport, err, fs.ErrInvalid)
 	}
-	return netip.AddrPortFrom(ips[0].Unmap(), uint16(n)), nil
+	return netip.AddrPortFrom(ips[0], uint16(n)), nil
 }

@@ -22,7 +22,7 @@ import (
 
 const (
 	// ConnectTimeout limits how long a caller waits for a connection, from the name lookup to the reply to
-	// the preamble.
+	// the preamble. A slower lookup goes on, and serves the next attempt.
 	ConnectTimeout = 2 * time.Second
 	// slowHandshakeMax limits a handshake for which no caller waits; see cluster/DESIGN.md.
 	slowHandshakeMax = 20 * time.Second
@@ -106,7 +106,7 @@ func (d *Dialer) connect(ctx context.Context, proto Protocol, addr string, own *
 	if err := d.faults.At("dial:" + addr); err != nil {
 		return nil, err
 	}
-	conn, err := (&net.Dialer{Timeout: ConnectTimeout, Control: d.plaintext.Control}).DialContext(ctx, "tcp", addr)
+	conn, err := endpoint.Names.Dial(ctx, &net.Dialer{Timeout: ConnectTimeout, Control: d.plaintext.Control}, addr)
 	if err != nil {
 		return nil, err
 	}

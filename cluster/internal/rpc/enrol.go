@@ -145,7 +145,7 @@ func Enrol(ctx context.Context, addr string, token pki.Token, r EnrolRequest) (*
 func enrol(ctx context.Context, addr string, token pki.Token, r EnrolRequest) (*pki.Grant, error) {
 	ctx, cancel := context.WithTimeout(ctx, ConnectTimeout+enrolTimeout+preambleTimeout)
 	defer cancel()
-	raw, err := (&net.Dialer{Timeout: ConnectTimeout}).DialContext(ctx, "tcp", addr)
+	raw, err := endpoint.Names.Dial(ctx, &net.Dialer{Timeout: ConnectTimeout}, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -151,6 +151,7 @@ func (c *Client) dial(addr string) (grpc.ClientConnInterface, error) { return c.
 
 // findCluster waits for a cluster with a quorum. ask returns the status according to one of its nodes.
 func findCluster(ctx context.Context, addrs []string, ask func(context.Context) (*fs.Status, error)) (*fs.Status, error) {
+	cluster.AwaitNames(ctx, addrs)
 	var last error
 	wait := retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for {

@@ -118,7 +118,7 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 			err = errors.Join(err, n.Close())
 		}
 	}()
-	if n.addrs, err = resolveAddresses(ctx, &cfg); err != nil {
+	if n.addrs, err = awaitAddresses(ctx, &cfg, cluster.LookupHost, n.log); err != nil {
 		return nil, err
 	}
 	if n.dir, err = datadir.Open(cfg.Dir, cfg.Name); err != nil {

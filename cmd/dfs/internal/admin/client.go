@@ -113,7 +113,7 @@ func (a *Options) WithRole(ctx context.Context, role pki.Role, fn clientFunc) (e
 	if err != nil {
 		return UsageError("--addr: %v", err)
 	}
-	if err := a.checkPlaintext(ctx); err != nil {
+	if err := a.checkAddrs(ctx); err != nil {
 		return err
 	}
 	credentials, err := a.OpenCredentials(ctx, role)
@@ -149,7 +149,7 @@ func (a *Options) WithRole(ctx context.Context, role pki.Role, fn clientFunc) (e
 // WithMount calls fn with a mount of the filesystem that only this process uses.
 func (a *Options) WithMount(ctx context.Context, name string, deps mount.Deps, stderr io.Writer,
 	fn func(*mount.Client, *slog.Logger) error) error {
-	if err := cmp.Or(a.CheckFileAccess(), a.checkPlaintext(ctx)); err != nil {
+	if err := cmp.Or(a.CheckFileAccess(), a.checkAddrs(ctx)); err != nil {
 		return err
 	}
 	if err := a.renewBeforeMount(ctx); err != nil {

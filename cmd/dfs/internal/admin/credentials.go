@@ -50,12 +50,14 @@ func (a *Options) renewBeforeMount(ctx context.Context) error {
 	return credentials.Close()
 }
 
-// checkPlaintext returns an error if the command has no certificate, and may reach none of its nodes
-// without one. The dialer refuses such a node, too, but a client tries again until its time-out.
-func (a *Options) checkPlaintext(ctx context.Context) error {
+// checkAddrs looks up the names of --addr. It returns an error if the command has no certificate, and
+// may reach none of its nodes without one. The dialer refuses such a node, too, but a client tries
+// again until its time-out.
+func (a *Options) checkAddrs(ctx context.Context) error {
 	addrs, _ := cluster.ParseAddrs(a.Addr, cluster.PortRPC) // the connection reports a bad address
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
+	cluster.AwaitNames(ctx, addrs)
 	return cluster.CheckPlaintext(ctx, addrs, a.Insecure || a.TLS.Wanted())
 }
 
