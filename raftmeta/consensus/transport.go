@@ -36,7 +36,8 @@ type Transport struct {
 }
 
 const (
-	// TransportTimeout limits sending one message, and receiving the first bytes of a connection.
+	// TransportTimeout limits sending a small message (see pacedConn), and receiving the first bytes
+	// of a connection.
 	TransportTimeout = 5 * time.Second
 	messageTimeout   = 30 * time.Second // for receiving one message, from its first byte to its last
 	snapshotSilence  = 30 * time.Second // between two received bytes of a snapshot
@@ -118,7 +119,7 @@ func (l *namedLayer) Dial(address raft.ServerAddress, timeout time.Duration) (ne
 		_ = conn.Close() // err is what matters
 		return nil, err
 	}
-	return conn, nil
+	return &pacedConn{Conn: conn}, nil
 }
 
 // Accept implements raft.StreamLayer. It does not wait for the server id; the first Read does.

@@ -99,7 +99,11 @@ func (d *Dialer) dialDirect(ctx context.Context, addr string) (directcall.Conn, 
 		return directcall.Conn{}, err
 	}
 	c := conn.(*dialled) // dial returns no other type
-	return directcall.Conn{Conn: c, TCP: c.raw, Retired: c.retired.Load}, nil
+	socket, err := c.raw.SyscallConn()
+	if err != nil {
+		return directcall.Conn{}, errors.Join(err, c.Close())
+	}
+	return directcall.Conn{Conn: &waitingConn{Conn: c, socket: socket}, TCP: c.raw, Retired: c.retired.Load}, nil
 }
 
 type nodeClient struct {
