@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -57,6 +58,7 @@ type keyMaterial struct {
 	pair        tls.Certificate
 	pool        *x509.CertPool
 	root        *x509.Certificate // the root that signed the issuer of pair
+	origin      origin            // of the certificate's file
 	renewSpread float64           // in [0, 1): delays the renewal, see due
 }
 
@@ -175,7 +177,15 @@ func (c *Credentials) read() (*keyMaterial, error) {
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
-	return c.material(c.files, certPEM, keyPEM)
+	from := origin(sha256.Sum256(certPEM))
+	m := c.findUnsaved(from)
+	if m == nil {
+		if m, err = c.material(c.files, certPEM, keyPEM); err != nil {
+			return nil, err
+		}
+	}
+	m.origin = from
+	return m, nil
 }
 
 // material combines a certificate, its key and the authorities in the CA file, and checks them.

@@ -108,7 +108,7 @@ func (c *Credentials) Due() bool { return !time.Now().Before(c.current().due()) 
 
 // Renew renews the certificate if that is due. The error is fs.ErrBusy if another process is
 // renewing it. If the files cannot be written, Renew logs a warning and keeps the new certificate
-// in memory.
+// in memory; see UnsavedRenewals.
 func (c *Credentials) Renew(ctx context.Context, sign Sign) error {
 	return c.withLock(func(install installer) error {
 		own := c.current() // another process may just have renewed it
@@ -121,6 +121,7 @@ func (c *Credentials) Renew(ctx context.Context, sign Sign) error {
 		}
 		chain, fresh, err := c.request(ctx, sign, own, key, private)
 		if err == nil {
+			fresh.origin = own.origin
 			install(fresh, chain, private)
 		}
 		return err
@@ -148,6 +149,7 @@ func (c *Credentials) withLock(fn func(installer) error) error {
 			err = files.replace(chain, private)
 		}
 		if err != nil {
+			err = errors.Join(err, keepUnsaved(fresh.origin, chain, private))
 			c.log.Warn("the TLS certificate has been renewed but cannot be written; the program uses it from memory "+
 				"until it ends", "cert", files.Cert, "err", err)
 		}

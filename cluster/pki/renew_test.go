@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/durable"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -306,5 +308,39 @@ func TestParseCSR_AcceptsOnlyASmallRequestSignedByItsKey(t *testing.T) {
 		if _, err := ParseCSR(der); !errors.Is(err, fs.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestUnsavedRenewal_ServesLaterCredentialsUntilTheFilesAreReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca := authorityIn(t)
+		dir := issue(t, ca, dueRequest(RoleMount))
+		c := open(t, dir, RoleMount, nil)
+		must.Succeed(t, os.Mkdir(c.files.nextKey(), 0o700)) // writing fails, even for root
+		for range 2 {
+			must.Succeed(t, c.Renew(t.Context(), signWith(issuerOf(t, ca))))
+			renewed := c.Leaf()
+			must.Succeed(t, c.Close())
+			must.Succeed(t, keepUnsaved(c.loaded.origin, []byte("-----BEGIN CERT"), nil)) // by a process that was killed
+			time.Sleep(80 * day)
+			if c = open(t, dir, RoleMount, nil); !c.Leaf().Equal(renewed) || !c.IsUnsaved() {
+				t.Fatalf("the certificate ends at %v, want %v", c.Leaf().NotAfter, renewed.NotAfter)
+			}
+		}
+		other := issue(t, ca, Request{Role: RoleMount, Name: "x", Life: day})
+		for _, name := range []string{"x.crt", "x.key"} {
+			replace(t, dir, name, read(t, filepath.Join(other, name)))
+		}
+		if c := open(t, dir, RoleMount, nil); !c.Leaf().Equal(open(t, other, RoleMount, nil).Leaf()) || c.IsUnsaved() {
+			t.Error("the renewal hides the operator's new certificate")
+		}
+	})
+}
+
+func TestInheritRenewals_TakesOnlyItsOwnFile(t *testing.T) {
+	copied := os.NewFile(uintptr(must.Get(durable.Dup(must.Get(UnsavedRenewals())))), "inherited")
+	others := InheritRenewals([]*os.File{os.Stdin, copied})
+	if len(others) != 1 || others[0] != os.Stdin || must.Get(UnsavedRenewals()) != copied {
+		t.Errorf("it has left %v", others)
 	}
 }

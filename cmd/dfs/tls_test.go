@@ -1,18 +1,22 @@
 package main
 
 import (
+	"context"
 	"crypto/tls"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"dfs/cluster/pki"
 	"dfs/cmd/dfs/internal/admintest"
 	"dfs/cmd/dfs/internal/paths"
+	"dfs/test/must"
 )
 
 func TestFilesOverTLS_WithAnAdminCertificateSayWhatToIssue(t *testing.T) {
@@ -101,5 +105,30 @@ func TestOperatorWithTwoCertificates_BacksUpAndRestores(t *testing.T) {
 	}
 	if code, _, _ := admintest.Run(command(nil), "", "ca", "issue", "--dir", admintest.NewCA(t), "--role", "account", "--out", dir); code == 0 {
 		t.Error("a certificate of another authority was put into the directory")
+	}
+}
+
+func TestServices_RenewTheirCertificatesBetweenTwoRounds(t *testing.T) {
+	ca, dir := admintest.NewCA(t), filepath.Join(t.TempDir(), "tls")
+	addr, _ := admintest.StartTLSCluster(t, ca)
+	const life = 90 * time.Second
+	from := time.Now().Add(-life*2/3 + 3*time.Second) // so that they are due after the first round
+	for _, role := range []pki.Role{pki.RoleAdmin, pki.RoleMount} {
+		must.Succeed(t, pki.Issue(ca, dir, pki.Request{Role: role, Name: string(role), From: from, Life: life}))
+	}
+	root := command(nil)
+	root.SetArgs([]string{"backup", t.TempDir(), "--every", "1000h", "--addr", addr, "--tls-dir", dir})
+	root.SetOut(io.Discard)
+	root.SetErr(io.Discard)
+	ctx, cancel := context.WithCancel(t.Context())
+	var service sync.WaitGroup
+	defer service.Wait()
+	defer cancel()
+	service.Go(func() { _ = root.ExecuteContext(ctx) })
+	for _, name := range []string{"admin", "mount"} {
+		must.Happen(t, life/3, "the certificate "+name+" is renewed", func() bool {
+			pair, err := tls.LoadX509KeyPair(filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key"))
+			return err == nil && pair.Leaf.NotAfter.After(from.Add(life+time.Second))
+		})
 	}
 }

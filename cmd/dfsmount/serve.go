@@ -130,7 +130,7 @@ func (m *mounter) serveUntilEnd(ctx context.Context, client *mount.Client, serve
 		err = m.announce()
 	} else {
 		leave, ending = m.worker.Leave(), m.worker.Ending
-		err = m.worker.Serving(version.String(), m.Dir, server.Descriptors())
+		err = m.worker.Serving(version.String(), m.Dir, bequest(server, log))
 	}
 	if err != nil {
 		ending()

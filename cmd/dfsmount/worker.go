@@ -6,9 +6,11 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
+	"dfs/cluster/pki"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
@@ -66,7 +68,7 @@ func (m *mounter) isSuccessor() bool { return m.worker != nil && m.worker.Inheri
 // may be serving it. After an error the process must exit: it closes nothing, so that the next
 // worker finds everything as it was.
 func (m *mounter) takeOver(ctx context.Context, deps mount.Deps) (*mount.Client, *fusefs.Server, error) {
-	predecessor, err := fusefs.Inherit(m.worker.Inherited)
+	predecessor, err := fusefs.Inherit(pki.InheritRenewals(m.worker.Inherited))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -110,6 +112,16 @@ func (m *mounter) takeOver(ctx context.Context, deps mount.Deps) (*mount.Client,
 		return nil, nil, err
 	}
 	return client, server, deps.Faults.At("takeover.mount.after")
+}
+
+// bequest returns the files that the supervisor keeps for the next worker.
+func bequest(server *fusefs.Server, log *slog.Logger) []*os.File {
+	renewals, err := pki.UnsavedRenewals()
+	if err != nil {
+		log.Warn("the next process of this mount will know only the certificate in the files", "err", err)
+		return server.Descriptors()
+	}
+	return append(slices.Clone(server.Descriptors()), renewals) // last, because older workers ignore further files
 }
 
 // checkChanges refuses new options that would fail, or have no effect, after the take-over.

@@ -15,6 +15,19 @@ import (
 
 const nodesTimeout = 5 * time.Second
 
+// openCertificate returns this machine's certificate, or nil without TLS.
+func (c *Client) openCertificate(ctx context.Context, addrs []string) (*pki.Credentials, error) {
+	if c.deps.Continues != nil { // an inherited renewal may replace an expired file, so that no token is needed
+		if tls, err := c.cfg.TLS.Open(pki.RoleMount, c.deps.Logger); err == nil {
+			return tls, nil
+		}
+	}
+	if err := getCertificate(ctx, c.cfg, addrs, c.deps.Logger); err != nil {
+		return nil, err
+	}
+	return c.cfg.TLS.Open(pki.RoleMount, c.deps.Logger)
+}
+
 // getCertificate gets this machine's certificate from the cluster if there is a join token and no
 // certificate yet.
 func getCertificate(ctx context.Context, cfg Config, addrs []string, log *slog.Logger) error {
@@ -39,6 +52,9 @@ func (c *Client) Certificate() string {
 	text := fmt.Sprintf("%s, from %s to %s", leaf.Subject.CommonName, pki.Date(leaf.NotBefore), pki.Date(leaf.NotAfter))
 	if time.Now().After(leaf.NotAfter) { // no node has refused it yet
 		text += "; it HAS EXPIRED, if this machine's clock is right"
+	}
+	if c.tls.IsUnsaved() {
+		text += "; renewed only in memory, because its file cannot be written: a new mount needs a valid file"
 	}
 	return text
 }

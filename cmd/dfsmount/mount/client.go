@@ -105,10 +105,7 @@ func Connect(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) 
 	c := &Client{Source: hosts, cfg: cfg, deps: deps, dialer: deps.Dialer, open: deps.OpenStore}
 	addrs = withKnownNodes(addrs, deps.Nodes)
 	if c.dialer == nil {
-		if err := getCertificate(ctx, cfg, addrs, deps.Logger); err != nil {
-			return nil, err
-		}
-		if c.tls, err = cfg.TLS.Open(pki.RoleMount, deps.Logger); err != nil {
+		if c.tls, err = c.openCertificate(ctx, addrs); err != nil {
 			return nil, err
 		}
 		c.dialer, c.ownDialer = cluster.NewDialer(cluster.DialerConfig{

@@ -322,3 +322,19 @@ func TestDeadNode_CausesAFewLogLines(t *testing.T) {
 	dead.Restart()
 	must.Eventually(t, time.Minute, func() error { return rig.Want(leader.Tail(1000), `"was":"dead"`) })
 }
+
+func TestRenewalInMemory_ReachesTheNextWorkers(t *testing.T) {
+	harness.Parallel(t)
+	c := startCertified(t, 1, "--replicas=1")
+	const life, left = 10 * time.Minute, 15 * time.Second
+	ends := time.Now().Add(left)
+	dir := c.issue("m", pki.Request{Role: pki.RoleMount, Name: "m", From: ends.Add(-life), Life: life})
+	must.Succeed(t, os.Mkdir(filepath.Join(dir, "m.key.next"), 0o700)) // writing fails, even for root
+	m := c.Mount("--tls-dir", dir)
+	c.await(m, "cat .dfs/status", "renewed only in memory")
+	time.Sleep(time.Until(ends.Add(time.Second)))
+	must.Succeed(t, c.dfs("mount", "upgrade", m.Dir).Failure())
+	m.Sh(time.Minute, "echo a > a; sync a")
+	m.KillWorker()
+	c.await(m, "echo b > b; sync b; cat .dfs/status", "restarts after a crash: 1", "renewed only in memory")
+}

@@ -7,10 +7,12 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"sync"
 	"time"
 
 	"dfs/cluster"
 	"dfs/cluster/pki"
+	"dfs/fs/retry"
 )
 
 // OpenCredentials returns this machine's certificate for a role, or nil without TLS. The nodes of
@@ -38,6 +40,38 @@ func (a *Options) OpenCredentials(ctx context.Context, role pki.Role) (*pki.Cred
 		return chain, nil
 	})
 	return credentials, nil
+}
+
+// reopenPause is how often KeepRenewed looks for a certificate that is missing or has expired.
+const reopenPause = time.Minute
+
+// KeepRenewed renews this machine's certificates for operators and for files whenever that is due,
+// until stop is called. It is for a command that works in rounds: a certificate could expire between
+// two of them. It reports no error, because the rounds do.
+func (a *Options) KeepRenewed(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var renewing sync.WaitGroup
+	if a.TLS.Wanted() {
+		renewing.Go(func() { a.keepRenewed(ctx, pki.RoleAdmin) })
+		renewing.Go(func() { a.keepRenewed(ctx, pki.RoleMount) })
+	}
+	return func() {
+		cancel()
+		renewing.Wait()
+	}
+}
+
+func (a *Options) keepRenewed(ctx context.Context, role pki.Role) {
+	for ctx.Err() == nil {
+		credentials, err := a.OpenCredentials(ctx, role)
+		if err != nil {
+			_ = retry.Sleep(ctx, reopenPause) // the loop checks ctx
+			continue
+		}
+		for retry.Sleep(ctx, reopenPause) == nil && time.Now().Before(credentials.Leaf().NotAfter) {
+		}
+		_ = credentials.Close() // it never fails
+	}
 }
 
 // renewBeforeMount renews the certificate for files, if that is due. A mount does that, too, but in

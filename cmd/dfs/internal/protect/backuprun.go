@@ -46,6 +46,7 @@ func (j *backupJob) run(ctx context.Context) error {
 	if _, err := j.to.WithSecret(ctx, j.secret); errors.Is(err, backup.ErrKey) { // the schedule waits out other errors
 		return err
 	}
+	defer j.admin.KeepRenewed(ctx)()
 	backup.Schedule(ctx, j.period, func(ctx context.Context) (*backup.Repository, error) {
 		if !j.watched { // so that a service that never succeeds is noticed, too
 			j.tellCluster(ctx, false)

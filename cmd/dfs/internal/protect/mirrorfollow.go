@@ -46,13 +46,17 @@ func (f *follower) run(cmd *cobra.Command, source string) error {
 	case f.path == "":
 		return admin.UsageError("--path is empty; the root is /")
 	}
-	_, err := f.source.cluster(f.options, source)
+	other, err := f.source.cluster(f.options, source)
 	if err = cmp.Or(err, f.options.CheckFileAccess()); err != nil {
 		return err
 	}
 	f.process = newProcess(cmd, f.source.temp)
 	f.process.Path, f.process.Every, f.process.Keep = path.Join("/", strings.TrimPrefix(f.path, remote.Prefix)), f.every, f.keep
 	if !f.once {
+		defer f.options.KeepRenewed(cmd.Context())()
+		if other != nil && other.TLS != f.options.TLS {
+			defer other.KeepRenewed(cmd.Context())()
+		}
 		return f.repeat(cmd, source)
 	}
 	if !cmd.Flags().Changed("every") {
