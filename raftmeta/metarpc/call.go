@@ -171,10 +171,15 @@ func retryable(err error) (bool, error) {
 	err = rpcerr.FromStatus(err)
 	switch fs.CodeOf(err) {
 	case fs.CodeNotLeader, fs.CodeUnavailable, fs.CodeTimeout, fs.CodeClosed:
-		return true, err
+		return true, nodeError{err}
 	}
 	return false, err
 }
+
+// nodeError is an error that a node has sent. So the node is running, but cannot serve the call now.
+type nodeError struct{ error }
+
+func (e nodeError) Unwrap() error { return e.error }
 
 // method is a unary RPC, written as a method expression of its stub.
 type method[Stub, Req, Rep any] func(Stub, context.Context, Req, ...grpc.CallOption) (Rep, error)

@@ -134,25 +134,37 @@ func ask[Req, Rep any](ctx context.Context, a *admin, what string, req Req, chec
 // firstReply calls try for one address after the other, as long as it returns true. A node without
 // metadata names one that has them, which is then the next.
 func firstReply(addrs []string, try func(addr string) (again bool, err error)) error {
-	var causes []string
+	failed := &noReplyError{}
 	for i := 0; i < len(addrs); i++ {
 		again, err := try(addrs[i])
 		if !again {
 			return err
 		}
-		causes = append(causes, fmt.Sprintf("%s: %v", addrs[i], err))
+		failed.add(addrs[i], err)
 		if hint := hintOf(err); hint != "" && !slices.Contains(addrs, hint) {
 			addrs = slices.Insert(slices.Clone(addrs), i+1, hint)
 		}
 	}
-	return &noReplyError{causes}
+	return failed
 }
 
-// noReplyError means that no node could be reached. It is an fs.ErrUnavailable.
-type noReplyError struct{ causes []string } // one per address
+// noReplyError means that no node has served a call. It is an fs.ErrUnavailable.
+type noReplyError struct {
+	causes  []string // one per address
+	summary string   // empty if no node could be reached
+}
+
+func (e *noReplyError) add(addr string, cause error) {
+	e.causes = append(e.causes, fmt.Sprintf("%s: %v", addr, cause))
+	if knowsNoLeader(cause) {
+		e.summary = noQuorum
+	} else if _, answered := errors.AsType[nodeError](cause); answered && e.summary == "" {
+		e.summary = "no node can serve the request now: "
+	}
+}
 
 func (e *noReplyError) Error() string {
-	return "no node answers (is dfsnode running there?): " + strings.Join(e.causes, "; ")
+	return cmp.Or(e.summary, "no node answers (is dfsnode running there?): ") + strings.Join(e.causes, "; ")
 }
 
 func (e *noReplyError) Unwrap() error { return fs.ErrUnavailable }

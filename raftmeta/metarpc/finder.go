@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -205,6 +206,7 @@ func (f *finder) found(s *search, addr string) {
 	}
 	s.found = f.leader
 	f.hint = ""
+	maps.DeleteFunc(f.causes, func(_ string, cause error) bool { return knowsNoLeader(cause) })
 	if f.last != addr {
 		f.last = addr
 		f.moved.Announce()

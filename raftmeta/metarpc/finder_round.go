@@ -80,7 +80,9 @@ func (f *finder) round(ctx context.Context, searchBegan time.Time, timeout time.
 				leader = a.addr
 				break
 			}
-			f.recordCause(a)
+			if ctx.Err() == nil { // otherwise the search has ended the probe, and the last cause says more
+				f.recordCause(a)
+			}
 			if r := a.rest(); r > 0 {
 				rest = min(r, cmp.Or(rest, r))
 			}
@@ -145,14 +147,26 @@ func (f *finder) report() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var lines []string
+	summary := ""
 	for addr, err := range f.causes {
+		if knowsNoLeader(err) {
+			summary = noQuorum
+		}
 		lines = append(lines, fmt.Sprintf("%s: %v", addr, err))
 	}
 	if len(lines) == 0 {
 		return "no peer has answered yet"
 	}
 	slices.Sort(lines)
-	return strings.Join(lines, "; ")
+	return summary + strings.Join(lines, "; ")
+}
+
+// noQuorum begins the causes of a failure if a node has replied that it knows no leader.
+const noQuorum = "a node answers, but sees no quorum: "
+
+func knowsNoLeader(err error) bool {
+	e, ok := errors.AsType[*fs.NotLeaderError](err)
+	return ok && e.Leader == ""
 }
 
 func noReply(d time.Duration) error {

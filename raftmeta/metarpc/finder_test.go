@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/cluster/rpcerr"
 	"dfs/fs"
 )
 
@@ -192,4 +194,32 @@ func TestLongSearch_SlowsDownBesideANodeThatDoesNotAnswer(t *testing.T) {
 			t.Errorf("the follower was asked %d times in a minute: %v", probes.Load(), err)
 		}
 	})
+}
+
+func TestCallWithoutALeader_SaysThatThereIsNoQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t)
+		n.serve("a", follower(""))
+		c := n.client("a", "dead")
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		if _, err := c.Accounts(ctx); err == nil || !strings.Contains(err.Error(), "sees no quorum") {
+			t.Errorf("a call at the leader: %v", err)
+		}
+	})
+}
+
+func TestNodeThatRefusesACall_IsNotSaidToBeDown(t *testing.T) {
+	for want, cause := range map[string]error{
+		"sees no quorum":     rpcerr.ToStatus(&fs.NotLeaderError{}),
+		"no node can serve":  rpcerr.ToStatus(fs.ErrUnavailable),
+		"is dfsnode running": io.EOF,
+	} {
+		err := firstReply([]string{"a", "dead"}, func(addr string) (bool, error) {
+			return retryable(map[string]error{"a": cause, "dead": io.EOF}[addr])
+		})
+		if !errors.Is(err, fs.ErrUnavailable) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
 }

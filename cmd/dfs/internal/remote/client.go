@@ -193,6 +193,9 @@ func (c *Client) Call(ctx context.Context, method, href, query string, body io.R
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" && !errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("%w (use --http to ask another node)", err)
 	}
+	if errors.Is(err, context.DeadlineExceeded) && strings.HasPrefix(href, rest.Prefix) {
+		return nil, c.explainTimeout(ctx, err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,9 +1,14 @@
 package remote
 
 import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -27,5 +32,22 @@ func TestFileCommands_AskTheNodesOfAddr(t *testing.T) {
 		if got, err := httpAddrs(a, flags, f); !slices.Equal(got, want) || (err != nil) != (want == nil) {
 			t.Errorf("%s: %q, %v", args, got, err)
 		}
+	}
+}
+
+func TestTimeout_SaysWhyTheNodeIsNotReady(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/readyz" {
+			http.Error(w, "no quorum", http.StatusServiceUnavailable)
+			return
+		}
+		<-r.Context().Done()
+	}))
+	defer node.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	_, err := (&Client{HTTP: node.Client(), Base: node.URL, Timeout: time.Minute}).IsDir(ctx, "/")
+	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "no quorum") {
+		t.Errorf("got %v", err)
 	}
 }
