@@ -3,14 +3,17 @@ package raftmeta
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/space"
+	"dfs/raftmeta/state"
 	"dfs/test/must"
 )
 
-func TestFullDisk_OfOneMemberStopsGrowthOnly(t *testing.T) {
+// Gossip does not know the third member, so the leader counts on the full one.
+func TestFullDisk_OfANeededMemberStopsGrowthOnly(t *testing.T) {
 	simnet.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		s, n := c.session(), c.leader()
@@ -126,5 +129,110 @@ func TestFullDisk_RefusesNoDataWhileAMemberCatchesUp(t *testing.T) {
 		})
 		c.must(n, flush) // the same transactions: nothing has decided them
 		c.must(n, create)
+	})
+}
+
+// fillDisk makes a node's disk look full, or empty again, to the node and to gossip.
+func (c *testCluster) fillDisk(n *Node, full bool) {
+	size, load := n.store.State.Size, fs.Load{MetaFreeBytes: 1 << 30}
+	if full {
+		size, load = func() int64 { return 1 << 55 }, fs.Load{MetaFull: true}
+	}
+	n.store.Disk.SetState(size)
+	c.report(fs.NodeInfo{ID: n.cfg.ID, State: fs.NodeAlive, Load: load})
+}
+
+// roomyCluster returns three nodes that report much space.
+func roomyCluster(t *testing.T) *testCluster {
+	c := newCluster(t, 3, nil)
+	for _, id := range c.ids() {
+		c.fillDisk(c.node(id), false)
+	}
+	return c
+}
+
+// settle gives the leader time to look at the disks.
+func settle() { time.Sleep(2 * time.Second) }
+
+func TestFullDisk_OfAFollowerMakesItStepAsideUntilItHasSpace(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		c := roomyCluster(t)
+		s, n, full := c.session(), c.leader(), c.follower()
+		c.fillDisk(full, true)
+		settle()
+		created := c.must(n, s.tx(s.create("a")))
+		settle()
+		if last := full.raft.Load().LastIndex(); last >= created.Index {
+			t.Errorf("the full node has written entry %d", last)
+		}
+		look := func(state.View, uint64, uint64) error { return nil }
+		if err := full.View(look); !errors.Is(err, fs.ErrUnavailable) {
+			t.Errorf("the full node shows its old state: %v", err)
+		}
+		c.fillDisk(full, false)
+		c.converge()
+		must.Succeed(t, full.View(look))
+	})
+}
+
+func TestFullDisk_OfAFollowerThatIsNeededTakesRemovals(t *testing.T) {
+	for name, fault := range map[string]func(c *testCluster, other *Node){
+		"the other is full":                         func(c *testCluster, other *Node) { c.fillDisk(other, true) },
+		"the other is cut off, but alive in gossip": func(c *testCluster, other *Node) { c.setCut(other.cfg.ID, true) },
+		"all are full":                              func(c *testCluster, other *Node) { c.fillDisk(other, true); c.fillDisk(c.leader(), true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simnet.Test(t, func(t *testing.T) {
+				c := roomyCluster(t)
+				s, n, full := c.session(), c.leader(), c.follower()
+				c.fillDisk(full, true)
+				settle()
+				c.must(n, s.tx(s.create("a")))
+				for _, id := range c.ids() {
+					if other := c.node(id); other != n && other != full {
+						fault(c, other)
+					}
+				}
+				settle()
+				c.retry(s.tx(&fs.Unlink{Parent: fs.RootIno, Name: "a", Time: 6}))
+				if got, err := n.Commit(c.ctx(), s.tx(s.create("b"))); err != nil || got.Err != fs.CodeNoSpace {
+					t.Errorf("a new file: %+v, %v", got, err)
+				}
+			})
+		})
+	}
+}
+
+func TestFullDisk_OfTheLeaderMakesAnotherNodeLead(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		c := roomyCluster(t)
+		s, full := c.session(), c.leader()
+		c.fillDisk(full, true)
+		must.Happen(t, waitMax, "another node leads", func() bool { return c.leader() != full })
+		c.retry(s.tx(s.create("a")))
+	})
+}
+
+func TestFullDisk_OfAFollowerRefusesALargerSnapshot(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries = 1 })
+		for _, id := range c.ids() {
+			c.fillDisk(c.node(id), false)
+		}
+		s, n, full := c.session(), c.leader(), c.follower()
+		c.fillDisk(full, true)
+		settle()
+		before, _ := full.progress.Now()
+		for _, name := range []string{"a", "b", "c"} {
+			file := s.create(name)
+			c.must(n, s.tx(file, setBigXattr(file.Ino)))
+		}
+		must.Succeed(t, n.raft.Load().Snapshot().Error())
+		time.Sleep(30 * time.Second) // longer than Raft's pause between two attempts
+		if applied, _ := full.progress.Now(); applied > before {
+			t.Errorf("the full node has gone from entry %d to %d", before, applied)
+		}
+		c.fillDisk(full, false)
+		c.converge()
 	})
 }

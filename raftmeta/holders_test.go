@@ -242,7 +242,7 @@ func TestSecondProcessWithTheNameOfAStorageMember_IsRefused(t *testing.T) {
 	})
 }
 
-// A member whose disk has no space for metadata would keep all nodes from accepting new files.
+// A member whose disk has no space for metadata could not keep up with the log.
 func TestMemberWithAFullDisk_DoesNotGetTheMetadata(t *testing.T) {
 	simnet.Test(t, func(t *testing.T) {
 		w := newStorageWorld(t, nil)

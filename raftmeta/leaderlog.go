@@ -6,7 +6,6 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
-	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/votewatch"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
@@ -42,30 +41,6 @@ func (r *leaderTerm) Nodes() fs.Event { return r.n.roster.News() }
 
 // NextTick implements leader.Log.
 func (*leaderTerm) NextTick(period time.Duration) time.Duration { return period }
-
-// LogSpace implements leader.Log. Members tell how much space they have by gossip, which is late.
-// Those that gossip does not see alive, or that do not tell (older versions), are left out. So are
-// nodes that are not in Raft's configuration.
-func (r *leaderTerm) LogSpace() (list []leader.LogSpace) {
-	n := r.n
-	if bytes, full, err := n.store.Disk.Free(); err == nil {
-		list = append(list, leader.LogSpace{Node: n.cfg.ID, Bytes: bytes, Full: full})
-	}
-	inRaft := map[fs.NodeID]bool{}
-	for _, s := range n.adapter.Servers() {
-		inRaft[consensus.NodeOf(s.ID)] = true
-	}
-	for _, member := range n.roster.Nodes() {
-		load := &member.Load
-		if member.ID == n.cfg.ID || !inRaft[member.ID] || member.State != fs.NodeAlive ||
-			load.MetaFreeBytes == 0 && !load.MetaFull {
-			continue
-		}
-		list = append(list, leader.LogSpace{Node: member.ID, Bytes: load.MetaFreeBytes, Full: load.MetaFull,
-			Behind: n.store.Log.BytesAfter(n.cfg.Details(member.ID).Applied)})
-	}
-	return list
-}
 
 // Change implements membership.Log.
 func (r *leaderTerm) Change(ctx context.Context, cmd command.Command) (state.Reply, error) {

@@ -128,6 +128,11 @@ func (l *leadership) unset(r *leaderTerm) {
 // limited time. It first gives up the read lease for the rest of the term and tells the other
 // nodes, because otherwise they would refuse to vote for the successor.
 func (n *Node) transferLeadership() {
+	n.handOver(func(rf *consensus.Raft) raft.Future { return rf.LeadershipTransfer() })
+}
+
+// handOver is transferLeadership with a function that starts Raft's transfer.
+func (n *Node) handOver(transfer func(*consensus.Raft) raft.Future) {
 	r, _ := n.leader.get()
 	rf := n.raft.Load()
 	if r == nil || rf.State() != raft.Leader || len(n.adapter.Voters()) < 2 {
@@ -138,7 +143,7 @@ func (n *Node) transferLeadership() {
 	n.adapter.HandOver(r.term)
 	err := r.proveFollowed(ctx, time.Now(), true)
 	for err == nil {
-		if err = consensus.Await(ctx, rf.LeadershipTransfer()); err == nil || rf.State() != raft.Leader {
+		if err = consensus.Await(ctx, transfer(rf)); err == nil || rf.State() != raft.Leader {
 			break
 		}
 		// A majority knows that this node hands over, but Raft may have chosen a successor that does not

@@ -54,7 +54,7 @@ func (r *leaderTerm) run() {
 	}
 	r.n.adapter.Leads()
 	r.n.logger.Info("leading", "term", r.term)
-	for _, loop := range []func(){r.verifyLoop, r.leader.Run, r.members.Run} {
+	for _, loop := range []func(){r.verifyLoop, r.leader.Run, r.members.Run, r.leaveWhenFull} {
 		r.loops.Go(loop)
 	}
 	r.loops.Go(r.serve)

@@ -44,6 +44,7 @@ type Node struct {
 	adapter     *consensus.Adapter // since start
 	roster      *membership.Roster // since start
 	divergence  *divergence
+	space       *diskSpace
 	proposer    *proposer
 	changes     *changes.Feed
 	audit       *audit.Log // nil: there is none
@@ -121,6 +122,7 @@ func newNode(cfg Config) *Node {
 		leader: &leadership{}, failed: make(chan error, 1), changes: changes.NewFeed(), checkpoints: &consensus.Checkpoints{}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.proposer = newProposer(n)
+	n.space = &diskSpace{n: n}
 	n.divergence = &divergence{n: n, verdicts: make(chan storage.Checkpoint, 1)}
 	n.decisions = &decisions{self: cfg.ID, staged: cfg.Staged, decided: cfg.Observer.Decided,
 		queue: make(chan Decision, decisionsQueued)}

@@ -2,6 +2,7 @@ package raftmeta
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"time"
 
@@ -114,8 +115,12 @@ func (n *Node) Local(fn func(v state.View, index uint64) error) error {
 	return n.local(func(s *storage.ReadView) error { return fn(s.View, s.Index) })
 }
 
-// View is Local with the term of the last applied entry; 0 if there is none.
+// View is Local with the term of the last applied entry; 0 if there is none. It returns
+// fs.ErrUnavailable while this node has stepped aside for a full disk, so that callers ask other nodes.
 func (n *Node) View(fn func(v state.View, index, term uint64) error) error {
+	if n.adapter.IsAside() {
+		return fmt.Errorf("the disk of this node is full, so its metadata is out of date: %w", fs.ErrUnavailable)
+	}
 	return n.local(func(s *storage.ReadView) error { return fn(s.View, s.Index, s.Term) })
 }
 

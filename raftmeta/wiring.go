@@ -41,7 +41,7 @@ func (n *Node) connect() {
 	c, t := &n.cfg, &n.cfg.Timings
 	n.adapter = consensus.New(n.ctx, consensus.Config{
 		Self: n.server, Transport: c.Transport, Raft: n.raft.Load, Checkpoints: n.checkpoints, Level: c.newestLevel(),
-		Logger: n.logger, NoReadLease: c.NoLease, Log: n.store.Log, History: n.store.History,
+		Logger: n.logger, NoReadLease: c.NoLease, Log: n.store.Log, History: n.store.History, Space: n.space,
 		Compared: n.divergence.queueVerdict, Dropped: n.divergence.keepDropped,
 		Locate: func(id raft.ServerID) raft.ServerAddress { return membership.Locate(c.Gossip(), id) },
 		Timings: consensus.Timings{Heartbeat: t.Heartbeat, Election: t.Election, LeaderLease: t.LeaderLease,

@@ -29,6 +29,7 @@ type Config struct {
 	Checkpoints *Checkpoints // of this node's state
 	Log         *storage.Log // nil if StoreLogs always returns after the entries are synced
 	Level       uint64       // the newest feature level that this node knows
+	Space       Space        // nil: disks are never full
 	Logger      *slog.Logger
 
 	// Locate returns the address at which gossip hears a server now, or "". It must not block. It
@@ -91,6 +92,7 @@ func New(ctx context.Context, cfg Config) *Adapter {
 	a.voter = &voter{raft: cfg.Raft, out: make(inbox), delays: d, hold: cfg.Timings.Heartbeat,
 		restored: &restored{log: cfg.Log, self: cfg.Self, voters: a.Voters, logger: cfg.Logger}}
 	a.receiver = newReceiver(a, a.voter, a.preVotes)
+	a.receiver.aside.cfg = &a.cfg
 	if cfg.Log != nil {
 		a.receiver.log = cfg.Log
 	}
@@ -183,7 +185,7 @@ func (a *Adapter) HandOver(term uint64) {
 // AppendEntries implements raft.Transport.
 func (a *Adapter) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
-	a.prepare(req) // before req may be copied
+	a.prepare(id, req) // before req may be copied
 	if a.handover.Load() == req.Term {
 		req = markHandover(req)
 	} else if isHeartbeat(req) {
@@ -205,26 +207,28 @@ func (a *Adapter) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddress)
 	if err != nil {
 		return nil, err
 	}
-	return pipeline{p, a}, nil
+	return pipeline{p, a, id}, nil
 }
 
 // pipeline is a pipeline whose messages pass Adapter.prepare.
 type pipeline struct {
 	raft.AppendPipeline
 	adapter *Adapter
+	to      raft.ServerID
 }
 
 // AppendEntries implements raft.AppendPipeline.
 func (p pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	p.adapter.prepare(req)
+	p.adapter.prepare(p.to, req)
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
 // prepare changes a message with log entries before it is sent. It must get Raft's own message, not
 // a copy.
-func (a *Adapter) prepare(req *raft.AppendEntriesRequest) {
+func (a *Adapter) prepare(to raft.ServerID, req *raft.AppendEntriesRequest) {
 	limitEntries(req)
 	a.describeTerm(req)
+	a.markSpare(to, req)
 	// A heartbeat has no commit index. It must not be written to, because Raft sends the same message
 	// again while the last one may still be read.
 	if a.cfg.Log != nil && req.LeaderCommitIndex > 0 {

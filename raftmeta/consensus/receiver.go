@@ -16,6 +16,7 @@ type receiver struct {
 	voter    *voter
 	preVotes *preVotes
 	restored *restored
+	aside    aside
 	log      raft.LogStore // may be nil
 }
 
@@ -75,6 +76,10 @@ func (g *receiver) appendEntries(ctx context.Context, rpc raft.RPC, m *raft.Appe
 	}
 	if err != nil {
 		rpc.Respond(&raft.AppendEntriesResponse{}, err)
+		return
+	}
+	if g.aside.refusesEntries(m) {
+		g.refuseEntries(ctx, rpc, m)
 		return
 	}
 	rpc.Command = g.withoutCompacted(m)

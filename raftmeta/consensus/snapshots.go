@@ -15,7 +15,10 @@ import (
 // installSnapshot passes a snapshot to Raft, unless it is refused or this node has its entries.
 func (g *receiver) installSnapshot(ctx context.Context, rpc raft.RPC, m *raft.InstallSnapshotRequest) {
 	var resp raft.InstallSnapshotResponse
-	err := g.node.checkSnapshot(m)
+	err := errAside
+	if !g.aside.refusesSnapshot(m) {
+		err = g.node.checkSnapshot(m)
+	}
 	if err == nil {
 		err = g.node.waitSynced()
 	}

@@ -44,7 +44,8 @@ type Log interface {
 	// Deprecated: NextTick is never called.
 	NextTick(period time.Duration) time.Duration
 
-	// LogSpace returns how much space the members' disks have for further log entries.
+	// LogSpace returns how much space the members' disks have for further log entries. It leaves
+	// out full members that no commit needs.
 	LogSpace() []LogSpace
 }
 

@@ -30,8 +30,8 @@ const (
 	acceptedLeast = space.Accepted / 2
 )
 
-// logSpace is how much the log may grow: every member must have space on its disk for what is
-// committed. See raftmeta/storage/DESIGN.md, "Full disks".
+// logSpace is how much the log may grow: each member that Log.LogSpace lists must have space on its
+// disk for what is committed. See raftmeta/storage/DESIGN.md, "Full disks".
 type logSpace struct {
 	l     *Leader
 	left  atomic.Int64              // bytes of log entries that every member has space for, until the next update
@@ -82,7 +82,7 @@ func (g *logSpace) update() {
 	if before := g.full.Swap(full); before == nil && full != nil {
 		g.l.logger.Warn("a node's disk has no space left for metadata: operations that make it grow are refused", "member", *full)
 	} else if before != nil && full == nil {
-		g.l.logger.Info("all nodes' disks have space for metadata again")
+		g.l.logger.Info("enough nodes have space for metadata again")
 	}
 	g.empty.Store(empty)
 	g.left.Store(left)

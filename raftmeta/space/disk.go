@@ -4,10 +4,11 @@
 // Deleting files needs disk space too: a removal is written to the log and to the state, and space
 // is freed only after the next snapshot. A completely full disk could therefore never recover. In
 // addition, the state database (Badger) writes through memory maps, and the kernel kills a process
-// that writes to a mapped page when the disk is full. So there are three thresholds of free space:
+// that writes to a mapped page when the disk is full. So there are four thresholds of free space:
 //
 //	growthThreshold   below it the metadata must not grow (Disk.Free returns 0); removals and changes continue.
 //	                  Some space above it is reserved for data that mounts have already accepted (Accepted)
+//	asideThreshold    below it a follower takes only log entries that the leader needs it for (Disk.Exhausted)
 //	ballastThreshold  below it the ballast file is deleted, whose only purpose is to reserve space
 //	writeThreshold    below it nothing is written (Disk.Admit fails), so the node stops or waits instead of being killed
 //
@@ -108,6 +109,7 @@ func (d *Disk) growthThreshold() uint64 {
 	return keep
 }
 
+func (d *Disk) asideThreshold() uint64   { return d.growthThreshold() - 4*d.unit }
 func (d *Disk) ballastThreshold() uint64 { return 3 * d.unit }
 func (d *Disk) writeThreshold() uint64   { return d.unit + d.unit/2 }
 func (d *Disk) ballastSize() uint64      { return 4 * d.unit }
@@ -144,6 +146,19 @@ func (d *Disk) Low() bool {
 	}
 	_, full, err := d.Free()
 	return err == nil && full
+}
+
+// Exhausted reports whether the metadata has used a part of the space that is kept for removals. A
+// follower then steps aside if it can. It still has space for another copy of its state, unless
+// another program has filled the disk.
+func (d *Disk) Exhausted() bool {
+	if d == nil {
+		return false
+	}
+	free, err := d.free()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return err == nil && free < d.asideThreshold()+d.missingBallast()
 }
 
 // Admit is called before n bytes are written. It returns ErrNoSpace if the disk is too full,

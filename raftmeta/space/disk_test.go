@@ -96,3 +96,17 @@ func TestDisk_ReservesSpaceForAnotherCopyOfTheState(t *testing.T) {
 		t.Errorf("600 MiB free and a state of 400 MiB: space for %d bytes of log entries (%v), want 0", room, err)
 	}
 }
+
+// The leader must hear that a member has no space before that member refuses entries.
+func TestDisk_IsExhaustedOnlyAfterItHasReportedNoSpace(t *testing.T) {
+	d, free := testDisk(t)
+	for _, x := range []struct {
+		free              uint64
+		reports, exhausts bool
+	}{{140, true, false}, {120, false, false}, {60, false, true}} {
+		*free = x.free
+		if bytes, _, err := d.Free(); err != nil || bytes > 0 != x.reports || d.Exhausted() != x.exhausts {
+			t.Errorf("with %d MiB: %d bytes, %v, exhausted: %v", x.free, bytes, err, d.Exhausted())
+		}
+	}
+}

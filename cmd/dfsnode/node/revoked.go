@@ -14,6 +14,9 @@ import (
 const (
 	// revokedEvery is the shortest time between two looks for revoked certificates.
 	revokedEvery = 500 * time.Millisecond
+	// revokedIdle is the longest time between two looks. A node whose disk is full applies nothing, and
+	// must then ask other nodes.
+	revokedIdle = 5 * time.Second
 	// revokedFirst is the time between two attempts until the first one has succeeded.
 	revokedFirst = 100 * time.Millisecond
 )
@@ -45,6 +48,7 @@ func (cs *certificates) followRevoked(ctx context.Context) error {
 			}
 			select {
 			case <-advanced:
+			case <-time.After(revokedIdle):
 			case <-ctx.Done():
 			}
 		}

@@ -31,8 +31,13 @@ type certified struct {
 func startCertified(t *testing.T, n int, flags ...string) *certified {
 	t.Helper()
 	harness.NeedFUSE(t)
-	c := &certified{t: t, ca: filepath.Join(t.TempDir(), "dfs-ca"),
-		Cluster: harness.StartCluster(t, 0, append(flags, "--bootstrap-expect="+fmt.Sprint(n))...)}
+	return addCertified(t, harness.StartCluster(t, 0, append(flags, "--bootstrap-expect="+fmt.Sprint(n))...), n)
+}
+
+// addCertified starts n nodes in an empty cluster.
+func addCertified(t *testing.T, empty *harness.Cluster, n int) *certified {
+	t.Helper()
+	c := &certified{t: t, ca: filepath.Join(t.TempDir(), "dfs-ca"), Cluster: empty}
 	must.Succeed(c.t, pki.InitCA(c.ca))
 	c.issue("ops", pki.Request{Role: pki.RoleAdmin, Name: "ops"})
 	for range n {
@@ -337,4 +342,21 @@ func TestRenewalInMemory_ReachesTheNextWorkers(t *testing.T) {
 	m.Sh(time.Minute, "echo a > a; sync a")
 	m.KillWorker()
 	c.await(m, "echo b > b; sync b; cat .dfs/status", "restarts after a crash: 1", "renewed only in memory")
+}
+
+func TestNodeWithAFullDisk_LearnsOfARevocation(t *testing.T) {
+	harness.Parallel(t)
+	c := addCertified(t, harness.StartClusterOnDisks(t, 0, 1<<30, "--bootstrap-expect=3"), 3)
+	thief, full := c.issue("thief", pki.Request{Role: pki.RoleAdmin, Name: "thief"}), c.Nodes[2]
+	full.Disk.Take(full.Disk.Free() - (30 << 20))
+	changes := 0
+	must.Happen(t, time.Minute, "the node steps aside", func() bool {
+		changes++
+		c.dfs("snapshot", "create", fmt.Sprint("s", changes))
+		return full.Logged("this node steps aside")
+	})
+	must.Succeed(t, c.dfs("ca", "revoke", "thief").Failure())
+	must.Eventually(t, time.Minute, func() error {
+		return rig.Want(c.Dfs(full.RPC, "status", "--tls-dir", thief).Err, `"thief" was revoked`)
+	})
 }

@@ -172,6 +172,30 @@ func TestFullDisk_FilledByAnotherProgram(t *testing.T) {
 	m.Sh(time.Minute, "echo again > again; sync again; setfattr -n user.a -v b again")
 }
 
+// Another program fills the leader's disk. That node must hand over, keep running, and catch up later.
+func TestFullDisk_OfOneNodeLetsTheOthersGoOn(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartClusterOnDisks(t, 3, 1<<30)
+	m := c.Mount()
+	m.Sh(time.Minute, "echo kept > kept; sync kept")
+	full := c.Leader()
+	foreign := full.Disk.Take(full.Disk.Free() - (30 << 20))
+	must.Eventually(t, time.Minute, func() error {
+		r := harness.Command{Dir: m.Dir, Argv: []string{"sh", "-ec", "echo new > new; sync new"}}.Exec()
+		if !full.Logged("this node steps aside") {
+			return fmt.Errorf("%s has not stepped aside:\n%s", full.Name, full.Tail(5))
+		}
+		return r.Failure()
+	})
+	// With the state, these files would take more than the node has left.
+	m.Sh(3*time.Minute, "mkdir d; head -c 40M /dev/urandom | split -a 4 -b 4000 - d/; sync d/aaaa .; sync -f .")
+	if !full.Alive() {
+		t.Fatalf("%s has exited:\n%s", full.Name, full.Tail(10))
+	}
+	harness.Run(t, "rm", foreign)
+	must.Eventually(t, 2*time.Minute, func() error { return c.Dfs(full.RPC, "explain", "/d/aaaa").Failure() })
+}
+
 // fillDisk runs a Python script that must end because there is no space.
 func fillDisk(t *testing.T, m *harness.Mount, script string) {
 	t.Helper()
