@@ -159,8 +159,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "the disk of {{ $labels.instance }} has no space for metadata: no file can be created or written on any node"
-          description: "Remove files, free space on that disk, or enlarge it."
+          summary: "the disk of {{ $labels.instance }} has no space for metadata"
+          description: "Remove files, free space on that disk, or enlarge it. Without a majority that has space, nothing can be written."
 
       - alert: DfsDiskReadOnly
         expr: dfs_disk_read_only == 1

@@ -231,8 +231,7 @@ func nodeAlarms(s *fs.Status, about func(subject string) alarm) {
 		if l.MetaFull {
 			add("metadata-full", "remove files, free space on that node's disk, or enlarge the disk; "+
 				"if that is impossible, remove the node (dfs node remove "+string(n.ID)+")",
-				"NO SPACE FOR METADATA on the disk of node %s: if it holds metadata, files can be removed "+
-					"but not created or written, on all nodes", n.ID)
+				"NO SPACE FOR METADATA on the disk of node %s: %s", n.ID, effectOfFullMetadata(s))
 		}
 		switch {
 		case l.ReadOnly && l.DiskTotalBytes == 0:
@@ -249,6 +248,18 @@ func nodeAlarms(s *fs.Status, about func(subject string) alarm) {
 				100*float64(l.DiskFreeBytes)/float64(l.DiskTotalBytes))
 		}
 	}
+}
+
+func effectOfFullMetadata(s *fs.Status) string {
+	voters, _ := s.Electorate()
+	withSpace := count(s.Nodes, func(n *fs.NodeStatus) bool { return n.Member && n.Voter && n.State.Works() && !n.Load.MetaFull })
+	switch {
+	case withSpace <= voters/2:
+		return "files can be removed but not created or written, on all nodes"
+	case !HasHistory(s):
+		return "if an older version leads, files can be removed but not created or written"
+	}
+	return "the others go on without it"
 }
 
 func downRemedy(s *fs.Status, n *fs.NodeStatus) string {

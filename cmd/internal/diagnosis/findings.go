@@ -192,8 +192,8 @@ func diagnoseDisk(node fs.NodeID, d *fs.DiskStatus, add adder) {
 			"wait, and stop no other node meanwhile: a full disk takes minutes")
 	case d.State == fs.DiskFailed:
 		add("disk-failed", fmt.Sprintf("DISK FAILED on node %s: it continues without %s: %s", node, d.Path, d.Error),
-			fmt.Sprintf("mount the disk, or replace it; then run: dfs node disk open %s %s (with --new for an empty "+
-				"disk). If there will be no disk, start the node without this --store", node, d.Path))
+			fmt.Sprintf("mount the disk, and the node uses it again. After you have replaced it, run: dfs node disk open %s %s "+
+				"--new. If there will be no disk, start the node without this --store", node, d.Path))
 	case d.State == fs.DiskHangs:
 		add("disk-hangs", fmt.Sprintf("disk %s of node %s does not answer", d.Path, node),
 			"check the disk and its cable (dmesg, smartctl -a); after a minute the node continues without it")

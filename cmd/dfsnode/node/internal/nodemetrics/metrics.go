@@ -137,7 +137,7 @@ func nodeValues(s *State, gauge, counter emitter) {
 	gauge("dfs_disk_free_bytes", float64(s.Load.DiskFreeBytes), "Disk space that blobs may still use.")
 	gauge("dfs_disk_total_bytes", float64(s.Load.DiskTotalBytes), "Size of the disks with the blobs.")
 	gauge("dfs_metadata_full", flag(s.Load.MetaFull),
-		"1 while the disk has no space for more metadata. Then no file can be created or written on any node.")
+		"1 while the disk has no space for more metadata. Writes need that space on a majority of the voters.")
 	gauge("dfs_disk_read_only", flag(s.Load.ReadOnly || space.HasOnlyHeadroom(&s.Load)),
 		"1 while this node accepts no new blobs, or has room only for small writes.")
 }
