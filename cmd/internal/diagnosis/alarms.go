@@ -224,7 +224,7 @@ func nodeAlarms(s *fs.Status, about func(subject string) alarm) {
 				"NODE %s HAS LOST ITS DATA DIRECTORY, and its vote with it", n.ID)
 		case n.State == fs.NodeSuspect:
 			add("node-suspect", "check its machine and network", "NODE %s is suspect: it has not answered for a moment", n.ID)
-		case lag > lagMax:
+		case lag > lagMax && !l.MetaFull: // a full node takes no entries
 			add("node-lags", "check its disk and network; if they work, it catches up by itself",
 				"NODE %s LAGS: it still has to apply %d log entries", n.ID, lag)
 		}
