@@ -167,10 +167,14 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder)
 			"keep the node running; if it has been, look for a slow disk and for errors in its log, or raise --scrub-interval")
 	}
 	if u.Lost > 0 {
+		remedy := `start the nodes that are down; "dfs fsck" names the files that cannot be read: restore or delete them`
+		if hasDisk(n.Status, fs.DiskFailed) {
+			remedy = `mount its failed disk; until --replace-after the node waits for it. "dfs fsck" says whether files are at risk`
+		}
 		add("replica-lost",
 			fmt.Sprintf("node %s has %s that it could not repair", n.ID,
 				printable.Plural(u.Lost, "missing or damaged replica")),
-			`start the nodes that are down; "dfs fsck" names the files that cannot be read: restore or delete them`)
+			remedy)
 	}
 	if u.Missing > u.Lost {
 		add("replicas-missing", fmt.Sprintf("node %s lacks %s that it should have: until it has them, "+
@@ -196,7 +200,8 @@ func diagnoseDisk(node fs.NodeID, d *fs.DiskStatus, add adder) {
 				"--new. If there will be no disk, start the node without this --store", node, d.Path))
 	case d.State == fs.DiskHangs:
 		add("disk-hangs", fmt.Sprintf("disk %s of node %s does not answer", d.Path, node),
-			"check the disk and its cable (dmesg, smartctl -a); after a minute the node continues without it")
+			"check the disk and its cable (dmesg, smartctl -a); after a minute the node continues without it, "+
+				"until it answers again")
 	case d.Failures > 0:
 		add("disk-unreliable", fmt.Sprintf("disk %s of node %s has failed and works again", d.Path, node),
 			fmt.Sprintf("check the disk (dmesg, smartctl -a) and the node's log; to replace the disk, run: "+
