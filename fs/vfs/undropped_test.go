@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs"
@@ -47,4 +48,43 @@ func TestPageThatIsWrittenBackAfterItsLease_UndoesNoChangeOfAnotherMount(t *test
 			}
 		})
 	}
+}
+
+// impatientKernel waits for a write-back only as long as a real front end does.
+type impatientKernel struct{ *mapper }
+
+func (k impatientKernel) DropPages(ino fs.Ino) bool {
+	done := make(chan bool, 1)
+	go func() { done <- k.mapper.DropPages(ino) }()
+	select {
+	case dropped := <-done:
+		return dropped
+	case <-time.After(time.Second):
+		return false
+	}
+}
+
+func TestPageThatWaitsForMemory_UndoesNoChangeOfAnotherMount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const dirtyMax = 100_000
+		w := newWorld(t, memleader.Config{})
+		a, b := w.leased(t, Config{DirtyMax: dirtyMax}), w.leased(t, Config{})
+		h, large := a.stored("f", make([]byte, mapped.PageSize)), a.createKnown("large")
+		k := a.mapped(t, h)
+		a.SetKernel(impatientKernel{k})
+		k.add(0)
+		upload := a.block("stage")
+		large.mustWrite(t, pattern(1, dirtyMax), 0)
+		const uploadTime = twinTime + 3*time.Second
+		time.AfterFunc(uploadTime, func() { close(upload.open) })
+
+		other := b.open("f", rw)
+		other.mustWrite(t, []byte{7}, 8)
+		other.mustFlush(t)
+		time.Sleep(uploadTime)
+		h.mustFlush(t)
+		if got := other.content(t); got[0] != 1 || got[8] != 7 {
+			t.Errorf("the file begins with %v", got[:9])
+		}
+	})
 }

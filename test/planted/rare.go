@@ -203,4 +203,7 @@ var rareFaults = []fault{
 	{"a lock call that a later one has overtaken gets a delegation", test{"./fs/lock", "TestLateKeepalive_Keeps"}, []edit{
 		{"fs/lock/delegation.go", "if c.Seq < t.session(s).top {", "if false {"},
 	}},
+	{"a lease is released while a page waits for memory", inVFS("TestPageThatWaitsForMemory"), []edit{
+		{"fs/vfs/writeback/mappings.go", "\t\tn.awaitStores()\n", ""},
+	}},
 }

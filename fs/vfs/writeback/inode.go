@@ -23,6 +23,7 @@ type Inode struct {
 	unpaced int         // bytes written since keepPace has last counted; guarded by the operation lock
 
 	partial atomic.Pointer[partialChange] // the latest, or nil; stored under the operation lock
+	storing atomic.Pointer[chan struct{}] // closed when the latest write-back of pages has ended; likewise
 
 	stalePages atomic.Bool // pages of a mapping were flushed, and other mounts may still cache the old ones
 

@@ -45,6 +45,9 @@ func (n *Inode) writeChanged(ctx context.Context, off uint64, alone bool, change
 		return fmt.Errorf("write back a mapping of inode %d: %w", n.ino, err)
 	}
 	defer n.Unlock()
+	ended := make(chan struct{})
+	defer close(ended)
+	n.storing.Store(&ended) // before changed accepts the pages, so that a release cannot miss them
 	wr := write{n: n, origin: session.OriginOf(n.w.client.Begin(ctx)), yielded: true}
 	p, ranges, err := changed(alone)
 	if err != nil {
@@ -109,6 +112,7 @@ func (w *Writer) writeBack(ctx context.Context, ino fs.Ino) error {
 // The next holder of the lease must see them.
 func (w *Writer) flushStores(ino fs.Ino) {
 	w.ifInUse(ino, func(n *Inode) {
+		n.awaitStores()
 		for wait := client.Backoff(); n.IsUnflushed() && w.life.Err() == nil; _ = wait.Sleep(w.life) {
 			err := n.flushAfterOthers(Urgent(w.life))
 			if err == nil {
@@ -118,6 +122,18 @@ func (w *Writer) flushStores(ino fs.Ino) {
 				"ino", ino, "err", err)
 		}
 	})
+}
+
+// awaitStores waits until the pages that the mount has accepted are buffered. A write-back that waits for
+// memory can outlast the drop of the pages. After the release of the lease, a page without a twin would
+// undo the changes of other mounts.
+func (n *Inode) awaitStores() {
+	if ended := n.storing.Load(); ended != nil {
+		select {
+		case <-*ended:
+		case <-n.w.life.Done():
+		}
+	}
 }
 
 // flushAfterOthers flushes all other files first, and then n. Programs use a mapping to publish
