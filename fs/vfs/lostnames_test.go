@@ -108,10 +108,14 @@ func TestNewFile_ReportsItsDroppedDataIfItsReplacementIsLost(t *testing.T) {
 type withCaller struct{ fs.Meta }
 
 func (m withCaller) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
+	return m.Meta.Getattr(ofSession(ctx), ino)
+}
+
+func ofSession(ctx context.Context) context.Context {
 	if call := fs.LeasesOf(ctx); call != nil {
-		ctx = fs.WithCaller(ctx, fs.Caller{Session: call.Session, Epoch: call.Epoch})
+		return fs.WithCaller(ctx, fs.Caller{Session: call.Session, Epoch: call.Epoch})
 	}
-	return m.Meta.Getattr(ctx, ino)
+	return ctx
 }
 
 func TestSubtreeMount_KeepsWritesToAFileThatHasOtherNamesOutside(t *testing.T) {

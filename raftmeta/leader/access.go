@@ -18,6 +18,7 @@ type reading interface {
 	Names(dir fs.Ino, after fs.Cookie, limit int) ([]fs.Dirent, error)
 	ReaddirSorted(dir fs.Ino, from string, limit int) (fs.Listing, error)
 	CheckAccess(ino fs.Ino) error
+	ClosedAbove(ino fs.Ino) []fs.Ino
 	Readlink(ino fs.Ino) (string, error)
 	LayoutUntil(ino fs.Ino, off, length, needed uint64) (*fs.Layout, error)
 	Getxattr(ino fs.Ino, name string) ([]byte, error)

@@ -19,7 +19,10 @@ func (l *Leader) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit
 		for {
 			var leases []fs.Lease
 			var ahead []fs.DirListing
-			there := r.exists(dir)
+			there, err := r.awaitExists(dir)
+			if err != nil {
+				return list, none, err
+			}
 			if there {
 				if leases, ahead, err = r.readdir(q); err != nil {
 					return list, none, err

@@ -47,7 +47,11 @@ func (l *Leader) pin(ctx context.Context, s, from fs.Session, q metacall.Pin) (a
 			}
 			return read(snap.As(record))
 		}
-		err = l.read(ctx, look)
+		if err = l.read(ctx, look); errors.Is(err, fs.ErrAccess) {
+			if err = l.awaitOpenings(ctx, fs.Caller{Session: s.ID, Epoch: s.Epoch}, ino); err == nil {
+				err = l.read(ctx, look)
+			}
+		}
 	}
 	if err != nil {
 		return fs.Attr{}, g, err

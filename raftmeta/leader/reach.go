@@ -116,3 +116,28 @@ func (t *sessionTable) boundWriters(except []fs.SessionID) (list []fs.Session) {
 	}
 	return list
 }
+
+// awaitOpenings has other mounts commit their changes of the directories that keep a session with a
+// Squash from an inode. A chmod that opens such a directory may still be in a journal, and a call on an
+// open file or a working directory meets no lease above it. The session could revoke the same leases
+// with a Getattr.
+func (l *Leader) awaitOpenings(ctx context.Context, who fs.Caller, ino fs.Ino) error {
+	var awaited []fs.Ino
+	for {
+		var closed []fs.Ino
+		_ = l.local(func(v *readView) error { // the read that follows reports errors
+			seen, err := v.seenBy(who)
+			if err == nil {
+				closed = slices.DeleteFunc(seen.ClosedAbove(ino), func(dir fs.Ino) bool { return slices.Contains(awaited, dir) })
+			}
+			return err
+		})
+		if len(closed) == 0 {
+			return nil
+		}
+		if _, err := l.awaitLeases(ctx, leases.Wish{Session: who.Session}, closed...); err != nil {
+			return err
+		}
+		awaited = append(awaited, closed...)
+	}
+}

@@ -50,6 +50,17 @@ func (r leasedRead) exists(ino fs.Ino) bool {
 	}) == nil
 }
 
+// awaitExists is exists that first waits for changes which may let the caller reach the inode.
+func (r leasedRead) awaitExists(ino fs.Ino) (bool, error) {
+	if r.exists(ino) {
+		return true, nil
+	}
+	if err := r.awaitOpenings(r.call, fs.CallerOf(r.call), ino); err != nil {
+		return false, err
+	}
+	return r.exists(ino), nil
+}
+
 func (r leasedRead) overtaken(inos ...fs.Ino) bool {
 	return r.sessions.leases.Overtaken(r.wish.Session, inos...)
 }
@@ -73,7 +84,10 @@ func ofInode[T any](ctx context.Context, l *Leader, q metacall.Getattr, also []f
 	return leased(ctx, l, q.Want, func(r leasedRead) (result T, none metacall.Grant, err error) {
 		for {
 			var leases, upgraded []fs.Lease
-			there := r.exists(q.Ino)
+			there, err := r.awaitExists(q.Ino)
+			if err != nil {
+				return result, none, err
+			}
 			if there {
 				if leases, upgraded, err = r.awaitAndUpgrade(q); err != nil {
 					return result, none, err
@@ -174,12 +188,11 @@ func (r leasedRead) lookup(dir fs.Ino, name string) (child fs.Ino, leases []fs.L
 		return err == nil && child != 0
 	}
 	w := r.wish
-	switch {
-	case find():
-	case r.exists(dir):
+	if !find() {
+		if there, err := r.awaitExists(dir); !there {
+			return 0, nil, err
+		}
 		w.Want = fs.LeaseNone
-	default:
-		return 0, nil, nil
 	}
 	found := false
 	for again := true; again; again = r.overtaken(dir) {

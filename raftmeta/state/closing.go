@@ -1,6 +1,11 @@
 package state
 
-import "dfs/fs"
+import (
+	"slices"
+
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
+)
 
 // Closing is a change that may put the files below a directory out of the reach of a Squash.
 type Closing struct {
@@ -27,4 +32,22 @@ func (b ScopedView) MayLoseFiles(c Closing) bool {
 		return b.check(c.into, PermExecute) != nil
 	}
 	return !b.s.Squash.AllowsUser(c.owner)
+}
+
+// ClosedAbove returns the directories that keep a session with a Squash from an inode: those above the
+// inode that the session can reach, but may not search. It leaves errors to the read that follows.
+func (b ScopedView) ClosedAbove(ino fs.Ino) (closed []fs.Ino) {
+	if snapshot, _ := ino.Snapshot(); snapshot != 0 || !b.s.Squash.On() {
+		return nil
+	}
+	t := b.v.ancestry()
+	t.Enters = func(d *record.Inode) (bool, error) {
+		open, err := b.permits(b.v, d, PermExecute)
+		if err == nil && !open {
+			closed = append(closed, d.Ino)
+		}
+		return true, err
+	}
+	_, _ = t.Within(ino, 0) // no inode has that number, so the walk takes all paths to their ends
+	return slices.DeleteFunc(closed, func(dir fs.Ino) bool { return b.CheckAccess(dir) != nil })
 }

@@ -206,4 +206,8 @@ var rareFaults = []fault{
 	{"a lease is released while a page waits for memory", inVFS("TestPageThatWaitsForMemory"), []edit{
 		{"fs/vfs/writeback/mappings.go", "\t\tn.awaitStores()\n", ""},
 	}},
+	{"a squashed mount is refused by rights that another mount has changed",
+		inVFS("TestSquashedMount_SeesAtOnce"), []edit{
+			{"raftmeta/leader/reach.go", "if len(closed) == 0 {", "if true {"},
+		}},
 }
