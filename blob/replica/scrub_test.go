@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/blob"
+	"dfs/blob/catalog"
 	"dfs/blob/memstore"
 	"dfs/fs"
 )
@@ -64,6 +65,36 @@ func TestScrub_RepeatsAPageThatARestartHasInterrupted(t *testing.T) {
 			if err := k.Close(); err != nil || n.intact(last) != (restarts > 0) {
 				t.Fatalf("after %d restarts, the last copy is intact: %t, %v", restarts, n.intact(last), err)
 			}
+		}
+	})
+}
+
+// lateCatalog begins with a page that has no blob of the node, as for a node that has joined late.
+type lateCatalog struct{ catalog.Catalog }
+
+func (c lateCatalog) Expected(ctx context.Context, node fs.NodeID, after fs.BlobID) (*catalog.Page, error) {
+	page, err := c.Catalog.Expected(ctx, node, after)
+	if err == nil && after.IsZero() {
+		page.Last, page.Blobs, page.End = page.Blobs[0].ID, nil, false
+	}
+	return page, err
+}
+
+func TestScrub_GoesOnAfterAPageWithoutBlobsOfItsNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		last, n := written(w, w.newWriter(), 2, w.ids...)[1].id, w.nodes["b"]
+		cfg := n.keeper.env.KeeperConfig
+		cfg.Catalog = lateCatalog{cfg.Catalog}
+		n.disk.Damage(last, 3)
+		k, err := StartKeeper(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if err := k.Close(); err != nil || !n.intact(last) {
+			t.Errorf("the copy on the second page is intact: %t, %v", n.intact(last), err)
 		}
 	})
 }

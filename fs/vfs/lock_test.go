@@ -316,6 +316,7 @@ func TestLostSession_FailsTheHandlesThatRelyOnALock(t *testing.T) {
 		_, err = locked.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false)
 		mustBeErr(t, err, fs.ErrFenced)
 		mustBeErr(t, locked.Fsync(ctxT(t), false), fs.ErrFenced)
+		mustBeErr(t, errOf(locked.Unlock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9))), fs.ErrFenced)
 		_, err = guarded.Write(ctxT(t), []byte("x"), 0)
 		mustBeErr(t, err, fs.ErrFenced)
 		mustBeErr(t, guarded.Allocate(ctxT(t), fs.Allocate{Len: 1}), fs.ErrFenced)

@@ -48,6 +48,7 @@ func TestFlags_ForbidChanges(t *testing.T) {
 		&fs.Unlink{Parent: 2, Name: "inner"},
 		&fs.Rename{Parent: 2, Name: "inner", NewParent: 1, NewName: "new"},
 		&fs.Rename{Parent: 2, Name: "inner", NewParent: 2, NewName: "new"},
+		&fs.Clone{Src: 4, Dst: 4, SrcOff: 0, DstOff: 3, Len: 2}, // it ends behind the file
 	}
 	growth := []fs.Op{
 		inline(4, "more"),

@@ -61,6 +61,7 @@ func TestRemap_LeavesAloneWhatHasChangedMeanwhile(t *testing.T) {
 		"punched":       {&fs.Allocate{Ino: 2, Off: 2, Len: 20, Mode: fs.AllocatePunch, Time: 9}, "0+2:3@0 22+8:3@17"},
 		"removed":       {&fs.Unlink{Parent: 1, Name: "a", Time: 9}, "0+15:3@0 20+10:3@15"}, // an orphan
 		"moved in file": {&fs.Clone{Src: 2, SrcOff: 0, Dst: 2, DstOff: 20, Len: 10, Time: 9}, "0+15:3@0 20+10:1@0"},
+		"moved in blob": {&fs.Clone{Src: 2, SrcOff: 0, Dst: 2, DstOff: 5, Len: 5, Time: 9}, "0+5:3@0 5+5:1@0 10+5:3@10 20+10:3@15"},
 	} {
 		c, from := remapped(t)
 		c.ok(step.op)

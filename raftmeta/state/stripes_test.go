@@ -64,6 +64,18 @@ func TestStripe_KeepsABlobThatNoFileUses(t *testing.T) {
 	}
 }
 
+func TestStripe_DoesNotEndIfANodeHasLostCopiesSinceTheirCheck(t *testing.T) {
+	c, a, b := striped(t)
+	c.do(&command.RaiseLevel{Level: state.LevelVoidVotes})
+	c.do(&command.DissolveStripe{Stripe: parity})
+	c.do(&command.SetReplicas{Blob: a, Add: []fs.NodeID{"n4", "n5"}})
+	c.do(&command.SetReplicas{Blob: b, Add: []fs.NodeID{"n4", "n5"}})
+	checked := c.index
+	c.do(&command.VoidVotes{Node: "n4"})
+	c.refuse(fs.CodeConflict, &command.DissolveStripe{Stripe: parity, End: true, CheckedAfter: checked})
+	c.do(&command.DissolveStripe{Stripe: parity, End: true, CheckedAfter: c.index})
+}
+
 func TestStripe_NoNodeGetsTwoOfItsBlobs(t *testing.T) {
 	c, a, _ := striped(t)
 	c.refuse(fs.CodeConflict, &command.SetReplicas{Blob: a, Add: []fs.NodeID{"n3"}})

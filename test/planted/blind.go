@@ -98,4 +98,64 @@ var blindFaults = []fault{
 				"\t\treturn b, env.StagePaced(ctx, on, label, b)\n",
 				"\t\tenv.StagePaced(ctx, on, label, b)\n\t\treturn b, nil\n"},
 		}},
+	{"a punch does not keep an older page of a mapping from undoing it",
+		inVFS("TestMapping_PageFromBeforeACall"), []edit{
+			{"fs/vfs/allocate.go", "\t\th.f.mappings.Replaced(n.Ino(), op.Off, op.Len)\n", ""},
+		}},
+	{"a sync that can be repeated uses up the report of a loss",
+		inVFS("TestLostWrite_IsReportedAfterAnInterrupted"), []edit{
+			{"fs/vfs/writeback/flush.go",
+				"\t\treturn err // the caller may try again, and must learn of a loss then",
+				"\t\treturn cmp.Or(err, f.losses.ForSync())"},
+		}},
+	{"a clone into an append-only file counts as an append if it ends behind it",
+		test{"./raftmeta/state", "TestFlags_ForbidChanges"}, []edit{
+			{"raftmeta/state/internal/posix/data.go", "ns.mayWrite(dst, o.DstOff)", "ns.mayWrite(dst, o.DstOff+n)"},
+		}},
+	{"an unlock does not report that the lock was lost", inVFS("TestLostSession_FailsTheHandles"), []edit{
+		{"fs/vfs/lock.go", "return state, cmp.Or(err, h.LockLost())", "return state, cmp.Or(err)"},
+	}},
+	{"only the first file of a transaction loses its capabilities",
+		test{"./raftmeta/leases", "TestWithoutCapabilities_Removes"}, []edit{
+			{"raftmeta/leases/capabilities.go",
+				"Time: lastChange(tx, ino)})\n",
+				"Time: lastChange(tx, ino)})\n\t\t\tbreak\n"},
+		}},
+	{"a new lock does not wait for reads of pages", inVFS("TestLock_WaitsForAnUncoveredPage"), []edit{
+		{"fs/vfs/locks/share.go",
+			"\tif err := m.cfg.Mappings.AwaitReads(reads, ino); err != nil {",
+			"\tif err := reads.Err(); err != nil {"},
+	}},
+	{"a remap overlooks that an extent has another offset in its blob",
+		test{"./raftmeta/state", "TestRemap_LeavesAlone"}, []edit{
+			{"raftmeta/state/internal/machine/remap.go",
+				"e.Blob == was.Blob && e.BlobOff == was.BlobOff && ",
+				"e.Blob == was.Blob && "},
+		}},
+	{"a read misses a blob that moves between two disks", test{"./blob/disks", "TestGet_FindsABlobThatMoves"}, []edit{
+		{"blob/disks/calls.go",
+			"\tmoved := s.moved.Load()\n\tr, err := s.get(ctx, info, off, n)\n",
+			"\tr, err := s.get(ctx, info, off, n)\n\tmoved := s.moved.Load()\n"},
+	}},
+	{"a stripe ends although the votes for its copies are void",
+		test{"./raftmeta/state", "TestStripe_DoesNotEndIf"}, []edit{
+			{"raftmeta/state/internal/machine/stripes.go",
+				"\t\tif err := c.nodes.checkCopies(nil, b.Replicas, m.CheckedAfter); err != nil {\n\t\t\treturn err\n\t\t}\n",
+				""},
+		}},
+	{"a directory counts as synced within the tick of its last change",
+		test{"./blob/badgerstore", "TestDirSyncer_Trusts"}, []edit{
+			{"blob/badgerstore/dirsync.go", "} else if time.Since(changed) > clockTick {", "} else {"},
+		}},
+	{"a scrub ends at a page without blobs of its node", test{"./blob/replica", "TestScrub_GoesOnAfterAPage"}, []edit{
+		{"blob/replica/internal/reconcile/scrub.go",
+			"s.After, s.Done = page.Last, page.End",
+			"s.After, s.Done = page.Last, page.End || len(page.Blobs) == 0"},
+	}},
+	{"a stripe keeps a weak code after its files have left the policy",
+		test{"./blob/replica", "TestEncode_DissolvesAWeakStripe"}, []edit{
+			{"blob/replica/internal/repair/dissolve.go",
+				"(decidesCode(b.Policy) || e.isTooWeak(code, &b)) && ",
+				"decidesCode(b.Policy) && "},
+		}},
 }
