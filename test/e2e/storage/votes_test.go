@@ -19,7 +19,7 @@ func TestBlobLostBeforeItsCommit_IsStagedAgain(t *testing.T) {
 	c := harness.StartCluster(t, 1, "--store", disk.Dir, "--session-timeout", "2m")
 	n := c.Nodes[0]
 	harness.Shell(t, time.Minute, c.Dir, "seq 100000 >data")
-	for i, lose := range []func(){
+	for _, lose := range []func(){
 		disk.Pull,
 		func() {
 			n.Kill()
@@ -37,8 +37,9 @@ func TestBlobLostBeforeItsCommit_IsStagedAgain(t *testing.T) {
 		lose()
 		rig.AwaitDisk(t, c, n, disk.Dir, "has failed", func(d fs.DiskStatus) bool { return d.State == fs.DiskFailed })
 		disk.Replace()
+		told := strings.Count(n.Output(), "unfinished writes")
 		rig.Operate(t, c, 0, "node", "disk", "open", n.Name, disk.Dir, "--new")
-		must.Happen(t, time.Minute, "the leader knows", func() bool { return strings.Count(n.Output(), "unfinished writes") > i })
+		must.Happen(t, time.Minute, "the leader knows", func() bool { return strings.Count(n.Output(), "unfinished writes") > told })
 		m.Signal(syscall.SIGCONT)
 		rig.MustEnd(t, "fsync", synced, time.Minute)
 		m.Unmount()
