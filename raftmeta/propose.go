@@ -100,10 +100,10 @@ func (p *proposer) submit(ctx context.Context, one *proposal) (a leader.Outcome)
 	}
 }
 
-// noteAct tells the history of a command that an operator has given, unless it is there already.
+// noteAct tells the history of a command that an operator has given.
 func (p *proposer) noteAct(data []byte) {
 	cmd, by, err := command.DecodeWithOperator(data)
-	if _, isNoted := cmd.(*command.NoteHistory); err != nil || isNoted || p.n.cfg.Noted == nil {
+	if err != nil || p.n.cfg.Noted == nil || !audit.IsNews(cmd) {
 		return
 	}
 	if line, ok := audit.OfCommand(cmd, by); ok {

@@ -31,7 +31,7 @@ func TestQuotasAbove90Percent_AreAlarmsAndTheFullestComeFirst(t *testing.T) {
 	}
 	many := QuotaAlarms(slices.Repeat(full, 10))
 	if len(many) != quotasNamed+1 || many[quotasNamed].Cause != `QUOTAS NEARLY FULL: 15 more; "dfs quota ls" lists all` {
-		t.Errorf("%q", many)
+		t.Errorf("%v", many)
 	}
 }
 

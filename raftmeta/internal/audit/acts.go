@@ -20,6 +20,24 @@ func OfCommand(cmd command.Command, by fs.Operator) (l Line, ok bool) {
 	return OfAct(by, event, name, detail), event != ""
 }
 
+// IsNews reports whether an act belongs in the history. That is bounded, so it leaves out what a mirror does
+// in each round, and fsck for each blob.
+func IsNews(cmd command.Command) bool {
+	const mirrorPrefix = "mirror-" // of the snapshots in a mirror's source
+	// partial: the other acts are rare
+	switch m := cmd.(type) {
+	case *command.NoteHistory, *command.SetReplicas:
+		return false
+	case *command.SetMirror:
+		return m.Role != fs.MirrorFollowing
+	case *command.MakeSnapshot:
+		return !strings.HasPrefix(m.Name, mirrorPrefix)
+	case *command.RemoveSnapshot:
+		return !strings.HasPrefix(m.Name, mirrorPrefix)
+	}
+	return true
+}
+
 // ForHistory returns the entry of the history for the line of an act.
 func (l *Line) ForHistory(at fs.Time) fs.HistoryEntry {
 	text := strings.Join(strings.Fields(l.Event+" "+l.Name), " ")

@@ -1,9 +1,12 @@
 package commands
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"os/user"
 	"strings"
 	"testing"
 	"time"
@@ -71,7 +74,8 @@ func TestMaintenance_IsSafeQuietAndRemembered(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.Restart()
 	}
-	for _, want := range []string{"is under maintenance", "ended NODE " + down.Name + " is dead", "leads, in term", "snapshot-create monday"} {
+	operator := cmp.Or(os.Getenv("SUDO_USER"), must.Get(user.Current()).Username)
+	for _, want := range []string{"is accepted (" + operator + ")", "is under maintenance", "ended NODE " + down.Name + " is dead", "leads, in term", "snapshot-create monday"} {
 		must.Eventually(t, time.Minute, func() error {
 			out := strings.Join(strings.Fields(c.Dfs(c.Addrs(), "events").Out), " ")
 			if !strings.Contains(out, want) {

@@ -20,7 +20,9 @@ func localNode() (addr string, ok bool) {
 	if err != nil {
 		return "", false
 	}
-	v4, _ := proc.NetTCP()  // empty after an error
+	//lint:ignore SA1019 netlink is faster, but this runs once
+	v4, _ := proc.NetTCP() // empty after an error
+	//lint:ignore SA1019 the same
 	v6, _ := proc.NetTCP6() // a machine may have no IPv6
 	for _, socket := range append(v4, v6...) {
 		if socket.St != tcpListen || socket.LocalPort != cluster.PortRPC {

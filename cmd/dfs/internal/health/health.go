@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"dfs/cluster"
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
@@ -27,7 +28,7 @@ func examine(ctx context.Context, a *admin.Options, c *metarpc.Client) (x *diagn
 
 var errNoHistory = errors.New(`this needs feature level 16; upgrade all nodes, and see "dfs status"`)
 
-// note adds entries to the history, at the time of the cluster.
+// note adds entries to the history, with the cluster's time and the user's name.
 func note(ctx context.Context, c *metarpc.Client, s *fs.Status, entries []fs.HistoryEntry) error {
 	if s.Quorum && !s.CatchingUp() && !diagnosis.HasHistory(s) {
 		return errNoHistory
@@ -36,7 +37,7 @@ func note(ctx context.Context, c *metarpc.Client, s *fs.Status, entries []fs.His
 		for i := range batch {
 			batch[i].Time = s.Time
 		}
-		if err := c.NoteHistory(ctx, batch); err != nil {
+		if err := c.NoteHistory(cluster.AsOperator(ctx), batch); err != nil {
 			return fmt.Errorf("tell the cluster: %w", err)
 		}
 	}
