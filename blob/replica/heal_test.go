@@ -93,6 +93,25 @@ func TestFailedDisk_KeepsItsReplicasUntilReplaceAfter(t *testing.T) {
 	})
 }
 
+func TestFailedDisk_KeepsAReplicaThatNoOtherNodeHasIntact(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"]
+		w.settle()
+		n.keeper.env.ReplaceAfter = time.Minute
+		for _, other := range []fs.NodeID{"a", "c"} {
+			must.Succeed(t, w.nodes[other].disk.Delete(t.Context(), []fs.BlobID{id}))
+		}
+		failDisk(n)
+		time.Sleep(time.Hour)
+		must.Succeed(t, n.keeper.inspectOnce(t.Context()))
+		if !slices.Contains(w.replicas(id), "b") {
+			t.Errorf("the replicas are %v", w.replicas(id))
+		}
+	})
+}
+
 func TestReturnedCopy_IsListedAgainWithoutATransfer(t *testing.T) {
 	w := newWorld(t, "a", "b", "c")
 	defer w.close()

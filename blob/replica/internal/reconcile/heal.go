@@ -159,8 +159,14 @@ func (in *Inspector) giveUpReplica(ctx context.Context, info *fs.BlobInfo) error
 	if !task.IsBadCopy(err) { // the disk has returned meanwhile, or is being opened
 		return errAwaitsDisk
 	}
-	if disk, ok := errors.AsType[*blob.DiskFailedError](err); ok && time.Since(disk.Since) < in.ReplaceAfter {
-		return errAwaitsDisk
+	if disk, ok := errors.AsType[*blob.DiskFailedError](err); ok {
+		if time.Since(disk.Since) < in.ReplaceAfter {
+			return errAwaitsDisk
+		}
+		// The disk may have the only intact copy. Readers wait for it only while it is listed.
+		if len(info.Replicas) > 1 && !in.IsConfirmed(ctx, info, []fs.NodeID{in.Node}, 1) {
+			return errAwaitsDisk
+		}
 	}
 	return in.Step("heal.disown", func() error {
 		if err := in.Meta.GiveUpReplicas(ctx, []fs.BlobID{info.ID}); err != nil {
