@@ -169,7 +169,7 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder)
 	if u.Lost > 0 {
 		remedy := `start the nodes that are down; "dfs fsck" names the files that cannot be read: restore or delete them`
 		if hasDisk(n.Status, fs.DiskFailed) {
-			remedy = `mount its failed disk; until --replace-after the node waits for it. "dfs fsck" says whether files are at risk`
+			remedy = `mount its failed disk, for which the node waits; "dfs fsck" says whether files are at risk`
 		}
 		add("replica-lost",
 			fmt.Sprintf("node %s has %s that it could not repair", n.ID,
