@@ -125,8 +125,11 @@ func (m *machine) open() *Set {
 		Lost: func() { m.lost.Add(1) }, Bad: func(id fs.BlobID) { m.bad <- id }, Moved: func() { m.moved.Add(1) },
 		Open: func(_ context.Context, path string, _ bool) (Store, error) {
 			m.opens.Add(1)
-			if m.slow != nil {
-				<-m.slow
+			m.mu.Lock()
+			slow := m.slow
+			m.mu.Unlock()
+			if slow != nil {
+				<-slow
 			}
 			if d := m.disk(path); d != nil {
 				return d, nil

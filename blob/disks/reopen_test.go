@@ -49,7 +49,9 @@ func TestMissingDisk_IsTriedForEverAndReturnsWithItsBlobs(t *testing.T) {
 			t.Errorf("a blob on the failed disk: %v", err)
 		}
 
+		m.mu.Lock()
 		m.slow = make(chan struct{})
+		m.mu.Unlock()
 		told := m.lost.Load()
 		m.putBack(path, d)
 		time.Sleep(openPauseMax)
