@@ -35,7 +35,8 @@ type disk struct {
 	listed   bool  // in Config.Record
 	draining bool
 	left     leftover // of the last attempt to drain it
-	// failedSince is when the state became failed. If the disk has failed again and again, it is the first time.
+	// failedSince is when the state became failed. If the disk has failed again and again, it is the
+	// first time.
 	failedSince time.Time
 
 	ids idBound

@@ -56,9 +56,9 @@ func MemoryWarning(n *Node, limit uint64) string {
 	return ""
 }
 
-// FitMountMemory shrinks the caches that the user has not set, so that all defaults would take at most a third
-// of the limit of a cgroup. The process needs up to twice as much. A limit of 0 is none. Call it once,
-// when all flags are set.
+// FitMountMemory shrinks the caches that the user has not set, so that all defaults would take at
+// most a third of the limit of a cgroup. The process needs up to twice as much. A limit of 0 is
+// none. Call it once, when all flags are set.
 func FitMountMemory(m *Mount, flags *pflag.FlagSet, limit uint64) {
 	share := float64(limit/3) / float64(dirtyMaxDefault+cacheMemoryDefault+cacheMetadataDefault)
 	if limit == 0 || share >= 1 {

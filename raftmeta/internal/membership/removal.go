@@ -227,7 +227,8 @@ func (r *Manager) living() (ids []fs.NodeID) {
 	return ids
 }
 
-// countSure is count without the nodes whose copies are in doubt. It returns ErrBusy if blobs depend on these.
+// countSure is count without the nodes whose copies are in doubt. It returns ErrBusy if blobs
+// depend on these.
 func (r *Manager) countSure(ctx context.Context, id fs.NodeID) (plan *fs.Removal, reliedOn []fs.NodeID, err error) {
 	before, err := r.doubts(ctx, id)
 	if err != nil {

@@ -76,7 +76,8 @@ func writeFindings(cmd *cobra.Command, list []diagnosis.Finding) error {
 	return t.Flush()
 }
 
-// endOf returns the end of a period by the clock of the cluster, or 0 if there is none.
+// endOf parses the value of --for, and adds it to the time of the cluster. It returns 0 for an
+// empty value.
 func endOf(period string, s *fs.Status) (fs.Time, error) {
 	if period == "" {
 		return 0, nil

@@ -120,7 +120,8 @@ const (
 
 	// LevelTags stores records and commands in the tagged form, if they have a tagged field.
 	LevelTags = 16
-	// LevelDowngrades changes no rule. From it on, all nodes support fs.LockDowngrade.
+	// LevelDowngrades changes no rule of the state machine. At this level, every node can serve
+	// fs.LockDowngrade.
 	LevelDowngrades = 16
 	// LevelHistory adds command.NoteHistory. From it on, all nodes count a removal without further nodes.
 	LevelHistory = 16

@@ -84,8 +84,9 @@ func (c *caller) contestedReturn() {
 	c.sync()
 }
 
-// deepSnapshot takes a snapshot while the journal has several transactions, each of which needs the one
-// before it. A snapshot flushes the mounts twice, which would hide an incomplete flush. A backup does so once.
+// deepSnapshot takes a snapshot while the journal has several transactions, each of which needs
+// the one before it. A snapshot flushes the mounts twice, which would hide an incomplete flush. A
+// backup does so once.
 func (c *caller) deepSnapshot() {
 	c.LogSync = 20 * time.Millisecond // otherwise the journal is committed before the first revocation arrives
 	defer func() { c.LogSync = 0 }()

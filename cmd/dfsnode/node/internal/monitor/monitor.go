@@ -67,7 +67,8 @@ func (m *Monitor) Add(e fs.HistoryEntry) {
 	}
 }
 
-// Findings returns the last judgement, with the accepted findings. ok is false if this node has no recent one.
+// Findings returns the last judgement, with the accepted findings. ok is false if this node has no
+// recent one.
 func (m *Monitor) Findings() (list []diagnosis.Finding, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -201,7 +201,8 @@ func diskValues(d *fs.DiskStatus, gauge emitter) {
 // stateCollector is a prometheus.Collector that reads a node's state at each scrape.
 type stateCollector func() *State
 
-// Describe implements prometheus.Collector. An empty state with one disk, finding and follower has all metrics.
+// Describe implements prometheus.Collector. An empty state with one disk, finding and follower has
+// all metrics.
 func (stateCollector) Describe(ch chan<- *prometheus.Desc) {
 	s := &State{Status: &fs.Status{Disks: make([]fs.DiskStatus, 1)}, Raft: &fs.RaftStatus{},
 		Findings: make([]diagnosis.Finding, 1)}
