@@ -1,11 +1,13 @@
 package raftmeta
 
 import (
+	"errors"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/fulldisk"
@@ -20,6 +22,8 @@ const (
 	silencesMax = 3
 	// handOverPause is the time between two attempts of a leader with a full disk to hand over.
 	handOverPause = 10 * time.Second
+	// stateWriteBytes is more than a write to the state asks the disk for.
+	stateWriteBytes = 12 << 20
 )
 
 // diskSpace lets a cluster go on while the disks of a minority are full. It implements
@@ -34,13 +38,34 @@ type diskSpace struct {
 	seen    time.Time // when members was made
 }
 
-// TakesEntries implements consensus.Space.
-func (d *diskSpace) TakesEntries() bool { return !d.n.store.Disk.Exhausted() }
+// TakesEntries implements consensus.Space. The entries need space in the log and in the state,
+// and the state may still lack earlier ones.
+func (d *diskSpace) TakesEntries(size int64, isNeeded bool) bool {
+	store := d.n.store
+	applied, _ := d.n.progress.Now()
+	return !store.Disk.Exhausted() || isNeeded && store.Disk.Fits(2*size+store.Log.BytesAfter(applied))
+}
 
 // TakesSnapshot implements consensus.Space. Even an exhausted disk has space to replace the state
-// with one that is no larger.
+// with one that is no larger, unless it has used that space. The snapshot replaces the old one, and
+// then the new state is built beside the old state.
 func (d *diskSpace) TakesSnapshot(size int64) bool {
-	return d.TakesEntries() || size <= d.n.store.State.Size()
+	store, freed := d.n.store, int64(0)
+	if old, err := store.Snapshots.List(); err == nil && len(old) > 0 { // the trimmer reports the error
+		freed = min(old[0].Size, size)
+	}
+	return (!store.Disk.Exhausted() || size <= store.State.Size()) && store.Disk.Fits(2*size-freed)
+}
+
+// awaitSpace delays a follower's write to the state while that would fail for lack of space. The size
+// of an entry does not tell how much it changes, and other programs may fill the disk. A leader does
+// not wait, because that would block the cluster.
+func (d *diskSpace) awaitSpace() {
+	for errors.Is(d.n.store.Disk.Admit(stateWriteBytes), fs.ErrNoSpace) && !d.n.isRaftLeader() {
+		if retry.Sleep(d.n.ctx, spaceAgeMax) != nil {
+			return
+		}
+	}
 }
 
 // CanSpare implements consensus.Space.

@@ -20,7 +20,7 @@ import (
 func newFSM(n *Node) *machine.FSM {
 	return machine.New(n.ctx, machine.Config{
 		DB: n.store.State, Progress: n.progress, Checkpoints: n.checkpoints, Feed: n.changes, Audit: n.audit,
-		Faults: n.cfg.Faults, Logger: n.logger, Fail: n.fail,
+		Faults: n.cfg.Faults, Logger: n.logger, Fail: n.fail, AwaitSpace: n.space.awaitSpace,
 		Synced: n.store.Log.WaitSynced, Reached: n.store.History.Advance, Newest: n.store.Snapshots.List,
 		Awaited: func() bool { return n.isRaftLeader() || n.proposer.waiting() },
 		Decided: func(index uint64, cmd command.Command, reply *state.Reply) {

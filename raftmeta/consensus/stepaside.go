@@ -13,19 +13,21 @@ import (
 )
 
 // A follower whose disk is full steps aside: it refuses log entries while the leader says that it
-// can commit without them. See raftmeta/storage/DESIGN.md, "Full disks".
+// can commit without them, and always if they do not fit. See
+// raftmeta/storage/DESIGN.md, "Full disks".
 
 // Space tells an Adapter about full disks. Its methods may be called from any goroutine.
 type Space interface {
 	// CanSpare reports whether this node, the leader of a term, can commit without a server.
 	CanSpare(term uint64, id raft.ServerID) bool
-	// TakesEntries reports whether this node's disk has space for entries that no commit waits for.
-	TakesEntries() bool
+	// TakesEntries reports whether this node's disk has space for entries of size bytes. If the leader
+	// needs this node, they may use the space that is kept for removals.
+	TakesEntries(size int64, isNeeded bool) bool
 	// TakesSnapshot reports whether this node's disk has space for a snapshot of size bytes.
 	TakesSnapshot(size int64) bool
 }
 
-// spareMark ends the field with changesMark in a message that its receiver may refuse. Older
+// spareMark ends the field with changesMark in a message whose receiver is not needed. Older
 // versions ignore it, because it is shorter than a term change.
 const spareMark = "\x00spare"
 
@@ -58,8 +60,13 @@ func (s *aside) refusesEntries(m *raft.AppendEntriesRequest) bool {
 	if s.isOff() || len(m.Entries) == 0 {
 		return false
 	}
+	size := 0
+	for _, e := range m.Entries {
+		size += len(e.Data) + len(e.Extensions) + entryOverhead
+	}
 	//lint:ignore SA1019 see changesMark
-	return s.note(bytes.HasSuffix(m.Leader, []byte(spareMark)) && !s.cfg.Space.TakesEntries())
+	isNeeded := !bytes.HasSuffix(m.Leader, []byte(spareMark))
+	return s.note(!s.cfg.Space.TakesEntries(int64(size), isNeeded))
 }
 
 func (s *aside) refusesSnapshot(m *raft.InstallSnapshotRequest) bool {

@@ -161,6 +161,18 @@ func (d *Disk) Exhausted() bool {
 	return err == nil && free < d.asideThreshold()+d.missingBallast()
 }
 
+// Fits reports whether n more bytes leave space for one more file above the threshold at which Admit
+// fails. The ballast counts as free. A follower refuses what does not fit, even if the leader needs it.
+func (d *Disk) Fits(n int64) bool {
+	if d == nil {
+		return true
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	free, err := d.free()
+	return err != nil || free+d.ballast >= d.writeThreshold()+d.unit+uint64(max(n, 0)) // Admit reports the error
+}
+
 // Admit is called before n bytes are written. It returns ErrNoSpace if the disk is too full,
 // because a write to a memory-mapped page would kill the process. Before that it deletes the
 // ballast file.

@@ -110,3 +110,20 @@ func TestDisk_IsExhaustedOnlyAfterItHasReportedNoSpace(t *testing.T) {
 		}
 	}
 }
+
+func TestDisk_AdmitsWhatFitsAndOneMoreFile(t *testing.T) {
+	d, free := testDisk(t)
+	*free = 600
+	if err := d.Maintain(); err != nil {
+		t.Fatal(err)
+	}
+	*free = 0 // only the ballast is left
+	for range 2 {
+		if !d.Fits(24*mib) || d.Fits(25*mib) {
+			t.Errorf("with %d bytes of ballast, the limit is not 24 MiB", d.ballast)
+		}
+		if err := d.Admit(24*mib + unitMin); err != nil {
+			t.Error(err)
+		}
+	}
+}

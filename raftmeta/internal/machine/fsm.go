@@ -63,6 +63,8 @@ type Config struct {
 	// Awaited reports whether this node leads, or has proposed commands. Others who wait for an entry
 	// get it up to postponeMax later.
 	Awaited func() bool
+	// AwaitSpace is called before each write, and may block while the disk is full. It may be nil.
+	AwaitSpace func()
 }
 
 // FSM applies the log to the state. Raft calls ApplyBatch, Snapshot and Restore from one goroutine.
@@ -245,6 +247,9 @@ func (f *FSM) write(g *group) error {
 	}
 	if err := f.cfg.Faults.At("apply.before"); err != nil {
 		return err
+	}
+	if f.cfg.AwaitSpace != nil {
+		f.cfg.AwaitSpace()
 	}
 	if err := f.cfg.DB.Write(g.Overlay, g.last, f.members); err != nil {
 		return err

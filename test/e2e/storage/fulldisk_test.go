@@ -196,6 +196,36 @@ func TestFullDisk_OfOneNodeLetsTheOthersGoOn(t *testing.T) {
 	must.Eventually(t, 2*time.Minute, func() error { return c.Dfs(full.RPC, "explain", "/d/aaaa").Failure() })
 }
 
+// A second voter fails, so the leader needs a follower that has no space for the entries that it has missed.
+func TestFullDisk_OfANeededFollowerNeedsNoRestart(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartClusterOnDisks(t, 3, 1<<30)
+	m := c.Mount()
+	full := c.After(c.Leader())
+	foreign := full.Disk.Take(full.Disk.Free() - (10 << 20))
+	m.Sh(3*time.Minute, "mkdir d; head -c 40M /dev/urandom | split -a 4 -b 4000 - d/; sync -f .")
+	for _, n := range c.Nodes {
+		if n != full && n != c.Leader() {
+			n.Kill()
+			break
+		}
+	}
+	must.Eventually(t, time.Minute, func() error {
+		_, after, _ := strings.Cut(full.Tail(1000), "this node takes metadata again")
+		if full.Alive() && !strings.Contains(after, "this node steps aside") {
+			return fmt.Errorf("%s has not used up its space:\n%s", full.Name, full.Tail(5))
+		}
+		return nil
+	})
+	harness.Run(t, "rm", foreign)
+	must.Eventually(t, 2*time.Minute, func() error {
+		if !full.Alive() {
+			t.Fatalf("%s has exited:\n%s", full.Name, full.Tail(10))
+		}
+		return harness.Command{Dir: m.Dir, Argv: []string{"sh", "-ec", "echo new > new; sync new"}}.Exec().Failure()
+	})
+}
+
 // fillDisk runs a Python script that must end because there is no space.
 func fillDisk(t *testing.T, m *harness.Mount, script string) {
 	t.Helper()
