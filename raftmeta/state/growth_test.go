@@ -103,6 +103,16 @@ func TestCountRemoval_CountsBlobsThatNeedTheNodesParity(t *testing.T) {
 	}
 }
 
+// One blob of the stripe is lost, and the node with the other one does not count for the moment.
+func TestCountRemoval_KeepsTheParityOfAStripeThatLacksFurtherNodes(t *testing.T) {
+	c, lost, _ := striped(t)
+	c.do(&command.SetReplicas{Blob: lost, Remove: []fs.NodeID{"n1"}})
+	r := fs.Removal{Node: "n3"}
+	if err := c.view().CountRemoval(&r, allBut("n2"), neverStop); err != nil || r.Last != 1 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
 func TestCountRemoval_FindsALastReplicaBehindTheFirstPage(t *testing.T) {
 	c := newCluster(t)
 	c.file(2, "f")

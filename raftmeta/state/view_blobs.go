@@ -132,7 +132,8 @@ func (v clusterView) StripeNodes(b *BlobRecord) (nodes []fs.NodeID, err error) {
 }
 
 // DependsOn reports whether a blob is in use and can be read only with a node, given the other nodes
-// that are alive. The node may have its last replica, or a blob that is needed to compute it.
+// that are alive. The node may have its last replica, or a blob that is needed to compute it. That
+// also holds if the computation needs further nodes that are not alive, because these may return.
 func (v clusterView) DependsOn(b *BlobRecord, node fs.NodeID, alive func(fs.NodeID) bool) (bool, error) {
 	remains := func(id fs.NodeID) bool { return id != node && alive(id) }
 	if b.LiveBytes == 0 || slices.ContainsFunc(b.Replicas, remains) {
@@ -144,30 +145,39 @@ func (v clusterView) DependsOn(b *BlobRecord, node fs.NodeID, alive func(fs.Node
 	if slices.Contains(b.Replicas, node) {
 		return true, nil
 	}
-	return v.Computable(b, func(id fs.NodeID) bool { return id == node || alive(id) })
+	if own, _, err := v.countSources(b, func(id fs.NodeID) bool { return id == node }); err != nil || own == 0 {
+		return false, err
+	}
+	return v.Computable(b, func(fs.NodeID) bool { return true })
 }
 
 // Computable reports whether the bytes of a blob can be computed from others of its stripe, with
 // the replicas on those nodes for which has returns true.
 func (v clusterView) Computable(b *BlobRecord, has func(fs.NodeID) bool) (bool, error) {
+	found, needed, err := v.countSources(b, has)
+	return err == nil && b.InStripe() && found >= needed, err
+}
+
+// countSources returns how many other blobs of b's stripe are on the nodes for which has returns true,
+// and how many are needed to compute b. Both are 0 without a stripe.
+func (v clusterView) countSources(b *BlobRecord, has func(fs.NodeID) bool) (found, needed int, err error) {
 	if !b.InStripe() {
-		return false, nil
+		return 0, 0, nil
 	}
 	s, _, err := v.Stripe(b.Stripe)
 	if err != nil {
-		return false, err
+		return 0, 0, err
 	}
-	found := 0
 	for _, id := range s.Blobs {
 		other, _, err := v.Blob(id)
 		if err != nil {
-			return false, err
+			return 0, 0, err
 		}
 		if id != b.ID && slices.ContainsFunc(other.Replicas, has) {
 			found++
 		}
 	}
-	return found >= s.Data, nil
+	return found, s.Data, nil
 }
 
 // Stripes returns at most limit stripes with ids above past.
