@@ -302,3 +302,62 @@ func TestKeeper_ListsItsBlobsLessOftenIfThereAreMany(t *testing.T) {
 		})
 	}
 }
+
+// interruptedCatalog fails after ten million records, until some time.
+type interruptedCatalog struct {
+	catalog.Catalog
+	until time.Time
+}
+
+func (c interruptedCatalog) Expected(ctx context.Context, node fs.NodeID, after fs.BlobID) (*catalog.Page, error) {
+	switch {
+	case time.Now().After(c.until):
+		return c.Catalog.Expected(ctx, node, after)
+	case after.IsZero():
+		return &catalog.Page{Examined: 10_000_000, Last: fs.BlobID{Session: 1, Counter: 1}}, nil
+	}
+	return nil, fs.ErrUnavailable
+}
+
+func TestKeeper_SoonRepeatsALargeInspectionThatHasFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		cfg := w.nodes["c"].keeper.env.KeeperConfig
+		cfg.Catalog = interruptedCatalog{cfg.Catalog, time.Now().Add(10 * time.Second)}
+		cfg.ScrubFile = filepath.Join(t.TempDir(), "scrub") // the end of a scrub would start an inspection
+		if err := os.WriteFile(cfg.ScrubFile, fmt.Appendf(nil, `{"Began":%q,"Done":true}`, time.Now().Format(time.RFC3339)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		k, err := StartKeeper(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = k.Close() }()
+		time.Sleep(time.Minute)
+		if k.Counts().Whole == 0 {
+			t.Error("the node still does not know whether it has its copies")
+		}
+	})
+}
+
+func TestKeeper_KnowsItsCopiesAfterAScrub(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		cfg := w.nodes["c"].keeper.env.KeeperConfig
+		cfg.Catalog = &largeCatalog{Catalog: cfg.Catalog}
+		k, err := StartKeeper(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = k.Close() }()
+		time.Sleep(time.Minute)
+		k.Scrub()
+		for second := range 120 {
+			if time.Sleep(time.Second); k.Counts().Whole == 0 {
+				t.Fatalf("%d s after the start of a scrub, the copies are in doubt", second)
+			}
+		}
+	})
+}

@@ -18,7 +18,7 @@ func (in *Inspector) WatchSources(ctx context.Context) {
 	for last := in.Unreadable.Refresh(); retry.Sleep(ctx, watchPause) == nil; {
 		now := in.Unreadable.Refresh()
 		if now != last && in.Damage.Len() > 0 {
-			in.Request()
+			in.wake()
 		}
 		last = now
 	}

@@ -74,6 +74,7 @@ func (in *Inspector) Run(ctx context.Context) {
 		if last, err = in.Inspect(ctx); err != nil && ctx.Err() == nil {
 			in.Log.Warn("an inspection of the blob store failed; the next one starts from the beginning", "err", err)
 			pause = min(pause, inspectRetryMax/2)
+			last.Records /= 100 // rest only as long as the scan took: the node's copies may be in doubt meanwhile
 		}
 	}
 }
@@ -111,8 +112,11 @@ func (in *Inspector) Request() {
 	defer in.mu.Unlock()
 	in.losses++
 	in.Counters.Whole.Store(0)
-	broadcast.Notify(in.requested)
+	in.wake()
 }
+
+// wake is Request if nothing was lost, so that the last inspection still counts.
+func (in *Inspector) wake() { broadcast.Notify(in.requested) }
 
 // inspectExpected checks that the store has all blobs that the metadata lists on this node, and
 // heals missing ones. It returns how many records of the blob table were examined.

@@ -125,7 +125,7 @@ func (sc *Scrubber) continueScrub(ctx context.Context, s *Scrub, hurry bool) {
 	}
 	if s.Done {
 		sc.Log.Info("all blobs of this node were checked", "took", time.Since(s.Began).Round(time.Second))
-		sc.inspector.Request() // the scrub has not looked for copies that the metadata does not list
+		sc.inspector.wake() // the scrub has not looked for copies that the metadata does not list
 	}
 	if s.Done || time.Since(s.saved) >= scrubSave {
 		sc.saveScrub(s)
