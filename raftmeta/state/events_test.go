@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -48,4 +49,39 @@ func TestHistory_AddsUpOutagesAndIsBounded(t *testing.T) {
 	if got := must.Get(c.view().History(0)); !slices.Equal(got, batch[1:]) || len(must.Get(c.view().Standing())) > 0 {
 		t.Errorf("the history has %d entries, and %+v stand", len(got), must.Get(c.view().Standing()))
 	}
+}
+
+func TestHistory_OutlastsANodeThatStartsAllNight(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelHistory})
+	entries := []fs.HistoryEntry{{Kind: fs.HistoryAct, Name: "the cause"}}
+	for i := range fs.Time(fs.HistoryMax) {
+		entries = append(entries,
+			fs.HistoryEntry{Time: i * fs.Time(3*time.Second), Kind: fs.HistoryChange, Name: fs.NameNodeStarted, Subject: "a"})
+	}
+	c.do(&command.NoteHistory{Entries: entries})
+	if got := must.Get(c.view().History(0)); got[0] != entries[0] {
+		t.Errorf("the history begins with %+v", got[0])
+	}
+	if s := must.Get(c.view().Standing()); len(s) > 100 || s[len(s)-1] != entries[len(entries)-1] {
+		t.Errorf("%d entries stand, up to %+v", len(s), s[len(s)-1])
+	}
+}
+
+func TestHistory_KeepsAnAcceptanceOrRefusesIt(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelHistory})
+	many := func(kind fs.HistoryKind, name string, n int) *command.NoteHistory {
+		m := &command.NoteHistory{}
+		for i := range n {
+			m.Entries = append(m.Entries, fs.HistoryEntry{Kind: kind, Name: name, Subject: fmt.Sprint(i)})
+		}
+		return m
+	}
+	c.do(many(fs.HistoryBegan, "mount-silent", 1100))
+	c.do(many(fs.HistoryAccepted, fs.NameMaintenance, 100))
+	if !must.Get(c.view().Standing()).Accepts(fs.NameMaintenance, "99", 0) {
+		t.Error("findings have left no space for a maintenance")
+	}
+	c.refuse(fs.CodeTooLarge, many(fs.HistoryAccepted, "mount-silent", 1100))
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -13,6 +14,10 @@ import (
 
 // Bounds of the strings of an entry, bytes. With them, the whole history fits into one reply.
 const nameMax, subjectMax, textMax = 24, 128, 312
+
+// aheadMax is how far the time of an entry may be ahead of the leader's clock. An entry ends all that has
+// expired by its time, so one wrong clock would end every maintenance.
+const aheadMax = time.Minute
 
 // NoteHistory adds entries to the history; see command.NoteHistory. It shortens long texts. Only operators
 // accept findings, and it adds their name.
@@ -23,6 +28,9 @@ func (a *Admin) NoteHistory(ctx context.Context, entries []fs.HistoryEntry) erro
 	entries = slices.Clone(entries)
 	for i := range entries {
 		e := &entries[i]
+		if time.Until(e.Time.Std()) > aheadMax {
+			e.Time = fs.TimeOf(time.Now())
+		}
 		if e.Kind == fs.HistoryAccepted || e.Kind == fs.HistoryUnaccepted {
 			if role := fs.CallerOf(ctx).Owner.Role; role != "" && role != "admin" {
 				return fmt.Errorf("accept a finding or announce maintenance: %w", fs.ErrPermission)

@@ -37,7 +37,9 @@ func note(ctx context.Context, c *metarpc.Client, s *fs.Status, entries []fs.His
 		for i := range batch {
 			batch[i].Time = s.Time
 		}
-		if err := c.NoteHistory(cluster.AsOperator(ctx), batch); err != nil {
+		if err := c.NoteHistory(cluster.AsOperator(ctx), batch); errors.Is(err, fs.ErrTooLarge) {
+			return errors.New(`the cluster can keep no more acceptances; take some back with "dfs accept --undo"`)
+		} else if err != nil {
 			return fmt.Errorf("tell the cluster: %w", err)
 		}
 	}

@@ -8,11 +8,18 @@ import (
 	"dfs/raftmeta/state/internal/record"
 )
 
-// standingMax bounds record.Standing, which each status contains.
-const standingMax = 1024
+const (
+	// standingMax bounds record.Standing, which each status contains.
+	standingMax = 1024
+	// acceptancesReserved is the part of it that only operators can use.
+	acceptancesReserved = 256
+	// startsMax is how many starts of one node stand. Further ones replace the oldest, and stay out of the
+	// history: the finding that the node flaps tells of them.
+	startsMax = 32
+)
 
 // noteHistory adds entries to the history, and removes the oldest ones. A finding begins and ends only
-// once, however often leaders say so.
+// once, however often leaders say so. ErrTooLarge: there is no space for an acceptance.
 func (c *env) noteHistory(m *command.NoteHistory) error {
 	s, err := record.ReadStanding(c.KV)
 	if err != nil {
@@ -21,6 +28,9 @@ func (c *env) noteHistory(m *command.NoteHistory) error {
 	for _, e := range m.Entries {
 		var isNews bool
 		if s.Entries, isNews = stand(s.Entries, &e); !isNews {
+			if e.Kind == fs.HistoryAccepted {
+				return record.Refuse(fs.ErrTooLarge)
+			}
 			continue
 		}
 		s.Last++
@@ -51,7 +61,7 @@ func stand(s fs.Standing, e *fs.HistoryEntry) (_ fs.Standing, isNews bool) {
 		return old, ok
 	}
 	add := func(entry fs.HistoryEntry) bool {
-		if len(s) < standingMax {
+		if len(s) < standingMax-acceptancesReserved || len(s) < standingMax && entry.Kind == fs.HistoryAccepted {
 			s = append(s, entry)
 			return true
 		}
@@ -76,8 +86,21 @@ func stand(s fs.Standing, e *fs.HistoryEntry) (_ fs.Standing, isNews bool) {
 		isNews = !slices.Contains(s, *e)
 		isStart := e.Kind == fs.HistoryChange && e.Name == fs.NameNodeStarted
 		if isNews && isStart && !s.Accepts(fs.NameMaintenance, e.Subject, e.Time) {
+			if countStarts(s, e.Subject) >= startsMax {
+				take(fs.HistoryChange)
+				isNews = false
+			}
 			add(*e)
 		}
 	}
 	return s, isNews
+}
+
+func countStarts(s fs.Standing, node string) (n int) {
+	for _, e := range s {
+		if e.Kind == fs.HistoryChange && e.Subject == node {
+			n++
+		}
+	}
+	return n
 }
