@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"dfs/fs"
 	"dfs/raftmeta/internal/inspect"
 )
 
@@ -33,3 +34,6 @@ func (n *Node) quorum(ctx context.Context) bool {
 
 // MayDump returns ErrAccess if the caller may see only a subtree, and so gets no dump.
 func MayDump(ctx context.Context) error { return inspect.MayDump(ctx) }
+
+// HideFromCaller removes from a status what the caller in ctx may not see.
+func HideFromCaller(ctx context.Context, s *fs.Status) { inspect.HideFromCaller(ctx, s) }

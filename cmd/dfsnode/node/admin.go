@@ -84,15 +84,13 @@ func (n *Node) statusWithout(ctx context.Context, own *fs.Status) (s *fs.Status,
 	if err != nil {
 		return nil, err
 	}
-	if fs.CallerOf(ctx).Owner.Scope.HidesFiles() {
-		s.Sessions = nil // the other node has replied to this one, which may see them
-	}
+	raftmeta.HideFromCaller(ctx, s) // the other node has replied to this one, which may see more
 	if s.Leader == s.Node {
 		for i := range s.Sessions { // only the leader's own status has more
 			s.Sessions[i] = fs.SessionStatus{Session: s.Sessions[i].Session, Mount: s.Sessions[i].Mount, IdleMillis: -1}
 		}
 	}
-	s.Node, s.Version, s.Applied = own.Node, own.Version, 0
+	s.Node, s.Version, s.Applied, s.Time = own.Node, own.Version, 0, fs.TimeOf(time.Now())
 	return s, nil
 }
 

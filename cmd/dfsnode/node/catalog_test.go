@@ -160,16 +160,19 @@ func TestNodeWithoutMetadata_ShowsNoMountsToCallersOfASubtree(t *testing.T) {
 	if _, err := first.meta.OpenSession(t.Context(), fs.Mount{Host: "h", Path: "/mnt"}); err != nil {
 		t.Fatal(err)
 	}
+	must.Eventually(t, time.Minute, func() error { // the feature level rises
+		return first.meta.NoteHistory(t.Context(), []fs.HistoryEntry{{Kind: fs.HistoryAccepted, Name: fs.NameMaintenance, Subject: "n2"}})
+	})
 	must.Eventually(t, time.Minute, func() error { // the node shows the mount
 		s, err := n.Admin().Status(t.Context())
-		if err != nil || len(s.Sessions) == 0 || s.Applied > 0 {
+		if err != nil || len(s.Sessions) == 0 || len(s.Standing) == 0 || s.Applied > 0 {
 			return fmt.Errorf("%+v, %w", s, err)
 		}
 		return nil
 	})
 	limited := fs.WithCaller(t.Context(), fs.Caller{Owner: fs.Owner{Name: "laptop", Role: "mount",
 		Scope: fs.Scope{Subtree: "/in"}}})
-	if s, err := n.Admin().Status(limited); err != nil || len(s.Sessions) > 0 {
+	if s, err := n.Admin().Status(limited); err != nil || len(s.Sessions)+len(s.Standing) > 0 {
 		t.Errorf("a caller who is restricted to a subtree gets %+v, %v", s, err)
 	}
 }

@@ -91,6 +91,18 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 	for i := range s.Standing {
 		s.Standing[i].Text = "" // it is for operators
 	}
+	HideFromCaller(ctx, s)
+	s.Sessions = slices.DeleteFunc(s.Sessions, func(s fs.SessionStatus) bool { return s.Mount.Path == fs.CompactorPath })
+	slices.SortFunc(s.Sessions, func(a, b fs.SessionStatus) int { return int(a.ID) - int(b.ID) })
+	if _, l, members := in.n.Leading(); l != nil && s.Level < state.NewestLevel {
+		s.LevelHeldBy = members.LevelHeldBy(s.Level)
+	}
+	s.Nodes = in.nodeStatuses(s.Applied)
+	return s, nil
+}
+
+// HideFromCaller removes from a status what the caller in ctx may not see.
+func HideFromCaller(ctx context.Context, s *fs.Status) {
 	if role := fs.CallerOf(ctx).Owner.Role; role != "" && role != "admin" && role != "node" {
 		s.Consumers, s.RateLimits = nil, nil // they name users and accounts
 	}
@@ -99,13 +111,6 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 		s.Backups, s.Standing = nil, nil
 		s.Mirror.Damaged = nil
 	}
-	s.Sessions = slices.DeleteFunc(s.Sessions, func(s fs.SessionStatus) bool { return s.Mount.Path == fs.CompactorPath })
-	slices.SortFunc(s.Sessions, func(a, b fs.SessionStatus) int { return int(a.ID) - int(b.ID) })
-	if _, l, members := in.n.Leading(); l != nil && s.Level < state.NewestLevel {
-		s.LevelHeldBy = members.LevelHeldBy(s.Level)
-	}
-	s.Nodes = in.nodeStatuses(s.Applied)
-	return s, nil
 }
 
 // History returns the history from a time on, as far as this node has applied the log. So it works
