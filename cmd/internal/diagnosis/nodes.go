@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -39,6 +40,9 @@ func AskMembers(ctx context.Context, c *metarpc.Client, s *fs.Status) []NodeAnsw
 			n := &list[i]
 			sent := time.Now()
 			n.Status, n.Err = c.Admin(n.Addr).Status(ctx)
+			if n.Err == nil && n.Status.Node != n.ID {
+				n.Status, n.Err = nil, fmt.Errorf("node %s has that address now: %w", n.Status.Node, fs.ErrUnavailable)
+			}
 			if n.Took = time.Since(sent); n.Err == nil {
 				n.Offset = n.Status.Time.Std().Sub(sent.Add(n.Took / 2))
 			}

@@ -105,25 +105,46 @@ func (x *Examination) losing(d *Departure) []fs.NodeID {
 	return slices.Compact(list)
 }
 
-// objectVoters requires a majority of voters that answer and have caught up.
+// objectVoters requires a majority of voters that work and have space. Voters that go for good count
+// towards its size, too: a node stops before it is removed, and the removal needs a quorum.
 func (x *Examination) objectVoters(d *Departure) []string {
-	voters, able := 0, 0
-	for i := range x.Status.Nodes {
-		n := &x.Status.Nodes[i]
-		leaves := slices.Contains(d.Nodes, n.ID)
-		if !n.Member || !n.Voter || leaves && d.ForGood && len(d.Nodes) == 1 { // several are removed one after the other
+	voters, able, withSpace := votersOf(x.Status), 0, 0
+	for _, id := range voters {
+		if slices.Contains(d.Nodes, id) || !x.canVote(id) {
 			continue
 		}
-		voters++
-		if a := x.answer(n.ID); !leaves && !n.VoteLost && a != nil && a.Err == nil && a.Status.Quorum &&
-			!a.Status.CatchingUp() && a.Status.Applied+lagMax >= x.Status.Commit {
-			able++
+		if able++; !x.member(id).Load.MetaFull {
+			withSpace++
 		}
 	}
-	if able > voters/2 {
-		return nil
+	switch {
+	case able <= len(voters)/2:
+		return []string{fmt.Sprintf("there would be no quorum: %d of %d voters would work", able, len(voters))}
+	case withSpace <= len(voters)/2:
+		return []string{fmt.Sprintf("writes would fail: %d of %d voters would have space for metadata", withSpace, len(voters))}
 	}
-	return []string{fmt.Sprintf("there would be no quorum: %d of %d voters would work", able, voters)}
+	return nil
+}
+
+// canVote reports whether a voter answers, has metadata of its own, and has caught up. It must know the
+// same voters as the leader, whose newest configuration may not be committed.
+func (x *Examination) canVote(id fs.NodeID) bool {
+	a := x.answer(id)
+	if a == nil || a.Err != nil || x.member(id).VoteLost {
+		return false
+	}
+	s := a.Status
+	return s.Quorum && !s.CatchingUp() && s.Applied > 0 && s.Applied+lagMax >= x.Status.Commit &&
+		slices.Equal(votersOf(s), votersOf(x.Status))
+}
+
+func votersOf(s *fs.Status) (ids []fs.NodeID) {
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Member && n.Voter {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
 }
 
 // objectWriters requires enough nodes for new data. After a removal, the cluster needs fewer.
@@ -133,7 +154,8 @@ func (x *Examination) objectWriters(d *Departure) []string {
 		a := x.answer(n.ID)
 		return slices.Contains(d.Nodes, n.ID) || a == nil || a.Err != nil ||
 			!slices.ContainsFunc(a.Status.Disks, func(disk fs.DiskStatus) bool {
-				return disk.State == fs.DiskWorks && !slices.Contains(d.Disks[n.ID], disk.Path)
+				return disk.State == fs.DiskWorks && !disk.ReadOnly && !disk.Draining &&
+					!slices.Contains(d.Disks[n.ID], disk.Path)
 			})
 	})
 	if able := writable(&rest); able < rest.MinReplicas && !d.ForGood {

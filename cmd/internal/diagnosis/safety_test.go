@@ -87,9 +87,17 @@ func TestObjections_ProtectQuorumWritesAndData(t *testing.T) {
 		change func(*Examination)
 		want   string
 	}{
-		"one voter":             {nodes("a"), nil, ""},
-		"two voters":            {nodes("a", "b"), nil, "no quorum"},
-		"beside a lagging one":  {nodes("a"), func(x *Examination) { x.Status.Commit, x.answer("b").Status.Applied = 9999, 9999 }, "no quorum"},
+		"one voter":            {nodes("a"), nil, ""},
+		"two voters":           {nodes("a", "b"), nil, "no quorum"},
+		"beside a lagging one": {nodes("a"), func(x *Examination) { x.Status.Commit, x.answer("b").Status.Applied = 9999, 9999 }, "no quorum"},
+		"beside a full one":    {nodes("a"), func(x *Examination) { x.member("b").Load.MetaFull = true }, "space for metadata"},
+		"the full one":         {nodes("b"), func(x *Examination) { x.member("b").Load.MetaFull = true }, ""},
+		"one of two for good":  {Departure{Nodes: []fs.NodeID{"b"}, ForGood: true}, func(x *Examination) { x.member("c").Voter = false }, "no quorum"},
+		"the disk with space": {Departure{Disks: map[fs.NodeID][]string{"a": {"/1"}}}, func(x *Examination) {
+			x.Status.MinReplicas, x.answer("a").Status.Disks[1].ReadOnly = 5, true
+		}, "writes would fail"},
+		"beside an emptied one": {nodes("a"), func(x *Examination) { x.answer("b").Status.Applied = 0 }, "no quorum"},
+		"during a promotion":    {nodes("a"), func(x *Examination) { x.answer("b").Status.Nodes = x.Status.Nodes[:2] }, "no quorum"},
 		"without a quorum":      {nodes("d"), func(x *Examination) { x.Status.Quorum = false }, "no quorum"},
 		"both copies":           {nodes("d", "e"), nil, "no other copy"},
 		"disks of both copies":  {disk, nil, "no other copy"},
