@@ -23,7 +23,12 @@ func (n *Node) examine(ctx context.Context, c *metarpc.Client) (*diagnosis.Exami
 		_ = x.ReadQuotas(diagnosis.QuotasOf(ctx, c)) // if the leader fails now, the rest matters more
 		return x, nil
 	}
-	return x, n.meta.Local(func(v state.View, _ uint64) error { return x.ReadQuotas(v.Quotas) })
+	return x, n.readQuotas(x)
+}
+
+// readQuotas adds the quotas and policies in this node's metadata to x.
+func (n *Node) readQuotas(x *diagnosis.Examination) error {
+	return n.meta.Local(func(v state.View, _ uint64) error { return n.quotas.Read(x, v.Quotas) })
 }
 
 // askMax is how long a node waits for the status of the others.

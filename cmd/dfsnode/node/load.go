@@ -7,7 +7,6 @@ import (
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/raftmeta"
-	"dfs/raftmeta/state"
 )
 
 // details returns the facts about a node that only gossip knows.
@@ -79,11 +78,9 @@ func (n *Node) metricsState() *nodemetrics.State {
 		s.Raft, err = n.meta.Raft(ctx)
 	}
 	if err == nil && n.meta.IsLeader() {
-		err = n.meta.Local(func(v state.View, _ uint64) error {
-			full, err := diagnosis.FullQuotas(v.Quotas)
-			s.FullQuotas = len(full)
-			return err
-		})
+		var x diagnosis.Examination
+		err = n.readQuotas(&x)
+		s.FullQuotas = len(x.FullQuotas)
 	}
 	if err != nil {
 		n.log.Debug("cannot read the state for metrics", "err", err)

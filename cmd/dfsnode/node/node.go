@@ -88,6 +88,7 @@ type Node struct {
 	backlog *compact.Backlog
 	losses  losses
 	monitor *monitor.Monitor
+	quotas  monitor.Quotas
 
 	bound     chan struct{} // closed by bind
 	cluster   string        // the id; set by bind

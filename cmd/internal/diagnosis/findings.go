@@ -69,6 +69,7 @@ func (x *Examination) all() []Finding {
 				fmt.Sprintf("there was too little time to check whether all files can be read without node %s", id),
 				`run "dfs doctor --timeout 30m"`)
 		}
+		list = append(list, lossFindings(x.Status)...)
 		list = append(list, QuotaAlarms(x.FullQuotas)...)
 		for i := range x.Policies {
 			if dir := x.Policies[i].Path; dir != "" {

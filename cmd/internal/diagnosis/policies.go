@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
 
 	"dfs/fs"
@@ -26,9 +27,11 @@ func Policies(read QuotaReader) (trees []fs.Quota, err error) {
 			}
 		}
 	}
-	slices.SortFunc(trees, func(a, b fs.Quota) int { return cmp.Compare(a.Path, b.Path) })
+	slices.SortFunc(trees, byPath)
 	return trees, nil
 }
+
+func byPath(a, b fs.Quota) int { return cmp.Compare(a.Path, b.Path) }
 
 // AppliedPolicy is the policy of a directory with everything that it inherits, and the paths of the
 // directories that have the settings. A path is empty if the cluster decides.
@@ -40,11 +43,15 @@ type AppliedPolicy struct {
 // PolicyAt returns the policy that applies to files in a directory. trees are the directories that
 // have a policy, as Policies returns them.
 func PolicyAt(trees []fs.Quota, dir string) (p AppliedPolicy) {
-	for i := range trees {
-		t := &trees[i]
-		if t.Path == "" || t.Path != dir && !strings.HasPrefix(dir, strings.TrimSuffix(t.Path, "/")+"/") {
+	for end := 1; end <= len(dir); end++ {
+		if end > 1 && end < len(dir) && dir[end] != '/' { // otherwise dir[:end] is dir or a directory above it
 			continue
 		}
+		i, found := sort.Find(len(trees), func(i int) int { return cmp.Compare(dir[:end], trees[i].Path) })
+		if !found {
+			continue
+		}
+		t := &trees[i]
 		if t.Policy.Replicas > 0 {
 			p.ReplicasFrom = t.Path
 		}

@@ -40,21 +40,36 @@ func (read QuotaReader) All(all bool) (list []fs.Quota, err error) {
 	}
 }
 
-// ReadQuotas sets x.Policies and x.FullQuotas.
-func (x *Examination) ReadQuotas(read QuotaReader) (err error) {
-	if x.Policies, err = Policies(read); err == nil {
-		x.FullQuotas, err = FullQuotas(read)
+// ReadQuotas sets x.Policies and x.FullQuotas. It reads each quota once, and keeps no others.
+func (x *Examination) ReadQuotas(read QuotaReader) error {
+	var policies, full []fs.Quota
+	for after, more := (fs.QuotaID{}), true; more; {
+		page, err := read(after, fs.QuotasMax, after.IsTree()) // a directory may have a policy and no limit
+		if err != nil {
+			return err
+		}
+		for _, q := range page {
+			if after = q.ID; !q.Policy.IsZero() {
+				policies = append(policies, q)
+			}
+			if Fullness(&q) > quotaShareMax && q.State != fs.QuotaLeaving {
+				full = append(full, q)
+			}
+		}
+		more = len(page) == fs.QuotasMax
 	}
-	return err
+	slices.SortFunc(policies, byPath)
+	slices.SortStableFunc(full, func(a, b fs.Quota) int { return cmp.Compare(Fullness(&b), Fullness(&a)) })
+	x.Policies, x.FullQuotas = policies, full
+	return nil
 }
 
 // FullQuotas returns the quotas of which more than 90 % of the bytes or inodes are used, the fullest
 // first.
 func FullQuotas(read QuotaReader) ([]fs.Quota, error) {
-	list, err := read.All(false)
-	list = slices.DeleteFunc(list, func(q fs.Quota) bool { return Fullness(&q) <= quotaShareMax || q.State == fs.QuotaLeaving })
-	slices.SortStableFunc(list, func(a, b fs.Quota) int { return cmp.Compare(Fullness(&b), Fullness(&a)) })
-	return list, err
+	var x Examination
+	err := x.ReadQuotas(read)
+	return x.FullQuotas, err
 }
 
 // Fullness returns the share that is used of the limit that is closer. It may be more than 1.
@@ -74,22 +89,41 @@ func QuotaAlarms(full []fs.Quota) (list []Finding) {
 	const remedy = "remove files, or raise the limit with \"dfs quota set\" or in the web console"
 	for i := range full[:min(len(full), quotasNamed)] {
 		q := &full[i]
-		name, cause := "quota-nearly-full", "QUOTA NEARLY FULL"
-		if Fullness(q) >= 1 {
-			name, cause = "quota-full", "QUOTA FULL"
-		}
+		name, how := quotaFinding(q)
 		used := humanize.IBytes(q.Used.Bytes) + " of " + humanize.IBytes(q.Limits.Bytes)
 		if share(q.Used.Bytes, q.Limits.Bytes) < Fullness(q) {
 			used = fmt.Sprintf("%d of %d inodes", q.Used.Inodes, q.Limits.Inodes)
 		}
 		list = append(list, NewFinding(name, quotaSubject(q),
-			fmt.Sprintf("%s: %s uses %s (%d%%)", cause, printable.Name(QuotaOwner(q)), used, uint64(100*Fullness(q))), remedy))
+			fmt.Sprintf("QUOTA %s: %s uses %s (%d%%)", how, printable.Name(QuotaOwner(q)), used, uint64(100*Fullness(q))),
+			remedy))
 	}
-	if more := len(full) - quotasNamed; more > 0 {
-		list = append(list, NewFinding("quota-nearly-full", "",
-			fmt.Sprintf("QUOTAS NEARLY FULL: %d more; \"dfs quota ls\" lists all", more), remedy))
+	for rest := full[len(list):]; len(rest) > 0; { // the full ones, and then the others
+		name, how := quotaFinding(&rest[0])
+		more := len(rest)
+		if i := slices.IndexFunc(rest, func(q fs.Quota) bool { return Fullness(&q) < 1 }); i > 0 {
+			more = i
+		}
+		list = append(list, NewFinding(name, "",
+			fmt.Sprintf("QUOTAS %s: %d more; \"dfs quota ls\" lists all", how, more), remedy))
+		rest = rest[more:]
 	}
 	return list
+}
+
+func quotaFinding(q *fs.Quota) (name, how string) {
+	if Fullness(q) >= 1 {
+		return "quota-full", "FULL"
+	}
+	return "quota-nearly-full", "NEARLY FULL"
+}
+
+// HasQuotaFinding reports whether a finding about a quota holds, even if QuotaAlarms names only fuller ones.
+func (x *Examination) HasQuotaFinding(name, subject string) bool {
+	return slices.ContainsFunc(x.FullQuotas, func(q fs.Quota) bool {
+		own, _ := quotaFinding(&q)
+		return own == name && quotaSubject(&q) == subject
+	})
 }
 
 // quotaSubject has no path, because others than operators see subjects.

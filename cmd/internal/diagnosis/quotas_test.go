@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -41,5 +42,34 @@ func TestQuotaOwner_TellsGroupsFromUsersAndDirectories(t *testing.T) {
 		if got := QuotaOwner(&fs.Quota{ID: id}); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
+	}
+}
+
+func TestFullQuota_IsNotHiddenBehindFullerOnes(t *testing.T) {
+	full := slices.Repeat([]fs.Quota{{Used: fs.Usage{Bytes: 1}, Limits: fs.Limits{Bytes: 1}}}, quotasNamed+1)
+	if got := QuotaAlarms(full)[quotasNamed]; got.Name != "quota-full" {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestReadQuotas_ReadsEachOnce(t *testing.T) {
+	var all []fs.Quota
+	for i := range uint64(20_000) {
+		all = append(all, fs.Quota{ID: fs.QuotaID{Number: i + 1, User: i >= 19_000}, Used: fs.Usage{Bytes: i % 2}, Limits: fs.Limits{Bytes: 1}})
+		if q := &all[i]; q.ID.IsTree() {
+			q.Path, q.Policy.Replicas = fmt.Sprint("/users/", i), 3
+		}
+	}
+	x, read := healthy("a", "b", "c"), 0
+	err := x.ReadQuotas(func(after fs.QuotaID, limit int, _ bool) ([]fs.Quota, error) {
+		page := all[after.Number:min(len(all), int(after.Number)+limit)]
+		read += len(page)
+		return page, nil
+	})
+	if err != nil || read != len(all) || len(x.Policies) != 19_000 || len(x.FullQuotas) != 10_000 {
+		t.Errorf("%d were read, %d have a policy, %d are full, %v", read, len(x.Policies), len(x.FullQuotas), err)
+	}
+	if got := x.Judge(); len(got) != quotasNamed+1 {
+		t.Errorf("the findings are %q", names(got))
 	}
 }

@@ -22,7 +22,7 @@ const (
 
 // diagnose returns all problems, those of the cluster first. The list is empty if there are none.
 func diagnose(x *examination) []diagnosis.Finding {
-	list := append(x.Findings(), lossFindings(x)...)
+	list := nameLosses(x, x.Findings())
 	list = append(list, certificateFindings(x)...)
 	if x.Machine != nil {
 		diagnoseMachine(x.Machine, func(name, cause, remedy string) {

@@ -62,29 +62,17 @@ func parseMountReport(text string) (r mountReport) {
 	return r
 }
 
-// lossFindings returns a finding for each mount of the cluster that has lost unsynced changes. Only
-// a mount on this machine tells the names.
-func lossFindings(x *examination) (list []diagnosis.Finding) {
+// nameLosses adds to the findings about lost changes what the mounts on this machine know.
+func nameLosses(x *examination, list []diagnosis.Finding) []diagnosis.Finding {
 	if x.Status == nil {
-		return nil
+		return list
 	}
 	for _, s := range x.Status.Sessions {
-		if s.Activity.LostFiles == 0 {
-			continue
-		}
-		what := fmt.Sprintf("unsynced changes of %d files and directories", s.Activity.LostFiles)
-		saved := "says where copies are saved, if any"
 		if r := x.Reports[s.Mount.Path]; r.lost != "" && r.pid == fmt.Sprint(s.Mount.PID) {
-			if what = r.lost; r.rescue != "" {
-				saved = "says that " + r.rescue
+			if i := slices.Index(list, diagnosis.LossFinding(&s, "", "")); i >= 0 {
+				list[i] = diagnosis.LossFinding(&s, r.lost, r.rescue)
 			}
 		}
-		list = append(list, diagnosis.Finding{Severity: diagnosis.Critical,
-			Name:  "mount-lost-changes",
-			Cause: fmt.Sprintf("the mount at %s on %s has lost %s", s.Mount.Path, s.Mount.Host, what),
-			Remedy: fmt.Sprintf("write these files again; %s on that machine names them, and %s. This finding ends after "+
-				"a day, or when the filesystem is mounted again", filepath.Join(s.Mount.Path, fs.StatusDir, "status"), saved),
-		})
 	}
 	return list
 }

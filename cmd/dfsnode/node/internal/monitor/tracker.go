@@ -13,6 +13,14 @@ import (
 // there. Otherwise one node that flaps would push a whole night out of the history.
 const beginAfter, endAfter = 8 * time.Second, 30 * time.Second
 
+// openMax is how many findings of one name may be open in the history. One dead node can cause a finding
+// for each policy, and a broken switch one for each mount.
+const openMax = 32
+
+// The outages of a node are noted at once, because its time down adds up. After outagesMax of them within
+// fs.FailuresWindow, those within joinWithin count as one.
+const outagesMax, joinWithin = 16, time.Minute
+
 type key struct{ name, subject string }
 
 // tracker compares judgements with the findings that are open in the history.
@@ -32,20 +40,26 @@ func (t *tracker) next(x *diagnosis.Examination, list []diagnosis.Finding) (due 
 		if !ok {
 			since = now
 		}
-		if differs[k] = since; k.name == fs.NameNodeDown || time.Duration(now-since) >= after { // time down adds up
+		if differs[k] = since; isDue(x.Status, k, time.Duration(now-since) >= after) {
 			due = append(due, fs.HistoryEntry{Time: since, Kind: kind, Name: k.name, Subject: k.subject, Text: text})
 		}
 	}
-	found := map[key]bool{}
+	found, open := map[key]bool{}, map[string]int{}
+	for _, e := range standing {
+		if e.Kind == fs.HistoryBegan {
+			open[e.Name]++
+		}
+	}
 	for _, f := range list {
 		found[key{f.Name, f.Subject}] = true
-		if standing.Find(fs.HistoryBegan, f.Name, f.Subject) < 0 {
+		if (open[f.Name] < openMax || f.Name == fs.NameNodeDown) && standing.Find(fs.HistoryBegan, f.Name, f.Subject) < 0 {
+			open[f.Name]++
 			note(fs.HistoryBegan, key{f.Name, f.Subject}, f.Cause, beginAfter)
 		}
 	}
 	for _, e := range standing {
 		isOpen := e.Kind == fs.HistoryBegan || e.Kind == fs.HistoryAccepted && e.Name != fs.NameMaintenance
-		if k := (key{e.Name, e.Subject}); isOpen && !found[k] && !isSilent(x, e.Subject) {
+		if k := (key{e.Name, e.Subject}); isOpen && !found[k] && !mayLast(x, k) {
 			note(fs.HistoryEnded, k, "", endAfter)
 		}
 	}
@@ -54,6 +68,29 @@ func (t *tracker) next(x *diagnosis.Examination, list []diagnosis.Finding) (due 
 	}
 	t.differs = differs
 	return due
+}
+
+// isDue reports whether the beginning or the end of a finding belongs in the history now.
+func isDue(s *fs.Status, k key, hasLasted bool) bool {
+	if k.name != fs.NameNodeDown {
+		return hasLasted
+	}
+	outages := 0
+	for _, e := range s.Standing {
+		if e.Kind == fs.HistoryEnded && e.Subject == k.subject {
+			outages++
+		}
+	}
+	i := s.Standing.Find(fs.HistoryBegan, k.name, k.subject)
+	return i < 0 || outages < outagesMax || time.Duration(s.Time-s.Standing[i].Time).Abs() >= joinWithin
+}
+
+// mayLast reports whether a finding may still hold, although the judgement lacks it.
+func mayLast(x *diagnosis.Examination, k key) bool {
+	if k.name == "data-unavailable" || k.name == "no-place" {
+		return !x.Status.Relocation.Counted
+	}
+	return x.HasQuotaFinding(k.name, k.subject) || isSilent(x, k.subject)
 }
 
 // isSilent reports whether the subject of a finding is a member that has not replied, or one of its disks.
