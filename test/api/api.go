@@ -53,7 +53,7 @@ func Load(root string) (Packages, error) {
 }
 
 // unpromised matches the packages that other modules cannot import, and those that support tests.
-var unpromised = regexp.MustCompile(`/internal(/|$)|/(statetest|memleader|blobtest|memstore)$`)
+var unpromised = regexp.MustCompile(`/internal(/|$)|/(statetest|memleader|blobtest|memstore|healthtest)$`)
 
 // Names returns the promised names in order, such as "fs.Attr" and "fs.Attr.Ino".
 func (all Packages) Names() (names []string) {

@@ -42,7 +42,7 @@ func (a nodeAdmin) Status(ctx context.Context) (*fs.Status, error) {
 	}
 	s.Activity, s.Disks = a.n.metrics.RPC.Activity(), a.n.diskStatus(ctx)
 	s.Upkeep = fs.Upkeep{Repaired: k.Repaired, Healed: k.Healed, Lost: k.Damaged, Unknown: k.Unknown,
-		Missing: k.Missing, Whole: a.n.losses.whole(k.Whole), ScrubBegan: fs.TimeOf(k.ScrubBegan), ScrubDone: k.ScrubDone,
+		Missing: k.Missing, Whole: a.n.losses.Whole(k.Whole), ScrubBegan: fs.TimeOf(k.ScrubBegan), ScrubDone: k.ScrubDone,
 		Collected: k.Collected, Dropped: k.Dropped, ScrubOverdue: k.ScrubOverdue}
 	s.Certificates, s.CertificateEnd, s.AuditError = nil, 0, a.n.meta.AuditError()
 	if tls := a.n.certs.tls; tls != nil {

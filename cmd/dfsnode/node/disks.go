@@ -102,6 +102,6 @@ func (n *Node) changeDisk(path string, change fs.DiskChange) error {
 
 // diskLost tells the leader and the keeper that a disk has failed or returned. It does not block.
 func (n *Node) diskLost() {
-	n.losses.add()
+	n.losses.Add()
 	n.keeper.tell((*replica.Keeper).Inspect)()
 }

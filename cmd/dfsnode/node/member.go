@@ -63,7 +63,7 @@ func (ms *membership) run(ctx context.Context) error {
 		}
 	}
 	if ms.bootstrap == nil || !ms.bootstrap.IsFounderOf(id) {
-		ms.n.losses.add() // a disk may have been emptied or exchanged while the node was stopped
+		ms.n.losses.Add() // a disk may have been emptied or exchanged while the node was stopped
 	} else {
 		ms.n.keeper.inspect()
 	}

@@ -25,6 +25,7 @@ import (
 	"dfs/blob/compact"
 	"dfs/blob/disks"
 	"dfs/cluster"
+	"dfs/cmd/dfsnode/internal/losses"
 	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/cmd/dfsnode/node/internal/incidents"
 	"dfs/cmd/dfsnode/node/internal/monitor"
@@ -86,7 +87,7 @@ type Node struct {
 	http    *httpPorts
 	files   *filesSession
 	backlog *compact.Backlog
-	losses  losses
+	losses  losses.Tracker
 	monitor *monitor.Monitor
 	quotas  monitor.Quotas
 
@@ -111,7 +112,7 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 		failures: make(chan error, 8), bound: make(chan struct{})}
 	n.member, n.keeper, n.http = &membership{n: n}, newKeeperHost(n), &httpPorts{n: n}
 	n.certs = &certificates{n: n, revoking: make(chan struct{}, 1)}
-	n.backlog, n.losses.due = compact.NewBacklog(), make(chan struct{}, 1)
+	n.backlog, n.losses.Due = compact.NewBacklog(), make(chan struct{}, 1)
 	n.monitor = monitor.New(monitor.Config{Glance: n.glance, Examine: n.examineWithOwnClient, Note: n.noteAtLeader, Log: n.log})
 	n.files = &filesSession{n: n, lock: make(chan struct{}, 1)}
 	defer func() {

@@ -93,7 +93,7 @@ func writeOverlay(dir, goroot, planted string) (string, error) {
 		}
 		maps.Copy(files, faulty)
 	}
-	if err := seeded.OpenLimits(files); err != nil {
+	if err := errors.Join(seeded.OpenLimits(files), seeded.LeaveOutRPC(files)); err != nil {
 		return "", err
 	}
 	return files.Write(dir)

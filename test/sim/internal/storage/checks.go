@@ -30,6 +30,7 @@ const (
 	compacted = "route replicated blob compacted"
 	collected = "route garbage collected by a keeper"
 	behind    = "route copy judged by old metadata"
+	mayDepart = "route departure allowed while a node is in doubt"
 	emptied   = "fault disk emptied"
 	rotted    = "fault copy rotted"
 	ambushed  = "fault copy rotted before its verification"
@@ -39,7 +40,7 @@ const (
 
 // Expected lists what a long search must reach.
 var Expected = []string{added, moved, balanced, reduced, dropped, shifted, coded, dissolved, compacted, collected, behind,
-	emptied, rotted, ambushed, takenAway, destroyed}
+	mayDepart, emptied, rotted, ambushed, takenAway, destroyed}
 
 // checkEntry checks the last entry of the log.
 func (s *Nodes) checkEntry() {

@@ -19,11 +19,13 @@ import (
 
 // drive is one disk of a node.
 type drive struct {
-	node   *node
-	path   string
-	medium            // zero: the drive is broken or new
-	spare  medium     // takes its place when the drive is opened next
-	failed chan error // of the process that has opened it
+	node      *node
+	path      string
+	medium               // zero: the drive is broken or new
+	spare     medium     // takes its place when the drive is opened next
+	failed    chan error // of the process that has opened it
+	isOpen    bool
+	isFailing bool // it has failed, and its process has yet to notice that
 
 	stalledAt, stalledUntil time.Time
 	fullUntil, flakyUntil   time.Time
@@ -52,6 +54,7 @@ func (d *drive) list() []blob.Entry {
 // fail ends the process that has opened the drive.
 func (d *drive) fail() {
 	d.failedAt = cmp.Or(d.failedAt, time.Now())
+	d.isFailing = true
 	d.failed <- errBroken
 }
 
@@ -97,6 +100,7 @@ func (p *process) openDrive(ctx context.Context, path string, create bool) (disk
 	}
 	if d.spare.blobs != nil {
 		d.medium, d.spare = d.spare, medium{}
+		d.awayUntil = time.Now().AddDate(1, 0, 0) // the set of disks takes it a moment later
 		for id := range d.copies {
 			p.gained[id], p.missed[id] = time.Now(), time.Now()
 		}
@@ -107,7 +111,7 @@ func (p *process) openDrive(ctx context.Context, path string, create bool) (disk
 	if d.blobs == nil {
 		d.medium = medium{memstore.New(memstore.Config{Node: p.id}), map[fs.BlobID]*diskCopy{}}
 	}
-	d.failed = make(chan error, 1)
+	d.failed, d.isOpen, d.isFailing = make(chan error, 1), true, false
 	return &openDrive{Store: d.blobs, d: d, p: p}, nil
 }
 
@@ -118,12 +122,14 @@ func (o *openDrive) SetCluster(string) error { return nil }
 func (o *openDrive) Failed() <-chan error    { return o.d.failed }
 
 func (o *openDrive) Close() error {
-	o.isClosed = true
+	o.isClosed, o.d.isOpen, o.d.isFailing = true, false, false
 	return nil
 }
 
-func (o *openDrive) Hangs() bool {
-	return time.Now().Before(o.d.stalledUntil) && time.Since(o.d.stalledAt) > hangAfter
+func (o *openDrive) Hangs() bool { return o.d.hangs() }
+
+func (d *drive) hangs() bool {
+	return time.Now().Before(d.stalledUntil) && time.Since(d.stalledAt) > hangAfter
 }
 
 var errBroken = fmt.Errorf("the disk is broken: %w", fs.ErrUnavailable)

@@ -231,7 +231,9 @@ func (f Fault) ReplaceDisk() {
 			} else {
 				must.Do(store.Change(d.path, fs.DiskNew))
 			}
-			d.awaitState(fs.DiskWorks)
+			if d.awaitState(fs.DiskWorks); d.hasRestarted {
+				d.awayUntil = time.Now()
+			}
 		}
 		must.Do(store.Change(d.path, fs.DiskUndrain))
 	})

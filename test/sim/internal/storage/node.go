@@ -14,6 +14,7 @@ import (
 	"dfs/blob/disks"
 	"dfs/blob/replica"
 	"dfs/blob/stripe"
+	"dfs/cmd/dfsnode/healthtest"
 	"dfs/fs"
 	"dfs/fs/broadcast"
 	"dfs/fs/retry"
@@ -43,6 +44,8 @@ type node struct {
 	lagUntil time.Time // its metadata stands still
 	standIn  *node     // gets the blobs that others send to this node; may be nil
 	erasedAt time.Time // when it last lost a disk
+	lackedAt time.Time // when it was last seen without a sound copy that it should have
+	absentAt time.Time // when gossip last missed it
 
 	votes    map[fs.BlobID][]vote
 	readings map[fs.BlobID][]reading
@@ -77,12 +80,14 @@ type process struct {
 	beforeRead func(context.Context, fs.BlobID) error // may be nil; see interruptScrub
 
 	*node
-	ctx    context.Context
-	kill   context.CancelFunc
-	ended  chan struct{}
-	peers  *Client
-	store  *disks.Set
-	keeper *replica.Keeper
+	ctx     context.Context
+	kill    context.CancelFunc
+	ended   chan struct{}
+	peers   *Client
+	store   *disks.Set
+	keeper  *replica.Keeper
+	catalog *catalog.Local
+	losses  healthtest.Losses
 
 	applied  uint64
 	advanced broadcast.Change
@@ -109,17 +114,19 @@ func (n *node) start() {
 	}
 	p.ctx, p.kill = context.WithCancel(s.life)
 	p.peers = s.newClient(s.Connect(&n.link), &n.link, p)
-	lost := make(chan struct{}, 1)
+	p.losses.Due = make(chan struct{}, 1)
+	p.losses.Add()
 	cfg := disks.Config{Record: filepath.Join(n.dir, "disks"), Open: p.openDrive, Fence: p.isFenced, Logger: log,
-		Lost: func() { broadcast.Notify(lost) }, Bad: func(id fs.BlobID) { p.keeper.Suspect(id) },
+		Lost: p.noteLoss, Bad: func(id fs.BlobID) { p.keeper.Suspect(id) },
 		IsDamaged: n.damage.Has}
 	for _, d := range n.drives {
 		cfg.Paths, d.hasRestarted, d.failedAt = append(cfg.Paths, d.path), false, time.Time{}
 	}
 	p.store = must.Get(disks.Open(p.ctx, cfg))
 	p.learnNodes()
+	p.catalog = &catalog.Local{Source: source{p}, Seen: &catalog.Seen{}, Wait: catalog.WaitMax}
 	p.keeper = must.Get(replica.StartKeeper(replica.KeeperConfig{Node: n.id, Store: p.storeFor(keeper), Set: p.peers.Set, Meta: p,
-		Catalog: watchedCatalog{&catalog.Local{Source: source{p}, Seen: &catalog.Seen{}, Wait: catalog.WaitMax}, p},
+		Catalog: watchedCatalog{p.catalog, p},
 		Term:    p.firstTerm, KeepUnlisted: n.hasAside, IsDisputed: s.isDisputed, Grace: grace, Repack: p.repack,
 		SweepEvery: 5 * time.Second, InspectEvery: inspectEvery, ScrubEvery: s.cfg.ScrubEvery, ReplaceAfter: replaceAfter,
 		Code: func(*state.BlobRecord) stripe.Code { return s.cfg.Code }, CodeAfter: 2 * time.Second, CodeBytesMin: 1,
@@ -127,7 +134,7 @@ func (n *node) start() {
 	must.Do(p.store.SetCluster("sim"))
 	p.reportLoad()
 	n.proc = p
-	go p.run(lost)
+	go p.run()
 }
 
 const (
@@ -135,15 +142,30 @@ const (
 	replaceAfter = 4 * time.Second
 )
 
+func (p *process) noteLoss() {
+	if p.losses.Add(); p.keeper != nil {
+		p.keeper.Inspect()
+	}
+}
+
+// voidVotes returns an index at which the node's votes are void, when its metadata has that entry.
+func (p *process) voidVotes() (uint64, error) {
+	if err := p.atLeader(p.ctx, &command.VoidVotes{Node: p.id}); err != nil {
+		return 0, err
+	}
+	index := p.s.index()
+	return index, p.catalog.Reach(p.ctx, index)
+}
+
 // run has the node's votes voided at its start and after the loss of a disk, and closes it at its end.
-func (p *process) run(lost <-chan struct{}) {
+func (p *process) run() {
 	defer close(p.ended)
 	for p.ctx.Err() == nil {
-		for p.ctx.Err() == nil && p.atLeader(p.ctx, &command.VoidVotes{Node: p.id}) != nil {
-			_ = retry.Sleep(p.ctx, 200*time.Millisecond)
-		}
 		select {
-		case <-lost:
+		case <-p.losses.Due:
+			for p.ctx.Err() == nil && p.losses.Report(p.voidVotes) != nil {
+				_ = retry.Sleep(p.ctx, 200*time.Millisecond)
+			}
 			p.keeper.Inspect()
 		case <-p.ctx.Done():
 		}

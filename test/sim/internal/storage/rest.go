@@ -23,7 +23,7 @@ const (
 
 // Rest checks the stores after all faults have ended and the mounts are gone.
 func (s *Nodes) Rest() {
-	s.ambushes = 0
+	s.ambushes, s.isResting = 0, true
 	for _, n := range s.members {
 		if n.proc.keepsUnlisted(s.raftTerm(s.last().Term)) {
 			n.proc.refresh()
@@ -42,6 +42,7 @@ func (s *Nodes) Rest() {
 	}
 	s.scrub()
 	s.eventually(func() error { return cmp.Or(s.missingCopy((*node).isSound), s.falseAlarm(), s.noise()) })
+	s.eventually(s.unhealthy)
 	s.checkComputation()
 	s.probeTasks()
 	if s.leftover() != nil { // a copy that the leader has had staged in vain may stay until its vote is void
@@ -125,6 +126,7 @@ func (s *Nodes) checkDestruction(victim *state.BlobRecord) {
 		}
 		return s.noise()
 	})
+	s.checkHealth()
 }
 
 func (s *Nodes) falseAlarm() error {

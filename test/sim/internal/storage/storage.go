@@ -53,6 +53,7 @@ type Nodes struct {
 	labelled   []labelled // all votes
 	tightAt    time.Time  // when a leader last saw nearly full disks
 	repack     Repack     // nil: no compaction runs
+	isResting  bool       // the faults have ended
 
 	ambushes                  int // so many copies may still rot just before they are verified
 	disputedAt, disputedUntil time.Time
@@ -73,6 +74,7 @@ func (s *Nodes) Start(c *cluster.Cluster) {
 	s.formed = s.index()
 	go retry.Every(s.life, gossipEvery, s.gossip)
 	go s.probe()
+	go s.watchHealth()
 }
 
 func (s *Nodes) add(zone string) {
@@ -155,6 +157,9 @@ const (
 // gossip spreads the health of the nodes, and gives the term to one that works.
 func (s *Nodes) gossip() {
 	for _, n := range slices.Clone(s.members) {
+		if !n.works() {
+			n.absentAt = time.Now()
+		}
 		switch {
 		case n.works():
 			n.proc.refresh()

@@ -1,4 +1,4 @@
-package node
+package losses
 
 import (
 	"testing"
@@ -7,18 +7,18 @@ import (
 )
 
 func TestInspection_CountsOnlyAfterTheVotesOfTheLastLossWereVoided(t *testing.T) {
-	l := losses{due: make(chan struct{}, 1)}
+	l := Tracker{Due: make(chan struct{}, 1)}
 	expect := func(inspected, want uint64) {
 		t.Helper()
-		if got := l.whole(inspected); got != want {
+		if got := l.Whole(inspected); got != want {
 			t.Errorf("an inspection at index %d counts as %d, want %d", inspected, got, want)
 		}
 	}
-	l.add()
+	l.Add()
 	expect(5, 0)
-	must.Do(l.report(func() (uint64, error) { l.add(); return 7, nil })) // another disk fails meanwhile
+	must.Do(l.Report(func() (uint64, error) { l.Add(); return 7, nil })) // another disk fails meanwhile
 	expect(8, 0)
-	must.Do(l.report(func() (uint64, error) { return 9, nil }))
+	must.Do(l.Report(func() (uint64, error) { return 9, nil }))
 	expect(8, 0)
 	expect(9, 9)
 }
