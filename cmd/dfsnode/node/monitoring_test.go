@@ -22,7 +22,7 @@ import (
 func known(t *testing.T) map[string][]string {
 	t.Helper()
 	node := nodemetrics.New(slog.New(slog.DiscardHandler)).Registry("v", nil)
-	names := map[string][]string{"up": {"job", "instance"}} // Prometheus's own
+	names := map[string][]string{"up": {"job", "instance"}, "ALERTS": {"alertname"}} // Prometheus's own
 	for _, r := range []*prometheus.Registry{node, fusemetrics.NewRegistry("v", func() fusefs.Stats { return fusefs.Stats{} })} {
 		descs := make(chan *prometheus.Desc)
 		go func() {
@@ -47,7 +47,7 @@ func known(t *testing.T) map[string][]string {
 
 func TestMetricNames_FollowTheConventions(t *testing.T) {
 	for name, labels := range known(t) {
-		if name == "up" || strings.HasPrefix(name, "go_") || strings.HasPrefix(name, "process_") {
+		if name == "up" || name == "ALERTS" || strings.HasPrefix(name, "go_") || strings.HasPrefix(name, "process_") {
 			continue
 		}
 		if !regexp.MustCompile(`^dfs_[a-z_]+$`).MatchString(name) {
@@ -67,7 +67,7 @@ func TestMetricNames_FollowTheConventions(t *testing.T) {
 }
 
 var (
-	metricName = regexp.MustCompile(`\b(dfs_[a-z_]+|up)\b`)
+	metricName = regexp.MustCompile(`\b([a-z]+:dfs_[a-z_:]+|dfs_[a-z_]+|up|ALERTS)\b`)
 	labelName  = regexp.MustCompile(`(?:by \(([a-z_, ]+)\)|{([a-z_]+)[=!]|\{\{ ?(?:\$labels\.)?([a-z]+) ?\}\})`)
 )
 
@@ -108,9 +108,9 @@ func TestAlertRules_UseExistingMetrics(t *testing.T) {
 	var rules struct {
 		Groups []struct {
 			Rules []struct {
-				Alert, Expr string
-				Labels      map[string]string
-				Annotations map[string]string
+				Alert, Record, Expr string
+				Labels              map[string]string
+				Annotations         map[string]string
 			}
 		}
 	}
@@ -123,9 +123,11 @@ func TestAlertRules_UseExistingMetrics(t *testing.T) {
 			count++
 			texts := slices.Collect(maps.Values(r.Annotations))
 			for _, bad := range check(names, r.Expr, strings.ReplaceAll(strings.Join(texts, " "), "{{ $value }}", "")) {
-				t.Errorf("%s: there is no %s", r.Alert, bad)
+				t.Errorf("%s: there is no %s", r.Alert+r.Record, bad)
 			}
-			if r.Labels["severity"] == "" || r.Annotations["summary"] == "" || r.Annotations["description"] == "" {
+			if r.Record != "" { // later rules may use it
+				names[r.Record] = names[metricName.FindString(r.Expr)]
+			} else if r.Labels["severity"] == "" || r.Annotations["summary"] == "" || r.Annotations["description"] == "" {
 				t.Errorf("%s lacks a severity, a summary or a description", r.Alert)
 			}
 		}

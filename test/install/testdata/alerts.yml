@@ -76,6 +76,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x15}
+      - {series: 'dfs_health_judged{job="dfs",instance="a"}', values: 1+0x15}
       - {series: 'dfs_raft_voters{job="dfs",instance="a"}', values: 2+0x15}
       - {series: 'dfs_raft_voters_alive{job="dfs",instance="a"}', values: 2+0x15}
       - {series: 'dfs_finding{job="dfs",instance="a",finding="quorum-margin",severity="accepted"}', values: 1+0x15}
@@ -87,3 +88,90 @@ tests:
         exp_samples:
           - {labels: '{alertname="DfsFinding", finding="copies-unknown"}', value: 1}
           - {labels: '{alertname="DfsCriticalFinding", finding="writes-fail"}', value: 1}
+
+  - name: a node is in maintenance, and later another target fails
+    interval: 1m
+    input_series:
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x20}
+      - {series: 'dfs_health_judged{job="dfs",instance="a"}', values: 1+0x20}
+      - {series: 'dfs_finding{job="dfs",instance="a",finding="node-down",subject="b",severity="accepted"}', values: 1+0x20}
+      - {series: 'up{job="dfs",instance="b"}', values: 0+0x20}
+      - {series: 'up{job="dfs",instance="c"}', values: 1+0x10 0+0x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="DfsNodeDown"}', value: 2}
+
+  - name: an older version leads, and a node that is cut off judges
+    interval: 1m
+    input_series:
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x20}
+      - {series: 'dfs_metadata_full{job="dfs",instance="a"}', values: 1+0x20}
+      - {series: 'dfs_raft_quorum{job="dfs",instance="b"}', values: 0+0x20}
+      - {series: 'dfs_health_judged{job="dfs",instance="b"}', values: 1+0x20}
+      - {series: 'dfs_finding{job="dfs",instance="b",finding="writes-fail",severity="critical"}', values: 1+0x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="DfsMetadataFull"}', value: 1}
+          - {labels: '{alertname="DfsHealthUnknown"}', value: 1}
+
+  - name: an election neither ends an alert nor an acceptance, and then an older version leads
+    interval: 1m
+    input_series:
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x25}
+      - {series: 'dfs_mirror_stopped{job="dfs",instance="a"}', values: 1+0x25}
+      - {series: 'dfs_health_judged{job="dfs",instance="a"}', values: 1+0x7 stale}
+      - {series: 'dfs_finding{job="dfs",instance="a",finding="mirror-stopped",severity="accepted"}', values: 1+0x7 stale}
+      - {series: 'dfs_finding{job="dfs",instance="a",finding="quorum-margin",severity="warning"}', values: 1+0x7 stale}
+      - {series: 'dfs_health_judged{job="dfs",instance="b"}', values: _x9 1+0x9 stale}
+      - {series: 'dfs_finding{job="dfs",instance="b",finding="mirror-stopped",severity="accepted"}', values: _x9 1+0x9 stale}
+      - {series: 'dfs_finding{job="dfs",instance="b",finding="quorum-margin",severity="warning"}', values: _x9 1+0x9 stale}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="DfsNoVoterToSpare"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="DfsNoVoterToSpare"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 22m
+        exp_samples:
+          - {labels: '{alertname="DfsMirrorStopped"}', value: 1}
+
+  - name: a node applies its log slowly, until that is accepted
+    interval: 1m
+    input_series:
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x20}
+      - {series: 'dfs_health_judged{job="dfs",instance="a"}', values: 1+0x20}
+      - {series: 'dfs_raft_applied_lag_entries{job="dfs",instance="b"}', values: 5000+0x20}
+      - {series: 'dfs_finding{job="dfs",instance="a",finding="node-lags",subject="b",severity="warning"}', values: 1+0x7 stale}
+      - {series: 'dfs_finding{job="dfs",instance="a",finding="node-lags",subject="b",severity="accepted"}', values: _x8 1+0x9}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="DfsNodeLags"}', value: 1}
+          - {labels: '{alertname="DfsNodeAppliesSlowly"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+
+  - name: no node sees a quorum
+    interval: 1m
+    input_series:
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 0+0x20}
+      - {series: 'dfs_health_judged{job="dfs",instance="a"}', values: 1+0x20}
+      - {series: 'dfs_finding{job="dfs",instance="a",finding="no-quorum",severity="critical"}', values: 1+0x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="DfsNoQuorum"}', value: 1}
