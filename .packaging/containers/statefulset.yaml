@@ -28,7 +28,7 @@ spec:
   serviceName: dfs
   replicas: 3
   podManagementPolicy: Parallel # one node alone never becomes ready
-  minReadySeconds: 30 # a restarted node catches up before the next one stops
+  minReadySeconds: 30 # mounts find a restarted node before the next one stops
   selector:
     matchLabels: {app: dfs}
   template:
@@ -62,12 +62,16 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - name: DFS_ADDR # for the probe
+            - name: DFS_ADDR # for the probes
               value: "[$(POD_IP)]:7400"
           ports:
             - {name: rpc, containerPort: 7400}
             - {name: http, containerPort: 7480}
             - {name: metrics, containerPort: 7490}
+          startupProbe: # a rollout or a drain goes on only when the cluster can spare another node
+            exec: {command: [dfs, node, ok-to-stop, --each, --tls-dir=/etc/dfs/tls]}
+            timeoutSeconds: 3600 # it reads the records of all blobs
+            failureThreshold: 1000000000 # the node works meanwhile, and a restart would not help
           readinessProbe: # with TLS, /readyz needs a certificate, and the kubelet has none
             exec: {command: [dfs, status, --ready, --tls-dir=/etc/dfs/tls, --timeout=4s]}
             timeoutSeconds: 5

@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 const containers = repository + "/.packaging/containers"
@@ -30,7 +31,7 @@ type pods struct {
 func TestImage_RunsThreeNodesAndAMount(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
-	harness.NeedProgram(t, "make", "tar")
+	harness.NeedProgram(t, "make", "tar", "nsenter")
 	dir := harness.MountPoint(t)
 	harness.RunFor(t, 10*time.Minute, "make", "-C", repository, "image", "DIST="+dir)
 	manifest := harness.Shell(t, time.Minute, dir,
@@ -73,6 +74,8 @@ func (p *pods) statefulSet(tag string) {
 	type container struct {
 		Image         string
 		Command, Args []string
+		Env           []struct{ Name, Value string }
+		StartupProbe  struct{ Exec struct{ Command []string } } `yaml:"startupProbe"`
 	}
 	var set struct {
 		Spec struct {
@@ -93,11 +96,43 @@ func (p *pods) statefulSet(tag string) {
 	for _, name := range names {
 		p.hosts += p.fabric.Address(name) + " " + name + ".dfs\n"
 	}
-	for _, name := range names {
-		variables := strings.NewReplacer("$(POD_NAME)", name, "$(POD_IP)", p.fabric.Address(name))
-		p.start(name, "dfs-node", strings.Fields(variables.Replace(strings.Join(slices.Concat(c.Command, c.Args), " "))))
+	variables := func(name string) *strings.Replacer {
+		return strings.NewReplacer("$(POD_NAME)", name, "$(POD_IP)", p.fabric.Address(name))
 	}
+	running := map[string]*harness.Process{}
+	start := func(names ...string) {
+		for _, name := range names {
+			argv := strings.Fields(variables(name).Replace(strings.Join(slices.Concat(c.Command, c.Args), " ")))
+			running[name] = p.start(name, "dfs-node", argv)
+		}
+	}
+	awaitProbe := func(name, want string) {
+		script := fmt.Sprintf("nsenter -t %d --mount --root %s 2>&1 && echo passes || true", running[name].PID(),
+			strings.Join(c.StartupProbe.Exec.Command, " "))
+		var env []string
+		for _, e := range c.Env {
+			env = append(env, e.Name+"="+variables(name).Replace(e.Value))
+		}
+		must.Eventually(p.t, 2*time.Minute, func() error {
+			if r := p.fabric.Shell(name, script, env...); !strings.Contains(r.Stdout, want) {
+				return fmt.Errorf("the probe of %s says %q, want %q", name, r.Stdout, want)
+			}
+			return nil
+		})
+	}
+	start(names...)
+	awaitProbe("dfs-0", "passes")
 	p.use(strings.Join(names, ".dfs,")+".dfs", "client", "--tls-dir=/etc/dfs/tls")
+
+	for _, pod := range running {
+		pod.Kill()
+	}
+	start("dfs-1", "dfs-2")
+	awaitProbe("dfs-2", "without node dfs-1: there would be no quorum")
+	start("dfs-0")
+	for _, name := range names {
+		awaitProbe(name, "passes")
+	}
 }
 
 // decodeLast decodes the last document of a YAML file.
@@ -116,7 +151,9 @@ func decodeLast[T any](t *testing.T, name string, into *T) {
 // prepare makes the root of a container, and returns a script that mounts what a runtime would.
 func (p *pods) prepare(name, certificate string) (root, script string) {
 	root = filepath.Join(p.dir, name)
-	harness.Run(p.t, "cp", "-al", p.image, root)
+	if _, err := os.Stat(root); err != nil { // otherwise it restarts
+		harness.Run(p.t, "cp", "-al", p.image, root)
+	}
 	write(p.t, filepath.Join(root, "etc/hosts"), p.hosts)
 	script = fmt.Sprintf("cd %s; mount --bind . .; cd $PWD; mount -t proc proc proc; mount --bind /dev dev; ", root)
 	if certificate != "" {
@@ -125,9 +162,10 @@ func (p *pods) prepare(name, certificate string) (root, script string) {
 	return root, script
 }
 
-func (p *pods) start(name, certificate string, argv []string) {
+func (p *pods) start(name, certificate string, argv []string) *harness.Process {
 	root, script := p.prepare(name, certificate)
-	p.fabric.StartShell(name, fmt.Sprintf("unshare --mount sh -fec '%sexec chroot %s %s'", script, root, strings.Join(argv, " ")))
+	return p.fabric.StartShell(name,
+		fmt.Sprintf("unshare --mount sh -fec '%sexec chroot %s %s'", script, root, strings.Join(argv, " ")))
 }
 
 // use mounts the cluster in one more container, writes a file, and waits for all three nodes.

@@ -49,6 +49,8 @@ func TestMaintenance_IsSafeQuietAndRemembered(t *testing.T) {
 	other := c.After(down)
 	rig.Operate(t, c, 0, "node", "ok-to-stop", down.Name, "--wait", "1m")
 	eventuallyDfs(t, c, 1, "no quorum", "node", "ok-to-stop", down.Name, other.Name)
+	rig.Operate(t, c, 0, "node", "ok-to-stop", "--each", "--wait", "1m")
+	rig.Operate(t, c, 2, "node", "ok-to-stop", "--each", down.Name)
 	eventuallyDfs(t, c, 1, "no node", "node", "ok-to-stop", "mistyped")
 	rig.Operate(t, c, 0, "node", "maintenance", down.Name)
 	down.Kill()
@@ -56,6 +58,7 @@ func TestMaintenance_IsSafeQuietAndRemembered(t *testing.T) {
 		return hasMetric(c.Leader(), fmt.Sprintf(`dfs_finding{finding="node-down",severity="accepted",subject=%q} 1`, down.Name))
 	})
 	eventuallyDfs(t, c, 1, "no quorum", "node", "ok-to-stop", other.Name)
+	eventuallyDfs(t, c, 1, "no quorum", "node", "ok-to-stop", "--each")
 	eventuallyDfs(t, c, 0, "NO VOTER TO SPARE", "events") // so it has been down for eight seconds
 	eventuallyDfs(t, c, 0, "is down for maintenance", "repair")
 	rig.Operate(t, c, 0, "node", "maintenance", down.Name, "--end")

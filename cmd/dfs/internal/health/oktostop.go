@@ -31,6 +31,9 @@ Only copies count that are known to be there: not those of a node that is openin
 replicas, or has not checked its copies since its start. A disk is written NODE:PATH. It counts as all
 disks of its node, unless it is drained, or has failed and was refilled.
 
+With --each the question is whether any one node may stop, whichever it is. That is for a tool that
+chooses the next node itself, such as Kubernetes.
+
 With --for-good the question is whether they may be removed without losing data. "dfs node remove"
 asks that again when it acts. The command reads the records of all blobs of the nodes.`
 
@@ -58,8 +61,8 @@ func OkToStopCommand(a *admin.Options) *cobra.Command {
 			if err != nil {
 				return admin.UsageError("--wait: %v", err)
 			}
-			if q.parts = args; len(args)+len(q.zones) == 0 {
-				return admin.UsageError("name a node, a disk or a --zone")
+			if q.parts = args; q.each == (len(args)+len(q.zones) > 0) {
+				return admin.UsageError("name a node, a disk or a --zone; or give --each without these")
 			}
 			objections, err := q.await(ctx, a, c, time.Now().Add(patience))
 			if err != nil {
@@ -73,6 +76,7 @@ func OkToStopCommand(a *admin.Options) *cobra.Command {
 		}),
 	}
 	cmd.Flags().StringSliceVar(&q.zones, "zone", nil, "all nodes of these `zones`")
+	cmd.Flags().BoolVar(&q.each, "each", false, "ask for each node of the cluster whether it alone may stop")
 	cmd.Flags().BoolVar(&q.forGood, "for-good", false, "ask whether they may be removed")
 	cmd.Flags().StringVar(&wait, "wait", wait, "ask again until it is safe, for up to this `time`, such as 30m")
 	return output.WithJSON(cmd)
@@ -91,8 +95,8 @@ func (v verdict) write(w io.Writer) error {
 
 // question is what the user has typed.
 type question struct {
-	parts, zones []string
-	forGood      bool
+	parts, zones  []string
+	each, forGood bool
 }
 
 // await asks until there is no objection, or the time is up.
@@ -127,15 +131,39 @@ func (q *question) ask(ctx context.Context, a *admin.Options, c *metarpc.Client)
 		if err != nil {
 			return nil, err
 		}
-		d := &diagnosis.Departure{}
-		if x.Status.Quorum && !x.Status.CatchingUp() { // otherwise it may not know all members
-			if d, err = q.departure(x); err != nil {
-				return nil, err
-			}
+		if objections, err = q.objections(x, count); err != nil {
+			return nil, err
 		}
-		objections = x.Objections(d, count)
 	}
 	return objections, nil
+}
+
+func (q *question) objections(x *diagnosis.Examination, count diagnosis.Counter) ([]string, error) {
+	switch {
+	case x.Status.Cluster == "":
+		return []string{"the cluster has not formed yet"}, nil
+	case !x.Status.Quorum || x.Status.CatchingUp(): // it may not know all members
+		return x.Objections(&diagnosis.Departure{}, count), nil
+	case q.each:
+		return q.objectionsToAny(x, count), nil
+	}
+	d, err := q.departure(x)
+	if err != nil {
+		return nil, err
+	}
+	return x.Objections(d, count), nil
+}
+
+// objectionsToAny returns the objections for the first member that may not stop.
+func (q *question) objectionsToAny(x *diagnosis.Examination, count diagnosis.Counter) (list []string) {
+	for _, n := range x.Status.Nodes {
+		if n.Member && len(list) == 0 {
+			for _, why := range x.Objections(&diagnosis.Departure{Nodes: []fs.NodeID{n.ID}, ForGood: q.forGood}, count) {
+				list = append(list, fmt.Sprintf("without node %s: %s", n.ID, why))
+			}
+		}
+	}
+	return list
 }
 
 // departure refuses names that the cluster does not know: a mistyped one must not count as safe.
