@@ -62,6 +62,11 @@ type Status struct {
 	Standing Standing `json:",omitempty"`
 	// CertificateEnd is when the certificate of the responding node ends; 0 without TLS.
 	CertificateEnd Time `json:",omitempty"`
+	// AuthorityEnd is when the certificate authority ends, by that node's files; 0 without TLS.
+	AuthorityEnd Time `json:",omitempty"`
+	// EndingCertificates are those that the responding node has lately seen, the earliest end first. Only
+	// operators and nodes get them.
+	EndingCertificates []EndingCertificate `json:"-"`
 	// AuditError says why the responding node cannot write its audit log.
 	AuditError string `json:",omitempty"`
 	// Encrypted says that the responding node encrypts its disks.
@@ -82,6 +87,12 @@ type Status struct {
 	Incidents []Incident `json:"Incidents"`
 	// Snapshots is zero from nodes of older versions.
 	Snapshots SnapshotsStatus
+}
+
+// EndingCertificate is a certificate that a mount or a command still uses, long after its renewal was due.
+type EndingCertificate struct {
+	Name, Role string
+	End        Time
 }
 
 // CatchingUp reports whether the responding node has yet to apply its log after a start. Its counts of

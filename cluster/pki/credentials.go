@@ -43,6 +43,9 @@ type Credentials struct {
 	done   sync.WaitGroup
 	stale  chan struct{} // has a token after a node's certificate was used at a time at which it is not valid
 
+	clients         sightings
+	failureLoggedAt time.Time // owned by the goroutine that renews
+
 	mu         sync.Mutex
 	files      Files
 	loaded     *keyMaterial
@@ -252,7 +255,7 @@ func (c *Credentials) warnBeforeExpiry() {
 	defer c.mu.Unlock()
 	leaf, now := c.loaded.pair.Leaf, time.Now()
 	left := leaf.NotAfter.Sub(now)
-	if left > life(leaf)/expiryWarnShare || c.warnedLeaf == leaf && now.Sub(c.warnedAt) < expiryWarnInterval {
+	if !isEnding(leaf) || c.warnedLeaf == leaf && now.Sub(c.warnedAt) < expiryWarnInterval {
 		return
 	}
 	c.warnedLeaf, c.warnedAt = leaf, now

@@ -83,12 +83,21 @@ func (c *Credentials) retryDelay(err error, pause time.Duration) time.Duration {
 		level = slog.LevelDebug // no node renews it any more, and refused connections say so
 	}
 	most := min(retryMax, life(leaf)/backoffShare)
+	if isEnding(leaf) && time.Now().Before(leaf.NotAfter) && most > urgentRetryMax {
+		if time.Since(c.failureLoggedAt) < most {
+			level = slog.LevelDebug
+		}
+		most = urgentRetryMax
+	}
 	pause = max(min(2*pause, most), most/32, retryMin)
 	pause -= time.Duration(rand.Float64() * float64(pause) / 4)
 	path := c.currentFiles().Cert
 	if errors.Is(err, fs.ErrBusy) {
 		c.log.Debug("another process is renewing the TLS certificate", "cert", path)
 		return pause
+	}
+	if level == slog.LevelError {
+		c.failureLoggedAt = time.Now()
 	}
 	c.log.Log(c.ctx, level, "the TLS certificate cannot be renewed; trying again", "cert", path, "ends", leaf.NotAfter,
 		"left", time.Until(leaf.NotAfter).Round(time.Second), "retry_in", pause.Round(time.Millisecond), "err", err)

@@ -75,7 +75,9 @@ func (c *Credentials) ServerOrEnrol() *tls.Config {
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			m := c.current()
 			if !slices.Equal(hello.SupportedProtos, []string{enrolALPN}) {
-				return m.server(nil), nil
+				cfg := m.server(nil)
+				cfg.VerifyConnection = c.clients.verifyAndNote
+				return cfg, nil
 			}
 			pair := m.pair
 			pair.Certificate = append(slices.Clone(pair.Certificate), m.root.Raw)

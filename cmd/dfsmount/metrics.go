@@ -8,7 +8,10 @@ import (
 	"net"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"dfs/cmd/dfsmount/fusemetrics"
+	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/httpport"
 	"dfs/cmd/internal/metrics"
@@ -17,9 +20,15 @@ import (
 	"dfs/fs/retry"
 )
 
+func newRegistry(client *mount.Client, server *fusefs.Server) *prometheus.Registry {
+	r := fusemetrics.NewRegistry(version.String(), server.Stats)
+	fusemetrics.RegisterCertificate(r, client.CertificateEnds)
+	return r
+}
+
 // serveMetrics serves metrics on the address of --metrics until stop is called. It does nothing
 // without that option.
-func (m *mounter) serveMetrics(ctx context.Context, stats func() fusefs.Stats,
+func (m *mounter) serveMetrics(ctx context.Context, r *prometheus.Registry,
 	log *slog.Logger) (stop func() error, err error) {
 	if m.Metrics == "" {
 		return func() error { return nil }, nil
@@ -34,7 +43,7 @@ func (m *mounter) serveMetrics(ctx context.Context, stats func() fusefs.Stats,
 	ready := func(context.Context) error { return nil }
 	s, err := httpport.Serve(ctx, httpport.Config{
 		Addr: net.JoinHostPort(host, port), Flag: "--metrics", Insecure: m.Insecure, Timeout: metrics.ServeMax, Logger: log,
-		Handler: metrics.Handler(fusemetrics.NewRegistry(version.String(), stats), ready),
+		Handler: metrics.Handler(r, ready),
 		Failed:  func(err error) { log.Error("the metrics server has failed", "err", err) },
 	})
 	if err != nil {
@@ -46,8 +55,8 @@ func (m *mounter) serveMetrics(ctx context.Context, stats func() fusefs.Stats,
 
 // keepTryingMetrics is serveMetrics for a successor, which must go on even if the port is in use. A
 // predecessor that is stuck in the kernel keeps the port until the successor has served for a moment.
-func (m *mounter) keepTryingMetrics(ctx context.Context, stats func() fusefs.Stats, log *slog.Logger) (stop func() error) {
-	stop, err := m.serveMetrics(ctx, stats, log)
+func (m *mounter) keepTryingMetrics(ctx context.Context, r *prometheus.Registry, log *slog.Logger) (stop func() error) {
+	stop, err := m.serveMetrics(ctx, r, log)
 	if err == nil {
 		return stop
 	}
@@ -57,7 +66,7 @@ func (m *mounter) keepTryingMetrics(ctx context.Context, stats func() fusefs.Sta
 	go func() {
 		defer close(started)
 		for wait := (retry.Backoff{Min: 50 * time.Millisecond, Max: 5 * time.Second}); wait.Sleep(ctx) == nil; {
-			if stop, err := m.serveMetrics(ctx, stats, log); err == nil {
+			if stop, err := m.serveMetrics(ctx, r, log); err == nil {
 				started <- stop
 				return
 			}
@@ -82,7 +91,7 @@ func (m *mounter) checkMetrics(ctx context.Context, previous string) error {
 	if host, port, err := net.SplitHostPort(m.Metrics); err == nil && port == oldPort {
 		trial.Metrics = net.JoinHostPort(host, "0")
 	}
-	stop, err := trial.serveMetrics(ctx, func() fusefs.Stats { return fusefs.Stats{} }, slog.New(slog.DiscardHandler))
+	stop, err := trial.serveMetrics(ctx, prometheus.NewRegistry(), slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}

@@ -118,8 +118,8 @@ func (m *mounter) serveUntilEnd(ctx context.Context, client *mount.Client, serve
 	var stopMetrics func() error
 	event := "mounted"
 	if m.isSuccessor() {
-		stopMetrics, event = m.keepTryingMetrics(ctx, server.Stats, log), "took over the mount"
-	} else if stopMetrics, err = m.serveMetrics(ctx, server.Stats, log); err != nil {
+		stopMetrics, event = m.keepTryingMetrics(ctx, newRegistry(client, server), log), "took over the mount"
+	} else if stopMetrics, err = m.serveMetrics(ctx, newRegistry(client, server), log); err != nil {
 		return false, errors.Join(err, unmount(ctx, server))
 	}
 	defer func() { err = errors.Join(err, stopMetrics()) }()

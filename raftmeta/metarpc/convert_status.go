@@ -27,6 +27,7 @@ func toStatus(s *fs.Status) *metapb.StatusReply {
 		Mirror: toMirror(s.Mirror), Backups: each(s.Backups, toBackupStatus),
 		Consumers: each(s.Consumers, toConsumerLoad), RateLimits: each(s.RateLimits, toRateLimit),
 		Standing: each(s.Standing, toHistoryEntry), CertificateEnd: int64(s.CertificateEnd), AuditError: []byte(s.AuditError),
+		AuthorityEnd: int64(s.AuthorityEnd), EndingCertificates: each(s.EndingCertificates, toEndingCertificate),
 	}
 }
 
@@ -51,8 +52,17 @@ func fromStatus(s *metapb.StatusReply) *fs.Status {
 		Mirror: fromMirror(s.GetMirror()), Backups: each(s.GetBackups(), fromBackupStatus),
 		Consumers: each(s.GetConsumers(), fromConsumerLoad), RateLimits: each(s.GetRateLimits(), fromRateLimit),
 		Standing: each(s.GetStanding(), fromHistoryEntry), CertificateEnd: fs.Time(s.GetCertificateEnd()),
-		AuditError: string(s.GetAuditError()),
+		AuditError: string(s.GetAuditError()), AuthorityEnd: fs.Time(s.GetAuthorityEnd()),
+		EndingCertificates: each(s.GetEndingCertificates(), fromEndingCertificate),
 	}
+}
+
+func toEndingCertificate(c fs.EndingCertificate) *metapb.EndingCertificate {
+	return &metapb.EndingCertificate{Name: c.Name, Role: c.Role, End: int64(c.End)}
+}
+
+func fromEndingCertificate(c *metapb.EndingCertificate) fs.EndingCertificate {
+	return fs.EndingCertificate{Name: c.GetName(), Role: c.GetRole(), End: fs.Time(c.GetEnd())}
 }
 
 func toIncident(i fs.Incident) *metapb.Incident {

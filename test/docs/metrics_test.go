@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"dfs/cmd/dfsmount/fusemetrics"
+	"dfs/cmd/dfsmount/mount"
 	"dfs/fs/fusefs"
 	"dfs/test/harness"
 	"dfs/test/must"
@@ -95,6 +96,7 @@ func TestReference_OfMetricsIsCurrent(t *testing.T) {
 	ofMount, ofNode := map[string]string{}, map[string]string{}
 	stats := fusefs.Stats{Ops: []fusefs.OpStat{{Buckets: make([]uint64, len(fusefs.LatencyBounds()))}}}
 	registry := fusemetrics.NewRegistry("", func() fusefs.Stats { return stats })
+	fusemetrics.RegisterCertificate(registry, new(mount.Client).CertificateEnds)
 	scrape := httptest.NewRecorder()
 	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(scrape, httptest.NewRequest(http.MethodGet, "/", nil))
 	addRows(ofMount, scrape.Body.String())

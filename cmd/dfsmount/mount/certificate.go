@@ -2,11 +2,13 @@ package mount
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"time"
 
+	"dfs/cluster"
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/enrol"
@@ -57,6 +59,24 @@ func (c *Client) Certificate() string {
 		text += "; renewed only in memory, because its file cannot be written: a new mount needs a valid file"
 	}
 	return text
+}
+
+// CertificateEnds returns when the mount's certificate and its authority end; zeros without TLS.
+func (c *Client) CertificateEnds() (own, authority fs.Time) {
+	if c.tls == nil {
+		return 0, 0
+	}
+	return fs.TimeOf(c.tls.Leaf().NotAfter), fs.TimeOf(c.tls.AuthorityEnd())
+}
+
+// renewAt connects anew for each attempt, because the nodes learn from handshakes which certificates
+// are ending.
+func (c *Client) renewAt(configured []string) pki.Sign {
+	return func(ctx context.Context, own *x509.Certificate, csr []byte) ([]byte, error) {
+		dialer := cluster.NewDialer(cluster.DialerConfig{TLS: c.tls, Faults: c.deps.Faults})
+		defer dialer.Close() // an error must not discard the new certificate
+		return cluster.RenewAt(dialer, func() []string { return c.nodes(configured) })(ctx, own, csr)
+	}
 }
 
 // nodes returns the addresses of all live nodes in random order. If no node replies, it returns

@@ -126,7 +126,7 @@ func Connect(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) 
 		return nil, err
 	}
 	if c.tls != nil {
-		c.stopRenewing = c.tls.KeepRenewed(cluster.RenewAt(c.dialer, func() []string { return c.nodes(addrs) }))
+		c.stopRenewing = c.tls.KeepRenewed(c.renewAt(addrs))
 	}
 	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout)
 	defer cancel()

@@ -259,6 +259,15 @@ groups:
           summary: "nodes or mounts run different versions"
           description: "Upgrade them to the same version, one at a time."
 
+      # The cluster sees neither a mount whose certificate has expired, nor the ca.crt of a mount.
+      - alert: DfsCertificateUnusable
+        expr: 0 < dfs_certificate_end_timestamp_seconds < time() or 0 < dfs_authority_end_timestamp_seconds < time() + 7 * 86400
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the certificate of {{ $labels.instance }} has expired, or its ca.crt expires within a week"
+          description: "Run dfs ca renew, and copy the files to that machine."
+
       # These two report every finding for which no rule above is pending or firing, so they must come last.
       - alert: DfsCriticalFinding
         expr: >-

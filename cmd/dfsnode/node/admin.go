@@ -44,15 +44,26 @@ func (a nodeAdmin) Status(ctx context.Context) (*fs.Status, error) {
 	s.Upkeep = fs.Upkeep{Repaired: k.Repaired, Healed: k.Healed, Lost: k.Damaged, Unknown: k.Unknown,
 		Missing: k.Missing, Whole: a.n.losses.Whole(k.Whole), ScrubBegan: fs.TimeOf(k.ScrubBegan), ScrubDone: k.ScrubDone,
 		Collected: k.Collected, Dropped: k.Dropped, ScrubOverdue: k.ScrubOverdue}
-	s.Certificates, s.CertificateEnd, s.AuditError = nil, 0, a.n.meta.AuditError()
-	if tls := a.n.certs.tls; tls != nil {
-		s.CertificateEnd = fs.TimeOf(tls.Leaf().NotAfter)
-	}
-	if fs.CallerOf(ctx).Owner.Role == string(pki.RoleAdmin) {
-		s.Certificates = a.n.transport.CertificatesSeen()
-	}
+	s.AuditError = a.n.meta.AuditError()
+	a.addCertificates(s, pki.Role(fs.CallerOf(ctx).Owner.Role))
 	a.addIdentities(s)
 	return s, nil
+}
+
+// addCertificates adds what a caller may know about the certificates that this node has and sees.
+func (a nodeAdmin) addCertificates(s *fs.Status, caller pki.Role) {
+	s.Certificates, s.EndingCertificates, s.CertificateEnd, s.AuthorityEnd = nil, nil, 0, 0 // s may be another node's
+	tls := a.n.certs.tls
+	if tls == nil {
+		return
+	}
+	s.CertificateEnd, s.AuthorityEnd = fs.TimeOf(tls.Leaf().NotAfter), fs.TimeOf(tls.AuthorityEnd())
+	if caller == pki.RoleAdmin {
+		s.Certificates = a.n.transport.CertificatesSeen()
+	}
+	if caller == pki.RoleAdmin || caller == pki.RoleNode || caller == "" {
+		s.EndingCertificates = tls.EndingClients()
+	}
 }
 
 // addIdentities adds what this node knows about the identities and addresses of nodes.

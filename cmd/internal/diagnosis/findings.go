@@ -78,6 +78,7 @@ func (x *Examination) all() []Finding {
 		}
 	}
 	diagnoseNodes(x, about)
+	diagnoseCertificates(x.Nodes, about)
 	blameTrash(list)
 	return list
 }

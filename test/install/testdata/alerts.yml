@@ -175,3 +175,21 @@ tests:
         eval_time: 5m
         exp_samples:
           - {labels: '{alertname="DfsNoQuorum"}', value: 1}
+
+  - name: the certificate of one mount expires, the authority of another one ends, and a third has no TLS
+    interval: 1m
+    input_series:
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x20}
+      - {series: 'dfs_certificate_end_timestamp_seconds{job="dfs",instance="m"}', values: 600+0x20}
+      - {series: 'dfs_authority_end_timestamp_seconds{job="dfs",instance="n"}', values: 86400+0x20}
+      - {series: 'dfs_certificate_end_timestamp_seconds{job="dfs",instance="o"}', values: 0+0x20}
+      - {series: 'dfs_authority_end_timestamp_seconds{job="dfs",instance="o"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{instance="n"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="DfsCertificateUnusable"}', value: 2}

@@ -83,8 +83,7 @@ func nodeValues(s *State, gauge, counter emitter) {
 	voters, alive := s.Status.Electorate()
 	gauge("dfs_health_judged", flag(s.HasJudged),
 		"1 while this node reports the findings of the cluster: as the leader, or because it sees no quorum.")
-	gauge("dfs_certificate_end_timestamp_seconds", float64(s.Status.CertificateEnd.Std().Unix()),
-		"When the certificate of this node ends; 0 without TLS.")
+	certificateValues(s.Status, gauge)
 	gauge("dfs_raft_term", float64(s.Raft.Term), "Raft term.")
 	gauge("dfs_raft_is_leader", flag(s.IsLeader), "1 while this node leads.")
 	gauge("dfs_raft_quorum", flag(s.Raft.Quorum), "1 while this node knows that there is a leader with a majority.")
@@ -140,6 +139,19 @@ func nodeValues(s *State, gauge, counter emitter) {
 		"1 while the disk has no space for more metadata. Writes need that space on a majority of the voters.")
 	gauge("dfs_disk_read_only", flag(s.Load.ReadOnly || space.HasOnlyHeadroom(&s.Load)),
 		"1 while this node accepts no new blobs, or has room only for small writes.")
+}
+
+func certificateValues(s *fs.Status, gauge emitter) {
+	gauge("dfs_certificate_end_timestamp_seconds", float64(s.CertificateEnd.Std().Unix()),
+		"When the certificate of this node ends; 0 without TLS.")
+	gauge("dfs_authority_end_timestamp_seconds", float64(s.AuthorityEnd.Std().Unix()),
+		"When the certificate authority ends, by this node's ca.crt; 0 without TLS.")
+	first := fs.Time(0)
+	if len(s.EndingCertificates) > 0 {
+		first = s.EndingCertificates[0].End
+	}
+	gauge("dfs_client_certificate_end_timestamp_seconds", float64(first.Std().Unix()),
+		"When the first certificate ends that a mount or a command fails to renew; 0 if this node sees none.")
 }
 
 func repairValues(s *fs.Status, gauge emitter) {
