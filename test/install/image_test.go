@@ -114,8 +114,8 @@ func (p *pods) statefulSet(tag string) {
 			env = append(env, e.Name+"="+variables(name).Replace(e.Value))
 		}
 		must.Eventually(p.t, 2*time.Minute, func() error {
-			if r := p.fabric.Shell(name, script, env...); !strings.Contains(r.Stdout, want) {
-				return fmt.Errorf("the probe of %s says %q, want %q", name, r.Stdout, want)
+			if r := p.fabric.Shell(name, script, env...); !strings.Contains(r.Out, want) {
+				return fmt.Errorf("the probe of %s says %q, want %q", name, r.Out, want)
 			}
 			return nil
 		})
