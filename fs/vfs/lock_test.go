@@ -377,3 +377,15 @@ func TestRelease_FreesWhatWasTakenThroughTheHandle(t *testing.T) {
 		}
 	})
 }
+
+// A read lock that bridges two write locks adds one range. One within a write lock adds two.
+func TestLock_ForReadingNearTheLimitCountsItsResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newWorld(t, memleader.Config{}).mount(t, Config{}).createKnown("f")
+		for i := range uint64(fs.LocksMax - fs.LocksHereMax - 1) {
+			mustLock(t, h, rangeLock(1+i/128, fs.LockWrite, 10*i, 10*i+5), fs.LockGranted)
+		}
+		mustLock(t, h, rangeLock(1, fs.LockRead, 2, 3), fs.LockFull)
+		mustLock(t, h, rangeLock(1, fs.LockRead, 4, 11), fs.LockGranted)
+	})
+}

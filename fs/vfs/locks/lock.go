@@ -40,12 +40,14 @@ func (m *Manager) lockForReading(ctx context.Context, o *locktable.Owner, h *Han
 	wait bool) (fs.LockState, error) {
 	held, all := m.table.Held(o)
 	lowered, hasWrites := held.Lowered(l.Start, l.End)
-	if more := len(lowered) - len(held); more > 0 && all+more > fs.LocksMax-fs.LocksHereMax {
+	// If there are gaps, the leader counts the ranges when it fills them. The downgrade then adds none.
+	hasAll := held.Covers(l.Start, l.End, fs.LockReadAtLeast)
+	if more := len(lowered) - len(held); hasAll && more > 0 && all+more > fs.LocksMax-fs.LocksHereMax {
 		return fs.LockFull, nil
 	}
 	atLeast := *l
 	atLeast.Type = fs.LockReadAtLeast
-	if !hasWrites || !held.Covers(l.Start, l.End, atLeast.Type) || !m.cfg.Cache.Valid() {
+	if !hasWrites || !hasAll || !m.cfg.Cache.Valid() {
 		if state, err := m.acquire(ctx, o, h, &atLeast, wait); err != nil || state != fs.LockGranted {
 			return state, err
 		}
