@@ -200,6 +200,36 @@ func TestRemoveNode_ReliesOnNoCopyInDoubt(t *testing.T) {
 	})
 }
 
+// The node could be back, with an empty disk, when the leader next looks which nodes live.
+func TestRemoveNode_HeedsADoubtAboutANodeThatHasJustStopped(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		var doubts func() map[fs.NodeID]string
+		c := newCluster(t, 5, func(cfg *Config) {
+			cfg.Doubts = func(context.Context) (map[fs.NodeID]string, error) { return doubts(), nil }
+		})
+		leader, dead, s := c.leader(), c.follower().cfg.ID, c.session()
+		c.stop(dead)
+		file, holder := s.create("a"), c.follower().cfg.ID
+		blob := fs.BlobInfo{ID: fs.BlobID{Session: s.ID, Counter: 1}, Length: 10, Replicas: []fs.NodeID{dead, holder}}
+		tx := s.tx(file, &fs.Write{Ino: file.Ino, Time: 1, Extents: []fs.Extent{{Len: 10, Blob: blob.ID}}})
+		tx.Blobs = []fs.BlobInfo{blob}
+		c.must(leader, tx)
+		must.Happen(c.t, waitMax, "the leader misses it", func() bool { return !c.plan(dead).Alive })
+		asked := 0
+		doubts = func() map[fs.NodeID]string {
+			if asked++; asked == 1 {
+				return nil
+			}
+			c.stop(holder)
+			must.Happen(c.t, waitMax, "the leader misses the holder", func() bool { return !c.plan(holder).Alive })
+			return map[fs.NodeID]string{holder: "it is silent"}
+		}
+		if err := leader.RemoveNode(c.ctx(), dead, false); !errors.Is(err, fs.ErrBusy) || !strings.Contains(err.Error(), "it is silent") {
+			t.Error(err)
+		}
+	})
+}
+
 func TestRemoveNode_OutlastsALongCountUnlessAnotherNodeDies(t *testing.T) {
 	simnet.Test(t, func(t *testing.T) {
 		var counting atomic.Pointer[func()]

@@ -237,6 +237,8 @@ func (r *Manager) countSure(ctx context.Context, id fs.NodeID) (plan *fs.Removal
 	if plan, reliedOn, err = r.count(ctx, id, slices.Collect(maps.Keys(before))); err != nil || plan.Blobs == 0 {
 		return plan, reliedOn, err
 	}
+	living := r.living() // the objections of the plan tell of dead nodes
+	maps.DeleteFunc(before, func(other fs.NodeID, _ string) bool { return !slices.Contains(living, other) })
 	if plan.Last > 0 && len(before) > 0 {
 		return nil, nil, fmt.Errorf("%d blobs have no other copy that is known to be readable: %s: %w", plan.Last,
 			strings.Join(slices.Sorted(maps.Values(before)), "; "), fs.ErrBusy)
@@ -250,14 +252,13 @@ func (r *Manager) countSure(ctx context.Context, id fs.NodeID) (plan *fs.Removal
 	return plan, reliedOn, err
 }
 
-// doubts returns the Doubts about the working members other than id.
+// doubts returns the Doubts about the members other than id. Those that seem dead may return at any moment.
 func (r *Manager) doubts(ctx context.Context, id fs.NodeID) (map[fs.NodeID]string, error) {
 	if r.Doubts == nil {
 		return nil, nil
 	}
 	doubts, err := r.Doubts(ctx)
-	living := r.living()
-	maps.DeleteFunc(doubts, func(other fs.NodeID, _ string) bool { return other == id || !slices.Contains(living, other) })
+	delete(doubts, id)
 	return doubts, err
 }
 
