@@ -71,6 +71,11 @@ func TestMaintenance_IsSafeQuietAndRemembered(t *testing.T) {
 
 	rig.Operate(t, c, 0, "snapshot", "create", "monday")
 	eventuallyDfs(t, c, 0, "snapshot-create monday", "events")
+	other.Kill()
+	must.Eventually(t, time.Minute, func() error {
+		r := c.Dfs(c.Addrs(), "events")
+		return cmp.Or(r.Failure(), rig.Want(r.Err, "has no quorum"), rig.Want(r.Out, "is under maintenance"))
+	})
 	for _, n := range c.Nodes {
 		n.Kill()
 	}

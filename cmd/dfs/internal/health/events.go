@@ -26,7 +26,8 @@ nodes add what they have seen meanwhile when the quorum is back.`
 // EventsCommand returns the command "dfs events".
 func EventsCommand(a *admin.Options) *cobra.Command {
 	since := "7d"
-	cmd := admin.ReportCommand(a, &cobra.Command{
+	var cmd *cobra.Command
+	cmd = admin.ReportCommand(a, &cobra.Command{
 		Use:   "events",
 		Short: "Show what has happened in the cluster",
 		Long:  eventsLong,
@@ -42,6 +43,9 @@ func EventsCommand(a *admin.Options) *cobra.Command {
 		}
 		if !s.CatchingUp() && !diagnosis.HasHistory(s) {
 			return nil, errNoHistory
+		}
+		if !s.Quorum {
+			output.Printf(cmd.ErrOrStderr(), "the cluster has no quorum, so the newest events are missing\n")
 		}
 		return manage.History(ctx, c, s, age)
 	})
