@@ -200,10 +200,10 @@ func TestFullDisk_OfOneNodeLetsTheOthersGoOn(t *testing.T) {
 func TestFullDisk_OfANeededFollowerNeedsNoRestart(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartClusterOnDisks(t, 3, 1<<30)
-	m := c.Mount()
+	m := c.Mount("--inline-max", "64KiB")
 	full := c.After(c.Leader())
 	foreign := full.Disk.Take(full.Disk.Free() - (10 << 20))
-	m.Sh(3*time.Minute, "mkdir d; head -c 40M /dev/urandom | split -a 4 -b 4000 - d/; sync -f .")
+	m.Sh(3*time.Minute, "mkdir d; head -c 40M /dev/urandom | split -a 4 -b 60000 - d/; sync -f .")
 	for _, n := range c.Nodes {
 		if n != full && n != c.Leader() {
 			n.Kill()
