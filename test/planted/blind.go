@@ -158,4 +158,7 @@ var blindFaults = []fault{
 				"(decidesCode(b.Policy) || e.isTooWeak(code, &b)) && ",
 				"decidesCode(b.Policy) && "},
 		}},
+	{"the ledger notes unflushed data only in a new record", test{"./fs/vfs/writeback", "TestLedgerRecord_Says"}, []edit{
+		{"fs/vfs/writeback/handover.go", "\t}\n\tn.record.Content = n.hasData()", "\t\tn.record.Content = n.hasData()\n\t}"},
+	}},
 }

@@ -39,7 +39,7 @@ func TestBugs_StillApply(t *testing.T) {
 func TestStoredPlans_EachHasItsFault(t *testing.T) {
 	unpaired := map[test]bool{}
 	for _, f := range allFaults() {
-		if f.catcher.pkg == fixedSeeds.pkg && f.catcher != fixedSeeds {
+		if f.catcher.pkg == fixedSeeds.pkg && strings.Contains(f.catcher.run, "/Plans/") {
 			unpaired[f.catcher] = true
 		}
 	}

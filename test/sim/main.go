@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -25,7 +26,7 @@ var (
 	seed     = flag.Uint64("seed", 0, "run only this seed")
 	planFile = flag.String("plan", "", "run only the plan in this `file`")
 	first    = flag.Uint64("from", 0, "the first seed of a search; 0: a random one")
-	with     = flag.String("with", "", "search only the seeds that have this `feature`, such as many-nodes")
+	with     = flag.String("with", "", "search only the seeds of this `feature` or drill; also: drills, whole-system")
 	ops      = flag.Int("ops", longRun, "end a search after so many operations")
 	limit    = flag.Duration("time", 0, "end a search after this time instead")
 	failures = flag.Int("failures", 1, "end a search after so many failures")
@@ -51,7 +52,9 @@ func run(ctx context.Context) error {
 	if flag.NArg() > 0 {
 		return fmt.Errorf("%q is no flag; -help lists them", flag.Arg(0))
 	}
-	if *with != "" && !slices.Contains(world.Expected(), "feature "+*with) {
+	if runner.SelectsDrills(*with) {
+		*limit = cmp.Or(*limit, time.Minute)
+	} else if *with != "" && *with != runner.WholeSystem && !slices.Contains(world.Expected(), "feature "+*with) {
 		return fmt.Errorf("there is no feature %q; test/sim/internal/world/draw.go lists them", *with)
 	}
 	dir, err := os.MkdirTemp("", "sim-")
@@ -97,7 +100,7 @@ func search(ctx context.Context, program *runner.Program) error {
 	fmt.Println("running the seeds from", *first)
 	began := time.Now()
 	var failed []uint64
-	s := program.Search(*first, plan.Feature(*with), func(s *runner.Summary) bool {
+	s := program.Search(*first, *with, func(s *runner.Summary) bool {
 		for seed, failure := range s.Failures {
 			if ctx.Err() == nil && !slices.Contains(failed, seed) {
 				failed = append(failed, seed)
@@ -109,7 +112,7 @@ func search(ctx context.Context, program *runner.Program) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("interrupted after %d operations", s.Calls)
 	}
-	if len(failed) == 0 {
+	if len(failed) == 0 && s.Seeds > 0 {
 		for _, what := range world.Expected() {
 			fmt.Printf("%10d %s, in %d runs\n", s.Reached[what], what, s.Runs[what])
 		}

@@ -35,10 +35,13 @@ func TestSimulation(t *testing.T) {
 	t.Run("FixedSeedsPassAndReachEverything", func(t *testing.T) { testFixedSeeds(t, program) })
 	t.Run("OneSeedGivesTheSameSteps", func(t *testing.T) { testRepetition(t, program) })
 	t.Run("PlansThatHaveFoundFaultsPass", func(t *testing.T) { testPlans(t, program) })
+	for _, d := range plan.Drills {
+		t.Run("Drills/"+d.Name, func(t *testing.T) { testDrill(t, program, d) })
+	}
 }
 
 func runSeeds(t *testing.T, program *runner.Program, seeds int) *runner.Summary {
-	s := program.Search(1, "", func(s *runner.Summary) bool {
+	s := program.Search(1, runner.WholeSystem, func(s *runner.Summary) bool {
 		return s.Seeds < seeds && (knob.Planted == "" || len(s.Failures) == 0)
 	})
 	t.Log(s)
@@ -46,6 +49,13 @@ func runSeeds(t *testing.T, program *runner.Program, seeds int) *runner.Summary 
 		t.Errorf("make sim SEED=%d: %s", seed, failure)
 	}
 	return s
+}
+
+func testDrill(t *testing.T, program *runner.Program, d plan.Drill) {
+	s := program.Search(1, d.Name, func(s *runner.Summary) bool { return s.Drills < d.Fixed && len(s.Failures) == 0 })
+	for seed, failure := range s.Failures {
+		t.Errorf("make sim SEED=%d: %s", seed, failure)
+	}
 }
 
 func testFixedSeeds(t *testing.T, program *runner.Program) {
@@ -61,7 +71,14 @@ func testRepetition(t *testing.T, program *runner.Program) {
 	w := program.Worker()
 	defer w.Close()
 	digests := map[uint64]bool{}
+	var seeds []uint64
 	for seed := uint64(1001); seed <= 1100; seed++ {
+		seeds = append(seeds, seed)
+		if drill := plan.DrawDrill(plan.DrillSeeds + seed); seed <= 1030 && !plan.FindDrill(drill.Drill).IsReal {
+			seeds = append(seeds, drill.Seed)
+		}
+	}
+	for _, seed := range seeds {
 		p, err := plan.Parse(world.Draw(seed).String())
 		if err != nil {
 			t.Fatal(err)

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"dfs/test/internal/overlay"
-	"dfs/test/sim/internal/seeded"
 )
 
 var (
@@ -30,7 +29,7 @@ type build struct {
 
 // newBuild writes the overlay into a new directory, which the caller removes.
 func newBuild() (b *build, err error) {
-	linked, err := goList("-deps", "-tags", seeded.Tag, "./test/sim/internal/worker")
+	linked, err := goList("-deps", "./test/sim/internal/worker", "./test/sim/internal/realworker")
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,6 @@ import (
 
 	"dfs/test/internal/overlay"
 	"dfs/test/knob"
-	"dfs/test/sim/internal/plan"
 	"dfs/test/sim/internal/runner"
 )
 
@@ -42,6 +41,9 @@ func run() error {
 	root, noRoot := overlay.Root()
 	if err := errors.Join(badFlag, noRoot, os.Chdir(root)); err != nil {
 		return err
+	}
+	if runner.SelectsDrills(*with) {
+		return errors.New("drills count no operations; -with needs a feature")
 	}
 	named, err := readRecord(filepath.Join(root, "test/sim/coverage/testdata"))
 	if err != nil {
@@ -93,7 +95,7 @@ func simulate(b *build) (marks, error) {
 			return err
 		}
 		defer os.Unsetenv(knob.ReachedVariable)
-		s := program.Search(1, plan.Feature(*with), func(s *runner.Summary) bool { return s.Calls < *ops })
+		s := program.Search(1, *with, func(s *runner.Summary) bool { return s.Calls < *ops })
 		fmt.Println(s)
 		for _, seed := range slices.Sorted(maps.Keys(s.Failures)) {
 			fmt.Printf("--- FAIL: make sim SEED=%d: %s\n", seed, s.Failures[seed])

@@ -28,6 +28,12 @@ type Link struct {
 	Opens        func(*Conn)                 // is called when a process asks for a new session
 }
 
+// NewLink returns a link whose events nobody watches.
+func NewLink(name string) *Link {
+	return &Link{Name: name, Rejects: true, Refused: func() {}, RefusedOp: func(fs.Op, fs.Code) {},
+		Attaches: func(fs.SessionID, fs.Held) {}, Opens: func(*Conn) {}}
+}
+
 // FullAfter is for how long all nodes must be full before a mount may give up work; see docs/guarantees.md.
 const FullAfter = 20 * time.Second
 

@@ -17,6 +17,7 @@ const (
 // Plan determines a run completely.
 type Plan struct {
 	Seed     uint64 // chooses all delays, and so the order of messages and goroutines
+	Drill    string // empty: the whole system runs
 	Features []Feature
 	Steps    []Step
 	Stalls   []Stall // these happen even without the feature that draws stalls
@@ -28,6 +29,9 @@ type Stall uint32
 // Timed is the feature of a plan in which each Pause counts from the start of the run. The removal of a
 // step then shifts no other one.
 const Timed Feature = "timed"
+
+// Stalls is the feature that delays goroutines before they lock a mutex.
+const Stalls Feature = "stalls"
 
 // Feature is a setting that is on or off for a whole run.
 type Feature string
@@ -76,6 +80,9 @@ func CallerName(caller int) string { return fmt.Sprintf("%c%d", 'a'+caller/2, 1+
 func (p *Plan) String() string {
 	var b strings.Builder
 	fmt.Fprintln(&b, "seed", p.Seed)
+	if p.Drill != "" {
+		fmt.Fprintln(&b, "drill", p.Drill)
+	}
 	for _, f := range p.Features {
 		fmt.Fprintln(&b, "with", f)
 	}
@@ -98,6 +105,8 @@ func Parse(text string) (*Plan, error) {
 		case len(words) == 0:
 		case len(words) == 2 && words[0] == "seed":
 			_, err = fmt.Sscan(words[1], &p.Seed)
+		case len(words) == 2 && words[0] == "drill":
+			p.Drill = words[1]
 		case len(words) == 2 && words[0] == "with":
 			p.Features = append(p.Features, Feature(words[1]))
 		case len(words) == 2 && words[0] == "stall":

@@ -34,9 +34,9 @@ func (s *step) withProgram(use func(program)) {
 	s.must("session", s.conn.CloseSession(s.life, session))
 }
 
-func (p program) commit(seq uint64, op fs.Op) (*fs.TxResult, error) {
+func (p program) commit(seq uint64, ops ...fs.Op) (*fs.TxResult, error) {
 	result, err := p.conn.Commit(fs.WithLeases(p.ctx, &fs.LeaseCall{}),
-		&fs.Tx{ID: fs.TxID{Session: p.ID, Seq: seq}, Done: seq, Epoch: p.Epoch, Ops: []fs.Op{op}})
+		&fs.Tx{ID: fs.TxID{Session: p.ID, Seq: seq}, Done: seq, Epoch: p.Epoch, Ops: ops})
 	if err == nil {
 		err = fs.FromCode(result.Err)
 	}

@@ -196,8 +196,11 @@ func (s *step) orphan() {
 }
 
 func (s *step) rename() {
+	s.renameTo(s.find(s.isMovable), s.find((*node).isDir), s.pickName())
+}
+
+func (s *step) renameTo(n, to *node, name string) {
 	s.mayNotReserve()
-	n, to, name := s.find(s.isMovable), s.find((*node).isDir), s.pickName()
 	if n == nil || to == nil || to.isIn(n) {
 		return
 	}

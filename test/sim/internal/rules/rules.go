@@ -118,9 +118,9 @@ func (r *Run) addMount(scope fs.Scope, top *node, as users) {
 }
 
 func newLink(name string, scope fs.Scope) *cluster.Link {
-	return &cluster.Link{Name: name, Owner: fs.Owner{Name: name, Role: "mount", Scope: scope}, Rejects: true,
-		Refused: func() {}, RefusedOp: func(fs.Op, fs.Code) {},
-		Attaches: func(fs.SessionID, fs.Held) {}, Opens: func(*cluster.Conn) {}}
+	link := cluster.NewLink(name)
+	link.Owner = fs.Owner{Name: name, Role: "mount", Scope: scope}
+	return link
 }
 
 // now never returns a time twice.

@@ -10,13 +10,17 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"dfs/test/internal/overlay"
 	"dfs/test/sim/internal/seeded"
 )
 
 // Program is the built simulation, in a directory that also takes the files of its runs.
-type Program struct{ dir string }
+type Program struct {
+	dir, planted string
+	building     sync.Mutex // guards the build of the real worker
+}
 
 // Build compiles the simulation into an empty directory, which the caller removes. planted is a file
 // for "go build -overlay" with changes of the product, or empty.
@@ -34,7 +38,7 @@ func Build(dir, planted string) (*Program, error) {
 	if err != nil {
 		return nil, fmt.Errorf("write the overlay: %w", err)
 	}
-	p := &Program{dir}
+	p := &Program{dir: dir, planted: planted}
 	cmd := exec.Command(filepath.Join(goroot, "bin", "go"), "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w",
 		"-gcflags=all=-dwarf=false", "-tags", seeded.Tag, "-overlay", changes, "-o", p.path(), "dfs/test/sim/internal/worker")
 	cmd.Env = append(os.Environ(), "GOROOT="+goroot, "GOTOOLCHAIN=local", "CGO_ENABLED=0", "GOGC=off", "GOMEMLIMIT=768MiB")
@@ -46,7 +50,7 @@ func Build(dir, planted string) (*Program, error) {
 
 // BuildOnce is Build for several processes that follow each other. The program lies beside planted.
 func BuildOnce(planted string) (*Program, error) {
-	p := &Program{filepath.Join(filepath.Dir(planted), "simulation")}
+	p := &Program{dir: filepath.Join(filepath.Dir(planted), "simulation"), planted: planted}
 	if _, err := os.Stat(p.path()); err == nil {
 		return p, nil
 	}
@@ -80,6 +84,23 @@ func findGo() (string, error) {
 }
 
 func (p *Program) path() string { return filepath.Join(p.dir, "worker") }
+
+// realPath returns the worker for the drills in real time. It is built at its first use, because
+// most tests need none.
+func (p *Program) realPath() (string, error) {
+	p.building.Lock()
+	defer p.building.Unlock()
+	path := filepath.Join(p.dir, "realworker")
+	if _, err := os.Stat(path); err == nil {
+		return path, nil
+	}
+	cmd := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-overlay", p.planted, "-o", path,
+		"dfs/test/sim/internal/realworker")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build the drills: %w\n%s", err, out)
+	}
+	return path, nil
+}
 
 func writeOverlay(dir, goroot, planted string) (string, error) {
 	files, err := seeded.Overlay(goroot)

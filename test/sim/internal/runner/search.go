@@ -15,16 +15,55 @@ import (
 
 // Summary adds up many runs.
 type Summary struct {
-	Seeds, Calls int
+	Seeds, Calls int // without the drills
+	Drills       int
 	CPU          time.Duration
 	Reached      map[string]int
 	Runs         map[string]int    // how many have reached each key of Reached
 	Failures     map[uint64]string // by seed
 }
 
-// Search runs the seeds from first on, on all processors, for as long as more returns true. Unless with
-// is empty, it runs only the seeds that have this feature.
-func (p *Program) Search(first uint64, with plan.Feature, more func(*Summary) bool) *Summary {
+// These select the seeds of a search, as the name of a feature or of a drill does.
+const (
+	WholeSystem = "whole-system"
+	AllDrills   = "drills"
+)
+
+// seedsFrom returns a source of the seeds that with selects, or of all if it is empty. A drill follows
+// each run of the whole system.
+func seedsFrom(first uint64, with string) (next func() uint64) {
+	count := uint64(0)
+	return func() uint64 {
+		for {
+			seed := first%plan.DrillSeeds + count/2 + count%2*plan.DrillSeeds
+			if count++; isSelected(seed, with) {
+				return seed
+			}
+		}
+	}
+}
+
+func isSelected(seed uint64, with string) bool {
+	switch isDrill := seed >= plan.DrillSeeds; {
+	case with == "":
+		return true
+	case with == WholeSystem:
+		return !isDrill
+	case with == AllDrills:
+		return isDrill
+	case plan.FindDrill(with).Name != "":
+		return isDrill && plan.DrawDrill(seed).Drill == with
+	default:
+		return !isDrill && world.Draw(seed).Has(plan.Feature(with))
+	}
+}
+
+// SelectsDrills reports whether a search runs nothing but drills, and so counts no operations.
+func SelectsDrills(with string) bool { return with == AllDrills || plan.FindDrill(with).Name != "" }
+
+// Search runs the seeds from first on that with selects, on all processors, for as long as more returns true.
+func (p *Program) Search(first uint64, with string, more func(*Summary) bool) *Summary {
+	next := seedsFrom(first, with)
 	s := &Summary{Reached: map[string]int{}, Runs: map[string]int{}, Failures: map[uint64]string{}}
 	var mu sync.Mutex
 	var workers sync.WaitGroup
@@ -34,12 +73,12 @@ func (p *Program) Search(first uint64, with plan.Feature, more func(*Summary) bo
 			mu.Lock()
 			defer mu.Unlock()
 			for more(s) {
-				for with != "" && !world.Draw(first).Has(with) {
-					first++
+				seed := next()
+				if seed < plan.DrillSeeds {
+					s.Seeds++
+				} else {
+					s.Drills++
 				}
-				seed := first
-				first++
-				s.Seeds++
 				mu.Unlock()
 				result := w.Run(plan.Request{Seed: seed})
 				mu.Lock()
@@ -87,6 +126,7 @@ func (s *Summary) Excuses() string {
 }
 
 func (s *Summary) String() string {
-	return fmt.Sprintf("%d seeds, %d failed; %d operations, %.0f a second on one core", s.Seeds, len(s.Failures), s.Calls,
+	return fmt.Sprintf("%d seeds and %d drills, %d failed; %d operations, %.0f a second on one core",
+		s.Seeds, s.Drills, len(s.Failures), s.Calls,
 		float64(s.Calls)/s.CPU.Seconds())
 }

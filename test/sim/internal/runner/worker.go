@@ -31,6 +31,7 @@ type Worker struct {
 	out     *json.Decoder
 	stderr  bytes.Buffer
 	runs    int
+	isReal  bool // the process is a realworker
 }
 
 // Worker returns a new worker.
@@ -38,6 +39,10 @@ func (p *Program) Worker() *Worker { return &Worker{program: p} }
 
 // Run runs a plan. A panic is a failure like any other.
 func (w *Worker) Run(r plan.Request) (result plan.Result) {
+	if isReal := needsRealTime(r); isReal != w.isReal {
+		w.Close()
+		w.isReal = isReal
+	}
 	if w.cmd == nil {
 		if err := w.start(); err != nil {
 			return plan.Result{Failure: "start: " + err.Error()}
@@ -60,8 +65,21 @@ func (w *Worker) Run(r plan.Request) (result plan.Result) {
 	return result
 }
 
+func needsRealTime(r plan.Request) bool {
+	if r.Plan == nil && r.Seed >= plan.DrillSeeds {
+		r.Plan = plan.DrawDrill(r.Seed)
+	}
+	return r.Plan != nil && plan.FindDrill(r.Plan.Drill).IsReal
+}
+
 func (w *Worker) start() (err error) {
-	cmd := exec.Command(w.program.path())
+	path := w.program.path()
+	if w.isReal {
+		if path, err = w.program.realPath(); err != nil {
+			return err
+		}
+	}
+	cmd := exec.Command(path)
 	w.stderr.Reset()
 	cmd.Env, cmd.Stderr = append(os.Environ(), "TMPDIR="+w.program.dir, "GOMAXPROCS=1"), &w.stderr
 	if w.in, err = cmd.StdinPipe(); err != nil {

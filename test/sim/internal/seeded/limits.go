@@ -11,7 +11,7 @@ import (
 // limit is a constant of the product that no run is large enough to reach.
 type limit struct {
 	file, before, name string // the use of the constant is the text before, followed by its name
-	most               int    // of the smaller values; 0: package rules sets them
+	most               int    // of the smaller values; 0: package rules and the drills set them
 }
 
 var limits = []limit{
@@ -29,11 +29,25 @@ var limits = []limit{
 	{"blob/catalog/local.go", "< ", "pageBlobs", 4},
 	{"blob/disks/move.go", ", ", "movePage", 4},
 	{"blob/disks/move.go", "< ", "movePage", 4},
+	{"blob/replica/internal/repair/collect.go", ", ", "garbagePage", 0},
+	{"blob/replica/internal/repair/collect.go", "< ", "garbagePage", 0},
+	{"blob/replica/internal/repair/encode.go", ", ", "encodePage", 0},
+	{"blob/replica/internal/repair/encode.go", "< ", "encodePage", 0},
+	{"blob/replica/internal/repair/dissolve.go", " ", "encodePage", 0},
+	{"raftmeta/leader/policies.go", ", ", "policyScanStep", 0},
+	{"fs/vfs/writeback/build.go", "> ", "spanMin", 0},
+	{"fs/vfs/writeback/build.go", "max(", "spanMin", 0},
+	{"fs/vfs/clone.go", "< ", "cloneMin", 0},
+	{"raftmeta/state/internal/posix/namespace.go", "ExtentsLeft: ", "fs.TxExtentsMax", 0},
+	{"raftmeta/state/internal/posix/namespace.go", "= ", "fs.TxExtentsMax", 0},
 	{"raftmeta/state/view.go", "n == ", "fs.LayoutMax", 0},
 	{"fs/vfs/dir.go", "false, ", "listMin", 0},
 	{"raftmeta/state/internal/posix/extents.go", "budget{", "fs.ExtentsMax", 0},
 	{"raftmeta/state/internal/posix/tail.go", "min(", "tailStepExtents", 0},
 }
+
+// limitTypes has the type of each limit that is not used as an int.
+var limitTypes = map[string]string{"spanMin": "uint64", "cloneMin": "uint64"}
 
 // OpenLimits makes the product ask package knob for the limits.
 func OpenLimits(files overlay.Files) error {
@@ -43,7 +57,8 @@ func OpenLimits(files overlay.Files) error {
 			if !strings.Contains(text, use) {
 				return "", fmt.Errorf("%q is gone; adapt test/sim/internal/seeded/limits.go", use)
 			}
-			return strings.ReplaceAll(text, use, fmt.Sprintf("%sknob.Limit(%q, %[2]s)", l.before, l.name)), nil
+			asked := fmt.Sprintf("%s(knob.Limit(%q, %[2]s))", limitTypes[l.name], l.name)
+			return strings.ReplaceAll(text, use, l.before+asked), nil
 		})
 		if err != nil {
 			return err

@@ -38,7 +38,7 @@ const (
 	lateReplies   plan.Feature = "late-replies" // many later requests overtake a reply
 	verySlow      plan.Feature = "very-slow-messages"
 	lossy         plan.Feature = "lossy-network"
-	stalls        plan.Feature = "stalls"
+	stalls        plan.Feature = plan.Stalls
 	signals       plan.Feature = "signals"
 	leisurely     plan.Feature = "leisurely"   // pauses and messages take longer, so calls meet more timers
 	eager         plan.Feature = "eager"       // steps tend to begin while the reply to a commit is in flight
@@ -170,6 +170,12 @@ func find(kinds []kind, name string) *kind {
 
 // Validate returns an error if a plan has an unknown feature or step.
 func Validate(p *plan.Plan) error {
+	if plan.FindDrill(p.Drill).Name != p.Drill {
+		return fmt.Errorf("there is no drill %q; test/sim/internal/plan/drills.go lists them", p.Drill)
+	}
+	if p.Drill != "" {
+		return nil
+	}
 	known := Expected()
 	for _, f := range p.Features {
 		if f != plan.Timed && !slices.Contains(known, "feature "+string(f)) {
@@ -225,6 +231,9 @@ func RunsMin(what string, runs int) int { return max(1, rareMeetings[what]*runs/
 // how frequent they are. A run with few kinds of steps reaches states that a run with all of them
 // hardly does (Groce and others, "Swarm Testing", 2012).
 func Draw(seed uint64) *plan.Plan {
+	if seed >= plan.DrillSeeds {
+		return plan.DrawDrill(seed)
+	}
 	d, p := rand.New(rand.NewPCG(seed, 0)), &plan.Plan{Seed: seed}
 	if seed%turnsEvery == 0 {
 		drawFeatures(d, p, turnFeatures)

@@ -81,6 +81,9 @@ type world struct {
 
 // Run carries out a plan, inside a synctest bubble.
 func Run(p *plan.Plan, cfg Config) plan.Result {
+	if p.Drill != "" {
+		return runDrill(p, cfg)
+	}
 	env := cluster.NewEnv(p.Seed, cfg.Trace)
 	life, end := context.WithCancel(context.Background())
 	w := &world{cfg: cfg, plan: p, life: life, history: model.New(), blocks: codecFor(p), timed: &plan.Plan{Seed: p.Seed}}
