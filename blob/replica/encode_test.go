@@ -210,6 +210,29 @@ func TestEncode_MakesNoStripeIfADataBlobCannotBeCopied(t *testing.T) {
 	}
 }
 
+// The blobs move while they wait for a stripe, and their old nodes still have copies.
+func TestEncode_MakesNoStripeOfCopiesThatItHasNotRead(t *testing.T) {
+	w := newWorld(t, six...)
+	defer w.close()
+	w.decide(&command.RaiseLevel{Level: state.LevelStripes})
+	m, encoder := w.newWriter(), w.nodes["a"].keeper.encoder
+	for i := range 4 {
+		written(w, m, 1, six[i], six[(i+1)%4])
+	}
+	encoder.Round(t.Context()) // begins the term
+	for i, r := range w.table() {
+		r.Replicas = six[i : i+1]
+		w.decide(&command.SetReplicas{Blob: r.ID, Remove: r.Replicas})
+		encoder.Waiting, encoder.After = append(encoder.Waiting, r), r.ID
+	}
+	w.catchUp()
+	w.code = stripe.Code{Data: 4, Parity: 2}
+	encoder.Round(t.Context())
+	if n := len(w.stripes()); n != 0 {
+		t.Errorf("%d stripes were made", n)
+	}
+}
+
 // The leader has found many blobs, and then their nodes have failed or lost them to others.
 func TestEncode_ForgetsBlobsThatItCannotCode(t *testing.T) {
 	w, _, _ := newCoding(t)

@@ -36,7 +36,7 @@ func (e *Encoder) makeStripe(ctx context.Context, term uint64, p *stripePlan) er
 	}
 	defer e.release(ids...)
 	var at catalog.Position
-	if err := e.Meta.View(func(_ state.View, now catalog.Position) error { at = now; return nil }); err != nil {
+	if err := e.Meta.View(func(v state.View, now catalog.Position) error { at = now; return p.checkCurrent(v) }); err != nil {
 		return err
 	}
 	t, staged := e.encodingTask(p, at, term)
@@ -57,6 +57,21 @@ func (e *Encoder) makeStripe(ctx context.Context, term uint64, p *stripePlan) er
 	}
 	e.Counters.Coded.Add(uint64(len(m.Data)))
 	e.Log.Debug("coded blobs", "stripe", m.Parity[0].ID.String(), "code", p.code.String(), "first", m.Data[0].Blob.String())
+	return nil
+}
+
+// checkCurrent returns ErrBusy if a data blob has left the node that is to keep it, since its record was
+// read. The task would verify the old copy, and the stripe would keep another one.
+func (p *stripePlan) checkCurrent(v state.View) error {
+	for _, d := range p.data {
+		now, exists, err := v.Blob(d.ID)
+		if err != nil {
+			return err
+		}
+		if exists && slices.Contains(d.Replicas, d.node.ID) && !slices.Contains(now.Replicas, d.node.ID) {
+			return fmt.Errorf("blob %s has left node %s: %w", d.ID, d.node.ID, fs.ErrBusy)
+		}
+	}
 	return nil
 }
 
