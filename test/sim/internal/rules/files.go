@@ -72,6 +72,7 @@ func (s *step) write() {
 		return
 	}
 	off, blocks := s.dice.IntN(len(n.blocks)+2), slices.Repeat([]byte{s.pickValue()}, 1+s.dice.IntN(4))
+	s.outlastReservation(n, off, blocks)
 	done, err := s.handle.Write(s.ctx, expand(blocks), uint64(off)*block)
 	s.endWrite("write", n, off, blocks, done, err)
 }
@@ -92,6 +93,11 @@ func (s *step) endWrite(verb string, n *node, off int, blocks []byte, done int, 
 	if s.judge(err, "%s %d at %d+%d", verb, n.ino, off, len(blocks)) {
 		n.write(off, blocks)
 		s.modified(n)
+		if verb == "copy" {
+			s.clonedAt = time.Now()
+		} else {
+			s.wroteAt = time.Now()
+		}
 	}
 	return err == nil
 }
@@ -281,6 +287,7 @@ func (s *step) setID() {
 		if asUser {
 			write = s.handle.WriteKillPriv
 		}
+		s.outlastReservation(n, 0, blocks)
 		done, err := write(s.ctx, expand(blocks), 0)
 		kills = s.endWrite("write", n, 0, blocks, done, err) && (asUser || s.users != nil)
 	}

@@ -144,6 +144,18 @@ func (r *Run) settle() {
 // call, the quota check ignores data that other mounts still buffer; see the margin in docs/quotas.md.
 func (s *step) mayNotReserve() { s.isUnreserved = true }
 
+// outlastReservation delays a write that must be refused, if a clone may have taken the space that the
+// mount has reserved. Until that reservation ends, the margin in docs/quotas.md applies.
+func (s *step) outlastReservation(n *node, off int, blocks []byte) {
+	if max(time.Since(s.clonedAt), time.Since(s.wroteAt)) > fs.ReservationUse {
+		return
+	}
+	after := n.clone(n.parent)
+	if after.write(off, blocks); len(s.exceeded([]*node{n}, after)) > 0 {
+		time.Sleep(fs.ReservationUse)
+	}
+}
+
 func (s *step) listQuotas() {
 	s.settle()
 	all, listed := s.root.all(), s.listed(false)
@@ -274,6 +286,7 @@ func (s *step) slowMount() {
 
 func (s *step) appendBlock(n *node, h *vfs.Handle) bool {
 	blocks := []byte{s.pickValue()}
+	s.outlastReservation(n, len(n.blocks), blocks)
 	done, err := h.Write(s.ctx, expand(blocks), uint64(len(n.blocks))*block)
 	return s.endWrite("write", n, len(n.blocks), blocks, done, err)
 }

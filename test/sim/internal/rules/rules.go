@@ -50,7 +50,7 @@ type Run struct {
 	deleted []*deleted
 	lockers []*locker
 
-	quotaSetAt, electedAt, cutAt time.Time
+	quotaSetAt, electedAt, cutAt, clonedAt time.Time
 }
 
 // mount is a machine with its certificate.
@@ -66,6 +66,8 @@ type mount struct {
 
 	held   *node // the file that stays open between steps, or nil
 	handle *vfs.Handle
+
+	wroteAt time.Time
 }
 
 // Start forms a cluster that runs until ctx ends, and mounts it once for each caller of a plan.
