@@ -12,6 +12,7 @@ import (
 	"dfs/blob"
 	"dfs/blob/catalog"
 	"dfs/blob/memstore"
+	"dfs/blob/replica/internal/reconcile"
 	"dfs/fs"
 )
 
@@ -234,5 +235,18 @@ func TestDamage_ThatCannotBeHealedAtOnce_IsHealedByTheNextInspection(t *testing.
 	a.pool.RecordFailure("b", fs.ErrUnavailable) // a has not noticed yet that b is back
 	if err := a.keeper.inspectOnce(t.Context()); err != nil || !a.intact(ids[0]) {
 		t.Errorf("the copy is still damaged: %v", err)
+	}
+}
+
+func TestScrub_PausesIfTheMetadataIsOlderAfterARestart(t *testing.T) {
+	w := newWorld(t, six...)
+	defer w.close()
+	scrubber, s := w.nodes["a"].keeper.scrubber, reconcile.Scrub{}
+	s.At.Index = 1000
+	if err := scrubber.ScrubPage(t.Context(), &s); err == nil || s.Done {
+		t.Errorf("the scrub has ended by old metadata: %v", err)
+	}
+	if err := scrubber.ScrubPage(t.Context(), &s); err != nil || !s.Done {
+		t.Errorf("the scrub does not go on after its pause: %v", err)
 	}
 }

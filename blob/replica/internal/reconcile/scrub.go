@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
+	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/task"
 	"dfs/fs"
 	"dfs/fs/broadcast"
@@ -54,6 +55,7 @@ type Scrub struct {
 	Began time.Time
 	After fs.BlobID // the copies up to here were checked
 	Done  bool
+	At    catalog.Position // of the metadata that gave the last page
 	// Examined counts the records of the blob table examined so far, out of Total.
 	Examined, Total uint64
 	saved           time.Time
@@ -163,6 +165,12 @@ func (sc *Scrubber) ScrubPage(ctx context.Context, s *Scrub) error {
 	page, err := sc.Catalog.Expected(ctx, sc.Node, s.After)
 	if err != nil {
 		return fmt.Errorf("read the list of blobs: %w", err)
+	}
+	// After a restart, the metadata may lack newer blobs until the log is replayed. The scrub pauses
+	// only once for that, so that metadata which was set back for good cannot stop it.
+	isOlder := page.At.Before(s.At)
+	if s.At = page.At; isOlder {
+		return fmt.Errorf("the metadata is older than before the restart of this node: %w", fs.ErrUnavailable)
 	}
 	if n := len(page.Blobs); n > 0 { // wait while a disk is being opened, instead of skipping its copies
 		if _, err := sc.inspector.listRange(ctx, page.Blobs[0].ID, page.Blobs[n-1].ID); err != nil {
