@@ -166,19 +166,21 @@ func (s *step) guardedName() {
 // watched makes a change while other mounts and their kernels have its likely subject cached.
 func (s *step) watched() {
 	n := s.pickNode(s.isBelowRoot)
-	if s.watch(n); pick(s, true, false, false) { // as after a transaction with an unknown outcome
+	if s.watch(n); pick(s, true, false) { // as after a transaction with an unknown outcome
 		s.syncAll()
-		s.asAdmin().vfs.Probe().Cache.Invalidate([]fs.Ino{pick(s, n, n.parent).ino})
+		s.asAdmin().vfs.Probe().Cache.Invalidate([]fs.Ino{n.ino, n.parent.ino})
 	}
 	pick(s, s.create, s.link, s.remove, s.rename, s.truncate, s.chown, s.setfacl, s.setxattr, s.removeTree)()
 	s.watch(n)
 }
 
-// watch has the mounts that may do everything look at a node, and at a name beside it.
+// watch has the mounts that may do everything look at a node, and at the names beside it.
 func (s *step) watch(n *node) {
 	for _, other := range []*step{s.on(0), s.on(1)} {
 		if n.parent.isLinked() && other.walkTo(n.parent) {
-			other.lookup(n.parent, s.pickName())
+			for _, name := range allNames {
+				other.lookup(n.parent, name)
+			}
 		}
 		if n.isLinked() {
 			a, err := other.kernel.Getattr(other.ctx, other.vfs, n.ino)

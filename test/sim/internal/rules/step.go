@@ -87,11 +87,13 @@ func (s *step) on(mount int) *step {
 
 func (s *step) asAdmin() *step { return s.on(s.dice.IntN(2)) }
 
+var allNames = []string{"v", "w", "x", "y", "z"}
+
 func pick[T any](s *step, among ...T) T { return among[s.dice.IntN(len(among))] }
 
 func (s *step) pickUser() user { return user{pick(s, uids...), pick(s, gids...)} }
 
-func (s *step) pickName() string { return pick(s, "v", "w", "x", "y", "z") }
+func (s *step) pickName() string { return pick(s, allNames...) }
 
 func (s *step) pickValue() byte { return byte(1 + s.dice.IntN(255)) }
 
