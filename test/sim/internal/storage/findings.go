@@ -28,7 +28,7 @@ func (s *Nodes) hasCause(f healthtest.Finding, blobs []state.BlobRecord) bool {
 	}
 	switch f.Name {
 	case "under-replicated":
-		return slices.ContainsFunc(blobs, func(r state.BlobRecord) bool { return len(r.Replicas) < r.Wanted })
+		return slices.ContainsFunc(blobs, func(r state.BlobRecord) bool { return len(s.holders(&r.BlobInfo)) < r.Wanted })
 	case "writes-fail":
 		return len(slices.DeleteFunc(slices.Clone(s.members), func(n *node) bool { return n.wasAbsent() || n.wasFull() })) <
 			cluster.MinReplicas
