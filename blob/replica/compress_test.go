@@ -53,12 +53,14 @@ func testCompressFollowsThePolicy(t *testing.T, from metadataAt) {
 			t.Errorf("compression %s: the store was told so for %d copies, want %d, once each", compress, disk.n, len(old))
 		}
 	}
-	disk.n = 0
-	w.nodes["b"].keeper.Moved()
-	time.Sleep(time.Minute)
-	w.round()
-	if disk.n != len(old) {
-		t.Errorf("after copies have moved to another disk, the store was told about %d copies, want %d", disk.n, len(old))
+	for event, report := range map[string]func(){"a move": w.nodes["b"].keeper.Moved, "a disk's return": w.nodes["b"].keeper.Inspect} {
+		disk.n = 0
+		report()
+		time.Sleep(time.Minute)
+		w.round()
+		if disk.n != len(old) {
+			t.Errorf("after %s, the store was told about %d copies, want %d", event, disk.n, len(old))
+		}
 	}
 }
 

@@ -104,6 +104,7 @@ func (k *Keeper) Sweep() { k.settler.RequestSweep() }
 func (k *Keeper) Inspect() {
 	k.env.Unreadable.Reset()
 	k.inspector.Request()
+	k.compressor.RequestPass() // a disk may have been away when a policy changed
 }
 
 // Scrub begins a new scrub at once, and runs it faster than usual. It never blocks.
