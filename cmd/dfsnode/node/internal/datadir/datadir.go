@@ -59,6 +59,9 @@ func Open(path, name string) (*Dir, error) {
 	if info, err := os.Stat(path); err == nil && !info.IsDir() {
 		return nil, fmt.Errorf("data directory %s is a file: choose another with --dir: %w", path, fs.ErrNotDir)
 	}
+	if err := checkMounted(path); err != nil {
+		return nil, err
+	}
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, Unusable(path, err)
 	}
@@ -181,8 +184,7 @@ func (d *Dir) Sub(name string) string { return filepath.Join(d.Path, name) }
 func (d *Dir) Close() error { return durable.Unlock(d.lock) }
 
 // keyCommandRetryTime is how long --encryption-key-command is repeated if it fails: after a power cut,
-// a key server may start later than the nodes. It is so long that systemd never reaches the limit of
-// five starts in ten minutes, after which it would give up.
+// a key server may start later than the nodes.
 const keyCommandRetryTime = 3 * time.Minute
 
 // ReadKeys reads the keys with which the data on disk is encrypted.
