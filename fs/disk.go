@@ -1,5 +1,7 @@
 package fs
 
+import "time"
+
 // DiskState is the state of a disk with file data.
 type DiskState string
 
@@ -24,6 +26,11 @@ type DiskStatus struct {
 	ReadOnly   bool // it is full
 	// Unmovable counts the blobs that its drain has left, because they are damaged beyond repair.
 	Unmovable uint64 `json:",omitempty"`
+	// SyncTime is what the fastest of its last three small, synced writes has taken.
+	SyncTime time.Duration `json:",omitempty"`
+	// Opened is when it last began to work, and WorkedFor is how long it had worked before its last failure.
+	Opened    Time          `json:",omitempty"`
+	WorkedFor time.Duration `json:",omitempty"`
 }
 
 // DiskChange is what an operator wants to change about a disk.

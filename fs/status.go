@@ -69,6 +69,8 @@ type Status struct {
 	EndingCertificates []EndingCertificate `json:"-"`
 	// AuditError says why the responding node cannot write its audit log.
 	AuditError string `json:",omitempty"`
+	// Probes says how the parts work that the responding node needs.
+	Probes []Probe `json:",omitempty"`
 	// Encrypted says that the responding node encrypts its disks.
 	Encrypted bool `json:",omitempty"`
 	// These describe only the responding node: its clock, and its work since it was started.
@@ -203,4 +205,7 @@ type Upkeep struct {
 	ScrubOverdue bool   // that check has not ended within --scrub-interval
 	Collected    uint64 // garbage blobs that this node has deleted from the cluster, as the leader
 	Dropped      uint64 // own copies that were deleted because the metadata does not need them here
+	// LastHealed is when Healed has last risen, and LastDamaged when it did so for a copy with wrong bytes.
+	LastHealed  Time `json:",omitempty"`
+	LastDamaged Time `json:",omitempty"`
 }

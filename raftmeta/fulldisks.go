@@ -126,14 +126,10 @@ func (r *leaderTerm) leaveWhenFull() {
 		if !n.store.Disk.Low() {
 			return
 		}
-		next := n.space.view(r.term, 0).Successor()
-		for _, s := range n.adapter.Servers() {
-			if next != "" && consensus.NodeOf(s.ID) == next {
-				n.logger.Warn("the disk is full: another node should lead", "successor", next)
-				n.handOver(func(rf *consensus.Raft) raft.Future { return rf.LeadershipTransferToServer(s.ID, s.Address) })
-				_ = retry.Sleep(r.ctx, handOverPause) // it ends with the term
-				return
-			}
+		if next := n.space.view(r.term, 0).Successor(); next != "" {
+			n.logger.Warn("the disk is full: another node should lead", "successor", next)
+			n.HandOverTo(next)
+			_ = retry.Sleep(r.ctx, handOverPause) // it ends with the term
 		}
 	})
 }

@@ -131,6 +131,16 @@ func (n *Node) transferLeadership() {
 	n.handOver(func(rf *consensus.Raft) raft.Future { return rf.LeadershipTransfer() })
 }
 
+// HandOverTo tries for a few seconds to make another voter the leader, if this node leads.
+func (n *Node) HandOverTo(next fs.NodeID) {
+	for _, s := range n.adapter.Servers() {
+		if consensus.NodeOf(s.ID) == next {
+			n.handOver(func(rf *consensus.Raft) raft.Future { return rf.LeadershipTransferToServer(s.ID, s.Address) })
+			return
+		}
+	}
+}
+
 // handOver is transferLeadership with a function that starts Raft's transfer.
 func (n *Node) handOver(transfer func(*consensus.Raft) raft.Future) {
 	r, _ := n.leader.get()

@@ -38,6 +38,8 @@ type disk struct {
 	// failedSince is when the state became failed. If the disk has failed again and again, it is the
 	// first time.
 	failedSince time.Time
+	opened      fs.Time       // when the state last became working
+	workedFor   time.Duration // until its last failure
 
 	ids idBound
 }
@@ -51,7 +53,7 @@ func newDisk(path string, used []listedDisk) *disk {
 }
 
 func (d *disk) status() fs.DiskStatus {
-	st := fs.DiskStatus{Path: d.path, Draining: d.draining, Failures: d.failures}
+	st := fs.DiskStatus{Path: d.path, Draining: d.draining, Failures: d.failures, Opened: d.opened, WorkedFor: d.workedFor}
 	switch d.state {
 	case opening:
 		st.State = fs.DiskOpening
@@ -97,7 +99,7 @@ func (s *Set) opened(d *disk, store Store) error {
 			return err
 		}
 	}
-	d.state, d.store, d.size, d.err = working, store, u.TotalBytes, nil
+	d.state, d.store, d.size, d.err, d.opened = working, store, u.TotalBytes, nil, fs.TimeOf(time.Now())
 	select {
 	case <-d.requests: // it came during this attempt
 	default:

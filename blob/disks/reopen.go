@@ -16,9 +16,11 @@ const (
 	stableAfter = 10 * time.Minute
 	// A disk that cannot be opened is tried again after these pauses.
 	openPauseMin, openPauseMax = time.Second, 30 * time.Second
-	// These are the pauses for a disk that opens and fails again, or whose store is damaged or foreign.
+	// These are the pauses for a disk that opens and fails again, or whose store is foreign.
 	// Such an attempt costs much more: the store reads its index, and calls may wait for the disk.
-	flapPauseMin, flapPauseMax = 2 * time.Second, 10 * time.Minute
+	flapPauseMin, flapPauseMax = 2 * time.Second, time.Minute
+	// The pauses for a damaged store are this many times as long, because damage does not pass.
+	damagePauseFactor = 10
 	// remindEvery is the time between two log messages about a disk that still cannot be opened.
 	remindEvery = time.Hour
 )
@@ -88,6 +90,7 @@ func (o *opener) use(store Store) time.Duration {
 		o.setState(func() { d.state, d.store = opening, nil })
 		return 0
 	}
+	o.setState(func() { d.workedFor = time.Since(began) })
 	flaps := o.cause != nil && time.Since(began) < stableAfter
 	o.cause = err
 	if flaps {
@@ -114,7 +117,10 @@ func (o *opener) notOpened(err error) time.Duration {
 	} else {
 		o.fail(fmt.Errorf("%w; after that the disk could not be opened again: %w", o.cause, err), false)
 	}
-	if errors.Is(err, fs.ErrCorrupt) || errors.Is(err, fs.ErrWrongCluster) {
+	switch {
+	case errors.Is(err, fs.ErrCorrupt):
+		return damagePauseFactor * o.flapPauses.Next()
+	case errors.Is(err, fs.ErrWrongCluster):
 		return o.flapPauses.Next()
 	}
 	return o.openPauses.Next()

@@ -66,7 +66,7 @@ func TestMissingDisk_IsTriedForEverAndReturnsWithItsBlobs(t *testing.T) {
 	})
 }
 
-func TestDiskThatFailsAgainAndAgain_IsOpenedLessAndLessOften(t *testing.T) {
+func TestDiskThatFailsAgainAndAgain_IsOpenedAboutOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, 1, 0)
 		s, path := m.open(), m.paths[0]
@@ -75,10 +75,14 @@ func TestDiskThatFailsAgainAndAgain_IsOpenedLessAndLessOften(t *testing.T) {
 				m.disk(path).failed <- errors.New("sync failed")
 			}
 		}
-		if n := m.opens.Load(); n < 10 || n > 25 {
+		if n := m.opens.Load(); n < 60 || n > 100 {
 			t.Errorf("the disk was opened %d times in an hour", n)
 		}
-		time.Sleep(flapPauseMax + stableAfter + time.Second)
+		time.Sleep(time.Minute + time.Second)
+		if d := stateOf(t, s, path); d.State != fs.DiskWorks || d.WorkedFor == 0 || time.Since(d.Opened.Std()) > 2*time.Minute {
+			t.Errorf("a minute after its last failure, the disk is %+v", d)
+		}
+		time.Sleep(stableAfter + time.Second)
 		expectState(t, s, path, fs.DiskWorks)
 		m.disk(path).failed <- errors.New("killed")
 		expectState(t, s, path, fs.DiskWorks) // the old failures do not count any more

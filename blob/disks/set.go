@@ -15,7 +15,7 @@ import (
 )
 
 // Store is the store on one disk. It may have a method Device() uint64 that identifies its filesystem,
-// so that stores which share one count its space once.
+// so that stores which share one count its space once, and SyncTime() time.Duration for its status.
 type Store interface {
 	blob.Store
 	// Staged returns all staged blobs, without a look at the others.
@@ -234,6 +234,9 @@ func (s *Set) Disks(ctx context.Context) []fs.DiskStatus {
 		}
 		if store.Hangs() {
 			list[i].State = fs.DiskHangs
+		}
+		if timed, ok := store.(interface{ SyncTime() time.Duration }); ok {
+			list[i].SyncTime = timed.SyncTime()
 		}
 		if u, err := store.Usage(ctx); err == nil {
 			d := &list[i]

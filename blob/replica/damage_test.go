@@ -264,3 +264,23 @@ func TestSearch_ByOldMetadataDoesNotGiveUpABlob(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedHeals_GoOnSoonAfterTheirSourceIsBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, six[:3]...)
+		defer w.close()
+		list := written(w, w.newWriter(), 2, six[:3]...)
+		w.settle()
+		a := w.nodes["a"]
+		must.Succeed(t, a.disk.Delete(t.Context(), []fs.BlobID{list[0].id, list[1].id}))
+		w.nodes["b"].down.Store(true)
+		w.nodes["c"].down.Store(true)
+		a.keeper.env.InspectEvery = 24 * time.Hour
+		go a.keeper.inspector.Run(t.Context())
+		time.Sleep(time.Hour) // the next inspection is 25 minutes away
+		wantDamaged(t, a.keeper, 2)
+		w.nodes["b"].down.Store(false)
+		time.Sleep(time.Minute)
+		wantDamaged(t, a.keeper, 0)
+	})
+}

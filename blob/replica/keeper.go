@@ -161,7 +161,9 @@ type Counts struct {
 	Coded     uint64 // blobs that were put into stripes, as the leader
 	Computed  uint64 // ranges that were reconstructed from a stripe for readers
 
-	Damaged uint64 // copies in KeeperConfig.Damage now
+	Damaged uint64 // copies in KeeperConfig.Damage now, except those that only wait for a failed disk
+
+	LastHealed, LastDamaged fs.Time // see fs.Upkeep
 
 	// Results of the last inspection:
 	Unknown uint64 // live copies that the metadata did not list here, and that could not be deleted yet
@@ -182,8 +184,9 @@ func (k *Keeper) Counts() Counts {
 	all := Counts{Committed: c.Committed.Load(), Dropped: c.Dropped.Load(), Collected: c.Collected.Load(),
 		Repaired: c.Repaired.Load(), Healed: c.Healed.Load(), Lost: c.Lost.Load(), Coded: c.Coded.Load(),
 		Computed: c.Computed.Load(), Unknown: c.Unknown.Load(), Missing: c.Missing.Load(), Whole: c.Whole.Load()}
-	all.Damaged = uint64(k.env.Damage.Len())
-	all.Missing = max(all.Missing, all.Damaged)
+	all.LastHealed, all.LastDamaged = fs.Time(c.LastHealed.Load()), fs.Time(c.LastDamaged.Load())
+	all.Damaged = uint64(k.env.Damage.Lost())
+	all.Missing = max(all.Missing, uint64(k.env.Damage.Len()))
 	all.ScrubBegan, all.ScrubDone = k.scrubber.Progress()
 	all.ScrubOverdue = k.scrubber.IsOverdue()
 	return all

@@ -171,6 +171,16 @@ func (c *Credentials) current() *keyMaterial {
 	return fresh
 }
 
+// CheckFiles returns the reason why the files cannot be used now. The Credentials go on with what they
+// have read before, but the next process would fail.
+func (c *Credentials) CheckFiles() error {
+	c.current() // it looks for files of another name
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, err := c.read()
+	return err
+}
+
 func (c *Credentials) read() (*keyMaterial, error) {
 	certPEM, err := textfile.Read(c.files.Cert)
 	if err != nil {

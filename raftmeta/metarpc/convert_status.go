@@ -19,12 +19,13 @@ func toStatus(s *fs.Status) *metapb.StatusReply {
 		Upkeep: &metapb.Upkeep{Repaired: s.Upkeep.Repaired, Healed: s.Upkeep.Healed, Lost: s.Upkeep.Lost,
 			Unknown: s.Upkeep.Unknown, Missing: s.Upkeep.Missing, Whole: s.Upkeep.Whole,
 			ScrubBegan: int64(s.Upkeep.ScrubBegan), ScrubDone: s.Upkeep.ScrubDone, ScrubOverdue: s.Upkeep.ScrubOverdue,
-			Collected: s.Upkeep.Collected, Dropped: s.Upkeep.Dropped},
+			Collected: s.Upkeep.Collected, Dropped: s.Upkeep.Dropped, LastHealed: int64(s.Upkeep.LastHealed),
+			LastDamaged: int64(s.Upkeep.LastDamaged)},
 		Differing: each(s.Differing, toNodeID), LevelHeldBy: each(s.LevelHeldBy, toNodeID),
 		Relocation: toRelocation(s.Relocation), Disks: each(s.Disks, toDiskStatus), Certificates: s.Certificates,
 		Incidents: each(s.Incidents, toIncident), Snapshots: toSnapshotsStatus(&s.Snapshots), Repair: toRepairSettings(s.Repair),
 		Restores: each(s.Restores, func(path string) []byte { return []byte(path) }), Encrypted: s.Encrypted,
-		Mirror: toMirror(s.Mirror), Backups: each(s.Backups, toBackupStatus),
+		Mirror: toMirror(s.Mirror), Backups: each(s.Backups, toBackupStatus), Probes: each(s.Probes, toProbe),
 		Consumers: each(s.Consumers, toConsumerLoad), RateLimits: each(s.RateLimits, toRateLimit),
 		Standing: each(s.Standing, toHistoryEntry), CertificateEnd: int64(s.CertificateEnd), AuditError: []byte(s.AuditError),
 		AuthorityEnd: int64(s.AuthorityEnd), EndingCertificates: each(s.EndingCertificates, toEndingCertificate),
@@ -43,7 +44,8 @@ func fromStatus(s *metapb.StatusReply) *fs.Status {
 		MinReplicasWanted: int(s.GetMinReplicasWanted()), Time: fs.Time(s.GetTime()), Activity: fromActivity(s.GetActivity()),
 		Upkeep: fs.Upkeep{Repaired: u.GetRepaired(), Healed: u.GetHealed(), Lost: u.GetLost(), Unknown: u.GetUnknown(),
 			Missing: u.GetMissing(), Whole: u.GetWhole(), ScrubBegan: fs.Time(u.GetScrubBegan()), ScrubDone: u.GetScrubDone(),
-			Collected: u.GetCollected(), Dropped: u.GetDropped(), ScrubOverdue: u.GetScrubOverdue()},
+			Collected: u.GetCollected(), Dropped: u.GetDropped(), ScrubOverdue: u.GetScrubOverdue(),
+			LastHealed: fs.Time(u.GetLastHealed()), LastDamaged: fs.Time(u.GetLastDamaged())},
 		Differing: each(s.GetDiffering(), fromNodeID), LevelHeldBy: each(s.GetLevelHeldBy(), fromNodeID),
 		Relocation: fromRelocation(s.GetRelocation()), Disks: each(s.GetDisks(), fromDiskStatus),
 		Certificates: s.GetCertificates(), Incidents: each(s.GetIncidents(), fromIncident),
@@ -53,7 +55,7 @@ func fromStatus(s *metapb.StatusReply) *fs.Status {
 		Consumers: each(s.GetConsumers(), fromConsumerLoad), RateLimits: each(s.GetRateLimits(), fromRateLimit),
 		Standing: each(s.GetStanding(), fromHistoryEntry), CertificateEnd: fs.Time(s.GetCertificateEnd()),
 		AuditError: string(s.GetAuditError()), AuthorityEnd: fs.Time(s.GetAuthorityEnd()),
-		EndingCertificates: each(s.GetEndingCertificates(), fromEndingCertificate),
+		EndingCertificates: each(s.GetEndingCertificates(), fromEndingCertificate), Probes: each(s.GetProbes(), fromProbe),
 	}
 }
 
@@ -63,6 +65,15 @@ func toEndingCertificate(c fs.EndingCertificate) *metapb.EndingCertificate {
 
 func fromEndingCertificate(c *metapb.EndingCertificate) fs.EndingCertificate {
 	return fs.EndingCertificate{Name: c.GetName(), Role: c.GetRole(), End: fs.Time(c.GetEnd())}
+}
+
+func toProbe(p fs.Probe) *metapb.Probe {
+	return &metapb.Probe{Part: string(p.Part), Error: []byte(p.Error), TookNanos: int64(p.Took), WaitingNanos: int64(p.Waiting)}
+}
+
+func fromProbe(p *metapb.Probe) fs.Probe {
+	return fs.Probe{Part: fs.ProbedPart(p.GetPart()), Error: string(p.GetError()), Took: time.Duration(p.GetTookNanos()),
+		Waiting: time.Duration(p.GetWaitingNanos())}
 }
 
 func toIncident(i fs.Incident) *metapb.Incident {
@@ -77,13 +88,15 @@ func fromIncident(i *metapb.Incident) fs.Incident {
 func toDiskStatus(d fs.DiskStatus) *metapb.DiskStatus {
 	return &metapb.DiskStatus{Path: d.Path, State: string(d.State), Draining: d.Draining, Error: d.Error,
 		Failures: uint32(d.Failures), TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes, Blobs: d.Blobs,
-		ReadOnly: d.ReadOnly, Unmovable: d.Unmovable}
+		ReadOnly: d.ReadOnly, Unmovable: d.Unmovable, SyncNanos: int64(d.SyncTime), Opened: int64(d.Opened),
+		WorkedNanos: int64(d.WorkedFor)}
 }
 
 func fromDiskStatus(d *metapb.DiskStatus) fs.DiskStatus {
 	return fs.DiskStatus{Path: d.GetPath(), State: fs.DiskState(d.GetState()), Draining: d.GetDraining(),
 		Error: d.GetError(), Failures: int(d.GetFailures()), TotalBytes: d.GetTotalBytes(), FreeBytes: d.GetFreeBytes(),
-		Blobs: d.GetBlobs(), ReadOnly: d.GetReadOnly(), Unmovable: d.GetUnmovable()}
+		Blobs: d.GetBlobs(), ReadOnly: d.GetReadOnly(), Unmovable: d.GetUnmovable(),
+		SyncTime: time.Duration(d.GetSyncNanos()), Opened: fs.Time(d.GetOpened()), WorkedFor: time.Duration(d.GetWorkedNanos())}
 }
 
 func toRelocation(r fs.Relocation) *metapb.Relocation {

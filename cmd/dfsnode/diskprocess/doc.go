@@ -45,11 +45,12 @@ type command struct{ Cluster string }
 
 // report is sent by the process. An empty one says that it makes progress with opening the store.
 type report struct {
-	Usage   *blob.Usage // set when the store is open
-	Cluster string      // the id in the store; sent with Usage
-	Device  uint64      // of the store's filesystem; sent with Usage
-	Error   string      // why the process ends
-	Code    fs.Code     // of the error
+	Usage   *blob.Usage   // set when the store is open
+	Cluster string        // the id in the store; sent with Usage
+	Device  uint64        // of the store's filesystem; sent with Usage
+	Sync    time.Duration // see fs.DiskStatus.SyncTime; sent with Usage
+	Error   string        // why the process ends
+	Code    fs.Code       // of the error
 }
 
 const (

@@ -18,6 +18,7 @@ import (
 	"dfs/blob/badgerstore"
 	"dfs/blob/blobrpc"
 	"dfs/cluster/directcall"
+	"dfs/cmd/dfsnode/internal/selfcheck"
 	"dfs/cmd/dfsnode/service"
 	"dfs/fs"
 	"dfs/fs/keyring"
@@ -131,23 +132,21 @@ func (s *server) serve(store *badgerstore.Store) error {
 	}
 }
 
-// probeEvery is the time between two small writes, which find out that an idle disk has failed.
-const probeEvery = 10 * time.Second
-
-// probe reports the usage of the store as long as its writer responds. It returns an error of the
-// disk.
+// probe reports the usage of the store as long as its writer responds. Small writes show whether an
+// idle disk is slow or has failed. probe returns an error of the disk.
 func (s *server) probe(store *badgerstore.Store) error {
 	ctx := context.Background() // if the disk hangs, this process is killed
 	device, err := DeviceOf(s.dir())
 	if err != nil {
 		return err
 	}
-	for probed := (time.Time{}); ; time.Sleep(reportEvery) {
-		if time.Since(probed) > probeEvery {
+	var writes selfcheck.Series
+	for due := (time.Time{}); ; time.Sleep(reportEvery) {
+		if began := time.Now(); began.After(due) {
 			if err := service.ProbeDisk(s.dir(), nil); err != nil {
 				return fmt.Errorf("a small write to the disk has failed: %w", err)
 			}
-			probed = time.Now()
+			due = time.Now().Add(writes.Add(time.Since(began), nil))
 		}
 		u, err := store.Usage(ctx)
 		if err == nil {
@@ -156,7 +155,7 @@ func (s *server) probe(store *badgerstore.Store) error {
 		if err != nil {
 			return err
 		}
-		s.report(&report{Usage: &u, Cluster: store.Cluster(), Device: device})
+		s.report(&report{Usage: &u, Cluster: store.Cluster(), Device: device, Sync: writes.Took()})
 	}
 }
 

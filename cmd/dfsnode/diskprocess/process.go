@@ -43,6 +43,7 @@ type Process struct {
 	usage   blob.Usage
 	cluster string // the id in the store; empty: none yet
 	device  uint64
+	sync    time.Duration
 	crash   string // the first line that the process has written about its crash
 }
 
@@ -169,7 +170,7 @@ func (p *Process) heardFrom(r *report) {
 	if r.Usage == nil {
 		return
 	}
-	p.usage, p.cluster, p.device = *r.Usage, r.Cluster, r.Device
+	p.usage, p.cluster, p.device, p.sync = *r.Usage, r.Cluster, r.Device, r.Sync
 	select {
 	case <-p.opened:
 	default:
@@ -279,6 +280,13 @@ func (p *Process) Device() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.device
+}
+
+// SyncTime returns the value for fs.DiskStatus.SyncTime.
+func (p *Process) SyncTime() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.sync
 }
 
 // SetCluster implements disks.Store. If the disk belongs to another cluster, it returns when the

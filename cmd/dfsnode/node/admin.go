@@ -40,10 +40,11 @@ func (a nodeAdmin) Status(ctx context.Context) (*fs.Status, error) {
 	if keeper := a.n.keeper.running.Load(); keeper != nil && s.Leader == s.Node {
 		s.Relocation = keeper.Relocation()
 	}
-	s.Activity, s.Disks = a.n.metrics.RPC.Activity(), a.n.diskStatus(ctx)
+	s.Activity, s.Disks, s.Probes = a.n.metrics.RPC.Activity(), a.n.diskStatus(ctx), a.n.probes()
 	s.Upkeep = fs.Upkeep{Repaired: k.Repaired, Healed: k.Healed, Lost: k.Damaged, Unknown: k.Unknown,
 		Missing: k.Missing, Whole: a.n.losses.Whole(k.Whole), ScrubBegan: fs.TimeOf(k.ScrubBegan), ScrubDone: k.ScrubDone,
-		Collected: k.Collected, Dropped: k.Dropped, ScrubOverdue: k.ScrubOverdue}
+		Collected: k.Collected, Dropped: k.Dropped, ScrubOverdue: k.ScrubOverdue, LastHealed: k.LastHealed,
+		LastDamaged: k.LastDamaged}
 	s.AuditError = a.n.meta.AuditError()
 	a.addCertificates(s, pki.Role(fs.CallerOf(ctx).Owner.Role))
 	a.addIdentities(s)

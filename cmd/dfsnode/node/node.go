@@ -26,6 +26,7 @@ import (
 	"dfs/blob/disks"
 	"dfs/cluster"
 	"dfs/cmd/dfsnode/internal/losses"
+	"dfs/cmd/dfsnode/internal/selfcheck"
 	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/cmd/dfsnode/node/internal/incidents"
 	"dfs/cmd/dfsnode/node/internal/monitor"
@@ -91,6 +92,8 @@ type Node struct {
 	monitor *monitor.Monitor
 	quotas  monitor.Quotas
 
+	selfChecks []*selfcheck.Check
+
 	bound     chan struct{} // closed by bind
 	cluster   string        // the id; set by bind
 	incidents *incidents.List
@@ -113,7 +116,9 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 	n.member, n.keeper, n.http = &membership{n: n}, newKeeperHost(n), &httpPorts{n: n}
 	n.certs = &certificates{n: n, revoking: make(chan struct{}, 1)}
 	n.backlog, n.losses.Due = compact.NewBacklog(), make(chan struct{}, 1)
-	n.monitor = monitor.New(monitor.Config{Glance: n.glance, Examine: n.examineWithOwnClient, Note: n.noteAtLeader, Log: n.log})
+	n.monitor = monitor.New(monitor.Config{Glance: n.glance, Examine: n.examineWithOwnClient, Note: n.noteAtLeader,
+		HandOver: func(next fs.NodeID) { n.meta.HandOverTo(next) }, Log: n.log})
+	n.selfChecks = n.newSelfChecks()
 	n.files = &filesSession{n: n, lock: make(chan struct{}, 1)}
 	defer func() {
 		if err != nil {
@@ -131,7 +136,7 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 	for _, step := range []func(context.Context) error{
 		n.openKeys, n.certs.obtain, n.certs.open, n.openTransport, n.http.open,
 		n.openSpace, n.keeper.openDamage, n.openHome, n.openDisks, n.openMeta, n.bindKnown, n.openIncidents, n.openCatalog,
-		n.openRing, n.member.openBootstrap, n.certs.followRevoked,
+		n.openRing, n.member.openBootstrap, n.certs.followRevoked, n.startSelfChecks,
 		n.serve, n.files.enable, n.certs.keepRenewed, n.http.recordHistory,
 	} {
 		if err := step(ctx); err != nil {

@@ -190,9 +190,14 @@ func redundancyAlarms(s *fs.Status, about func(subject string) alarm) {
 			`the default and this finding stay, until "dfs accept redundancy replicas"`,
 			"REDUNDANCY BELOW THREE: the cluster keeps %d replicas of each blob", s.Replicas)
 	}
-	if voters, alive := s.Electorate(); s.Quorum && voters > 1 && alive == voters/2+1 {
+	switch voters, alive := s.Electorate(); {
+	case !s.Quorum || voters <= 1:
+	case alive == voters/2+1:
 		add("quorum-margin", marginRemedy(s),
 			"NO VOTER TO SPARE: %d of %d voters are alive; if one more fails, there is no quorum", alive, voters)
+	case votersWithSpace(s) == voters/2+1 && alive > voters/2:
+		add("quorum-margin", "free space on the disks of the other voters",
+			"NO VOTER TO SPARE: %d of %d voters have space; if one more fails, nothing can be written", voters/2+1, voters)
 	}
 }
 
@@ -229,9 +234,10 @@ func nodeAlarms(s *fs.Status, about func(subject string) alarm) {
 				"NODE %s LAGS: it still has to apply %d log entries", n.ID, lag)
 		}
 		if l.MetaFull {
+			effect, _ := effectOfFullMetadata(s)
 			add("metadata-full", "remove files, free space on that node's disk, or enlarge the disk; "+
 				"if that is impossible, remove the node (dfs node remove "+string(n.ID)+")",
-				"NO SPACE FOR METADATA on the disk of node %s: %s", n.ID, effectOfFullMetadata(s))
+				"NO SPACE FOR METADATA on the disk of node %s: %s", n.ID, effect)
 		}
 		switch {
 		case l.ReadOnly && l.DiskTotalBytes == 0:
@@ -250,16 +256,18 @@ func nodeAlarms(s *fs.Status, about func(subject string) alarm) {
 	}
 }
 
-func effectOfFullMetadata(s *fs.Status) string {
-	voters, _ := s.Electorate()
-	withSpace := count(s.Nodes, func(n *fs.NodeStatus) bool { return n.Member && n.Voter && n.State.Works() && !n.Load.MetaFull })
-	switch {
-	case withSpace <= voters/2:
-		return "files can be removed but not created or written, on all nodes"
+func votersWithSpace(s *fs.Status) int {
+	return count(s.Nodes, func(n *fs.NodeStatus) bool { return n.Member && n.Voter && n.State.Works() && !n.Load.MetaFull })
+}
+
+func effectOfFullMetadata(s *fs.Status) (string, Severity) {
+	switch voters, _ := s.Electorate(); {
+	case votersWithSpace(s) <= voters/2:
+		return "files cannot be created or written, on all nodes; removing them works while the reserve lasts", Critical
 	case !HasHistory(s):
-		return "if an older version leads, files can be removed but not created or written"
+		return "if an older version leads, files can be removed but not created or written", Critical
 	}
-	return "the others go on without it"
+	return "the others go on without it", Warning
 }
 
 func downRemedy(s *fs.Status, n *fs.NodeStatus) string {

@@ -11,8 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dustin/go-humanize"
-
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
 )
@@ -27,6 +25,8 @@ type Examination struct {
 	Down        []fs.Removal // of the members that do not work; only "dfs doctor" asks for them
 	Uncounted   []fs.NodeID  // members that Down lacks, because time ran out
 	Insecure    bool         // whether plaintext beyond loopback is allowed (--insecure)
+
+	quotasErr error // of ReadQuotas
 }
 
 // CertificateProblem begins the value of "certificate" in a mount's status file, if there is a problem.
@@ -51,25 +51,12 @@ func (x *Examination) all() []Finding {
 			"start the other nodes, or check --join and --bootstrap-expect (dfsnode --help)")
 	default:
 		list = append(list, Alarms(x.withAllIncidents())...)
-		for i := range x.Down {
-			if d := &x.Down[i]; d.Last > 0 && !d.Alive {
-				about(string(d.Node))("data-unavailable",
-					fmt.Sprintf("FILES CANNOT BE READ: %d blobs have a replica on node %s, "+
-						"which does not work, and on no node that works", d.Last, d.Node),
-					fmt.Sprintf("start node %s with the data that it had; \"dfs fsck\" names the files", d.Node))
-			}
-		}
-		if atRisk := x.Status.Relocation.AtRiskBytes[0]; atRisk > 0 && !has(list, "data-unavailable") {
-			add("data-unavailable", fmt.Sprintf("FILES CANNOT BE READ: %s of data have no copy on a node that works",
-				humanize.IBytes(atRisk)),
-				`start the nodes that are down, with the data that they had; "dfs fsck" names the files`)
-		}
-		for _, id := range x.Uncounted {
-			about(string(id))("data-uncounted",
-				fmt.Sprintf("there was too little time to check whether all files can be read without node %s", id),
-				`run "dfs doctor --timeout 30m"`)
-		}
+		x.diagnoseData(about)
 		list = append(list, lossFindings(x.Status)...)
+		if x.quotasErr != nil {
+			add("quotas-unknown", fmt.Sprintf("the quotas and policies could not be read: %v", x.quotasErr),
+				"try again, with a longer --timeout")
+		}
 		list = append(list, QuotaAlarms(x.FullQuotas)...)
 		for i := range x.Policies {
 			if dir := x.Policies[i].Path; dir != "" {
@@ -80,7 +67,11 @@ func (x *Examination) all() []Finding {
 	diagnoseNodes(x, about)
 	diagnoseCertificates(x.Nodes, about)
 	blameTrash(list)
-	return list
+	return slices.DeleteFunc(list, func(f Finding) bool { // gossip cannot tell a disk that opens from a lost one
+		n := x.answer(fs.NodeID(f.Subject))
+		return f.Name == "no-disk" && n != nil && n.Err == nil && len(n.Status.Disks) > 0 && !hasDisk(n.Status, fs.DiskFailed) &&
+			!hasDisk(n.Status, fs.DiskHangs)
+	})
 }
 
 // An adder adds a finding about one subject.
@@ -147,7 +138,10 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder)
 	}
 	for i := range n.Status.Disks {
 		d := &n.Status.Disks[i]
-		diagnoseDisk(n.ID, d, about(string(n.ID)+":"+d.Path))
+		diagnoseDisk(n.ID, d, n.Status.Time, about(string(n.ID)+":"+d.Path))
+	}
+	for _, p := range n.Status.Probes {
+		diagnoseProbe(n.ID, p, add)
 	}
 	if end := n.Status.CertificateEnd; end != 0 && time.Duration(end-n.Status.Time) < certificateLeftMin {
 		add("certificate-ends", fmt.Sprintf("THE CERTIFICATE OF NODE %s ENDS at %s", n.ID, end.Std().Local().Format(timeLayout)),
@@ -181,9 +175,10 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder)
 	if u.Missing > u.Lost {
 		add("replicas-missing", fmt.Sprintf("node %s lacks %s that it should have: until it has them, "+
 			"files have fewer copies than the status shows", n.ID, printable.Plural(u.Missing-u.Lost, "replica")),
-			"nothing if this passes: the node copies them from other nodes; do not stop or remove these meanwhile")
+			"nothing if this passes: the node copies them from other nodes, or waits for its failed disk; "+
+				"do not stop or remove other nodes meanwhile")
 	}
-	if u.Healed > 0 {
+	if hasHealedLately(u, n.Status.Time) {
 		add("replica-damaged", fmt.Sprintf("node %s has repaired %s since its start that were missing or damaged",
 			n.ID, printable.Plural(u.Healed, "replica")),
 			"nothing, if its data directory was replaced or a disk has failed; otherwise check its disk (smartctl -a, "+
@@ -191,7 +186,7 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder)
 	}
 }
 
-func diagnoseDisk(node fs.NodeID, d *fs.DiskStatus, add adder) {
+func diagnoseDisk(node fs.NodeID, d *fs.DiskStatus, now fs.Time, add adder) {
 	switch {
 	case d.State == fs.DiskOpening:
 		add("disk-opening", fmt.Sprintf("disk %s of node %s is being opened, so its copies cannot be read yet", d.Path, node),
@@ -204,7 +199,10 @@ func diagnoseDisk(node fs.NodeID, d *fs.DiskStatus, add adder) {
 		add("disk-hangs", fmt.Sprintf("disk %s of node %s does not answer", d.Path, node),
 			"check the disk and its cable (dmesg, smartctl -a); after a minute the node continues without it, "+
 				"until it answers again")
-	case d.Failures > 0:
+	case d.SyncTime > syncTimeMax:
+		add("disk-slow", fmt.Sprintf("disk %s of node %s takes %v to sync a small write", d.Path, node,
+			d.SyncTime.Round(time.Millisecond)), checkDisk)
+	case isUnreliable(d, now):
 		add("disk-unreliable", fmt.Sprintf("disk %s of node %s has failed and works again", d.Path, node),
 			fmt.Sprintf("check the disk (dmesg, smartctl -a) and the node's log; to replace the disk, run: "+
 				"dfs node disk drain %s %s", node, d.Path))

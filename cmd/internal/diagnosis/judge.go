@@ -30,7 +30,7 @@ var severities = map[string]Severity{
 	"metadata-full": Critical, "mirror-stopped": Critical, "mount-dead": Critical, "mount-hangs": Critical,
 
 	"catching-up": Unknown, "node-silent": Unknown, "data-uncounted": Unknown, "disk-opening": Unknown,
-	"copies-unknown": Unknown,
+	"copies-unknown": Unknown, "quotas-unknown": Unknown,
 }
 
 // Finding is one problem. Its JSON form is public.
@@ -69,6 +69,9 @@ func (x *Examination) Judge() []Finding {
 	list := x.all()
 	for i := range list {
 		list[i].Accepted = x.Status != nil && isAccepted(x.Status, &list[i])
+		if list[i].Name == "metadata-full" {
+			_, list[i].Severity = effectOfFullMetadata(x.Status)
+		}
 	}
 	rank := func(f Finding) int { return slices.Index([]Severity{Critical, Warning, Unknown}, f.Severity) }
 	slices.SortStableFunc(list, func(a, b Finding) int { return rank(a) - rank(b) })
@@ -85,10 +88,24 @@ func (x *Examination) Accepted() []Finding {
 	return slices.DeleteFunc(x.Judge(), func(f Finding) bool { return !f.Accepted })
 }
 
-// isAccepted also takes the maintenance of a node for an acceptance of its absence.
+// isAccepted also takes the maintenance of a node for an acceptance of its absence, and of its effects.
 func isAccepted(s *fs.Status, f *Finding) bool {
+	if (f.Name == "quorum-margin" || f.Name == "redundancy" || f.Name == "under-replicated") && f.Subject == "" &&
+		lacksOnlyAnnounced(s) {
+		return true
+	}
 	isAbsence := f.Name == fs.NameNodeDown || f.Name == "node-suspect" || f.Name == "node-silent"
 	return s.Standing.Accepts(f.Name, f.Subject, s.Time) || isAbsence && s.Standing.Accepts(fs.NameMaintenance, f.Subject, s.Time)
+}
+
+// lacksOnlyAnnounced reports whether some members are away or full, and all of them are in maintenance.
+func lacksOnlyAnnounced(s *fs.Status) bool {
+	isOut := func(n *fs.NodeStatus) bool {
+		return n.Member && (n.State != fs.NodeAlive || n.VoteLost || n.Load.MetaFull || n.Load.ReadOnly && !n.Draining)
+	}
+	return count(s.Nodes, isOut) > 0 && count(s.Nodes, func(n *fs.NodeStatus) bool {
+		return isOut(n) && !s.Standing.Accepts(fs.NameMaintenance, string(n.ID), s.Time)
+	}) == 0
 }
 
 // HasHistory reports whether the cluster keeps a history and acceptances.

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os/user"
 	"slices"
@@ -46,6 +47,9 @@ func (x *Examination) ReadQuotas(read QuotaReader) error {
 	for after, more := (fs.QuotaID{}), true; more; {
 		page, err := read(after, fs.QuotasMax, after.IsTree()) // a directory may have a policy and no limit
 		if err != nil {
+			if !errors.Is(err, fs.ErrNotSupported) && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, fs.ErrAccess) {
+				x.quotasErr = err // otherwise there are none for this caller
+			}
 			return err
 		}
 		for _, q := range page {

@@ -31,6 +31,10 @@ func doubtOf(n *NodeAnswer) string {
 		return "is still opening a disk"
 	case hasDisk(n.Status, fs.DiskHangs):
 		return "has a disk that hangs"
+	case isSlow(n.Status):
+		return "is too slow to stand in for another"
+	case lacksDataDirectory(n.Status):
+		return "cannot write to its data directory"
 	case n.Status.Upkeep.Missing > 0:
 		return "lacks " + printable.Plural(n.Status.Upkeep.Missing, "replica")
 	case n.Status.Upkeep.Whole == 0:
@@ -130,7 +134,7 @@ func (x *Examination) objectVoters(d *Departure) []string {
 // same voters as the leader, whose newest configuration may not be committed.
 func (x *Examination) canVote(id fs.NodeID) bool {
 	a := x.answer(id)
-	if a == nil || a.Err != nil || x.member(id).VoteLost {
+	if a == nil || a.Err != nil || x.member(id).VoteLost || lacksDataDirectory(a.Status) {
 		return false
 	}
 	s := a.Status

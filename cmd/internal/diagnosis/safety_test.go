@@ -14,7 +14,8 @@ import (
 // healthy returns the evidence of a sound cluster, in which the first three nodes vote.
 func healthy(ids ...fs.NodeID) *Examination {
 	s := fs.Status{Cluster: "c", Node: ids[0], Leader: ids[0], Quorum: true, Applied: 9, Commit: 9, Replicas: 3, MinReplicas: 2,
-		MinReplicasWanted: 2, Level: state.LevelHistory, Time: fs.Time(24 * time.Hour), Upkeep: fs.Upkeep{Whole: 9}}
+		MinReplicasWanted: 2, Level: state.LevelHistory, Time: fs.Time(24 * time.Hour), Upkeep: fs.Upkeep{Whole: 9},
+		Relocation: fs.Relocation{Counted: true}}
 	for i, id := range ids {
 		s.Nodes = append(s.Nodes, fs.NodeStatus{NodeInfo: fs.NodeInfo{ID: id, State: fs.NodeAlive}, Member: true, Voter: i < 3})
 	}

@@ -18,6 +18,7 @@ import (
 type List struct {
 	mu      sync.Mutex
 	ids     Set
+	awaited Set // those of ids that only wait for a failed disk; not in the file
 	file    string
 	changed bool // since the last Save
 }
@@ -100,6 +101,23 @@ func (l *List) Add(id fs.BlobID) {
 	defer l.mu.Unlock()
 	l.changed = l.changed || !l.ids.Has(id)
 	l.ids.Add(id)
+	l.awaited.Remove(id)
+}
+
+// Await is Add for a copy that may be sound, on a disk that has failed.
+func (l *List) Await(id fs.BlobID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.changed = l.changed || !l.ids.Has(id)
+	l.ids.Add(id)
+	l.awaited.Add(id)
+}
+
+// Lost is Len without the copies of Await.
+func (l *List) Lost() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.ids.count - l.awaited.count
 }
 
 // Remove removes a copy, if the list has it.
@@ -108,6 +126,7 @@ func (l *List) Remove(id fs.BlobID) {
 	defer l.mu.Unlock()
 	l.changed = l.changed || l.ids.Has(id)
 	l.ids.Remove(id)
+	l.awaited.Remove(id)
 }
 
 // Snapshot returns the present ids. The caller owns the result.

@@ -44,7 +44,7 @@ func (in *Inspector) healOrRecord(ctx context.Context, id fs.BlobID, fault error
 		// The metadata may be old, so only an inspection removes the copy from the list.
 	case err == nil:
 		in.Damage.Remove(id)
-		in.Counters.Healed.Add(1)
+		in.countHeal(fault)
 		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelWarn), "replaced this node's missing or damaged copy of a blob",
 			"blob", id.String(), "fault", fault, "replaced so far", in.Counters.Healed.Load())
 	case ctx.Err() != nil:
@@ -52,11 +52,12 @@ func (in *Inspector) healOrRecord(ctx context.Context, id fs.BlobID, fault error
 		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelInfo), "a blob is missing, but it may have been deleted, "+
 			"because this node's metadata is old; the next inspection tells", "blob", id.String(), "err", err)
 	case errors.Is(err, errAwaitsDisk):
-		in.Damage.Add(id) // so the copy counts again only after it has been verified
+		in.Damage.Await(id) // so the copy counts again only after it has been verified
 		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelInfo), "a copy of a blob may be on a failed disk, "+
 			"and no other disk of this node has space; the node waits for the disk", "blob", id.String())
 	default:
 		in.Damage.Add(id)
+		in.unhealed.Store(&id)
 		in.Counters.Lost.Add(1)
 		in.Log.Log(ctx, levelWithin(in.failuresLogged, slog.LevelError),
 			`this node's copy of a blob is missing or damaged and could not be replaced; "dfs fsck" names the files`,
@@ -66,6 +67,15 @@ func (in *Inspector) healOrRecord(ctx context.Context, id fs.BlobID, fault error
 		in.again.Store(true)
 	}
 	return err == nil
+}
+
+func (in *Inspector) countHeal(fault error) {
+	now := int64(fs.TimeOf(time.Now()))
+	in.Counters.LastHealed.Store(now)
+	if !errors.Is(fault, fs.ErrNotExist) {
+		in.Counters.LastDamaged.Store(now)
+	}
+	in.Counters.Healed.Add(1)
 }
 
 // isBeyondRepair reports whether a copy is in the damage list, and another attempt would be useless.
@@ -165,7 +175,7 @@ func (in *Inspector) giveUpReplica(ctx context.Context, info *fs.BlobInfo) error
 		}
 		// The disk may have the only intact copy. Readers wait for it only while it is listed.
 		if len(info.Replicas) > 1 && !in.IsConfirmed(ctx, info, []fs.NodeID{in.Node}, 1) {
-			return errAwaitsDisk
+			return fmt.Errorf("no other copy can be read: %w", disk)
 		}
 	}
 	return in.Step("heal.disown", func() error {

@@ -24,6 +24,8 @@ const (
 	inspectDelay = 5 * time.Second
 	// inspectRetryMax bounds the pause after an inspection that has failed, as while a disk opens.
 	inspectRetryMax = 20 * time.Second
+	// healRetryEvery is the pause between two attempts to heal one copy while no inspection runs.
+	healRetryEvery = 30 * time.Second
 	// InspectRest is the minimum pause after an inspection, per blob examined, up to
 	// inspectRestMax. A node with metadata scans the whole blob table for each other node, in at
 	// most a hundredth of this time. So a hundred nodes together use about half a core for it.
@@ -40,6 +42,8 @@ type Inspector struct {
 	suspects  chan fs.BlobID
 	// again says that a copy was not healed for a reason that may pass, so an inspection is due.
 	again atomic.Bool
+	// unhealed is the last copy whose heal has failed since an inspection began.
+	unhealed atomic.Pointer[fs.BlobID]
 
 	mu     sync.Mutex // held while Counters.Whole changes
 	losses uint64     // calls of Request; an inspection that one has overtaken proves nothing
@@ -60,15 +64,13 @@ func NewInspector(s *Settler) *Inspector {
 func (in *Inspector) Run(ctx context.Context) {
 	var last catalog.Pass
 	for pause := inspectDelay; ; pause = min(2*pause, in.InspectEvery) {
-		select {
-		case <-ctx.Done():
+		switch isCutShort := in.rest(ctx, max(pause, min(time.Duration(last.Records)*InspectRest, inspectRestMax))); {
+		case ctx.Err() != nil:
 			return
-		case <-time.After(max(pause, min(time.Duration(last.Records)*InspectRest, inspectRestMax))):
-			if !in.hasChanged(ctx, &last) {
-				continue
-			}
-		case <-in.requested:
+		case isCutShort:
 			pause = inspectDelay
+		case !in.hasChanged(ctx, &last):
+			continue
 		}
 		var err error
 		if last, err = in.Inspect(ctx); err != nil && ctx.Err() == nil {
@@ -77,6 +79,38 @@ func (in *Inspector) Run(ctx context.Context) {
 			last.Records /= 100 // rest only as long as the scan took: the node's copies may be in doubt meanwhile
 		}
 	}
+}
+
+// rest waits for the next inspection, which takes hours on a large node. It returns true early after a
+// Request, and when heals work again.
+func (in *Inspector) rest(ctx context.Context, length time.Duration) bool {
+	for over := time.After(length); ; {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-over:
+			return false
+		case <-in.requested:
+			return true
+		case <-time.After(healRetryEvery):
+			if in.healsAgain(ctx) {
+				return true
+			}
+		}
+	}
+}
+
+// healsAgain repeats one failed heal, as a sample of all.
+func (in *Inspector) healsAgain(ctx context.Context) bool {
+	id := in.unhealed.Load()
+	if id == nil || in.Pacer.IsPaused() {
+		return false
+	}
+	if in.Unreadable.Refresh(); in.isBeyondRepair(*id) {
+		return false
+	}
+	r, _, err := in.expectedHere(ctx, *id)
+	return err == nil && (r == nil || in.verifyAndHeal(ctx, &r.BlobInfo))
 }
 
 // hasChanged reports whether another inspection is due. If the metadata cannot be reached, none is.
@@ -97,6 +131,7 @@ func (in *Inspector) Inspect(ctx context.Context) (p catalog.Pass, err error) {
 	p = catalog.BeginPass(o.At)
 	healed := in.Counters.Healed.Load()
 	in.again.Store(false)
+	in.unhealed.Store(nil)
 	in.Unreadable.Refresh()
 	if err = in.InspectStore(ctx); err == nil {
 		p.Records, err = in.inspectExpected(ctx, losses)

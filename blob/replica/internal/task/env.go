@@ -31,6 +31,7 @@ type Env struct {
 type Counters struct {
 	Committed, Dropped, Collected, Repaired, Healed, Lost, Coded, Computed atomic.Uint64
 	Unknown, Missing, Whole                                                atomic.Uint64
+	LastHealed, LastDamaged                                                atomic.Int64 // fs.Time
 }
 
 func NewEnv(cfg KeeperConfig) *Env {

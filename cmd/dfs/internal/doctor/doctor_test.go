@@ -119,7 +119,7 @@ func TestDoctor_FindsEachProblemAndNothingElse(t *testing.T) {
 			[]string{"mount-slow"}, "does not, for 8s"},
 		"a mount that flushes quickly": {func(x *examination) { x.Status.Sessions[0].RecallMillis = 2000 }, nil, ""},
 		"no space for metadata": {func(x *examination) { x.Status.Nodes[1].Load.MetaFull = true },
-			[]string{"metadata-full"}, "NO SPACE FOR METADATA on the disk of node b"},
+			[]string{"metadata-full", "quorum-margin"}, "NO SPACE FOR METADATA on the disk of node b"},
 		"a node's own": {func(x *examination) {
 			x.Status.Sessions[0].IdleMillis, x.Status.Sessions[0].Mount.Path = 8000, "rest of b"
 		}, []string{"mount-silent"}, "rest of b on m"},

@@ -89,7 +89,8 @@ func (s *Nodes) examine() *healthtest.Examination {
 func (p *process) status(s fs.Status) *fs.Status {
 	k := p.keeper.Counts()
 	s.Node, s.Applied, s.Disks = p.id, p.applied, p.store.Disks(p.ctx)
-	s.Upkeep = fs.Upkeep{Healed: k.Healed, Lost: k.Damaged, Missing: k.Missing, Whole: p.losses.Whole(k.Whole)}
+	s.Upkeep = fs.Upkeep{Healed: k.Healed, Lost: k.Damaged, Missing: k.Missing, Whole: p.losses.Whole(k.Whole),
+		LastHealed: k.LastHealed, LastDamaged: k.LastDamaged}
 	return &s
 }
 

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/fs/retry"
@@ -42,12 +44,16 @@ type Config struct {
 	Examine func(context.Context) (*diagnosis.Examination, error)
 	// Note adds at most fs.HistoryBatchMax entries to the history.
 	Note func(context.Context, []fs.HistoryEntry) error
-	Log  *slog.Logger
+	// HandOver tries to make another voter the leader.
+	HandOver func(fs.NodeID)
+	Log      *slog.Logger
 }
 
 // Monitor is described above. Any goroutine may call Add and Findings.
 type Monitor struct {
 	cfg Config
+	// handOvers is limited, because the work of a leader may be what makes each node slow.
+	handOvers *rate.Limiter
 
 	mu       sync.Mutex
 	pending  []fs.HistoryEntry
@@ -56,7 +62,9 @@ type Monitor struct {
 }
 
 // New returns a Monitor that waits for Run.
-func New(cfg Config) *Monitor { return &Monitor{cfg: cfg} }
+func New(cfg Config) *Monitor {
+	return &Monitor{cfg: cfg, handOvers: rate.NewLimiter(rate.Every(10*time.Minute), 3)}
+}
 
 // Add has an entry noted in the history. It never blocks, and drops the entry if too many wait.
 func (m *Monitor) Add(e fs.HistoryEntry) {
@@ -124,6 +132,11 @@ func (m *Monitor) judge(ctx context.Context, self fs.NodeID, changes *tracker) {
 	}
 	list := x.Judge()
 	m.publish(list, time.Now())
+	if next := x.Successor(); next != "" && x.Status.Node == self && m.handOvers.Allow() {
+		m.cfg.Log.Warn("the link or the disk of this node is slow: another node should lead", "successor", next)
+		m.cfg.HandOver(next)
+		return
+	}
 	if s := x.Status; s.Node == self && s.Leader == self && s.Quorum && !s.CatchingUp() && diagnosis.HasHistory(s) {
 		m.note(ctx, changes.next(x, list)) // after a failure, the next examination finds them again
 	}

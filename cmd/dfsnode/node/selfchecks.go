@@ -1,0 +1,120 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/cmd/dfsnode/internal/selfcheck"
+	"dfs/cmd/dfsnode/node/internal/datadir"
+	"dfs/cmd/dfsnode/service"
+	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/memlimit"
+	"dfs/fs"
+)
+
+const (
+	// selfCheckTimeout bounds a try that goes over the network.
+	selfCheckTimeout = 3 * time.Second
+	// linkPeersMax is how many other nodes a try of the link calls.
+	linkPeersMax = 3
+)
+
+func (n *Node) newSelfChecks() []*selfcheck.Check {
+	return []*selfcheck.Check{
+		{Part: fs.PartMetadataDisk, Try: selfcheck.Timed(n.tryMetadataDisk)},
+		{Part: fs.PartLink, Try: n.tryLink},
+		{Part: fs.PartNames, Try: selfcheck.Timed(n.tryNames)},
+		{Part: fs.PartCertificate, Try: selfcheck.Timed(n.tryCertificate)},
+		{Part: fs.PartMemory, Try: selfcheck.Timed(n.tryMemory)},
+	}
+}
+
+func (n *Node) startSelfChecks(context.Context) error {
+	for _, c := range n.selfChecks {
+		n.background("probe of the "+string(c.Part), c.Run)
+	}
+	return nil
+}
+
+func (n *Node) probes() (list []fs.Probe) {
+	for _, c := range n.selfChecks {
+		list = append(list, c.Result())
+	}
+	return list
+}
+
+func (n *Node) tryMetadataDisk(context.Context) error {
+	return service.ProbeDisk(n.dir.Sub(datadir.Meta), nil)
+}
+
+// tryLink returns the shortest round trip to some other nodes. With fewer than two replies it returns 0,
+// because a delay may then lie at the other end.
+func (n *Node) tryLink(ctx context.Context) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, selfCheckTimeout)
+	defer cancel()
+	addrs, trips := n.peers.WithMetadata(), make(chan time.Duration, linkPeersMax)
+	began := time.Now()
+	var calls sync.WaitGroup
+	for _, addr := range addrs[:min(len(addrs), linkPeersMax)] {
+		calls.Go(func() {
+			if n.peers.Reach(ctx, addr) == nil {
+				trips <- time.Since(began)
+			}
+		})
+	}
+	if calls.Wait(); len(trips) < 2 {
+		return 0, nil
+	}
+	return <-trips, nil
+}
+
+// tryNames looks up this node's own name, and one of --join; others there may belong to former nodes. It
+// avoids cluster.LookupHost, which hides a failure behind the last answer.
+func (n *Node) tryNames(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, selfCheckTimeout)
+	defer cancel()
+	if err := lookUpAny(ctx, []string{cmp.Or(n.addrs.advertise, n.addrs.rpc)}); err != nil {
+		return err
+	}
+	return lookUpAny(ctx, n.addrs.join)
+}
+
+func lookUpAny(ctx context.Context, addrs []string) (err error) {
+	if slices.ContainsFunc(addrs, func(addr string) bool { return net.ParseIP(hostOf(addr)) != nil }) {
+		return nil
+	}
+	results := make(chan error, len(addrs))
+	for _, addr := range addrs {
+		go func() { // ends with ctx
+			var own net.Resolver // the default one would join a lookup that is half done
+			_, err := own.LookupNetIP(ctx, "ip", hostOf(addr))
+			results <- err
+		}()
+	}
+	for range addrs {
+		if err = <-results; err == nil {
+			break
+		}
+	}
+	return err
+}
+
+func (n *Node) tryCertificate(context.Context) error {
+	if n.certs.tls == nil {
+		return nil
+	}
+	return n.certs.tls.CheckFiles()
+}
+
+// tryMemory reads the limit each time, because a container can be resized while it runs.
+func (n *Node) tryMemory(context.Context) error {
+	if warning := config.MemoryWarning(&n.cfg, memlimit.Bytes()); warning != "" {
+		return errors.New(warning)
+	}
+	return nil
+}
