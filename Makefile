@@ -171,6 +171,10 @@ sim: toolchain ## simulate mounts under faults, for OPS operations on new seeds;
 sim-coverage: toolchain ## list the blocks of the product that OPS operations of the simulation do not reach
 	$(SCRATCH) go run ./test/sim/coverage -ops $(OPS)
 
+DRILL ?= .
+drills: build ## each part of a node fails in each way, and the cluster must name that and recover; needs root; DRILL=link selects some
+	$(GO_TEST) -v -timeout 2h -parallel 4 -run '^TestDrills$$/$(DRILL)' ./test/drills
+
 powercut: toolchain ## cut the power of all nodes CYCLES times, and check that nothing synced is lost; needs root
 	$(CHAOS) -run TestPowerCut
 

@@ -15,7 +15,7 @@ func (c *Cluster) StartDfs(name, addrs string, args ...string) *Process {
 	c.t.Helper()
 	argv := append([]string{Program(c.t, "dfs"), "--addr", addrs}, args...)
 	if c.net != nil {
-		argv = c.net.within(clientNamespace, append(argv, "--insecure"))
+		argv = c.net.Within(clientNamespace, append(argv, "--insecure"))
 	}
 	return start(c.t, name, filepath.Join(c.Dir, name+".log"), c.CommandEnv, argv...)
 }

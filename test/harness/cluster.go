@@ -143,7 +143,7 @@ func (n *Node) Start(env ...string) {
 	}
 	argv = append(append(argv, n.cluster.flags...), n.Flags...)
 	if n.cluster.net != nil {
-		argv = n.cluster.net.within(n.Name, append(argv, "--insecure"))
+		argv = n.cluster.net.Within(n.Name, append(argv, "--insecure"))
 	}
 	n.Process = start(n.cluster.root, n.Name, filepath.Join(n.cluster.Dir, n.Name+".log"),
 		slices.Concat(n.cluster.env, env), argv...)
@@ -172,10 +172,10 @@ func (c *Cluster) Dfs(addrs string, args ...string) Result {
 	c.t.Helper()
 	argv := append([]string{Program(c.t, "dfs"), "--addr", addrs}, args...)
 	if c.net != nil {
-		argv = c.net.within(clientNamespace, append(argv, "--insecure"))
+		argv = c.net.Within(clientNamespace, append(argv, "--insecure"))
 	}
 	if slices.Contains(args, "doctor") || slices.Contains(args, "bundle") {
-		argv = withoutMounts(argv)
+		argv = WithoutMounts(argv)
 	}
 	return Command{Argv: argv, Env: c.CommandEnv, Timeout: 30 * time.Second}.Exec()
 }

@@ -143,6 +143,24 @@ func (d *Disk) Pull() {
 	}
 }
 
+// Freeze makes all writes to the disk wait until thaw is called. If pulse is not 0, it lets the waiting
+// ones pass after each pulse. A child process does this, so the disk also thaws if the test is killed.
+func (d *Disk) Freeze(pulse time.Duration) (thaw func()) {
+	d.t.Helper()
+	const script = `trap '' INT TERM PIPE
+		while fsfreeze -f "$0"; do
+			echo frozen; timeout -s ALRM "$1" cat; code=$?
+			fsfreeze -u "$0"; [ $code = 124 ] || exit $code
+			sleep 0.1
+		done; exit 1`
+	cmd := exec.Command("sh", "-c", script, d.Dir, fmt.Sprint(pulse.Seconds()))
+	in, out := must.Get(cmd.StdinPipe()), must.Get(cmd.StdoutPipe())
+	must.Succeed(d.t, cmd.Start())
+	_, err := out.Read(make([]byte, 1))
+	must.Succeed(d.t, err)
+	return func() { must.Succeed(d.t, in.Close(), cmd.Wait()) }
+}
+
 // Replace mounts a new, empty disk in the place of one that was pulled.
 func (d *Disk) Replace() {
 	d.t.Helper()

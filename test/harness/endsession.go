@@ -39,7 +39,7 @@ func (c *Cluster) endSession(s fs.Session) error {
 		return err
 	}
 	argv := []string{self, "-test.run=^$"} // without -run, a package of a long tier exits before it calls Main
-	return Command{Argv: c.net.within(clientNamespace, argv), Timeout: 30 * time.Second,
+	return Command{Argv: c.net.Within(clientNamespace, argv), Timeout: 30 * time.Second,
 		Env: []string{fmt.Sprintf("%s=%s %d %d", endSessionEnv, c.Addrs(), s.ID, s.Epoch)}}.Exec().Failure()
 }
 

@@ -142,7 +142,7 @@ func TestCut_DisconnectsTheNode(t *testing.T) {
 	// reachable returns nil if packets arrive: then the closed port refuses the connection at once.
 	// There is no answer if packets are dropped.
 	reachable := func() error {
-		r := Command{Argv: f.within("b", []string{"bash", "-c", "< /dev/tcp/" + a + "/9"}), Timeout: time.Second}.Exec()
+		r := Command{Argv: f.Within("b", []string{"bash", "-c", "< /dev/tcp/" + a + "/9"}), Timeout: time.Second}.Exec()
 		if !strings.Contains(r.Err, "refused") {
 			return fmt.Errorf("no answer: %+v", r)
 		}

@@ -89,7 +89,7 @@ func (m *Mount) Start(env []string, flags ...string) {
 	}
 	argv := append([]string{program, "--foreground", m.cluster.Addrs(), m.Dir}, flags...)
 	if m.cluster.net != nil {
-		argv = m.cluster.net.within(cmp.Or(m.host, clientNamespace), append(argv, "--insecure"))
+		argv = m.cluster.net.Within(cmp.Or(m.host, clientNamespace), append(argv, "--insecure"))
 	}
 	name := filepath.Base(m.Dir)
 	m.Process = start(m.cluster.t, name, filepath.Join(m.cluster.Dir, name+".log"), env, argv...)
@@ -212,10 +212,10 @@ func KillDetached(t testing.TB, pidFile string, s syscall.Signal) {
 	must.Eventually(t, 30*time.Second, func() error { return allEnded(all) })
 }
 
-// withoutMounts returns a command line that runs argv in a mount namespace without dfs mounts. It is
+// WithoutMounts returns a command line that runs argv in a mount namespace without dfs mounts. It is
 // for commands that call statfs(2) on every dfs mount of the machine. During that call, another
 // test's umount(2) would fail with EBUSY. Only root can create the namespace.
-func withoutMounts(argv []string) []string {
+func WithoutMounts(argv []string) []string {
 	if os.Geteuid() != 0 {
 		return argv
 	}

@@ -2,13 +2,19 @@ package harness
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/test/must"
 )
 
 // Fabric is a network of hosts. Each host is a network namespace: one per node, and one for all
@@ -106,10 +112,10 @@ func (f *Fabric) host(name string) string {
 	return f.hosts[name]
 }
 
-// within returns argv changed so that it runs in a host's network namespace. nsenter changes only
+// Within returns argv changed so that it runs in a host's network namespace. nsenter changes only
 // the network. "ip netns exec" would also create a new mount namespace, and nobody else would see a
 // mount made there.
-func (f *Fabric) within(name string, argv []string) []string {
+func (f *Fabric) Within(name string, argv []string) []string {
 	return append([]string{"nsenter", "--net=/run/netns/" + f.tag + name, "--"}, argv...)
 }
 
@@ -164,9 +170,36 @@ func (f *Fabric) Throttle(host, rate string) {
 	Run(f.t, append([]string{"tc", "-n", f.tag + switchNamespace, "qdisc", "replace", "dev", "to-" + host}, shape...)...)
 }
 
+// Unthrottle ends what Throttle has begun.
+func (f *Fabric) Unthrottle(host string) {
+	f.t.Helper()
+	Run(f.t, "tc", "-n", f.tag+host, "qdisc", "delete", "dev", "eth0", "root")
+	Run(f.t, "tc", "-n", f.tag+switchNamespace, "qdisc", "delete", "dev", "to-"+host, "root")
+}
+
+// ListenUDP opens a socket on a host, for use by this process. It is closed at the end of the test.
+func (f *Fabric) ListenUDP(host, addr string) (conn net.PacketConn) {
+	f.t.Helper()
+	f.host(host)
+	namespace := must.Get(os.Open("/run/netns/" + f.tag + host))
+	defer namespace.Close()
+	opened := make(chan error)
+	go func() {
+		runtime.LockOSThread() // the thread ends with this goroutine
+		err := unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET)
+		if err == nil {
+			conn, err = net.ListenPacket("udp4", addr)
+		}
+		opened <- err
+	}()
+	must.Succeed(f.t, <-opened)
+	f.t.Cleanup(func() { _ = conn.Close() }) // the test may have closed it
+	return conn
+}
+
 func (f *Fabric) nft(host, rules string) {
 	f.t.Helper()
-	r := Command{Argv: f.within(host, []string{"nft", "-f", "-"}), Stdin: rules, Timeout: 10 * time.Second}.Exec()
+	r := Command{Argv: f.Within(host, []string{"nft", "-f", "-"}), Stdin: rules, Timeout: 10 * time.Second}.Exec()
 	if err := r.Failure(); err != nil {
 		f.t.Fatalf("nft: %v", err)
 	}
@@ -176,16 +209,15 @@ func (f *Fabric) nft(host, rules string) {
 func (f *Fabric) Start(host, program string, env ...string) *Process {
 	f.t.Helper()
 	f.host(host)
-	dir := testDir(f.t)
-	f.t.Cleanup(func() { showLogs(f.t, dir) })
-	return start(f.t, program, filepath.Join(dir, program+".log"), env, f.within(host, []string{Program(f.t, program)})...)
+	dir := LogDir(f.t)
+	return start(f.t, program, filepath.Join(dir, program+".log"), env, f.Within(host, []string{Program(f.t, program)})...)
 }
 
 // Output runs one of our programs on a host and returns its standard output and standard error,
 // even if it fails.
 func (f *Fabric) Output(host, program string, args ...string) string {
 	f.t.Helper()
-	argv := f.within(host, append([]string{Program(f.t, program)}, args...))
+	argv := f.Within(host, append([]string{Program(f.t, program)}, args...))
 	r := Command{Argv: argv, Timeout: 30 * time.Second}.Exec()
 	return r.Out + r.Err
 }
@@ -193,7 +225,7 @@ func (f *Fabric) Output(host, program string, args ...string) string {
 // Traffic returns how many bytes a node has received and sent, with all headers.
 func (f *Fabric) Traffic(n *Node) (bytes uint64) {
 	f.t.Helper()
-	out := Run(f.t, f.within(n.Name, []string{"cat", "/proc/net/dev"})...)
+	out := Run(f.t, f.Within(n.Name, []string{"cat", "/proc/net/dev"})...)
 	for line := range strings.Lines(out) {
 		if name, counts, ok := strings.Cut(strings.TrimSpace(line), ":"); ok && name == "eth0" {
 			if fields := strings.Fields(counts); len(fields) > 8 {
@@ -214,7 +246,7 @@ func (f *Fabric) Traffic(n *Node) (bytes uint64) {
 func (f *Fabric) Metric(host, addr, name string) (value float64) {
 	f.t.Helper()
 	NeedProgram(f.t, "curl")
-	for line := range strings.Lines(Run(f.t, f.within(host, []string{"curl", "-fsS", "--noproxy", "*", addr + "/metrics"})...)) {
+	for line := range strings.Lines(Run(f.t, f.Within(host, []string{"curl", "-fsS", "--noproxy", "*", addr + "/metrics"})...)) {
 		if text, ok := strings.CutPrefix(line, name+" "); ok {
 			if _, err := fmt.Sscan(text, &value); err != nil {
 				f.t.Fatalf("%s: %v", line, err)

@@ -26,7 +26,7 @@ func (f *Fabric) Address(host string) string {
 func (f *Fabric) Shell(host, script string, env ...string) Result {
 	f.t.Helper()
 	f.host(host)
-	return Command{Argv: f.within(host, []string{"sh", "-ec", script}), Env: env, Timeout: time.Minute}.Exec()
+	return Command{Argv: f.Within(host, []string{"sh", "-ec", script}), Env: env, Timeout: time.Minute}.Exec()
 }
 
 // StartProgram starts any program in the background. Output returns what it prints.
@@ -35,12 +35,25 @@ func (c *Cluster) StartProgram(name string, argv ...string) *Process {
 	return start(c.t, name, filepath.Join(c.Dir, name+".log"), nil, argv...)
 }
 
+// LogDir creates a directory. If the test fails, it prints the end of each file *.log there.
+func LogDir(t testing.TB) string {
+	t.Helper()
+	dir := testDir(t)
+	t.Cleanup(func() { showLogs(t, dir) })
+	return dir
+}
+
+// Start starts any program in the background, with env added. Its output is appended to the file log.
+func Start(t testing.TB, log string, env []string, argv ...string) *Process {
+	t.Helper()
+	return start(t, filepath.Base(log), log, env, argv...)
+}
+
 // StartShell starts a program on a host, given as a line of shell, with env added.
 func (f *Fabric) StartShell(host, line string, env ...string) *Process {
 	f.t.Helper()
 	f.host(host)
-	dir := testDir(f.t)
-	f.t.Cleanup(func() { showLogs(f.t, dir) })
+	dir := LogDir(f.t)
 	return start(f.t, host, filepath.Join(dir, host+".log"), env,
-		f.within(host, []string{"sh", "-c", fmt.Sprintf("exec %s", line)})...)
+		f.Within(host, []string{"sh", "-c", fmt.Sprintf("exec %s", line)})...)
 }

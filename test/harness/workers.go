@@ -111,7 +111,7 @@ func (m *Mount) UpgradeWith(env []string, flags ...string) error {
 	}
 	argv := append([]string{Program(m.cluster.t, "dfsmount"), "--replace", m.Dir}, flags...)
 	if m.cluster.net != nil {
-		argv = m.cluster.net.within(cmp.Or(m.host, clientNamespace), argv)
+		argv = m.cluster.net.Within(cmp.Or(m.host, clientNamespace), argv)
 	}
 	if !m.Alive() { // --replace would make a new mount
 		return fmt.Errorf("dfsmount has exited:\n%s", m.Tail(10))
