@@ -120,10 +120,14 @@ func (d *diskSpace) answers(id raft.ServerID) bool {
 func (r *leaderTerm) LogSpace() []leader.LogSpace { return r.n.space.view(r.term, 0).Limiting() }
 
 // leaveWhenFull hands the leadership over if this node's disk is full, and others can go on without it.
+// It also repeats a HandOverTo that has failed.
 func (r *leaderTerm) leaveWhenFull() {
 	n := r.n
 	retry.Every(r.ctx, spaceAgeMax, func() {
 		if !n.store.Disk.Low() {
+			if r.isLeaving.Load() && retry.Sleep(r.ctx, handOverPause) == nil {
+				n.transferLeadership()
+			}
 			return
 		}
 		if next := n.space.view(r.term, 0).Successor(); next != "" {

@@ -131,8 +131,14 @@ func (n *Node) transferLeadership() {
 	n.handOver(func(rf *consensus.Raft) raft.Future { return rf.LeadershipTransfer() })
 }
 
-// HandOverTo tries for a few seconds to make another voter the leader, if this node leads.
+// HandOverTo tries for a few seconds to make another voter the leader, if this node leads. After a
+// failure the node keeps trying any voter, because it has given up its read lease for this term.
 func (n *Node) HandOverTo(next fs.NodeID) {
+	r, _ := n.leader.get()
+	if r == nil {
+		return
+	}
+	defer r.isLeaving.Store(true)
 	for _, s := range n.adapter.Servers() {
 		if consensus.NodeOf(s.ID) == next {
 			n.handOver(func(rf *consensus.Raft) raft.Future { return rf.LeadershipTransferToServer(s.ID, s.Address) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -30,6 +31,8 @@ type leaderTerm struct {
 	leader  *leader.Leader      // set by prepare
 	members *membership.Manager // set by prepare
 	loops   sync.WaitGroup
+
+	isLeaving atomic.Bool // see Node.HandOverTo
 }
 
 func newLeaderTerm(n *Node, before *leaderTerm) *leaderTerm {

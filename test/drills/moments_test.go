@@ -18,6 +18,7 @@ var atTheStart = moment{"at-the-start", func(d *drill) func() {
 	d.victim.start()
 	if d.fault.kind == "gone" && d.fault.part != "data-disk" { // no node starts without the other parts
 		d.fault.named = absent
+		d.idle(2 * restartPause) // the kill alone is over by then
 	}
 	return func() {}
 }}

@@ -93,8 +93,9 @@ func (d *drill) removeAnotherNode() {
 		d.files.readAll()
 	}
 	d.idle(flapPhaseMin) // until the leader knows that it has stopped
-	d.logf("may it go? %v", d.dfs("node", "remove", m.name, "--yes").Failure())
-	if s := d.dfs("node", "ls", "--json"); s.Code == 0 && !isMember(s.Out, m.name) {
+	err := d.dfs("node", "remove", m.name, "--yes").Failure()
+	d.logf("may it go? %v", err)
+	if s := d.dfs("node", "ls", "--json"); err == nil || s.Code == 0 && !isMember(s.Out, m.name) {
 		d.machines = d.machines[:last]
 	} else {
 		m.start()
@@ -142,7 +143,7 @@ func (d *drill) trueFindings() []finding {
 
 // passing are the findings that any election, restart or busy processor can bring about for a moment.
 var passing = names{"unreachable", "no-quorum", "catching-up", "quorum-margin", "node-suspect", "node-silent", "node-cut-off",
-	"link-slow", "copies-unknown", "data-uncounted", "quotas-unknown", "under-replicated", "no-place",
+	"node-unheard", "copies-unknown", "data-uncounted", "quotas-unknown", "under-replicated", "no-place",
 	"mount-silent", "mount-slow"}
 
 // effects has further findings about the victim that a fault of each part explains.
@@ -150,7 +151,7 @@ var effects = map[string]names{
 	"data-disk": {"disk-opening", "disk-hangs", "disk-slow", "disk-failed", "disk-unreliable", "no-disk", "replicas-missing",
 		"replica-damaged"},
 	"metadata-disk": {"metadata-disk-hangs", "metadata-disk-failed", "node-down", "node-lags"},
-	"link":          {"node-down", "node-lags", "node-flaps"},
+	"link":          {"node-down", "node-lags", "node-flaps", "link-slow"},
 	"memory":        {"node-down", "disk-hangs", "memory-short"},
 }
 

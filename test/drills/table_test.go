@@ -40,7 +40,7 @@ var faults = []fault{
 	{"link", "gone", (*machine).switchLinkOff, absent, nil, atTheStart},
 	{"link", "hanging", (*machine).dropPackets, absent, nil, inADrain},
 	{"link", "slow", (*machine).throttleLink, append(names{"link-slow"}, absent...), nil, inARollingRestart},
-	{"link", "full", (*machine).congestLink, names{"link-slow"}, nil, inADrain},
+	{"link", "full", (*machine).congestLink, append(names{"link-slow"}, absent...), nil, inADrain},
 	{"link", "flapping", (*machine).dropPackets, names{"node-down"}, names{"node-flaps"}, inARollingRestart},
 
 	{"name-service", "gone", onNames(denying), names{"names-fail"}, nil, atTheStart},

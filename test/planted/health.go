@@ -10,6 +10,6 @@ var healthFaults = []fault{
 		{"cmd/internal/diagnosis/safety.go", "slices.Concat(losing, ", "slices.Concat(losing[:0], "},
 	}},
 	{"health: copies count as missing after they were restored", fixedSeeds, []edit{
-		{"blob/replica/keeper.go", "max(all.Missing, all.Damaged)", "max(all.Missing, all.Damaged, all.Healed)"},
+		{"blob/replica/keeper.go", "max(all.Missing, ", "max(all.Missing, all.Healed, "},
 	}},
 }

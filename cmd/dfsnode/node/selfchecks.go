@@ -52,8 +52,8 @@ func (n *Node) tryMetadataDisk(context.Context) error {
 	return service.ProbeDisk(n.dir.Sub(datadir.Meta), nil)
 }
 
-// tryLink returns the shortest round trip to some other nodes. With fewer than two replies it returns 0,
-// because a delay may then lie at the other end.
+// tryLink returns the shortest round trip to some other nodes. A time-out counts as a round trip. With
+// fewer than two it returns 0, because a delay may then lie at the other end.
 func (n *Node) tryLink(ctx context.Context) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, selfCheckTimeout)
 	defer cancel()
@@ -62,7 +62,7 @@ func (n *Node) tryLink(ctx context.Context) (time.Duration, error) {
 	var calls sync.WaitGroup
 	for _, addr := range addrs[:min(len(addrs), linkPeersMax)] {
 		calls.Go(func() {
-			if n.peers.Reach(ctx, addr) == nil {
+			if n.peers.Reach(ctx, addr) == nil || ctx.Err() != nil {
 				trips <- time.Since(began)
 			}
 		})

@@ -21,7 +21,7 @@ type Examination struct {
 	Status      *fs.Status   // of the node that knows most about the cluster, see BestStatus
 	Nodes       []NodeAnswer // one for each member
 	Policies    []fs.Quota   // the directories that have a storage policy
-	FullQuotas  []fs.Quota   // see FullQuotas
+	FullQuotas  []fs.Quota   // with more than 90 % of their bytes or inodes used, the fullest first
 	Down        []fs.Removal // of the members that do not work; only "dfs doctor" asks for them
 	Uncounted   []fs.NodeID  // members that Down lacks, because time ran out
 	Insecure    bool         // whether plaintext beyond loopback is allowed (--insecure)
@@ -50,7 +50,7 @@ func (x *Examination) all() []Finding {
 		add("no-cluster", fmt.Sprintf("node %s belongs to no cluster yet", x.Status.Node),
 			"start the other nodes, or check --join and --bootstrap-expect (dfsnode --help)")
 	default:
-		list = append(list, Alarms(x.withAllIncidents())...)
+		list = append(list, Alarms(x.mergedStatus())...)
 		x.diagnoseData(about)
 		list = append(list, lossFindings(x.Status)...)
 		if x.quotasErr != nil {
@@ -100,6 +100,10 @@ func diagnoseNodes(x *Examination, about func(subject string) adder) {
 		add, member := about(string(n.ID)), x.member(n.ID)
 		switch {
 		case n.Err == nil:
+			if member != nil && member.State == fs.NodeUnknown {
+				add("node-unheard", fmt.Sprintf("node %s answers, but node %s has no gossip from it", n.ID, x.Status.Node),
+					"nothing after a start; otherwise check that its gossip port is open for TCP and UDP")
+			}
 			diagnoseNode(x.Status, n, about)
 		case member != nil && member.State.IsGone(): // reported already
 		case member != nil && member.State == fs.NodeUnknown:

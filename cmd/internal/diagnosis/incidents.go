@@ -45,14 +45,19 @@ func keepsDropped(incidents []fs.Incident, id fs.NodeID) bool {
 	return slices.ContainsFunc(incidents, func(in fs.Incident) bool { return in.Kind == fs.IncidentDropped && in.Node == id })
 }
 
-// withAllIncidents returns a copy of x.Status with the incidents that any node knows of, each once.
-func (x *Examination) withAllIncidents() *fs.Status {
+// mergedStatus returns a copy of x.Status with the incidents that any node knows of, each once. A member
+// that has answered is alive there, even if gossip has not heard of it since a restart.
+func (x *Examination) mergedStatus() *fs.Status {
 	s := *x.Status
-	s.Incidents = slices.Clone(s.Incidents)
+	s.Incidents, s.Nodes = slices.Clone(s.Incidents), slices.Clone(s.Nodes)
 	for i := range x.Nodes {
 		n := &x.Nodes[i]
 		if n.Err != nil || n.Status.Cluster != s.Cluster {
 			continue
+		}
+		isUnheard := func(m fs.NodeStatus) bool { return m.ID == n.ID && m.State == fs.NodeUnknown }
+		if j := slices.IndexFunc(s.Nodes, isUnheard); j >= 0 {
+			s.Nodes[j].State = fs.NodeAlive
 		}
 		for _, in := range n.Status.Incidents {
 			if !slices.ContainsFunc(s.Incidents,

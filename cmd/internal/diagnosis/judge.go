@@ -30,7 +30,7 @@ var severities = map[string]Severity{
 	"metadata-full": Critical, "mirror-stopped": Critical, "mount-dead": Critical, "mount-hangs": Critical,
 
 	"catching-up": Unknown, "node-silent": Unknown, "data-uncounted": Unknown, "disk-opening": Unknown,
-	"copies-unknown": Unknown, "quotas-unknown": Unknown,
+	"copies-unknown": Unknown, "quotas-unknown": Unknown, "node-unheard": Unknown,
 }
 
 // Finding is one problem. Its JSON form is public.

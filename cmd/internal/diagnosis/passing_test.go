@@ -73,7 +73,7 @@ func TestMaintenance_QuietsItsEffectsUntilAnotherNodeFails(t *testing.T) {
 
 func TestSlowLeader_GivesWayOnlyToABetterVoter(t *testing.T) {
 	x := healthy("a", "b", "c")
-	slow, fast := []fs.Probe{{Part: fs.PartLink, Took: time.Second}}, []fs.Probe{{Part: fs.PartLink}}
+	slow, fast := []fs.Probe{{Part: fs.PartLink, Took: time.Second}}, []fs.Probe{{Part: fs.PartMetadataDisk, Took: 1}}
 	for _, c := range []struct {
 		a, b, c []fs.Probe
 		want    fs.NodeID
@@ -82,5 +82,13 @@ func TestSlowLeader_GivesWayOnlyToABetterVoter(t *testing.T) {
 		if got := x.Successor(); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
+	}
+}
+
+func TestNodesThatAnswer_AreNotCalledDeadBeforeGossipKnowsThem(t *testing.T) {
+	x := healthy("a", "b", "c")
+	x.Status.Nodes[2].State = fs.NodeUnknown
+	if got := names(x.Findings()); !slices.Equal(got, []string{"node-unheard c"}) {
+		t.Error(got)
 	}
 }

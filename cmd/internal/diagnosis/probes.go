@@ -57,12 +57,17 @@ func lacksDataDirectory(s *fs.Status) bool {
 	})
 }
 
-// isSlow reports whether a node is slow on its link, or on the disk with its log.
-func isSlow(s *fs.Status) bool {
-	return slices.ContainsFunc(s.Probes, func(p fs.Probe) bool {
-		return p.Part == fs.PartLink && p.Took > roundTripMax || p.Part == fs.PartMetadataDisk && p.Took > syncTimeMax
-	})
+// took returns 0 for an older node, and until a node has tried the part three times.
+func took(s *fs.Status, part fs.ProbedPart) time.Duration {
+	if i := slices.IndexFunc(s.Probes, func(p fs.Probe) bool { return p.Part == part }); i >= 0 {
+		return s.Probes[i].Took
+	}
+	return 0
 }
+
+func hasSlowLink(s *fs.Status) bool { return took(s, fs.PartLink) > roundTripMax }
+
+func isSlow(s *fs.Status) bool { return hasSlowLink(s) || took(s, fs.PartMetadataDisk) > syncTimeMax }
 
 // Successor returns a voter that should replace a slow leader, for which all calls wait. It returns ""
 // if the leader is not slow, or no other voter is known to be better.
@@ -77,5 +82,4 @@ func (x *Examination) Successor() fs.NodeID {
 	return ""
 }
 
-// isKnownAsFast is false for an older node, which has no probes.
-func isKnownAsFast(s *fs.Status) bool { return len(s.Probes) > 0 && !isSlow(s) }
+func isKnownAsFast(s *fs.Status) bool { return took(s, fs.PartMetadataDisk) > 0 && !isSlow(s) }

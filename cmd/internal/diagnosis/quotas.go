@@ -68,14 +68,6 @@ func (x *Examination) ReadQuotas(read QuotaReader) error {
 	return nil
 }
 
-// FullQuotas returns the quotas of which more than 90 % of the bytes or inodes are used, the fullest
-// first.
-func FullQuotas(read QuotaReader) ([]fs.Quota, error) {
-	var x Examination
-	err := x.ReadQuotas(read)
-	return x.FullQuotas, err
-}
-
 // Fullness returns the share that is used of the limit that is closer. It may be more than 1.
 func Fullness(q *fs.Quota) float64 {
 	return max(share(q.Used.Bytes, q.Limits.Bytes), share(q.Used.Inodes, q.Limits.Inodes))

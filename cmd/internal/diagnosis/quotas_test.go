@@ -19,9 +19,11 @@ func TestQuotasAbove90Percent_AreAlarmsAndTheFullestComeFirst(t *testing.T) {
 	add("/bytes", fs.QuotaCounting, fs.Usage{Bytes: 91, Inodes: 1}, fs.Limits{Bytes: 100, Inodes: 10})
 	add("/in\x1bodes", fs.QuotaCounted, fs.Usage{Bytes: 95, Inodes: 12}, fs.Limits{Bytes: 100, Inodes: 10})
 	add("/removed", fs.QuotaLeaving, fs.Usage{Bytes: 100}, fs.Limits{Bytes: 100})
-	full, err := FullQuotas(func(after fs.QuotaID, limit int, _ bool) ([]fs.Quota, error) {
+	var x Examination
+	err := x.ReadQuotas(func(after fs.QuotaID, limit int, _ bool) ([]fs.Quota, error) {
 		return all[after.Number:min(len(all), int(after.Number)+limit)], nil
 	})
+	full := x.FullQuotas
 	var got []string
 	for _, f := range QuotaAlarms(full) {
 		got = append(got, f.Name+" "+f.Cause)

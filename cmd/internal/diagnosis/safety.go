@@ -31,8 +31,8 @@ func doubtOf(n *NodeAnswer) string {
 		return "is still opening a disk"
 	case hasDisk(n.Status, fs.DiskHangs):
 		return "has a disk that hangs"
-	case isSlow(n.Status):
-		return "is too slow to stand in for another"
+	case hasSlowLink(n.Status):
+		return "has a slow link"
 	case lacksDataDirectory(n.Status):
 		return "cannot write to its data directory"
 	case n.Status.Upkeep.Missing > 0:

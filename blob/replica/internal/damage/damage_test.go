@@ -82,3 +82,18 @@ func TestBlobOnAFailedDisk_IsSoughtAgainAfterLongerAndLongerPauses(t *testing.T)
 		}
 	})
 }
+
+func TestAwaitedCopies_DoNotCountAsLostAfterARestart(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "damaged")
+	var l, read List
+	must.Succeed(t, l.Open(file))
+	for _, counter := range []uint64{1, 2, 3, 1000} {
+		l.Await(fs.BlobID{Counter: counter})
+	}
+	l.Add(fs.BlobID{Counter: 2})
+	l.Remove(fs.BlobID{Counter: 3})
+	must.Succeed(t, l.Save(), read.Open(file))
+	if read.Len() != 3 || read.Lost() != 1 {
+		t.Errorf("%d of %d copies count as lost, want 1 of 3", read.Lost(), read.Len())
+	}
+}

@@ -18,13 +18,13 @@ import (
 type List struct {
 	mu      sync.Mutex
 	ids     Set
-	awaited Set // those of ids that only wait for a failed disk; not in the file
+	awaited Set // those of ids that only wait for a failed disk
 	file    string
 	changed bool // since the last Save
 }
 
 // The file has three little-endian numbers for each word of the Set (session, counter, bits), and
-// then their CRC-32.
+// then their CRC-32. If a word occurs twice, the first has its awaited copies; 0.3.0 keeps only the second.
 const wordBytes = 3 * 8
 
 // Open reads an empty list from its file, which need not exist. After an error the list stays
@@ -50,16 +50,20 @@ func (l *List) decode(data []byte) error {
 		return fmt.Errorf("read %s: wrong checksum: %w", l.file, fs.ErrCorrupt)
 	}
 	for b := range slices.Chunk(data[:end], wordBytes) {
-		l.ids.put(fs.BlobID{Session: fs.SessionID(le.Uint64(b)), Counter: le.Uint64(b[8:])}, le.Uint64(b[16:]))
+		word := fs.BlobID{Session: fs.SessionID(le.Uint64(b)), Counter: le.Uint64(b[8:])}
+		l.awaited.put(word, l.ids.words[word])
+		l.ids.put(word, le.Uint64(b[16:]))
 	}
 	return nil
 }
 
 func (l *List) encode() []byte {
 	le, data := binary.LittleEndian, make([]byte, 0, len(l.ids.words)*wordBytes+crc32.Size)
-	for word, value := range l.ids.words {
-		for _, n := range []uint64{uint64(word.Session), word.Counter, value} {
-			data = le.AppendUint64(data, n)
+	for _, set := range []*Set{&l.awaited, &l.ids} {
+		for word, value := range set.words {
+			for _, n := range []uint64{uint64(word.Session), word.Counter, value} {
+				data = le.AppendUint64(data, n)
+			}
 		}
 	}
 	return le.AppendUint32(data, crc32.ChecksumIEEE(data))
@@ -99,7 +103,7 @@ func (l *List) Len() int {
 func (l *List) Add(id fs.BlobID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.changed = l.changed || !l.ids.Has(id)
+	l.changed = l.changed || !l.ids.Has(id) || l.awaited.Has(id)
 	l.ids.Add(id)
 	l.awaited.Remove(id)
 }
@@ -108,7 +112,7 @@ func (l *List) Add(id fs.BlobID) {
 func (l *List) Await(id fs.BlobID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.changed = l.changed || !l.ids.Has(id)
+	l.changed = l.changed || !l.awaited.Has(id)
 	l.ids.Add(id)
 	l.awaited.Add(id)
 }

@@ -57,7 +57,9 @@ func (in *Inspector) healOrRecord(ctx context.Context, id fs.BlobID, fault error
 			"and no other disk of this node has space; the node waits for the disk", "blob", id.String())
 	default:
 		in.Damage.Add(id)
-		in.unhealed.Store(&id)
+		if in.unhealed.Load() == nil || !in.isBeyondRepair(id) {
+			in.unhealed.Store(&id)
+		}
 		in.Counters.Lost.Add(1)
 		in.Log.Log(ctx, levelWithin(in.failuresLogged, slog.LevelError),
 			`this node's copy of a blob is missing or damaged and could not be replaced; "dfs fsck" names the files`,

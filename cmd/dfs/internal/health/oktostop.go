@@ -154,8 +154,14 @@ func (q *question) objections(x *diagnosis.Examination, count diagnosis.Counter)
 	return x.Objections(d, count), nil
 }
 
-// objectionsToAny returns the objections for the first member that may not stop.
+// objectionsToAny returns the objections for the first member that may not stop. It has no blobs counted
+// while a node starts, because Kubernetes asks every ten seconds.
 func (q *question) objectionsToAny(x *diagnosis.Examination, count diagnosis.Counter) (list []string) {
+	for _, f := range x.Judge() {
+		if f.Name == "disk-opening" || f.Name == "copies-unknown" {
+			list = append(list, f.Cause)
+		}
+	}
 	for _, n := range x.Status.Nodes {
 		if n.Member && len(list) == 0 {
 			for _, why := range x.Objections(&diagnosis.Departure{Nodes: []fs.NodeID{n.ID}, ForGood: q.forGood}, count) {

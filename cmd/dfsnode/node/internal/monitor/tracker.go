@@ -90,6 +90,10 @@ func mayLast(x *diagnosis.Examination, k key) bool {
 	if k.name == "data-unavailable" || k.name == "no-place" {
 		return !x.Status.Relocation.Counted
 	}
+	isBack := func(n fs.NodeStatus) bool { return string(n.ID) == k.subject && n.State == fs.NodeAlive }
+	if k.name == fs.NameNodeDown && slices.ContainsFunc(x.Status.Nodes, isBack) {
+		return false // a connection to it may take longer to come back than a node that flaps stays up
+	}
 	return x.HasQuotaFinding(k.name, k.subject) || isSilent(x, k.subject)
 }
 
