@@ -21,8 +21,10 @@ var fixedSeeds = test{"./test/sim", "^TestSimulation$/FixedSeeds"}
 // storedPlan returns the test that runs a plan of test/sim/testdata.
 func storedPlan(name string) test { return test{"./test/sim", "^TestSimulation$/Plans/^" + name + "$"} }
 
-// inDrill returns the test that runs the fixed seeds of a drill.
-func inDrill(name string) test { return test{"./test/sim", "^TestSimulation$/Drills/^" + name + "$"} }
+// inWorkout returns the test that runs the fixed seeds of a workout.
+func inWorkout(name string) test {
+	return test{"./test/sim", "^TestSimulation$/Workouts/^" + name + "$"}
+}
 
 // build has the test programs with all faults.
 type build struct {

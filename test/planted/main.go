@@ -26,7 +26,7 @@ func allFaults() []fault {
 	for _, b := range bugs {
 		list = append(list, fault{b.what, test{b.pkg, b.run}, []edit{{b.file, b.code, b.bad}}})
 	}
-	return slices.Concat(list, pastFaults, rareFaults, observedFaults, mountFaults, blindFaults, healthFaults, drillFaults)
+	return slices.Concat(list, pastFaults, rareFaults, observedFaults, mountFaults, blindFaults, healthFaults, workoutFaults)
 }
 
 func main() {

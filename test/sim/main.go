@@ -26,7 +26,7 @@ var (
 	seed     = flag.Uint64("seed", 0, "run only this seed")
 	planFile = flag.String("plan", "", "run only the plan in this `file`")
 	first    = flag.Uint64("from", 0, "the first seed of a search; 0: a random one")
-	with     = flag.String("with", "", "search only the seeds of this `feature` or drill; also: drills, whole-system")
+	with     = flag.String("with", "", "search only the seeds of this `feature` or workout; also: workouts, whole-system")
 	ops      = flag.Int("ops", longRun, "end a search after so many operations")
 	limit    = flag.Duration("time", 0, "end a search after this time instead")
 	failures = flag.Int("failures", 1, "end a search after so many failures")
@@ -52,7 +52,7 @@ func run(ctx context.Context) error {
 	if flag.NArg() > 0 {
 		return fmt.Errorf("%q is no flag; -help lists them", flag.Arg(0))
 	}
-	if runner.SelectsDrills(*with) {
+	if runner.SelectsWorkouts(*with) {
 		*limit = cmp.Or(*limit, time.Minute)
 	} else if *with != "" && *with != runner.WholeSystem && !slices.Contains(world.Expected(), "feature "+*with) {
 		return fmt.Errorf("there is no feature %q; test/sim/internal/world/draw.go lists them", *with)

@@ -35,8 +35,8 @@ func TestSimulation(t *testing.T) {
 	t.Run("FixedSeedsPassAndReachEverything", func(t *testing.T) { testFixedSeeds(t, program) })
 	t.Run("OneSeedGivesTheSameSteps", func(t *testing.T) { testRepetition(t, program) })
 	t.Run("PlansThatHaveFoundFaultsPass", func(t *testing.T) { testPlans(t, program) })
-	for _, d := range plan.Drills {
-		t.Run("Drills/"+d.Name, func(t *testing.T) { testDrill(t, program, d) })
+	for _, d := range plan.Workouts {
+		t.Run("Workouts/"+d.Name, func(t *testing.T) { testWorkout(t, program, d) })
 	}
 }
 
@@ -51,8 +51,8 @@ func runSeeds(t *testing.T, program *runner.Program, seeds int) *runner.Summary 
 	return s
 }
 
-func testDrill(t *testing.T, program *runner.Program, d plan.Drill) {
-	s := program.Search(1, d.Name, func(s *runner.Summary) bool { return s.Drills < d.Fixed && len(s.Failures) == 0 })
+func testWorkout(t *testing.T, program *runner.Program, d plan.Workout) {
+	s := program.Search(1, d.Name, func(s *runner.Summary) bool { return s.Workouts < d.Fixed && len(s.Failures) == 0 })
 	for seed, failure := range s.Failures {
 		t.Errorf("make sim SEED=%d: %s", seed, failure)
 	}
@@ -74,8 +74,8 @@ func testRepetition(t *testing.T, program *runner.Program) {
 	var seeds []uint64
 	for seed := uint64(1001); seed <= 1100; seed++ {
 		seeds = append(seeds, seed)
-		if drill := plan.DrawDrill(plan.DrillSeeds + seed); seed <= 1030 && !plan.FindDrill(drill.Drill).IsReal {
-			seeds = append(seeds, drill.Seed)
+		if workout := plan.DrawWorkout(plan.WorkoutSeeds + seed); seed <= 1030 && !plan.FindWorkout(workout.Workout).IsReal {
+			seeds = append(seeds, workout.Seed)
 		}
 	}
 	for _, seed := range seeds {

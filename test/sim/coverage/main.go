@@ -42,8 +42,8 @@ func run() error {
 	if err := errors.Join(badFlag, noRoot, os.Chdir(root)); err != nil {
 		return err
 	}
-	if runner.SelectsDrills(*with) {
-		return errors.New("drills count no operations; -with needs a feature")
+	if runner.SelectsWorkouts(*with) {
+		return errors.New("workouts count no operations; -with needs a feature")
 	}
 	named, err := readRecord(filepath.Join(root, "test/sim/coverage/testdata"))
 	if err != nil {

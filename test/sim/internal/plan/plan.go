@@ -17,7 +17,7 @@ const (
 // Plan determines a run completely.
 type Plan struct {
 	Seed     uint64 // chooses all delays, and so the order of messages and goroutines
-	Drill    string // empty: the whole system runs
+	Workout  string // empty: the whole system runs
 	Features []Feature
 	Steps    []Step
 	Stalls   []Stall // these happen even without the feature that draws stalls
@@ -80,8 +80,8 @@ func CallerName(caller int) string { return fmt.Sprintf("%c%d", 'a'+caller/2, 1+
 func (p *Plan) String() string {
 	var b strings.Builder
 	fmt.Fprintln(&b, "seed", p.Seed)
-	if p.Drill != "" {
-		fmt.Fprintln(&b, "drill", p.Drill)
+	if p.Workout != "" {
+		fmt.Fprintln(&b, "workout", p.Workout)
 	}
 	for _, f := range p.Features {
 		fmt.Fprintln(&b, "with", f)
@@ -105,8 +105,8 @@ func Parse(text string) (*Plan, error) {
 		case len(words) == 0:
 		case len(words) == 2 && words[0] == "seed":
 			_, err = fmt.Sscan(words[1], &p.Seed)
-		case len(words) == 2 && words[0] == "drill":
-			p.Drill = words[1]
+		case len(words) == 2 && words[0] == "workout":
+			p.Workout = words[1]
 		case len(words) == 2 && words[0] == "with":
 			p.Features = append(p.Features, Feature(words[1]))
 		case len(words) == 2 && words[0] == "stall":

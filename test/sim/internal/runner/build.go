@@ -85,7 +85,7 @@ func findGo() (string, error) {
 
 func (p *Program) path() string { return filepath.Join(p.dir, "worker") }
 
-// realPath returns the worker for the drills in real time. It is built at its first use, because
+// realPath returns the worker for the workouts in real time. It is built at its first use, because
 // most tests need none.
 func (p *Program) realPath() (string, error) {
 	p.building.Lock()
@@ -97,7 +97,7 @@ func (p *Program) realPath() (string, error) {
 	cmd := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-overlay", p.planted, "-o", path,
 		"dfs/test/sim/internal/realworker")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the drills: %w\n%s", err, out)
+		return "", fmt.Errorf("build the workouts: %w\n%s", err, out)
 	}
 	return path, nil
 }

@@ -15,27 +15,27 @@ import (
 
 // Summary adds up many runs.
 type Summary struct {
-	Seeds, Calls int // without the drills
-	Drills       int
+	Seeds, Calls int // without the workouts
+	Workouts     int
 	CPU          time.Duration
 	Reached      map[string]int
 	Runs         map[string]int    // how many have reached each key of Reached
 	Failures     map[uint64]string // by seed
 }
 
-// These select the seeds of a search, as the name of a feature or of a drill does.
+// These select the seeds of a search, as the name of a feature or of a workout does.
 const (
 	WholeSystem = "whole-system"
-	AllDrills   = "drills"
+	AllWorkouts = "workouts"
 )
 
-// seedsFrom returns a source of the seeds that with selects, or of all if it is empty. A drill follows
+// seedsFrom returns a source of the seeds that with selects, or of all if it is empty. A workout follows
 // each run of the whole system.
 func seedsFrom(first uint64, with string) (next func() uint64) {
 	count := uint64(0)
 	return func() uint64 {
 		for {
-			seed := first%plan.DrillSeeds + count/2 + count%2*plan.DrillSeeds
+			seed := first%plan.WorkoutSeeds + count/2 + count%2*plan.WorkoutSeeds
 			if count++; isSelected(seed, with) {
 				return seed
 			}
@@ -44,22 +44,24 @@ func seedsFrom(first uint64, with string) (next func() uint64) {
 }
 
 func isSelected(seed uint64, with string) bool {
-	switch isDrill := seed >= plan.DrillSeeds; {
+	switch isWorkout := seed >= plan.WorkoutSeeds; {
 	case with == "":
 		return true
 	case with == WholeSystem:
-		return !isDrill
-	case with == AllDrills:
-		return isDrill
-	case plan.FindDrill(with).Name != "":
-		return isDrill && plan.DrawDrill(seed).Drill == with
+		return !isWorkout
+	case with == AllWorkouts:
+		return isWorkout
+	case plan.FindWorkout(with).Name != "":
+		return isWorkout && plan.DrawWorkout(seed).Workout == with
 	default:
-		return !isDrill && world.Draw(seed).Has(plan.Feature(with))
+		return !isWorkout && world.Draw(seed).Has(plan.Feature(with))
 	}
 }
 
-// SelectsDrills reports whether a search runs nothing but drills, and so counts no operations.
-func SelectsDrills(with string) bool { return with == AllDrills || plan.FindDrill(with).Name != "" }
+// SelectsWorkouts reports whether a search runs nothing but workouts, and so counts no operations.
+func SelectsWorkouts(with string) bool {
+	return with == AllWorkouts || plan.FindWorkout(with).Name != ""
+}
 
 // Search runs the seeds from first on that with selects, on all processors, for as long as more returns true.
 func (p *Program) Search(first uint64, with string, more func(*Summary) bool) *Summary {
@@ -74,10 +76,10 @@ func (p *Program) Search(first uint64, with string, more func(*Summary) bool) *S
 			defer mu.Unlock()
 			for more(s) {
 				seed := next()
-				if seed < plan.DrillSeeds {
+				if seed < plan.WorkoutSeeds {
 					s.Seeds++
 				} else {
-					s.Drills++
+					s.Workouts++
 				}
 				mu.Unlock()
 				result := w.Run(plan.Request{Seed: seed})
@@ -126,7 +128,7 @@ func (s *Summary) Excuses() string {
 }
 
 func (s *Summary) String() string {
-	return fmt.Sprintf("%d seeds and %d drills, %d failed; %d operations, %.0f a second on one core",
-		s.Seeds, s.Drills, len(s.Failures), s.Calls,
+	return fmt.Sprintf("%d seeds and %d workouts, %d failed; %d operations, %.0f a second on one core",
+		s.Seeds, s.Workouts, len(s.Failures), s.Calls,
 		float64(s.Calls)/s.CPU.Seconds())
 }

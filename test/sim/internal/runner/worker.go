@@ -66,10 +66,10 @@ func (w *Worker) Run(r plan.Request) (result plan.Result) {
 }
 
 func needsRealTime(r plan.Request) bool {
-	if r.Plan == nil && r.Seed >= plan.DrillSeeds {
-		r.Plan = plan.DrawDrill(r.Seed)
+	if r.Plan == nil && r.Seed >= plan.WorkoutSeeds {
+		r.Plan = plan.DrawWorkout(r.Seed)
 	}
-	return r.Plan != nil && plan.FindDrill(r.Plan.Drill).IsReal
+	return r.Plan != nil && plan.FindWorkout(r.Plan.Workout).IsReal
 }
 
 func (w *Worker) start() (err error) {

@@ -11,7 +11,7 @@ import (
 // limit is a constant of the product that no run is large enough to reach.
 type limit struct {
 	file, before, name string // the use of the constant is the text before, followed by its name
-	most               int    // of the smaller values; 0: package rules and the drills set them
+	most               int    // of the smaller values; 0: package rules and the workouts set them
 }
 
 var limits = []limit{

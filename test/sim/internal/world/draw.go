@@ -170,10 +170,10 @@ func find(kinds []kind, name string) *kind {
 
 // Validate returns an error if a plan has an unknown feature or step.
 func Validate(p *plan.Plan) error {
-	if plan.FindDrill(p.Drill).Name != p.Drill {
-		return fmt.Errorf("there is no drill %q; test/sim/internal/plan/drills.go lists them", p.Drill)
+	if plan.FindWorkout(p.Workout).Name != p.Workout {
+		return fmt.Errorf("there is no workout %q; test/sim/internal/plan/workouts.go lists them", p.Workout)
 	}
-	if p.Drill != "" {
+	if p.Workout != "" {
 		return nil
 	}
 	known := Expected()
@@ -231,8 +231,8 @@ func RunsMin(what string, runs int) int { return max(1, rareMeetings[what]*runs/
 // how frequent they are. A run with few kinds of steps reaches states that a run with all of them
 // hardly does (Groce and others, "Swarm Testing", 2012).
 func Draw(seed uint64) *plan.Plan {
-	if seed >= plan.DrillSeeds {
-		return plan.DrawDrill(seed)
+	if seed >= plan.WorkoutSeeds {
+		return plan.DrawWorkout(seed)
 	}
 	d, p := rand.New(rand.NewPCG(seed, 0)), &plan.Plan{Seed: seed}
 	if seed%turnsEvery == 0 {

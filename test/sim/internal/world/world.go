@@ -81,8 +81,8 @@ type world struct {
 
 // Run carries out a plan, inside a synctest bubble.
 func Run(p *plan.Plan, cfg Config) plan.Result {
-	if p.Drill != "" {
-		return runDrill(p, cfg)
+	if p.Workout != "" {
+		return runWorkout(p, cfg)
 	}
 	env := cluster.NewEnv(p.Seed, cfg.Trace)
 	life, end := context.WithCancel(context.Background())

@@ -1,4 +1,4 @@
-// Package tables has the drills of the pure state machines: the replicated state, and both halves of
+// Package tables has the workouts of the pure state machines: the replicated state, and both halves of
 // the lease protocol. They need neither goroutines nor time.
 package tables
 
@@ -10,12 +10,12 @@ import (
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
 	"dfs/test/must"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // machine is a state without a leader.
 type machine struct {
-	*drill.Run
+	*workout.Run
 	kv    *state.Memory
 	index uint64
 }
@@ -43,7 +43,7 @@ func asLogged(cmd command.Command) command.Command {
 
 // Commands applies all kinds of commands, also invalid ones, to the state machine and to the model of
 // package statetest. A mount that knows some of the records must predict the same results.
-func Commands(r *drill.Run) {
+func Commands(r *workout.Run) {
 	m, model, g := &machine{Run: r, kv: state.NewMemory()}, statetest.NewModel(), statetest.NewGenerator(r.IntN)
 	g.Remaps, g.EnableQuotas = true, r.OneIn(2)
 	r.Add("command", 1, func() {

@@ -10,7 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/test/must"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // duty says whether the next call of some kind has to report a loss.
@@ -59,8 +59,8 @@ type losses struct {
 
 // Losses lets one mount lose its work again and again. The cluster's state shows what is lost, and
 // each reader must be told, whatever crashes and upgrades come in between.
-func Losses(r *drill.Run) {
-	l := &losses{site: newSite(r, 1, vfs.Config{InlineMax: drill.Pick(r, 0, -1), FlushAge: drill.Pick(r, 0, 20*time.Millisecond),
+func Losses(r *workout.Run) {
+	l := &losses{site: newSite(r, 1, vfs.Config{InlineMax: workout.Pick(r, 0, -1), FlushAge: workout.Pick(r, 0, 20*time.Millisecond),
 		WriteThrough: r.OneIn(5)}), dir: &ledgerFile{ino: fs.RootIno}}
 	l.mount = l.mounts[0]
 	for i := range 1 + r.IntN(3) {
@@ -69,11 +69,11 @@ func Losses(r *drill.Run) {
 		l.jobs = append(l.jobs, &job{id: vfs.Job(i + 1), ctx: vfs.WithJob(r.Ctx, vfs.Job(i+1))})
 	}
 	on := func(step func(*ledgerFile, *job)) func() {
-		return func() { step(drill.Pick(r, l.files...), drill.Pick(r, l.jobs...)) }
+		return func() { step(workout.Pick(r, l.files...), workout.Pick(r, l.jobs...)) }
 	}
 	r.Add("write", 12, on(l.write))
 	r.Add("crash", 4, func() { l.mount.restart(); l.assess() })
-	r.Add("wait", 2, func() { time.Sleep(drill.Pick(r, jobFailsFor/2, jobFailsFor+2*time.Second)) })
+	r.Add("wait", 2, func() { time.Sleep(workout.Pick(r, jobFailsFor/2, jobFailsFor+2*time.Second)) })
 	r.MayAdd("chown", 8, on(l.chown))
 	r.MayAdd("mkdir", 4, on(l.mkdir))
 	r.MayAdd("close", 3, on(func(f *ledgerFile, _ *job) { l.close(f) }))

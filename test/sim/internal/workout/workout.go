@@ -1,7 +1,7 @@
-// Package drill is the frame of the runs that drive one part of the product with many random steps,
-// and compare each result with a plain model. A drill sets its subject up, adds its kinds of steps,
+// Package workout is the frame of the runs that drive one part of the product with many random steps,
+// and compare each result with a plain model. A workout sets its subject up, adds its kinds of steps,
 // and calls Repeat. See DESIGN.md.
-package drill
+package workout
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 	"dfs/test/sim/internal/plan"
 )
 
-// Run is one run of a drill.
+// Run is one run of a workout.
 type Run struct {
 	*rand.Rand // seeded anew for each step, so that shrinking leaves the choices of other steps alone
 	Env        *cluster.Env
@@ -33,13 +33,13 @@ type kind struct {
 }
 
 // Do carries out a plan. abort is called at the first failure, and must end the process.
-func Do(drill func(*Run), p *plan.Plan, env *cluster.Env, dir string, abort func(plan.Result)) plan.Result {
+func Do(workout func(*Run), p *plan.Plan, env *cluster.Env, dir string, abort func(plan.Result)) plan.Result {
 	ctx, end := context.WithCancel(context.Background())
 	defer end()
 	source := rand.NewPCG(p.Seed, 2)
 	r := &Run{Rand: rand.New(source), Env: env, Ctx: ctx, Dir: dir, plan: p, abort: abort, source: source}
-	defer time.AfterFunc(3*time.Hour, func() { r.Failf("hang: the drill %s does not end", p.Drill) }).Stop()
-	drill(r)
+	defer time.AfterFunc(3*time.Hour, func() { r.Failf("hang: the workout %s does not end", p.Workout) }).Stop()
+	workout(r)
 	return plan.Result{Digest: env.Digest}
 }
 

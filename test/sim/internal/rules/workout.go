@@ -7,25 +7,25 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/test/must"
-	"dfs/test/sim/internal/drill"
 	"dfs/test/sim/internal/plan"
+	"dfs/test/sim/internal/workout"
 )
 
-// drillKinds are the steps that only Drill takes.
-var drillKinds = []kind{
+// workoutKinds are the steps that only Workout takes.
+var workoutKinds = []kind{
 	{"tmpfile", 5, (*step).tmpfile}, {"publish", 5, (*step).publish}, {"exchange", 10, (*step).exchange},
 	{"shut-out", 5, (*step).shutOut}, {"guarded-name", 5, (*step).guardedName}, {"watched", 10, (*step).watched},
 	{"leaseless", 4, (*step).leaseless},
 }
 
-// Drill takes few kinds of steps on few mounts, so that these meet each other often.
-func Drill(d *drill.Run) {
+// Workout takes few kinds of steps on few mounts, so that these meet each other often.
+func Workout(d *workout.Run) {
 	r := Start(d.Ctx, d.Env, Config{Trash: d.OneIn(2), WriteThrough: d.OneIn(4), NoInline: d.OneIn(2),
 		ShortReplies: d.OneIn(3), Failf: d.Failf})
 	callers := []int{0, 1 + d.IntN(4), 2 + d.IntN(3)}
 	add := func(k kind, weight int) {
 		d.Add(k.name, weight, func() {
-			k.run(r.newStep(plan.Step{Caller: drill.Pick(d, callers...), Args: plan.Args{d.IntN(1 << 30)}}))
+			k.run(r.newStep(plan.Step{Caller: workout.Pick(d, callers...), Args: plan.Args{d.IntN(1 << 30)}}))
 		})
 	}
 	for _, k := range kinds {
@@ -35,7 +35,7 @@ func Drill(d *drill.Run) {
 			add(k, 4)
 		}
 	}
-	for _, k := range drillKinds {
+	for _, k := range workoutKinds {
 		if d.OneIn(2) {
 			add(k, k.weight)
 		}

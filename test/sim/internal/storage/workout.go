@@ -21,12 +21,12 @@ import (
 	"dfs/test/knob"
 	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // upkeep has one mount, which writes only while no fault lasts.
 type upkeep struct {
-	*drill.Run
+	*workout.Run
 	nodes  *Nodes
 	client *Client
 	mount  *vfs.FS
@@ -43,13 +43,13 @@ type storedFile struct {
 	data []byte
 }
 
-var drillFaults = []func(Fault){Fault.StallDisks, Fault.FillDisks, Fault.FlakeDisks, Fault.ReplaceDisk, Fault.UnplugDisks,
+var workoutFaults = []func(Fault){Fault.StallDisks, Fault.FillDisks, Fault.FlakeDisks, Fault.ReplaceDisk, Fault.UnplugDisks,
 	Fault.DrainDisk, Fault.RestartDisk, Fault.Lag, Fault.DelayRequests, Fault.Recover, Fault.CutNode, Fault.KillNode,
 	Fault.KillNode, Fault.DrainNode, Fault.DrainNode}
 
-// Drill keeps the keepers busy. It changes policies and gives each change its time, while copies rot
+// Workout keeps the keepers busy. It changes policies and gives each change its time, while copies rot
 // and nodes fail. The usual checks judge each act.
-func Drill(r *drill.Run) {
+func Workout(r *workout.Run) {
 	u := &upkeep{Run: r}
 	u.start()
 	for range 3 {
@@ -64,11 +64,11 @@ func Drill(r *drill.Run) {
 	r.MayAdd("backup", 2, u.backup)
 	r.MayAdd("abandon", 2, u.abandon)
 	for range 1 + r.IntN(3) {
-		i := r.IntN(len(drillFaults))
+		i := r.IntN(len(workoutFaults))
 		r.Add(fmt.Sprint("fault ", i), 2, func() {
 			u.nodes.AwaitUpkeep(time.Second)
 			f := u.fault(cluster.Between(r.Rand, time.Second, 12*time.Second))
-			u.faults.Go(func() { f.Run(drillFaults[i]) })
+			u.faults.Go(func() { f.Run(workoutFaults[i]) })
 			if r.Pause(2 * time.Second); r.OneIn(2) {
 				u.abandon()
 			}
@@ -85,8 +85,8 @@ func (u *upkeep) start() {
 		}
 	}
 	u.nodes = New(u.Ctx, Config{Count: 4 + u.IntN(3), Disks: 1 + u.IntN(2), Zones: 1 + u.IntN(3), Dir: u.Dir, Failf: u.Failf,
-		Code:          drill.Pick(u.Run, stripe.Code{}, stripe.Code{Data: 2, Parity: 2}),
-		BalancedBytes: drill.Pick[uint64](u.Run, 0, 0, 0, 200<<10)})
+		Code:          workout.Pick(u.Run, stripe.Code{}, stripe.Code{Data: 2, Parity: 2}),
+		BalancedBytes: workout.Pick[uint64](u.Run, 0, 0, 0, 200<<10)})
 	c := cluster.New(u.Ctx, u.Env, cluster.Config{Level: state.NewestLevel, SessionTimeout: 10 * time.Minute, Nodes: u.nodes,
 		Applied: u.checkBackups})
 	u.nodes.Start(c)
@@ -110,8 +110,8 @@ func (u *upkeep) fault(lasts time.Duration) Fault {
 func (u *upkeep) write() {
 	u.faults.Wait()
 	for range 3 {
-		f := storedFile{Name: fs.Name{Dir: drill.Pick(u.Run, u.dirs...), Name: fmt.Sprint(len(u.files))},
-			data: u.Bytes(1 + u.IntN(drill.Pick(u.Run, 2000, 2000, 2000, 2000, 2000, 5*blob.ChunkSize/2)))}
+		f := storedFile{Name: fs.Name{Dir: workout.Pick(u.Run, u.dirs...), Name: fmt.Sprint(len(u.files))},
+			data: u.Bytes(1 + u.IntN(workout.Pick(u.Run, 2000, 2000, 2000, 2000, 2000, 5*blob.ChunkSize/2)))}
 		_, h, err := u.mount.Create(u.Ctx, vfs.Caller{}, f.Dir, f.Name.Name, 0o644, syscall.O_WRONLY)
 		u.Must("error", err)
 		_, err = h.Write(u.Ctx, f.data, 0)
@@ -134,10 +134,10 @@ func (u *upkeep) shorten() {
 }
 
 func (u *upkeep) setPolicy() {
-	p := drill.Pick(u.Run, fs.Policy{Replicas: 2, Code: "2+1"}, fs.Policy{Replicas: 2, Code: "3+1"}, fs.Policy{Replicas: 3, Code: "2+2"},
-		fs.Policy{Replicas: 2 + u.IntN(3)}, fs.Policy{Code: fs.PolicyOff}, fs.Policy{Placement: drill.Pick(u.Run, "z0", "z0,z1")},
-		fs.Policy{Compress: drill.Pick(u.Run, fs.PolicyOn, fs.PolicyOff)}, fs.Policy{})
-	u.nodes.commit(&command.SetPolicy{Path: drill.Pick(u.Run, "", "/0", "/1"), Policy: p, Remove: p.IsZero()})
+	p := workout.Pick(u.Run, fs.Policy{Replicas: 2, Code: "2+1"}, fs.Policy{Replicas: 2, Code: "3+1"}, fs.Policy{Replicas: 3, Code: "2+2"},
+		fs.Policy{Replicas: 2 + u.IntN(3)}, fs.Policy{Code: fs.PolicyOff}, fs.Policy{Placement: workout.Pick(u.Run, "z0", "z0,z1")},
+		fs.Policy{Compress: workout.Pick(u.Run, fs.PolicyOn, fs.PolicyOff)}, fs.Policy{})
+	u.nodes.commit(&command.SetPolicy{Path: workout.Pick(u.Run, "", "/0", "/1"), Policy: p, Remove: p.IsZero()})
 }
 
 // backup begins a backup, or ends one.
@@ -180,7 +180,7 @@ func (u *upkeep) checkBackups(cmd command.Command, _ *state.Reply) {
 // read gets a part of a blob, which a node may have to compute.
 func (u *upkeep) read() {
 	if all := neededBlobs(u.nodes.View()); len(all) > 0 {
-		b := drill.Pick(u.Run, all...)
+		b := workout.Pick(u.Run, all...)
 		off := u.Uint32N(b.Length)
 		_, _ = u.client.Get(blob.WithTrim(u.Ctx), &b.BlobInfo, off, 1+u.Uint32N(b.Length-off)) // Get checks its result
 	}

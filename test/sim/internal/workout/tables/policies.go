@@ -7,7 +7,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // policyScan does the work of the leader's scanner. Other steps come between its reads and its commands.
@@ -19,14 +19,14 @@ type policyScan struct {
 }
 
 func (b *blobs) setPolicy() {
-	d := drill.Pick(b.Run, b.dirs...)
+	d := workout.Pick(b.Run, b.dirs...)
 	if !d.policy.IsZero() && b.OneIn(3) {
 		b.demand(&command.SetPolicy{Path: d.path, Remove: true})
 		d.policy = fs.Policy{}
 		return
 	}
-	p := fs.Policy{Replicas: 1 + b.IntN(fs.PolicyReplicasMax), Placement: drill.Pick(b.Run, "", "", "z0", "z1"),
-		Code: drill.Pick(b.Run, "", "", "2+1", fs.PolicyOff), Compress: drill.Pick(b.Run, "", fs.PolicyOn, fs.PolicyOff)}
+	p := fs.Policy{Replicas: 1 + b.IntN(fs.PolicyReplicasMax), Placement: workout.Pick(b.Run, "", "", "z0", "z1"),
+		Code: workout.Pick(b.Run, "", "", "2+1", fs.PolicyOff), Compress: workout.Pick(b.Run, "", fs.PolicyOn, fs.PolicyOff)}
 	if b.apply(&command.SetPolicy{Path: d.path, Policy: p}).Err != fs.CodeBusy { // the last one is still being removed
 		d.policy = p
 	}

@@ -19,7 +19,7 @@ import (
 	"dfs/fs"
 	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // server is a node with a store in memory.
@@ -31,7 +31,7 @@ type server struct {
 }
 
 type network struct {
-	*drill.Run
+	*workout.Run
 	servers map[fs.NodeID]*server
 	ids     []fs.NodeID
 	set     *replica.Set
@@ -43,7 +43,7 @@ type network struct {
 }
 
 // Network stages blobs through chains of real RPC servers that fail, and tries the guards of these servers.
-func Network(r *drill.Run) {
+func Network(r *workout.Run) {
 	n := &network{Run: r, servers: map[fs.NodeID]*server{}, last: &blob.Blob{}}
 	var members []fs.NodeInfo
 	for i := range 4 {
@@ -118,13 +118,13 @@ func (n *network) compute(_ context.Context, info *fs.BlobInfo, off, length uint
 // stage lets up to two nodes fail, so that enough are left.
 func (n *network) stage() {
 	for _, i := range n.Perm(len(n.ids))[:n.IntN(3)] {
-		at := drill.Pick(n.Run, "chain.accept", "chain.receive", "chain.forward", "chain.store", "chain.vote", "stage.before")
+		at := workout.Pick(n.Run, "chain.accept", "chain.receive", "chain.forward", "chain.store", "chain.vote", "stage.before")
 		n.Notef("node %s fails at %s", n.ids[i], at)
 		n.servers[n.ids[i]].failsAt.Store(at)
 		defer n.servers[n.ids[i]].failsAt.Store("")
 	}
 	b := blob.New(fs.BlobID{Session: 1, Counter: n.last.ID.Counter + 1},
-		n.Bytes(drill.Pick(n.Run, 1, 4*blob.ChunkSize)+n.IntN(2)*n.IntN(blob.ChunkSize)))
+		n.Bytes(workout.Pick(n.Run, 1, 4*blob.ChunkSize)+n.IntN(2)*n.IntN(blob.ChunkSize)))
 	tx := blob.Tx{ID: fs.TxID{Session: 1, Seq: n.Uint64()}, Epoch: 2}
 	voters, err := n.set.Stage(n.Ctx, tx, b)
 	if len(slices.Compact(slices.Sorted(slices.Values(voters)))) < cluster.MinReplicas {
@@ -138,13 +138,13 @@ func (n *network) stage() {
 }
 
 func (n *network) read() {
-	n.Must("error", readSome(drill.Pick(n.Run, n.Ctx, blob.WithFileRef(n.Ctx, readableFile)), n.Run, n.set.Get, n.last, n.voters...))
+	n.Must("error", readSome(workout.Pick(n.Run, n.Ctx, blob.WithFileRef(n.Ctx, readableFile)), n.Run, n.set.Get, n.last, n.voters...))
 }
 
 // damage demands that computed bytes serve a reader, but never pass for a copy.
 func (n *network) damage() {
 	s, info := n.servers[n.voters[0]], n.last.Info(nil)
-	s.store.Damage(info.ID, drill.Pick(n.Run, 0, info.Length-1))
+	s.store.Damage(info.ID, workout.Pick(n.Run, 0, info.Length-1))
 	_, err := blob.Verify(n.Ctx, s.Client, &info)
 	checkCode(n.Run, "the verification of a damaged copy", err, fs.ErrCorrupt)
 	_, err = s.Get(blob.WithOwnCopy(n.Ctx), &info, 0, info.Length)
@@ -158,7 +158,7 @@ func (n *network) refuse() {
 	_, err := s.Stage(n.Ctx, ended, n.last)
 	checkCode(n.Run, "a Stage of an ended session", err, fs.ErrFenced)
 	checkCode(n.Run, "a chain of an ended session",
-		s.StageFrom(n.Ctx, ended, n.last, drill.Pick(n.Run, "", n.voters[1]), ignore), fs.ErrFenced)
+		s.StageFrom(n.Ctx, ended, n.last, workout.Pick(n.Run, "", n.voters[1]), ignore), fs.ErrFenced)
 	checkCode(n.Run, "a Get for another file", readSome(blob.WithFileRef(n.Ctx, blob.FileRef{Ino: 9}), n.Run, s.Get, n.last), fs.ErrAccess)
 	checkCode(n.Run, "a forbidden Delete", s.Delete(n.Ctx, []fs.BlobID{n.last.ID}), fs.ErrPermission)
 	checkCode(n.Run, "a forbidden Drop", s.Drop(n.Ctx, []blob.Staged{{ID: n.last.ID}}), fs.ErrPermission)
@@ -188,7 +188,7 @@ func (n *network) sendTask() {
 	checkSame(n.Run, "task", []any{n.task, got}, []any{sent, n.result})
 }
 
-func random[T any](r *drill.Run) T {
+func random[T any](r *workout.Run) T {
 	v, _ := quick.Value(reflect.TypeFor[T](), rand.New(rand.NewSource(r.Int64())))
 	return v.Interface().(T)
 }

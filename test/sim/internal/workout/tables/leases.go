@@ -6,12 +6,12 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/lease"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // protocol connects a lease.Table with some Holders. Each step delivers one message.
 type protocol struct {
-	*drill.Run
+	*workout.Run
 	table   *lease.Table
 	term    uint64
 	inos    []fs.Ino
@@ -42,7 +42,7 @@ type leaseCall struct {
 }
 
 // Leases lets grants, revocations, releases and elections overtake each other.
-func Leases(r *drill.Run) {
+func Leases(r *workout.Run) {
 	p := &protocol{Run: r, inos: []fs.Ino{1, 2}[r.IntN(2):]}
 	for i := range 2 + r.IntN(2) {
 		p.holders = append(p.holders, &holder{Holder: lease.NewHolder(), id: fs.SessionID(i + 1)})
@@ -50,18 +50,18 @@ func Leases(r *drill.Run) {
 	}
 	p.elect()
 	on := func(step func(*holder, fs.Ino)) func() {
-		return func() { step(drill.Pick(r, p.holders...), drill.Pick(r, p.inos...)) }
+		return func() { step(workout.Pick(r, p.holders...), workout.Pick(r, p.inos...)) }
 	}
 	r.Add("call", 20, on(p.call))
 	r.Add("deliver", 40, p.deliver)
 	r.Add("stream", 40, on(p.stream))
 	r.Add("release", 40, on(p.release))
 	r.MayAdd("use", 10, on(p.use))
-	r.MayAdd("evict", 4, on(func(h *holder, ino fs.Ino) { h.Unwanted(ino, drill.Pick(r, lease.None, lease.Shared)) }))
+	r.MayAdd("evict", 4, on(func(h *holder, ino fs.Ino) { h.Unwanted(ino, workout.Pick(r, lease.None, lease.Shared)) }))
 	r.MayAdd("elect", 1, p.elect)
 	r.Repeat(p.check)
 	for left := 10_000; len(p.calls) > 0; left-- {
-		drill.Pick(r, p.deliver, on(p.stream), on(p.release))()
+		workout.Pick(r, p.deliver, on(p.stream), on(p.release))()
 		if p.check(); left == 0 {
 			r.Failf("hang: the request %+v is never decided", p.calls[0].Request)
 		}
@@ -80,7 +80,7 @@ func (p *protocol) call(h *holder, ino fs.Ino) {
 	if len(p.calls) > p.IntN(6) || p.table.Owes(h.id) {
 		return
 	}
-	r := drill.Pick(p.Run, lease.Request{Kind: lease.Look}, lease.Request{Kind: lease.Change},
+	r := workout.Pick(p.Run, lease.Request{Kind: lease.Look}, lease.Request{Kind: lease.Change},
 		lease.Request{Kind: lease.Hold, Mode: lease.Exclusive}, lease.Request{Kind: lease.Hold, Mode: lease.Shared, Page: p.OneIn(3)})
 	r.Session, r.Ino = h.id, ino
 	p.calls = append(p.calls, &leaseCall{Request: r, by: h, mark: h.Leave()})
@@ -135,7 +135,7 @@ func (p *protocol) stream(h *holder, _ fs.Ino) {
 }
 
 func (p *protocol) use(h *holder, ino fs.Ino) {
-	mode := drill.Pick(p.Run, lease.Shared, lease.Exclusive)
+	mode := workout.Pick(p.Run, lease.Shared, lease.Exclusive)
 	if u, ok := h.Begin(ino, mode, 0); ok {
 		h.uses = append(h.uses, use{u, ino, mode})
 	}

@@ -14,7 +14,7 @@ import (
 	"dfs/raftmeta/state"
 	"dfs/test/knob"
 	"dfs/test/must"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // file is a file as it must be.
@@ -46,11 +46,11 @@ type data struct {
 }
 
 // Data changes single bytes of files in all ways, one call at a time.
-func Data(r *drill.Run) {
-	d := &data{span: drill.Pick(r, 60, 600, 3*mapped.PageSize)}
+func Data(r *workout.Run) {
+	d := &data{span: workout.Pick(r, 60, 600, 3*mapped.PageSize)}
 	d.site = newSite(r, 2, vfs.Config{Mount: fs.Mount{Courteous: r.OneIn(2)}, WriteThrough: r.OneIn(5),
-		InlineMax: drill.Pick(r, 0, -1, d.span/20), BlobSize: drill.Pick(r, 0, d.span/3), CacheSize: drill.Pick(r, 0, d.span),
-		DirtyMax: drill.Pick(r, 0, 0, int64(d.span+500)), FlushAge: drill.Pick(r, 0, 20*time.Millisecond)})
+		InlineMax: workout.Pick(r, 0, -1, d.span/20), BlobSize: workout.Pick(r, 0, d.span/3), CacheSize: workout.Pick(r, 0, d.span),
+		DirtyMax: workout.Pick(r, 0, 0, int64(d.span+500)), FlushAge: workout.Pick(r, 0, 20*time.Millisecond)})
 	d.prepare()
 	r.Add("write", 25, d.write)
 	r.Add("read", 8, d.read)
@@ -91,7 +91,7 @@ func (d *data) prepare() {
 	if d.OneIn(3) { // the mounts must reserve space
 		d.Must("quota", d.cluster.Leader().SetQuota(d.Ctx, fs.QuotaOf{}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 16 << 20}}))
 	}
-	knob.Limits["cloneMin"], knob.Limits["fs.LayoutMax"] = d.span/5, drill.Pick(d.Run, fs.LayoutMax, 2+d.IntN(8))
+	knob.Limits["cloneMin"], knob.Limits["fs.LayoutMax"] = d.span/5, workout.Pick(d.Run, fs.LayoutMax, 2+d.IntN(8))
 	if d.span < mapped.PageSize && !d.OneIn(3) { // a write of spanMin bytes must fit
 		maps.Copy(knob.Limits, map[string]int{"spanMin": 3, "fs.ExtentsMax": 10, "fs.TxExtentsMax": 12, "tailStepExtents": 2})
 	}
@@ -100,7 +100,7 @@ func (d *data) prepare() {
 func (d *data) opened() *mapping { return d.mount.kernel[d.ino] }
 
 func (d *data) pickRange() (off, n int) {
-	return d.floor + d.IntN(d.span), 1 + d.IntN(drill.Pick(d.Run, 3, d.span/20, d.span/4, d.span))
+	return d.floor + d.IntN(d.span), 1 + d.IntN(workout.Pick(d.Run, 3, d.span/20, d.span/4, d.span))
 }
 
 // changed is called after each change of the data.
@@ -119,7 +119,7 @@ func (d *data) write() {
 }
 
 func (d *data) append() {
-	h := d.mount.open(d.ino, syscall.O_WRONLY|syscall.O_APPEND|drill.Pick[uint32](d.Run, 0, 0, syscall.O_SYNC))
+	h := d.mount.open(d.ino, syscall.O_WRONLY|syscall.O_APPEND|workout.Pick[uint32](d.Run, 0, 0, syscall.O_SYNC))
 	defer h.Release()
 	d.writeTo(h, 0, len(d.bytes), 1+d.IntN(d.span/20))
 }
@@ -137,7 +137,7 @@ func (d *data) writeTo(h *handle, asked, off, n int) {
 }
 
 func (d *data) truncate() {
-	op := fs.Setattr{Set: fs.SetSize, Size: uint64(drill.Pick(d.Run, 0, len(d.bytes), d.IntN(d.span), d.IntN(2*d.span))),
+	op := fs.Setattr{Set: fs.SetSize, Size: uint64(workout.Pick(d.Run, 0, len(d.bytes), d.IntN(d.span), d.IntN(2*d.span))),
 		KillPriv: d.OneIn(2)}
 	_, err := d.mount.Setattr(d.Ctx, d.ino, op)
 	d.resize(int(op.Size))
@@ -162,7 +162,7 @@ func (d *data) copy() {
 		return
 	}
 	off, n := d.pickRange()
-	op := fs.Clone{SrcOff: uint64(d.IntN(len(d.other.bytes))), DstOff: uint64(off), Len: uint64(drill.Pick(d.Run, n, 1<<18)),
+	op := fs.Clone{SrcOff: uint64(d.IntN(len(d.other.bytes))), DstOff: uint64(off), Len: uint64(workout.Pick(d.Run, n, 1<<18)),
 		KillPriv: d.OneIn(2)}
 	copyTo, want := d.mount.kernel[d.other.ino].CopyTo, d.other.bytes[op.SrcOff:min(int(op.SrcOff+op.Len), len(d.other.bytes))]
 	if d.OneIn(4) {
@@ -203,7 +203,7 @@ func (d *data) store() {
 	d.Notef("%s, inode %d: store within [%d, %d)", d.mount.link.Name, d.ino, floor, d.floor)
 	m.touch(len(d.bytes), func() {
 		d.compare("the mapping", m.pages[min(floor, len(m.pages)):], d.bytes[floor:])
-		for range drill.Pick(d.Run, 1, 2, 12) {
+		for range workout.Pick(d.Run, 1, 2, 12) {
 			at := floor + d.IntN(d.floor-floor)
 			d.bytes[at] = byte(d.IntN(3))
 			m.pages[at], m.isDirty = d.bytes[at], true
@@ -211,7 +211,7 @@ func (d *data) store() {
 	})
 	if floor == 0 && !d.OneIn(3) {
 		d.mount = d.pickMount()
-		drill.Pick(d.Run, d.write, d.allocate, d.allocate, d.copy, d.store)()
+		workout.Pick(d.Run, d.write, d.allocate, d.allocate, d.copy, d.store)()
 	}
 	m.writeBack(true)
 	d.Must("msync", m.Fsync(d.Ctx, false))
@@ -219,7 +219,7 @@ func (d *data) store() {
 }
 
 func (d *data) setID() {
-	d.mode |= drill.Pick[uint32](d.Run, fs.ModeSetuid, fs.ModeSetgid)
+	d.mode |= workout.Pick[uint32](d.Run, fs.ModeSetuid, fs.ModeSetgid)
 	must.Get(d.mount.Setattr(d.Ctx, d.ino, fs.Setattr{Set: fs.SetMode, Mode: d.mode}))
 }
 

@@ -10,7 +10,7 @@ import (
 	"dfs/fs/vfs"
 	"dfs/test/knob"
 	"dfs/test/must"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // names has symlinks in two directories.
@@ -38,10 +38,10 @@ type listing struct {
 }
 
 // Names changes larger directories while they are listed in pages, and while small caches evict them.
-func Names(r *drill.Run) {
+func Names(r *workout.Run) {
 	knob.Limits["listMin"] = 1 + r.IntN(8)
-	n := &names{choices: drill.Pick(r, 3, 10, 30), entries: map[fs.Name]*symlink{}, site: newSite(r, 2,
-		vfs.Config{WriteThrough: r.OneIn(5), LeasesMax: drill.Pick(r, 0, 4, 12), MetadataMax: drill.Pick[int64](r, 0, 8<<10)})}
+	n := &names{choices: workout.Pick(r, 3, 10, 30), entries: map[fs.Name]*symlink{}, site: newSite(r, 2,
+		vfs.Config{WriteThrough: r.OneIn(5), LeasesMax: workout.Pick(r, 0, 4, 12), MetadataMax: workout.Pick[int64](r, 0, 8<<10)})}
 	n.mount = n.mounts[0]
 	for _, name := range []string{"x", "y"} {
 		n.dirs = append(n.dirs, must.Get(n.mount.Mkdir(r.Ctx, vfs.Caller{}, fs.RootIno, name, plainMode)).Ino)
@@ -63,7 +63,7 @@ func Names(r *drill.Run) {
 }
 
 func (n *names) pickName() fs.Name {
-	return fs.Name{Dir: drill.Pick(n.Run, n.dirs...), Name: fmt.Sprint(n.IntN(n.choices))}
+	return fs.Name{Dir: workout.Pick(n.Run, n.dirs...), Name: fmt.Sprint(n.IntN(n.choices))}
 }
 
 // judge demands an error if a call must be refused, and none otherwise. It reports success.
@@ -132,7 +132,7 @@ func (n *names) lookup(name fs.Name) *symlink {
 // list reads a few more entries. A whole listing must show each unchanged name once.
 func (n *names) list() {
 	if n.listing == nil {
-		dir := drill.Pick(n.Run, n.dirs...)
+		dir := workout.Pick(n.Run, n.dirs...)
 		n.listing = &listing{DirHandle: must.Get(n.mount.OpenDir(n.Ctx, dir)), dir: dir,
 			seen: map[fs.Name]int{}, changed: map[fs.Name]bool{}}
 	}

@@ -1,4 +1,4 @@
-// Package mounts has the drills of the mount: few files on the simulated cluster, and one subject each.
+// Package mounts has the workouts of the mount: few files on the simulated cluster, and one subject each.
 package mounts
 
 import (
@@ -14,12 +14,12 @@ import (
 	"dfs/raftmeta/state"
 	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // site is a cluster with its mounts.
 type site struct {
-	*drill.Run
+	*workout.Run
 	cluster *cluster.Cluster
 	mounts  []*mount
 }
@@ -41,7 +41,7 @@ type mount struct {
 // handle stays valid when another process takes over.
 type handle struct{ *vfs.Handle }
 
-func newSite(r *drill.Run, mounts int, cfg vfs.Config) *site {
+func newSite(r *workout.Run, mounts int, cfg vfs.Config) *site {
 	s := &site{Run: r, cluster: cluster.New(r.Ctx, r.Env, cluster.Config{Level: state.NewestLevel, Trash: r.OneIn(2),
 		SessionTimeout: sessionTimeout, Applied: func(command.Command, *state.Reply) {}})}
 	cfg.Boottime = func() time.Duration { return time.Hour + r.Env.Elapsed() }
@@ -53,7 +53,7 @@ func newSite(r *drill.Run, mounts int, cfg vfs.Config) *site {
 		m.ledger = must.Get(syscall.Dup(m.Ledger().Descriptor()))
 		s.mounts = append(s.mounts, m)
 	}
-	r.Env.Slow, r.Env.Late = drill.Pick(r, 0, 0.15), drill.Pick(r, 0, 0, 0.2)
+	r.Env.Slow, r.Env.Late = workout.Pick(r, 0, 0.15), workout.Pick(r, 0, 0, 0.2)
 	return s
 }
 
@@ -65,7 +65,7 @@ func (s *site) create(name string) fs.Ino {
 	return a.Ino
 }
 
-func (s *site) pickMount() *mount { return drill.Pick(s.Run, s.mounts...) }
+func (s *site) pickMount() *mount { return workout.Pick(s.Run, s.mounts...) }
 
 // failover returns when the mounts have found the new leader.
 func (s *site) failover() {

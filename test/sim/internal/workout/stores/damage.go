@@ -13,10 +13,10 @@ import (
 	"dfs/blob"
 	"dfs/fs"
 	"dfs/test/must"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
-// This file has the faults of the drill Badger.
+// This file has the faults of the workout Badger.
 
 // readWritten returns a file up to its first hole. Badger's open files are large and sparse.
 func readWritten(f *os.File) []byte {
@@ -63,7 +63,7 @@ func (d *disk) damage(b *stored) {
 
 func (d *disk) damageCache() {
 	d.Must("cache", d.cache.Close())
-	mask, at := byte(1<<d.IntN(8)), drill.Pick(d.Run, 12, 20, 5000, 70_000)
+	mask, at := byte(1<<d.IntN(8)), workout.Pick(d.Run, 12, 20, 5000, 70_000)
 	for _, path := range must.Get(filepath.Glob(filepath.Join(d.Dir, "cache", "*-*"))) {
 		if data := must.Get(os.ReadFile(path)); at < len(data) {
 			data[at] ^= mask
@@ -94,7 +94,7 @@ var errDisk = errors.New("the disk has failed")
 // failSync demands that the store gives no vote after a failed sync, even for a blob that it has.
 func (d *disk) failSync(b *stored) {
 	extra := blob.New(fs.BlobID{Session: 2, Counter: 1}, d.Bytes(2000))
-	d.hooks.Store(drill.Pick(d.Run, "batch.before", "batch.synced"), func() error { return errDisk })
+	d.hooks.Store(workout.Pick(d.Run, "batch.before", "batch.synced"), func() error { return errDisk })
 	for _, staged := range []*blob.Blob{extra, extra, b.Blob} {
 		if _, err := d.client.Stage(d.Ctx, blob.Tx{ID: fs.TxID{Session: 1}}, staged); err == nil {
 			d.Failf("vote: the store votes for blob %v after a failed sync", staged.ID)
@@ -114,8 +114,8 @@ func (d *disk) rewrite() {
 	must.Get(d.store.Stage(d.Ctx, blob.Tx{ID: fs.TxID{Session: 2}}, filler))
 	d.Must("error", d.store.Delete(d.Ctx, []fs.BlobID{filler.ID}))
 	d.reopen() // begins a new file
-	defer d.changeAt("merge.before", drill.Pick(d.Run, d.blobs...))()
-	defer d.changeAt("rewrite.read", drill.Pick(d.Run, d.blobs...))()
+	defer d.changeAt("merge.before", workout.Pick(d.Run, d.blobs...))()
+	defer d.changeAt("rewrite.read", workout.Pick(d.Run, d.blobs...))()
 	if d.OneIn(4) {
 		d.hooks.Store("rewrite.read", func() error { return errDisk })
 	}

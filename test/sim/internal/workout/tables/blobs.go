@@ -12,7 +12,7 @@ import (
 	"dfs/raftmeta/state"
 	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // blobs has tiny files in directories with policies, and the content of each blob.
@@ -68,7 +68,7 @@ var nodes = []fs.NodeID{"n1", "n2", "n3", "n4", "n5"}
 
 // Blobs changes files while the leader's long tasks advance in small pages: compaction, policy
 // scans, stripes, the removal of snapshots, and the upgrade of the feature level.
-func Blobs(r *drill.Run) {
+func Blobs(r *workout.Run) {
 	b := &blobs{machine: machine{Run: r, kv: state.NewMemory()}, contents: map[fs.BlobID][]byte{}}
 	b.form()
 	r.Add("write", 10, b.write)
@@ -94,7 +94,7 @@ func (b *blobs) form() {
 	}
 	b.demand(first)
 	b.demand(&command.EnableQuotas{})
-	b.raiseLevel(drill.Pick[uint64](b.Run, state.LevelTrash, state.NewestLevel))
+	b.raiseLevel(workout.Pick[uint64](b.Run, state.LevelTrash, state.NewestLevel))
 	b.session = b.demand(&command.OpenSession{}).Session
 	b.nextIno = b.demand(&command.AllocInos{Session: b.session.ID, Epoch: b.session.Epoch, N: fs.InoRangeMax}).Inos.From
 	b.dirs = []*directory{{ino: fs.RootIno}}
@@ -126,7 +126,7 @@ func (b *blobs) raiseLevel(level uint64) {
 }
 
 func (b *blobs) create(typ fs.FileType) file {
-	f := file{ino: b.nextIno, dir: drill.Pick(b.Run, b.dirs...)}
+	f := file{ino: b.nextIno, dir: workout.Pick(b.Run, b.dirs...)}
 	b.nextIno++
 	b.commit(&fs.Create{Parent: f.dir.ino, Name: f.name(), Ino: f.ino, Type: typ})
 	return f
@@ -159,7 +159,7 @@ func (b *blobs) write() {
 func (b *blobs) clone() {
 	src, dst := *b.pickFile(), b.pickFile()
 	if len(b.snapshots) > 0 && b.OneIn(3) {
-		s := drill.Pick(b.Run, b.snapshots...)
+		s := workout.Pick(b.Run, b.snapshots...)
 		src = b.pickIn(s)
 	}
 	from, to, n := b.IntN(offsetsMax), b.IntN(offsetsMax), 1+b.IntN(16)
@@ -171,7 +171,7 @@ func (b *blobs) clone() {
 
 // pickIn returns a file with the number that it has in a snapshot.
 func (b *blobs) pickIn(s snapshot) file {
-	f := drill.Pick(b.Run, s.files...)
+	f := workout.Pick(b.Run, s.files...)
 	id, _ := must.Get(b.view().Whole().Lookup(fs.RootIno.In(fs.SnapshotList), s.name)).Ino.Snapshot()
 	f.ino = f.ino.In(id)
 	return f
@@ -193,7 +193,7 @@ func (b *blobs) cut() {
 }
 
 func (b *blobs) move() {
-	f, to := b.pickFile(), drill.Pick(b.Run, b.dirs...)
+	f, to := b.pickFile(), workout.Pick(b.Run, b.dirs...)
 	b.commit(&fs.Rename{Parent: f.dir.ino, Name: f.name(), NewParent: to.ino, NewName: f.name()})
 	f.dir = to
 }
@@ -239,7 +239,7 @@ func (b *blobs) changeStripes() {
 	if len(all) == 0 {
 		return
 	}
-	switch one, other := drill.Pick(b.Run, all...), drill.Pick(b.Run, all...); {
+	switch one, other := workout.Pick(b.Run, all...), workout.Pick(b.Run, all...); {
 	case !one.InStripe():
 		b.apply(&command.MakeStripe{Sums: make([][]byte, 2),
 			Data: []command.SetReplicas{{Blob: one.ID, Add: nodes[:1], Remove: nodes[1:]},

@@ -15,7 +15,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/keyring"
 	"dfs/test/must"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // stored is a blob, and what the store must say about it.
@@ -29,7 +29,7 @@ type stored struct {
 type current struct{ *badgerstore.Store }
 
 type disk struct {
-	*drill.Run
+	*workout.Run
 	cfg    badgerstore.Config
 	store  current
 	client *blobrpc.Client
@@ -42,10 +42,10 @@ type disk struct {
 const fencedEpoch = 13
 
 // Badger drives the store of one disk through its RPC server, and reads through a mount's disk cache.
-func Badger(r *drill.Run) {
+func Badger(r *workout.Run) {
 	d := &disk{Run: r}
 	d.start()
-	on := func(step func(*stored)) func() { return func() { step(drill.Pick(r, d.blobs...)) } }
+	on := func(step func(*stored)) func() { return func() { step(workout.Pick(r, d.blobs...)) } }
 	r.Add("change", 50, on(func(b *stored) { d.drawChange(b)() }))
 	r.Add("batch", 10, d.batch)
 	r.Add("read", 20, on(d.read))
@@ -75,8 +75,8 @@ func (d *disk) start() {
 			return nil
 		}}
 	for i := range uint64(8) {
-		data := d.Bytes(drill.Pick(d.Run, 1+d.IntN(1500), 2000+d.IntN(2000), blob.ChunkSize, 1+d.IntN(3*blob.ChunkSize)))
-		clear(data[drill.Pick(d.Run, len(data), d.IntN(len(data))):])
+		data := d.Bytes(workout.Pick(d.Run, 1+d.IntN(1500), 2000+d.IntN(2000), blob.ChunkSize, 1+d.IntN(3*blob.ChunkSize)))
+		clear(data[workout.Pick(d.Run, len(data), d.IntN(len(data))):])
 		d.blobs = append(d.blobs, &stored{Blob: blob.New(fs.BlobID{Session: fs.SessionID(1 + i/4*255), Counter: 254 + i%4}, data)})
 	}
 	d.open()
@@ -101,7 +101,7 @@ func (d *disk) reopen() {
 }
 
 func (d *disk) pickLabel(b *stored) blob.Tx {
-	session := drill.Pick(d.Run, b.ID.Session, b.ID.Session, blob.HealSession, blob.RepairSession)
+	session := workout.Pick(d.Run, b.ID.Session, b.ID.Session, blob.HealSession, blob.RepairSession)
 	return blob.Tx{ID: fs.TxID{Session: session, Seq: 1 + d.Uint64N(3)}, Epoch: fs.Epoch(1 + d.IntN(9))}
 }
 
@@ -118,7 +118,7 @@ func (d *disk) drawChange(b *stored) func() {
 		b.label = blob.Tx{}
 		return func() { d.Must("error", d.client.Commit(d.Ctx, ids)) }
 	case 3, 4:
-		tx := drill.Pick(d.Run, b.label, blob.Tx{}, d.pickLabel(b), d.pickLabel(b)).ID
+		tx := workout.Pick(d.Run, b.label, blob.Tx{}, d.pickLabel(b), d.pickLabel(b)).ID
 		b.exists = b.exists && tx != b.label.ID
 		return func() { d.Must("error", d.client.Drop(d.Ctx, []blob.Staged{{ID: b.ID, Tx: tx}})) }
 	}
@@ -144,7 +144,7 @@ func (d *disk) batch() {
 	for _, i := range d.Perm(len(d.blobs))[:4] {
 		calls.Go(d.drawChange(d.blobs[i]))
 	}
-	_, err := d.client.Stage(d.Ctx, blob.Tx{Epoch: fencedEpoch}, drill.Pick(d.Run, d.blobs...).Blob)
+	_, err := d.client.Stage(d.Ctx, blob.Tx{Epoch: fencedEpoch}, workout.Pick(d.Run, d.blobs...).Blob)
 	checkCode(d.Run, "a Stage of an ended session", err, fs.ErrFenced)
 	calls.Wait()
 }
@@ -207,7 +207,7 @@ func (d *disk) compareLists() {
 	}
 	checkSame(d.Run, "label", must.Get(d.store.List(d.Ctx, fs.BlobID{}, blob.ListMax)), all)
 	if d.OneIn(4) {
-		u, after, limit := must.Get(d.client.Usage(d.Ctx)), drill.Pick(d.Run, d.blobs...).ID, 1+d.IntN(4)
+		u, after, limit := must.Get(d.client.Usage(d.Ctx)), workout.Pick(d.Run, d.blobs...).ID, 1+d.IntN(4)
 		checkSame(d.Run, "usage", []any{u.Blobs, u.Staged, u.Content}, []any{len(all), len(staged), content})
 		checkSame(d.Run, "label", must.Get(d.client.Staged(d.Ctx)), staged)
 		all = slices.DeleteFunc(all, func(e blob.Entry) bool { return !after.Less(e.ID) })

@@ -9,7 +9,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/test/must"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // cells has a lock's type for each byte of the file. The last byte stands for all that follow it.
@@ -75,8 +75,8 @@ type locks struct {
 }
 
 // Locks has several owners lock one file at the same time, with queues, signals, upgrades and elections.
-func Locks(r *drill.Run) {
-	l := &locks{site: newSite(r, 1+r.IntN(3), vfs.Config{}), kind: drill.Pick(r, fs.LockRange, fs.LockRange, fs.LockFlock)}
+func Locks(r *workout.Run) {
+	l := &locks{site: newSite(r, 1+r.IntN(3), vfs.Config{}), kind: workout.Pick(r, fs.LockRange, fs.LockRange, fs.LockFlock)}
 	l.ino = l.create("locked")
 	for id := range 3 + r.Uint64N(3) {
 		l.owners = append(l.owners, &owner{id: id + 1, mount: l.pickMount()})
@@ -86,7 +86,7 @@ func Locks(r *drill.Run) {
 	r.Add("unlock", 15, func() { l.start(0, l.unlock) })
 	r.Add("settle", 8, l.settle)
 	r.MayAdd("close", 4, func() { l.start(0, l.close) })
-	r.MayAdd("signal", 2, func() { drill.Pick(r, l.owners...).signal() })
+	r.MayAdd("signal", 2, func() { workout.Pick(r, l.owners...).signal() })
 	r.MayAdd("list", 1, l.compareWithLeader)
 	r.MayAdd("upgrade", 1, func() { l.endCalls(); l.pickMount().upgrade() })
 	if r.OneIn(3) {
@@ -104,7 +104,7 @@ func (l *locks) start(t fs.LockType, run func(context.Context, *owner)) {
 		l.settle()
 		return
 	}
-	o := drill.Pick(l.Run, idle...)
+	o := workout.Pick(l.Run, idle...)
 	if o.handle == nil {
 		o.handle = o.mount.open(l.ino, syscall.O_RDWR)
 	}

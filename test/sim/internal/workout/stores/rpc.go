@@ -1,4 +1,4 @@
-// Package stores has the drills that need Badger or gRPC. They run in real time, so a seed repeats
+// Package stores has the workouts that need Badger or gRPC. They run in real time, so a seed repeats
 // their steps, but not the order of their goroutines. No check depends on that order, or on speed.
 package stores
 
@@ -18,13 +18,13 @@ import (
 	"dfs/blob/blobrpc"
 	"dfs/fs"
 	"dfs/test/must"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
 
 // serve returns a connection in memory to a server that stops with the run.
-func serve(r *drill.Run, register func(grpc.ServiceRegistrar)) *grpc.ClientConn {
+func serve(r *workout.Run, register func(grpc.ServiceRegistrar)) *grpc.ClientConn {
 	server, listener := grpc.NewServer(grpc.ForceServerCodecV2(blobrpc.Codec())), bufconn.Listen(64<<10)
 	register(server)
 	go server.Serve(listener)
@@ -38,7 +38,7 @@ func serve(r *drill.Run, register func(grpc.ServiceRegistrar)) *grpc.ClientConn 
 }
 
 // checkSame compares two values. It takes an empty list for none.
-func checkSame(r *drill.Run, check string, got, want any) {
+func checkSame(r *workout.Run, check string, got, want any) {
 	text := func(v any) string {
 		return strings.NewReplacer("[]", "null", `""`, "null").Replace(string(must.Get(json.Marshal(v))))
 	}
@@ -47,20 +47,20 @@ func checkSame(r *drill.Run, check string, got, want any) {
 	}
 }
 
-func checkCode(r *drill.Run, what string, got, want error) {
+func checkCode(r *workout.Run, what string, got, want error) {
 	if fs.CodeOf(got) != fs.CodeOf(want) {
 		r.Failf("error: %s has returned %v, want %v", what, got, want)
 	}
 }
 
 // readSome reads a random range of a blob. It fails the run unless it gets the right bytes or an error.
-func readSome(ctx context.Context, r *drill.Run, get func(context.Context, *fs.BlobInfo, uint32, uint32) (*blob.Range, error),
+func readSome(ctx context.Context, r *workout.Run, get func(context.Context, *fs.BlobInfo, uint32, uint32) (*blob.Range, error),
 	b *blob.Blob, on ...fs.NodeID) error {
 	info := b.Info(on)
 	off := r.Uint32N(info.Length)
-	off = drill.Pick(r, off, off, off/blob.ChunkSize*blob.ChunkSize)
-	n := drill.Pick(r, 1, info.Length-off, 1+r.Uint32N(info.Length-off))
-	got, err := get(drill.Pick(r, ctx, blob.WithTrim(ctx)), &info, off, n)
+	off = workout.Pick(r, off, off, off/blob.ChunkSize*blob.ChunkSize)
+	n := workout.Pick(r, 1, info.Length-off, 1+r.Uint32N(info.Length-off))
+	got, err := get(workout.Pick(r, ctx, blob.WithTrim(ctx)), &info, off, n)
 	if err != nil {
 		return err
 	}

@@ -13,12 +13,12 @@ import (
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
 	"dfs/test/must"
-	"dfs/test/sim/internal/drill"
+	"dfs/test/sim/internal/workout"
 )
 
 // metadata is a random state. It implements catalog.Source.
 type metadata struct {
-	*drill.Run
+	*workout.Run
 	kv        *state.Memory
 	index     uint64
 	generator *statetest.Generator
@@ -36,7 +36,7 @@ func (m *metadata) View(fn func(state.View, catalog.Position) error) error {
 
 // Catalog demands that a node without metadata gets the same replies as a node that has it, and that
 // both let a session use only its own files.
-func Catalog(r *drill.Run) {
+func Catalog(r *workout.Run) {
 	m := &metadata{Run: r, kv: state.NewMemory(), generator: statetest.NewGenerator(r.IntN)}
 	m.local, m.conn = &catalog.Local{Source: m, Seen: &catalog.Seen{}}, serve(r, catalog.NewServer(m, 0).Register)
 	m.advance()
@@ -73,15 +73,15 @@ func (m *metadata) newClient() *catalog.Client {
 func (m *metadata) askAboutCopies() {
 	all := must.Get(m.view().Blobs(fs.BlobID{}, blob.ListMax))
 	if used := slices.DeleteFunc(slices.Clone(all), func(r state.BlobRecord) bool { return !r.Needed() }); len(used) > 0 {
-		all = append(used, drill.Pick(m.Run, all...))
+		all = append(used, workout.Pick(m.Run, all...))
 	}
 	all = append(all, state.BlobRecord{BlobInfo: fs.BlobInfo{ID: fs.BlobID{Session: 1, Counter: 1 << 30}}})
-	one := drill.Pick(m.Run, all...)
-	copies := &catalog.Copies{Node: drill.Pick(m.Run, append(one.Replicas, "g1")...),
-		Committed:         drill.Pick(m.Run, 0, m.index, m.index+1),
-		RecompressedAfter: drill.Pick(m.Run, nil, new(m.Uint64N(m.index)))}
+	one := workout.Pick(m.Run, all...)
+	copies := &catalog.Copies{Node: workout.Pick(m.Run, append(one.Replicas, "g1")...),
+		Committed:         workout.Pick(m.Run, 0, m.index, m.index+1),
+		RecompressedAfter: workout.Pick(m.Run, nil, new(m.Uint64N(m.index)))}
 	for _, r := range all {
-		label := new(catalog.Labels).Next(drill.Pick(m.Run, r.ID.Session, blob.HealSession, blob.RepairSession),
+		label := new(catalog.Labels).Next(workout.Pick(m.Run, r.ID.Session, blob.HealSession, blob.RepairSession),
 			catalog.Position{Index: m.index + m.Uint64N(2)}, 1+m.Uint64N(2))
 		copies.List = append(copies.List, blob.Entry{ID: r.ID}, blob.Entry{ID: r.ID, Staged: true, Tx: label})
 	}
@@ -106,15 +106,15 @@ func (m *metadata) askAboutRights() {
 	if len(sessions) == 0 || len(extents) == 0 {
 		return
 	}
-	s, e, client := drill.Pick(m.Run, sessions...), drill.Pick(m.Run, extents...), m.newClient()
+	s, e, client := workout.Pick(m.Run, sessions...), workout.Pick(m.Run, extents...), m.newClient()
 	for _, vary := range []func(*catalog.Read){
 		func(*catalog.Read) {},
 		func(r *catalog.Read) { r.N = min(r.N+1, e.Stored.Length-r.Off) },
 		func(r *catalog.Read) { r.File.Off++ },
 		func(r *catalog.Read) { r.File.Epoch-- },
-		func(r *catalog.Read) { r.File.Ino = drill.Pick(m.Run, extents...).Ino },
-		func(r *catalog.Read) { r.Blob = drill.Pick(m.Run, extents...).Blob },
-		func(r *catalog.Read) { r.Caller = drill.Pick(m.Run, sessions...).Owner },
+		func(r *catalog.Read) { r.File.Ino = workout.Pick(m.Run, extents...).Ino },
+		func(r *catalog.Read) { r.Blob = workout.Pick(m.Run, extents...).Blob },
+		func(r *catalog.Read) { r.Caller = workout.Pick(m.Run, sessions...).Owner },
 		func(r *catalog.Read) { r.Caller.Scope.Squash = fs.Squash{UID: fs.Nobody, GID: fs.Nobody} },
 	} {
 		r := &catalog.Read{Caller: s.Owner, File: blob.FileRef{Session: s.ID, Epoch: s.Epoch, Ino: e.Ino, Off: e.Off},
