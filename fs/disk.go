@@ -26,7 +26,7 @@ type DiskStatus struct {
 	ReadOnly   bool // it is full
 	// Unmovable counts the blobs that its drain has left, because they are damaged beyond repair.
 	Unmovable uint64 `json:",omitempty"`
-	// SyncTime is what the fastest of its last three small, synced writes has taken.
+	// SyncTime is the median time of its last three small, synced writes.
 	SyncTime time.Duration `json:",omitempty"`
 	// Opened is when it last began to work, and WorkedFor is how long it had worked before its last failure.
 	Opened    Time          `json:",omitempty"`

@@ -18,6 +18,6 @@ const (
 type Probe struct {
 	Part    ProbedPart
 	Error   string        `json:",omitempty"` // of the last try, if all have failed
-	Took    time.Duration // by the fastest try
+	Took    time.Duration // the median
 	Waiting time.Duration `json:",omitempty"` // for how long the present try has been running
 }

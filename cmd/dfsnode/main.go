@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -23,6 +24,7 @@ import (
 	"dfs/cmd/internal/profiles"
 	"dfs/cmd/internal/tracing"
 	"dfs/cmd/internal/version"
+	"dfs/fs"
 )
 
 func main() {
@@ -112,6 +114,9 @@ func runUntilStopped(ctx context.Context, options *config.Node, deps node.Deps, 
 				err = restart.Prepare(context.WithoutCancel(ctx), *options, &deps)
 			}
 		}
+		if _, isFull := errors.AsType[fullDiskError](err); isFull {
+			startAnew(ctx, err, deps.Logger)
+		}
 		if err != nil {
 			return err
 		}
@@ -138,6 +143,9 @@ func runOnce(ctx context.Context, options *config.Node, deps node.Deps, manager 
 		return restart, nil
 	}
 	manager.Stopping()
+	if errors.Is(err, fs.ErrNoSpace) || errors.Is(err, syscall.ENOSPC) {
+		return nil, fullDiskError{err}
+	}
 	return nil, unlessStopped(ctx, err)
 }
 

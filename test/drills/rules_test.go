@@ -150,8 +150,9 @@ var passing = names{"unreachable", "no-quorum", "catching-up", "quorum-margin", 
 var effects = map[string]names{
 	"data-disk": {"disk-opening", "disk-hangs", "disk-slow", "disk-failed", "disk-unreliable", "no-disk", "replicas-missing",
 		"replica-damaged"},
-	"metadata-disk": {"metadata-disk-hangs", "metadata-disk-failed", "node-down", "node-lags"},
+	"metadata-disk": {"metadata-disk-slow", "metadata-disk-hangs", "metadata-disk-failed", "node-down", "node-lags"},
 	"link":          {"node-down", "node-lags", "node-flaps", "link-slow"},
+	"name-service":  {"names-slow"}, // time-outs count towards the median
 	"memory":        {"node-down", "disk-hangs", "memory-short"},
 }
 

@@ -24,6 +24,9 @@ type names []string
 // absent are the findings about a node that cannot speak for itself.
 var absent = names{"node-down", "node-silent"}
 
+// orAbsent is for a fault that may silence the whole node.
+func orAbsent(name string) names { return append(names{name}, absent...) }
+
 var faults = []fault{
 	{"data-disk", "gone", onData(pull), names{"disk-failed"}, nil, atTheStart},
 	{"data-disk", "hanging", onData(freeze), names{"disk-hangs", "disk-opening"}, nil, inARollingRestart},
@@ -31,16 +34,16 @@ var faults = []fault{
 	{"data-disk", "full", onData(fill), names{"disk-full", "disk-failed"}, nil, atTheStart},
 	{"data-disk", "flapping", onData(pull), names{"disk-failed"}, names{"disk-unreliable"}, inADrain},
 
-	{"metadata-disk", "gone", onMetadata(pull), append(names{"metadata-disk-failed"}, absent...), nil, atTheStart},
-	{"metadata-disk", "hanging", onMetadata(freeze), names{"metadata-disk-hangs"}, nil, inADrain},
+	{"metadata-disk", "gone", onMetadata(pull), orAbsent("metadata-disk-failed"), nil, atTheStart},
+	{"metadata-disk", "hanging", onMetadata(freeze), orAbsent("metadata-disk-hangs"), nil, inADrain},
 	{"metadata-disk", "slow", onMetadata(stutter), names{"metadata-disk-slow"}, nil, inARollingRestart},
-	{"metadata-disk", "full", onMetadata(fill), names{"metadata-full"}, nil, inARollingRestart},
+	{"metadata-disk", "full", onMetadata(fill), orAbsent("metadata-full"), nil, inARollingRestart},
 	{"metadata-disk", "flapping", onMetadata(pull), names{"node-down"}, names{"node-flaps"}, inADrain},
 
 	{"link", "gone", (*machine).switchLinkOff, absent, nil, atTheStart},
 	{"link", "hanging", (*machine).dropPackets, absent, nil, inADrain},
-	{"link", "slow", (*machine).throttleLink, append(names{"link-slow"}, absent...), nil, inARollingRestart},
-	{"link", "full", (*machine).congestLink, append(names{"link-slow"}, absent...), nil, inADrain},
+	{"link", "slow", (*machine).throttleLink, orAbsent("link-slow"), nil, inARollingRestart},
+	{"link", "full", (*machine).congestLink, orAbsent("link-slow"), nil, inADrain},
 	{"link", "flapping", (*machine).dropPackets, names{"node-down"}, names{"node-flaps"}, inARollingRestart},
 
 	{"name-service", "gone", onNames(denying), names{"names-fail"}, nil, atTheStart},

@@ -272,6 +272,9 @@ func effectOfFullMetadata(s *fs.Status) (string, Severity) {
 
 func downRemedy(s *fs.Status, n *fs.NodeStatus) string {
 	remedy := fmt.Sprintf("start dfsnode on its machine (%s)", n.Addr)
+	if n.Load.MetaFull {
+		remedy = "free space on the disk of its data directory, which was full; if the node does not return then, " + remedy
+	}
 	if s.Quorum {
 		remedy += "; if its disk is lost, with an empty data directory; if the node will not come back: " +
 			"dfs node remove " + string(n.ID)

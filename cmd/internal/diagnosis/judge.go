@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -59,7 +60,9 @@ func (f *Finding) String() string {
 // Examine asks all members for their evidence. first is the status of any node.
 func Examine(ctx context.Context, c *metarpc.Client, first *fs.Status, insecure bool) *Examination {
 	x := &Examination{Nodes: AskMembers(ctx, c, first), Insecure: insecure}
-	x.Status = BestStatus(first, x.Nodes)
+	if x.Status = BestStatus(first, x.Nodes); !maps.Equal(memberAddrs(first), memberAddrs(x.Status)) {
+		x.Nodes = AskMembers(ctx, c, x.Status)
+	}
 	return x
 }
 

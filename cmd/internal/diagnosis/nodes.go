@@ -100,12 +100,29 @@ func rank(s *fs.Status) int {
 	switch {
 	case s.Quorum && s.Leader == s.Node:
 		return 3
-	case s.Quorum && !s.CatchingUp():
+	case isCurrent(s):
 		return 2
 	case s.Quorum:
 		return 1
 	}
 	return 0
+}
+
+// isCurrent reports whether a node follows the log. A follower with a full disk may have stepped aside.
+func isCurrent(s *fs.Status) bool {
+	isFull := slices.ContainsFunc(s.Nodes, func(n fs.NodeStatus) bool { return n.ID == s.Node && n.Load.MetaFull })
+	return s.Quorum && !s.CatchingUp() && (s.Leader == s.Node || !isFull)
+}
+
+// memberAddrs returns the members that a node knows, with their addresses.
+func memberAddrs(s *fs.Status) map[fs.NodeID]string {
+	addrs := map[fs.NodeID]string{}
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Member {
+			addrs[n.ID] = n.Addr
+		}
+	}
+	return addrs
 }
 
 // FromLeader returns the leader's status if the leader replies, and otherwise s.
@@ -120,11 +137,11 @@ func FromLeader(ctx context.Context, c *metarpc.Client, s *fs.Status) *fs.Status
 	return s
 }
 
-// CurrentStatus returns the status of the first node that responds. If that node is new, cut off or
-// catching up, it returns the status of the node that knows most.
+// CurrentStatus returns the status of the first node that responds. If that node is new, cut off, full
+// or catching up, it returns the status of the node that knows most.
 func CurrentStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
 	s, err := c.Status(ctx)
-	if err != nil || s.Quorum && !s.CatchingUp() {
+	if err != nil || isCurrent(s) {
 		return s, err
 	}
 	return BestStatus(s, AskMembers(ctx, c, s)), nil

@@ -92,3 +92,12 @@ func TestNodesThatAnswer_AreNotCalledDeadBeforeGossipKnowsThem(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestStatusOfAFullFollower_MayBeOld(t *testing.T) {
+	x := healthy("a", "b", "c")
+	full := x.Nodes[1].Status
+	full.Nodes[1].Load.MetaFull = true
+	if got := BestStatus(full, x.Nodes[1:]); got.Node != "c" {
+		t.Errorf("the status of node %s counts", got.Node)
+	}
+}

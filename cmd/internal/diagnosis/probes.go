@@ -57,7 +57,7 @@ func lacksDataDirectory(s *fs.Status) bool {
 	})
 }
 
-// took returns 0 for an older node, and until a node has tried the part three times.
+// took returns 0 for an older node, and until a node has tried the part twice.
 func took(s *fs.Status, part fs.ProbedPart) time.Duration {
 	if i := slices.IndexFunc(s.Probes, func(p fs.Probe) bool { return p.Part == part }); i >= 0 {
 		return s.Probes[i].Took

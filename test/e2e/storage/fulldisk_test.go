@@ -119,7 +119,7 @@ func fillAndEmpty(t *testing.T, script string, free int64, finding string) {
 	}
 }
 
-// Another program fills the disks. The nodes must keep running or exit in an orderly way. A node
+// Another program fills the disks. The nodes must keep running, or start anew by themselves. A node
 // that is started on a full disk must wait for space.
 func TestFullDisk_FilledByAnotherProgram(t *testing.T) {
 	harness.Parallel(t)
@@ -160,11 +160,8 @@ func TestFullDisk_FilledByAnotherProgram(t *testing.T) {
 		harness.Run(t, "sh", "-c", "rm "+n.Data+"/foreign*")
 	}
 	for _, n := range c.Nodes {
-		if !n.Alive() || n.Logged("the metadata node stops") { // it may exit, but not because of a signal
-			if code := n.Wait(10 * time.Second); code != 1 || !n.Logged("is full") {
-				t.Errorf("%s has exited with code %d:\n%s", n.Name, code, n.Tail(10))
-			}
-			n.Restart()
+		if !n.Alive() {
+			t.Fatalf("%s has exited:\n%s", n.Name, n.Tail(10))
 		}
 	}
 	c.WaitFormed(3)

@@ -38,8 +38,11 @@ func (s *Series) Add(took time.Duration, err error) time.Duration {
 	return pause
 }
 
-// Took returns the time of the fastest try.
-func (s *Series) Took() time.Duration { return min(s.last[0].took, s.last[1].took, s.last[2].took) }
+// Took returns the median of the times.
+func (s *Series) Took() time.Duration {
+	a, b, c := s.last[0].took, s.last[1].took, s.last[2].took
+	return max(min(a, b), min(max(a, b), c))
+}
 
 // Try tries a part once, and says how long the part has taken. It may hang with the part.
 type Try func(context.Context) (time.Duration, error)
