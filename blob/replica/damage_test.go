@@ -284,3 +284,19 @@ func TestFailedHeals_GoOnSoonAfterTheirSourceIsBack(t *testing.T) {
 		wantDamaged(t, a.keeper, 0)
 	})
 }
+
+func TestNodeThatLacksACopyOfAnEarlyPage_IsNotWhole(t *testing.T) {
+	w := newWorld(t, six[:3]...)
+	defer w.close()
+	first := written(w, w.newWriter(), 600, six[:3]...)[0].id
+	w.settle()
+	for _, n := range w.nodes {
+		must.Succeed(t, n.disk.Delete(t.Context(), []fs.BlobID{first}))
+	}
+	k := w.nodes["a"].keeper
+	k.Inspect()
+	must.Succeed(t, k.inspectOnce(t.Context()))
+	if c := k.Counts(); c.Whole != 0 {
+		t.Errorf("%+v", c)
+	}
+}

@@ -68,6 +68,10 @@ func (s withFailedDisk) Get(context.Context, *fs.BlobInfo, uint32, uint32) (*blo
 	return nil, &blob.DiskFailedError{Since: s.since}
 }
 
+func (withFailedDisk) Usage(context.Context) (blob.Usage, error) {
+	return blob.Usage{ReadOnly: true}, nil
+}
+
 func TestFailedDisk_KeepsItsReplicasUntilReplaceAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")

@@ -471,6 +471,16 @@ func TestExpiredLeases_MakeTheKernelDropItsCaches(t *testing.T) {
 		m.sw.set("beat", nil)
 		m.sw.set("attach", nil)
 		must.Happen(t, waitMax, "leases are as good as before", func() bool { return asked() == 0 })
+		time.Sleep(2 * time.Second)
+		_, _, err := m.GetattrFor(ctxT(t), ino)
+		must.Succeed(t, err)
+		drops := func() int { k.mu.Lock(); defer k.mu.Unlock(); return k.dropped[ino] }
+		before := drops()
+		m.sw.set("beat", fs.ErrUnavailable)
+		m.sw.set("attach", fs.ErrUnavailable)
+		must.Happen(t, waitMax, "the kernel drops its caches again", func() bool { return drops() > before })
+		m.sw.set("beat", nil)
+		m.sw.set("attach", nil)
 	})
 }
 

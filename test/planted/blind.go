@@ -161,4 +161,19 @@ var blindFaults = []fault{
 	{"the ledger notes unflushed data only in a new record", test{"./fs/vfs/writeback", "TestLedgerRecord_Says"}, []edit{
 		{"fs/vfs/writeback/handover.go", "\t}\n\tn.record.Content = n.hasData()", "\t\tn.record.Content = n.hasData()\n\t}"},
 	}},
+	{"the kernel's caches are dropped only at the first expiry",
+		inVFS("TestExpiredLeases_MakeTheKernel"), []edit{
+			{"fs/vfs/cache/kernel.go",
+				"kc.expired = !kc.valid()", "kc.expired = before || !kc.valid()"},
+		}},
+	{"a failed disk's replica is given up without a read of the others",
+		test{"./blob/replica", "TestFailedDisk_KeepsAReplica"}, []edit{
+			{"blob/replica/internal/reconcile/heal.go",
+				"in.IsConfirmed(ctx, info, []fs.NodeID{in.Node}, 1)", "in.ReachesAll(info)"},
+		}},
+	{"an inspection counts only its last page",
+		test{"./blob/replica", "TestNodeThatLacksACopy"}, []edit{
+			{"blob/replica/internal/reconcile/inspect.go",
+				"missing += left", "missing = left"},
+		}},
 }

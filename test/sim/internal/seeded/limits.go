@@ -37,6 +37,7 @@ var limits = []limit{
 	{"raftmeta/leader/policies.go", ", ", "policyScanStep", 0},
 	{"fs/vfs/writeback/build.go", "> ", "spanMin", 0},
 	{"fs/vfs/writeback/build.go", "max(", "spanMin", 0},
+	{"fs/vfs/writeback/direct.go", "> ", "spanMin", 0},
 	{"fs/vfs/clone.go", "< ", "cloneMin", 0},
 	{"raftmeta/state/internal/posix/namespace.go", "ExtentsLeft: ", "fs.TxExtentsMax", 0},
 	{"raftmeta/state/internal/posix/namespace.go", "= ", "fs.TxExtentsMax", 0},
@@ -46,8 +47,8 @@ var limits = []limit{
 	{"raftmeta/state/internal/posix/tail.go", "min(", "tailStepExtents", 0},
 }
 
-// limitTypes has the type of each limit that is not used as an int.
-var limitTypes = map[string]string{"spanMin": "uint64", "cloneMin": "uint64"}
+// limitTypes has the type of the limits in each file that does not use them as an int.
+var limitTypes = map[string]string{"fs/vfs/writeback/build.go": "uint64", "fs/vfs/clone.go": "uint64"}
 
 // OpenLimits makes the product ask package knob for the limits.
 func OpenLimits(files overlay.Files) error {
@@ -57,7 +58,7 @@ func OpenLimits(files overlay.Files) error {
 			if !strings.Contains(text, use) {
 				return "", fmt.Errorf("%q is gone; adapt test/sim/internal/seeded/limits.go", use)
 			}
-			asked := fmt.Sprintf("%s(knob.Limit(%q, %[2]s))", limitTypes[l.name], l.name)
+			asked := fmt.Sprintf("%s(knob.Limit(%q, %[2]s))", limitTypes[l.file], l.name)
 			return strings.ReplaceAll(text, use, l.before+asked), nil
 		})
 		if err != nil {
