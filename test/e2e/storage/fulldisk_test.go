@@ -200,7 +200,9 @@ func TestFullDisk_OfANeededFollowerNeedsNoRestart(t *testing.T) {
 	m := c.Mount("--inline-max", "64KiB")
 	full := c.After(c.Leader())
 	foreign := full.Disk.Take(full.Disk.Free() - (10 << 20))
-	m.Sh(3*time.Minute, "mkdir d; head -c 40M /dev/urandom | split -a 4 -b 60000 - d/; sync -f .")
+	// Each file is synced alone, because a flush of many puts most of them into blobs, and not into the log.
+	m.Sh(3*time.Minute, `mkdir d; head -c 40M /dev/urandom |
+		split -a 4 -b 60000 --filter 'exec dd of=$FILE bs=60000 iflag=fullblock conv=fsync status=none' - d/`)
 	for _, n := range c.Nodes {
 		if n != full && n != c.Leader() {
 			n.Kill()
