@@ -173,7 +173,7 @@ sim-coverage: toolchain ## list the blocks of the product that OPS operations of
 
 DRILL ?= .
 drills: build ## each part of a node fails in each way, and the cluster must name that and recover; needs root; DRILL=link selects some
-	$(GO_TEST) -v -timeout 2h -parallel 4 -run '^TestDrills$$/$(DRILL)' ./test/drills
+	$(GO_TEST) -v -timeout 2h -parallel 3 -run '^TestDrills$$/$(DRILL)' ./test/drills
 
 powercut: toolchain ## cut the power of all nodes CYCLES times, and check that nothing synced is lost; needs root
 	$(CHAOS) -run TestPowerCut
