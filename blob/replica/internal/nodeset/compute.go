@@ -25,6 +25,8 @@ type Computation struct {
 	to     uint32
 	// After HedgeDelay a further blob is read, and after Timeout the computation fails.
 	HedgeDelay, Timeout time.Duration
+	// AsksUnlisted also looks for the other blobs on nodes that are not among their replicas.
+	AsksUnlisted bool
 	// Read reads from one node, as Pool.Read does.
 	Read func(ctx context.Context, node fs.NodeInfo, info *fs.BlobInfo, off, n uint32) (*blob.Range, error)
 }
@@ -128,14 +130,18 @@ func (j *Computation) read(ctx context.Context, b *fs.BlobInfo) (part []byte, er
 	n := min(j.to, b.Length) - j.from
 	err = fmt.Errorf("blob %s has no replica: %w", b.ID, fs.ErrUnavailable) // an unlisted copy may return
 	for _, node := range slices.Concat(j.pool.Candidates(b)) {              // also a node that has failed, which may be back
-		if !slices.Contains(b.Replicas, node.ID) {
+		listed := slices.Contains(b.Replicas, node.ID)
+		if !listed && !j.AsksUnlisted {
 			continue
 		}
-		var r *blob.Range
-		if r, err = j.Read(ctx, node, b, j.from, n); err == nil {
+		r, failed := j.Read(ctx, node, b, j.from, n)
+		if failed == nil {
 			part = make([]byte, j.to-j.from)
 			copy(part, r.Data[:n])
 			return part, nil
+		}
+		if listed {
+			err = failed
 		}
 	}
 	return nil, err

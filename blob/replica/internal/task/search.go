@@ -131,16 +131,11 @@ func (s *search) readAnyCopy(ctx context.Context, info *fs.BlobInfo, off, n uint
 	}
 	var failed error
 	for _, node := range nodes {
-		listed := slices.Contains(info.Replicas, node.ID)
-		if !listed && !s.works(node) {
-			s.note(node, info.ID, fs.ErrUnavailable)
-			continue
-		}
 		r, err := s.read(ctx, node, info, off, n)
 		if err == nil || ctx.Err() != nil {
 			return r, err
 		}
-		if listed {
+		if slices.Contains(info.Replicas, node.ID) {
 			failed = errors.Join(failed, err)
 		}
 	}
@@ -160,6 +155,7 @@ func (s *search) compute(ctx context.Context, info *fs.BlobInfo, off, n uint32) 
 		return nil, err
 	}
 	j.Read, j.HedgeDelay, j.Timeout = s.read, time.Hour, time.Hour
+	j.AsksUnlisted = true // repair may list such a copy again, and that does not reset Unreadable
 	return j.Run(ctx, s.computingWhole, off, n)
 }
 
@@ -168,7 +164,7 @@ func (s *search) read(ctx context.Context, from fs.NodeInfo, info *fs.BlobInfo, 
 	if err := s.faultOf(from.ID, info.ID); err != nil && (n == info.Length || !errors.Is(err, fs.ErrCorrupt)) {
 		return nil, err
 	}
-	if s.onlyWorking && !s.works(from) {
+	if (s.onlyWorking || !slices.Contains(info.Replicas, from.ID)) && !s.works(from) {
 		s.note(from, info.ID, fs.ErrUnavailable)
 		return nil, fs.ErrUnavailable
 	}
