@@ -300,3 +300,28 @@ func TestNodeThatLacksACopyOfAnEarlyPage_IsNotWhole(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 }
+
+// The search has seen a damaged copy. That copy is healed now, and too much of its stripe has rotted since.
+func TestSearch_FindsACodedBlobThatWasHealedMeanwhile(t *testing.T) {
+	w, ids := newStripe(t)
+	w.nodes["b"].disk.Damage(ids[1], 3)
+	w.nodes["c"].disk.Damage(ids[2], 3)
+	env := w.nodes["a"].keeper.env
+	b, _, err := env.Catalog.Blob(t.Context(), ids[0])
+	must.Succeed(t, err)
+	if _, err := env.ReadToHeal(t.Context(), b, fs.ErrCorrupt); err != nil || env.Unreadable.Has(b.ID) {
+		t.Errorf("the blob counts as unreadable: %t, %v", env.Unreadable.Has(b.ID), err)
+	}
+}
+
+// Node c has given up its copy while its disk was away. The stripe has too few blobs without that copy.
+func TestSearch_ComputesABlobFromAnUnlistedCopyOfItsStripe(t *testing.T) {
+	w, ids := newStripe(t)
+	w.nodes["b"].down.Store(true)
+	w.nodes["d"].down.Store(true)
+	must.Succeed(t, w.nodes["c"].GiveUpReplicas(t.Context(), ids[2:3]))
+	env, info := w.nodes["a"].keeper.env, blobOf(ids[1]).Info(w.replicas(ids[1]))
+	if _, err := env.ReadWhole(t.Context(), "repair.read", &info, true, ""); err != nil || env.Unreadable.Has(info.ID) {
+		t.Errorf("the blob counts as unreadable: %t, %v", env.Unreadable.Has(info.ID), err)
+	}
+}

@@ -173,3 +173,30 @@ func TestRepair_DoesNotKeepOnlyADamagedReplica(t *testing.T) {
 		w.close()
 	}
 }
+
+// The first blob is alone in its zone, so it must not be coded.
+func TestEncode_KeepsAStripeInTheZoneOfItsBlobs(t *testing.T) {
+	w := newWorld(t, six...)
+	defer w.close()
+	for i, id := range six {
+		w.nodes[id].zone = []string{"x", "y"}[i/3]
+	}
+	m := w.newWriter()
+	for i, on := range [][]fs.NodeID{six[:3], six[3:], six[3:]} {
+		m.prepare(uint64(i), on).decide()
+	}
+	w.settle()
+	w.setPolicy(fs.Policy{Replicas: 2, Code: "2+1", Placement: "y"})
+	first := command.BlobPolicy{Blob: w.table()[0].ID, Policy: fs.Policy{Replicas: 2, Code: "2+1", Placement: "x"}}
+	w.decide(&command.SetBlobPolicies{Began: uint64(w.end()), Blobs: []command.BlobPolicy{first}})
+	w.catchUp()
+	w.nodes["a"].keeper.encoder.Round(t.Context())
+	if n := len(w.stripes()); n != 1 {
+		t.Fatalf("there are %d stripes, want 1", n)
+	}
+	for _, id := range w.stripes()[0].Blobs {
+		if on := w.replicas(id); id == first.Blob || w.nodes[on[0]].zone != "y" {
+			t.Errorf("the stripe has blob %s on %v", id, on)
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"dfs/blob/memstore"
 	"dfs/blob/replica/internal/reconcile"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 func TestSuspect_IsReplacedAtOnce(t *testing.T) {
@@ -249,4 +250,21 @@ func TestScrub_PausesIfTheMetadataIsOlderAfterARestart(t *testing.T) {
 	if err := scrubber.ScrubPage(t.Context(), &s); err != nil || !s.Done {
 		t.Errorf("the scrub does not go on after its pause: %v", err)
 	}
+}
+
+func TestScrub_FollowsOneThatBeganWhileTheClockWasAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"]
+		n.disk.Damage(id, 3)
+		cfg := n.keeper.env.KeeperConfig
+		cfg.ScrubFile = filepath.Join(t.TempDir(), "scrub")
+		must.Succeed(t, os.WriteFile(cfg.ScrubFile, []byte(`{"Began":"2100-01-01T00:00:00Z","Done":true}`), 0o600))
+		k := must.Get(StartKeeper(cfg))
+		time.Sleep(time.Minute)
+		if err := k.Close(); err != nil || !n.intact(id) {
+			t.Errorf("the copy is intact: %t, %v", n.intact(id), err)
+		}
+	})
 }

@@ -96,3 +96,14 @@ func TestLostStores_FailTheMappingUntilItIsClosed(t *testing.T) {
 		mustBeErr(t, err, nil)
 	})
 }
+
+func TestRefusedPages_FailTheMapping(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		h, page := a.create("f"), make([]byte, mapped.PageSize)
+		a.keep(h)
+		_, err := h.WritePages(ctxT(t), page, fs.SizeMax)
+		mustBeErr(t, err, fs.ErrFileTooBig)
+		_, _, err = h.ReadPages(ctxT(t), page, 0)
+		mustBeErr(t, err, fs.ErrFenced)
+	})
+}

@@ -120,3 +120,15 @@ func TestMayRemoveTree_FindsAnImmutableFileAmongVeryManyExtendedAttributes(t *te
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestFlags_OfADirectoryForbidARenameOntoItsNames(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelSnapshots})
+	c.ok(&fs.Create{Ino: 2, Parent: 1, Name: "dir", Type: fs.TypeDir})
+	c.ok(&fs.Create{Ino: 3, Parent: 2, Name: "inner", Type: fs.TypeRegular})
+	c.file(4, "outer")
+	for _, flags := range []fs.InodeFlags{fs.Immutable, fs.AppendOnly} {
+		c.ok(setFlags(2, flags))
+		c.refused(fs.CodePermission, &fs.Rename{Parent: 1, Name: "outer", NewParent: 2, NewName: "inner"})
+	}
+}

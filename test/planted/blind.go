@@ -176,4 +176,39 @@ var blindFaults = []fault{
 			{"blob/replica/internal/reconcile/inspect.go",
 				"missing += left", "missing = left"},
 		}},
+	{"a mount decides locks while its unpin ends the delegation",
+		test{"./fs/vfs/locktable", "TestDelegation_DoesNotCountOnceItsUnpin"}, []edit{
+			{"fs/vfs/locktable/delegation.go",
+				"d.ending, d.endedBy = true, seq", "d.endedBy = seq"},
+		}},
+	{"refused pages count as a loss of metadata only",
+		inVFS("TestRefusedPages_FailTheMapping"), []edit{
+			{"fs/vfs/writeback/losses.go",
+				"n.reportLoss(err, true, losses.Authors{", "n.reportLoss(err, false, losses.Authors{"},
+		}},
+	{"a rename onto a name ignores the flags of that name's directory",
+		test{"./raftmeta/state", "TestFlags_OfADirectoryForbid"}, []edit{
+			{"raftmeta/state/internal/posix/rename.go",
+				"err = ns.mayRemove(to.dir, other)", "err = ns.mayRemove(from.dir, other)"},
+		}},
+	{"all surplus replicas are taken from one zone",
+		test{"./blob/replica/internal/repair", "TestSurplus_LeavesAReplica"}, []edit{
+			{"blob/replica/internal/repair/relocation.go",
+				"\t\tzones[t[id].Zone]--\n", ""},
+		}},
+	{"the new zone of a node starts no survey",
+		test{"./blob/replica/internal/repair", "TestTopology_KeyChanges"}, []edit{
+			{"blob/replica/internal/repair/topology.go",
+				"id, n.Zone, n.keeps, n.Load.ReadOnly", "id, n.keeps, n.Load.ReadOnly"},
+		}},
+	{"all waiting blobs are coded in the zones of the first",
+		test{"./blob/replica", "TestEncode_KeepsAStripeInTheZone"}, []edit{
+			{"blob/replica/internal/repair/stripeplan.go",
+				"kind{e.codeOf(&r), r.Policy.Placement}", "kind{e.codeOf(&r), e.Waiting[0].Policy.Placement}"},
+		}},
+	{"no scrub follows one that began while the clock was ahead",
+		test{"./blob/replica", "TestScrub_FollowsOneThatBegan"}, []edit{
+			{"blob/replica/internal/reconcile/scrub.go",
+				"time.Since(s.Began).Abs() >= sc.ScrubEvery", "time.Since(s.Began) >= sc.ScrubEvery"},
+		}},
 }

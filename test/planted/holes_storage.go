@@ -22,4 +22,14 @@ var storageHoles = []fault{
 	{"a damaged second copy stays on its disk for ever", test{"./blob/disks", "TestBlobOnTwoDisks_LosesItsDamaged"}, []edit{
 		{"blob/disks/move.go", "readEither(ctx, from, to, e)", "readWhole(ctx, from, e)"},
 	}},
+	{"a coded blob that was just healed counts as unreadable",
+		test{"./blob/replica", "TestSearch_FindsACodedBlob"}, []edit{
+			{"blob/replica/internal/task/search.go",
+				"inStripe && s.rotten && !s.unsure", "false"},
+		}},
+	{"a search ignores unlisted copies of the stripe's other blobs",
+		test{"./blob/replica", "TestSearch_ComputesABlobFromAnUnlisted"}, []edit{
+			{"blob/replica/internal/task/search.go",
+				"j.AsksUnlisted = true", "j.AsksUnlisted = false"},
+		}},
 }

@@ -126,3 +126,17 @@ func TestDelegation_DoesNotCountIfItsRecallComesFirst(t *testing.T) {
 		t.Error("the mount decides")
 	}
 }
+
+// The leader may have ended the delegation before its acknowledgement arrives.
+func TestDelegation_DoesNotCountOnceItsUnpinIsSent(t *testing.T) {
+	table := New()
+	call := fs.LockCall{Action: fs.LockTry, Lock: fs.Lock{Ino: 3, Kind: fs.LockRange, Type: fs.LockWrite}}
+	o, c, ignore := table.Use(&call.Lock), table.BeginCall(call), func(fs.LockState) {}
+	table.Accept(0, &session.Session{}, o, c, &fs.LockAnswer{State: fs.LockGranted, Delegated: true}, ignore)
+	table.EndCall(c)
+	_, before := table.Decide(o, &call, ignore)
+	table.Unpinning(1, []fs.Ino{3})
+	if _, after := table.Decide(o, &call, ignore); !before || after {
+		t.Errorf("the mount decides before the unpin: %t; after it: %t", before, after)
+	}
+}

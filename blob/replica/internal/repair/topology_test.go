@@ -115,3 +115,20 @@ func TestTopology_NextInTheZonesOfAPolicy(t *testing.T) {
 		}
 	}
 }
+
+func TestSurplus_LeavesAReplicaInEachZone(t *testing.T) {
+	s := newTopology(map[fs.NodeID]string{"a": "1f", "b": "1f", "c": "2", "d": "2"})
+	r := &state.BlobRecord{Wanted: 2}
+	r.Replicas = []fs.NodeID{"a", "b", "c", "d"}
+	if remove := s.next(r, nil).remove; len(remove) != 2 || s[remove[0]].Zone == s[remove[1]].Zone {
+		t.Errorf("the replicas on %v are removed", remove)
+	}
+}
+
+func TestTopology_KeyChangesWithTheZoneOfANode(t *testing.T) {
+	s := newTopology(map[fs.NodeID]string{"a": "1", "b": "2"})
+	before := s.key()
+	if s["b"].Zone = "1"; s.key() == before {
+		t.Error("the key is the same, so no survey spreads the replicas again")
+	}
+}
