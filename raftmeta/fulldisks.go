@@ -116,6 +116,10 @@ func (d *diskSpace) answers(id raft.ServerID) bool {
 	return time.Since(last) < silencesMax*d.n.adapter.SilenceMax()
 }
 
+// IsAside reports whether this node has refused the leader's last entries for lack of space. Its
+// metadata may then be of any age, also for some seconds after space was freed.
+func (n *Node) IsAside() bool { return n.adapter.IsAside() }
+
 // LogSpace implements leader.Log.
 func (r *leaderTerm) LogSpace() []leader.LogSpace { return r.n.space.view(r.term, 0).Limiting() }
 

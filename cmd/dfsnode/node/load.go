@@ -23,7 +23,7 @@ func (n *Node) load() fs.Load {
 	// On an error the leader gets no value. If the disk has failed, this node stops at its next
 	// write.
 	if free, full, err := n.space.Free(); err == nil {
-		l.MetaFreeBytes, l.MetaFull = free, full
+		l.MetaFreeBytes, l.MetaFull = free, full || n.meta.IsAside()
 	}
 	usage, err := n.store.Usage(context.Background()) // from memory and statfs
 	if err != nil {
