@@ -28,6 +28,10 @@ func powerCut(t *testing.T, s *StateDB) string {
 		if err != nil {
 			t.Fatal(err)
 		}
+		// A table that was copied half written must not be in a manifest that was copied later.
+		for _, manifest := range must.Get(filepath.Glob(filepath.Join(s.dir, "*", "MANIFEST"))) {
+			now = append(now, string(must.Get(os.ReadFile(manifest))))
+		}
 		if dir != "" && slices.Equal(now, before) {
 			break
 		}
