@@ -13,7 +13,7 @@ const (
 	failuresMin = 4
 	// calmMin is how long a node must have worked until it no longer flaps, at least.
 	calmMin = 90 * time.Second
-	// passedFor is how long a fault that has passed stays a finding. That is enough for the history.
+	// passedFor is how long a finding outlasts its fault, so that the history records it.
 	passedFor = 30 * time.Second
 	// damagedFor is the same for a disk that has returned wrong bytes. That is enough for an alert.
 	damagedFor = 24 * time.Hour
@@ -61,7 +61,7 @@ func medianGap(times []fs.Time) time.Duration {
 	return gaps[(len(gaps)-1)/2]
 }
 
-// isUnreliable reports whether a working disk has just returned, or keeps failing as a node that flaps.
+// isUnreliable reports whether a working disk has just returned, or fails again and again.
 // An older node does not say when its disk has returned.
 func isUnreliable(d *fs.DiskStatus, now fs.Time) bool {
 	calm := passedFor

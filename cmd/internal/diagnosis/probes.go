@@ -50,7 +50,7 @@ func diagnoseProbe(node fs.NodeID, p fs.Probe, add adder) {
 	}
 }
 
-// lacksDataDirectory reports whether the disk fails or hangs that has a node's log, and perhaps its blobs.
+// lacksDataDirectory reports whether the disk of a node's data directory fails or hangs.
 func lacksDataDirectory(s *fs.Status) bool {
 	return slices.ContainsFunc(s.Probes, func(p fs.Probe) bool {
 		return p.Part == fs.PartMetadataDisk && (p.Error != "" || p.Waiting > hangsAfter)
@@ -69,7 +69,7 @@ func hasSlowLink(s *fs.Status) bool { return took(s, fs.PartLink) > roundTripMax
 
 func isSlow(s *fs.Status) bool { return hasSlowLink(s) || took(s, fs.PartMetadataDisk) > syncTimeMax }
 
-// Successor returns a voter that should replace a slow leader, for which all calls wait. It returns ""
+// Successor returns a voter that should replace a slow leader, which delays all calls. It returns ""
 // if the leader is not slow, or no other voter is known to be better.
 func (x *Examination) Successor() fs.NodeID {
 	if s := x.Status; s.Leader == s.Node && isSlow(s) {
