@@ -202,7 +202,7 @@ func (k *Keeper) planEmptying(v state.View) (*round, error) {
 	}
 	switch {
 	case len(names) == 0:
-		r.Emptied = e
+		r.Emptied, k.scanned = e, state.TrashedName{} // below feature level 16, the next request may equal this one
 	case len(r.Purge) == 0: // a large file may need several commands, so it goes on only now
 		k.scanned, r.reason = names[len(names)-1], ""
 	}

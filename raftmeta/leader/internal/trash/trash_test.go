@@ -190,6 +190,34 @@ func TestKeeper_EmptiesOnlyWhatWasDeletedBelowADirectoryBefore(t *testing.T) {
 	}
 }
 
+func TestKeeper_EmptiesADirectoryThatHasMovedInSinceAnEqualRequest(t *testing.T) {
+	for name, c := range map[string]struct {
+		isNewestLevel bool
+		first         func(*world)
+	}{
+		"after the first request":  {false, (*world).work},
+		"during the first request": {true, func(w *world) { must.Get(w.Step(w.t.Context())) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			if c.isNewestLevel {
+				w.do(&command.RaiseLevel{Level: state.NewestLevel})
+			}
+			top := w.make(fs.RootIno, "top", fs.TypeDir, 0o755, 0)
+			moved := w.make(fs.RootIno, "moved", fs.TypeDir, 0o755, 0)
+			w.deleteFile(moved, "f")
+			w.commit(&fs.Setxattr{Ino: top, Name: fs.XattrEmptyTrash})
+			c.first(w)
+			w.want(moved, "f")
+
+			w.commit(&fs.Rename{Parent: fs.RootIno, Name: "moved", NewParent: top, NewName: "moved"},
+				&fs.Setxattr{Ino: top, Name: fs.XattrEmptyTrash})
+			w.work()
+			w.want(moved)
+		})
+	}
+}
+
 func TestKeeper_EmptiesATreeThatIsStillBeingRemoved(t *testing.T) {
 	w := newWorld(t)
 	top := w.make(fs.RootIno, "top", fs.TypeDir, 0o755, 0)

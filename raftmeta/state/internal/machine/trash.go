@@ -135,7 +135,13 @@ func (c *trash) startEmptying(dir fs.Ino) error {
 	if on, err := c.isOn(); !on {
 		return err
 	}
-	return c.Put(record.EmptyingKey(dir), &record.TrashCookie{Cookie: c.state.NextCookie})
+	end := c.state.NextCookie
+	if c.n.Level >= record.LevelEmptyings {
+		// A directory may have moved here since an equal request. The leader must see a new one, so
+		// that it begins its scan again.
+		c.state.NextCookie++
+	}
+	return c.Put(record.EmptyingKey(dir), &record.TrashCookie{Cookie: end})
 }
 
 func (c *trash) tendTrash(m *command.TendTrash) error {

@@ -125,6 +125,8 @@ const (
 	LevelDowngrades = 16
 	// LevelHistory adds command.NoteHistory. From it on, all nodes count a removal without further nodes.
 	LevelHistory = 16
+	// LevelEmptyings lets each request to empty the trash use up a cookie.
+	LevelEmptyings = 16
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelTags
