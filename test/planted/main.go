@@ -32,17 +32,21 @@ func allFaults() []fault {
 func main() {
 	only := flag.String("only", "", "try only the faults whose description or test matches this regular expression")
 	search := flag.Bool("search", false, "demand instead that the fixed seeds of the simulation find the faults in simulated.go")
+	trial := flag.String("trial", "", "instead, let the simulation search new seeds for the faults in this JSON `file`")
 	flag.Parse()
-	if err := run(*only, *search); err != nil {
+	if err := run(*only, *trial, *search); err != nil {
 		fmt.Fprintln(os.Stderr, "planted:", err)
 		os.Exit(1)
 	}
 }
 
-func run(only string, search bool) error {
+func run(only, trial string, search bool) error {
 	wanted, err := regexp.Compile(only)
 	if err != nil {
 		return err
+	}
+	if trial != "" {
+		return runTrial(trial, wanted)
 	}
 	faults := allFaults()
 	if search {
