@@ -174,3 +174,27 @@ func TestSize_TruncationWithATail(t *testing.T) {
 		}
 	})
 }
+
+func TestCloneFromASnapshot_IgnoresTheChangesOfItsOwnCommand(t *testing.T) {
+	back := &fs.Clone{Src: fs.Ino(2).In(1), Dst: 2, Len: 10}
+	for name, txs := range map[string][][]fs.Op{
+		"the clone frees a tail": {{cutTo(2, 0)}, {back}},
+		"after a truncation":     {{size(2, 0), back}},
+		"after a write":          {{&fs.Write{Ino: 2, Extents: []fs.Extent{{Off: 3, Len: 1, Data: []byte("x")}}}, back}},
+		"after another clone":    {{&fs.Clone{Src: back.Src, Dst: 2, DstOff: 5, Len: 5}, back}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := withTails(t)
+			c.store(2, 0, c.info(10))
+			want := c.sourcesOf(2)
+			c.do(&command.CreateSnapshot{Name: "s"})
+			for _, ops := range txs {
+				c.ok(ops...)
+			}
+			if got := c.sourcesOf(2); got != want {
+				t.Errorf("the file has the bytes %s, want %s", got, want)
+			}
+			must.Succeed(t, state.Check(c.kv))
+		})
+	}
+}

@@ -51,7 +51,6 @@ func newChange(kv record.Reader, index uint64) (*change, error) {
 	c.history = history{env: e, blobs: &c.blobs}
 	c.trash = trash{env: e, history: &c.history}
 	c.Namespace = posix.NewNamespace(kv, &clusterLedger{e, &c.blobs, &c.trees, &c.trash, &c.quotas})
-	c.search.Reader = c.KV
 	var err error
 	if c.initialized, err = record.Get(kv, []byte(record.KeyConfig), &c.config); err != nil || !c.initialized {
 		return c, err

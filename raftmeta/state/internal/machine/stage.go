@@ -119,10 +119,17 @@ func (c *change) permitsThen(s *record.SessionRecord, past record.Reader, i *rec
 	return c.Squashed(s.Squash).MayUse(&now.Attr, want)
 }
 
-// openSnapshot is record.OpenSnapshot. It reads the list of snapshots only once for many clones: a
-// snapshot that the same command makes has no history yet.
+// openSnapshot is record.OpenSnapshot. It reads the list of snapshots only once for many clones. The
+// result is valid until the next call.
+//
+// A snapshot is read from the state before the command, because the values that the command replaces
+// reach the history only at its commit. The trash has no history, and shows the present.
 func (c *change) openSnapshot(s fs.SnapshotID) (record.Reader, error) {
 	if c.past == nil || c.pastID != s {
+		c.past, c.search.Reader = nil, c.Stored
+		if s == fs.Trash || c.n.Level < record.LevelSteadySnapshots {
+			c.search.Reader = c.KV
+		}
 		past, err := record.OpenSnapshot(&c.search, s)
 		if err != nil {
 			return nil, err

@@ -127,6 +127,8 @@ const (
 	LevelHistory = 16
 	// LevelEmptyings lets each request to empty the trash use up a cookie.
 	LevelEmptyings = 16
+	// LevelSteadySnapshots hides the changes of a command from its own reads of snapshots.
+	LevelSteadySnapshots = 16
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelTags
