@@ -210,4 +210,13 @@ var rareFaults = []fault{
 		inVFS("TestSquashedMount_SeesAtOnce"), []edit{
 			{"raftmeta/leader/reach.go", "if len(closed) == 0 {", "if true {"},
 		}},
+	{"a clone sees the changes of its own command in a snapshot", test{"./raftmeta/state", "TestCloneFromASnapshot_Ignores"}, []edit{
+		{"raftmeta/state/internal/machine/stage.go", "s == fs.Trash || c.n.Level < record.LevelSteadySnapshots", "true"},
+	}},
+	{"a request to empty the trash is taken for an equal one", test{"./raftmeta/leader/internal/trash", "HasMovedIn"}, []edit{
+		{"raftmeta/state/internal/machine/trash.go", "c.n.Level >= record.LevelEmptyings", "false"},
+	}},
+	{"balancing by zone moves blobs between zones", test{"./blob/replica/internal/repair", "TestBalancing_ByZone"}, []edit{
+		{"blob/replica/internal/repair/balance.go", "from.group == to.group && ", ""},
+	}},
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -75,7 +76,8 @@ func runTrial(path string, wanted *regexp.Regexp) error {
 			by, err := b.search(f)
 			switch {
 			case err != nil:
-				return fmt.Errorf("%s: %w", f.what, err)
+				fmt.Printf("NO RESULT  %s: %v\n", f.what, err)
+				return errors.New("some searches have no result")
 			case by == "":
 				fmt.Printf("NOT FOUND  %s\n", f.what)
 			default:

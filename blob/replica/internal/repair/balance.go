@@ -39,11 +39,10 @@ func (b *balancer) plan(t Topology, stored map[fs.NodeID]int64, byZone bool) (un
 		if time.Since(b.moved) >= freeingMax || n.space.total != n.Load.DiskTotalBytes {
 			n.space = space{float64(stored[n.ID]) + float64(n.Load.DiskFreeBytes), n.Load.DiskTotalBytes}
 		}
-		group := ""
-		if byZone {
-			group = n.Zone
+		if n.group = ""; byZone {
+			n.group = n.Zone
 		}
-		groups[group] = append(groups[group], n)
+		groups[n.group] = append(groups[n.group], n)
 	}
 	for _, nodes := range groups {
 		uneven = planGroup(nodes, stored) || uneven
@@ -78,9 +77,10 @@ func (b *balancer) move(from, to *member, length uint32) {
 }
 
 // evensOut reports whether moving a blob brings two nodes closer to their shares. Each such move lowers
-// the sum of the squared excesses, so balancing ends.
+// the sum of the squared excesses, so balancing ends. A move to another group would change the shares
+// themselves, and the next survey could undo it.
 func evensOut(from, to *member, length uint32) bool {
-	return from.excess > 0 && to.excess < 0 && from.excess-to.excess > int64(length)
+	return from.group == to.group && from.excess > 0 && to.excess < 0 && from.excess-to.excess > int64(length)
 }
 
 func (t Topology) stopBalancing() {

@@ -28,6 +28,7 @@ type member struct {
 	// excess is how many bytes the node stores above its share, or below it if negative. It is 0
 	// unless the nodes are being balanced.
 	excess int64
+	group  string // the zone among whose nodes that share was computed; "": among all nodes
 	space  space
 
 	sending, running int       // batches in flight with this node as the source, and as the worker

@@ -132,3 +132,18 @@ func TestTopology_KeyChangesWithTheZoneOfANode(t *testing.T) {
 		t.Error("the key is the same, so no survey spreads the replicas again")
 	}
 }
+
+// The shares of two zones say nothing about a move between them. Such a move could go back and forth for ever.
+func TestBalancing_ByZoneKeepsReplicasInTheirZone(t *testing.T) {
+	r := &state.BlobRecord{BlobInfo: fs.BlobInfo{Length: 10, Replicas: []fs.NodeID{"full", "other", "there"}}, Wanted: 3}
+	for byZone, want := range map[bool][]fs.NodeID{false: {"full"}, true: {"there"}} {
+		nodes := newTopology(map[fs.NodeID]string{"full": "1", "other": "1", "there": "2", "empty": "2"})
+		for _, n := range nodes {
+			n.State, n.Load = fs.NodeAlive, fs.Load{DiskTotalBytes: 2000, DiskFreeBytes: 1000}
+		}
+		new(balancer).plan(nodes, map[fs.NodeID]int64{"full": 900, "other": 100, "there": 500}, byZone)
+		if got := nodes.next(r, nil).remove; !slices.Equal(got, want) {
+			t.Errorf("by zone %v: the empty node gets the replica of %v, want %v", byZone, got, want)
+		}
+	}
+}
