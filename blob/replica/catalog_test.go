@@ -214,6 +214,18 @@ func (unreachable) Judge(context.Context, *catalog.Copies) (*catalog.Judgment, e
 	return nil, fs.ErrUnavailable
 }
 
+// withoutLeader is the catalog of a node that has metadata, but cannot reach the leader.
+type withoutLeader struct{ catalog.Catalog }
+
+func (withoutLeader) Committed(context.Context) (uint64, error) { return 0, errLost }
+
+// failingLookups is a catalog that cannot return single blobs.
+type failingLookups struct{ catalog.Catalog }
+
+func (failingLookups) Blob(context.Context, fs.BlobID) (*catalog.Blob, catalog.Position, error) {
+	return nil, catalog.Position{}, errLost
+}
+
 func TestKeeper_WarnsOnceWhileTheMetadataCannotBeReached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")

@@ -209,3 +209,36 @@ func TestDisputedHistory_KeepsGarbageAndUnlistedCopies(t *testing.T) {
 		}
 	}
 }
+
+// The blob has become garbage during the first backup, and before the second one.
+func TestCollect_KeepsGarbageForTheOldestBackup(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	list := written(w, w.newWriter(), 1, w.ids...)
+	backup := &command.OpenSession{Mount: fs.Mount{Path: fs.BackupPath, ReadOnly: true}}
+	w.decide(backup)
+	discard(w, list)
+	w.decide(backup)
+	w.catchUp()
+	w.nodes["c"].down.Store(true)
+	w.nodes["c"].load.MetaFull = true // its last report, which does not count any more
+	if w.nodes["a"].keeper.collector.Round(t.Context()); w.garbage() != 1 || !w.nodes["b"].intact(list[0].id) {
+		t.Error("the blob was deleted")
+	}
+}
+
+// Otherwise any user of a subtree could keep the space of the whole cluster from being freed.
+func TestCollect_KeepsNothingForABoundSessionThatClaimsToBeABackup(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	w.decide(&command.RaiseLevel{Level: state.NewestLevel})
+	m := w.newWriter()
+	dir := w.decide(&command.AllocInos{Session: m.session.ID, Epoch: m.session.Epoch, N: 1}).Inos.From
+	m.commit(&fs.Tx{ID: m.next(), Ops: []fs.Op{&fs.Create{Parent: fs.RootIno, Name: "dir", Ino: dir, Type: fs.TypeDir}}})
+	list := written(w, m, 1, w.ids...)
+	must.Succeed(t, fs.FromCode(w.decide(&command.OpenSession{Mount: fs.Mount{Path: fs.BackupPath, Subtree: "/dir"}}).Err))
+	discard(w, list)
+	if w.nodes["a"].keeper.collector.Round(t.Context()); w.garbage() != 0 {
+		t.Error("the garbage stays")
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // striped makes a stripe of written blobs with two parity blobs. The blobs are on the nodes in
@@ -276,5 +277,40 @@ func TestCompute_TellsALostBlobFromOneThatCannotBeReached(t *testing.T) {
 	lose(3)
 	if _, err := w.nodes["f"].keeper.Compute(t.Context(), &info, 0, 1); fs.CodeOf(err) != fs.CodeCorrupt {
 		t.Errorf("three blobs are gone: %v", err)
+	}
+}
+
+// Each part has the right checksum, but the parts do not belong together in this order.
+func TestCompute_VerifiesItsResult(t *testing.T) {
+	w, ids := newStripe(t)
+	env := w.nodes["b"].keeper.env
+	b, _, err := env.Catalog.Blob(t.Context(), ids[0])
+	must.Succeed(t, err)
+	slices.Reverse(b.Stripe.Blobs[b.Stripe.Data:])
+	j := must.Get(env.Pool.NewComputation(b.Stripe, b.ID))
+	if _, err := j.Run(t.Context(), make(chan struct{}, 1), 0, b.Length); !errors.Is(err, fs.ErrCorrupt) {
+		t.Errorf("%v, want %v", err, fs.ErrCorrupt)
+	}
+}
+
+func TestRelocation_SaysHowManyLossesAStripeStillSurvives(t *testing.T) {
+	for down, want := range map[int][4]uint64{1: {2: blobLength}, 2: {1: 2 * blobLength}, 3: {0: 3 * blobLength}} {
+		w, _ := newStripe(t)
+		for _, id := range six[1 : 1+down] {
+			w.nodes[id].down.Store(true)
+		}
+		k := w.nodes["a"].keeper
+		if k.repairer.Round(t.Context()); k.Relocation().AtRiskBytes != want {
+			t.Errorf("with %d nodes down, the bytes at risk are %v, want %v", down, k.Relocation().AtRiskBytes, want)
+		}
+	}
+}
+
+func TestRepair_SpreadsAStripeToANewZone(t *testing.T) {
+	w, ids := newStripe(t, "g")
+	w.nodes["g"].zone = "new"
+	w.nodes["a"].keeper.repairer.Round(t.Context())
+	if !slices.ContainsFunc(ids, func(id fs.BlobID) bool { return slices.Contains(w.replicas(id), "g") }) {
+		t.Error("all blobs of the stripe are still in one zone")
 	}
 }

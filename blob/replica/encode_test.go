@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -316,5 +317,82 @@ func TestEncode_SpreadsAStripeOverZones(t *testing.T) {
 	}
 	if len(stripes) != 4 {
 		t.Errorf("16 blobs are in %d stripes, want 4", len(stripes))
+	}
+}
+
+func TestEncode_MakesNoStripeWithABlobThatItsNodeLacks(t *testing.T) {
+	for name, act := range map[string]func(*world){
+		"":                     func(*world) {},
+		"parity is not staged": func(w *world) { w.nodes["d"].failOnDisk("stage", fs.ErrNoSpace) },
+		"a kept copy is damaged": func(w *world) {
+			for _, r := range w.table() { // two nodes keep a blob, so a or b is one of them
+				w.nodes["a"].disk.Damage(r.ID, 3)
+				w.nodes["b"].disk.Damage(r.ID, 3)
+			}
+		},
+	} {
+		w := newWorld(t, six[:4]...)
+		w.decide(&command.RaiseLevel{Level: state.LevelStripes})
+		written(w, w.newWriter(), 2, six[:3]...)
+		w.code = stripe.Code{Data: 2, Parity: 2}
+		act(w)
+		if w.nodes["a"].keeper.encoder.Round(t.Context()); (len(w.stripes()) == 1) != (name == "") {
+			t.Errorf("%q: %d stripes were made", name, len(w.stripes()))
+		}
+		w.close()
+	}
+}
+
+// The repair and the encoder could stage the blob on the same node, and one could drop the other's copy.
+func TestEncode_LeavesABlobAloneWhileItIsMoved(t *testing.T) {
+	w := newWorld(t, six[:5]...)
+	defer w.close()
+	w.decide(&command.RaiseLevel{Level: state.LevelStripes})
+	written(w, w.newWriter(), 2, six[:3]...)
+	k := w.nodes["a"].keeper
+	w.code, w.nodes["c"].drains = stripe.Code{Data: 2, Parity: 2}, true
+	var hasTried atomic.Bool
+	w.at = func(step string) error {
+		if step == "keeper.task.send.after" && !hasTried.Swap(true) {
+			k.encoder.Round(t.Context())
+		}
+		return nil
+	}
+	if k.repairer.Round(t.Context()); !hasTried.Load() || len(w.stripes()) > 0 {
+		t.Errorf("a move has run: %t; %d stripes were made meanwhile", hasTried.Load(), len(w.stripes()))
+	}
+}
+
+func TestDissolve_KeepsTheParityUntilAllReplicasAreSound(t *testing.T) {
+	for name, act := range map[string]func(*world, fs.BlobID){
+		"":                     func(*world, fs.BlobID) {},
+		"a replica is damaged": func(w *world, id fs.BlobID) { w.nodes[w.replicas(id)[2]].disk.Damage(id, 3) },
+		"a node loses its disk after the check": func(w *world, id fs.BlobID) {
+			w.proposed = func(command.Command) { w.decide(&command.VoidVotes{Node: w.replicas(id)[0]}) }
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w, ids := newStripe(t)
+			k := w.nodes["a"].keeper
+			w.setPolicy(fs.Policy{Code: fs.PolicyOff})
+			k.encoder.Round(t.Context())
+			repairFor(t, w, 5*time.Second)
+			act(w, ids[3])
+			if k.encoder.Round(t.Context()); (len(w.stripes()) == 0) != (name == "") {
+				t.Errorf("%q: %d stripes are left", name, len(w.stripes()))
+			}
+		})
+	}
+}
+
+func TestEncode_TriesAgainAfterAFailedTask(t *testing.T) {
+	w, _, _ := newCoding(t)
+	defer w.close()
+	for _, err := range []error{errLost, nil} {
+		w.at = func(string) error { return err }
+		w.nodes["a"].keeper.encoder.Round(t.Context())
+	}
+	if n := len(w.stripes()); n != 2 {
+		t.Errorf("there are %d stripes, want 2", n)
 	}
 }

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"dfs/blob"
+	"dfs/blob/catalog"
 	"dfs/blob/memstore"
 	"dfs/fs"
+	"dfs/raftmeta/command"
 	"dfs/test/must"
 )
 
@@ -18,11 +20,13 @@ func TestHeal_ReplacesOtherBytesUnderTheSameID(t *testing.T) {
 	defer w.close()
 	id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"]
 	w.settle()
-	must.Succeed(t, n.disk.Delete(t.Context(), []fs.BlobID{id}))
-	must.Get(n.disk.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: id.Session, Seq: 1}}, blob.New(id, []byte("other"))))
-	must.Succeed(t, n.keeper.inspectOnce(t.Context()))
-	if !n.intact(id) || !n.isLive(id) {
-		t.Error("the node still has the other bytes")
+	for _, other := range [][]byte{[]byte("other"), make([]byte, blobLength)} {
+		must.Succeed(t, n.disk.Delete(t.Context(), []fs.BlobID{id}))
+		must.Get(n.disk.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: id.Session, Seq: 1}}, blob.New(id, other)))
+		must.Succeed(t, n.keeper.inspectOnce(t.Context()))
+		if !n.intact(id) || !n.isLive(id) {
+			t.Errorf("the node still has the %d other bytes", len(other))
+		}
 	}
 }
 
@@ -37,9 +41,12 @@ func TestDamagedCopy_StaysListedWhileTheMetadataIsOld(t *testing.T) {
 	n.restart()
 	n.apply(before)
 	n.keeper.env.Damage.Add(id)
-	must.Succeed(t, n.keeper.inspectOnce(t.Context()))
-	if !n.keeper.env.Damage.Has(id) {
-		t.Error("the node has forgotten that its copy is damaged")
+	for _, c := range []catalog.Catalog{withoutLeader{n.keeper.env.Catalog}, n.keeper.env.Catalog} {
+		n.keeper.env.Catalog = c
+		must.Succeed(t, n.keeper.inspectOnce(t.Context()))
+		if !n.keeper.env.Damage.Has(id) {
+			t.Fatalf("with %T, the node has forgotten that its copy is damaged", c)
+		}
 	}
 }
 
@@ -146,4 +153,76 @@ func (r *readNodes) through(w *world) func(fs.NodeInfo) (blob.Store, error) {
 func (s recordedStore) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
 	s.in.ids = append(s.in.ids, s.n.id)
 	return s.remote.Get(ctx, info, off, n)
+}
+
+func TestCopyOnAFailedDisk_IsNotLostButIsVerifiedAtItsReturn(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"]
+	n.keeper.env.ReplaceAfter = time.Hour
+	failDisk(n)
+	must.Succeed(t, n.keeper.inspectOnce(t.Context()))
+	if c := n.keeper.Counts(); c.Damaged != 0 || c.Missing != 1 {
+		t.Errorf("while the disk is away: %+v", c)
+	}
+	n.disk.Damage(id, 3)
+	n.keeper.env.Store = n.disk
+	if must.Succeed(t, n.keeper.inspectOnce(t.Context())); !n.intact(id) {
+		t.Error("the returned copy counts although it is damaged")
+	}
+}
+
+// A damaged copy may have the last intact bytes of some chunk.
+func TestDamagedCopy_StaysAndIsReportedUntilItIsReplaced(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"]
+	n.restart()
+	n.keeper.env.Catalog = behindTheLog{n.keeper.env.Catalog} // damage is no sign of a deleted blob
+	n.disk.Damage(id, 3)
+	for _, method := range []string{"stage", "get"} {
+		n.failOnDisk(method, fs.ErrUnavailable)
+		n.keeper.Inspect()
+		must.Succeed(t, n.keeper.inspectAndScrub(t.Context()))
+		if c := n.keeper.Counts(); c.Damaged != 1 || c.Healed != 0 || !n.isLive(id) || method == "get" && c.Whole != 0 {
+			t.Errorf("%s fails: the copy exists: %t; %+v", method, n.isLive(id), c)
+		}
+	}
+}
+
+// reportsFull is a store that says that it is read-only, but still has space for a blob.
+type reportsFull struct{ *memstore.Store }
+
+func (s reportsFull) Usage(ctx context.Context) (blob.Usage, error) {
+	u, err := s.Store.Usage(ctx)
+	u.ReadOnly = true
+	return u, err
+}
+
+func TestFullNode_KeepsAReplicaThatItShouldNotGiveUp(t *testing.T) {
+	for name, act := range map[string]func(w *world, b *node, id fs.BlobID){
+		"damaged": func(_ *world, b *node, id fs.BlobID) { b.disk.Damage(id, 3) },
+		"the last listed one": func(w *world, b *node, id fs.BlobID) {
+			must.Succeed(t, b.disk.Delete(t.Context(), []fs.BlobID{id}))
+			w.decide(&command.SetReplicas{Blob: id, Remove: []fs.NodeID{"a", "c"}})
+		},
+		"back during the inspection": func(_ *world, b *node, id fs.BlobID) {
+			must.Succeed(t, b.disk.Delete(t.Context(), []fs.BlobID{id}))
+			b.onDisk("usage", func() error {
+				_, err := b.disk.Stage(t.Context(), repairLabel, blobOf(id))
+				return err
+			})
+		},
+	} {
+		w := newWorld(t, "a", "b", "c")
+		id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"]
+		n.keeper.env.Store = reportsFull{n.disk}
+		act(w, n, id)
+		w.catchUp()
+		must.Succeed(t, n.keeper.inspectAndScrub(t.Context()))
+		if !n.intact(id) || !slices.Contains(w.replicas(id), "b") {
+			t.Errorf("%s: the copy is intact: %t; the replicas are %v", name, n.intact(id), w.replicas(id))
+		}
+		w.close()
+	}
 }

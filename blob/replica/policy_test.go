@@ -2,7 +2,10 @@ package replica
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"dfs/blob/replica/internal/repair"
 	"dfs/blob/stripe"
@@ -198,5 +201,54 @@ func TestEncode_KeepsAStripeInTheZoneOfItsBlobs(t *testing.T) {
 		if on := w.replicas(id); id == first.Blob || w.nodes[on[0]].zone != "y" {
 			t.Errorf("the stripe has blob %s on %v", id, on)
 		}
+	}
+}
+
+// All replicas are in zone 1 until their policy ends. Then each blob needs two moves.
+func TestRepair_SpreadsEachBlobThatItsPolicyReleasesFromAZone(t *testing.T) {
+	for name, release := range map[string]func(w *world, place func(string, []state.BlobRecord)){
+		"during the move of another": func(w *world, place func(string, []state.BlobRecord)) {
+			place("", w.table()[:1])
+			var isReleased atomic.Bool
+			w.at = func(string) error {
+				if !isReleased.Swap(true) {
+					place("", w.table()[1:])
+					time.Sleep(2 * time.Second)
+				}
+				return nil
+			}
+		},
+		"after more changes than the log keeps": func(w *world, place func(string, []state.BlobRecord)) {
+			for range 50 {
+				place("1", w.table())
+				place("", w.table())
+			}
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, six[:5]...)
+			defer w.close()
+			for i, id := range w.ids {
+				w.nodes[id].zone = []string{"1", "1", "1", "2", "3"}[i]
+				w.decide(&command.PutNode{Node: fs.NodeInfo{ID: id, Addr: string(id), Zone: w.nodes[id].zone}})
+			}
+			written(w, w.newWriter(), 50, six[:3]...)
+			w.setPolicy(fs.Policy{Placement: "1"})
+			repairFor(t, w, 5*time.Second)
+			release(w, func(zones string, blobs []state.BlobRecord) {
+				c := &command.SetBlobPolicies{Began: uint64(w.end())}
+				for _, r := range blobs {
+					c.Blobs = append(c.Blobs, command.BlobPolicy{Blob: r.ID, Policy: fs.Policy{Placement: zones}})
+				}
+				w.decide(c)
+				w.nodes["a"].apply(w.end())
+			})
+			repairFor(t, w, 10*time.Second)
+			for _, r := range w.table() {
+				if !slices.Contains(r.Replicas, "d") || !slices.Contains(r.Replicas, "e") {
+					t.Fatalf("released %s, blob %s is on %v", name, r.ID, r.Replicas)
+				}
+			}
+		})
 	}
 }

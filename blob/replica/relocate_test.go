@@ -127,3 +127,31 @@ func TestRepair_RemovesNoReplicaWhileTheOthersAreEmpty(t *testing.T) {
 	}
 	w.settle() // the others get their copies again, and one is removed
 }
+
+func TestRepair_SpreadsBlobsToAZoneWhoseNodeWasSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c", "d")
+		defer w.close()
+		id, d := written(w, w.newWriter(), 1, "a", "b", "c")[0].id, w.nodes["d"]
+		d.zone, d.suspect = "other", true
+		repairFor(t, w, 10*time.Second)
+		d.suspect = false
+		if repairFor(t, w, 10*time.Second); !slices.Contains(w.replicas(id), "d") {
+			t.Errorf("the blob is on %v, which are in one zone", w.replicas(id))
+		}
+	})
+}
+
+func TestRepair_ReachesTheBlobsAfterTheFirstPage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c", "d")
+		defer w.close()
+		w.nodes["d"].zone = "other"
+		m := w.newWriter()
+		written(w, m, 256, "a", "b", "d")
+		last := written(w, m, 1, "a", "b", "c")[0].id
+		if w.nodes["a"].keeper.repairer.Round(t.Context()); !slices.Contains(w.replicas(last), "d") {
+			t.Errorf("the last blob is on %v, which are in one zone", w.replicas(last))
+		}
+	})
+}

@@ -4,15 +4,21 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"dfs/blob"
+	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/nodeset"
 	"dfs/blob/replica/internal/repair"
+	"dfs/blob/replica/internal/work"
+	"dfs/blob/stripe"
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // hung is a store that never replies.
@@ -182,5 +188,146 @@ func TestReplicaThatIsRemovedBeforeItsNodeHasSettledIt_IsDropped(t *testing.T) {
 	}
 	if err := w.settled(); err != nil {
 		t.Error(err)
+	}
+}
+
+// unreadableOnce is metadata whose next read fails.
+type unreadableOnce struct {
+	Metadata
+	hasFailed bool
+}
+
+func (m *unreadableOnce) View(fn func(state.View, catalog.Position) error) error {
+	if !m.hasFailed {
+		m.hasFailed = true
+		return errLost
+	}
+	return m.Metadata.View(fn)
+}
+
+// The blob is on a, b and c, and the leader has abandoned a copy on d.
+func TestAbandonedCopy_StaysWhileItMayBeNeeded(t *testing.T) {
+	breakMetadata := func(w *world) {
+		env := w.nodes["a"].keeper.env
+		env.Meta = &unreadableOnce{Metadata: env.Meta}
+	}
+	for name, act := range map[string]func(*world, fs.BlobID){
+		"":                         func(*world, fs.BlobID) {},
+		"a replica is damaged":     func(w *world, id fs.BlobID) { w.nodes["c"].disk.Damage(id, 3) },
+		"the blob lacks a replica": func(w *world, id fs.BlobID) { w.decide(&command.SetReplicas{Blob: id, Remove: six[2:3]}) },
+		"the confirmation is lost": func(w *world, _ fs.BlobID) { w.at = func(string) error { return errLost } },
+		"another node leads":       func(w *world, _ fs.BlobID) { w.lead("b") },
+		"the first lookup fails":   func(w *world, _ fs.BlobID) { breakMetadata(w) },
+		"the last lookup fails":    func(w *world, _ fs.BlobID) { w.proposed = func(command.Command) { breakMetadata(w) } },
+		"a late command has added it": func(w *world, id fs.BlobID) {
+			w.proposed = func(command.Command) { w.decide(&command.SetReplicas{Blob: id, Add: six[3:4]}) }
+		},
+	} {
+		w := newWorld(t, six[:4]...)
+		id, k, d := written(w, w.newWriter(), 1, six[:3]...)[0].id, w.nodes["a"].keeper, w.nodes["d"]
+		must.Get(d.disk.Stage(t.Context(), repairLabel, blobOf(id)))
+		k.repairer.Abandon(repair.Copy{Node: d.id, Staged: blob.Staged{ID: id, Tx: repairLabel.ID}})
+		act(w, id)
+		w.catchUp()
+		if k.repairer.DropAbandoned(t.Context()); d.has(id) != (name != "") {
+			t.Errorf("%q: the copy exists: %t", name, d.has(id))
+		}
+		w.close()
+	}
+}
+
+func TestRepair_ListsNoNodeThatHasNotVoted(t *testing.T) {
+	for name, act := range map[string]func(*world){
+		"a full disk": func(w *world) { w.nodes["c"].failOnDisk("stage", fs.ErrNoSpace) },
+		"another node at its address": func(w *world) {
+			for _, from := range w.nodes {
+				from.pool.Open = func(n fs.NodeInfo) (blob.Store, error) {
+					if n.ID == "c" {
+						n.ID = "b"
+					}
+					return w.open(n)
+				}
+			}
+		},
+	} {
+		w := newWorld(t, "a", "b", "c")
+		id := written(w, w.newWriter(), 1, "a", "b")[0].id
+		act(w)
+		if w.nodes["a"].keeper.repairer.Round(t.Context()); len(w.replicas(id)) != 2 {
+			t.Errorf("with %s, the blob is on %v", name, w.replicas(id))
+		}
+		w.close()
+	}
+}
+
+func TestRepair_UsesANearlyFullNodeIfThereIsNoOther(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	id := written(w, w.newWriter(), 1, "a", "b")[0].id
+	w.nodes["c"].load = fs.Load{DiskTotalBytes: 1 << 40, DiskFreeBytes: 1 << 35}
+	if w.nodes["a"].keeper.repairer.Round(t.Context()); len(w.replicas(id)) != 3 {
+		t.Errorf("the blob is on %v", w.replicas(id))
+	}
+}
+
+// The last blob does not fit into the first task, and needs no copy any more when its turn comes.
+func TestRepair_TakesUpABlobThatItHasSkippedBefore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		w.decide(&command.RaiseLevel{Level: state.NewestLevel})
+		written(w, w.newWriter(), work.MovesMax+1, "a", "b")
+		var hasChanged atomic.Bool
+		w.at = func(step string) error {
+			if step == "keeper.task.send.after" && !hasChanged.Swap(true) {
+				w.setPolicy(fs.Policy{Replicas: 2})
+			}
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		w.nodes["a"].keeper.repairer.Round(ctx)
+		w.setPolicy(fs.Policy{})
+		w.nodes["a"].keeper.repairer.Round(ctx)
+		for _, r := range w.table() {
+			if len(r.Replicas) != 3 {
+				t.Errorf("blob %s is on %v", r.ID, r.Replicas)
+			}
+		}
+	})
+}
+
+// The nodes settle their staged copies just before the leader lists them.
+func TestReelectedLeader_StagesCopiesThatLastForItsTerm(t *testing.T) {
+	for name, begin := range map[string]func(*world){
+		"move":   func(w *world) { w.nodes["c"].drains = true },
+		"stripe": func(w *world) { w.code = stripe.Code{Data: 2, Parity: 2} },
+	} {
+		w := newWorld(t, six[:4]...)
+		w.decide(&command.RaiseLevel{Level: state.NewestLevel})
+		id, k := written(w, w.newWriter(), 2, six[:3]...)[0].id, w.nodes["a"].keeper
+		k.repairer.Round(t.Context())
+		w.lead("b")
+		w.lead("a")
+		w.catchUp()
+		begin(w)
+		w.proposed = func(command.Command) {
+			for _, n := range w.nodes {
+				if err := n.keeper.settler.Sweep(t.Context()); err != nil {
+					t.Error(err)
+				}
+			}
+		}
+		k.repairer.Round(t.Context())
+		k.encoder.Round(t.Context())
+		if slices.Equal(w.replicas(id), six[:3]) {
+			t.Errorf("no %s was made", name)
+		}
+		for _, r := range w.table() {
+			if slices.ContainsFunc(r.Replicas, func(on fs.NodeID) bool { return !w.nodes[on].intact(r.ID) }) {
+				t.Errorf("after a %s, one of %v lacks blob %s", name, r.Replicas, r.ID)
+			}
+		}
+		w.close()
 	}
 }

@@ -268,3 +268,19 @@ func TestScrub_FollowsOneThatBeganWhileTheClockWasAhead(t *testing.T) {
 		}
 	})
 }
+
+func TestScrub_DoesNotCountAPageThatItHasNotChecked(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	written(w, w.newWriter(), 1, w.ids...)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	w.nodes["a"].failOnDisk("list", fs.ErrUnavailable) // a disk is being opened
+	w.nodes["b"].onDisk("get", func() error { cancel(); return nil })
+	for _, id := range six[:2] {
+		var s reconcile.Scrub
+		if err := w.nodes[id].keeper.scrubber.ScrubPage(ctx, &s); err == nil || s.Done {
+			t.Errorf("node %s: %+v, %v", id, s, err)
+		}
+	}
+}

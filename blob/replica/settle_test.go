@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"log/slog"
 	"sync/atomic"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"dfs/blob/badgerstore"
 	"dfs/blob/replica/internal/reconcile"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 func TestKeeper_SettlesAStreamOfDecisionsInFewSyncs(t *testing.T) {
@@ -63,4 +65,16 @@ func TestKeeper_SettlesAStreamOfDecisionsInFewSyncs(t *testing.T) {
 			t.Errorf("settling %d decisions within %v took %d syncs, want at most %d", decisions, decisions*apart, n, syncsMax)
 		}
 	})
+}
+
+func TestSettle_ReachesTheCopiesAfterTheFirstPage(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	n := w.nodes["b"]
+	for _, settle := range []func(context.Context) error{n.keeper.settler.Sweep, n.keeper.inspector.InspectStore} {
+		for i := range uint64(1025) { // of blobs that were deleted long ago
+			must.Get(n.disk.Stage(t.Context(), repairLabel, blobOf(fs.BlobID{Session: 1, Counter: i + 1})))
+		}
+		must.Succeed(t, settle(t.Context()), n.holdsExactly(nil))
+	}
 }

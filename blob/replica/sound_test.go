@@ -73,3 +73,35 @@ func TestSurplusCopy_IsConfirmedOnceForSeveralDecisions(t *testing.T) {
 		t.Errorf("%d confirmations; the copy stays: %t", lookups.calls, n.isLive(id))
 	}
 }
+
+func TestSurplusCopy_StaysAndIsCountedUnlessTheListedOnesAreConfirmed(t *testing.T) {
+	for name, c := range map[string]struct {
+		act  func(*world)
+		want Counts
+	}{
+		"all are sound":    {func(*world) {}, Counts{Dropped: 1}},
+		"a read times out": {func(w *world) { w.nodes["c"].failOnDisk("get", fs.ErrTimeout) }, Counts{Unknown: 1}},
+		"the lookup fails": {func(w *world) {
+			env := w.nodes["d"].keeper.env
+			env.Catalog = failingLookups{env.Catalog}
+		}, Counts{}},
+	} {
+		w := newWorld(t, six[:4]...)
+		id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["d"]
+		w.decide(&command.SetReplicas{Blob: id, Remove: six[3:4]})
+		w.catchUp()
+		c.act(w)
+		err := n.keeper.inspector.InspectStore(t.Context())
+		if got := n.keeper.Counts(); got.Dropped != c.want.Dropped || got.Unknown != c.want.Unknown {
+			t.Errorf("%s: %+v, %v", name, got, err)
+		}
+		w.close()
+	}
+}
+
+func TestBlobWithoutReplicas_KeepsItsUnlistedCopies(t *testing.T) {
+	w, ids := newStripe(t)
+	if info := blobOf(ids[0]).Info(nil); w.nodes["a"].keeper.env.MayDropUnlisted(t.Context(), &info) {
+		t.Error("the last copy may be dropped")
+	}
+}

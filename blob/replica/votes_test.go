@@ -25,7 +25,7 @@ func TestUpkeep_GivesUpNoCopyIfANodeHasLostItsDiskMeanwhile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, "a", "b", "c", "d")
 			defer w.close()
-			w.decide(&command.RaiseLevel{Level: state.NewestLevel})
+			w.decide(&command.RaiseLevel{Level: state.LevelVoidVotes})
 			blobs := written(w, w.newWriter(), 2, "a", "b", "c")
 			c.begin(w)
 			proposals := 0
@@ -65,5 +65,17 @@ func TestStage_MakesAsManyCopiesAsTheBlobAsksFor(t *testing.T) {
 	b.Copies = 4
 	if voters := must.Get(w.nodes["a"].set.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: 1, Seq: 1}}, b)); len(voters) != 4 {
 		t.Errorf("%v have voted", voters)
+	}
+}
+
+// A member of an older version could not read the command, or would apply it differently.
+func TestUpkeep_NamesNoIndexBeforeVotesCanBeVoid(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	w.decide(&command.RaiseLevel{Level: state.LevelVoidVotes - 1})
+	written(w, w.newWriter(), 1, "a", "b")
+	w.nodes["a"].keeper.repairer.Round(t.Context())
+	if cmd, ok := w.log[w.end()-1].cmd.(*command.SetReplicas); !ok || cmd.CheckedAfter != 0 {
+		t.Errorf("the last command is %+v", w.log[w.end()-1].cmd)
 	}
 }

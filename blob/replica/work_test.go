@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"reflect"
 	"slices"
 	"testing"
@@ -135,5 +136,41 @@ func TestCompactionTask_IsRefusedIfAPartIsNotWithinItsBlob(t *testing.T) {
 		if isWithin := last < uint64(info.Length); isWithin != (err == nil) {
 			t.Errorf("byte %d of %d: %v", last, info.Length, err)
 		}
+	}
+}
+
+// At this feature level, the state machine would not refuse the removal.
+func TestRepair_RemovesNoReplicaThatAPolicyHasAskedForDuringItsTask(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	w.decide(&command.RaiseLevel{Level: state.LevelPolicies})
+	id := written(w, w.newWriter(), 1, w.ids...)[0].id
+	want := func(replicas int) {
+		policies := []command.BlobPolicy{{Blob: id, Policy: fs.Policy{Replicas: replicas}}}
+		w.decide(&command.SetBlobPolicies{Began: uint64(w.end()), Blobs: policies})
+		w.catchUp()
+	}
+	want(1)
+	w.at = func(step string) error {
+		if step == "keeper.task.send.after" {
+			want(3)
+		}
+		return nil
+	}
+	w.proposed = func(cmd command.Command) { t.Errorf("the leader proposes %+v", cmd) }
+	if w.nodes["a"].keeper.repairer.Round(t.Context()); w.table()[0].Wanted != 3 {
+		t.Error("no task has run")
+	}
+}
+
+// The code says how many replicas the compacted data needs.
+func TestCompactionTask_FailsIfTheCodeOfAPartIsUnknown(t *testing.T) {
+	w, _ := newStripe(t)
+	r, k := w.table()[0], w.nodes["b"].keeper
+	k.env.Catalog = failingLookups{k.env.Catalog}
+	k.env.Repack = func(context.Context, []state.MappedExtent) (uint64, error) { return 1, nil }
+	part := blob.FilePart{Ino: 7, Extent: fs.Extent{Len: 1, Blob: r.ID}, Stored: r.BlobInfo, Stripe: r.Stripe}
+	if _, err := k.Do(t.Context(), &blob.Task{Term: w.term, Repack: []blob.FilePart{part}}); !errors.Is(err, errLost) {
+		t.Errorf("%v, want %v", err, errLost)
 	}
 }

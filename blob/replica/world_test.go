@@ -67,6 +67,7 @@ type node struct {
 	zone    string
 	load    fs.Load
 	disk    *memstore.Store
+	diskAt  sync.Map    // the functions of onDisk, by failpoint
 	down    atomic.Bool // probes of failed nodes read it in the background
 	suspect bool
 	drains  bool
@@ -82,12 +83,16 @@ func two() int { return 2 }
 
 var errLost = fmt.Errorf("lost on the network: %w", fs.ErrUnavailable)
 
+// repairLabel is for a copy that a repair has staged in an unknown term.
+var repairLabel = blob.Tx{ID: fs.TxID{Session: blob.RepairSession, Seq: 1}}
+
 func newWorld(t tb, ids ...fs.NodeID) *world { return newWorldWith(t, own, ids...) }
 
 func newWorldWith(t tb, from metadataAt, ids ...fs.NodeID) *world {
 	w := &world{t: t, metadata: from, truth: state.NewMemory(), term: 1, leader: ids[0], nodes: map[fs.NodeID]*node{}, ids: ids}
 	for _, id := range ids {
-		n := &node{w: w, id: id, disk: memstore.New(memstore.Config{Node: id}), mem: state.NewMemory()}
+		n := &node{w: w, id: id, mem: state.NewMemory()}
+		n.disk = memstore.New(memstore.Config{Node: id, Faults: n.diskFault})
 		w.nodes[id] = n
 		n.restart()
 	}
@@ -121,6 +126,19 @@ func (n *node) restart() {
 	n.keeper.env.Grace, n.keeper.env.ReplaceAfter = 0, 0
 	n.keeper.env.Code = func(*state.BlobRecord) stripe.Code { return n.w.code }
 	n.keeper.env.CodeAfter, n.keeper.env.LeadEvery, n.keeper.env.CodeBytesMin = 0, 0, 1
+}
+
+// onDisk has f called before each call of a method of the disk, such as "get". An error fails the call.
+func (n *node) onDisk(method string, f func() error) { n.diskAt.Store(method+".before", f) }
+
+// failOnDisk makes a method of the disk return err, or work again if err is nil.
+func (n *node) failOnDisk(method string, err error) { n.onDisk(method, func() error { return err }) }
+
+func (n *node) diskFault(step string) error {
+	if f, ok := n.diskAt.Load(step); ok {
+		return f.(func() error)()
+	}
+	return nil
 }
 
 func (w *world) close() {

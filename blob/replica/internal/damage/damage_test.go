@@ -97,3 +97,23 @@ func TestAwaitedCopies_DoNotCountAsLostAfterARestart(t *testing.T) {
 		t.Errorf("%d of %d copies count as lost, want 1 of 3", read.Lost(), read.Len())
 	}
 }
+
+func TestSave_WritesEachKindOfChange_AlsoAfterAFailure(t *testing.T) {
+	dir, id := filepath.Join(t.TempDir(), "later"), fs.BlobID{Counter: 1}
+	file := filepath.Join(dir, "damaged")
+	var l List
+	must.Succeed(t, l.Open(file))
+	l.Add(id)
+	if l.Save() == nil {
+		t.Fatal("the list was saved without its directory")
+	}
+	must.Succeed(t, os.Mkdir(dir, 0o700))
+	for i, change := range []func(fs.BlobID){func(fs.BlobID) {}, l.Await, l.Add, l.Remove} {
+		var read List
+		change(id)
+		must.Succeed(t, l.Save(), read.Open(file))
+		if read.Len() != l.Len() || read.Lost() != l.Lost() {
+			t.Errorf("after change %d, the file has %d copies, and %d lost ones", i, read.Len(), read.Lost())
+		}
+	}
+}

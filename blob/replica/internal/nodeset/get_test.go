@@ -105,6 +105,8 @@ func TestGet_DistinguishesMissingDamagedAndUnreachableReplicas(t *testing.T) {
 		"absent, nobody listed":       {[]func(*disk){absent, absent}, nil, fs.ErrNotExist},
 		"damaged everywhere":          {[]func(*disk){damaged, damaged}, []fs.NodeID{"a", "b"}, fs.ErrCorrupt},
 		"damaged or absent":           {[]func(*disk){absent, damaged}, []fs.NodeID{"a", "b"}, fs.ErrCorrupt},
+		"one dead, nobody listed":     {[]func(*disk){absent, dead}, nil, fs.ErrUnavailable},
+		"damaged, and then absent":    {[]func(*disk){damaged, absent}, []fs.NodeID{"a", "b"}, fs.ErrCorrupt},
 		"one dead":                    {[]func(*disk){absent, dead}, []fs.NodeID{"a", "b"}, fs.ErrUnavailable},
 		"one hung":                    {[]func(*disk){damaged, hung}, []fs.NodeID{"a", "b"}, fs.ErrUnavailable},
 		"one unknown":                 {[]func(*disk){absent}, []fs.NodeID{"a", "z"}, fs.ErrUnavailable},

@@ -3,6 +3,7 @@ package repair
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/state"
@@ -144,6 +145,34 @@ func TestBalancing_ByZoneKeepsReplicasInTheirZone(t *testing.T) {
 		new(balancer).plan(nodes, map[fs.NodeID]int64{"full": 900, "other": 100, "there": 500}, byZone)
 		if got := nodes.next(r, nil).remove; !slices.Equal(got, want) {
 			t.Errorf("by zone %v: the empty node gets the replica of %v, want %v", byZone, got, want)
+		}
+	}
+}
+
+// The node was down an hour ago, has worked since, and is down again. Its replicas count for ten minutes.
+func TestMember_KeepsItsReplicasOnlyDuringAShortOrAnnouncedOutage(t *testing.T) {
+	for name, c := range map[string]struct {
+		earlier            time.Duration // recent outages in the history
+		maintained, drains bool
+		keeps              bool
+	}{
+		"a short outage":             {keeps: true},
+		"many short outages":         {earlier: 10 * time.Minute},
+		"maintenance":                {earlier: 10 * time.Minute, maintained: true, keeps: true},
+		"a drain during maintenance": {maintained: true, drains: true},
+	} {
+		now := time.Now()
+		standing := fs.Standing{{Kind: fs.HistoryEnded, Name: fs.NameNodeDown, Subject: "a",
+			Time: fs.TimeOf(now.Add(-c.earlier)), Until: fs.TimeOf(now)}}
+		if c.maintained {
+			standing = append(standing, fs.HistoryEntry{Kind: fs.HistoryAccepted, Name: fs.NameMaintenance, Subject: "a"})
+		}
+		n := &member{downSince: now.Add(-time.Hour)}
+		for _, s := range []fs.NodeState{fs.NodeAlive, fs.NodeDead} {
+			n.update(fs.NodeInfo{ID: "a", State: s, Draining: c.drains}, 10*time.Minute, standing)
+		}
+		if n.keeps != c.keeps {
+			t.Errorf("%s: its replicas count: %t", name, n.keeps)
 		}
 	}
 }
