@@ -27,8 +27,22 @@ func TestNoteBackup_KeepsTheScheduleAndTheLastGoodTime(t *testing.T) {
 	if got := must.Get(c.view().Backups()); len(got) != fs.BackupPlacesMax || !slices.Equal(got[:2], want) {
 		t.Errorf("the places are %v", got)
 	}
+	if got := must.Get(c.view().Backups()); got[len(got)-1].Place != fmt.Sprint(2*fs.BackupPlacesMax-1) {
+		t.Errorf("the newest place is missing from %v", got)
+	}
 	c.do(&command.NoteBackup{BackupStatus: want[0], Remove: true})
 	if got := must.Get(c.view().Backups()); got[0] != want[1] {
 		t.Errorf("after a removal, the places are %v", got)
+	}
+}
+
+func TestNoteBackup_ARestartKeepsTheLastCompleteBackup(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelBackups})
+	want := fs.BackupStatus{Place: "a", Every: time.Hour, Complete: true, Time: 1}
+	c.do(&command.NoteBackup{BackupStatus: want})
+	c.do(&command.NoteBackup{BackupStatus: fs.BackupStatus{Place: "a", Every: time.Hour, Time: 2}})
+	if got := must.Get(c.view().Backups()); len(got) != 1 || got[0] != want {
+		t.Errorf("the places are %v", got)
 	}
 }

@@ -1,12 +1,15 @@
 package state_test
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 func (c *cluster) blob(id fs.BlobID) state.BlobRecord {
@@ -307,5 +310,173 @@ func TestRegister_GivesAMountNoMoreReplicasThanOthers(t *testing.T) {
 	a := c.do(tx)
 	if got := c.blob(info.ID).Wanted; a.Tx.Err != fs.CodeOK || got != 3 {
 		t.Errorf("the blob should have %d replicas, want 3 (%+v)", got, a.Tx)
+	}
+}
+
+func TestRegister_CountsEachMemberOnce(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RemoveNode{Node: "n3"})
+	for _, voters := range [][]fs.NodeID{{"n1", "n1"}, {"n1", "n3"}} {
+		tx := c.newTx()
+		tx.Blobs = []fs.BlobInfo{c.info(10, voters...)}
+		if got := c.do(tx).Tx.Err; got != fs.CodeConflict {
+			t.Errorf("votes of %v: %v", voters, fs.FromCode(got))
+		}
+	}
+}
+
+// Older nodes apply the same command.
+func TestRegister_GivesAMountItsReplicasAtTheFirstLevels(t *testing.T) {
+	c, want := newCluster(t), 5
+	tx := c.newTx()
+	tx.Replicas, tx.Blobs = want, []fs.BlobInfo{c.info(10)}
+	c.do(tx)
+	c.wants(tx.Blobs[0].ID, want)
+}
+
+func TestPutNode_RecordsANewZone(t *testing.T) {
+	c := newCluster(t)
+	for _, zone := range []string{"a", "b", ""} {
+		c.do(&command.PutNode{Node: fs.NodeInfo{ID: "n1", Zone: zone}})
+		if got := must.Get(c.view().Nodes())[0].Zone; got != zone {
+			t.Errorf("the zone is %q, want %q", got, zone)
+		}
+	}
+}
+
+func TestRemoveNode_ThatNeverStoredLowersNoMinimum(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.do(&command.PutNode{Node: fs.NodeInfo{ID: "witness"}})
+	c.do(&command.RemoveNode{Node: "n3"})
+	c.do(&command.RemoveNode{Node: "witness"})
+	c.wantMinReplicas(2)
+}
+
+// The node would stay in the lists of replicas, and its blobs would never be repaired.
+func TestDrainNode_DoesNotInterruptARemoval(t *testing.T) {
+	c := withFiles(t, 1)
+	c.do(&command.RemoveNode{Node: "n3"})
+	c.refuse(fs.CodeRemoved, &command.DrainNode{Node: "n3"})
+	c.do(&command.ForgetReplicas{Blobs: 10})
+	if got := c.underReplicated(); len(got) != 1 {
+		t.Errorf("under-replicated: %v", got)
+	}
+}
+
+func TestHasGarbageUpTo_FindsOldGarbageBeforeNewer(t *testing.T) {
+	c := withFiles(t, 2)
+	c.ok(&fs.Setattr{Ino: 2, Set: fs.SetSize})
+	since := c.index
+	c.ok(&fs.Setattr{Ino: 3, Set: fs.SetSize})
+	for index, want := range map[uint64]bool{since - 1: false, since: true} {
+		if got := must.Get(c.view().HasGarbageUpTo(index)); got != want {
+			t.Errorf("garbage since %d, up to %d: %v", since, index, got)
+		}
+	}
+}
+
+func TestListsOfBlobs_ContinueBehindTheLastPage(t *testing.T) {
+	c := withFiles(t, 2)
+	first, second := c.extents(2)[0].Blob, c.extents(3)[0].Blob
+	c.do(&command.RemoveNode{Node: "n3"})
+	c.do(&command.ForgetReplicas{Blobs: 10})
+	if got := must.Get(c.view().UnderReplicated(first, 1)); len(got) != 1 || got[0].ID != second {
+		t.Errorf("under-replicated: %+v", got)
+	}
+	if got := must.Get(c.view().BlobsOn("n1", first, 1)); len(got) != 1 || got[0].ID != second {
+		t.Errorf("on n1: %+v", got)
+	}
+}
+
+// stuttering is a store in which one read fails, after left others.
+type stuttering struct {
+	*state.Memory
+	left int
+}
+
+func (s *stuttering) Get(key []byte) ([]byte, error) {
+	if s.left--; s.left == -1 {
+		return nil, errDisk
+	}
+	return s.Memory.Get(key)
+}
+
+func (s *stuttering) Scan(from, to []byte, fn func(key, value []byte) bool) error {
+	if s.left--; s.left == -1 {
+		return errDisk
+	}
+	return s.Memory.Scan(from, to, fn)
+}
+
+// reportsEachFailedRead runs fn on copies of the state, in which one read after the other fails.
+func (c *cluster) reportsEachFailedRead(what string, fn func(state.KV) error) {
+	c.t.Helper()
+	for n := 0; ; n++ {
+		kv := &stuttering{Memory: c.kv.Clone(), left: n}
+		err := fn(kv)
+		if kv.left >= 0 {
+			must.Succeed(c.t, err)
+			return
+		}
+		if !errors.Is(err, errDisk) {
+			c.t.Errorf("%s, when read %d fails: %v", what, n, err)
+		}
+	}
+}
+
+// A node that went on would have another state than the others.
+func TestCommandsAboutBlobs_StopAtAFailedRead(t *testing.T) {
+	c, a, b := striped(t)
+	loose := c.info(10)
+	tx := c.newTx(&fs.Write{Ino: 2, Extents: []fs.Extent{{Off: 20, Len: 10, Blob: loose.ID}}})
+	tx.Blobs, tx.StagedAfter = []fs.BlobInfo{loose}, 1000
+	next := fs.BlobInfo{ID: fs.BlobID{Session: fs.ParitySession, Counter: 2}, Length: 10, Replicas: []fs.NodeID{"n4"}}
+	for _, cmd := range []command.Command{
+		&command.RaiseLevel{Level: state.NewestLevel},
+		&command.IndexReplicas{Blobs: 10},
+		&command.DrainNode{Node: "n5", Drain: true},
+		&command.VoidVotes{Node: "n4"},
+		tx,
+		&command.MakeStripe{Data: []command.SetReplicas{{Blob: loose.ID, Remove: []fs.NodeID{"n2", "n3"}}},
+			Sums: [][]byte{{1}}, Parity: []fs.BlobInfo{next}, CheckedAfter: 1000},
+		&command.SetReplicas{Blob: a, Add: []fs.NodeID{"n4"}, Remove: []fs.NodeID{"n1"}, CheckedAfter: 1000},
+		&command.RemoveNode{Node: "n2"},
+		&command.ForgetReplicas{Blobs: 10},
+		&command.DissolveStripe{Stripe: parity, CheckedAfter: 1000},
+		c.newTx(&fs.Setattr{Ino: 2, Set: fs.SetSize}),
+		&command.DeleteBlobs{Blobs: []fs.BlobID{a, b, parity}},
+		&command.NoteBackup{BackupStatus: fs.BackupStatus{Place: "a"}},
+	} {
+		c.reportsEachFailedRead(fmt.Sprintf("%T", cmd), func(kv state.KV) error {
+			_, err := state.Apply(kv, c.index+1, cmd)
+			return err
+		})
+		c.do(cmd)
+	}
+}
+
+// An operator would be told that no data depends on the node.
+func TestCountRemoval_StopsAtAFailedRead(t *testing.T) {
+	c, _, _ := striped(t)
+	c.store(2, 20, c.info(10))
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	for range 2 { // without the index, and with it
+		c.reportsEachFailedRead("CountRemoval", func(kv state.KV) error {
+			return state.NewView(kv).CountRemoval(&fs.Removal{Node: "n3"}, allBut("n1"), neverStop)
+		})
+		c.do(&command.IndexReplicas{Blobs: 100})
+	}
+}
+
+func TestCountRemoval_CountsOnlyBlobsInUseAndCopiesOnLiveNodes(t *testing.T) {
+	c := withFiles(t, 2)
+	c.ok(&fs.Setattr{Ino: 3, Set: fs.SetSize})
+	c.do(&command.SetReplicas{Blob: c.extents(2)[0].Blob, Remove: []fs.NodeID{"n1"}})
+	for down, last := range map[fs.NodeID]uint64{"n1": 0, "n2": 1} {
+		r := fs.Removal{Node: "n3"}
+		if err := c.view().CountRemoval(&r, allBut(down), neverStop); err != nil || r.Blobs != 1 || r.Last != last {
+			t.Errorf("while %s is down: %+v, %v", down, r, err)
+		}
 	}
 }

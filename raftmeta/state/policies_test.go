@@ -8,6 +8,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -209,7 +210,7 @@ func TestPolicy_InheritsWhatItDoesNotSet(t *testing.T) {
 	c.make(fs.TypeDir, 2, 5, "inner")
 	c.do(&command.SetPolicy{Path: "/one/inner", Policy: fs.Policy{Placement: "z"}})
 	c.do(&command.SetQuota{Of: fs.QuotaOf{Path: "/one/inner"}, Change: fs.LimitChange{SetBytes: true,
-		Limits: fs.Limits{Bytes: 1000}}})
+		Limits: fs.Limits{Bytes: 15}}})
 	c.make(fs.TypeRegular, 5, 10, "f")
 	info := c.info(10)
 	c.store(10, 0, info)
@@ -218,13 +219,14 @@ func TestPolicy_InheritsWhatItDoesNotSet(t *testing.T) {
 	}
 	c.do(&command.SetPolicy{Path: "/one/inner", Remove: true})
 	list, err := c.view().Quotas(fs.QuotaID{}, 10, false)
-	if err != nil || len(list) != 1 || list[0].Limits.Bytes != 1000 {
+	if err != nil || len(list) != 1 || list[0].Limits.Bytes != 15 {
 		t.Errorf("after the policy was removed, the quotas are %+v, %v", list, err)
 	}
 	c.scanPolicies(1)
 	if b := c.blob(info.ID); b.Policy != (fs.Policy{Replicas: 1}) {
 		t.Errorf("without the inner policy, the blob is %+v", b)
 	}
+	c.refused(fs.CodeQuota, &fs.Clone{Src: 10, Dst: 10, DstOff: 10, Len: 10})
 }
 
 // A blob must never have fewer replicas than one of its files wants.
@@ -385,4 +387,83 @@ func TestPolicyScan_LeavesBlobsAloneThatHaveDiedMeanwhile(t *testing.T) {
 	if b, _, err := c.view().BlobRecord(dead.ID); err != nil || !b.Policy.IsZero() {
 		t.Errorf("the blob is %+v: %v", b, err)
 	}
+}
+
+func TestPolicy_OfANewBlobIsTheStrongestOfItsFiles(t *testing.T) {
+	c := withPolicies(t)
+	c.make(fs.TypeRegular, 3, 10, "f")
+	c.make(fs.TypeRegular, 2, 11, "f")
+	info := c.info(10)
+	tx := c.newTx(&fs.Write{Ino: 10, Extents: []fs.Extent{{Len: 5, Blob: info.ID}}},
+		&fs.Write{Ino: 11, Extents: []fs.Extent{{Len: 5, Blob: info.ID, BlobOff: 5}}})
+	tx.Blobs = []fs.BlobInfo{info}
+	c.do(tx)
+	c.wants(info.ID, 5)
+}
+
+func TestSetBlobPolicies_LowersNoBlobThatWasMappedDuringTheScan(t *testing.T) {
+	c := withPolicies(t)
+	moved, fresh := c.info(10), c.info(10)
+	c.make(fs.TypeRegular, 3, 10, "f")
+	c.store(10, 0, moved)
+	c.ok(&fs.Rename{Parent: 3, Name: "f", NewParent: 2, NewName: "f"})
+	began, one := c.index, fs.Policy{Replicas: 1}
+	c.ok(&fs.Rename{Parent: 2, Name: "f", NewParent: 3, NewName: "f"})
+	c.store(10, 10, fresh)
+	c.do(&command.SetBlobPolicies{Began: began, Done: true,
+		Blobs: []command.BlobPolicy{{Blob: moved.ID, Policy: one}, {Blob: fresh.ID, Policy: one}}})
+	c.wants(moved.ID, 5)
+	c.wants(fresh.ID, 5)
+	if _, anywhere, err := c.view().PoliciesLowered(); err != nil || !anywhere {
+		t.Errorf("no further scan is due: %v", err)
+	}
+}
+
+func TestPolicyScan_MustBeginAfterAChangeAndItsQuotaScan(t *testing.T) {
+	c := withPolicies(t)
+	c.make(fs.TypeRegular, 4, 10, "f")
+	c.do(&command.SetPolicy{Path: "/plain", Policy: fs.Policy{Replicas: 4}})
+	for _, began := range []uint64{c.index - 1, c.index + 100} {
+		c.refuse(fs.CodeStale, &command.SetBlobPolicies{Began: began, Done: true})
+	}
+	if raised, lowered, err := c.view().PolicyScanDue(); err != nil || raised || lowered {
+		t.Errorf("during the quota scan, a scan is urgent: %v, due: %v, %v", raised, lowered, err)
+	}
+	if _, settled, err := c.view().Placed(); err != nil || settled {
+		t.Errorf("the zones of blobs are settled: %v, %v", settled, err)
+	}
+}
+
+func TestSetPolicy_KeepsTheOtherSettings(t *testing.T) {
+	c := withPolicies(t)
+	c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Compress: fs.PolicyOn}})
+	if got := must.Get(c.view().FilePolicy(3)); got != (fs.Policy{Replicas: 5, Compress: fs.PolicyOn}) {
+		t.Errorf("the policy is %+v", got)
+	}
+}
+
+func TestBlob_IsMisplacedIfAnyReplicaIsInAnotherZone(t *testing.T) {
+	c := withPolicies(t)
+	for _, id := range []fs.NodeID{"n2", "n3"} {
+		c.do(&command.PutNode{Node: fs.NodeInfo{ID: id, Zone: "z"}})
+	}
+	c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Placement: "z"}})
+	c.make(fs.TypeRegular, 3, 10, "f")
+	outside := c.info(10)
+	c.store(10, 0, outside)
+	c.store(10, 10, c.info(10, "n2", "n3"))
+	if got := must.Get(c.view().Misplaced(fs.BlobID{}, 10)); len(got) != 1 || got[0].ID != outside.ID {
+		t.Errorf("misplaced: %+v", got)
+	}
+}
+
+// Until the tail is freed, its extents map their blobs.
+func TestPolicy_FollowsAFileThatHasOnlyATail(t *testing.T) {
+	c := withPolicies(t)
+	c.make(fs.TypeRegular, 2, 10, "f")
+	info := c.info(10)
+	c.store(10, 0, info)
+	c.ok(cutTo(10, 0))
+	c.ok(&fs.Rename{Parent: 2, Name: "f", NewParent: 3, NewName: "f"})
+	c.wants(info.ID, 5)
 }

@@ -12,6 +12,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -211,4 +212,82 @@ func (c *cluster) checkSnapshotReplicas(when string, linked ...fs.Ino) (checked 
 		walk(fs.RootIno.In(s.ID), config.Replicas)
 	}
 	return checked
+}
+
+// A snapshot has the file in /five/d. Today, its bytes are only in a directory that wants one replica.
+func TestPolicyScans_KeepAllBlobsOfAFileInASnapshot(t *testing.T) {
+	move := func(c *cluster) { c.ok(&fs.Rename{Parent: 5, Name: "f", NewParent: 2, NewName: "f"}) }
+	replace := func(c *cluster) {
+		c.ok(&fs.Clone{Src: 10, Dst: 11, Len: 30})
+		c.removeFile(5, 10, "f")
+	}
+	removeDirs := func(c *cluster) {
+		c.ok(&fs.Rmdir{Parent: 3, Name: "d"}, &fs.Rmdir{Parent: 1, Name: "five"})
+		c.reapAll(5, 3)
+	}
+	for name, changes := range map[string][]func(*cluster){
+		"moved": {move}, "replaced": {replace},
+		"moved from a removed tree": {move, removeDirs}, "replaced in a removed tree": {replace, removeDirs},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := withPolicies(t)
+			c.make(fs.TypeDir, 3, 5, "d")
+			c.make(fs.TypeRegular, 5, 10, "f")
+			c.make(fs.TypeRegular, 2, 11, "copy")
+			blobs := []fs.BlobInfo{c.info(10), c.info(10), c.info(10)}
+			for n, info := range blobs {
+				c.store(10, 10*uint64(n), info)
+			}
+			c.do(&command.CreateSnapshot{Name: "monday"})
+			for _, change := range changes {
+				change(c)
+			}
+			for _, files := range [][]fs.Ino{{10, 11}, {11, 10}} {
+				for _, m := range must.Get(c.view().ScanTreePolicies(c.index, files, neverStop)).Commands {
+					c.do(m)
+				}
+			}
+			c.finishInSteps(state.NewPolicyScan(c.index, 0))
+			for _, info := range blobs {
+				c.wants(info.ID, 5)
+			}
+		})
+	}
+}
+
+func TestPolicy_OfEachNameOfAFileInASnapshotCounts(t *testing.T) {
+	for _, path := range []string{"/plain/a", "/plain/b"} {
+		c := withPolicies(t)
+		c.make(fs.TypeDir, 4, 5, "a")
+		c.make(fs.TypeDir, 4, 6, "b")
+		c.make(fs.TypeRegular, 5, 10, "f")
+		info := c.info(10)
+		c.store(10, 0, info)
+		c.ok(&fs.Link{Ino: 10, Parent: 6, Name: "f"})
+		c.do(&command.CreateSnapshot{Name: "monday"})
+		c.ok(&fs.Unlink{Parent: 6, Name: "f"})
+		c.removeFile(5, 10, "f")
+		c.do(&command.SetPolicy{Path: path, Policy: fs.Policy{Replicas: 4}})
+		c.scanPolicies(1)
+		c.wants(info.ID, 4)
+	}
+}
+
+// The newer snapshot has the records of the deleted file. They move to the older one during the scan.
+func TestPolicyScan_ReachesDataWhileANewerSnapshotIsRemoved(t *testing.T) {
+	c := withPolicies(t)
+	id := c.snapshotOfFile(3)
+	c.do(&command.CreateSnapshot{Name: "tuesday"})
+	c.removeFile(3, 10, "f")
+	c.do(&command.RemoveSnapshot{Name: "tuesday"})
+	c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Replicas: 4}})
+	scan := state.NewPolicyScan(c.index, 0)
+	for range 20 {
+		if c.advance(scan, c.view(), 100) {
+			t.Fatal("the scan has not waited for the removal")
+		}
+	}
+	c.do(&command.ForgetHistory{Records: 1000})
+	c.finishInSteps(scan)
+	c.wants(id, 4)
 }

@@ -185,3 +185,84 @@ func TestChangeLog_HasAllCommandsOfOneEntry(t *testing.T) {
 		t.Errorf("%v until %d, %v", blobs, until, err)
 	}
 }
+
+// finishInSteps takes steps of one record until a scan is complete.
+func (c *cluster) finishInSteps(scan *state.PolicyScan) {
+	c.t.Helper()
+	for range 1000 {
+		if c.advance(scan, c.view(), 1) {
+			return
+		}
+		must.Succeed(c.t, c.revise(scan, c.view(), true))
+	}
+	c.t.Fatal("the scan does not end")
+}
+
+// Another policy changes at any step of a scan. One blob is shared with a file that has this policy.
+func TestRevisedScan_StillRaisesItsBlobs(t *testing.T) {
+	for _, part := range []int{1, 10} {
+		for steps := range 10 {
+			c := withPolicies(t)
+			c.make(fs.TypeRegular, 2, 10, "f")
+			c.make(fs.TypeRegular, 3, 11, "clone")
+			c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Replicas: 1}})
+			blobs := []fs.BlobInfo{c.info(10), c.info(10), c.info(10)}
+			for n, info := range blobs {
+				c.store(10, 10*uint64(n), info)
+			}
+			c.ok(&fs.Clone{Src: 10, Dst: 11, Len: 10})
+			c.do(&command.SetPolicy{Path: "/one", Policy: fs.Policy{Replicas: 4}})
+			scan := state.NewPolicyScan(c.index, part)
+			for range steps {
+				c.advance(scan, c.view(), 1)
+			}
+			c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Replicas: 2}})
+			c.advance(scan, c.view(), 1) // results are refused
+			must.Succeed(t, c.revise(scan, c.view(), true))
+			if raised, _, err := c.view().PolicyScanDue(); err != nil || !raised {
+				t.Errorf("after %d steps, no scan is urgent any more: %v", steps, err)
+			}
+			c.finishInSteps(scan)
+			for _, info := range blobs {
+				c.wants(info.ID, 4)
+			}
+		}
+	}
+}
+
+func TestPolicyScans_StopAtAFailedRead(t *testing.T) {
+	c := withPolicies(t)
+	c.snapshotOfFile(3)
+	c.store(10, 10, c.info(10))
+	c.ok(&fs.Rename{Parent: 3, Name: "f", NewParent: 2, NewName: "f"})
+	c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Replicas: 4}})
+	c.reportsEachFailedRead("a tree scan", func(kv state.KV) error {
+		_, err := state.NewView(kv).ScanTreePolicies(c.index, nil, neverStop)
+		return err
+	})
+	c.reportsEachFailedRead("a full scan", func(kv state.KV) error {
+		for scan := state.NewPolicyScan(c.index, 0); ; {
+			if m, err := scan.Next(state.NewView(kv), 100); err != nil || m != nil {
+				return err
+			}
+		}
+	})
+}
+
+// The tree scan meets only one of the blob's files.
+func TestRevisedScan_LowersNoSharedBlobThatIsWantedAgain(t *testing.T) {
+	c := withPolicies(t)
+	c.make(fs.TypeRegular, 3, 10, "f")
+	c.make(fs.TypeRegular, 2, 11, "clone")
+	info := c.info(10)
+	c.store(10, 0, info)
+	c.ok(&fs.Clone{Src: 10, Dst: 11, Len: 1})
+	c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Replicas: 2}})
+	scan := state.NewPolicyScan(c.index, 0)
+	for range 2 { // the blobs and the present files
+		c.advance(scan, c.view(), 100)
+	}
+	c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Replicas: 5}})
+	c.finishInSteps(scan)
+	c.wants(info.ID, 5)
+}

@@ -225,3 +225,38 @@ func (c *cluster) compareScans(when string, tree, all *command.SetBlobPolicies) 
 	}
 	return len(tree.Blobs)
 }
+
+func TestTreeScan_ReachesMoreBlobsThanOneCommandHolds(t *testing.T) {
+	const blobs = 1025
+	c := withPolicies(t)
+	c.make(fs.TypeRegular, 2, 10, "f")
+	for off := range uint64(blobs) {
+		c.store(10, off, c.info(1))
+	}
+	c.do(&command.SetPolicy{Path: "/one", Policy: fs.Policy{Replicas: 4}})
+	c.scanTrees(false)
+	if got := c.stats().UnderReplicated; got != blobs {
+		t.Errorf("%d blobs want another replica, want %d", got, blobs)
+	}
+}
+
+func TestTreeScan_ThatGivesUpLeavesAnUrgentScanDue(t *testing.T) {
+	c := withPolicies(t)
+	for _, path := range []string{"/one", "/"} {
+		c.do(&command.SetPolicy{Path: path, Policy: fs.Policy{Replicas: 4}})
+	}
+	c.recordsOfQuotaScan()
+	if scan, err := c.view().ScanTreePolicies(c.index, nil, neverStop); !errors.Is(err, state.ErrScanAll) {
+		t.Errorf("the scan returns %+v, %v", scan, err)
+	}
+}
+
+func TestTreeScan_FindsAFileThatMovedDuringTheLastScan(t *testing.T) {
+	c := withPolicies(t)
+	c.make(fs.TypeRegular, 3, 10, "f")
+	info := c.info(10)
+	c.store(10, 0, info)
+	c.scanPolicies(0, func() { c.ok(&fs.Rename{Parent: 3, Name: "f", NewParent: 2, NewName: "f"}) })
+	c.scanTrees(false)
+	c.wants(info.ID, 1)
+}

@@ -95,6 +95,7 @@ func TestRemap_RefusesMalformedExtents(t *testing.T) {
 	for name, o := range map[string]fs.Remap{
 		"nothing":             {},
 		"out of order":        {From: []fs.Extent{from[1], from[0]}},
+		"overlapping":         {From: []fs.Extent{from[0], from[0].Slice(5, 10)}},
 		"more than the blob":  {From: from, BlobOff: 76},
 		"an empty extent":     {From: []fs.Extent{{Off: 1, Blob: from[0].Blob}}},
 		"the wrong length":    {From: []fs.Extent{{Off: 10, Len: 6, Data: []byte("inner")}}},
@@ -115,5 +116,14 @@ func TestRemap_NeedsItsFeatureLevel(t *testing.T) {
 	c.store(2, 0, c.info(10))
 	if r := c.remap(fs.Remap{From: c.extents(2)}); r.Err != fs.CodeNotSupported {
 		t.Errorf("at level 0: %v", fs.FromCode(r.Err))
+	}
+}
+
+func TestRemap_LeavesAloneTheSamePlaceOfAnotherBlob(t *testing.T) {
+	c, from := remapped(t)
+	c.store(2, 0, c.info(10))
+	c.remap(fs.Remap{From: from})
+	if got, want := spell(c.extents(2)), "0+10:3@0 10+5:4@10 20+10:4@15"; got != want {
+		t.Errorf("the extents are %s, want %s", got, want)
 	}
 }

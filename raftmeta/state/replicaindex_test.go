@@ -54,3 +54,14 @@ func TestReplicaIndex_IsBuiltWhileBlobsChange(t *testing.T) {
 		}
 	}
 }
+
+func TestReplicaIndex_IsBuiltAfterAnUpgradeThatSkipsItsLevel(t *testing.T) {
+	c := newCluster(t)
+	c.file(2, "a")
+	c.store(2, 0, c.info(10))
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.do(&command.IndexReplicas{Blobs: 10})
+	if got, err := c.view().BlobsOn("n1", fs.BlobID{}, 10); err != nil || len(got) != 1 {
+		t.Errorf("n1 has %+v, %v", got, err)
+	}
+}

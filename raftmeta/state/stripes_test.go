@@ -7,6 +7,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 var parity = fs.BlobID{Session: fs.ParitySession, Counter: 1}
@@ -79,6 +80,11 @@ func TestStripe_DoesNotEndIfANodeHasLostCopiesSinceTheirCheck(t *testing.T) {
 func TestStripe_NoNodeGetsTwoOfItsBlobs(t *testing.T) {
 	c, a, _ := striped(t)
 	c.refuse(fs.CodeConflict, &command.SetReplicas{Blob: a, Add: []fs.NodeID{"n3"}})
+	c.refuse(fs.CodeConflict, &command.SetReplicas{Blob: a, Add: []fs.NodeID{"n3"}, Remove: []fs.NodeID{"n1"}})
+	r := c.blob(a)
+	if avoid := must.Get(c.view().StripeNodes(&r)); !slices.Equal(avoid, []fs.NodeID{"n2", "n3"}) {
+		t.Errorf("the blob avoids %v", avoid)
+	}
 	c.do(&command.SetReplicas{Blob: a, Add: []fs.NodeID{"n4"}, Remove: []fs.NodeID{"n1"}})
 }
 
@@ -181,4 +187,108 @@ func (c *cluster) refuse(want fs.Code, cmd command.Command) {
 	if got := c.send(cmd).Err; got != want {
 		c.t.Errorf("%+v: %v, want %v", cmd, fs.FromCode(got), fs.FromCode(want))
 	}
+}
+
+func TestMakeStripe_RefusesCopiesThatNoLongerCount(t *testing.T) {
+	for name, x := range map[string]struct {
+		meanwhile command.Command
+		since     uint64 // 1: the copies were checked before that command, 0: after it
+	}{
+		"void data":                 {&command.VoidVotes{Node: "n1"}, 1},
+		"void parity":               {&command.VoidVotes{Node: "n2"}, 1},
+		"parity on a draining node": {&command.DrainNode{Node: "n2", Drain: true}, 0},
+		"parity on a removed node":  {&command.RemoveNode{Node: "n2"}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := withFiles(t, 1)
+			m := mirroredStripe(c.extents(2)[0].Blob)
+			c.do(x.meanwhile)
+			m.CheckedAfter = c.index - x.since
+			c.do(&command.ForgetReplicas{Blobs: 10})
+			c.refuse(fs.CodeConflict, m)
+		})
+	}
+}
+
+// mirroredStripe keeps a blob of 10 bytes on n1, with its parity on n2.
+func mirroredStripe(id fs.BlobID) *command.MakeStripe {
+	return &command.MakeStripe{Data: []command.SetReplicas{{Blob: id, Remove: []fs.NodeID{"n2", "n3"}}}, Sums: [][]byte{{1}},
+		Parity: []fs.BlobInfo{{ID: parity, Length: 10, Replicas: []fs.NodeID{"n2"}}}}
+}
+
+// The nodes may have deleted it already.
+func TestMakeStripe_RefusesGarbage(t *testing.T) {
+	c := withFiles(t, 1)
+	m := mirroredStripe(c.extents(2)[0].Blob)
+	c.ok(&fs.Setattr{Ino: 2, Set: fs.SetSize})
+	c.refuse(fs.CodeStale, m)
+}
+
+func TestMakeStripe_GivesParityTheZonesOfItsData(t *testing.T) {
+	c := withFiles(t, 1)
+	id := c.extents(2)[0].Blob
+	c.do(&command.SetBlobPolicies{Began: c.index, Blobs: []command.BlobPolicy{{Blob: id, Policy: fs.Policy{Placement: "z"}}}})
+	c.do(mirroredStripe(id))
+	if got := c.blob(parity).Policy.Placement; got != "z" {
+		t.Errorf("the parity belongs in %q", got)
+	}
+}
+
+func TestStripe_EndsOnlyWhenItsBlobsHaveAllPossibleReplicas(t *testing.T) {
+	c := withFiles(t, 1)
+	id, end := c.extents(2)[0].Blob, &command.DissolveStripe{Stripe: parity, End: true}
+	c.do(mirroredStripe(id))
+	c.do(&command.DissolveStripe{Stripe: parity})
+	c.do(&command.SetReplicas{Blob: id, Add: []fs.NodeID{"n3"}})
+	c.refuse(fs.CodeConflict, end) // two of three
+	c.do(&command.RemoveNode{Node: "n3"})
+	c.refuse(fs.CodeConflict, end) // one of two
+	c.do(&command.SetReplicas{Blob: id, Add: []fs.NodeID{"n2"}})
+	c.do(end)
+}
+
+func TestStripe_LastsWhileAnyOfItsBlobsIsInUse(t *testing.T) {
+	for _, punched := range []fs.Range{{From: 0, To: 10}, {From: 10, To: 18}} {
+		c, a, b := striped(t)
+		c.do(&command.RaiseLevel{Level: state.NewestLevel})
+		c.do(&command.DissolveStripe{Stripe: parity})
+		c.ok(&fs.Allocate{Ino: 2, Off: punched.From, Len: punched.To - punched.From, Mode: fs.AllocatePunch})
+		unused := map[uint64]fs.BlobID{0: a, 10: b}[punched.From]
+		if r := c.blob(unused); r.Stripe != parity || r.Wanted != 1 || c.stats().Garbage != 0 {
+			t.Errorf("without the bytes %v: %+v, %+v", punched, r, c.stats())
+		}
+		c.refused(fs.CodeStale, &fs.Write{Ino: 2, Extents: []fs.Extent{{Len: 1, Blob: unused}}})
+	}
+}
+
+// Older nodes apply the same command.
+func TestStripe_OutlastsItsLastByteAtOlderLevels(t *testing.T) {
+	c, _, _ := striped(t)
+	c.ok(&fs.Setattr{Ino: 2, Set: fs.SetSize})
+	if got := must.Get(c.view().Stripes(fs.BlobID{}, 1)); len(got) != 1 {
+		t.Errorf("the stripes are %+v", got)
+	}
+	if got := must.Get(c.view().Stripes(parity, 1)); len(got) != 0 {
+		t.Errorf("the second page is %+v", got)
+	}
+}
+
+func TestStripe_LacksItsParityAfterThatNodeWasRemoved(t *testing.T) {
+	c, a, _ := striped(t)
+	c.do(&command.RemoveNode{Node: "n3"})
+	c.do(&command.ForgetReplicas{Blobs: 100})
+	if got := c.underReplicated(); !slices.Equal(got, []fs.BlobID{parity}) {
+		t.Errorf("under-replicated: %v", got)
+	}
+	c.refuse(fs.CodeInvalid, &command.SetReplicas{Blob: a, Remove: []fs.NodeID{"n1"}})
+}
+
+// No storing node is left, but the disk with the parity may still exist.
+func TestStripe_DoesNotEndWhileABlobHasNoReplica(t *testing.T) {
+	c := withFiles(t, 1)
+	c.do(mirroredStripe(c.extents(2)[0].Blob))
+	for _, id := range []fs.NodeID{"n1", "n2", "n3"} {
+		c.do(&command.RemoveNode{Node: id})
+	}
+	c.refuse(fs.CodeConflict, &command.DissolveStripe{Stripe: parity, End: true})
 }
