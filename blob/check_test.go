@@ -77,6 +77,7 @@ func TestTxSupersedes_TheLaterTransactionOfASessionKeepsTheBlob(t *testing.T) {
 		{tx(1, 1), tx(1, 1), true},
 		{tx(1, 1), tx(1, 2), false},
 		{tx(2, 1), tx(1, 9), true},
+		{tx(1, 9), tx(2, 1), false},
 		{tx(2, 1), blob.Tx{}, false}, // the blob is live
 		{blob.Tx{ID: fs.TxID{Session: blob.HealSession, Seq: 1}}, blob.Tx{}, false},
 		{blob.Tx{ID: fs.TxID{Session: blob.RepairSession, Seq: 1}}, blob.Tx{}, true},

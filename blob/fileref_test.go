@@ -35,3 +35,15 @@ func TestCutRange_HidesItsNeighboursAndIsVerified(t *testing.T) {
 		}
 	}
 }
+
+// A node reuses the buffer of the whole range.
+func TestCutRange_HasItsOwnCopyOfTheBytes(t *testing.T) {
+	b := blob.New(fs.BlobID{Session: 1, Counter: 1}, randomBytes(3*blob.ChunkSize, 6))
+	const off, n = 2*blob.ChunkSize + 8, 4
+	whole := rangeOf(b, blob.ChunkSize, 2*blob.ChunkSize)
+	cut := whole.Cut(off, n)
+	clear(whole.Data)
+	if got, err := cut.VerifyCut(b.ID, off, n); err != nil || !bytes.Equal(got, b.Data[off:off+n]) {
+		t.Errorf("got %x, %v", got, err)
+	}
+}

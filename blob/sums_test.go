@@ -45,6 +45,14 @@ func TestRoot_ChangesWithEachSumAndTheirOrder(t *testing.T) {
 	}
 }
 
+// The metadata of existing clusters has these roots.
+func TestRoot_IsCRC32COfTheSumsInLittleEndian(t *testing.T) {
+	want := crc32.Checksum([]byte{4, 3, 2, 1, 5, 0, 0, 0}, crc32.MakeTable(crc32.Castagnoli))
+	if got := (blob.Sums{0x01020304, 5}).Root(); got != want {
+		t.Errorf("the root is %08x, want %08x", got, want)
+	}
+}
+
 // rangeOf returns the reply to a Get, computed in the simplest way.
 func rangeOf(b *blob.Blob, off, n uint32) *blob.Range {
 	from, to := blob.Cover(uint32(len(b.Data)), off, n)
@@ -76,8 +84,10 @@ func TestRangeVerify_NoticesEveryFlippedBit(t *testing.T) {
 	for i := 0; i < blob.ChunkSize; i += 997 {
 		r := rangeOf(b, off, n)
 		r.Data[i] ^= 1 << (i % 8)
-		if _, err := r.Verify(&info, off, n); !errors.Is(err, fs.ErrCorrupt) {
-			t.Fatalf("byte %d flipped: %v", i, err)
+		for range 2 { // a failed check must not count as done
+			if _, err := r.Verify(&info, off, n); !errors.Is(err, fs.ErrCorrupt) {
+				t.Fatalf("byte %d flipped: %v", i, err)
+			}
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -34,7 +35,7 @@ type metadata struct {
 	mem   *state.Memory
 	at    Position
 	hangs chan struct{} // if it is set, View waits until it is closed
-	err   error         // of View
+	err   error         // of View and Committed
 }
 
 func (h *history) upTo(index int, term uint64) *metadata {
@@ -59,7 +60,7 @@ func (m *metadata) View(fn func(state.View, Position) error) error {
 }
 
 func (m *metadata) AppliedNotify() (uint64, <-chan struct{})  { return m.at.Index, nil }
-func (m *metadata) Committed(context.Context) (uint64, error) { return m.at.Index, nil }
+func (m *metadata) Committed(context.Context) (uint64, error) { return m.at.Index, m.err }
 
 // testClient returns a client of nodes a, b, … with these metadata, over gRPC.
 func testClient(t *testing.T, seen *Seen, nodes ...*metadata) *Client {
@@ -361,5 +362,95 @@ func TestReadOnlySession_MayNotStage(t *testing.T) {
 	tx := blob.Tx{ID: fs.TxID{Session: 2, Seq: 1}, Epoch: fs.Epoch(len(h.log))}
 	if err := local.MayStage(t.Context(), fs.Owner{}, tx); !errors.Is(err, fs.ErrReadOnly) {
 		t.Errorf("got %v", err)
+	}
+}
+
+const (
+	firstEpoch = 4 // of the session of newHistory
+	lastTerm   = 3 // in which catalogs have applied the log
+)
+
+// commit appends a transaction of the first session to the log.
+func (h *history) commit(blobs []fs.BlobInfo, ops ...fs.Op) {
+	h.log = append(h.log, &command.Tx{Tx: fs.Tx{ID: fs.TxID{Session: 1, Seq: uint64(len(h.log))}, Epoch: firstEpoch,
+		Replicas: 2, Blobs: blobs, Ops: ops}})
+}
+
+// catalogs returns a local and a remote catalog of the whole log.
+func (h *history) catalogs() []Catalog {
+	m := h.upTo(len(h.log), lastTerm)
+	return []Catalog{&Local{Source: m, Seen: &Seen{}}, testClient(h.t, &Seen{}, m)}
+}
+
+func TestCatalogs_KnowParityButNoGarbage(t *testing.T) {
+	h, info := newHistory(t)
+	garbage := fs.BlobInfo{ID: fs.BlobID{Session: 1, Counter: 2}, Length: 1, Replicas: []fs.NodeID{"y"}}
+	parity := fs.BlobInfo{ID: fs.BlobID{Session: fs.ParitySession, Counter: 1}, Length: 200, Replicas: []fs.NodeID{"y"}}
+	h.commit([]fs.BlobInfo{garbage})
+	h.log = append(h.log, &command.RaiseLevel{Level: state.NewestLevel}, &command.MakeStripe{Sums: [][]byte{{7}},
+		Data: []command.SetReplicas{{Blob: info.ID, Remove: []fs.NodeID{"y"}}}, Parity: []fs.BlobInfo{parity}})
+	info.Replicas = []fs.NodeID{"x"}
+	want := &Blob{BlobInfo: parity, Stripe: &Stripe{Data: 1, Blobs: []fs.BlobInfo{info, parity}, Sums: [][]byte{{7}}}}
+	for _, c := range h.catalogs() {
+		if p, err := c.Expected(t.Context(), "y", fs.BlobID{}); err != nil || len(p.Blobs) != 1 || p.Blobs[0].ID != parity.ID {
+			t.Errorf("%T: y should have %+v, %v", c, p, err)
+		}
+		if b, _, err := c.Blob(t.Context(), parity.ID); err != nil || !reflect.DeepEqual(b, want) {
+			t.Errorf("%T: the parity is %+v, %v", c, b, err)
+		}
+		if b, _, err := c.Blob(t.Context(), garbage.ID); err != nil || b != nil {
+			t.Errorf("%T: the garbage is %+v, %v", c, b, err)
+		}
+	}
+}
+
+func TestExpected_ListsEachBlobOnceOverSeveralPages(t *testing.T) {
+	h, info := newHistory(t)
+	for range pageBlobs {
+		info.ID.Counter++
+		h.commit([]fs.BlobInfo{info},
+			&fs.Write{Ino: h.file, Extents: []fs.Extent{{Off: 200 * info.ID.Counter, Len: 1, Blob: info.ID}}})
+	}
+	for _, c := range h.catalogs() {
+		first := must.Get(c.Expected(t.Context(), "x", fs.BlobID{}))
+		second := must.Get(c.Expected(t.Context(), "x", first.Last))
+		if len(first.Blobs) != pageBlobs || first.End || len(second.Blobs) != 1 || !second.End {
+			t.Errorf("%T: %d blobs, the end: %v; then %+v", c, len(first.Blobs), first.End, second)
+		}
+	}
+}
+
+// The node's own metadata and that of other nodes take turns.
+func TestSwitch_NeverGoesBackToOlderMetadata(t *testing.T) {
+	h, info := newHistory(t)
+	now, old, seen := h.upTo(len(h.log), 1), h.upTo(len(h.log)-1, 1), &Seen{}
+	must.Succeed(t, (&Local{Source: now, Seen: seen}).Reach(t.Context(), 0))
+	seen.raise(old.at) // a slow reply
+	s := &Switch{Local: &Local{Source: old, Seen: seen}, Remote: testClient(t, seen, old, now),
+		HasLocal: func() bool { return true }}
+	if b, at, err := s.Blob(t.Context(), info.ID); err != nil || b == nil || at != now.at {
+		t.Errorf("got %+v at %v, %v", b, at, err)
+	}
+}
+
+func TestOverview_IsAskedForAgainAfterAWhile(t *testing.T) {
+	h, _ := newHistory(t)
+	h.log = append(h.log, &command.RaiseLevel{Level: state.NewestLevel}, &command.DrainNode{Node: "x", Drain: true})
+	before, after := h.upTo(len(h.log)-1, 1), h.upTo(len(h.log), 1)
+	client := testClient(t, &Seen{}, before, after)
+	must.Get(client.Overview(t.Context(), "y"))
+	before.err, client.asked = fs.ErrUnavailable, client.asked.Add(-overviewFor)
+	if o, err := client.Overview(t.Context(), "y"); err != nil || !o.Nodes[0].Draining {
+		t.Errorf("got %+v, %v", o, err)
+	}
+}
+
+// A node without a leader must not keep the client from asking the next one.
+func TestCommitted_IsAskedOfANodeThatKnowsIt(t *testing.T) {
+	h, _ := newHistory(t)
+	cutOff, works := h.upTo(1, 1), h.upTo(len(h.log), 1)
+	cutOff.err = fs.ErrUnavailable
+	if index, err := testClient(t, &Seen{}, cutOff, works).Committed(t.Context()); err != nil || index != works.at.Index {
+		t.Errorf("got %d, %v", index, err)
 	}
 }

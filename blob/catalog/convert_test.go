@@ -3,6 +3,7 @@ package catalog
 import (
 	"testing"
 
+	"dfs/blob/blobpb"
 	"dfs/fs"
 )
 
@@ -20,5 +21,11 @@ func TestSquashedCaller_OwnsNoTrustedSessionOnAnOlderNode(t *testing.T) {
 		if (older == trusted) != (caller == trusted) {
 			t.Errorf("an older node takes %+v for %+v", caller, older)
 		}
+	}
+}
+
+func TestVerdict_OfANewerVersionKeepsTheCopy(t *testing.T) {
+	if got := verdictFromPB(&blobpb.Verdict{Action: 99}).Action; got != Keep {
+		t.Errorf("the action is %v", got)
 	}
 }

@@ -297,3 +297,21 @@ func TestSize_CompactionKeepsUpWithTheNodes(t *testing.T) {
 		return costs
 	})
 }
+
+func TestRound_IsDueAgainWithoutChangesOnlyAfterAFailure(t *testing.T) {
+	c := newCluster(t, state.NewestLevel)
+	c.sparse(2)
+	compactor := c.compactor()
+	for _, failure := range []error{fs.ErrUnavailable, nil} {
+		if !compactor.isDue() {
+			t.Fatal("no round is due")
+		}
+		c.fail = func() error { return failure }
+		if _, err := compactor.Round(t.Context()); !errors.Is(err, failure) {
+			t.Fatalf("the round returns %v, want %v", err, failure)
+		}
+	}
+	if compactor.isDue() {
+		t.Error("a third round is due")
+	}
+}

@@ -3,6 +3,7 @@ package stripe
 import (
 	"bytes"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -67,5 +68,26 @@ func TestParse_AcceptsWhatStringWrites(t *testing.T) {
 		if c, err := Parse(text); err == nil {
 			t.Errorf("%q is the code %v", text, c)
 		}
+	}
+}
+
+// Existing clusters have parity on their disks. Another matrix would compute wrong bytes from it.
+func TestEncode_GivesTheParityThatIsStored(t *testing.T) {
+	want := [][]byte{{27, 28, 18, 20}, {28, 27, 20, 18}}
+	got, err := Code{4, 2}.Encode([][]byte{{1}, {0, 1}, {0, 0, 1, 0}, {0, 0, 0, 1}})
+	if err != nil || !slices.EqualFunc(got, want, bytes.Equal) {
+		t.Errorf("the parity is %v, %v; want %v", got, err, want)
+	}
+}
+
+func TestEncode_CoversTheLongestBlobInAnyPlace(t *testing.T) {
+	c, longest := Code{3, 1}, []byte{1, 2, 3}
+	parity, err := c.Encode([][]byte{{4}, longest, {5}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	damaged := []byte{9, 9, 9}
+	if got, err := c.Compute([][]byte{{4, 0, 0}, damaged, {5, 0, 0}, parity[0]}, 1); err != nil || !bytes.Equal(got, longest) {
+		t.Errorf("got %v, %v", got, err)
 	}
 }
