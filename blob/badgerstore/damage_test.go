@@ -6,8 +6,12 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/dgraph-io/badger/v4"
+
+	"dfs/blob"
 	"dfs/blob/blobtest"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // files returns the paths of the store's files with a suffix, oldest first.
@@ -186,4 +190,37 @@ func testUnreadableSector(t *testing.T, config configFunc) {
 	if err := s.Close(); !errors.Is(err, fs.ErrCorrupt) {
 		t.Errorf("close: %v", err)
 	}
+}
+
+func TestStage_ReplacesACopyWithADamagedEndAndRecordsItsNewSize(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	s, b := openStore(t, cfg), blob.New(blobtest.ID(1, 1), text(200_000, 1))
+	must.Do(stageCall(t, s, b)())
+	closeStore(t, s)
+	damage(t, cfg.Dir, b.ID, 199_999)
+	cfg.Compress = true
+	s = openStore(t, cfg)
+	must.Do(stageCall(t, s, b)())
+	holds(t, s, b)
+	if n := s.counts.bytes.Load(); n > 100_000 {
+		t.Errorf("the compressed copy counts with %d bytes", n)
+	}
+}
+
+func TestDamagedIndexRecord_IsNotTakenForAMissingBlob(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	s, b := openStore(t, cfg), seeded(1, 1, 10)
+	must.Do(stageCall(t, s, b)())
+	must.Do(updateCall(t, s, func(txn *badger.Txn) error { return txn.Set(keyOf(indexPrefix, b.ID), []byte("damage")) })())
+	_, get := s.Get(t.Context(), new(b.Info(nil)), 0, 1)
+	_, list := s.List(t.Context(), fs.BlobID{}, 10)
+	_, staged := s.Staged(t.Context())
+	for name, err := range map[string]error{"get": get, "list": list, "staged": staged, "stage": stageCall(t, s, b)(),
+		"commit": s.Commit(t.Context(), []fs.BlobID{b.ID}), "delete": s.Delete(t.Context(), []fs.BlobID{b.ID})} {
+		if !errors.Is(err, fs.ErrCorrupt) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	closeStore(t, s)
+	openFails(t, cfg, fs.ErrCorrupt, "count the blobs")
 }

@@ -11,6 +11,7 @@ import (
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // openFails opens the store and expects the error want, with a text that contains says.
@@ -157,6 +158,62 @@ func TestOpen_AfterAPowerCutWhileALogFileWasCreated(t *testing.T) {
 		info := b.Info(nil)
 		if _, err := openStore(t, cfg).Get(t.Context(), &info, 0, 4); err != nil {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestOpen_NeverLowersTheVersionOrLeavesTheKeysUnrecorded(t *testing.T) {
+	const oldest = "dfs-blobs 2\nnode n1\ncluster c1\n"
+	for name, c := range map[string]struct{ text, keys string }{
+		"no checksum": {oldest, ""},
+		"damaged":     {oldest + sumKey + "0\n", ""},
+		"new keys":    {oldest + sumKey + checksum(oldest), "abcd"},
+	} {
+		dir := t.TempDir()
+		writeFile(t, filepath.Join(dir, FormatFile), c.text)
+		must.Get(openFormat(dir, format{version: 1, node: "n1", keys: c.keys}, testConfig(t, dir).Logger))
+		if f, err := readFormat(dir); err != nil || f.version != 2 || f.keys != c.keys {
+			t.Errorf("%s: %+v, %v", name, f, err)
+		}
+	}
+}
+
+func TestFORMATThatCannotBeReplaced_FailsEachChangeThatNeedsIt(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	cfg.ClusterID = ""
+	s := openStore(t, cfg)
+	ids := []fs.BlobID{fill(t, s, 1, 1, 5000)[0].ID}
+	temp := filepath.Join(cfg.Dir, formatTemp)
+	must.Do(os.Mkdir(temp, 0o700))
+	if err := s.Compress(t.Context(), ids, true); !errors.Is(err, unix.EISDIR) {
+		t.Errorf("compress: %v", err)
+	}
+	if err := s.SetCluster("c1"); !errors.Is(err, unix.EISDIR) || s.Cluster() != "" {
+		t.Errorf("set the cluster: %v", err)
+	}
+	closeStore(t, s)
+	compressing := cfg
+	compressing.Compress = true
+	openFails(t, compressing, unix.EISDIR, FormatFile)
+
+	must.Do(os.Remove(temp))
+	s = openStore(t, cfg)
+	must.Succeed(t, s.Compress(t.Context(), ids, true), s.SetCluster("c1"))
+	if f, err := readFormat(cfg.Dir); err != nil || f.version != 2 || f.cluster != "c1" {
+		t.Errorf("after both changes: %+v, %v", f, err)
+	}
+}
+
+// The logs are links to missing files, so the error names each log that was to be evicted.
+func TestEviction_CoversAllLogsThatTheLastWriteMayHaveTouched(t *testing.T) {
+	dir, names := t.TempDir(), []string{"00001.mem", "00002.mem", "000006.vlog", "000007.vlog"}
+	for _, name := range names {
+		must.Do(os.Symlink("missing", filepath.Join(dir, name)))
+	}
+	err := evictNewestLogs(dir)
+	for _, name := range names {
+		if err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("%s is left out: %v", name, err)
 		}
 	}
 }

@@ -1,11 +1,15 @@
 package badgerstore
 
 import (
+	"errors"
 	"os"
+	"path/filepath"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"dfs/blob/blobtest"
 	"dfs/test/must"
 )
 
@@ -22,4 +26,26 @@ func TestDirSyncer_TrustsTheTimeOfADirectoryOnlyAfterItsTick(t *testing.T) {
 			time.Sleep(2 * clockTick)
 		}
 	})
+}
+
+func TestStage_IsNoYesVoteUnlessTheLogsAndTheirDirectoryAreSynced(t *testing.T) {
+	s := openStore(t, testConfig(t, t.TempDir()))
+	if !s.db.Opts().SyncWrites {
+		t.Error("Badger does not sync its logs")
+	}
+	s.dirSync = dirSyncer{dir: os.DevNull} // a sync of it fails
+	_, err := s.Stage(t.Context(), blobtest.Tx(1, 1), seeded(1, 1, 10))
+	if !errors.Is(err, syscall.EINVAL) || s.failure.get() == nil {
+		t.Errorf("stage: %v; the store's failure: %v", err, s.failure.get())
+	}
+}
+
+func TestFlush_SyncsTheCountsOfGarbage(t *testing.T) {
+	s := openStore(t, testConfig(t, t.TempDir()))
+	path := filepath.Join(s.space.dir, discardFile)
+	must.Succeed(t, os.Rename(path, path+".moved"), os.Symlink(os.DevNull, path)) // a sync of it fails
+	if err := s.flush(); !errors.Is(err, syscall.EINVAL) {
+		t.Errorf("got %v", err)
+	}
+	must.Do(os.Rename(path+".moved", path))
 }

@@ -44,6 +44,11 @@ func TestFailedSync_StopsTheStoreForGood(t *testing.T) {
 				"commit":  func() error { return s.Commit(t.Context(), []fs.BlobID{old[0].ID}) },
 				"delete":  func() error { return s.Delete(t.Context(), []fs.BlobID{old[0].ID}) },
 				"reclaim": func() error { return s.Reclaim(t.Context()) },
+				"alive":   func() error { return s.Alive(t.Context()) },
+				"get a missing blob": func() error {
+					_, err := s.Get(t.Context(), new(seeded(3, 1, 10).Info(nil)), 0, 1)
+					return err
+				},
 			} {
 				if err := call(); !errors.Is(err, fs.ErrUnavailable) {
 					t.Errorf("%s after the failure: %v", name, err)

@@ -373,3 +373,29 @@ func within(t *testing.T, d time.Duration, cond func() bool) {
 		}
 	}
 }
+
+// The blob gets an index record after the sweep has found its value, and before the sweep deletes.
+func TestSweep_KeepsAValueThatGetsAnIndexRecordMeanwhile(t *testing.T) {
+	for name, want := range map[string]error{"staged": nil, "damaged record": fs.ErrCorrupt} {
+		t.Run(name, func(t *testing.T) {
+			s, b := openStore(t, testConfig(t, t.TempDir())), seeded(1, 1, 5000)
+			set := func(prefix byte, value []byte) func() error {
+				return updateCall(t, s, func(txn *badger.Txn) error { return txn.Set(keyOf(prefix, b.ID), value) })
+			}
+			must.Do(set(valuePrefix, s.codec.appendValue(nil, b))())
+			meanwhile := stageCall(t, s, b)
+			if want != nil {
+				meanwhile = set(indexPrefix, []byte("damage"))
+			}
+			errs := queueInOrder(t, s, func() error { return s.reclaimer.sweep(t.Context()) }, meanwhile)
+			if !errors.Is(errs[0], want) || errs[1] != nil {
+				t.Errorf("got %v", errs)
+			}
+			txn := s.db.NewTransaction(false)
+			defer txn.Discard()
+			if _, err := txn.Get(keyOf(valuePrefix, b.ID)); err != nil {
+				t.Errorf("the value: %v", err)
+			}
+		})
+	}
+}

@@ -2,12 +2,14 @@ package badgerstore
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"testing"
 
 	"dfs/blob"
 	"dfs/blob/blobtest"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // holds checks that a store returns the right bytes.
@@ -116,4 +118,29 @@ func TestCompress_LeavesBlobsAloneWhenTheDiskIsFullOrTheyAreDamaged(t *testing.T
 		t.Errorf("compress a blob on a full disk: %v", err)
 	}
 	holds(t, s, full)
+}
+
+func TestCompress_KeepsAChangeThatComesAfterItHasReadTheBlob(t *testing.T) {
+	s := openStore(t, testConfig(t, t.TempDir()))
+	deleted, live := seeded(1, 1, 5000), seeded(1, 2, 5000)
+	for b, change := range map[*blob.Blob]func(context.Context, []fs.BlobID) error{deleted: s.Delete, live: s.Commit} {
+		ids := []fs.BlobID{b.ID}
+		must.Do(stageCall(t, s, b)())
+		must.Succeed(t, queueInOrder(t, s, func() error { return change(t.Context(), ids) },
+			func() error { _, err := s.repack(t.Context(), b.ID, true); return err })...)
+	}
+	if list := must.Get(s.List(t.Context(), fs.BlobID{}, 10)); len(list) != 1 || list[0].ID != live.ID || list[0].Staged {
+		t.Errorf("got %+v, want only the second blob, live", list)
+	}
+	holds(t, s, live)
+}
+
+func TestCompress_KeepsTheOldCopyIfTheNewOneCannotBeRead(t *testing.T) {
+	s, b := openStore(t, testConfig(t, t.TempDir())), seeded(1, 1, 5000)
+	must.Do(stageCall(t, s, b)())
+	s.codec.decoder.Close()
+	if _, err := s.repack(t.Context(), b.ID, true); !errors.Is(err, fs.ErrInternal) {
+		t.Errorf("got %v", err)
+	}
+	holds(t, s, b)
 }

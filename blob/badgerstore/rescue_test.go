@@ -296,3 +296,66 @@ func TestFindBlobsFrom_FindsABlobOnceAtTheEdgeOfAPiece(t *testing.T) {
 		}
 	}
 }
+
+// withHalfAFileOfGarbage returns a store whose first value-log file is not active. The first four
+// of its eight blobs of 2000 bytes are deleted.
+func withHalfAFileOfGarbage(t *testing.T, cfg Config) (*Store, []*blob.Blob) {
+	s := openStore(t, cfg)
+	blobs := fillBy(t, s, 1, 8, 2000, 1)
+	deleteSome(t, s, blobs, func(i int) bool { return i < 4 })
+	must.Do(s.flush())
+	closeStore(t, s)
+	return openStore(t, cfg), blobs
+}
+
+func TestRewrite_KeepsTheBlobsBehindADamagedRecordOfGarbage(t *testing.T) {
+	for name, c := range map[string]struct {
+		allCountsAsGarbage bool
+		want               error
+	}{"right count": {}, "count too high": {allCountsAsGarbage: true}, "no space for the copies": {want: fs.ErrNoSpace}} {
+		t.Run(name, func(t *testing.T) {
+			cfg, disk := testConfig(t, t.TempDir()), new(crowdedDisk)
+			cfg.Shared = disk
+			s, blobs := withHalfAFileOfGarbage(t, cfg)
+			damageAt(t, cfg.Dir, blobs[3].ID, -headerLen(plainValue, 1)-versionLen-keyLen-4) // the length of the key
+			file := must.Get(s.reclaimer.nextGCFile(garbageShare))
+			if c.allCountsAsGarbage {
+				must.Do(file.setGarbage(file.size))
+			}
+			disk.full.Store(c.want != nil)
+			if err := s.reclaimer.rewriteNext(t.Context(), garbageShare); !errors.Is(err, c.want) {
+				t.Errorf("got %v, want %v", err, c.want)
+			}
+			checkAll(t, s, blobs, 2000, func(i int) bool { return i >= 4 })
+		})
+	}
+}
+
+func TestRewrite_ExcludesMergesAndStopsWhenTheStoreFails(t *testing.T) {
+	var s *Store
+	cfg := testConfig(t, t.TempDir())
+	cfg.Faults = func(step string) error {
+		if step != "rewrite.read" {
+			return nil
+		}
+		if s.mergeMu.TryLock() {
+			s.mergeMu.Unlock()
+			t.Error("a merge could make Badger choose a file that was not checked")
+		}
+		s.failure.set(unix.EIO)
+		return nil
+	}
+	s, _ = withHalfAFileOfGarbage(t, cfg)
+	err := s.reclaimer.rewriteNext(t.Context(), garbageShare)
+	if logs := files(t, cfg.Dir, ".vlog"); !errors.Is(err, unix.EIO) || missing(logs, "000001.vlog") {
+		t.Errorf("got %v, and the store has %q", err, logs)
+	}
+}
+
+func TestFindBlobsFrom_DoesNotTakeAReadErrorForTheEnd(t *testing.T) {
+	unreadable := must.Get(os.Open(t.TempDir()))
+	defer unreadable.Close()
+	if _, err := findBlobsFrom(unreadable, 0); !errors.Is(err, unix.EISDIR) {
+		t.Errorf("got %v", err)
+	}
+}

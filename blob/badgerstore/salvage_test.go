@@ -2,10 +2,17 @@ package badgerstore
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
+	"hash/crc32"
+	"log/slog"
 	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/dgraph-io/badger/v4/y"
 
 	"dfs/blob/blobtest"
 	"dfs/fs"
@@ -79,9 +86,33 @@ func TestDamagedLengths_AreHealedAfterOneRestartEach(t *testing.T) {
 		s = must.Get(Open(t.Context(), cfg))
 	}
 	defer closeStore(t, s)
+	if left := files(t, cfg.Dir, "SUSPECTS"); len(left) > 0 {
+		t.Errorf("the next process would not try the suspects again: %q", left)
+	}
 	for i := range 2 {
 		read(i)
 		must.Get(s.Stage(t.Context(), blobtest.Tx(1, 2), seeded(1, blobs[i].ID.Counter, size)))
 	}
 	checkAll(t, s, blobs, size, func(int) bool { return true })
+}
+
+// logRecord returns an intact record of a memtable's log.
+func logRecord(key string) []byte {
+	b := slices.Concat([]byte{0, 0, byte(len(key) + versionLen), 0, 0}, y.KeyWithTs([]byte(key), 1))
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli()))
+}
+
+// A small blob lies in the log, and its bytes may look like a record.
+func TestSalvage_ReplacesTheLogAtomicallyAndTakesNoRecordFromInsideTheDamage(t *testing.T) {
+	dir, logger := t.TempDir(), slog.New(slog.DiscardHandler)
+	path, header, damage := filepath.Join(dir, "00001.mem"), make([]byte, vlogHeader), []byte("damage")
+	log := slices.Concat(header, logRecord("first"), damage, logRecord("content"), damage, logRecord("last"))
+	must.Succeed(t, os.WriteFile(path, log, 0o600), os.Mkdir(path+".tmp", 0o700))
+	if err := salvageMemtables(dir, logger); err == nil || !bytes.Equal(must.Get(os.ReadFile(path)), log) {
+		t.Errorf("the log is changed without a temporary file: %v", err)
+	}
+	must.Succeed(t, os.Remove(path+".tmp"), salvageMemtables(dir, logger))
+	if got := must.Get(os.ReadFile(path)); !bytes.Equal(got, slices.Concat(header, logRecord("first"), logRecord("last"))) {
+		t.Errorf("got %q", got)
+	}
 }

@@ -1,7 +1,10 @@
 package badgerstore
 
 import (
+	"bytes"
 	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"dfs/blob/blobtest"
@@ -43,5 +46,21 @@ func TestRestart_SealsNoFileThatEndsInZerosOnly(t *testing.T) {
 	must.Do(sealDamagedLog(s.space.dir))
 	if logs := files(t, cfg.Dir, ".vlog"); len(logs) != 1 {
 		t.Errorf("the store has %q", logs)
+	}
+}
+
+// The checksum of the last record may end in zeros.
+func TestSeal_AddsAFileAtomicallyAndKeepsTheZerosAfterTheDamage(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, logName(1))
+	log := slices.Concat(make([]byte, vlogHeader), []byte("damage"), make([]byte, 4))
+	temp := filepath.Join(dir, logName(2)+".tmp")
+	must.Succeed(t, os.WriteFile(path, log, 0o600), os.Mkdir(temp, 0o700))
+	if err := sealDamagedLog(dir); err == nil {
+		t.Error("the next file is written without a temporary file")
+	}
+	must.Succeed(t, os.Remove(temp), sealDamagedLog(dir))
+	if now := must.Get(os.ReadFile(path)); !bytes.Equal(now, log) || must.Get(newestLog(dir)) != 2 {
+		t.Errorf("the file is not sealed, or has %d of %d bytes", len(now), len(log))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"dfs/blob/blobtest"
 	"dfs/fs"
 	"dfs/fs/durable"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -188,4 +190,42 @@ func TestConfig_DefaultsFollowTheDisk(t *testing.T) {
 			t.Errorf("a disk of %d bytes gets a reserve of %d, but Badger needs %d", c.disk, cfg.ReserveBytes, cfg.reserveMin())
 		}
 	}
+}
+
+// crowdedDisk is a disk whose other users leave no space while it is full.
+type crowdedDisk struct{ full atomic.Bool }
+
+func (d *crowdedDisk) Reserve() uint64 {
+	if d.full.Load() {
+		return 1 << 60
+	}
+	return 0
+}
+
+func (d *crowdedDisk) Admit(int) error {
+	if d.full.Load() {
+		return fs.ErrNoSpace
+	}
+	return nil
+}
+
+// A write through a mapping would end the process.
+func TestSharedDiskThatIsFull_RefusesEachWriteAndDoesNotFailTheStore(t *testing.T) {
+	cfg, disk := testConfig(t, t.TempDir()), new(crowdedDisk)
+	cfg.Shared = disk
+	s := openStore(t, cfg)
+	ids := []fs.BlobID{fill(t, s, 1, 1, 10)[0].ID}
+	disk.full.Store(true)
+	for name, err := range map[string]error{
+		"delete": s.Delete(t.Context(), ids), "flush": s.flush(), "rotate": s.reclaimer.rotate(t.Context()),
+	} {
+		if !errors.Is(err, fs.ErrNoSpace) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if u := must.Get(s.Usage(t.Context())); !u.ReadOnly || u.FreeBytes > 0 || u.Blobs != 1 {
+		t.Errorf("got %+v", u)
+	}
+	disk.full.Store(false)
+	must.Succeed(t, s.Delete(t.Context(), ids))
 }

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"dfs/blob/blobtest"
 	"dfs/fs"
 	"dfs/fs/keyring"
+	"dfs/test/must"
 )
 
 // testConfig returns the configuration of a small store that reclaims space only when Reclaim is
@@ -189,4 +192,37 @@ func TestDrop_IsCounted(t *testing.T) {
 	if err := s.Drop(t.Context(), nil); err != nil || s.Drops() != 1 {
 		t.Errorf("%d drops, %v", s.Drops(), err)
 	}
+}
+
+func TestStaged_ListsExactlyTheStagedBlobsInOrder(t *testing.T) {
+	live, deleted := blobtest.ID(1, 3), blobtest.ID(1, 4)
+	want := []fs.BlobID{blobtest.ID(1, 2), blobtest.ID(2, 1)}
+	var s *Store
+	expect := func(when string) {
+		list, err := s.Staged(t.Context())
+		if err != nil || !slices.EqualFunc(list, want, func(e blob.Entry, id fs.BlobID) bool { return e.ID == id }) {
+			t.Errorf("%s: %+v, %v", when, list, err)
+		}
+	}
+	var committing atomic.Bool
+	cfg := testConfig(t, t.TempDir())
+	cfg.Faults = func(step string) error {
+		if step == "batch.synced" && committing.Swap(false) {
+			expect("during the commit")
+		}
+		return nil
+	}
+	s = openStore(t, cfg)
+	for _, id := range []fs.BlobID{want[1], want[0], live, deleted} {
+		must.Get(s.Stage(t.Context(), blobtest.Tx(1, 1), blob.New(id, []byte{1})))
+	}
+	must.Do(s.Delete(t.Context(), []fs.BlobID{deleted}))
+	committing.Store(true)
+	must.Do(s.Commit(t.Context(), []fs.BlobID{live}))
+	if n := must.Get(s.Usage(t.Context())).Staged; n != 2 {
+		t.Errorf("%d blobs count as staged", n)
+	}
+	closeStore(t, s)
+	s = openStore(t, cfg)
+	expect("after a restart")
 }

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/options"
 	"github.com/dgraph-io/badger/v4/table"
+	"github.com/dgraph-io/badger/v4/y"
 
 	"dfs/blob"
 	"dfs/blob/blobtest"
@@ -251,5 +253,51 @@ func TestBadSectorInTheIndex_FailsTheStoreWithoutACrash(t *testing.T) {
 				t.Errorf("%v; the store's failure: %v", err, s.failure.get())
 			}
 		})
+	}
+}
+
+func TestMerge_FailsTheStoreWhenItHasLostARecord(t *testing.T) {
+	var lose func() error
+	cfg := testConfig(t, t.TempDir())
+	cfg.Faults = func(step string) error {
+		if step == "merge.before" {
+			return lose()
+		}
+		return nil
+	}
+	s := openStore(t, cfg)
+	lost := keyOf(indexPrefix, fill(t, s, 1, 3, 10)[1].ID)
+	lose = updateCall(t, s, func(txn *badger.Txn) error { return txn.Delete(lost) })
+	if err := s.flush(); !errors.Is(err, fs.ErrCorrupt) || s.failure.get() == nil {
+		t.Errorf("flush: %v; the store's failure: %v", err, s.failure.get())
+	}
+}
+
+func TestDamagedTable_IsFoundByEachCheckThatDependsOnIt(t *testing.T) {
+	s, blobs := flushed(t, testConfig(t, t.TempDir()))
+	deleteSome(t, s, blobs, all)
+	last, beyond := s.db.Tables()[0].Right, y.KeyWithTs([]byte{highPrefix, 1}, 0)
+	path := files(t, s.cfg.Dir, ".vlog")[0]
+	f := must.Get(os.Open(path))
+	defer f.Close()
+	_, end := keysIn(f)
+	must.Do(os.Truncate(path, end)) // as if it were no longer active
+	defer flipIndex(t, s.cfg.Dir)()
+	for name, err := range map[string]error{
+		"a file of garbage":        s.reclaimer.prepareRewrite(t.Context(), candidate{path: path, size: end, garbage: end}),
+		"its last key":             s.verifyTablesOf([][]byte{last}),
+		"keys in any order":        s.verifyTablesOf([][]byte{beyond, beyond, last}),
+		"a page that ends with it": s.verifyPassed(nil, y.ParseKey(last)),
+	} {
+		if !errors.Is(err, fs.ErrCorrupt) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// Otherwise a damaged key or version could make a read return the wrong record.
+func TestBadger_ChecksEachBlockThatItReads(t *testing.T) {
+	if mode := openStore(t, testConfig(t, t.TempDir())).db.Opts().ChecksumVerificationMode; mode != options.OnBlockRead {
+		t.Errorf("the mode is %v", mode)
 	}
 }

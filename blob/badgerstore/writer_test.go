@@ -8,9 +8,12 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/dgraph-io/badger/v4"
+
 	"dfs/blob"
 	"dfs/blob/blobtest"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // TestConcurrentStages_ShareOneSync blocks the writer at its first sync while other callers fill
@@ -118,6 +121,88 @@ func TestCancelledStage_ReleasesItsReservations(t *testing.T) {
 	if _, err := s.Get(t.Context(), &info, 0, info.Length); err != nil {
 		t.Fatalf("get the blob that the writer was handling: %v", err)
 	}
+}
+
+// pauseWriter keeps the writer busy until resume is called.
+func pauseWriter(s *Store) (resume func()) {
+	paused, resumed := make(chan struct{}), make(chan struct{})
+	s.queue <- &job{done: make(chan error, 1), exclusive: func() error {
+		close(paused)
+		<-resumed
+		return nil
+	}}
+	<-paused
+	return sync.OnceFunc(func() { close(resumed) })
+}
+
+// queueInOrder runs each call until it waits for the writer. Only then does the writer begin.
+func queueInOrder(t *testing.T, s *Store, calls ...func() error) []error {
+	t.Helper()
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer pauseWriter(s)()
+	errs := make([]error, len(calls))
+	for i, call := range calls {
+		running.Go(func() { errs[i] = call() })
+		must.Happen(t, timeoutLong, "the call waits for the writer", func() bool { return len(s.queue) > i })
+	}
+	return errs
+}
+
+func stageCall(t *testing.T, s *Store, b *blob.Blob) func() error {
+	return func() error { _, err := s.Stage(t.Context(), blobtest.Tx(1, 1), b); return err }
+}
+
+// updateCall changes keys without the counts, as damage or Badger would.
+func updateCall(t *testing.T, s *Store, update func(*badger.Txn) error) func() error {
+	return func() error {
+		return s.submit(t.Context(), &job{exclusive: func() error { return s.db.Update(update) }})
+	}
+}
+
+func TestJobsOfOneBatch_EachGetTheirOwnResult(t *testing.T) {
+	s := openStore(t, testConfig(t, t.TempDir()))
+	errs := queueInOrder(t, s, stageCall(t, s, seeded(1, 1, 10)), stageCall(t, s, seeded(1, 1, 20)),
+		stageCall(t, s, seeded(1, 2, 10)))
+	if errs[0] != nil || !errors.Is(errs[1], fs.ErrInvalid) || errs[2] != nil {
+		t.Errorf("got %v; only the second blob has an id that is taken", errs)
+	}
+}
+
+func TestKeyThatBadgerRefuses_FailsTheWholeBatch(t *testing.T) {
+	s := openStore(t, testConfig(t, t.TempDir()))
+	refused := &job{apply: func(b *batch) error { b.set(nil, nil); return nil }}
+	errs := queueInOrder(t, s, func() error { return s.submit(t.Context(), refused) }, stageCall(t, s, seeded(1, 1, 10)))
+	if !errors.Is(errs[1], badger.ErrEmptyKey) {
+		t.Errorf("stage: %v", errs[1])
+	}
+}
+
+func TestJobThatIsQueuedAtClose_Fails(t *testing.T) {
+	s, j := &Store{queue: make(chan *job, 1)}, &job{done: make(chan error, 1)}
+	s.queue <- j
+	s.refuseQueued()
+	if err := <-j.done; !errors.Is(err, fs.ErrClosed) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestCancelledDelete_DoesNotUseTheCallersListLater(t *testing.T) {
+	s := openStore(t, testConfig(t, t.TempDir()))
+	kept, ids := fill(t, s, 1, 1, 10), []fs.BlobID{blobtest.ID(2, 1)}
+	resume := pauseWriter(s)
+	defer resume()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- s.Delete(ctx, ids) }()
+	must.Happen(t, timeoutLong, "the call waits for the writer", func() bool { return len(s.queue) == 1 })
+	cancel()
+	<-done
+	ids[0] = kept[0].ID
+	resume()
+	must.Do(s.Alive(t.Context()))
+	checkAll(t, s, kept, 10, all)
 }
 
 func BenchmarkStage(b *testing.B) {
