@@ -31,8 +31,9 @@ type testDisk struct {
 	onList atomic.Pointer[func()] // called before each List
 	onMiss atomic.Pointer[func()] // called once, after a Get has failed
 
-	closeErr error
-	device   uint64
+	closeErr   error
+	clusterErr error
+	device     uint64
 }
 
 func (d *testDisk) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error) {
@@ -55,7 +56,7 @@ func (d *testDisk) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*
 func (d *testDisk) Device() uint64          { return d.device }
 func (d *testDisk) Failed() <-chan error    { return d.failed }
 func (d *testDisk) Hangs() bool             { return d.hangs.Load() }
-func (d *testDisk) SetCluster(string) error { return nil }
+func (d *testDisk) SetCluster(string) error { return d.clusterErr }
 func (d *testDisk) Close() error            { return d.closeErr }
 func (d *testDisk) Staged(ctx context.Context) ([]blob.Entry, error) {
 	all, err := d.List(ctx, fs.BlobID{}, blob.ListMax)

@@ -1,12 +1,14 @@
 package disks
 
 import (
+	"context"
 	"errors"
 	"math/rand/v2"
 	"os"
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/blob"
@@ -409,5 +411,85 @@ func TestGet_FindsABlobThatMovesToADiskThatWasAlreadyAsked(t *testing.T) {
 	}
 	if stateOf(t, s, first).Blobs != 1 {
 		t.Error("the blob has not moved during the Get")
+	}
+}
+
+// The operator may end a drain while its moves are under way.
+func TestMove_DoesNotChooseTheDiskThatHasTheBlob(t *testing.T) {
+	s := newMachine(t, 1, 0).open()
+	blobs := fill(t, s, 1)
+	id := blobs[0].ID
+	if err := s.move(t.Context(), orderOf(s, id)[0], id); !errors.Is(err, fs.ErrNoSpace) || missing(t, s, blobs) > 0 {
+		t.Errorf("got %v, or the blob is missing", err)
+	}
+}
+
+func TestMove_KeepsTheOldCopyIfTheNewOneIsGone(t *testing.T) {
+	m, id := newMachine(t, 2, 0), blobtest.ID(1, 1)
+	var disks []member
+	m.faults = func(step string) error {
+		if step == "move.commit.before" {
+			return disks[1].store.Delete(t.Context(), []fs.BlobID{id})
+		}
+		return nil
+	}
+	s := m.open()
+	blobs := fill(t, s, 1)
+	disks = orderOf(s, id)
+	if err := s.move(t.Context(), disks[0], id); !errors.Is(err, fs.ErrUnavailable) || missing(t, s, blobs) > 0 {
+		t.Errorf("got %v, or the blob is missing", err)
+	}
+}
+
+func TestMove_TakesOnlyItsOwnBlobAndTheListStillHasIt(t *testing.T) {
+	m := newMachine(t, 2, 0)
+	s, b := m.open(), blob.New(blobtest.ID(2, 0), []byte("data"))
+	disks := orderOf(s, b.ID)
+	mustList(t, s) // the Set remembers where each disk's list has ended
+	must.Get(s.Stage(t.Context(), blobtest.Tx(2, 1), b))
+	before := mustList(t, s)
+	if len(before) != 1 {
+		t.Fatalf("the list is %+v", before)
+	}
+	for moves, id := range []fs.BlobID{blobtest.ID(1, 1), b.ID} { // the first has been deleted
+		must.Succeed(t, s.move(t.Context(), disks[0], id))
+		if n := len(mustList(t, disks[1].store)); n != moves || !slices.Equal(mustList(t, s), before) {
+			t.Errorf("after the move of %s, the other disk has %d blobs, and the node %+v", id, n, mustList(t, s))
+		}
+	}
+}
+
+// Until then, a disk may have the blobs of another cluster.
+func TestDrain_WaitsUntilTheClusterIsKnown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, 2, 0)
+		drained := m.disk(m.paths[0])
+		fill(t, drained, 1)
+		s := must.Get(Open(t.Context(), Config{Paths: m.paths, Record: m.record,
+			Open: func(_ context.Context, path string, _ bool) (Store, error) { return m.disk(path), nil }}))
+		defer func() { must.Succeed(t, s.Close()) }()
+		must.Succeed(t, s.Change(m.paths[0], fs.DiskDrain))
+		synctest.Wait()
+		before := len(mustList(t, drained))
+		must.Succeed(t, s.SetCluster("test"))
+		synctest.Wait()
+		if after := len(mustList(t, drained)); before != 1 || after != 0 {
+			t.Errorf("the disk has %d blobs before the cluster is known, and %d after", before, after)
+		}
+	})
+}
+
+func TestBlobOnTwoDisks_IsListedInTheStateThatProtectsItMost(t *testing.T) {
+	staged := func(session fs.SessionID, seq uint64) blob.Entry {
+		return blob.Entry{Staged: true, Tx: blob.Tx{ID: fs.TxID{Session: session, Seq: seq}, Epoch: 1}}
+	}
+	ascending := []blob.Entry{staged(1, 1), staged(1, 2), staged(blob.HealSession, 1), {},
+		staged(blob.RepairSession, 1), staged(blob.RepairSession, 2)}
+	for i, a := range ascending {
+		for j, b := range ascending {
+			if got := union(a, b); got != ascending[max(i, j)] {
+				t.Errorf("%+v and %+v give %+v", a.Tx, b.Tx, got.Tx)
+			}
+		}
 	}
 }

@@ -138,3 +138,60 @@ func TestLaterAttempts_CreateAStoreOnlyOnADiskThatWasNeverUsed(t *testing.T) {
 		}
 	})
 }
+
+// The disk may have lost writes, so the node must have its votes voided before the disk is back.
+func TestEachFailureOfADisk_IsReportedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, 1, 0)
+		s, path := m.open(), m.paths[0]
+		for _, state := range []fs.DiskState{fs.DiskOpening, fs.DiskFailed} {
+			slow, told := make(chan struct{}), m.lost.Load()
+			m.mu.Lock()
+			m.slow = slow
+			m.mu.Unlock()
+			m.disk(path).failed <- errors.New("sync failed")
+			expectState(t, s, path, state)
+			if n := m.lost.Load() - told; n != 1 {
+				t.Errorf("the change to %q was reported %d times", state, n)
+			}
+			close(slow)
+			synctest.Wait()
+		}
+	})
+}
+
+func TestDiskThatReturns_IsListedAnewAndCheckedForItsCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, 1, 0)
+		s, path := m.open(), m.paths[0]
+		d := m.disk(path)
+		mustList(t, s)
+		fill(t, d, 1)
+		d.failed <- errors.New("exchanged")
+		expectState(t, s, path, fs.DiskWorks)
+		if list := mustList(t, s); len(list) != 1 {
+			t.Errorf("the list is %+v", list)
+		}
+		d.clusterErr = fs.ErrWrongCluster
+		d.failed <- errors.New("exchanged")
+		time.Sleep(time.Hour)
+		expectState(t, s, path, fs.DiskFailed)
+	})
+}
+
+func TestTwoFailedDisks_ReportTheTimeOfTheLaterFailure(t *testing.T) {
+	for first := range 2 {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMachine(t, 2, 0)
+			s := m.open()
+			m.pull(m.paths[first])
+			time.Sleep(time.Minute)
+			m.pull(m.paths[1-first])
+			synctest.Wait()
+			_, err := s.Get(t.Context(), new(oneBlob().Info(nil)), 0, 1)
+			if away, ok := errors.AsType[*blob.DiskFailedError](err); !ok || !away.Since.Equal(time.Now()) {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+}
