@@ -246,3 +246,56 @@ func TestEarlierFiles_AreReadBeforeTheScanHasFoundThem(t *testing.T) {
 		t.Errorf("two files of %d bytes count as %d, or the used one would be evicted first", one, c.used)
 	}
 }
+
+func TestDamageInAFileThatIsInUse_IsNotReturned(t *testing.T) {
+	w := newWorld(t, 1000)
+	c, b := w.open(1<<20), w.blobs[0]
+	must.Succeed(t, c.Keep(t.Context(), new(b.Info(nil)), 0, 1000))
+	data := must.Get(os.ReadFile(c.path(b.ID)))
+	data[dataOff] ^= 1
+	must.Do(os.WriteFile(c.path(b.ID), data, 0o600))
+	if !w.read(c, 0, 0, 1000) {
+		t.Error("the damage is not noticed")
+	}
+}
+
+func TestCallerThatReusesItsBuffer_DoesNotSpoilTheCache(t *testing.T) {
+	w := newWorld(t, 1000)
+	c := w.open(1 << 20)
+	c.saving.Lock()
+	clear(must.Get(c.Get(t.Context(), new(w.blobs[0].Info(nil)), 0, 1000)).Data)
+	c.saving.Unlock()
+	must.Do(c.Close())
+	if w.read(w.open(1<<20), 0, 0, 1000) {
+		t.Error("the blob is not cached")
+	}
+}
+
+// garbling damages its replies, as a network may.
+type garbling struct{ Blobs }
+
+func (s garbling) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
+	r := must.Get(s.Blobs.Get(ctx, info, off, n))
+	r.Data[0] ^= 1
+	return &blob.Range{Off: r.Off, Data: r.Data, Sums: r.Sums}, nil
+}
+
+func TestKeep_SucceedsOnlyIfTheRightBytesAreCached(t *testing.T) {
+	w := newWorld(t, 1000, 1000)
+	c := w.open(1 << 20)
+	keep := func(n int) error { return c.Keep(t.Context(), new(w.blobs[n].Info(nil)), 0, 1000) }
+	c.Blobs = garbling{w.src}
+	if err := keep(0); !errors.Is(err, fs.ErrCorrupt) {
+		t.Errorf("a damaged reply: %v", err)
+	}
+	c.Blobs = w.src
+	must.Succeed(t, keep(0), c.Close(), os.Rename(c.path(w.blobs[0].ID), c.path(w.blobs[1].ID)))
+	c = w.open(1 << 20)
+	if err := keep(1); err != nil || w.read(c, 1, 0, 1000) {
+		t.Errorf("the file of another blob counts as this one: %v", err)
+	}
+	must.Do(os.RemoveAll(c.dir))
+	if err := keep(0); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("without the directory: %v", err)
+	}
+}
