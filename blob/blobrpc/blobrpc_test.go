@@ -19,6 +19,7 @@ import (
 	"dfs/blob/blobtest"
 	"dfs/blob/memstore"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 const node = fs.NodeID("n1")
@@ -242,6 +243,17 @@ func TestCancelledStage_ReleasesTheData(t *testing.T) {
 		}
 		data[i]++
 		data[len(data)-1-int(i)]++
+	}
+}
+
+func TestCompress_SwitchesCompressionOnAndOff(t *testing.T) {
+	store, b := memstore.New(memstore.Config{Node: node}), sample(1, 10)
+	c := remote(t, store)
+	must.Get(c.Stage(t.Context(), blobtest.Tx(1, 1), b))
+	for _, on := range []bool{true, false} {
+		if err := c.Compress(t.Context(), []fs.BlobID{b.ID}, on); err != nil || store.Compressed(b.ID) != on {
+			t.Errorf("compression %t: %v", on, err)
+		}
 	}
 }
 

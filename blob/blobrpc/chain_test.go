@@ -126,3 +126,50 @@ func TestEachNodeOfAChain_ChecksThatTheWriterMayStage(t *testing.T) {
 		t.Errorf("announce: %v", err)
 	}
 }
+
+// cannedChain is a node that sends the same replies to each writer, and then ends the stream.
+type cannedChain struct {
+	blobpb.UnimplementedChainServer
+	replies []*blobpb.ChainReply
+}
+
+func (c *cannedChain) Register(r grpc.ServiceRegistrar) { blobpb.RegisterChainServer(r, c) }
+
+func (c *cannedChain) Stage(writer blobpb.Chain_StageServer) error {
+	_, err := writer.Recv()
+	for _, reply := range c.replies {
+		err = errors.Join(err, writer.Send(reply))
+	}
+	return err
+}
+
+func TestStageFrom_SucceedsOnlyWithTheVoteOfItsNode(t *testing.T) {
+	for want, reply := range map[error]*blobpb.ChainReply{
+		fs.ErrUnavailable: {Received: 10}, fs.ErrInternal: {Received: 10, Voters: []string{"other"}},
+	} {
+		n := &chainNode{Client: blobrpc.NewClient(serve(t, &cannedChain{replies: []*blobpb.ChainReply{reply}}), node)}
+		if err := n.stage(t, sample(1, 10), "a"); !errors.Is(err, want) {
+			t.Errorf("after the reply %v: %v, want %v", reply, err, want)
+		}
+	}
+}
+
+type idleWorker struct{}
+
+func (idleWorker) Do(context.Context, *blob.Task) (*blob.TaskResult, error) {
+	return &blob.TaskResult{}, nil
+}
+
+func TestChainOrTask_MeantForAnotherNodeIsRefused(t *testing.T) {
+	server := blobrpc.NewServer(discard{}, blobrpc.ServerConfig{Node: node})
+	other := &chainNode{Client: blobrpc.NewClient(serve(t, registerFunc(func(r grpc.ServiceRegistrar) {
+		server.RegisterChain(r, blobrpc.ChainConfig{})
+		server.RegisterWork(r, idleWorker{})
+	})), "n2")}
+	if err := other.stage(t, sample(1, 10), ""); !errors.Is(err, fs.ErrUnavailable) {
+		t.Errorf("chain: %v", err)
+	}
+	if _, err := other.Do(t.Context(), &blob.Task{}); !errors.Is(err, fs.ErrUnavailable) {
+		t.Errorf("task: %v", err)
+	}
+}

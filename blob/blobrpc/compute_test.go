@@ -7,7 +7,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"google.golang.org/grpc"
+
 	"dfs/blob"
+	"dfs/blob/blobpb"
 	"dfs/blob/blobrpc"
 	"dfs/blob/blobtest"
 	"dfs/blob/memstore"
@@ -98,5 +101,26 @@ func TestVerify_FindsDamageAtTheEndAndSendsNoData(t *testing.T) {
 	store.Damage(b.ID, 299_999)
 	if _, err := blob.Verify(t.Context(), c, &info); !errors.Is(err, fs.ErrCorrupt) || suspects.Load() != 1 {
 		t.Errorf("a damaged copy: %v, and the node checks %d", err, suspects.Load())
+	}
+}
+
+// olderNode ignores the request to verify, and sends the bytes.
+type olderNode struct{ *blobrpc.Server }
+
+func (n olderNode) Register(r grpc.ServiceRegistrar) { blobpb.RegisterBlobsServer(r, n) }
+
+func (n olderNode) Get(ctx context.Context, req *blobpb.GetRequest) (*blobpb.GetReply, error) {
+	req.Verify = false
+	return n.Server.Get(ctx, req)
+}
+
+func TestVerify_FindsDamageThatTheStoreHasMissed(t *testing.T) {
+	b := sample(1, 1000)
+	info, damaged := b.Info(nil), &blob.Blob{Data: make([]byte, 1000), Sums: b.Sums}
+	server := blobrpc.NewServer(fixedReply{b: damaged}, blobrpc.ServerConfig{Node: node})
+	for name, srv := range map[string]service{"current": server, "older": olderNode{server}} {
+		if _, err := blobrpc.NewClient(serve(t, srv), node).Verify(t.Context(), &info); !errors.Is(err, fs.ErrCorrupt) {
+			t.Errorf("%s node: %v", name, err)
+		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 
 	"dfs/blob"
 	"dfs/blob/blobrpc"
+	"dfs/blob/blobtest"
+	"dfs/blob/memstore"
 	"dfs/fs"
 )
 
@@ -25,6 +27,18 @@ func TestGet_TellsThatTheBlobMayBeOnAFailedDisk(t *testing.T) {
 			}})), node)
 		if _, err := c.Get(t.Context(), &info, 0, 1); !errors.As(err, new(*blob.DiskFailedError)) || !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("%s caller: %v", caller, err)
+		}
+	}
+}
+
+func TestErrorOfTheStore_ReachesTheCaller(t *testing.T) {
+	c := remote(t, memstore.New(memstore.Config{Node: node, Faults: func(string) error { return fs.ErrCorrupt }}))
+	ctx, ids := t.Context(), []fs.BlobID{blobtest.ID(1, 1)}
+	_, staged := c.Staged(ctx)
+	for name, err := range map[string]error{"staged": staged, "commit": c.Commit(ctx, ids), "delete": c.Delete(ctx, ids),
+		"drop": c.Drop(ctx, []blob.Staged{{ID: ids[0]}}), "compress": c.Compress(ctx, ids, true)} {
+		if !errors.Is(err, fs.ErrCorrupt) {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
