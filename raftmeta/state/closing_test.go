@@ -65,3 +65,12 @@ func TestMoveBy_ClosesOnlyBehindAClosedDirectory(t *testing.T) {
 		}
 	}
 }
+
+func TestMoveBy_CoversTheSecondDirectoryOfAnExchange(t *testing.T) {
+	c := shared(t)
+	s, _ := c.squashed(onlyAlice)
+	move := c.view().MoveBy(&fs.Rename{Parent: private, Name: "f", NewParent: home, NewName: "d", Flags: fs.RenameExchange})
+	if !slices.Equal(move.Leaves, []fs.Ino{home}) || !slices.ContainsFunc(move.Closings, c.seenBy(s).MayLoseFiles) {
+		t.Errorf("the effect is %+v", move)
+	}
+}

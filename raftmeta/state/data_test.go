@@ -295,3 +295,15 @@ func TestReap_FreesALargeOrphanInSteps(t *testing.T) {
 		}
 	}
 }
+
+// A mount that opens the file by its handle must not take it for the one that it has cached.
+func TestReap_RaisesTheVersionOfAFileThatLosesAPartOfItsData(t *testing.T) {
+	c := newCluster(t)
+	c.file(2, "a")
+	c.scattered(2, 2)
+	before := c.ok(&fs.Unlink{Parent: 1, Name: "a"}).Attr
+	c.do(&command.Reap{Inos: []fs.Ino{2}, Extents: 1})
+	if a := c.attr(2); a.Used != 1 || a.Version <= before.Version {
+		t.Errorf("the file is %+v, and was %+v", a, before)
+	}
+}

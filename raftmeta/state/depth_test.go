@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -83,4 +84,20 @@ func TestSize_NestedQuotas(t *testing.T) {
 	}
 	more := create(bottom, 1000) - create(2, 2000)
 	growth.AtMost(t, "records read by 100 creates, for each enclosing quota", more/float64(levels-1), 1.1)
+}
+
+// Older nodes have no limit, and all nodes must decide alike.
+func TestRename_HasNoLimitOfTheDepthBelowItsLevel(t *testing.T) {
+	tier.Slow.Test(t)
+	const bottom = record.AncestorsMax + 3
+	c := withQuotas(t, record.LevelBoundedDepth-1)
+	ops := []fs.Op{&fs.Create{Parent: 2, Name: "m", Ino: bottom + 1, Type: fs.TypeDir}}
+	for ino := fs.Ino(3); ino <= bottom; ino++ {
+		ops = append(ops, &fs.Create{Parent: ino - 1, Name: "d", Ino: ino, Type: fs.TypeDir})
+	}
+	for some := range slices.Chunk(ops, fs.TxOpsMax) {
+		c.do(&command.AllocInos{Session: c.s.ID, Epoch: c.s.Epoch, N: fs.TxOpsMax})
+		c.ok(some...)
+	}
+	c.ok(&fs.Rename{Parent: 2, Name: "m", NewParent: bottom, NewName: "m"})
 }

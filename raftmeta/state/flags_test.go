@@ -49,6 +49,8 @@ func TestFlags_ForbidChanges(t *testing.T) {
 		&fs.Rename{Parent: 2, Name: "inner", NewParent: 1, NewName: "new"},
 		&fs.Rename{Parent: 2, Name: "inner", NewParent: 2, NewName: "new"},
 		&fs.Clone{Src: 4, Dst: 4, SrcOff: 0, DstOff: 3, Len: 2}, // it ends behind the file
+		&fs.Write{Ino: 4, Extents: append(inline(3, "x").Extents, inline(9, "y").Extents...)},
+		&fs.Allocate{Ino: 4, Len: 1, Mode: fs.AllocateZero},
 	}
 	growth := []fs.Op{
 		inline(4, "more"),
@@ -131,4 +133,22 @@ func TestFlags_OfADirectoryForbidARenameOntoItsNames(t *testing.T) {
 		c.ok(setFlags(2, flags))
 		c.refused(fs.CodePermission, &fs.Rename{Parent: 1, Name: "outer", NewParent: 2, NewName: "inner"})
 	}
+}
+
+// An append removes the capabilities of a file.
+func TestFlags_OnlyAnImmutableFileKeepsItsCapabilities(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelSnapshots})
+	c.file(2, "f")
+	c.ok(&fs.Setxattr{Ino: 2, Name: fs.CapabilityXattr, Value: []byte("x")}, setFlags(2, fs.Immutable))
+	remove := &fs.Removexattr{Ino: 2, Name: fs.CapabilityXattr}
+	c.refused(fs.CodePermission, remove)
+	c.ok(setFlags(2, fs.AppendOnly), remove)
+}
+
+func TestFlags_ForbidNothingBelowTheirLevel(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelSnapshots - 1})
+	c.file(2, "f")
+	c.ok(&fs.Setxattr{Ino: 2, Name: fs.XattrInodeFlags, Value: fs.Immutable.Encode()}, put(2, 0, 1))
 }

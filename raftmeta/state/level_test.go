@@ -64,3 +64,15 @@ func TestCheckKnown_EveryOperationHasALevel(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckKnown_KeepsOverdraftsSuspensionsAndTailsFromOlderNodes(t *testing.T) {
+	for cmd, needs := range map[command.Command]uint64{
+		&command.Tx{Acknowledged: true}: 12, &command.Suspend{}: 12, &command.FreeTail{}: 15,
+	} {
+		for level, want := range map[uint64]error{needs - 1: fs.ErrNotSupported, needs: nil} {
+			if err := state.CheckKnown(cmd, func() (uint64, error) { return level, nil }); !errors.Is(err, want) {
+				t.Errorf("%T at level %d: %v, want %v", cmd, level, err, want)
+			}
+		}
+	}
+}

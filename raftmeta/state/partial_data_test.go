@@ -9,6 +9,8 @@ import (
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/internal/record"
 	"dfs/test/dice"
+	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 // A Partial learns random ranges of a file, as the cluster returns them. It must give back each range
@@ -129,4 +131,85 @@ func TestPartial_ForgetsAnExtentThatItGotWithoutALayout(t *testing.T) {
 	if l, _, ok := p.Layout(&a, 20, 23); !ok || len(l.Extents) > 0 {
 		t.Errorf("the hole has the layout %+v", l)
 	}
+}
+
+func TestPartial_TakesNoDataForAHoleAfterAReplyThatDoesNotFit(t *testing.T) {
+	a, known := fs.Attr{Ino: 7, Size: 100, Used: 100}, blobs()
+	for name, e := range map[string]fs.Extent{
+		"a shorter extent": {Off: 40, Len: 10, Blob: known[1].ID},
+		"a missing blob":   {Len: 100, Blob: fs.BlobID{Session: 9, Counter: 9}},
+	} {
+		p := state.NewPartial()
+		p.LearnLayout(0, 100, &fs.Layout{Attr: a, Extents: []fs.Extent{{Len: 100, Blob: known[0].ID}}, Blobs: known})
+		p.LearnLayout(40, 50, &fs.Layout{Attr: a, Extents: []fs.Extent{e}, Blobs: known})
+		if l, _, ok := p.Layout(&a, 0, 10); ok {
+			t.Errorf("after %s, the first bytes have the extents %+v", name, l.Extents)
+		}
+	}
+}
+
+// A storage node must have reached the index of a layout before it can check a read.
+func TestPartial_FollowsAWriteToAFileThatItKnowsInPart(t *testing.T) {
+	c := grove(t)
+	c.store(10, 0, c.info(10))
+	c.store(10, 10, c.info(10))
+	p, a := state.NewPartial(), c.attr(10)
+	learnRecords(t, p, c.bundleOf(10)[:1])
+	first := must.Get(c.view().Layout(10, 0, 10))
+	wantIndex := func(index uint64) {
+		t.Helper()
+		if l, _, ok := p.Layout(&a, 0, 10); !ok || l.Index != index {
+			t.Errorf("the layout is %+v, want the index %d", l, index)
+		}
+	}
+	for _, first.Index = range []uint64{5, 4} {
+		p.LearnLayout(0, 10, first)
+		wantIndex(5)
+	}
+	must.Succeed(t, p.FollowData(put(10, 2, 2), nil, 6))
+	wantIndex(6)
+	if l, _, ok := p.Layout(&a, 10, 20); ok {
+		t.Errorf("the unknown range has the extents %+v", l.Extents)
+	}
+}
+
+// Compaction moves data to other blobs, and keeps the Version.
+func TestPartial_KeepsItsLayoutWhenALeaseBringsAnOlderOne(t *testing.T) {
+	c := grove(t)
+	c.store(10, 0, c.info(10))
+	p, a, moved := c.partialOf(10), c.attr(10), c.info(10)
+	p.LearnLayout(0, 10, &fs.Layout{Attr: a, Extents: []fs.Extent{{Len: 10, Blob: moved.ID}}, Blobs: []fs.BlobInfo{moved}})
+	learnRecords(t, p, c.bundleOf(10))
+	if l, _, ok := p.Layout(&a, 0, 10); !ok || l.Extents[0].Blob != moved.ID {
+		t.Errorf("the layout is %+v, want blob %v", l, moved.ID)
+	}
+}
+
+func TestPartial_TakesNoEvictedExtentForAHole(t *testing.T) {
+	tier.Slow.Test(t)
+	const page, pagesKept = 2 * fs.LayoutMax, 16 // every other byte is a hole
+	p, a := state.NewPartial(), fs.Attr{Ino: 7, Size: 100 * page, Used: 50 * page}
+	learnPage := func(n uint64) {
+		l := &fs.Layout{Attr: a}
+		for off := n * page; off < (n+1)*page; off += 2 {
+			l.Extents = append(l.Extents, inline(off, "x"))
+		}
+		p.LearnLayout(n*page, (n+1)*page, l)
+	}
+	wantUnknown := func(off uint64) {
+		t.Helper()
+		if l, _, ok := p.Layout(&a, off, off+1); ok {
+			t.Errorf("byte %d has the extents %+v", off, l.Extents)
+		}
+	}
+	for n := range uint64(pagesKept + 1) {
+		learnPage(n)
+	}
+	wantUnknown(0)
+	wantUnknown(page)
+
+	// This extent begins before the offset at which the eviction continues.
+	p.LearnLayout(page, page+2, &fs.Layout{Attr: a, Extents: []fs.Extent{inline(page, "xy")}})
+	learnPage(pagesKept + 1)
+	wantUnknown(page)
 }

@@ -164,3 +164,132 @@ func TestPartial_LearnsNoMalformedRecord(t *testing.T) {
 		}
 	}
 }
+
+func learnRecords(t *testing.T, p *state.Partial, records []fs.Record) {
+	t.Helper()
+	must.Succeed(t, p.Learn(records, func(fs.Ino, bool) bool { return true }))
+}
+
+// bundleOf returns what the leader sends with the lease of an inode.
+func (c *cluster) bundleOf(ino fs.Ino) []fs.Record {
+	return append(must.Get(c.view().InodeRecords(ino)), must.Get(c.view().ExtentRecords(ino, true))...)
+}
+
+// partialOf returns a Partial that has some inodes, and the entries of the directories among them.
+func (c *cluster) partialOf(inos ...fs.Ino) *state.Partial {
+	p := state.NewPartial()
+	for _, ino := range inos {
+		learnRecords(c.t, p, c.bundleOf(ino))
+		if a := c.attr(ino); a.IsDir() {
+			p.LearnEntries(ino, must.Get(c.view().Names(ino, 0, fs.ReaddirMax)))
+		}
+	}
+	return p
+}
+
+func TestPartial_KeepsOnlyTheRecordsOfTheNewestVersion(t *testing.T) {
+	c := grove(t)
+	c.ok(put(12, 0, 5), &fs.Setxattr{Ino: 12, Name: "user.old"})
+	p, old := c.partialOf(12), c.bundleOf(12)
+	c.ok(put(12, 5, 5), &fs.Removexattr{Ino: 12, Name: "user.old"}, &fs.Setxattr{Ino: 12, Name: "user.newer"},
+		&fs.Rename{Parent: 3, Name: "both", NewParent: 2, NewName: "both"})
+	for _, reply := range [][]fs.Record{c.bundleOf(12), old} {
+		learnRecords(t, p, reply)
+		must.Succeed(t, p.Differs(c.kv))
+	}
+}
+
+func TestPartial_ReplacesAKnownNameOnlyWithAWholeListing(t *testing.T) {
+	c := grove(t)
+	p := c.partialOf(10)
+	want := func(name string, ino fs.Ino) {
+		t.Helper()
+		if got, known := p.Name(2, name); !known || got != ino {
+			t.Errorf("%q is inode %d, known: %v; want %d", name, got, known, ino)
+		}
+	}
+	p.LearnAbsent(2, "f")
+	p.ForgetAbsent(map[fs.Name]bool{{Dir: 2, Name: "f"}: true})
+	for _, name := range []string{"f", "sub"} {
+		learnRecords(t, p, must.Get(c.view().NameRecord(2, name)))
+		p.LearnAbsent(2, name)
+	}
+	want("f", 0)
+	want("sub", 4)
+	p.LearnEntries(2, nil)
+	want("sub", 0)
+}
+
+func TestPartial_ForgetsEverythingOfAnInode(t *testing.T) {
+	c := grove(t)
+	c.store(12, 0, c.info(10))
+	c.ok(&fs.Setxattr{Ino: 12, Name: "user.a"})
+	p := c.partialOf(2, 12)
+	p.Forget(2)
+	p.Forget(12)
+	if p.Len() > 0 || p.Bytes() != 0 {
+		t.Errorf("%d records and %d bytes are left", p.Len(), p.Bytes())
+	}
+}
+
+func TestPartial_DoesNotTakeRecordsThatWereLeftOutForMissingOnes(t *testing.T) {
+	c := grove(t)
+	c.ok(&fs.Setxattr{Ino: 10, Name: "security.large", Value: make([]byte, state.XattrsBundled)})
+	p := c.partialOf(3, 10)
+	if _, err := state.NewView(p).Getxattr(10, "security.large"); !errors.Is(err, state.ErrUnknown) {
+		t.Errorf("a large attribute: %v", err)
+	}
+	learnRecords(t, p, c.bundleOf(12)[:1]) // a bound session does not get the directories of hard links
+	if _, err := p.Apply([]fs.Op{&fs.Unlink{Parent: 3, Name: "both"}}); !errors.Is(err, state.ErrUnknown) {
+		t.Errorf("the removal of a hard link: %v", err)
+	}
+}
+
+func TestPartial_LeavesQuotasTailsAndNamelessFilesToTheCluster(t *testing.T) {
+	const in, out, sub, inside, outside, stray, linked = 2, 3, 4, 10, 11, 12, 13
+	c := grove(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.make(fs.TypeRegular, in, linked, "linked")
+	c.limit(fs.QuotaOf{Path: "/in"}, 100, 0)
+	c.ok(&fs.Unlink{Parent: out, Name: "both"}, &fs.Link{Ino: linked, Parent: in, Name: "again"})
+	s, nameless := c.bind(fs.Mount{Subtree: "/out"})
+	c.as(s, func() { c.ok(&fs.Create{Ino: nameless, Type: fs.TypeRegular}) })
+
+	p := c.partialOf(in, out, sub, inside, outside, stray, linked, nameless)
+	for name, op := range map[string]fs.Op{
+		"a link out of a quota":    &fs.Link{Ino: inside, Parent: out, Name: "new"},
+		"a link into a quota":      &fs.Link{Ino: outside, Parent: in, Name: "new"},
+		"the first link":           &fs.Link{Ino: nameless, Parent: out, Name: "new"},
+		"a move into a quota":      &fs.Rename{Parent: out, Name: "f", NewParent: in, NewName: "new"},
+		"a move of a former link":  &fs.Rename{Parent: sub, Name: "both", NewParent: in, NewName: "new"},
+		"a move of a link":         &fs.Rename{Parent: in, Name: "linked", NewParent: sub, NewName: "new"},
+		"a truncation with a tail": cutTo(inside, 0),
+	} {
+		if _, err := p.Apply([]fs.Op{op}); !errors.Is(err, state.ErrUnknown) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if err := p.Follow([]fs.Op{&fs.Create{Near: in, Ino: 20, Type: fs.TypeRegular}}, nil, 1); !errors.Is(err, state.ErrUnknown) {
+		t.Errorf("a new file without a name: %v", err)
+	}
+	must.Get(p.Apply([]fs.Op{&fs.Rename{Parent: in, Name: "f", NewParent: sub, NewName: "new"}}))
+}
+
+func TestPartial_ListsNamesThatChangeBetweenItsPages(t *testing.T) {
+	c := newCluster(t)
+	for n, name := range []string{"a", "b", "c", "d"} {
+		c.file(fs.Ino(2+n), name)
+	}
+	p := c.partialOf(1, 2, 3, 4, 5)
+	for _, op := range []fs.Op{
+		&fs.Rename{Parent: 1, Name: "b", NewParent: 1, NewName: "z"},
+		&fs.Unlink{Parent: 1, Name: "c"},
+		&fs.Link{Ino: 2, Parent: 1, Name: "c"},
+	} {
+		_, _, err := p.EntriesAfter(1, 0, 1)
+		must.Succeed(t, err)
+		c.ok(op)
+		must.Get(p.Apply([]fs.Op{op}))
+		must.Succeed(t, p.Differs(c.kv))
+	}
+}

@@ -123,3 +123,33 @@ func TestQuotas_CountEachFileOnceThatHasANameBelowThem(t *testing.T) {
 		}
 	}
 }
+
+func TestQuota_RefundsAnEmptyFileThatHadHardLinksInTwoTrees(t *testing.T) {
+	const a, b, file = 2, 3, 4
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelExtraCharges})
+	c.dir(a, "a")
+	c.dir(b, "b")
+	c.make(fs.TypeRegular, a, file, "f")
+	c.ok(&fs.Link{Ino: file, Parent: b, Name: "f"})
+	c.limit(fs.QuotaOf{Path: "/a"}, 0, 9)
+	c.limit(fs.QuotaOf{Path: "/b"}, 0, 9)
+	c.ok(&fs.Unlink{Parent: a, Name: "f"}, &fs.Unlink{Parent: b, Name: "f"})
+	c.reapAll(file)
+	c.uses(treeID(b), 0, 1)
+}
+
+func TestQuota_DoesNotEncloseAFileWhoseLastOfManyDirectoriesIsOutside(t *testing.T) {
+	const top, file, outside = 2, 3, 80
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelExtraCharges})
+	c.dir(top, "top")
+	c.dir(outside, "outside")
+	c.make(fs.TypeRegular, outside, file, "f")
+	for dir := fs.Ino(file + 1); dir < outside; dir++ {
+		c.ok(&fs.Create{Parent: top, Name: fmt.Sprint(dir), Ino: dir, Type: fs.TypeDir},
+			&fs.Link{Ino: file, Parent: dir, Name: "f"})
+	}
+	c.limit(fs.QuotaOf{Path: "/top"}, 10, 0)
+	c.refused(fs.CodeCrossDevice, &fs.Link{Ino: file, Parent: top, Name: "f"})
+}

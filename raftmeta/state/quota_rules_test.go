@@ -5,6 +5,8 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // limit sets the limits of a tree or a user, and finishes the quota scan.
@@ -285,4 +287,36 @@ func TestQuota_CountsInodesThatAreRenamedBeforeTheScanVisitsThem(t *testing.T) {
 	c.finishScan()
 	c.uses(treeID(2), 40, 7) // b has replaced c, which is now an orphan in the enclosing tree
 	c.refused(fs.CodeQuota, &fs.Create{Parent: 20, Name: "x", Ino: 30, Type: fs.TypeRegular, Time: 9})
+}
+
+func TestQuota_AnExchangeMovesBothInodesBetweenTrees(t *testing.T) {
+	c := withQuotas(t, state.NewestLevel)
+	c.file(3, "outside")
+	c.make(fs.TypeDir, 2, 4, "d")
+	c.make(fs.TypeRegular, 2, 5, "f")
+	c.ok(put(3, 0, 3), put(5, 0, 5))
+	exchange := func(name string) fs.Op {
+		return &fs.Rename{Parent: 1, Name: "outside", NewParent: 2, NewName: name, Flags: fs.RenameExchange}
+	}
+	c.refused(fs.CodeCrossDevice, exchange("d"))
+	c.ok(exchange("f"))
+	c.uses(treeID(2), 3, 3)
+}
+
+func TestQuota_PaysForAFileWithoutANameFromItsLevelOn(t *testing.T) {
+	c := withQuotas(t, record.LevelNamelessCharges-1)
+	c.ok(&fs.Create{Near: 2, Ino: 3, Type: fs.TypeRegular})
+	c.uses(treeID(2), 0, 1)
+	c.do(&command.RaiseLevel{Level: record.LevelNamelessCharges})
+	c.ok(&fs.Create{Near: 2, Ino: 4, Type: fs.TypeRegular})
+	c.uses(treeID(2), 0, 2)
+}
+
+func TestCheckOperation_FindsAQuotaFromItsLevelOn(t *testing.T) {
+	c := withQuotas(t, record.LevelQuotaChecks-1)
+	c.dir(3, "plain")
+	c.refused(fs.CodeConflict, &fs.Check{Ino: 3, Version: fs.VersionWithoutQuota})
+	c.do(&command.RaiseLevel{Level: record.LevelQuotaChecks})
+	c.ok(&fs.Check{Ino: 3, Version: fs.VersionWithoutQuota})
+	c.refused(fs.CodeBusy, &fs.Check{Ino: 2, Version: fs.VersionWithoutQuota})
 }

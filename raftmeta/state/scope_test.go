@@ -14,6 +14,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/raftmeta/state/internal/record"
 	"dfs/raftmeta/state/statetest"
 	"dfs/test/dice"
 	"dfs/test/must"
@@ -498,5 +499,16 @@ func TestBoundSession_GetsNoStatfsOfADirectoryOutside(t *testing.T) {
 	must.Get(v.Statfs(2, fs.Statfs{}))
 	if _, err := v.Statfs(3, fs.Statfs{}); !errors.Is(err, fs.ErrAccess) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestBoundSession_GetsNoNumbersOfOuterDirectoriesWithAnInode(t *testing.T) {
+	c := grove(t)
+	c.limit(fs.QuotaOf{}, 100, 0)
+	list := must.Get(c.view().As(&state.SessionRecord{Session: fs.Session{Root: 2}}).InodeRecords(12))
+	var i record.Inode
+	must.Succeed(t, record.Decode(list[0].Value, &i))
+	if len(list) != 1 || i.Tree != 2 {
+		t.Errorf("the session gets %d records and the quota tree %d, want 1 and 2", len(list), i.Tree)
 	}
 }

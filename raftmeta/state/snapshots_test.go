@@ -14,6 +14,7 @@ import (
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/internal/record"
 	"dfs/raftmeta/state/statetest"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -242,4 +243,37 @@ func plain(a fs.Attr) fs.Attr {
 	_, a.Ino = a.Ino.Snapshot()
 	_, a.Parent = a.Parent.Snapshot()
 	return a
+}
+
+func TestSnapshots_OnlyAutomaticOnesExpireAndOnlyIfThatFreesSpace(t *testing.T) {
+	c := withTails(t)
+	c.store(2, 0, c.info(10))
+	c.do(&command.MakeSnapshot{Name: "manual", Origin: fs.OriginManual})
+	for _, step := range []struct{ name, oldest string }{{"first", ""}, {"second", "second"}} {
+		c.do(&command.MakeSnapshot{Name: step.name, Origin: fs.OriginHourly})
+		c.store(2, 0, c.info(10))
+		if got := must.Get(c.view().OldestToFreeSpace(false)); got != step.oldest {
+			t.Errorf("after snapshot %q, the one to remove is %q, want %q", step.name, got, step.oldest)
+		}
+	}
+	c.refuse(fs.CodeNotExist, &command.ExpireSnapshot{ExpiredSnapshot: fs.ExpiredSnapshot{Name: "manual"}})
+	c.do(&command.ExpireSnapshot{ExpiredSnapshot: fs.ExpiredSnapshot{Name: "second"}})
+}
+
+func TestSnapshot_ListsADirectoryThatHasLostVeryManyNames(t *testing.T) {
+	const count = 1100 // a scan reads the history in windows of 1024 records
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.do(&command.AllocInos{Session: c.s.ID, Epoch: c.s.Epoch, N: count})
+	var create, unlink []fs.Op
+	for ino := fs.Ino(2); ino < 2+count; ino++ {
+		create = append(create, &fs.Create{Parent: 1, Name: fmt.Sprint(ino), Ino: ino, Type: fs.TypeRegular})
+		unlink = append(unlink, &fs.Unlink{Parent: 1, Name: fmt.Sprint(ino)})
+	}
+	c.ok(create...)
+	c.do(&command.CreateSnapshot{Name: "s"})
+	c.ok(unlink...)
+	if list := must.Get(must.Get(c.view().InSnapshot("s")).Names(1, 0, 2*count)); len(list) != count {
+		t.Errorf("the snapshot lists %d names, want %d", len(list), count)
+	}
 }

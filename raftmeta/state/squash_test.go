@@ -225,6 +225,7 @@ func TestSquash_ReadsOnlyWhatOneOfItsUsersCould(t *testing.T) {
 			"name in private":        {errOf(v.NameRecord(private, "f")), false},
 			"listing of private":     {errOf(v.Readdir(private, 0, 9)), false},
 			"names in a drop box":    {errOf(v.Names(dropBox, 0, 9)), false},
+			"a sorted drop box":      {errOf(v.ReaddirSorted(dropBox, "", 9)), false},
 			"listing of home":        {errOf(v.Readdir(home, 0, 9)), true},
 		} {
 			if r.allowed && r.err != nil || !r.allowed && !errors.Is(r.err, fs.ErrAccess) {
@@ -374,5 +375,72 @@ func TestMalformedACL_PermitsNothing(t *testing.T) {
 	u := state.User{UID: alice}
 	if ok, err := u.Permits(&fs.Attr{Mode: 0o777}, []byte("bad"), state.PermRead); ok || !errors.Is(err, fs.ErrCorrupt) {
 		t.Errorf("permitted %v, %v", ok, err)
+	}
+}
+
+func TestSquash_ObeysUnusualPermissions(t *testing.T) {
+	const ok, access, perm, fifo = fs.CodeOK, fs.CodeAccess, fs.CodePermission, 100
+	chmod := func(ino fs.Ino, mode uint32) fs.Op { return &fs.Setattr{Ino: ino, Set: fs.SetMode, Mode: mode} }
+	grant := func(entries string) fs.Op {
+		return &fs.Setxattr{Ino: secret, Name: fs.XattrACLAccess, Value: acl(t, "u::rw- "+entries+" m::rw- o::---")}
+	}
+	link := func(ino, dir fs.Ino, name string) fs.Op { return &fs.Link{Ino: ino, Parent: dir, Name: name} }
+	mkfifo := &fs.Create{Parent: 1, Name: "fifo", Ino: fifo, Type: fs.TypeFIFO, Mode: 0o666}
+	exchange := &fs.Rename{Parent: tmp, Name: "roots", NewParent: home, NewName: "d", Flags: fs.RenameExchange}
+	for name, r := range map[string]struct {
+		byRoot, op        fs.Op
+		noRoot, onlyAlice fs.Code
+	}{
+		"own read-only directory":   {chmod(home, 0o555), link(alices, home, "l"), ok, access},
+		"writable, not searchable":  {chmod(project, 0o776), link(alices, project, "l"), access, access},
+		"a name that is hidden":     {chmod(private, 0o744), link(alices, private, "f"), access, access},
+		"ACL for root":              {grant("u:0:rw- g::---"), put(secret, 0, 1), access, access},
+		"ACL for group 0":           {grant("g::--- g:0:rw-"), put(secret, 0, 1), access, access},
+		"ACL for guests":            {grant("g::--- g:60:rw-"), put(secret, 0, 1), ok, access},
+		"exchange root's directory": {chmod(tmp, 0o777), exchange, access, access},
+		"link a read-only file":     {chmod(public, 0o644), link(public, home, "l"), perm, perm},
+		"link a write-only file":    {chmod(public, 0o622), link(public, home, "l"), perm, perm},
+		"link a FIFO":               {mkfifo, link(fifo, home, "l"), perm, perm},
+		"user attribute of a FIFO":  {mkfifo, &fs.Setxattr{Ino: fifo, Name: "user.a"}, perm, perm},
+	} {
+		c := shared(t)
+		c.ok(r.byRoot)
+		try := func(squash fs.Squash, want fs.Code) {
+			s, _ := c.squashed(squash)
+			c.as(s, func() {
+				if got := c.try(r.op).Err; got != want {
+					t.Errorf("%s, with %s: %v, want %v", name, squash, fs.FromCode(got), fs.FromCode(want))
+				}
+			})
+		}
+		try(onlyAlice, r.onlyAlice)
+		try(noRoot, r.noRoot)
+	}
+}
+
+func TestSquash_MovesAReadOnlyDirectoryOutOfItsStage(t *testing.T) {
+	c := shared(t)
+	s, stage := c.squashed(onlyAlice)
+	c.as(s, func() {
+		c.ok(&fs.Create{Near: home, Ino: stage, Type: fs.TypeDir, Mode: 0o700, UID: alice, GID: staff, Pin: true},
+			&fs.Create{Parent: stage, Name: "copy", Ino: stage + 1, Type: fs.TypeDir, Mode: 0o555, UID: alice, GID: staff},
+			&fs.Rename{Parent: stage, Name: "copy", NewParent: home, NewName: "copy"})
+	})
+}
+
+func TestSquash_SetsTheAtimeOnlyOfFilesThatItMayRead(t *testing.T) {
+	c := shared(t)
+	s, _ := c.squashed(noRoot)
+	c.as(s, func() { c.ok(&fs.UpdateAtime{Ino: secret, Time: 900}, &fs.UpdateAtime{Ino: public, Time: 900}) })
+	if hidden, read := c.attr(secret).Atime, c.attr(public).Atime; hidden != 0 || read != 900 {
+		t.Errorf("the atimes are %d and %d, want 0 and 900", hidden, read)
+	}
+}
+
+func TestPartial_LeavesThePermissionsOfSeveralOperationsToTheCluster(t *testing.T) {
+	c := shared(t)
+	p := c.partialOf(alices, public)
+	if err := p.Permit(onlyAlice, []fs.Op{put(alices, 0, 1), put(public, 0, 1)}); !errors.Is(err, state.ErrUnknown) {
+		t.Errorf("got %v, want ErrUnknown", err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 func (c *cluster) stage(near, ino fs.Ino) {
@@ -106,4 +107,77 @@ func TestCloneFromASnapshot_IsRefusedToASubtreeBelowTheLevelOfTheTrash(t *testin
 	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
 	s, _ := c.bind(fs.Mount{Subtree: "/d"})
 	c.as(s, func() { c.refused(fs.CodeAccess, &fs.Clone{Src: fs.Ino(3).In(1), Dst: 4, Len: 5}) })
+}
+
+func TestStage_NeedsItsLevelAPinAndAFreeNumber(t *testing.T) {
+	c := newCluster(t)
+	c.file(2, "f")
+	c.do(&command.RaiseLevel{Level: state.LevelTrash - 1})
+	c.refused(fs.CodeInvalid, &fs.Create{Near: 1, Ino: 3, Type: fs.TypeDir, Pin: true})
+	c.do(&command.RaiseLevel{Level: state.LevelTrash})
+	c.refused(fs.CodeInvalid, &fs.Create{Near: 1, Ino: 3, Type: fs.TypeDir})
+	c.refused(fs.CodeInvalid, &fs.Create{Near: 1, Ino: 2, Type: fs.TypeDir, Pin: true})
+	c.stage(1, 3)
+}
+
+func TestStage_HasTheGroupAndTheQuotaOfItsDirectory(t *testing.T) {
+	c := withQuotas(t, state.NewestLevel)
+	c.ok(&fs.Setattr{Ino: 2, Set: fs.SetMode | fs.SetGID, Mode: 0o2755, GID: staff})
+	c.stage(2, 3)
+	if gid := c.make(fs.TypeRegular, 3, 4, "f").GID; gid != staff {
+		t.Errorf("a file in the stage has the group %d, want %d", gid, staff)
+	}
+	c.uses(treeID(2), 0, 3)
+}
+
+func TestStages_HoldALimitedNumberOfHiddenSnapshots(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	var ops []fs.Op
+	for ino := fs.Ino(3); ino < 3+fs.TemporarySnapshotsMax; ino++ {
+		ops = append(ops, &fs.Create{Near: 1, Ino: ino, Type: fs.TypeDir, Pin: true}, &fs.HoldSnapshot{Ino: ino})
+	}
+	c.stage(1, 2)
+	c.ok(ops...)
+	c.refused(fs.CodeBusy, &fs.HoldSnapshot{Ino: 2})
+	if l := must.Get(c.view().Whole().Readdir(fs.RootIno.In(fs.SnapshotList), 0, 1)); len(l.Entries) > 0 {
+		t.Errorf("the directory of the snapshots lists %q", l.Entries[0].Name)
+	}
+}
+
+func TestCloneFromASnapshot_TakesTheGivenRangeOfTheGivenSnapshot(t *testing.T) {
+	c := withTails(t)
+	c.store(2, 0, c.info(10))
+	c.store(2, 10, c.info(10))
+	c.do(&command.CreateSnapshot{Name: "first"})
+	c.file(4, "first")
+	c.ok(&fs.Clone{Src: 2, Dst: 4, Len: 20})
+	c.store(2, 0, c.info(20))
+	c.do(&command.CreateSnapshot{Name: "second"})
+
+	var fromSnapshots, fromCopies []fs.Op
+	for n, part := range []struct {
+		snapshot    fs.SnapshotID
+		same        fs.Ino // has the bytes of the snapshot
+		off, length uint64
+	}{{1, 4, 0, 20}, {2, 2, 0, 20}, {1, 4, 5, 10}} {
+		o := fs.Clone{Src: part.same, Dst: 5, SrcOff: part.off, DstOff: uint64(20 * n), Len: part.length}
+		past := o
+		past.Src, past.Dst = fs.Ino(2).In(part.snapshot), 3
+		fromSnapshots, fromCopies = append(fromSnapshots, &past), append(fromCopies, &o)
+	}
+	c.file(5, "expected")
+	c.ok(fromSnapshots...)
+	c.ok(fromCopies...)
+	if got, want := c.sourcesOf(3), c.sourcesOf(5); got != want {
+		t.Errorf("the file has the bytes %s, want %s", got, want)
+	}
+}
+
+func TestCloneFromASnapshot_IgnoresTodaysPermissionsOfADeletedFile(t *testing.T) {
+	c := shared(t)
+	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
+	c.ok(&fs.Unlink{Parent: 1, Name: "public"}, &fs.Setattr{Ino: public, Set: fs.SetMode, Mode: 0o600})
+	s, _ := c.squashed(onlyAlice)
+	c.as(s, func() { c.ok(&fs.Clone{Src: public.In(1), Dst: alices, Len: 5}) })
 }

@@ -198,3 +198,12 @@ func TestCloneFromASnapshot_IgnoresTheChangesOfItsOwnCommand(t *testing.T) {
 		})
 	}
 }
+
+func TestExtentRecords_LeaveOutTheTail(t *testing.T) {
+	c := withTails(t)
+	c.scattered(2, 3)
+	c.ok(cutTo(2, 1))
+	if list := must.Get(c.view().ExtentRecords(2, true)); len(list) != 1 {
+		t.Errorf("a mount gets %d extents, want 1", len(list))
+	}
+}

@@ -11,6 +11,8 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/raftmeta/state/internal/record"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -258,4 +260,172 @@ func TestCloneFromTheTrash_SeesEarlierChangesOfItsTransaction(t *testing.T) {
 	if size := c.attr(11).Size; size != 5 {
 		t.Errorf("the clone has %d bytes, want 5", size)
 	}
+	c.ok(put(10, 2, 6), &fs.Clone{Src: fs.Ino(10).In(fs.Trash), Dst: 11, Len: 20})
+	if got, want := c.sourcesOf(11), c.sourcesOf(10); got != want {
+		t.Errorf("the clone has the bytes %s, want %s", got, want)
+	}
+}
+
+// trashAtLevel returns a cluster that keeps deleted files, and has no policies.
+func trashAtLevel(t *testing.T, level uint64) *cluster {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: level})
+	c.do(&command.TendTrash{})
+	return c
+}
+
+func TestRemoveTree_TakesOnlyDirectoriesAndChangesTheirVersions(t *testing.T) {
+	c := withTrash(t)
+	c.dir(10, "top")
+	c.make(fs.TypeRegular, 10, 11, "f")
+	c.refused(fs.CodeNotDir, &fs.RemoveTree{Parent: 10, Name: "f"})
+	before := c.ok(&fs.RemoveTree{Parent: 1, Name: "top"}).Attr
+	c.do(&command.PruneTree{Top: 10, Names: []fs.Name{{Dir: 10, Name: "f"}}})
+	if a := c.attr(10); a.Version <= before.Version {
+		t.Errorf("the directory has lost a name, and still has version %d", a.Version)
+	}
+}
+
+func TestTrash_AnRmdirIsNoPartOfTheTreeRemovalBeforeIt(t *testing.T) {
+	c := withTrash(t)
+	c.dir(10, "d")
+	c.make(fs.TypeRegular, 10, 11, "f")
+	c.ok(&fs.Unlink{Parent: 10, Name: "f"}, &fs.RemoveTree{Parent: 1, Name: "plain"}, &fs.Rmdir{Parent: 1, Name: "d"})
+	c.wantTrash(10, false, "f")
+}
+
+func TestTrash_KnowsWhoHasDeletedAName(t *testing.T) {
+	c := shared(t)
+	c.do(&command.TendTrash{})
+	deleteAs := func(uid uint32, op fs.Op) {
+		tx := c.newTx(op)
+		tx.Actors.Add(0, fs.Actor{Known: true, UID: uid})
+		c.do(tx)
+	}
+	want := func(dir fs.Ino, name string, by fs.Actor) {
+		t.Helper()
+		getxattr := func(name string) ([]byte, error) { return c.view().Whole().Getxattr(dir.In(fs.Trash), name) }
+		all := must.Get(fs.ReadDeleters(0, must.Get(c.view().Trash()).NextCookie, getxattr))
+		if got, ok := all[name]; !ok || got.Actor != by {
+			t.Errorf("the deleters are %+v, want %+v for %q", all, by, name)
+		}
+	}
+	deleteAs(bob, &fs.Unlink{Parent: tmp, Name: "bobs"})
+	want(tmp, "bobs", fs.Actor{}) // older nodes cannot read a deleter
+
+	c.do(&command.RaiseLevel{Level: state.LevelActors})
+	s, _ := c.squashed(noRoot)
+	c.as(s, func() { deleteAs(0, &fs.Unlink{Parent: home, Name: "f"}) })
+	want(home, "f", fs.Actor{Known: true, UID: fs.Nobody})
+
+	deleteAs(bob, &fs.RemoveTree{Parent: 1, Name: "tmp"})
+	c.do(&command.PruneTree{Top: tmp, Names: []fs.Name{{Dir: tmp, Name: "roots"}}})
+	want(tmp, "roots", fs.Actor{Known: true, UID: bob})
+}
+
+// The clock of the trash is up to one tick behind, and a new leader may propose an older time.
+func TestTrash_KeepsANameForItsWholeTime(t *testing.T) {
+	c := withTrash(t)
+	c.do(&command.TendTrash{Clock: 600})
+	c.do(&command.TendTrash{Clock: 60})
+	c.ok(&fs.Rmdir{Parent: 1, Name: "plain"})
+	want := 600 + state.TrashTick + uint64(fs.TrashTimeDefault.Seconds())
+	if due := must.Get(c.view().TrashedNames(state.TrashedName{}, 1))[0].Due; due != want {
+		t.Errorf("the name expires at %d, want %d", due, want)
+	}
+}
+
+func TestTrash_ADirectoryIsIncompleteIfANameWasPurgedBeforeItsRmdir(t *testing.T) {
+	const now = fs.Time(3 * time.Hour)
+	c := withTrash(t)
+	c.make(fs.TypeRegular, 4, 10, "f")
+	c.file(11, "by a mount whose clock is late")
+	c.ok(&fs.Unlink{Parent: 4, Name: "f", Time: now}, &fs.Unlink{Parent: 1, Name: "by a mount whose clock is late", Time: 1})
+	c.purgeOldest(true)
+	c.purgeOldest(true)
+	c.ok(&fs.Rmdir{Parent: 1, Name: "plain", Time: now})
+	c.wantTrash(4, true)
+}
+
+func TestEmptying_CoversOnlyWhatWasDeletedBeforeItBelowItsDirectory(t *testing.T) {
+	const top, elsewhere, before, after, byRmdir = 10, 20, 30, 40, 50
+	for _, level := range []uint64{record.LevelEmptyings - 1, record.LevelEmptyings} {
+		c := trashAtLevel(t, level)
+		c.dir(top, "top")
+		c.dir(elsewhere, "elsewhere")
+		c.make(fs.TypeDir, top, before, "before")
+		c.make(fs.TypeDir, top, after, "after")
+		c.make(fs.TypeDir, top, byRmdir, "by rmdir")
+		for _, dir := range []fs.Ino{top, elsewhere, before, after, byRmdir} {
+			c.make(fs.TypeRegular, dir, dir+1, "f")
+		}
+		request := &fs.Setxattr{Ino: top, Name: fs.XattrEmptyTrash}
+		c.ok(&fs.Unlink{Parent: top, Name: "f"}, &fs.Unlink{Parent: elsewhere, Name: "f"},
+			&fs.RemoveTree{Parent: top, Name: "before"}, request, &fs.RemoveTree{Parent: top, Name: "after"},
+			&fs.Unlink{Parent: byRmdir, Name: "f"}, &fs.Rmdir{Parent: top, Name: "by rmdir"})
+		if e := must.Get(c.view().NextEmptying()); e != (command.Emptying{}) {
+			t.Errorf("level %d: %+v does not wait for the removal of a tree", level, e)
+		}
+		for _, dir := range []fs.Ino{before, after} {
+			c.do(&command.PruneTree{Top: dir, Names: []fs.Name{{Dir: dir, Name: "f"}}})
+		}
+
+		e := must.Get(c.view().NextEmptying())
+		var dirs []fs.Ino
+		for _, name := range must.Get(c.view().ToEmpty(e, must.Get(c.view().TrashedNames(state.TrashedName{}, 100)))) {
+			dirs = append(dirs, name.Dir)
+		}
+		if want := []fs.Ino{top, top, before}; !slices.Equal(dirs, want) {
+			t.Errorf("level %d: the request purges names in %v, want %v", level, dirs, want)
+		}
+
+		c.ok(request)
+		c.do(&command.TendTrash{Emptied: e})
+		if next := must.Get(c.view().NextEmptying()); next.Dir != top {
+			t.Errorf("level %d: the second request has ended with the first one", level)
+		}
+	}
+}
+
+// Older nodes apply the same commands, and must get the same state.
+func TestTrash_FollowsNewRulesOnlyFromTheirLevelsOn(t *testing.T) {
+	for level, want := range map[uint64]state.Trash{
+		record.LevelSortedTrash - 1: {Names: 1, NextCookie: fs.FirstCookie + 1},
+		record.LevelEmptyings - 1:   {Names: 1, NextCookie: fs.FirstCookie + 1, SortedFrom: fs.FirstCookie},
+		record.LevelEmptyings:       {Names: 1, NextCookie: fs.FirstCookie + 2, SortedFrom: fs.FirstCookie},
+	} {
+		c := trashAtLevel(t, level)
+		c.file(2, "f")
+		c.ok(&fs.Unlink{Parent: 1, Name: "f"}, &fs.Setxattr{Ino: 1, Name: fs.XattrEmptyTrash})
+		if got := must.Get(c.view().Trash()); *got != want {
+			t.Errorf("level %d: the trash is %+v, want %+v", level, got, want)
+		}
+	}
+}
+
+func TestTrash_HasNoNamesAndFilesThatNobodyHasDeleted(t *testing.T) {
+	c := withTrash(t)
+	c.ok(&fs.Rmdir{Parent: 1, Name: "plain"}, &fs.Create{Ino: 10, Type: fs.TypeRegular})
+	v, trash := c.view().Whole(), fs.RootIno.In(fs.Trash)
+	must.Get(v.Lookup(trash, record.OlderName("plain", fs.FirstCookie)))
+	if _, err := v.Lookup(trash, record.OlderName("other", fs.FirstCookie)); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("another name with the same number: %v", err)
+	}
+	if _, err := v.Getattr(fs.Ino(10).In(fs.Trash)); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a file that never had a name: %v", err)
+	}
+}
+
+func TestCloneFromTheTrash_IsRefusedToASubtreeAfterTheDirectoryWasPurged(t *testing.T) {
+	c := withTrash(t)
+	c.make(fs.TypeDir, 4, 10, "d")
+	c.make(fs.TypeRegular, 10, 11, "f")
+	c.make(fs.TypeRegular, 4, 12, "restored")
+	c.ok(&fs.Unlink{Parent: 10, Name: "f"}, &fs.Rmdir{Parent: 4, Name: "d"})
+	c.reapAll(11, 10)
+	s, _ := c.bind(fs.Mount{Subtree: "/plain"})
+	restore := &fs.Clone{Src: fs.Ino(11).In(fs.Trash), Dst: 12, Len: 1}
+	c.as(s, func() { c.ok(restore) })
+	c.do(&command.TendTrash{Purge: []command.TrashedName{{Dir: 4, Cookie: fs.FirstCookie + 1}}})
+	c.as(s, func() { c.refused(fs.CodeAccess, restore) })
 }

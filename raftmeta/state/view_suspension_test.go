@@ -35,12 +35,14 @@ func TestSuspendedSession_KeepsOnlyWorkThatNobodyElseHasChanged(t *testing.T) {
 	}
 	same, own, changed := create("same", fs.TypeRegular), create("own", fs.TypeRegular), create("changed", fs.TypeRegular)
 	ownRemoval, removed := create("own removal", fs.TypeRegular), create("removed", fs.TypeRegular)
-	create("s", fs.TypeDir)
+	dir, replaced := create("s", fs.TypeDir), create("replaced", fs.TypeRegular)
 	reader, inSubtree := open(fs.Mount{ReadOnly: true}), open(fs.Mount{Subtree: "/s"})
 
-	commit(away, &fs.Setattr{Ino: own.Ino, Set: fs.SetMode}) // the replies to these three are lost
+	commit(away, &fs.Setattr{Ino: own.Ino, Set: fs.SetMode}) // the replies to these five are lost
 	commit(away, &fs.Setattr{Ino: removed.Ino, Set: fs.SetMode})
 	commit(away, &fs.Unlink{Parent: fs.RootIno, Name: "own removal"})
+	commit(away, &fs.Link{Ino: own.Ino, Parent: dir.Ino, Name: "link"})
+	commit(away, &fs.Rename{Parent: fs.RootIno, Name: "own", NewParent: fs.RootIno, NewName: "replaced"})
 	for _, s := range []fs.Session{away, reader, inSubtree} {
 		apply(&command.Suspend{Session: s.ID, Epoch: s.Epoch, Mark: 1, Locked: same.Ino})
 	}
@@ -53,14 +55,17 @@ func TestSuspendedSession_KeepsOnlyWorkThatNobodyElseHasChanged(t *testing.T) {
 		work fs.Work
 		kept bool
 	}{
-		"no change":                   {away, fs.Work{Bases: []fs.Base{same}}, true},
-		"its own change":              {away, fs.Work{Bases: []fs.Base{own}}, true},
-		"its own removal":             {away, fs.Work{Bases: []fs.Base{ownRemoval}}, true},
-		"a change of another":         {away, fs.Work{Bases: []fs.Base{changed}}, false},
-		"a removal by another":        {away, fs.Work{Bases: []fs.Base{removed}}, false},
-		"a lock that another has had": {away, fs.Work{Locked: []fs.Ino{same.Ino}}, false},
-		"work of a read-only session": {reader, fs.Work{Bases: []fs.Base{same}}, false},
-		"work outside the subtree":    {inSubtree, fs.Work{Bases: []fs.Base{same}}, false},
+		"no change":                    {away, fs.Work{Bases: []fs.Base{same}}, true},
+		"its own change":               {away, fs.Work{Bases: []fs.Base{own}}, true},
+		"its own removal":              {away, fs.Work{Bases: []fs.Base{ownRemoval}}, true},
+		"its own new name":             {away, fs.Work{Bases: []fs.Base{dir}}, true},
+		"its own replacement":          {away, fs.Work{Bases: []fs.Base{replaced}}, true},
+		"a number that is not its own": {inSubtree, fs.Work{Bases: []fs.Base{{Ino: next + 1, IsNew: true}}}, false},
+		"a change of another":          {away, fs.Work{Bases: []fs.Base{changed}}, false},
+		"a removal by another":         {away, fs.Work{Bases: []fs.Base{removed}}, false},
+		"a lock that another has had":  {away, fs.Work{Locked: []fs.Ino{same.Ino}}, false},
+		"work of a read-only session":  {reader, fs.Work{Bases: []fs.Base{same}}, false},
+		"work outside the subtree":     {inSubtree, fs.Work{Bases: []fs.Base{same}}, false},
 	} {
 		if why := must.Get(NewView(kv).ConflictOf(c.of.ID, &c.work)); (why == "") != c.kept {
 			t.Errorf("with %s, the conflict is %q", name, why)
