@@ -309,3 +309,26 @@ func TestAnnouncedLength_IsRefusedIfTheDisksCannotTakeIt(t *testing.T) {
 		must.Succeed(t, check(9*mib))
 	})
 }
+
+func TestSpaceLeft_IsWhatEnoughWritableNodesCanStillTake(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		margin := max(spaceMargin, space.Tight.Bytes(diskBytes))
+		for i, free := range []uint64{300 * mib, 200 * mib, 100 * mib} {
+			f.nodes[i].Load = fs.Load{DiskTotalBytes: diskBytes, DiskFreeBytes: margin + free}
+		}
+		f.nodes[0].Load.ReadOnly = true
+		f.l.recent.add([]fs.BlobInfo{{Length: mib}})
+		if left := f.l.spaceLeft(fs.Event{Nodes: f.nodes, MinReplicas: 2}); left != 99*mib {
+			t.Errorf("%d MiB are left, want 99", left/mib)
+		}
+	})
+}
+
+func TestTrash_DoesNotGiveWayToTheMetadataOfADeadNode(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		f.remove(2)
+		f.report(diskBytes/2, 0)
+		f.nodes[0].State, f.logSpace = fs.NodeDead, []LogSpace{{Node: "a"}}
+		f.keeps("2")
+	})
+}

@@ -223,3 +223,54 @@ func TestCertificateBeyondALimit_LosesOnlyItsLargestSessions(t *testing.T) {
 		t.Errorf("%d pins are counted", got)
 	}
 }
+
+// lateViews is a Log whose reads return some states in turn.
+type lateViews struct {
+	Log
+	views []*staleLog
+}
+
+func (l *lateViews) Read(_ context.Context, fn func(state.View, uint64) error) error {
+	next := l.views[0]
+	l.views = l.views[1:]
+	return next.Local(fn)
+}
+
+func TestOldView_NeitherEndsANewSessionNorLoadsAnEndedOne(t *testing.T) {
+	kv := state.NewMemory()
+	must.Get(state.Apply(kv, 1, &command.Init{Cluster: "c", Time: 1, Replicas: 1, MinReplicas: 1, SessionTimeout: 1000}))
+	without := state.NewView(kv.Clone())
+	s := must.Get(state.Apply(kv, 2, &command.OpenSession{})).Session
+	table := testTable()
+	table.add(&state.SessionRecord{Session: s}, true)
+	table.l.log = &staleLog{view: without, index: 1}
+	if err := table.sync(true); err != nil || len(table.sessions) != 1 {
+		t.Fatalf("%d sessions, %v", len(table.sessions), err)
+	}
+	table.remove(table.sessions[s.ID], 3)
+	table.l.log = &lateViews{views: []*staleLog{{view: state.NewView(kv), index: 2}, {view: without, index: 3}}}
+	if _, err := table.find(t.Context(), s); !errors.Is(err, fs.ErrFenced) {
+		t.Errorf("after its end: %v", err)
+	}
+}
+
+func TestKeepalive_ThatANewStreamOvertakesRemovesNoPin(t *testing.T) {
+	table, s := testTable(), fs.Session{ID: 1}
+	table.add(&state.SessionRecord{Session: s}, true)
+	old := newStream(table, s, nil)
+	old.confirmed, table.sessions[1].stream = true, newStream(table, s, nil)
+	table.pins.pin(table.sessions[1], 5)
+	if err := old.process(t.Context(), &fs.Keepalive{Unpins: []fs.Ino{5}}, 0); err == nil || !table.pins.isPinned(5) {
+		t.Errorf("the pin is gone, or the keepalive is accepted: %v", err)
+	}
+}
+
+func TestOrphans_BeyondTheListOfANewLeaderCountAsOld(t *testing.T) {
+	pins := testTable().pins
+	for ino := range fs.Ino(reapRound) {
+		pins.oldOrphans = append(pins.oldOrphans, 2*ino)
+	}
+	if within, beyond := pins.isOldOrphan(3), pins.isOldOrphan(2*reapRound+1); within || !beyond {
+		t.Errorf("an inode that is not listed counts as old: %v; one after the end of the list: %v", within, beyond)
+	}
+}

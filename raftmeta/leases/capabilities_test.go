@@ -50,3 +50,13 @@ func TestWithoutCapabilities_RemovesThemFromWhatChangesAndHasThem(t *testing.T) 
 		}
 	}
 }
+
+type unreadableView struct{}
+
+func (unreadableView) Getxattr(fs.Ino, string) ([]byte, error) { return nil, fs.ErrInternal }
+
+func TestWithoutCapabilities_FailsIfTheyCannotBeRead(t *testing.T) {
+	if _, err := WithoutCapabilities(&fs.Tx{Ops: []fs.Op{&fs.Write{Ino: 5}}}, []fs.Ino{5}, unreadableView{}); err == nil {
+		t.Error("the file may keep its capabilities")
+	}
+}

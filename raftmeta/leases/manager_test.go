@@ -764,3 +764,105 @@ func TestJournal_CreatesNoInodeWhoseLeaseCannotBeGranted(t *testing.T) {
 		}
 	})
 }
+
+func TestRestore_WaitsForOrFailsByTheChangesOfOthers(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		if o.begin(t.Context(), 2, fs.LeaseCall{}, nil, write(5)).waits() {
+			t.Fatal("a change of a free inode waits")
+		}
+		err := o.Restore(t.Context(), 1, limit, []fs.Base{{Ino: 5, Mode: fs.LeaseShared}})
+		if !errors.Is(err, fs.ErrUnavailable) {
+			t.Errorf("during a change of what the session has cached: %v", err)
+		}
+		o.hold(2, fs.LeaseExclusive, 6)
+		if !o.later(func(l *later) { l.err = o.Restore(t.Context(), 1, limit, []fs.Base{{Ino: 6}}) }).waits() {
+			t.Error("another session need not flush an inode that the work depends on")
+		}
+	})
+}
+
+func TestChange_DoesNotBeginIfItsCallerHasGoneOrANameCannotBeRead(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		gone, cancel := context.WithCancel(t.Context())
+		cancel()
+		if w := o.begin(gone, 1, fs.LeaseCall{}, nil, write(5)); w.waits() || !errors.Is(w.err, context.Canceled) {
+			t.Errorf("without a caller: %v", w.err)
+		}
+		tx := &fs.Tx{Ops: []fs.Op{&fs.Unlink{Parent: 1, Name: "x"}}}
+		fail := func(fs.Ino, string) (fs.Ino, error) { return 0, fs.ErrInternal }
+		if _, err := o.Begin(t.Context(), 1, tx, fs.LeaseCall{}, fail); !errors.Is(err, fs.ErrInternal) {
+			t.Errorf("with a name that cannot be read: %v", err)
+		}
+	})
+}
+
+func TestChange_WaitsForLeasesOnWhatItReadsAlsoInAJournal(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.hold(2, fs.LeaseExclusive, 5)
+		o.hold(2, fs.LeaseShared, 7)
+		for _, op := range []fs.Op{&fs.Clone{Src: 5, Dst: 6}, write(7)} {
+			if !o.begin(t.Context(), 1, fs.LeaseCall{Journal: true}, nil, op).waits() {
+				t.Errorf("%T does not wait", op)
+			}
+		}
+	})
+}
+
+func TestNames_AreUnlockedOnlyForTheTransactionThatGivesUp(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		unlink := func(name string) *later {
+			return o.begin(t.Context(), 1, fs.LeaseCall{}, nil, &fs.Unlink{Parent: 1, Name: name})
+		}
+		if unlink("b").waits() {
+			t.Fatal("the first transaction waits")
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		<-o.begin(ctx, 2, fs.LeaseCall{}, nil, &fs.Rename{Parent: 1, Name: "a", NewParent: 1, NewName: "b"}).done
+		if a, b := unlink("a").waits(), unlink("b").waits(); a || !b {
+			t.Errorf("the free name is locked: %v; that of the first transaction: %v", a, b)
+		}
+	})
+}
+
+func TestSession_GetsNoLeaseWithoutAStreamOrFromASecondList(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.Open(3)
+		if got := must.Get(o.Read(t.Context(), 3, fs.LeaseShared, 5)); len(got) > 0 {
+			t.Errorf("without a stream: %v", got)
+		}
+		o.hold(2, fs.LeaseExclusive, 6)
+		if o.attach(1, fs.Lease{Ino: 6, Mode: fs.LeaseShared}); o.table.Count(1) > 0 {
+			t.Error("an outdated list counts")
+		}
+	})
+}
+
+func TestRecall_IsForgivenOnlyIfNoCallWaitsForIt(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.hold(2, fs.LeaseExclusive, 5)
+		ctx, cancel := context.WithCancel(t.Context())
+		read := o.read(ctx, 1, fs.LeaseShared, 5)
+		time.Sleep(2 * limit)
+		if o.Forgive(2); len(o.Overdue()) == 0 {
+			t.Error("the session gets more time while a read waits")
+		}
+		cancel()
+		<-read.done
+		o.later(func(l *later) { l.list, l.err = o.List(t.Context(), 1, fs.LeaseShared, []fs.Ino{5}) }).waits()
+		if o.Forgive(2); len(o.Overdue()) > 0 {
+			t.Error("the session is overdue, although a listing can do without the lease")
+		}
+	})
+}
+
+func TestRecall_IsExtendedAgainAfterTheLeaderHasDelayedTheFlush(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.hold(2, fs.LeaseExclusive, 5)
+		o.read(t.Context(), 1, fs.LeaseShared, 5)
+		time.Sleep(2 * extensionsMax * limit)
+		if o.Excuse(2); !o.Extend(2) {
+			t.Error("the delay counts against the session")
+		}
+	})
+}

@@ -128,3 +128,63 @@ func TestSettle_EndsAlthoughASlowMountGoesOnCreatingFiles(t *testing.T) {
 		}
 	})
 }
+
+func TestPauseAndDrain_GrantNoExclusiveLeaseToAQueuedRequestOrANewInode(t *testing.T) {
+	for name, stop := range map[string]func(*office) (func(), error){
+		"pause": func(o *office) (func(), error) { return o.Pause(o.t.Context()) },
+		"drain": func(o *office) (func(), error) { return o.Drain(o.t.Context(), 1) },
+	} {
+		at(t, nil, func(t *testing.T, o *office) {
+			held := o.hold(2, fs.LeaseShared, 5)
+			queued := o.read(t.Context(), 1, fs.LeaseExclusive, 5)
+			if !queued.waits() {
+				t.Fatal("the request does not wait")
+			}
+			defer must.Get(stop(o))()
+			if o.giveBack(2, held, fs.LeaseNone); queued.waits() || len(queued.list) > 0 {
+				t.Errorf("%s: the queued request gets %v", name, queued.list)
+			}
+			w := o.begin(t.Context(), 1, fs.LeaseCall{Want: fs.LeaseExclusive}, nil, &fs.Create{Near: 1, Ino: 6})
+			if w.waits() || w.err != nil || len(w.work.Born()) > 0 {
+				t.Errorf("%s: the new inode gets a lease, or %v", name, w.err)
+			}
+		})
+	}
+}
+
+func TestSettle_WaitsForAllPartsOfManyLeases(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		inos := make([]fs.Ino, settleSize+1)
+		for i := range inos {
+			inos[i] = fs.Ino(i + 1)
+		}
+		must.Get(o.Read(t.Context(), 1, fs.LeaseExclusive, inos...))
+		time.Sleep(overtaking)
+		settle := o.later(func(l *later) { l.err = o.Settle(t.Context()) })
+		for settle.waits() {
+			for _, r := range o.recalls(1) {
+				o.giveBack(1, fs.Lease{Ino: r.Ino, Seq: r.Seq}, fs.LeaseNone)
+			}
+		}
+		if left := o.table.Count(1); left > 0 || settle.err != nil {
+			t.Errorf("%d leases are left, %v", left, settle.err)
+		}
+	})
+}
+
+func TestSilentHolder_IsSkippedOnlyBySettleAndOnlyUntilItIsBack(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.hold(2, fs.LeaseExclusive, 5)
+		settle := func() *later { return o.later(func(l *later) { l.err = o.Settle(t.Context()) }) }
+		read, first := o.read(t.Context(), 1, fs.LeaseShared, 5), settle()
+		if !read.waits() || !first.waits() {
+			t.Fatal("the calls do not wait")
+		}
+		if o.SetSilent(2, true); !read.waits() || first.waits() {
+			t.Errorf("the read waits: %v; Settle waits: %v", read.waits(), first.waits())
+		}
+		if o.SetSilent(2, false); !settle().waits() {
+			t.Error("Settle skips a session that is back")
+		}
+	})
+}

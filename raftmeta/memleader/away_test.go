@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/state"
 )
 
 const (
@@ -599,5 +600,50 @@ func TestSnapshotUnderANewLeader_WaitsUntilTheMountsAreBack(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+func TestLease_IsNotTakenBeforeTheTimeOutBetweenTwoRoundsOfTheLeader(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		time.Sleep(100 * time.Millisecond)
+		s.laptop.takeStream()
+		s.laptop.lease(s.dir, fs.LeaseShared)
+		began := time.Now()
+		if s.chmod(s.dir); time.Since(began) <= timeout {
+			t.Errorf("the lease was taken after %v", time.Since(began))
+		}
+	})
+}
+
+func TestCourteousSession_EndsBySilenceIfTheStateCannotRecordAbsences(t *testing.T) {
+	inSceneAt(t, state.LevelAbsences-1, func(t *testing.T, s *scene) {
+		s.laptop.sleep()
+		time.Sleep(absence)
+		s.want(s.laptop, "ended")
+	})
+}
+
+func TestSessionThatCannotResume_DoesNotEndForTheMemoryOfItsLeases(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.laptop.lease(s.file, fs.LeaseExclusive)
+		s.laptop.lease(s.dir, fs.LeaseExclusive)
+		s.laptop.sleep()
+		time.Sleep(absence)
+		s.present().Probe().Leases().SetBudget(1)
+		time.Sleep(absence)
+		s.want(s.laptop, "away")
+	})
+}
+
+func TestSessionThatIsAway_DoesNotEndForSpaceThatItNeedsItself(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.limitInodes(10)
+		s.other.must(&fs.Unlink{Parent: fs.RootIno, Name: "file", Time: 2})
+		s.laptop.sleep()
+		for range 2 { // after its first call it has time to attach
+			time.Sleep(absence)
+			s.laptop.reserve(s.dir, fs.Usage{Inodes: 10})
+		}
+		s.want(s.laptop, "away")
 	})
 }

@@ -276,6 +276,7 @@ func TestAttach_EndsTheEarlierStream(t *testing.T) {
 	if err := first.Send(fs.Keepalive{Seq: 1}); err == nil {
 		t.Fatal("the first stream still takes beats")
 	}
+	must.Succeed(t, first.Close())
 	if err := second.Send(fs.Keepalive{Seq: 1}); err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,8 @@ package memleader
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"testing"
@@ -55,4 +57,60 @@ func TestRead_ThatAFlushOvertakesWaitsForAllOfIt(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRead_WaitsForALeaseThatWasGrantedAfterItsAdmission(t *testing.T) {
+	changeFile := func(s *scene, _ fs.Ino) {
+		s.laptop.lease(s.file, fs.LeaseExclusive)
+		s.laptop.must(&fs.Setattr{Ino: s.file, Set: fs.SetSize, Size: 1, Time: 2})
+	}
+	changeDir := func(s *scene, _ fs.Ino) {
+		s.laptop.lease(s.dir, fs.LeaseExclusive)
+		s.laptop.add(s.dir, "first", fs.TypeRegular)
+	}
+	create := func(s *scene, ino fs.Ino) {
+		s.laptop.must(&fs.Create{Parent: s.dir, Name: "new", Ino: ino, Type: fs.TypeDir, Time: 2})
+		s.laptop.lease(ino, fs.LeaseExclusive)
+	}
+	for name, c := range map[string]struct {
+		overtake func(s *scene, unused fs.Ino)
+		read     func(s *scene, unused fs.Ino) error
+	}{
+		"pin":     {changeFile, func(s *scene, _ fs.Ino) error { return errOf(s.other.Pin(s.t.Context(), s.other.s, s.file)) }},
+		"listing": {changeDir, func(s *scene, _ fs.Ino) error { return errOf(s.other.Readdir(s.t.Context(), s.dir, 0, 10)) }},
+		"missing name": {changeDir, func(s *scene, _ fs.Ino) error {
+			if _, err := s.other.Lookup(s.t.Context(), s.dir, "second"); !errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("the lookup returns %v", err)
+			}
+			return nil
+		}},
+		"new inode":     {create, func(s *scene, ino fs.Ino) error { return errOf(s.other.Getattr(s.t.Context(), ino)) }},
+		"new directory": {create, func(s *scene, ino fs.Ino) error { return errOf(s.other.Readdir(s.t.Context(), ino, 0, 10)) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inScene(t, func(t *testing.T, s *scene) {
+				log, unused := s.hook(), s.laptop.newIno()
+				log.before.Store(new(func() { c.overtake(s, unused) }))
+				s.wantWaitFor(s.laptop, func() error { return c.read(s, unused) })
+			})
+		})
+	}
+}
+
+func TestWalk_HasNoPartOfADirectoryThatHasGrownMeanwhile(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		sub := s.laptop.add(s.dir, "sub", fs.TypeDir)
+		s.laptop.lease(s.file, fs.LeaseExclusive) // the listing waits a moment for it
+		call, done := &fs.LeaseCall{Want: fs.LeaseShared, Walk: fs.Walk{Entries: 10}}, make(chan error)
+		go func() { done <- errOf(s.other.Readdir(s.other.wanting(call), fs.RootIno, 0, 10)) }()
+		synctest.Wait()
+		s.laptop.add(sub, "a", fs.TypeRegular)
+		s.laptop.add(sub, "b", fs.TypeRegular)
+		must.Succeed(t, <-done)
+		for _, l := range call.Listings {
+			if l.Dir == sub && len(l.Entries) != 2 {
+				t.Errorf("directory %d is listed with %d entries", l.Dir, len(l.Entries))
+			}
+		}
+	})
 }

@@ -1,12 +1,14 @@
 package memleader
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
 )
@@ -143,4 +145,107 @@ func TestRemovedFile_ThatOnlyASuspendedSessionPinsCannotBeOpened(t *testing.T) {
 			s.want(s.laptop, "away")
 		})
 	}
+}
+
+// suspendLaptop lets the laptop fall asleep with work on the file, which the other mount then reads.
+func (s *scene) suspendLaptop() {
+	s.laptop.takeStream()
+	s.laptop.lease(s.file, fs.LeaseExclusive)
+	version := must.Get(s.laptop.Getattr(s.laptop.wanting(&fs.LeaseCall{}), s.file)).Version
+	s.laptop.held.Work.Bases = []fs.Base{{Ino: s.file, Mode: fs.LeaseExclusive, Version: version}}
+	time.Sleep(absence)
+	must.Get(s.other.Getattr(s.t.Context(), s.file))
+}
+
+// learnSuspension expects the leader to tell the laptop of a suspension, which its next Attach answers.
+func (s *scene) learnSuspension() {
+	s.t.Helper()
+	event := must.Get(s.laptop.takeStream().Recv())
+	if s.laptop.held.Work.Suspension = event.Suspension; event.Suspension == 0 {
+		s.t.Fatal("the session is not suspended")
+	}
+}
+
+func TestSuspendedSession_IsNotServed(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.suspendLaptop()
+		p := s.laptop
+		lock := &fs.LockCall{Action: fs.LockTry, Seq: 1,
+			Lock: fs.Lock{Ino: s.file, Kind: fs.LockFlock, Owner: 1, Type: fs.LockWrite, End: fs.LockEnd}}
+		for name, err := range map[string]error{
+			"commit": p.try(t.Context(), &fs.Setattr{Ino: s.file, Set: fs.SetSize, Size: 1, Time: 2}),
+			"lock":   errOf(p.Lock(t.Context(), p.s, lock)),
+			"read":   errOf(p.Getattr(p.wanting(&fs.LeaseCall{Want: fs.LeaseExclusive}), s.file)),
+		} {
+			if !errors.Is(err, fs.ErrUnavailable) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		if held, _, _ := s.present().Probe().Leases().Counts(p.s.ID); held > 0 {
+			t.Errorf("the session has %d leases", held)
+		}
+	})
+}
+
+// The mount would take a Version that another session has made for the base of its own work.
+func TestSuspension_FailsTheReadsThatAreInFlight(t *testing.T) {
+	for name, read := range map[string]func(*peer, fs.Ino) error{
+		"getattr": func(p *peer, ino fs.Ino) error { return errOf(p.Getattr(p.wanting(&fs.LeaseCall{}), ino)) },
+		"pin":     func(p *peer, ino fs.Ino) error { return errOf(p.Pin(p.wanting(&fs.LeaseCall{}), p.s, ino)) },
+	} {
+		inScene(t, func(t *testing.T, s *scene) {
+			s.hook().before.Store(new(func() { s.suspendLaptop(); s.chmod(s.file) }))
+			if err := read(s.laptop, s.file); !errors.Is(err, fs.ErrUnavailable) {
+				t.Errorf("%s: %v", name, err)
+			}
+		})
+	}
+}
+
+func TestSuspendedSession_DoesNotResumeWithTheWorkOfAnEarlierSuspension(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		for range 2 {
+			s.suspendLaptop()
+			s.learnSuspension()
+		}
+	})
+}
+
+func TestSuspendedSession_ResumesOnlyAfterOthersHaveFlushed(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.suspendLaptop()
+		s.learnSuspension()
+		s.other.lease(s.file, fs.LeaseExclusive)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := s.laptop.Attach(ctx, s.laptop.s, s.laptop.held); err == nil {
+			t.Fatal("the session resumes while another one has the lease")
+		}
+		done := s.blocked(func() error { return errOf(s.laptop.Attach(t.Context(), s.laptop.s, s.laptop.held)) })
+		s.chmod(s.file)
+		s.release(s.other)
+		if s.result(done) == nil {
+			t.Error("the session resumes although its file has changed")
+		}
+		s.want(s.laptop, "ended")
+	})
+}
+
+func TestSuspendedSession_LosesALockWhoseFirstRecordHasFailed(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		log := s.hookAlone()
+		time.Sleep(absence)
+		must.Get(s.other.Getattr(t.Context(), s.file))
+		stop := withhold[*command.Suspend](log)
+		call := &fs.LockCall{Action: fs.LockTry, Seq: 1,
+			Lock: fs.Lock{Ino: s.file, Kind: fs.LockFlock, Owner: 1, Type: fs.LockWrite, End: fs.LockEnd}}
+		if a, err := s.other.Lock(t.Context(), s.other.s, call); err == nil {
+			t.Fatalf("without a record: %+v", a)
+		}
+		stop()
+		s.other.mustLock(s.file, tryLock, fs.LockGranted)
+		s.learnSuspension()
+		s.laptop.held.Work.Locked = []fs.Ino{s.file}
+		s.wantGivenWay(s.laptop)
+	})
 }

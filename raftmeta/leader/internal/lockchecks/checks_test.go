@@ -13,6 +13,7 @@ func TestCheck_EndsOnlyWithItsOwnReplyOrSession(t *testing.T) {
 	}{
 		"its reply":                 {func(c *Checks, n uint64) { c.Replied(1, 7, n) }, true},
 		"reply to a later check":    {func(c *Checks, n uint64) { c.Replied(1, 7, n+1) }, true},
+		"reply to an earlier check": {func(c *Checks, n uint64) { c.Replied(1, 7, n-1) }, false},
 		"its session ends":          {func(c *Checks, _ uint64) { c.Drop(1) }, true},
 		"another session ends":      {func(c *Checks, _ uint64) { c.Drop(2) }, false},
 		"reply of another session":  {func(c *Checks, n uint64) { c.Replied(2, 7, n) }, false},

@@ -50,3 +50,21 @@ func TestOutbox_EndsIfTheMountDoesNotRead(t *testing.T) {
 		t.Errorf("got %v, want the first reason", err)
 	}
 }
+
+func TestOutbox_DropsOnlyOptionalRevocationsWhenItIsFull(t *testing.T) {
+	o := New()
+	o.Revoke(make([]fs.Revocation, revocationsMax))
+	o.Revoke([]fs.Revocation{{Ino: 1, Optional: true}, {Ino: 2}})
+	if _, second := nextTwo(t, o); len(second.Revocations) != 1 || second.Revocations[0].Ino != 2 {
+		t.Errorf("%+v", second.Revocations)
+	}
+}
+
+func TestOutbox_TellsLostLocksBeforeAcknowledgements(t *testing.T) {
+	o := New()
+	o.TellLostLocks(5)
+	o.Acknowledge(1)
+	if first, second := nextTwo(t, o); len(first.LostLocks) != 1 || second.Ack != 1 {
+		t.Errorf("first %+v, then %+v", first, second)
+	}
+}

@@ -382,3 +382,44 @@ func TestGate_RemovesNoTreeWhoseCheckDoesNotEnd(t *testing.T) {
 		}
 	}
 }
+
+func TestGate_ChecksAgainAfterAChangeThatMayForbidTheRemoval(t *testing.T) {
+	const top = 2
+	for name, op := range map[string]fs.Op{
+		"create": &fs.Create{Parent: top, Name: "new", Ino: 9},
+		"chown":  &fs.Setattr{Ino: top, Set: fs.SetUID},
+		"chgrp":  &fs.Setattr{Ino: top, Set: fs.SetGID},
+		"ACL":    &fs.Setxattr{Ino: top, Name: fs.XattrACLAccess},
+		"no ACL": &fs.Removexattr{Ino: top, Name: fs.XattrACLAccess},
+		"rename": &fs.Rename{Parent: fs.RootIno, Name: "outside", NewParent: top, NewName: "inside"},
+	} {
+		w, g, checks := newWorld(t), &Gate{}, 0
+		w.commit(&fs.Setattr{Ino: fs.RootIno, Set: fs.SetMode, Mode: 0o777})
+		w.make(w.make(fs.RootIno, "top", fs.TypeDir, 0o755, 7), "file", fs.TypeRegular, 0o644, 7)
+		err := g.Remove(t.Context(), &Removal{
+			Op:    &fs.RemoveTree{Parent: fs.RootIno, Name: "top", By: fs.Remover{UID: 7}},
+			Local: w.Local,
+			Settle: func(context.Context, []fs.Ino) error {
+				if checks++; checks > 1 {
+					return fs.ErrUnavailable
+				}
+				g.Pass(w.tx(op), func() {})
+				return nil
+			},
+			Propose: func() { t.Errorf("%s: the removal is proposed", name) }})
+		if !errors.Is(err, fs.ErrUnavailable) {
+			t.Errorf("%s: got %v, want the error of the second check", name, err)
+		}
+	}
+}
+
+func TestKeeper_KeepsAsManyNamesAsTheClusterHasInodes(t *testing.T) {
+	w := newWorld(t)
+	w.NamesMax = 1
+	for _, name := range []string{"a", "b", "c"} {
+		w.make(fs.RootIno, "live-"+name, fs.TypeRegular, 0o644, 0)
+		w.deleteFile(fs.RootIno, name)
+	}
+	w.work()
+	w.want(fs.RootIno, "a", "b", "c")
+}
