@@ -10,6 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/journal"
 	"dfs/raftmeta/memleader"
+	"dfs/raftmeta/state"
 	"dfs/test/must"
 )
 
@@ -79,4 +80,26 @@ func TestSameToday_RefusesAFileWhosePermissionsHaveChanged(t *testing.T) {
 			mustBeErr(t, m.SameToday(ctx, &then, at), fs.ErrAccess)
 		})
 	}
+}
+
+func TestFileInASnapshot_HasThePermissionsOfItsInodeAfterARename(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, w *world, _, owner *mount) {
+		w.wrap = func(line fs.Meta) fs.Meta { return uncachedReads{line} }
+		m, ctx, ino := w.mount(t, Config{}), ctxT(t), owner.stored("f", nil).Ino()
+		setattr(t, owner, ino, fs.Setattr{Set: fs.SetMode, Mode: 0o640})
+		must.Succeed(t, w.meta.CreateSnapshot(ctx, "s", 1))
+		then, at := owner.attr(ino), Place{Dir: fs.RootIno, Name: "f"}
+		then.Ino = ino.In(1)
+		owner.mustRename("f", "g")
+		must.Succeed(t, owner.Setxattr(ctx, ino, fs.XattrACLAccess, []byte(groupACL), 0)) // the mode stays
+		mayRead := func(uid uint32) error { return m.MayToday(ctx, &state.User{UID: uid}, &then, at, state.PermRead) }
+		for _, step := range []string{"getattr", "getxattr"} {
+			m.sw.set(step, errFinal)
+			mustBeErr(t, mayRead(7), errFinal)
+			m.sw.set(step, nil)
+		}
+		mustBeErr(t, mayRead(7), nil)
+		mustBeErr(t, mayRead(8), fs.ErrAccess)
+		mustBeErr(t, m.SameToday(ctx, &then, at), fs.ErrAccess)
+	})
 }

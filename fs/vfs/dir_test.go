@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // fill creates n files in the root directory.
@@ -202,6 +203,35 @@ func TestCreateAtLeader_IsNotAppliedTwiceToTheListing(t *testing.T) {
 		m.create("b")
 		if got := m.names(t); !slices.Equal(got, []string{"a", "b"}) {
 			t.Errorf("the directory contains %q, want a and b", got)
+		}
+	})
+}
+
+func TestListing_DuringWhichAnotherMountRemovesANameIsNotCached(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		other.fill(listMin + 10)
+		d := m.openRoot()
+		first := d.readSome(t, 0, 1)[0]
+		must.Succeed(t, other.Unlink(ctxT(t), fs.RootIno, first.Name))
+		d.readSome(t, first.Cookie, 2*listMin)
+		if again := m.openRoot().readSome(t, 0, 1)[0]; again.Name == first.Name {
+			t.Errorf("%q is still listed", again.Name)
+		}
+	})
+}
+
+func TestRewoundListing_HasTheNewNamesAndNotTheRemovedOnes(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		other.fill(listMin + 10)
+		d := m.openRoot()
+		first := d.readSome(t, 0, 1)[0]
+		other.mustRename(first.Name, "renamed")
+		other.fillNamed("new", 1)
+		for range 2 { // the second time from the cache
+			if n := len(d.readSome(t, 0, 4*listMin)); n != listMin+11 {
+				t.Errorf("%d entries", n)
+			}
+			mustBeErr(t, errOf(m.Lookup(ctxT(t), fs.RootIno, first.Name)), fs.ErrNotExist)
 		}
 	})
 }

@@ -85,3 +85,15 @@ func TestFileReader_ReportsALostBlobAsDamage(t *testing.T) {
 		mustBeErr(t, errOf(r.Read(ctx, make([]byte, 7), 0)), fs.ErrCorrupt)
 	})
 }
+
+func TestFileReader_FillsHolesWithZeros(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		h := m.stored("f", []byte("a"))
+		truncate(t, m, h, 4)
+		r, p := must.Get(m.OpenReader(ctxT(t), h.Ino())), []byte("used")
+		defer r.Release()
+		if must.Get(r.Read(ctxT(t), p, 0)); string(p) != "a\x00\x00\x00" {
+			t.Errorf("read %q", p)
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"context"
 	"errors"
 	"syscall"
 	"testing"
@@ -59,4 +60,50 @@ func TestAppendOnlyFile_LeavesNoSyncedDataInTheMetadata(t *testing.T) {
 		}
 		w.wantInlineLater(t, h, 0)
 	})
+}
+
+func TestFlags_RefuseOpensAndChangesAtOnce(t *testing.T) {
+	for name, leases := range map[string]bool{"with leases": true, "without leases": false} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{})
+			owner := w.leased(t, Config{})
+			frozen, log := owner.stored("frozen", nil).Ino(), owner.stored("log", nil).Ino()
+			owner.setFlags(frozen, fs.Immutable)
+			owner.setFlags(log, fs.AppendOnly)
+			m, ctx := owner, ctxT(t)
+			if !leases {
+				w.wrap = func(line fs.Meta) fs.Meta { return uncachedReads{line} }
+				m = w.mount(t, Config{})
+			}
+			_, _, _, err := m.Open(ctx, frozen, rw|syscall.O_APPEND)
+			mustBeErr(t, err, fs.ErrPermission)
+			_, _, _, err = m.Open(ctx, log, rw|syscall.O_APPEND|syscall.O_TRUNC)
+			mustBeErr(t, err, fs.ErrPermission)
+			owner.open("log", rw|syscall.O_APPEND).mustWrite(t, []byte("unflushed"), 0)
+			mustBeErr(t, errOf(owner.Setattr(ctx, log, fs.Setattr{Set: fs.SetSize, Size: 1})), fs.ErrPermission)
+		})
+	}
+}
+
+// uncachedReads is a connection whose reads bring no leases.
+type uncachedReads struct{ fs.Meta }
+
+func (m uncachedReads) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
+	return m.Meta.Getattr(wantNoLease(ctx), ino)
+}
+
+func (m uncachedReads) Pin(ctx context.Context, s fs.Session, ino fs.Ino) (fs.Attr, error) {
+	return m.Meta.Pin(wantNoLease(ctx), s, ino)
+}
+
+func (m uncachedReads) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte, error) {
+	return m.Meta.Getxattr(wantNoLease(ctx), ino, name)
+}
+
+func (m uncachedReads) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, error) {
+	return m.Meta.Lookup(wantNoLease(ctx), dir, name)
+}
+
+func (m uncachedReads) Layout(ctx context.Context, ino fs.Ino, off, n uint64) (*fs.Layout, error) {
+	return m.Meta.Layout(wantNoLease(ctx), ino, off, n)
 }

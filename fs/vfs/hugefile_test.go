@@ -457,3 +457,25 @@ func TestSize_BlobsInFlightFollowTheMemory(t *testing.T) {
 		return costs
 	})
 }
+
+func TestMoveOverFrom_OfAHugeFileKeepsGuardsAndPrivileges(t *testing.T) {
+	withNarrow(t, 100, func(t *testing.T, _ *world, m *mount, _ *narrow) {
+		ctx, old, upload := t.Context(), m.createWith("f", pattern(1, 1000)), m.createWith("upload", pattern(2, 1000))
+		staleOld, staleUpload := m.entryOf("f"), m.entryOf("upload")
+		setattr(t, m, old.Ino(), fs.Setattr{Set: fs.SetGID, GID: 8})
+		m.setCapabilities(old.Ino())
+		setattr(t, m, upload.Ino(), mtime(1))
+		mustBeErr(t, errOf(m.MoveOverFrom(ctx, staleOld, m.entryOf("upload"), "aside", Metadata{})), fs.ErrConflict)
+		mustBeErr(t, errOf(m.MoveOverFrom(ctx, m.entryOf("f"), staleUpload, "aside", Metadata{})), fs.ErrConflict)
+		a := must.Get(m.MoveOverFrom(ctx, m.entryOf("f"), m.entryOf("upload"), "aside", Metadata{}))
+		if a.Ino != upload.Ino() || a.GID != 8 || m.capable(a.Ino) {
+			t.Errorf("the file is %+v, or has capabilities", a)
+		}
+
+		linked := m.createWith("linked", pattern(3, 1000))
+		must.Get(m.Link(ctx, linked.Ino(), fs.RootIno, "link"))
+		if a := must.Get(m.MoveOverFrom(ctx, m.entryOf("f"), m.entryOf("linked"), "aside", Metadata{})); a.Nlink != 1 {
+			t.Errorf("the file has %d names", a.Nlink)
+		}
+	})
+}

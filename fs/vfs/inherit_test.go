@@ -1,8 +1,10 @@
 package vfs
 
 import (
+	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -10,6 +12,8 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
+	"dfs/fs/vfs/internal/losses"
+	"dfs/fs/vfs/mapped"
 	"dfs/raftmeta/memleader"
 	"dfs/test/must"
 )
@@ -356,4 +360,136 @@ func TestUpgrade_FromAProcessWithoutCursorsReportsItsErrorsOnce(t *testing.T) {
 		a.handles[failed].mustFlush(t)
 		a.handles[sound].mustFlush(t)
 	})
+}
+
+// Other mounts may have changed the file since the kernel has read the page.
+func TestCrash_RefusesPagesThatTheKernelHasNotDroppedYet(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		page, dropped := make([]byte, mapped.PageSize), make(chan struct{})
+		id := a.keep(a.stored("f", page))
+		a.crash(func() { a.SetKernel(pageDropper(func() { <-dropped })) })
+		defer close(dropped)
+		mustBeErr(t, errOf(a.handles[id].WritePages(ctxT(t), page, 0)), fs.ErrFenced)
+	})
+}
+
+// reluctantKernel drops pages only at the second attempt.
+type reluctantKernel struct {
+	Kernel
+	attempts atomic.Int32
+}
+
+func (k *reluctantKernel) DropPages(fs.Ino) bool { return k.attempts.Add(1) > 1 }
+
+func TestCrash_AsksAgainUntilTheKernelHasDroppedThePagesOfOpenFiles(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		a.stored("f", []byte("old")).Release()
+		a.keep(a.open("f", syscall.O_RDONLY))
+		k := &reluctantKernel{Kernel: a}
+		a.crash(func() {
+			a.sw.set("*", fs.ErrUnavailable)
+			a.SetKernel(k)
+		})
+		if synctest.Wait(); k.attempts.Load() < 2 {
+			t.Errorf("%d attempts", k.attempts.Load())
+		}
+	})
+}
+
+func TestCrash_KeepsOtherMountsWaitingWhileTheKernelDropsPages(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, b *mount) {
+		a.keep(a.stored("f", []byte("old")))
+		var dropped atomic.Bool
+		a.crash(func() {
+			a.SetKernel(pageDropper(func() {
+				time.Sleep(dropsAwaited / 2)
+				dropped.Store(true)
+			}))
+		})
+		if b.open("f", rw).mustWrite(t, []byte("new"), 0); !dropped.Load() {
+			t.Error("the kernel still has the old pages")
+		}
+		time.Sleep(time.Second)
+	})
+}
+
+func TestUpgrade_KeepsTheEndOfAListing(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		a.fill(3)
+		id := a.keepDir(fs.RootIno)
+		first := a.dirs[id].readSome(t, 0, 1)[0]
+		a.fillNamed("new", 1)
+		a.upgrade()
+		if rest := a.dirs[id].readSome(t, first.Cookie, 9); len(rest) != 2 {
+			t.Errorf("%d entries follow the first one", len(rest))
+		}
+	})
+}
+
+func TestUpgrade_ReportsEachLossOnceToADescriptor(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		ino := a.stored("f", nil).Ino()
+		told, behind := a.keep(a.open("f", rw)), a.keep(a.open("f", rw))
+		fsync := func(id uint64) error { return a.handles[id].Fsync(ctxT(t), false) }
+		a.writer.Losses().Record(ino, losses.OfData, fs.ErrNoSpace, nil)
+		mustBeErr(t, fsync(behind), fs.ErrNoSpace)
+		a.writer.Losses().Record(ino, losses.OfData, fs.ErrNoSpace, nil)
+		mustBeErr(t, fsync(told), fs.ErrNoSpace)
+		a.upgrade()
+		mustBeErr(t, fsync(told), nil)
+		mustBeErr(t, fsync(behind), fs.ErrNoSpace)
+	})
+}
+
+func TestUpgrade_StillFailsQueuedRequestsOfAnEndedSession(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		a.withQueue().newest.Store(7)
+		replaceSession(t, a.w, a.mount)
+		a.upgrade()
+		mustBeErr(t, a.OriginOf(7).MayChange(), fs.ErrFenced)
+		mustBeErr(t, a.OriginOf(8).MayChange(), nil)
+	})
+}
+
+func TestUpgrades_DoNotOpenARemovedFileWhoseDataWasDropped(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		const ino = 77
+		a.writer.InheritDropped([]fs.Ino{ino}) // without a record in the ledger, as older versions leave it
+		a.upgrade()
+		n := a.writer.Use(ino)
+		defer n.Release()
+		mustBeErr(t, n.CheckWhole(), fs.ErrNotExist)
+	})
+}
+
+func TestSettle_FailsWhileSomethingIsUnfinished(t *testing.T) {
+	for name, begin := range map[string]func(t *testing.T, m, other *mount){
+		"unflushed data": func(t *testing.T, m, _ *mount) {
+			h := m.stored("f", nil)
+			m.sw.set("stage", fs.ErrUnavailable)
+			h.mustWrite(t, pattern(1, 100_000), 0)
+		},
+		"in-doubt transaction": func(t *testing.T, m, _ *mount) {
+			m.stored("f", nil)
+			m.sw.set("commit.answer", fs.ErrUnavailable)
+			m.sw.set("abort", fs.ErrUnavailable)
+			mustBeErr(t, errOf(m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)), fs.ErrUnavailable)
+		},
+		"unlock": func(t *testing.T, m, other *mount) {
+			other.stored("f", nil)
+			h, l := m.open("f", rw), rangeLock(1, fs.LockWrite, 0, 0)
+			mustLock(t, h, l, fs.LockGranted)
+			m.sw.set("lock", fs.ErrUnavailable)
+			mustBeErr(t, errOf(h.Unlock(ctxT(t), l)), fs.ErrUnavailable)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			race(t, Config{WriteThrough: true, OpTimeout: 50 * time.Millisecond}, func(t *testing.T, _ *world, m, other *mount) {
+				begin(t, m, other)
+				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+				defer cancel()
+				mustBeErr(t, m.Settle(ctx), fs.ErrUnavailable)
+			})
+		})
+	}
 }

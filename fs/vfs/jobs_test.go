@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/mapped"
 	"dfs/raftmeta/memleader"
 	"dfs/test/must"
@@ -105,5 +106,56 @@ func TestRefusedPages_FailTheMapping(t *testing.T) {
 		mustBeErr(t, err, fs.ErrFileTooBig)
 		_, _, err = h.ReadPages(ctxT(t), page, 0)
 		mustBeErr(t, err, fs.ErrFenced)
+	})
+}
+
+func TestJobThatHasLostChanges_CannotPublishOrSyncADirectory(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		m.stored("a", []byte("a"))
+		m.stored("b", []byte("b"))
+		upload, a, b := m.nameless([]byte("new")), m.entryOf("a"), m.entryOf("b")
+		ctx, to := WithJob(ctxT(t), 1), NewName{Parent: fs.RootIno, Name: "new"}
+		m.writer.Losses().Record(m.stored("lost", nil).Ino(), losses.OfName, fs.ErrStale, losses.Authors{1})
+		_, _, linked := upload.LinkWith(ctx, to, Metadata{})
+		_, _, renamed := m.RenameWith(ctx, a, to, Metadata{})
+		for name, err := range map[string]error{
+			"link":         linked,
+			"rename":       renamed,
+			"replace":      errOf(upload.Replace(ctx, a.guard())),
+			"replace from": errOf(m.ReplaceFrom(ctx, &a.Attr, b, "aside", Metadata{})),
+			"fsync":        m.openRoot().Fsync(ctx),
+		} {
+			if !errors.Is(err, ErrJobLost) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	})
+}
+
+func TestFailedFsync_CountsForItsJobOnlyIfItReportsTheEndOfASession(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		for cause, next := range map[error]error{fs.ErrFenced: nil, fs.ErrNoSpace: ErrJobLost} {
+			h, ctx := m.createKnown(cause.Error()), WithJob(ctxT(t), 1)
+			m.writer.Losses().Record(h.Ino(), losses.OfData, cause, losses.Authors{1})
+			mustBeErr(t, h.Fsync(ctx, false), cause)
+			mustBeErr(t, h.Fsync(ctx, false), next)
+		}
+	})
+}
+
+func TestRefusedPages_FailOnlyTheirOwnMappingAlsoAfterACrash(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		page := make([]byte, mapped.PageSize)
+		failed, sound := a.keep(a.stored("f", page)), a.keep(a.stored("g", page))
+		mustBeErr(t, errOf(a.handles[failed].WritePages(ctxT(t), page, fs.SizeMax)), fs.ErrFileTooBig)
+		a.crash(nil)
+		mustBeErr(t, a.handles[failed].LockLost(), fs.ErrFenced)
+		mustBeErr(t, a.handles[sound].LockLost(), nil)
+		mustBeErr(t, a.kept.mayStore(a.handles[failed].Ino()), fs.ErrFenced)
+
+		a.handles[failed].Release()
+		next := a.keep(a.create("next")) // it gets the record of the closed handle
+		a.upgrade()
+		must.Succeed(t, errOf(a.handles[next].WritePages(ctxT(t), page, 0)))
 	})
 }

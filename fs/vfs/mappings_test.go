@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -417,5 +418,86 @@ func TestWroteThrough_PagesAreNotWrittenBackUnderTheNextSession(t *testing.T) {
 		<-slow.reached
 		_, err := m.mappings.Changed(h.Ino(), 0, pattern(2, mapped.PageSize))
 		mustBeErr(t, err, fs.ErrFenced)
+	})
+}
+
+// A program stores the value again that the file had before the call.
+func TestMapping_StoreCountsAfterItsBytesWereZeroed(t *testing.T) {
+	const size = mapped.PageSize
+	for name, zero := range map[string]func(t *testing.T, m *mount, h *Handle){
+		"punch": func(t *testing.T, _ *mount, h *Handle) {
+			must.Succeed(t, h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: size - 8, Len: 8, KeepSize: true}))
+		},
+		"truncation":          func(t *testing.T, m *mount, h *Handle) { truncate(t, m, h, size-8) },
+		"truncation in steps": func(t *testing.T, m *mount, h *Handle) { truncate(t, m, h, 8) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withNarrow(t, size/2, func(t *testing.T, _ *world, m *mount, _ *narrow) {
+				page := slices.Repeat([]byte{1}, size)
+				h := m.createWith("f", page)
+				m.giveWithTwin(h, page)
+				zero(t, m, h)
+				m.mappings.Refreshed(h.Ino(), 0, size)
+				if stores := must.Get(m.mappings.Changed(h.Ino(), 0, page)); len(stores) != 1 || stores[0].To != size {
+					t.Errorf("the stores are %v", stores)
+				}
+			})
+		})
+	}
+}
+
+func TestMapping_ScatteredStoresKeepTheBytesBetweenThemIfTheseCannotBeRead(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		want := pattern(1, 100_000)
+		h, page := m.stored("f", want), slices.Clone(want[:mapped.PageSize])
+		m.giveWithTwin(h, page)
+		for i := range 2 * scatteredMin {
+			page[8*i]++
+			want[8*i]++
+		}
+		m.reader.Cache().Clear()
+		m.sw.set("get", errFinal)
+		must.Get(h.WritePages(ctxT(t), page, 0))
+		m.sw.set("get", nil)
+		h.mustBe(t, want)
+	})
+}
+
+// giveWithTwin notes that the kernel has read the first page of a file that other mounts use, too.
+func (m *mount) giveWithTwin(h *Handle, page []byte) {
+	defer m.mappings.BeginRead(h.Ino(), 0)()
+	m.mappings.Given(h.Ino(), &mapped.Read{Session: m.client.Session(), Length: len(page), Data: [][]byte{page}, Covered: true})
+}
+func TestFsync_OfPagesWithoutTheLeaseWaitsUntilOtherKernelsHaveDroppedTheirs(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		h := m.stored("f", make([]byte, mapped.PageSize))
+		_, _, err := other.open("f", 0).ReadPages(ctxT(t), make([]byte, mapped.PageSize), 0)
+		must.Succeed(t, err)
+		var dropped atomic.Bool
+		other.SetKernel(pageDropper(func() {
+			time.Sleep(100 * time.Millisecond)
+			dropped.Store(true)
+		}))
+		must.Get(h.WritePages(ctxT(t), pattern(1, mapped.PageSize), 0))
+		if h.mustFlush(t); !dropped.Load() {
+			t.Error("the other kernel still has the old page")
+		}
+	})
+}
+
+func TestMapping_PageThatIsReadWhileTheSessionEndsCanBeWrittenBack(t *testing.T) {
+	race(t, Config{ReadAhead: -1}, func(t *testing.T, w *world, m, other *mount) {
+		other.stored("f", pattern(1, 100_000))
+		h, page, g := m.open("f", rw), make([]byte, mapped.PageSize), m.block("get")
+		m.SetKernel(stuckKernel{m.mapped(t, h)})
+		read := underWay(func() error {
+			_, _, err := h.ReadPages(ctxT(t), page, 0)
+			return err
+		})
+		<-g.reached
+		replaceSession(t, w, m)
+		close(g.open)
+		must.Succeed(t, <-read)
+		must.Succeed(t, errOf(h.WritePages(ctxT(t), page, 0)))
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 func TestCreate_OpensWhatIsThereUnlessExclusive(t *testing.T) {
@@ -232,5 +233,50 @@ func TestNameOf_FindsWhatWasMovedToALargeDirectoryInTwoCalls(t *testing.T) {
 		}
 		_, err := m.NameOf(ctxT(t), fs.RootIno, moved)
 		mustBeErr(t, err, fs.ErrNotExist)
+	})
+}
+
+// overtakenLookup calls meanwhile before it delivers the reply to a lookup.
+type overtakenLookup struct {
+	fs.Meta
+	meanwhile func()
+}
+
+func (l *overtakenLookup) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, error) {
+	a, err := l.Meta.Lookup(wantNoLease(ctx), dir, name)
+	if l.meanwhile != nil {
+		l.meanwhile()
+	}
+	return a, err
+}
+
+func TestLookup_ShowsAChangeThatOvertakesItsReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, line := newWorld(t, memleader.Config{}), new(overtakenLookup)
+		owner := w.leased(t, Config{})
+		dir, file := owner.mkdir(fs.RootIno, "d"), owner.stored("f", nil).Ino()
+		w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
+		m, ctx := w.mount(t, Config{WriteThrough: true}), ctxT(t)
+
+		line.meanwhile = func() {
+			setattr(t, m, dir, mtime(5))
+			owner.attr(dir)
+			setattr(t, owner, dir, fs.Setattr{Set: fs.SetMode, Mode: 0o700}) // revokes the lease
+		}
+		if a := must.Get(m.Lookup(ctx, fs.RootIno, "d")); a.Mtime != 5 {
+			t.Errorf("the mtime is %d", a.Mtime)
+		}
+
+		_, h, _, err := m.Open(ctx, file, rw)
+		must.Succeed(t, err)
+		h.mustWrite(t, []byte("data"), 0)
+		h.Release()
+		line.meanwhile = func() {
+			must.Succeed(t, m.Sync(ctx))
+			setattr(t, owner, file, mtime(5))
+		}
+		if a := must.Get(m.Lookup(ctx, fs.RootIno, "f")); a.Size != 4 {
+			t.Errorf("the size is %d", a.Size)
+		}
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/mapped"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // filler is a file that a front end of mount a has mapped, and that b writes.
@@ -202,6 +203,20 @@ func TestReadPages_ThatHangsDoesNotBlockALockForEver(t *testing.T) {
 		time.Sleep(time.Minute)
 		if state, err := f.w.Lock(ctxT(f.t), rangeLock(2, fs.LockWrite, 0, 9), false); err != nil || state != fs.LockGranted {
 			f.t.Errorf("the lock that failed is still held: %v, %v", state, err)
+		}
+	})
+}
+
+func TestReadPages_ThatHasNoTimeToReadAgainIsNotCovered(t *testing.T) {
+	fillers(t, func(f *filler) {
+		g := f.a.block("get")
+		page := f.later(f.fill)
+		<-g.reached
+		must.Succeed(t, (<-f.write(pattern(2, 20000))).err)
+		time.Sleep(2 * coverTime)
+		close(g.open)
+		if got := <-page; got.covered || got.err != nil {
+			t.Errorf("covered %v, %v", got.covered, got.err)
 		}
 	})
 }

@@ -269,3 +269,17 @@ func TestWrite_IsNotLostWhenItsCapabilitiesAreRemovedByAnotherMountFirst(t *test
 		h.mustBe(t, []byte("data"))
 	})
 }
+
+func TestChown_OfRootsProgramKeepsNoSetIDBitsIfItHasANameOrGetsAMode(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		for h, s := range map[*Handle]fs.Setattr{
+			m.stored("f", nil): {Set: fs.SetUID, UID: 7},
+			m.nameless(nil):    {Set: fs.SetUID | fs.SetMode, UID: 7, Mode: 0o755},
+		} {
+			setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o4755})
+			if a := setattr(t, m, h.Ino(), s); a.Mode != 0o755 {
+				t.Errorf("with %d names, the mode is %o", a.Nlink, a.Mode)
+			}
+		}
+	})
+}

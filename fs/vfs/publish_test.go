@@ -290,3 +290,90 @@ func TestStage_ReportsARefusalThatNoOperationHasCaused(t *testing.T) {
 		mustBeErr(t, err, fs.ErrTooLarge)
 	})
 }
+
+func TestGuardedChange_IsRefusedIfAFileHasChangedOrANameIsTaken(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		m.stored("a", []byte("a"))
+		m.stored("b", []byte("b"))
+		changed := m.stored("changed", []byte("old"))
+		ctx, root, a, b, old := ctxT(t), fs.RootIno, m.entryOf("a"), m.entryOf("b"), m.entryOf("changed")
+		changed.mustWrite(t, []byte("new"), 0)
+		changed.mustFlush(t)
+		rename := func(from Entry, to string) error {
+			_, _, err := m.RenameWith(ctx, from, NewName{Parent: root, Name: to}, Metadata{})
+			return err
+		}
+		move := func(src, record Entry) error {
+			return errOf(m.MoveRange(ctx, Move{Src: src.guard(), Dst: a.guard(), Len: 1, Record: record, NewName: "moved"}))
+		}
+		create := &fs.Create{Parent: root, Name: "d", Ino: must.Get(m.NewIno(ctx)), Type: fs.TypeDir}
+		for name, err := range map[string]error{
+			"source of a move":        move(old, b),
+			"record of a move":        move(b, old),
+			"rename":                  rename(old, "new"),
+			"source of a replacement": errOf(m.ReplaceFrom(ctx, &a.Attr, old, "aside", Metadata{})),
+			"target of a replacement": errOf(m.ReplaceFrom(ctx, &old.Attr, a, "aside", Metadata{})),
+			"xattr":                   m.ChangeXattrIf(ctx, old.guard(), Xattr{Name: "user.a"}),
+			"creation":                errOf(m.Transact(ctx, Guards{old.guard()}, create)),
+			"removal":                 errOf(m.Transact(ctx, Guards{old.guard()}, &fs.Unlink{Parent: root, Name: "b"})),
+		} {
+			if !errors.Is(err, fs.ErrConflict) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		mustBeErr(t, rename(a, "b"), fs.ErrExist)
+		over := fs.Rename{Parent: root, Name: "a", NewParent: root, NewName: "b"}
+		mustBeErr(t, m.RenameAside(ctx, nil, over, "changed"), fs.ErrExist)
+		mustBeErr(t, m.WithStage(ctx, Caller{}, root, func(ctx context.Context, s *Stage) error {
+			op := &fs.Create{Parent: s.Dir(), Name: "f", Ino: must.Get(s.NewIno(ctx)), Type: fs.TypeRegular}
+			must.Succeed(t, s.Commit(ctx, []fs.Op{op}))
+			return s.Publish(ctx, "f", fs.Name{Dir: root, Name: "b"})
+		}), fs.ErrExist)
+	})
+}
+
+func TestExchangeAndRenameAside_DoNotNameAFileWhoseDataIsLost(t *testing.T) {
+	for name, rename := range map[string]func(ctx context.Context, m *mount) error{
+		"exchange": func(ctx context.Context, m *mount) error {
+			return m.Rename(ctx, fs.RootIno, "f", fs.RootIno, "new", fs.RenameExchange)
+		},
+		"aside": func(ctx context.Context, m *mount) error {
+			op := fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: fs.RootIno, NewName: "f"}
+			return m.RenameAside(ctx, Guards{m.now("f")}, op, "aside")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+				m.stored("f", []byte("old"))
+				done := m.createStoring("new")
+				renamed := underWay(func() error { return errors.Join(rename(ctxT(t), m), m.Sync(ctxT(t))) })
+				done(errFinal)
+				mustBeErr(t, <-renamed, errFinal)
+				other.open("f", 0).mustBe(t, []byte("old"))
+			})
+		})
+	}
+}
+
+func TestStage_CommitsNothingUnderTheNextSession(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, w *world, m, _ *mount) {
+		must.Succeed(t, m.WithStage(ctxT(t), Caller{}, fs.RootIno, func(ctx context.Context, s *Stage) error {
+			replaceSession(t, w, m)
+			mustBeErr(t, s.Commit(ctx, []fs.Op{&fs.Setattr{Ino: s.Dir(), Set: fs.SetMode}}), fs.ErrFenced)
+			return nil
+		}))
+	})
+}
+
+func TestReplacement_ThatExceedsAQuotaLeavesASourceThatIsStillNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 1 << 20
+		m, ctx := limited(t, size*3/2).mount(t, Config{}).knows(), ctxT(t)
+		m.stored("f", nil)
+		h := m.nameless(pattern(1, size))
+		mustBeErr(t, errOf(h.Replace(ctx, m.now("f"))), fs.ErrQuota)
+		must.Get(h.LinkNew(ctx, fs.RootIno, "named"))
+		mustBeErr(t, errOf(h.MoveInto(ctx, m.now("f"), Metadata{})), fs.ErrQuota)
+		h.mustBe(t, pattern(1, size))
+	})
+}

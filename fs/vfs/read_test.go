@@ -300,3 +300,31 @@ func TestSeekAndFileReader_GoOnBehindTheExtentsOfOneReply(t *testing.T) {
 		}
 	})
 }
+
+// A storage node refuses data that the file does not map any more.
+func TestRead_ThatAStorageNodeRefusesAsksForTheLayoutAgain(t *testing.T) {
+	race(t, Config{ReadAhead: -1}, func(t *testing.T, _ *world, m, other *mount) {
+		other.stored("f", pattern(1, 100_000))
+		m.sw.hook("get", func() error {
+			if m.sw.count("get") == 1 {
+				return fs.ErrAccess
+			}
+			return nil
+		})
+		m.open("f", 0).mustBe(t, pattern(1, 100_000))
+	})
+}
+
+func TestFetchedLayout_IsNotUsedAfterALaterFlush(t *testing.T) {
+	l := fetchedLayout{Layout: &fs.Layout{Attr: fs.Attr{Version: 5}}}
+	if !l.covers(0, 5) || l.covers(0, 6) {
+		t.Error("the layout must serve for its own Version, and not for the next")
+	}
+}
+
+func TestSeek_FindsAHoleAtTheEndOfOneReply(t *testing.T) {
+	lay := &fs.Layout{Attr: fs.Attr{Size: 30, Used: 20}, Extents: []fs.Extent{{Len: 10}}, More: 20}
+	if at, found, err := seek(lay, 0, SeekHole); at != 10 || !found || err != nil {
+		t.Errorf("%d, %v, %v", at, found, err)
+	}
+}

@@ -535,3 +535,12 @@ func TestRead_OfBytesInTheCacheDoesNotAskWhereTheyAre(t *testing.T) {
 		}
 	})
 }
+
+func TestMostReplicas_OfACodedBlobFollowsItsPolicy(t *testing.T) {
+	b := &state.BlobRecord{Stripe: fs.BlobID{Session: fs.ParitySession, Counter: 1}}
+	b.Policy.Replicas = 5
+	e := state.MappedExtent{Extent: fs.Extent{Len: 1, Blob: fs.BlobID{Session: 1, Counter: 1}}, Stored: b}
+	if got := mostReplicas([]state.MappedExtent{e}, 3); got != 5 {
+		t.Errorf("%d replicas", got)
+	}
+}

@@ -20,6 +20,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/internal/losses"
+	"dfs/fs/vfs/writeback"
 	"dfs/raftmeta/memleader"
 	"dfs/test/must"
 )
@@ -513,4 +514,34 @@ func TestRescue_RecordsThePermissionsOfEachDirectoryAboveAFile(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSettle_WaitsForARescue(t *testing.T) {
+	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+		m.stored("f", pattern(1, 200<<10)).mustWrite(t, []byte("new"), 0)
+		g := m.block("get")
+		m.client.Fenced(expire(t, m.w, m.mount))
+		<-g.reached
+		time.AfterFunc(100*time.Millisecond, func() { close(g.open) })
+		if must.Succeed(t, m.Settle(ctxT(t))); !m.Rescues()[0].Done {
+			t.Error("the rescue is still running")
+		}
+		<-g.open
+	})
+}
+
+func TestRescue_ReportsEachErrorOfItsFetch(t *testing.T) {
+	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+		u := &writeback.Unsynced{Attr: m.attr(m.stored("f", []byte("content")).Ino()), Committed: 7}
+		missing, writes := []fs.Range{{From: 0, To: 2}, {From: 4, To: 7}}, 0
+		failOnce := func([]byte, uint64) error {
+			if writes++; writes == 1 {
+				return fs.ErrNoSpace
+			}
+			return nil
+		}
+		mustBeErr(t, m.rescuer.fetch(ctxT(t), u, missing, failOnce), fs.ErrNoSpace)
+		m.sw.set("layout", errFinal)
+		mustBeErr(t, m.rescuer.fetch(ctxT(t), u, missing, failOnce), errFinal)
+	})
 }

@@ -88,3 +88,16 @@ func TestPageThatWaitsForMemory_UndoesNoChangeOfAnotherMount(t *testing.T) {
 		}
 	})
 }
+
+func TestPageThatIsWrittenBackAfterItsLease_IsRefusedIfTheFileCouldNotBeRead(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		h := m.stored("f", pattern(1, 100_000))
+		k := m.mapped(t, h)
+		m.SetKernel(stuckKernel{k})
+		k.add(0)
+		m.reader.Cache().Clear()
+		m.sw.set("get", errFinal)
+		other.open("f", rw).mustWrite(t, []byte{7}, 8)
+		mustBeErr(t, errOf(h.WritePages(ctxT(t), k.pages[0].data[:], 0)), fs.ErrFenced)
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // groupACL is u::rw- u:7:r-- g::r-- m::r-- o::---, the mode 0640.
@@ -204,6 +205,19 @@ func TestLateAnswer_DoesNotSetTheCtimeBack(t *testing.T) {
 				t.Errorf("%s the flush, the ctime is %d ns earlier than the write", when, written.Ctime-got.Ctime)
 			}
 			h.mustFlush(t)
+		}
+	})
+}
+
+func TestSetxattr_DoesNotKeepTheCallersBuffer(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		m.stored("warm", nil)
+		ino, value := m.create("f").Ino(), []byte("value")
+		must.Succeed(t, m.Setxattr(ctxT(t), ino, "user.a", value, 0))
+		clear(value)
+		must.Succeed(t, m.Sync(ctxT(t)))
+		if got := must.Get(other.Getxattr(ctxT(t), ino, "user.a")); string(got) != "value" {
+			t.Errorf("the value is %q", got)
 		}
 	})
 }

@@ -2,11 +2,13 @@ package losses
 
 import (
 	"errors"
+	"syscall"
 	"testing"
 	"time"
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
+	"dfs/test/must"
 )
 
 func TestReaders_ClearNothingForEachOther(t *testing.T) {
@@ -63,5 +65,32 @@ func TestRecordWithoutACount_IsReportedToOpenDescriptors(t *testing.T) {
 	table.Inherit([]*ledger.Change{old})
 	if err := table.ForFsync(7, new(CursorOf(&ledger.Handle{}))); !errors.Is(err, fs.ErrQuota) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestCrash_IsANewLossForEachJobWithUnsyncedChanges(t *testing.T) {
+	l, err := ledger.New()
+	must.Succeed(t, err)
+	defer l.Close()
+	clock := func() time.Duration { return 0 }
+	table := New(l, clock)
+	var committed, unsynced Authors
+	table.AddAuthors(&committed, 1)
+	table.AddAuthors(&unsynced, 1, 2)
+	table.ClearAuthors(&committed)
+	table.Record(7, OfData, fs.ErrFenced, Authors{2})
+	if table.ForJobFsync(2) == nil {
+		t.Fatal("the first loss is not reported")
+	}
+
+	next := must.Get(ledger.Open(must.Get(syscall.Dup(l.Descriptor()))))
+	defer next.Close()
+	must.Succeed(t, next.Load())
+	table = New(next, clock)
+	table.Inherit(nil)
+	for _, job := range []Job{1, 2} {
+		if table.ForJobFsync(job) == nil {
+			t.Errorf("job %d is not told", job)
+		}
 	}
 }

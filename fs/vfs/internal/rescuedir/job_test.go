@@ -205,3 +205,30 @@ func TestFullDisk_TakesWhatFitsAndLeavesNoPartOfTheRest(t *testing.T) {
 		t.Errorf("the notes are:\n%s", notes)
 	}
 }
+
+func TestIndex_SaysWhetherADirectoryHasMoreLostWork(t *testing.T) {
+	file := func(path string, change func(*File)) File {
+		f := newFile(2, path, "x")
+		f.Dir.Since = 20
+		change(&f)
+		return f
+	}
+	job := newJob(t.TempDir())
+	for _, dir := range []string{"whole", "name", "user", "gaps", "partial"} {
+		job.Files = append(job.Files, file(dir+"/a", func(*File) {}))
+	}
+	job.Names = []Name{{Path: "name/b"}}
+	job.Files = append(job.Files, file("whole/b", func(f *File) { f.Dir.Since = 10 }),
+		file("user/b", func(f *File) { f.Attr.UID = 1001 }), file("gaps/b", func(f *File) { f.HasGaps = true }),
+		file("partial/b", func(f *File) { f.Dir.IsPartial = true }))
+	saved := must.Get(job.Save(t.Context()))
+	dirs := must.Get(ReadIndex(filepath.Join(saved.Dir, "0"))).Dirs
+	for name, d := range dirs {
+		if d.IsPartial == (name == "whole") {
+			t.Errorf("%s: %+v", name, d)
+		}
+	}
+	if len(dirs) != 5 || dirs["whole"].Since != 10 || saved.Incomplete != 1 {
+		t.Errorf("%+v with %+v", saved, dirs)
+	}
+}
