@@ -258,6 +258,26 @@ func TestMapping_KeepsTheLockUntilStoresAreShared(t *testing.T) {
 	})
 }
 
+func TestMapping_KeepsTheDelegationUntilStoresAreShared(t *testing.T) {
+	mappers(t, 1, func(t *testing.T, _ *world, mounts []*mount, all []*mapper) {
+		m, k := mounts[0], all[0]
+		k.h.mustFlush(t)
+		k.locked(1, 0, func() { k.add(0) })
+		if here, _ := m.lockTable.Delegated(k.h.Ino()); !here || !k.pages[0].dirty {
+			t.Fatalf("the test is void: the mount decides: %v, the stores are in the kernel: %v", here, k.pages[0].dirty)
+		}
+		m.sw.set("commit", fs.ErrUnavailable)
+		defer m.sw.set("commit", nil)
+		calls := m.asked(func() {
+			m.locks.ReturnDelegations([]fs.Ino{k.h.Ino()})
+			time.Sleep(time.Minute)
+		}, "lock")
+		if calls > 0 {
+			t.Error("the delegation is returned")
+		}
+	})
+}
+
 // Before another mount reads a file, all stores to its mapping on this mount are written back and
 // flushed.
 func TestMapping_IsFlushedBeforeAnotherMountReads(t *testing.T) {

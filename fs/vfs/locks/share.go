@@ -59,7 +59,7 @@ func (m *Manager) othersNeedStores(ino fs.Ino, openElsewhere bool) bool {
 // this one. Until now, unlocking has left in the kernel what was stored in mappings of the file.
 // After an error the call may be repeated. Lost data is no error here, as in shareWritten.
 func (m *Manager) shareStores(ctx context.Context, ino fs.Ino) error {
-	if !m.cfg.Mappings.Has(ino) {
+	if !m.cfg.Mappings.Has(ino) && !m.cfg.Writer.MayHaveUnflushedStores(ino) { // an earlier attempt drops the pages
 		return nil
 	}
 	if err := m.cfg.Writer.FlushMappings(ctx, ino); err != nil && fs.MayRetry(err) {

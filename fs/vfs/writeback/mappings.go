@@ -90,6 +90,13 @@ func (w *Writer) FlushMappings(ctx context.Context, ino fs.Ino) (err error) {
 	return err
 }
 
+// MayHaveUnflushedStores reports whether pages that the kernel has written back of a file's mappings
+// may be waiting for a flush.
+func (w *Writer) MayHaveUnflushedStores(ino fs.Ino) (may bool) {
+	w.ifInUse(ino, func(n *Inode) { may = n.HasHadStores() && n.IsUnflushed() })
+	return may
+}
+
 // writeBack tells the kernel to write back and drop its pages of a file, under an exclusive lease.
 // So other mounts see all of the stores or none, and drop their own pages before they see any.
 func (w *Writer) writeBack(ctx context.Context, ino fs.Ino) error {
