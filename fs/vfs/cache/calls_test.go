@@ -18,3 +18,17 @@ func TestCallsInFlight_StayBoundedWhileCallsOverlap(t *testing.T) {
 		}
 	}
 }
+
+func TestCallsInFlight_KeepTheLastChangesForTheOldestCall(t *testing.T) {
+	c := newCallsInFlight()
+	for _, stamp := range []Stamp{0, 5, 5} {
+		c.begin(stamp)
+	}
+	for ino := range fs.Ino(pruneMin) {
+		c.noteChange(ino, 2)
+	}
+	c.noteChange(1, 1)
+	if c.end(5); c.changed[1] != 2 {
+		t.Errorf("the last change has the stamp %d", c.changed[1])
+	}
+}

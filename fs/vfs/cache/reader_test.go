@@ -1,0 +1,77 @@
+package cache
+
+import (
+	"testing"
+
+	"dfs/fs"
+	"dfs/fs/internal/ledger"
+)
+
+func TestExpiredLease_IsNotUsed(t *testing.T) {
+	uses := map[string]func(*scene) bool{
+		"IsUnreleased":      func(s *scene) bool { return s.IsUnreleased(inoF) },
+		"BeginChange":       func(s *scene) bool { c, _, _ := s.BeginChange([]fs.Ino{inoF}, nil); return c != nil },
+		"Apply":             func(s *scene) bool { _, obstacle := s.tryJournal(chmod(inoG)); return obstacle == nil },
+		"Opened":            func(s *scene) bool { return s.Opened(fs.Attr{Ino: inoF}) },
+		"LeasedAttr":        func(s *scene) bool { _, _, ok := s.LeasedAttr(inoF); return ok },
+		"CachedOrJournaled": func(s *scene) bool { _, ok := s.CachedOrJournaled(inoF); return ok },
+		"MayHaveXattrs":     func(s *scene) bool { return !s.MayHaveXattrs(inoF) },
+		"List":              func(s *scene) bool { _, _, ok := s.List(inoD); return ok },
+		"Save":              func(s *scene) bool { h := &ledger.Handover{}; s.Save(h); return h.LeasesUntil > s.clock },
+	}
+	for name, use := range uses {
+		for _, unconfirmed := range []bool{false, true} {
+			s := newScene(t)
+			s.hold(fs.LeaseExclusive, inoD, inoF, inoG)
+			s.LearnListing(inoD, s.Now(), s.listing(inoD))
+			if s.clock = sessionTimeout - 1; unconfirmed { // the reply to an earlier keepalive prolongs nothing
+				s.BeginKeepalive(2)
+				s.recall(inoE, fs.LeaseNone)
+				s.Renew(2, sessionTimeout)
+			}
+			before := use(s)
+			if s.clock++; !before || use(s) {
+				t.Errorf("%s, unconfirmed release: %v; used before the expiry: %v", name, unconfirmed, before)
+			}
+		}
+	}
+}
+
+func TestInvalidatedLease_IsNotUsedUntilItIsReleased(t *testing.T) {
+	s := newScene(t)
+	s.hold(fs.LeaseExclusive, inoF)
+	s.Invalidate([]fs.Ino{inoF})
+	s.hold(fs.LeaseNone, inoF) // the transaction may still be applied after this read
+	if _, ok := s.Cached(inoF); ok || s.LastVersion(inoF) != 0 {
+		t.Error("the cache has records")
+	}
+	if s.Opened(fs.Attr{Ino: inoF}) {
+		t.Error("the kernel keeps its pages")
+	}
+}
+
+func TestUnknownXattrs_AreNotTakenForMissingOnes(t *testing.T) {
+	s := newScene(t)
+	s.decide(&fs.Setxattr{Ino: fs.RootIno, Name: fs.XattrTrash, Value: []byte(fs.TrashOff)}, hugeXattr(inoD))
+	s.hold(fs.LeaseShared, fs.RootIno, inoD, inoE)
+	for ino, known := range map[fs.Ino]bool{inoD: false, inoE: true} {
+		if _, ok := s.LastACL(ino); ok != known || s.IsTrashOff(ino) != known {
+			t.Errorf("inode %d: the ACL is known: %v; the trash is off: %v", ino, ok, s.IsTrashOff(ino))
+		}
+	}
+}
+
+func TestLastKnown_ReturnsAllExtentsOrNone(t *testing.T) {
+	s := newScene(t)
+	s.decide(&fs.Setattr{Ino: inoF, Set: fs.SetSize, Size: 4 * fs.LayoutMax})
+	s.hold(fs.LeaseShared, inoF)
+	s.ForgetLayout(inoF)
+	first := &fs.Layout{Attr: fs.Attr{Ino: inoF}, More: 3 * fs.LayoutMax}
+	for n := range uint64(fs.LayoutMax + 1) {
+		first.Extents = append(first.Extents, fs.Extent{Off: 2 * n, Len: 1, Data: []byte{1}})
+	}
+	s.records.LearnLayout(0, fs.SizeMax, first)
+	if _, layouts, ok := s.LastKnown(inoF); !ok || layouts != nil {
+		t.Errorf("%d layouts, %v", len(layouts), ok)
+	}
+}
