@@ -56,4 +56,7 @@ func TestLapse_VoidsOnlySharedLeasesThatMayBeTaken(t *testing.T) {
 	if h.Readable(dir, end) > 0 || h.Readable(file, end) == 0 || h.Readable(own, end) == 0 || len(h.Reclaim()) != 2 {
 		t.Error("a void lease is used, or another one is not")
 	}
+	if _, ok := h.Begin(dir, Shared, end); ok || h.Held(dir).Mode != None {
+		t.Error("a void lease counts as held")
+	}
 }

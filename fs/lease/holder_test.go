@@ -177,3 +177,72 @@ func TestRevokedLease_IsNotIdleWhileACallUsesIt(t *testing.T) {
 		t.Error("the lease is not idle after the call")
 	}
 }
+
+func TestGrant_ThatIsOutdatedWhenItArrivesIsIgnored(t *testing.T) {
+	for name, meanwhile := range map[string]func(*Holder){
+		"lapse":        func(h *Holder) { h.Lapse(h.Until(), func(fs.Ino) bool { return true }) },
+		"next session": func(h *Holder) { h.Lose(); h.Attached(1) },
+		"later grant":  func(h *Holder) { grant(h, 1, Grant{Ino: 7, Mode: Shared, Seq: 3}) },
+		"revocation, then aging": func(h *Holder) {
+			h.Recalled(Recall{Ino: 7, Seq: 2})
+			h.Age()
+		},
+		"revocation, then that of an earlier grant": func(h *Holder) {
+			h.Recalled(Recall{Ino: 7, Seq: 2})
+			h.Recalled(Recall{Ino: 7, Seq: 1})
+		},
+	} {
+		h := attached(1)
+		m := h.Leave()
+		if meanwhile(h); h.Granted(m, 1, Grant{Ino: 7, Mode: Exclusive, Seq: 2}) {
+			t.Errorf("%s: the grant counts", name)
+		}
+	}
+}
+
+func TestLose_EndsTheTimeOfTheSession(t *testing.T) {
+	h := attached(1)
+	if h.Lose(); h.Until() != 0 {
+		t.Errorf("leases may be used until %v", h.Until())
+	}
+}
+
+func TestSecondRevocation_OfALeaseHasItsOwnTime(t *testing.T) {
+	h := attached(1)
+	grant(h, 1, Grant{Ino: 7, Mode: Exclusive, Seq: 1})
+	h.Recalled(Recall{Ino: 7, Seq: 1, To: Shared})
+	h.Close(7)
+	h.GiveBack(7)
+	h.Renew(8*time.Second, 10*time.Second)
+	if h.Recalled(Recall{Ino: 7, Seq: 1}); h.Until() != 18*time.Second {
+		t.Errorf("leases may be used until %v", h.Until())
+	}
+}
+
+func TestDefer_DoesNotStopAReleaseThatTheMountNeeds(t *testing.T) {
+	h := attached(1)
+	grant(h, 1, Grant{Ino: 7, Mode: Exclusive, Seq: 1})
+	h.Recalled(Recall{Ino: 7, Seq: 1})
+	h.Defer(7, true)
+	if h.Unwanted(7, None); !h.Closable(7) {
+		t.Error("an unwanted lease stays")
+	}
+	h.Close(7)
+	h.Defer(7, true)
+	if _, ok := h.Begin(7, Exclusive, 0); ok {
+		t.Error("a change begins after the last flush")
+	}
+}
+
+func TestSharedLease_IsNotKeptUntilTheLastDirectChangeHasEnded(t *testing.T) {
+	h := attached(1)
+	grant(h, 1, Grant{Ino: 7, Mode: Exclusive, Seq: 1})
+	h.BeginDirect()
+	h.BeginDirect()
+	h.EndDirect()
+	h.Recalled(Recall{Ino: 7, Seq: 1, To: Shared})
+	h.Close(7)
+	if ack, ok := h.GiveBack(7); ok {
+		t.Errorf("released: %+v", ack)
+	}
+}
