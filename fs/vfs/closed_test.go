@@ -1,8 +1,10 @@
 package vfs
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -109,5 +111,24 @@ func TestLock_OfAFileWithLateStoresIsRefusedWhileAnotherMountHasItOpen(t *testin
 			state, err := h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 2, 2), false)
 			return err == nil && state == fs.LockGranted
 		})
+	})
+}
+
+// stuckReleases is a front end's queue that cannot be emptied.
+type stuckReleases struct{ queue }
+
+func (*stuckReleases) AwaitReleases(context.Context, fs.Ino) error { return context.DeadlineExceeded }
+
+func TestLock_IsNotRefusedWhileItsHolderMayHaveClosedTheFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.mount(t, Config{}), w.mount(t, Config{OpTimeout: time.Second})
+		a.SetQueue(&stuckReleases{})
+		first := a.createKnown("f")
+		here, there := a.open("f", rw), b.open("f", rw)
+		mustLock(t, first, wholeFile(1), fs.LockGranted)
+		must.Succeed(t, first.Flush(ctxT(t)))
+		mustBeErr(t, errOf(here.Lock(ctxT(t), wholeFile(2), false)), fs.ErrUnavailable)
+		mustBeErr(t, errOf(there.Lock(ctxT(t), wholeFile(2), false)), fs.ErrUnavailable)
 	})
 }

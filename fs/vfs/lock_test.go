@@ -172,19 +172,24 @@ func TestDowngrade_WithoutALeaderEndsInTheBackgroundBeforeTheNextRequest(t *test
 
 // The mount learns that its session is over only after the program has called.
 func TestUnlock_OfAMountThatIsAwayReportsThatTheLockWasLost(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, memleader.Config{Expires: true})
-		m, other := w.leased(t, Config{Boottime: uptime}), w.leased(t, Config{Boottime: uptime})
-		h := m.create("f")
-		theirs := other.open("f", rw)
-		l := rangeLock(1, fs.LockWrite, 0, 9)
-		mustLock(t, h, l, fs.LockGranted)
-		m.cutOff()
-		mustLock(t, theirs, l, fs.LockGranted)
-		m.sw.set("*", nil)
-		_, err := h.Unlock(ctxT(t), l)
-		mustBeErr(t, err, fs.ErrFenced)
-	})
+	for _, through := range []string{"the same handle", "a read-only handle"} {
+		runInFakeTime(t, through, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{Expires: true})
+			m, other := w.leased(t, Config{Boottime: uptime}), w.leased(t, Config{Boottime: uptime})
+			h := m.create("f")
+			theirs := other.open("f", rw)
+			l := rangeLock(1, fs.LockWrite, 0, 9)
+			mustLock(t, h, l, fs.LockGranted)
+			if through == "a read-only handle" {
+				h = m.open("f", syscall.O_RDONLY)
+			}
+			m.cutOff()
+			mustLock(t, theirs, l, fs.LockGranted)
+			m.sw.set("*", nil)
+			_, err := h.Unlock(ctxT(t), l)
+			mustBeErr(t, err, fs.ErrFenced)
+		})
+	}
 }
 
 // The request never reaches the leader. The mount has forgotten the old lock by then, so nobody
@@ -388,4 +393,195 @@ func TestLock_ForReadingNearTheLimitCountsItsResult(t *testing.T) {
 		mustLock(t, h, rangeLock(1, fs.LockRead, 2, 3), fs.LockFull)
 		mustLock(t, h, rangeLock(1, fs.LockRead, 4, 11), fs.LockGranted)
 	})
+}
+
+func TestLock_WithoutAnAnswerLeavesTheLocksAtItsEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{OpTimeout: time.Second})
+		h := m.create("f")
+		w.openElsewhere(t, "f")
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 5), fs.LockGranted)
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 9, 12), fs.LockGranted)
+		m.sw.set("lock.answer", fs.ErrUnavailable)
+		mustBeErr(t, errOf(h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 5, 9), false)), fs.ErrUnavailable)
+		m.sw.set("lock.answer", nil)
+		must.Succeed(t, m.lockTable.AwaitClosed(ctxT(t), h.Ino()))
+		if got := w.heldRanges(); got != "0-5 write, 9-12 write" {
+			t.Errorf("the leader has %q", got)
+		}
+	})
+}
+
+func TestFailedReadLock_OfAnOlderLevelDoesNotWeakenALaterLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Level: state.LevelDowngrades - 1})
+		m := w.mount(t, Config{OpTimeout: time.Second})
+		h := m.create("f")
+		w.openElsewhere(t, "f")
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 20, 29), fs.LockGranted)
+		m.sw.set("lock", fs.ErrUnavailable)
+		mustBeErr(t, errOf(h.Lock(ctxT(t), rangeLock(1, fs.LockRead, 0, 9), false)), fs.ErrUnavailable)
+		m.sw.set("lock", nil)
+		must.Succeed(t, m.lockTable.AwaitClosed(ctxT(t), h.Ino()))
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		must.Succeed(t, w.meta.Failover())
+		must.Happen(t, waitMax, "the leader has both", func() bool { return w.heldRanges() == "0-9 write, 20-29 write" })
+	})
+}
+
+func TestMountThatIsAway_DecidesNoLockOfADelegatedFile(t *testing.T) {
+	for name, l := range map[string]fs.Lock{
+		"lock":      rangeLock(1, fs.LockWrite, 20, 29),
+		"downgrade": rangeLock(1, fs.LockRead, 0, 9),
+	} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			m := newWorld(t, memleader.Config{}).mount(t, Config{OpTimeout: time.Second})
+			h := delegated(t, m)
+			m.cutOff()
+			defer m.sw.set("*", nil)
+			mustBeErr(t, errOf(h.Lock(ctxT(t), l, false)), fs.ErrUnavailable)
+		})
+	}
+}
+
+func TestLock_FailsIfEachGrantComesAfterTheSessionMayBeOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slept atomic.Int64
+		m := newWorld(t, memleader.Config{}).mount(t, Config{OpTimeout: time.Second,
+			Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
+		h := m.createKnown("f")
+		m.sw.hook("lock.answer", func() error { slept.Add(int64(time.Hour)); return nil })
+		defer m.sw.hook("lock.answer", nil)
+		mustBeErr(t, errOf(h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false)), fs.ErrUnavailable)
+	})
+}
+
+// staleUnlock answers the first unlock as a leader does that has not executed it.
+type staleUnlock struct {
+	fs.Meta
+	answered atomic.Bool
+}
+
+func (u *staleUnlock) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (fs.LockAnswer, error) {
+	if c.Action == fs.LockUnlock && !u.answered.Swap(true) {
+		return fs.LockAnswer{State: fs.LockStale}, nil
+	}
+	return u.Meta.Lock(ctx, s, c)
+}
+
+func TestUnlock_ThatTheLeaderCallsStaleIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		w.wrap = func(m fs.Meta) fs.Meta { return &staleUnlock{Meta: m} }
+		w.mount(t, Config{}).createKnown("f")
+		h, l := w.mount(t, Config{}).open("f", rw), rangeLock(1, fs.LockWrite, 0, 9)
+		mustLock(t, h, l, fs.LockGranted)
+		if mustUnlock(t, h, l); w.heldRanges() != "" {
+			t.Errorf("the leader has %q", w.heldRanges())
+		}
+	})
+}
+
+func TestDowngrade_ReportsALockThatIsLostMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		w.openElsewhere(t, "f")
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		m.once("lock", func() { m.lockTable.LoseFile(h.Ino()) })
+		mustBeErr(t, errOf(h.Lock(ctxT(t), rangeLock(1, fs.LockRead, 0, 9), false)), fs.ErrFenced)
+	})
+}
+
+func TestDowngrade_FlushesWhatWasWrittenWhileItWaited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		w.openElsewhere(t, "f")
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		m.once("lock", func() { h.mustWrite(t, []byte("data"), 0) })
+		if mustLock(t, h, rangeLock(1, fs.LockRead, 0, 19), fs.LockGranted); m.writer.AnyUnflushed() {
+			t.Error("the data is not flushed")
+		}
+	})
+}
+
+// The leader grants 0-19. Before the mount learns of that, another thread unlocks 0-9, and another mount takes
+// these bytes and waits for the rest.
+func TestDeadlockedRequest_LeavesNoPartOfItsGrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		h, low, high := m.create("f"), rangeLock(1, fs.LockWrite, 0, 9), rangeLock(1, fs.LockWrite, 10, 19)
+		theirs := w.mount(t, Config{}).open("f", rw)
+		mustLock(t, h, low, fs.LockGranted)
+		mustLock(t, theirs, high, fs.LockGranted)
+		mine := w.waitFor(ctxT(t), t, h, rangeLock(1, fs.LockWrite, 0, 19))
+		var other <-chan error
+		m.once("lock", func() { mustUnlock(t, theirs, high) })
+		m.sw.hook("lock.answer", func() error {
+			m.sw.hook("lock.answer", nil)
+			mustLock(t, theirs, low, fs.LockGranted)
+			other = w.waitFor(ctxT(t), t, theirs, high)
+			return nil
+		})
+		mustUnlock(t, h, low)
+		must.Succeed(t, <-mine, <-other)
+		if got := w.heldRanges(); got != "0-19 write" {
+			t.Errorf("the leader has %q", got)
+		}
+	})
+}
+
+func TestWaitingRequest_FailsIfItsHandleLosesALock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		h, wanted := m.create("f"), rangeLock(1, fs.LockWrite, 10, 19)
+		theirs := w.mount(t, Config{}).open("f", rw)
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		mustLock(t, theirs, wanted, fs.LockGranted)
+		waiting := w.waitFor(ctxT(t), t, h, wanted)
+		m.lockTable.LoseFile(h.Ino())
+		mustUnlock(t, theirs, wanted)
+		mustBeErr(t, <-waiting, fs.ErrFenced)
+	})
+}
+
+// Otherwise the release could take away a lock that the owner has got again.
+func TestUnfinishedRelease_DelaysLaterRequests(t *testing.T) {
+	l := rangeLock(1, fs.LockWrite, 0, 9)
+	for name, release := range map[string]func(*testing.T, *mount, *Handle){
+		"unlock of a mount that is away": func(t *testing.T, m *mount, h *Handle) {
+			m.cutOff()
+			mustBeErr(t, errOf(h.Unlock(ctxT(t), l)), fs.ErrUnavailable)
+		},
+		"unlock of a killed process": func(t *testing.T, _ *mount, h *Handle) {
+			killed, kill := context.WithCancel(t.Context())
+			kill()
+			mustBeErr(t, errOf(h.Unlock(killed, l)), context.Canceled)
+		},
+		"downgrade": func(t *testing.T, _ *mount, h *Handle) {
+			mustLock(t, h, rangeLock(1, fs.LockRead, 0, 9), fs.LockGranted)
+		},
+	} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{})
+			m := w.mount(t, Config{OpTimeout: time.Second})
+			h := m.create("f")
+			w.openElsewhere(t, "f")
+			mustLock(t, h, l, fs.LockGranted)
+			m.sw.set("lock", fs.ErrUnavailable)
+			release(t, m, h)
+			short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			defer cancel()
+			mustBeErr(t, m.lockTable.AwaitClosed(short, h.Ino()), fs.ErrUnavailable)
+			m.sw.set("*", nil)
+			m.sw.set("lock", nil)
+			must.Succeed(t, m.lockTable.AwaitClosed(ctxT(t), h.Ino()))
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"context"
 	"encoding/binary"
 	"slices"
 	"sync"
@@ -275,6 +276,33 @@ func TestMapping_KeepsTheDelegationUntilStoresAreShared(t *testing.T) {
 		if calls > 0 {
 			t.Error("the delegation is returned")
 		}
+	})
+}
+
+// The other mount has a lease on the file, but has not opened it.
+func TestMapping_ReadUnderASharedLeaseIsWrittenBackAtUnlock(t *testing.T) {
+	mappers(t, 1, func(t *testing.T, w *world, _ []*mount, all []*mapper) {
+		k := all[0]
+		k.h.mustFlush(t)
+		must.Get(w.leased(t, Config{}).Getattr(ctxT(t), k.h.Ino()))
+		if k.locked(1, 0, func() { k.add(0) }); k.pages[0].dirty {
+			t.Error("the store is still in the kernel")
+		}
+	})
+}
+
+func TestMapping_KeepsTheLockUntilOthersHaveDroppedTheirPages(t *testing.T) {
+	mappers(t, 2, func(t *testing.T, _ *world, _ []*mount, all []*mapper) {
+		h, l := all[0].h, rangeLock(1, fs.LockWrite, 0, 0)
+		mustLock(t, h, l, fs.LockGranted)
+		_ = all[1].load(0)
+		all[1].pages[0].lock <- struct{}{} // so the other kernel cannot drop the page
+		must.Get(h.WritePages(ctxT(t), pattern(1, mapped.PageSize), 0))
+		short, cancel := context.WithTimeout(ctxT(t), time.Second)
+		defer cancel()
+		_, err := h.Unlock(short, l)
+		<-all[1].pages[0].lock
+		mustBeErr(t, err, fs.ErrUnavailable)
 	})
 }
 

@@ -1,17 +1,22 @@
 package locktable
 
 import (
+	"slices"
 	"testing"
 
 	"dfs/fs"
 	"dfs/fs/vfs/session"
 )
 
-// handle is a Handle that remembers whether it has lost a lock.
-type handle struct{ lost bool }
+// handle is a Handle that remembers whether it has lost a lock, and counts its owners.
+type handle struct {
+	lost   bool
+	owners int
+}
 
-func (*handle) Ino() fs.Ino { return 1 }
-func (h *handle) LoseLock() { h.lost = true }
+func (*handle) Ino() fs.Ino              { return 1 }
+func (h *handle) CountOwners(change int) { h.owners += change }
+func (h *handle) LoseLock()              { h.lost = true }
 
 // grant makes a call whose reply grants l.
 func grant(t *Table, generation uint64, s *session.Session, o *Owner, h Handle, l *fs.Lock) (counts bool) {
@@ -138,5 +143,150 @@ func TestDelegation_DoesNotCountOnceItsUnpinIsSent(t *testing.T) {
 	table.Unpinning(1, []fs.Ino{3})
 	if _, after := table.Decide(o, &call, ignore); !before || after {
 		t.Errorf("the mount decides before the unpin: %t; after it: %t", before, after)
+	}
+}
+
+func bytesOf(owner uint64, t fs.LockType, start, end uint64) *fs.Lock {
+	return &fs.Lock{Ino: 1, Kind: fs.LockRange, Owner: owner, Type: t, Start: start, End: end}
+}
+
+// answer makes a call for l that gets the reply a.
+func answer(t *Table, s *session.Session, o *Owner, h Handle, l *fs.Lock, a fs.LockAnswer) *Call {
+	generation, _ := t.Generation()
+	c := t.BeginCall(fs.LockCall{Action: fs.LockTry, Lock: *l})
+	defer t.EndCall(c)
+	t.Accept(generation, s, o, c, &a, func(state fs.LockState) {
+		if state == fs.LockGranted {
+			t.Grant(o, h, l)
+		}
+	})
+	return c
+}
+
+// writeLocked returns a table in which owner 1 has a write lock on the bytes 0 to 9.
+func writeLocked(delegated bool) (*Table, *session.Session, *Owner, *handle) {
+	table, s, h, l := New(), &session.Session{}, &handle{}, bytesOf(1, fs.LockWrite, 0, 9)
+	o := table.Use(l)
+	answer(table, s, o, h, l, fs.LockAnswer{State: fs.LockGranted, Delegated: delegated})
+	return table, s, o, h
+}
+
+func TestClose_ReleasesLocksWithTheirLastHandle(t *testing.T) {
+	table, s, o, first := writeLocked(false)
+	second, third := &handle{}, &handle{}
+	grant(table, 0, s, o, second, bytesOf(1, fs.LockWrite, 20, 29))
+	grant(table, 0, s, o, third, bytesOf(1, fs.LockWrite, 30, 39))
+	if owners := table.Close(first); owners != nil || first.owners != 0 {
+		t.Errorf("%d owners lose their locks, and the handle counts %d", len(owners), first.owners)
+	}
+	table.Remove(o, 0, fs.LockEnd)
+	if table.Close(second); second.owners != 0 {
+		t.Errorf("after an unlock, a closed handle counts %d owners", second.owners)
+	}
+}
+
+func TestLocks_BelongToOneSession(t *testing.T) {
+	table, s, o, h := writeLocked(false)
+	other := &session.Session{}
+	if grant(table, 0, other, o, h, bytesOf(1, fs.LockWrite, 20, 29)) {
+		t.Error("the old lock passes to the next session")
+	}
+	if table.EndSession(other) || h.lost {
+		t.Error("the lock ends with another session")
+	}
+	generation, _ := table.Generation()
+	if !table.EndSession(s) || !h.lost {
+		t.Error("the lock outlives its session")
+	}
+	if grant(table, generation, s, o, h, bytesOf(1, fs.LockWrite, 20, 29)) {
+		t.Error("a late grant counts after the end of its session")
+	}
+}
+
+func TestLoseFile_CountsAsALoss(t *testing.T) {
+	table, _, o, h := writeLocked(false)
+	if table.LoseFile(1); table.Losses() != 1 || !h.lost || table.Holds(o, 0, 9) {
+		t.Errorf("%d losses; the handle fails: %v", table.Losses(), h.lost)
+	}
+}
+
+func TestOpenElsewhere_ReachesAllOwnersAndOutlastsARefusal(t *testing.T) {
+	table, s, o, h := writeLocked(false)
+	l := bytesOf(2, fs.LockWrite, 20, 29)
+	answer(table, s, table.Use(l), h, l, fs.LockAnswer{State: fs.LockGranted, OpenElsewhere: true})
+	answer(table, s, o, h, bytesOf(1, fs.LockWrite, 20, 29), fs.LockAnswer{State: fs.LockBusy})
+	if _, shared := table.HoldsWrite(o, 0, 9); !shared {
+		t.Error("the first owner's unlock would leave its stores in the kernel")
+	}
+}
+
+func TestRefusedDowngrade_LosesTheLockWhateverOtherRequestsDo(t *testing.T) {
+	table, s, o, h := writeLocked(false)
+	lower, beside := bytesOf(1, fs.LockRead, 0, 9), bytesOf(1, fs.LockRead, 0, 19)
+	table.Requesting(o, lower)
+	table.Requesting(o, beside)
+	table.Reclaim(s)
+	table.Requested(o, bytesOf(1, fs.LockWrite, 30, 39), true)
+	if table.Requested(o, lower, false); !h.lost {
+		t.Error("the program relies on a write lock that the leader was not told of")
+	}
+}
+
+func TestDelegation_DoesNotCountWhileAnotherThreadsDowngradeIsInDoubt(t *testing.T) {
+	table, s, o, h := writeLocked(false)
+	table.Requesting(o, bytesOf(1, fs.LockRead, 0, 9))
+	answer(table, s, o, h, bytesOf(1, fs.LockWrite, 20, 29), fs.LockAnswer{State: fs.LockGranted, Delegated: true})
+	if here, _ := table.Delegated(1); here {
+		t.Error("the mount decides")
+	}
+}
+
+func TestReclaim_CountsADowngradeThatReturnsTheDelegation(t *testing.T) {
+	table, s, o, _ := writeLocked(true)
+	lower := bytesOf(1, fs.LockRead, 0, 19)
+	table.Requesting(o, lower)
+	c := table.BeginCall(fs.LockCall{Action: fs.LockWait, Lock: *lower})
+	if all := table.Reclaim(s); all.Seq != c.Seq || len(all.Locks) != 1 || all.Locks[0].Type != fs.LockRead {
+		t.Errorf("reported after call %d: %+v", c.Seq, all)
+	}
+}
+
+func TestDelegation_IsNotUsedOnceItMayHaveEnded(t *testing.T) {
+	for name, end := range map[string]func(*Table, *session.Session){
+		"recall":         func(table *Table, _ *session.Session) { table.Recalled(1) },
+		"new stream":     func(table *Table, s *session.Session) { table.Reclaim(s) },
+		"end of session": func(table *Table, s *session.Session) { table.EndSession(s) },
+	} {
+		table, s, o, _ := writeLocked(true)
+		end(table, s)
+		if _, ok := table.Decide(o, &fs.LockCall{Action: fs.LockTry, Lock: o.All()}, func(fs.LockState) {}); ok {
+			t.Errorf("%s: the mount decides", name)
+		}
+	}
+}
+
+func TestDelegation_LeavesCancellationsToTheLeader(t *testing.T) {
+	table, _, o, _ := writeLocked(true)
+	if _, ok := table.Decide(o, &fs.LockCall{Action: fs.LockCancel, Lock: o.All()}, func(fs.LockState) {}); ok {
+		t.Error("the mount decides")
+	}
+}
+
+func TestDelegation_IsReturnedUntilItsKeepaliveIsAcknowledged(t *testing.T) {
+	table, _, o, _ := writeLocked(true)
+	table.Unpinning(5, []fs.Ino{1})
+	table.Acknowledged(4)
+	if c := table.BeginCall(fs.LockCall{Lock: o.All()}); c.Returns == 0 {
+		t.Error("a call does not return the delegation")
+	}
+}
+
+// Otherwise the leader forgets the reply to the first call, or refuses to execute it.
+func TestCall_ListsThoseInFlight(t *testing.T) {
+	table := New()
+	first := table.BeginCall(fs.LockCall{})
+	table.EndCall(table.BeginCall(fs.LockCall{}))
+	if c := table.BeginCall(fs.LockCall{}); !slices.Equal(c.Open, []uint64{first.Seq}) {
+		t.Errorf("it lists %v", c.Open)
 	}
 }
