@@ -84,8 +84,9 @@ type Removal struct {
 // Remove calls r.Propose if the user may remove the whole tree at that moment. Otherwise it returns
 // the refusal; see fs.RemoveTree. The check ends with ctx.
 func (g *Gate) Remove(ctx context.Context, r *Removal) error {
+	var settled []fs.Ino
 	for range checkTries {
-		done, err := g.tryRemove(ctx, r)
+		done, err := g.tryRemove(ctx, r, &settled)
 		if err != nil && ctx.Err() != nil {
 			return fmt.Errorf("the check of the tree takes too long: %w", fs.ErrBusy)
 		}
@@ -96,7 +97,9 @@ func (g *Gate) Remove(ctx context.Context, r *Removal) error {
 	return fmt.Errorf("the tree keeps changing: %w", fs.ErrBusy)
 }
 
-func (g *Gate) tryRemove(ctx context.Context, r *Removal) (done bool, err error) {
+// tryRemove checks the tree once. settled has the directories that the last attempt has settled. A
+// refusal counts only if it rests on these, because another mount may have emptied or opened one.
+func (g *Gate) tryRemove(ctx context.Context, r *Removal, settled *[]fs.Ino) (done bool, err error) {
 	c := g.begin(r.Op.By.Root)
 	defer g.end(c)
 	var top fs.Ino
@@ -105,12 +108,16 @@ func (g *Gate) tryRemove(ctx context.Context, r *Removal) (done bool, err error)
 		top, dirs, err = v.MayRemoveTree(r.Op, ctx.Err)
 		return err
 	})
+	inDoubt := (errors.Is(err, fs.ErrAccess) || errors.Is(err, fs.ErrPermission)) && !slices.Equal(dirs, *settled)
+	if *settled = dirs; inDoubt {
+		err = nil
+	}
 	for part := range slices.Chunk(dirs, fs.TxOpsMax) {
 		if err == nil {
 			err = r.Settle(ctx, part)
 		}
 	}
-	if err != nil {
+	if err != nil || inDoubt {
 		return false, err
 	}
 	g.proposing.Lock()

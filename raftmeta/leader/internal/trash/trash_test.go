@@ -357,6 +357,28 @@ func TestTrash_CountsAsReclaimableUnlessAManualSnapshotMayHaveIt(t *testing.T) {
 	want(0)
 }
 
+func TestGate_RefusesOnlyAfterOtherMountsHaveCommitted(t *testing.T) {
+	w, g, proposed := newWorld(t), &Gate{}, false
+	w.commit(&fs.Setattr{Ino: fs.RootIno, Set: fs.SetMode, Mode: 0o777})
+	closed := w.make(w.make(fs.RootIno, "top", fs.TypeDir, 0o755, 7), "closed", fs.TypeDir, 0o755, 8)
+	w.make(closed, "file", fs.TypeRegular, 0o644, 8)
+	journal := []fs.Op{&fs.Unlink{Parent: closed, Name: "file"}}
+	err := g.Remove(t.Context(), &Removal{
+		Op:    &fs.RemoveTree{Parent: fs.RootIno, Name: "top", By: fs.Remover{UID: 7}},
+		Local: w.Local,
+		Settle: func(_ context.Context, dirs []fs.Ino) error {
+			if journal != nil && slices.Contains(dirs, closed) {
+				g.Pass(w.tx(journal...), func() { w.commit(journal...) })
+				journal = nil
+			}
+			return nil
+		},
+		Propose: func() { proposed = true }})
+	if err != nil || !proposed {
+		t.Errorf("%v, proposed %v", err, proposed)
+	}
+}
+
 func TestGate_RemovesNoTreeWhoseCheckDoesNotEnd(t *testing.T) {
 	for _, cause := range []string{"changes", "time"} {
 		w, g := newWorld(t), &Gate{}
