@@ -50,6 +50,22 @@ func TestDamagedCopy_StaysListedWhileTheMetadataIsOld(t *testing.T) {
 	}
 }
 
+func TestCopyThatHasMovedAway_DoesNotCountAsHealedWhileTheMetadataIsOld(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"]
+	w.settle()
+	before := w.end()
+	w.decide(&command.SetReplicas{Blob: id, Remove: []fs.NodeID{"b"}})
+	must.Succeed(t, n.disk.Delete(t.Context(), []fs.BlobID{id}))
+	n.restart()
+	n.apply(before)
+	must.Succeed(t, n.keeper.inspectOnce(t.Context()))
+	if healed := n.keeper.env.Counters.Healed.Load(); healed != 0 || !n.intact(id) {
+		t.Errorf("%d copies count as healed; the node has a copy: %v", healed, n.intact(id))
+	}
+}
+
 func TestUnreadableBlob_ConfirmsNoReplica(t *testing.T) {
 	w := newWorld(t, "a", "b", "c")
 	defer w.close()

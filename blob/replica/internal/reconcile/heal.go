@@ -42,6 +42,10 @@ func (in *Inspector) healOrRecord(ctx context.Context, id fs.BlobID, fault error
 	switch {
 	case err == nil && !healed:
 		// The metadata may be old, so only an inspection removes the copy from the list.
+	case err == nil && errors.Is(fault, fs.ErrNotExist) && in.mayBeDeleted(ctx, id):
+		// Old metadata lists copies that have moved away since. Their absence is no sign of a bad disk.
+		in.Damage.Remove(id)
+		in.again.Store(true)
 	case err == nil:
 		in.Damage.Remove(id)
 		in.countHeal(fault)
