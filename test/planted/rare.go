@@ -219,4 +219,11 @@ var rareFaults = []fault{
 	{"balancing by zone moves blobs between zones", test{"./blob/replica/internal/repair", "TestBalancing_ByZone"}, []edit{
 		{"blob/replica/internal/repair/balance.go", "from.group == to.group && ", ""},
 	}},
+	{"a tree's removal is refused before other mounts have committed",
+		test{"./raftmeta/leader/internal/trash", "TestGate_RefusesOnlyAfter"}, []edit{
+			{"raftmeta/leader/internal/trash/gate.go", "!slices.Equal(dirs, *settled)", "false"},
+		}},
+	{"a copy that only old metadata lists counts as healed", test{"./blob/replica", "TestCopyThatHasMovedAway"}, []edit{
+		{"blob/replica/internal/reconcile/heal.go", "case err == nil && errors.Is(fault, fs.ErrNotExist) &&", "case false &&"},
+	}},
 }

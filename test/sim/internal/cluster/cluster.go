@@ -33,6 +33,8 @@ type Config struct {
 	LeaseBytes     int64 // see leader.Config
 	// Applied is called after each command that has succeeded, and once for each transaction.
 	Applied func(command.Command, *state.Reply)
+	// Elects is called just before each term but the first; it may be nil.
+	Elects func()
 	// Nodes takes the place of Store; it may be nil.
 	Nodes Nodes
 }
@@ -200,6 +202,9 @@ func (c *Cluster) Failover() {
 	c.NoteDelay(nil, max(unaware, election)+retryDelay)
 	if retry.Sleep(c.life, election) == nil {
 		c.Notef("led", "term %d begins", old.number+1)
+		if c.cfg.Elects != nil {
+			c.cfg.Elects()
+		}
 		c.elect(old.number + 1)
 	}
 }

@@ -14,7 +14,7 @@ type handle struct {
 	*vfs.Handle
 	id         uint64
 	session    fs.SessionID // under which the open began
-	suspended  model.Moment // when that session was first suspended afterwards; 0: never
+	unknown    model.Moment // since when the leader need not know of it, because of a suspension; 0: never
 	appends    bool
 	temporary  bool
 	broken     bool // a call has failed in a way that lasts

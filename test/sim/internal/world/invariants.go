@@ -127,7 +127,7 @@ func (m *mount) reliesOnPin(h *handle) bool {
 		return false
 	}
 	// The leader need not know of a file that others remove during a suspension.
-	return m.hiddenSince(h.session) == 0 && !m.wasOpenInSuspension(h) || opened < removed && removed < h.suspended
+	return m.hiddenSince(h.session) == 0 && !m.wasOpenInSuspension(h) || opened < removed && removed < h.unknown
 }
 
 // linger keeps a file open beyond its removal, for as long as the leader may need to delete it or its

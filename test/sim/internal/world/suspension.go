@@ -36,8 +36,12 @@ func (w *world) suspended(cmd *command.Suspend) {
 		}
 		m.noteCause()
 		m.recovers.Announce()
+		unknown := w.tick()
+		if m.attached < w.elected { // this leader has never learned its pins
+			unknown = w.elected
+		}
 		for _, h := range m.handles {
-			h.suspended = cmp.Or(h.suspended, w.tick())
+			h.unknown = cmp.Or(h.unknown, unknown)
 		}
 		w.suspensions[s.ID] = &suspension{record: s, began: time.Now(), since: w.tick(), changed: map[fs.Ino]bool{}}
 	}

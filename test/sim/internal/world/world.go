@@ -55,6 +55,7 @@ type world struct {
 
 	mappedFile fs.Ino
 	orphaned   map[fs.Ino]model.Moment // when each file lost its last name
+	elected    model.Moment            // when the leader last changed
 	deletions  []deletion
 
 	largest      uint64  // the most bytes that a file has used
@@ -154,6 +155,7 @@ func (w *world) form(env *cluster.Env) {
 func (w *world) formCluster(env *cluster.Env) {
 	cfg := cluster.Config{Trash: w.plan.Has(trash), SessionTimeout: w.sessionTimeout(),
 		Level: either(w, oldLevel, 1+w.plan.Seed%(state.NewestLevel-1), state.NewestLevel), Applied: w.applied}
+	cfg.Elects = func() { w.elected = w.tick() }
 	cfg.LeaseBytes = either(w, smallCaches, int64(w.plan.Seed%3)*500, 0) // the default, or a few leases
 	if !w.plan.Has(manyNodes) {
 		w.Cluster = cluster.New(w.life, env, cfg)
