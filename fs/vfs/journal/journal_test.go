@@ -53,3 +53,24 @@ func TestBatch_IsFullByItsSizeToo(t *testing.T) {
 		t.Errorf("it took %d values of 64 KiB", len(b.Ops))
 	}
 }
+
+func TestExchange_ChangesBothFiles(t *testing.T) {
+	b, op := new(Batch), &fs.Rename{Parent: 1, Name: "a", NewParent: 1, NewName: "b", Flags: fs.RenameExchange, Time: 5}
+	b.Add(op, &fs.Result{Attr: fs.Attr{Ino: 10, Nlink: 1}, Replaced: fs.Attr{Ino: 11, Nlink: 1}})
+	if ctimes := Ctimes([]*Batch{b}); !slices.Equal(ctimes[10], []fs.Time{5}) || !slices.Equal(ctimes[11], []fs.Time{5}) {
+		t.Errorf("the ctimes are %v", ctimes)
+	}
+	if _, inos := b.Drop(op); !slices.Equal(inos, []fs.Ino{1, 10, 11}) {
+		t.Errorf("its loss invalidates the inodes %v", inos)
+	}
+}
+
+func TestDirsLosingNames_AreThoseThatLoseACommittedName(t *testing.T) {
+	got := DirsLosingNames([]*Batch{batchOf(
+		&fs.Unlink{Parent: 1, Name: "old"}, &fs.Create{Ino: 10, Parent: 1, Name: "new"},
+		&fs.Create{Ino: 11, Parent: 2, Name: "new"}, &fs.Unlink{Parent: 2, Name: "new"},
+		&fs.Rename{Parent: 3, Name: "old", NewParent: 4, NewName: "a"}, &fs.Rename{Parent: 4, Name: "a", NewParent: 5, NewName: "b"})})
+	if !got[1] || got[2] || !got[3] || !got[5] {
+		t.Errorf("got %v", got)
+	}
+}

@@ -1,8 +1,10 @@
 package mapped
 
 import (
+	"bytes"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"dfs/fs"
@@ -135,5 +137,98 @@ func TestPages_OfAFencedSessionAreNotWrittenBackByTheNextProcess(t *testing.T) {
 	next.Restore(session.New(fs.Session{ID: 2}), &m.Save()[0])
 	if _, err := next.Changed(5, 0, []byte{1}); !errors.Is(err, fs.ErrFenced) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// readPage gives the kernel a page of file 5 that is full of ones.
+func readPage(m *Files, page uint64, r Read) {
+	defer m.BeginRead(5, r.Moment)()
+	r.Off, r.Length, r.Data = page*PageSize, PageSize, [][]byte{ones(1)}
+	m.Given(5, &r)
+}
+
+func ones(pages int) []byte { return bytes.Repeat([]byte{1}, pages*PageSize) }
+
+func wantChanged(t *testing.T, m *Files, p []byte, want ...fs.Range) {
+	t.Helper()
+	if got, err := m.Changed(5, 0, p); err != nil || !slices.Equal(got, want) {
+		t.Errorf("%v is written back, want %v: %v", got, want, err)
+	}
+}
+
+func TestPage_OutlastsARemovalThatBeganBeforeItsRead(t *testing.T) {
+	m := NewFiles()
+	readPage(m, 0, Read{Moment: 2})
+	readPage(m, 1, Read{Moment: 1, Covered: true}) // it has waited in a queue
+	if m.Dropped(5, 2); !m.MayBeStale(5) {
+		t.Error("the page without a lease counts as current")
+	}
+	wantChanged(t, m, ones(1))
+}
+
+func TestPageThatIsReadAgainAlone_HasNoOldTwin(t *testing.T) {
+	m := NewFiles()
+	readPage(m, 0, Read{})
+	readPage(m, 0, Read{Alone: true})
+	wantChanged(t, m, ones(1), fs.Range{To: PageSize})
+}
+
+func TestWriteBack_IsRefusedIfAnyOfItsPagesIs(t *testing.T) {
+	m := NewFiles()
+	readPage(m, 0, Read{})
+	readPage(m, 1, Read{Alone: true})
+	m.RefuseWithoutTwins(5)
+	m.AddTwins(5, ones(2)) // too late
+	if _, err := m.Changed(5, 0, ones(2)); !errors.Is(err, fs.ErrFenced) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestBytesOfAWrite_AreNoStoresInAnyOfItsPages(t *testing.T) {
+	m, written := NewFiles(), make([]byte, 2*PageSize)
+	readPage(m, 0, Read{})
+	readPage(m, 1, Read{})
+	m.Wrote(5, 0, written)
+	wantChanged(t, m, written)
+}
+
+func TestAddTwins_KeepsTheTwinsThatExist(t *testing.T) {
+	m := NewFiles()
+	readPage(m, 0, Read{})
+	m.AddTwins(5, make([]byte, PageSize))
+	wantChanged(t, m, ones(1))
+}
+
+func TestOldPage_KeepsItsStoresAroundTheNewestCall(t *testing.T) {
+	m := NewFiles()
+	readPage(m, 0, Read{Alone: true})
+	for i := range uint64(replacedMax) {
+		m.Replaced(5, (1+i)*PageSize, 1)
+	}
+	m.Replaced(5, 10, 10)
+	wantChanged(t, m, ones(1), fs.Range{To: 10}, fs.Range{From: 20, To: PageSize})
+}
+
+func TestNextProcess_KnowsTheTwinsAndTheStalePages(t *testing.T) {
+	m, next := NewFiles(), NewFiles()
+	readPage(m, 0, Read{})
+	if next.Restore(nil, &m.Save()[0]); !next.MayBeStale(5) {
+		t.Error("the page without a lease counts as current")
+	}
+	wantChanged(t, next, ones(1))
+}
+
+func TestPagesWithoutTwins_StayRefusedUnderTheNextProcess(t *testing.T) {
+	for name, refuse := range map[string]func(*Files, *session.Session){
+		"their session has ended": func(_ *Files, s *session.Session) { session.NewCurrent(s).Drop(s) },
+		"their lease is released": func(m *Files, _ *session.Session) { m.RefuseWithoutTwins(5) },
+	} {
+		m, next, s := NewFiles(), NewFiles(), session.New(fs.Session{ID: 1})
+		readPage(m, 0, Read{Session: s, Alone: true})
+		refuse(m, s)
+		next.Restore(session.New(fs.Session{ID: 2}), &m.Save()[0])
+		if _, err := next.Changed(5, 0, ones(1)); !errors.Is(err, fs.ErrFenced) {
+			t.Errorf("%s: got %v", name, err)
+		}
 	}
 }

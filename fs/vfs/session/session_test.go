@@ -153,3 +153,63 @@ func TestPins_AnUnpinIsNotOvertakenByTheReleaseOfItsLease(t *testing.T) {
 		t.Errorf("%d unpins, want %d", n, last)
 	}
 }
+
+func TestPins_OfANewStreamWaitForItsOwnAcknowledgements(t *testing.T) {
+	p := NewPins()
+	p.Acknowledged(9)
+	p.Reattached()
+	p.HoldUnreported(7)
+	p.TakeUnpins(1)
+	if p.TakeUnreported(); !p.IsUnreported(7) {
+		t.Error("the pin counts as reported by a keepalive that may never arrive")
+	}
+}
+
+func TestPins_AUserThatComesDuringAnUnpinIsReportedAfterFurtherKeepalives(t *testing.T) {
+	p := NewPins()
+	p.HoldAgain(7)
+	p.Release(7)
+	p.TakeUnpins(1)
+	p.HoldAgain(7)
+	p.TakeUnreported()
+	p.Acknowledged(1)
+	p.TakeUnpins(2)
+	if got := p.TakeUnreported(); len(got) != 1 {
+		t.Errorf("reported %v", got)
+	}
+}
+
+func TestTx_SaysWhatWasCommittedBeforeItsBlobWasStaged(t *testing.T) {
+	s := New(fs.Session{ID: 1})
+	s.NoteCommitted(5)
+	id := s.Begin()
+	s.NoteCommitted(9)
+	if tx := s.Tx(id, nil, []fs.BlobInfo{{}}); tx.StagedAfter != 5 {
+		t.Errorf("the blob was staged after %d", tx.StagedAfter)
+	}
+}
+
+func TestNextProcess_DoesNotRepeatATransactionThatBeganAfterTheHandover(t *testing.T) {
+	s := New(fs.Session{ID: 1})
+	next := Continue(s.Session, s.Used())
+	if late, first := s.Begin(), next.Begin(); first.Seq <= late.Seq {
+		t.Errorf("%v follows %v", first, late)
+	}
+}
+
+func TestCurrent_KeepsItsSessionIfAnEarlierOneIsDroppedAgain(t *testing.T) {
+	s := New(fs.Session{ID: 2})
+	if c := NewCurrent(s); c.Drop(New(fs.Session{ID: 1})) || c.Get() != s {
+		t.Error("the session is dropped")
+	}
+}
+
+func TestOrigins_TellHowTheLastSessionHasEnded(t *testing.T) {
+	for _, hadLocks := range []bool{false, true} {
+		o := NewOrigins()
+		o.End(hadLocks, 7)
+		if got, last := o.LastEnd(); got != hadLocks || last != 7 {
+			t.Errorf("with locks %t: got %t, %d", hadLocks, got, last)
+		}
+	}
+}

@@ -24,3 +24,46 @@ func TestWaitForSpace_GivesAMountThatIsBackItsTimeToFlush(t *testing.T) {
 		}
 	})
 }
+
+func TestUnflushedChange_IsLateBeforeItsReservationExpires(t *testing.T) {
+	for name, change := range map[string]func(*rig, *Inode){
+		"in the journal": func(r *rig, n *Inode) { r.rename(n, "f", "g") },
+		"in flight": func(r *rig, n *Inode) {
+			r.write(n, blobData, 0)
+			r.on("flush.prepare.before", func() error { return fs.ErrUnavailable })
+			r.startAll()
+		},
+	} {
+		runRig(t, name, func(t *testing.T, r *rig) {
+			change(r, r.createSynced("f"))
+			if time.Sleep(fs.ReservationLate + time.Millisecond); !r.IsLate() {
+				t.Error("the leader may give the space to another mount")
+			}
+		})
+	}
+}
+
+func TestReservations_EndWithTheSession(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		add := r.create("f").addition(1)
+		if !r.space.table.LearnAndTake(add, &fs.Reservation{Tree: 1, Bytes: 10}, time.Now().Add(time.Hour)) {
+			t.Fatal("there is no reservation")
+		}
+		if r.endSession(); r.space.table.Take(add) {
+			t.Error("the next session uses the reservation")
+		}
+	})
+}
+
+func TestReservation_IsNotUsedIfAQuotaHasChangedDuringItsRequest(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		setQuota := func(bytes uint64) error {
+			return r.cluster.SetQuota(fs.QuotaOf{}, &fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: bytes}})
+		}
+		add := r.createSynced("f").addition(1)
+		r.on("room", func() error { return setQuota(1 << 30) })
+		if _, granted, err := r.space.requestOnce(t.Context(), add, add, fs.Return{}); granted || err != nil {
+			t.Errorf("granted: %t, %v", granted, err)
+		}
+	})
+}

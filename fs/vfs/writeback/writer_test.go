@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -30,7 +31,10 @@ const waitMax = 10 * time.Second
 // rig is a Writer on a cluster of one node in memory. It flushes nothing because of its age.
 type rig struct {
 	*Writer
-	t *testing.T
+	t       *testing.T
+	cluster *memleader.Cluster
+	kernel  fakeKernel
+	steps   sync.Map // a func() error for some failpoints
 }
 
 func newRig(t *testing.T) *rig {
@@ -41,21 +45,23 @@ func newRig(t *testing.T) *rig {
 	t.Cleanup(cluster.Close)
 	store := memstore.New(memstore.Config{Node: "n1"})
 	const timeout = 10 * time.Second
-	r := &rig{t: t}
+	r, began := &rig{t: t, cluster: cluster}, time.Now()
 	group, log, mappings := tasks.New(t.Context()), slog.New(slog.DiscardHandler), mapped.NewFiles()
 	t.Cleanup(group.Cancel)
-	records := cache.New(cache.Config{LeasesMax: 1000, BytesMax: 1 << 20, Mappings: mappings, Logger: log})
-	c, err := client.Open(t.Context(), client.Config{Meta: cluster.Mount(nil), Cache: records,
+	records := cache.New(cache.Config{LeasesMax: 1000, BytesMax: 1 << 20, Mappings: mappings, Logger: log,
+		Boottime: func() time.Duration { return time.Hour + time.Since(began) }})
+	records.SetKernel(&r.kernel)
+	c, err := client.Open(t.Context(), client.Config{Meta: cluster.Mount(r.at), Cache: records, Faults: r.at,
 		Locks: locktable.New(), Tasks: group,
 		OpTimeout: timeout, Now: time.Now, Activity: func() fs.Activity { return fs.Activity{} }, Logger: log})
 	if err != nil {
 		t.Fatal(err)
 	}
 	r.Writer = New(Config{Client: c, Cache: records, Store: store, BlobCache: blobcache.New(0, nil),
-		Mappings: mappings, Tasks: group,
+		Mappings: mappings, Tasks: group, Faults: r.at,
 		DirtyMax: 1 << 20, BlobSize: fs.BlobMax, InlineMax: fs.InlineMax, OpTimeout: timeout, Now: time.Now, Logger: log})
 	c.Start(client.Hooks{CommitJournal: r.CommitJournal, EndSession: r.EndSession, Gone: r.Gone,
-		Flushed: r.Progress, Late: r.IsLate,
+		Flushed: r.Progress, Late: r.IsLate, AwaitLosses: r.AwaitLosses,
 		Recall: func([]fs.Ino) {}})
 	must.Happen(r.t, waitMax, "the journal may be used", func() bool { return records.Valid() && c.Nodes.AcceptJournal() })
 	return r
@@ -109,6 +115,8 @@ func TestLosses_AreKeptOnlyForFilesThatExist(t *testing.T) {
 		r.losses.Record(ino, losses.OfData, fs.ErrNoSpace, nil)
 		r.pruneIfDeleted(t.Context(), ino)
 	}
+	r.failOnce("getattr", fs.ErrUnavailable)
+	r.pruneIfDeleted(t.Context(), exists)
 	if got := r.losses.Inodes(); !slices.Equal(got, []fs.Ino{exists}) || r.useIfPresent(exists+1) != nil {
 		t.Errorf("the table has %v", got)
 	}
@@ -188,5 +196,61 @@ func TestWriteThatTimesOutWaitingForMemory_CanStillReleaseTheFile(t *testing.T) 
 	wr := write{n: n}
 	if err := wr.takeMemory(ctx, 5000); !errors.Is(err, context.DeadlineExceeded) || wr.yielded {
 		t.Errorf("%v, yielded %v", err, wr.yielded)
+	}
+}
+
+// The data of the ended session would hide what other mounts have written, and a job would miss its loss.
+func TestNextSession_BeginsAfterAllLossesAreRecorded(t *testing.T) {
+	for name, change := range map[string]func(context.Context, *rig, *Inode){
+		"data":      func(ctx context.Context, r *rig, n *Inode) { must.Get(n.Write(ctx, blobData, 0, false, 0)) },
+		"operation": func(ctx context.Context, r *rig, _ *Inode) { must.Get(r.Do(ctx, renameOp("f", "g"))) },
+	} {
+		runRig(t, name, func(t *testing.T, r *rig) {
+			ctx := losses.WithJob(t.Context(), 1)
+			change(ctx, r, r.createSynced("f"))
+			r.delayOnce("flush.decide.before", fs.ErrUnavailable)
+			r.startAll()
+			r.endSession()
+			r.wantErr(r.JobError(ctx), losses.ErrJob)
+		})
+	}
+}
+
+func TestRequestOfAnEndedSession_ChangesNothing(t *testing.T) {
+	touch := func(n *Inode) fs.Setattr { return fs.Setattr{Ino: n.ino, Set: fs.SetMtime, Mtime: 5, Time: 5} }
+	for name, change := range map[string]func(context.Context, *rig, *Inode) error{
+		"journal": func(ctx context.Context, r *rig, n *Inode) error {
+			_, _, err := r.Apply(ctx, new(touch(n)))
+			return err
+		},
+		"transaction": func(ctx context.Context, r *rig, n *Inode) error {
+			_, err := r.client.Transact(ctx, []fs.Op{new(touch(n))})
+			return err
+		},
+		"truncation": func(ctx context.Context, r *rig, n *Inode) error {
+			_, err := r.Setattr(ctx, fs.Setattr{Ino: n.ino, Set: fs.SetSize, Size: 1}, true)
+			return err
+		},
+		"pending attributes": func(ctx context.Context, _ *rig, n *Inode) error {
+			if _, ok := n.deferSetattr(ctx, touch(n)); ok {
+				return nil
+			}
+			return fs.ErrFenced
+		},
+		"write": func(ctx context.Context, _ *rig, n *Inode) error {
+			_, err := n.Write(ctx, []byte("x"), 0, false, 0)
+			return err
+		},
+		"direct write": func(ctx context.Context, _ *rig, n *Inode) error {
+			_, err := (&write{n: n}).writeDirect(ctx, []byte("x"), 0)
+			return err
+		},
+	} {
+		runRig(t, name, func(t *testing.T, r *rig) {
+			n, old := r.createSynced("f"), r.client.Begin(t.Context())
+			r.endSession()
+			r.write(n, []byte("of the next session"), 0)
+			r.wantErr(change(old, r, n), fs.ErrFenced)
+		})
 	}
 }

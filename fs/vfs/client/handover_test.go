@@ -1,0 +1,38 @@
+package client
+
+import (
+	"testing"
+
+	"dfs/fs"
+	"dfs/fs/internal/ledger"
+	"dfs/test/must"
+)
+
+func TestProcessAfterTwoCrashes_EndsBothSessionsOnceTheKernelHasDroppedItsCache(t *testing.T) {
+	withClient(t, func(t *testing.T, first *Client, _ *line) {
+		dead := []fs.Session{first.Session().Session, must.Get(first.openSession(t.Context())).Session}
+		alive := func() (n int) {
+			for _, s := range dead {
+				if _, err := first.meta.AllocInos(t.Context(), s, 1); err == nil {
+					n++
+				}
+			}
+			return n
+		}
+		c, aliveAtDrops := Continue(first.cfg, &ledger.Sessions{Abandoned: dead[:1:1], Latest: dead[1]}, nil), 0
+		c.hooks.AwaitDrops = func() { aliveAtDrops = alive() }
+		if must.Succeed(t, c.openNextSession(t.Context())); aliveAtDrops != 2 || alive() != 0 {
+			t.Errorf("%d sessions were alive during the drops, and %d are now", aliveAtDrops, alive())
+		}
+	})
+}
+
+func TestNextProcess_KnowsTheLimitsBeforeTheFirstEvent(t *testing.T) {
+	var before, next Nodes
+	var h ledger.Handover
+	before.update(&fs.Event{Nodes: []fs.NodeInfo{}, Limits: true})
+	before.Save(&h)
+	if next.Restore(&h); !next.Tight() {
+		t.Error("it would buffer writes without a reservation")
+	}
+}

@@ -1,0 +1,69 @@
+package client
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/internal/ledger"
+	"dfs/fs/vfs/session"
+	"dfs/test/must"
+)
+
+func TestRequestThatWaitsForASession_FailsIfLocksAreLostMeanwhile(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, _ *line) {
+		ctx := c.Begin(t.Context())
+		c.sessions.Drop(c.Session())
+		time.AfterFunc(time.Second, func() {
+			c.Origins.End(true, 0)
+			c.sessions.Set(session.New(fs.Session{ID: 9}))
+		})
+		if _, err := c.SessionFor(ctx); !errors.Is(err, fs.ErrFenced) {
+			t.Errorf("the error is %v", err)
+		}
+	})
+}
+
+func TestNextSession_IsNotUsedIfAnOpenFileIsNotPinned(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, _ *line) {
+		c.Pins.HoldAgain(fs.RootIno)
+		s := c.Session()
+		must.Succeed(t, c.meta.CloseSession(t.Context(), s.Session))
+		if err := c.prepareSession(t.Context(), s); !errors.Is(err, fs.ErrFenced) {
+			t.Errorf("the error is %v", err)
+		}
+	})
+}
+
+func TestNextSession_DoesNotAnswerTheSuspensionOfTheLast(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, l *line) {
+		l.attach = func(held fs.Held) {
+			if held.Work.Suspension != 0 {
+				t.Errorf("it attaches with %+v", held.Work)
+			}
+		}
+		c.suspension = 1
+		c.sessions.Drop(c.Session())
+		c.Start(c.hooks)
+		synctest.Wait()
+	})
+}
+
+func TestLocks_AreNamedAfterASuspensionUnlessTheLeaderHasTakenThem(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, l *line) {
+		s, locked := c.Session(), []fs.Ino(nil)
+		c.cfg.Locks.Restore(s, &ledger.Locks{Owners: []ledger.LockOwner{
+			{Held: []fs.Lock{{Ino: 7, Type: fs.LockWrite, End: 1}}}, {Held: []fs.Lock{{Ino: 8, Type: fs.LockWrite, End: 1}}}}}, nil)
+		c.handleEvent(s, &fs.Event{LostLocks: []fs.Ino{8}})
+		l.attach, c.suspension = func(held fs.Held) { locked = held.Work.Locked }, 1
+		if stream, err := c.attach(t.Context(), s); err == nil {
+			must.Succeed(t, stream.Close())
+		}
+		if !slices.Equal(locked, []fs.Ino{7}) {
+			t.Errorf("the locked files are %v", locked)
+		}
+	})
+}

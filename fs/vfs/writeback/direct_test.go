@@ -1,0 +1,67 @@
+package writeback
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"dfs/fs"
+	"dfs/test/must"
+)
+
+func TestDirectWrite_ComesAfterTheUnflushedData(t *testing.T) {
+	for name, direct := range map[string]func(*write, context.Context, []byte, uint64) (int, error){
+		"contended": (*write).writeIfContended, "without a reservation": (*write).writeThrough,
+	} {
+		runRig(t, name, func(t *testing.T, r *rig) {
+			n := r.createSynced("f")
+			r.write(n, blobData, 0)
+			r.delayOnce("flush.prepare.before", nil)
+			r.contend(n)
+			r.on("op.decide.before", func() error {
+				if n.IsUnflushed() {
+					t.Error("the direct write overtakes older data")
+				}
+				return nil
+			})
+			if must.Get(direct(&write{n: n}, t.Context(), contendedData, 0)); n.Attr().Size != uint64(len(contendedData)) {
+				t.Errorf("the size is %d", n.Attr().Size)
+			}
+		})
+	}
+}
+
+func TestContendedFile_IsWrittenUnderALeaseIfItIsMapped(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		r.contend(n)
+		r.cfg.Mappings.BeginRead(n.ino, 0)()
+		if must.Get(n.WriteUncached(t.Context(), contendedData, 0, 0)); !n.IsUnflushed() {
+			t.Error("the write was direct")
+		}
+	})
+}
+
+// A repetition could append twice.
+func TestDirectWrite_WithAnUnknownOutcomeIsNotRepeated(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		wr := write{n: r.createSynced("f")}
+		r.on("op.decide.after", func() error { return fs.ErrStillFlushing })
+		r.on("abort", func() error { return fs.ErrUnavailable })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := wr.writeThrough(ctx, []byte("x"), 0); err == nil || wr.unknown == nil {
+			t.Errorf("the error is %v, and the write may begin again", err)
+		}
+	})
+}
+
+// contendedData is large enough for a direct write.
+var contendedData = make([]byte, 256<<10)
+
+// contend begins to release the lease of a file as for another writer.
+func (r *rig) contend(n *Inode) {
+	r.cache.Contention().Granted(n.ino, time.Now(), time.Second)
+	r.cache.Contention().OtherWriter(n.ino)
+	r.releaseLease(n)
+}

@@ -1,0 +1,95 @@
+package writeback
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/vfs/internal/losses"
+	"dfs/test/must"
+)
+
+func TestFileWithLostData_GetsNoName(t *testing.T) {
+	exchange := renameOp("other", "f")
+	exchange.Flags = fs.RenameExchange
+	for name, give := range map[string]func(context.Context, *rig, *Inode) ([]fs.Result, error){
+		"with acquired leases": func(ctx context.Context, r *rig, _ *Inode) ([]fs.Result, error) {
+			return r.DoAcquired(ctx, renameOp("f", "other"))
+		},
+		"at the leader": func(ctx context.Context, r *rig, _ *Inode) ([]fs.Result, error) {
+			return r.transact(ctx, []fs.Op{renameOp("f", "other")})
+		},
+		"as the target of an exchange": func(ctx context.Context, r *rig, _ *Inode) ([]fs.Result, error) {
+			return r.Do(ctx, exchange)
+		},
+		"after a drain": func(ctx context.Context, _ *rig, n *Inode) ([]fs.Result, error) { return nil, n.DrainWhole(ctx) },
+	} {
+		runRig(t, name, func(t *testing.T, r *rig) {
+			n, _ := r.createSynced("f"), r.createSynced("other")
+			r.startDoomedWrite(n)
+			r.wantErr(n.Flush(t.Context()), errFinal)
+			_, err := give(t.Context(), r, n)
+			r.wantErr(err, errFinal)
+		})
+	}
+}
+
+func TestLink_IsNotCommittedIfTheDataInFlightIsLost(t *testing.T) {
+	for name, atLeader := range map[string]bool{"in the journal": false, "at the leader": true} {
+		runRig(t, name, func(t *testing.T, r *rig) {
+			n := r.createSynced("f")
+			r.startDoomedWrite(n)
+			needs, do := must.Get(r.PrepareName(t.Context(), n.ino)), r.doAcquired
+			r.cfg.WriteThrough = atLeader
+			_, err := do(t.Context(), needs, []fs.Op{&fs.Link{Ino: n.ino, Parent: fs.RootIno, Name: "g", Time: 1}})
+			if r.wantErr(errors.Join(err, r.Sync(t.Context())), errFinal); r.committed("g").Ino != 0 {
+				t.Error("the file has got the name")
+			}
+		})
+	}
+}
+
+// A quota may refuse such data, and then the rename must fail.
+func TestRename_WaitsForDataWithoutAReservation(t *testing.T) {
+	for name, meanwhile := range map[string]func(*rig, *Inode){
+		"dirty":     func(r *rig, n *Inode) { r.write(n, []byte("reserved"), 0) },
+		"in flight": func(r *rig, _ *Inode) { r.startAll() },
+	} {
+		runRig(t, name, func(t *testing.T, r *rig) {
+			n := r.createSynced("f")
+			r.write(n, blobData, 0)
+			n.unreserved = true
+			r.delayOnce("flush.prepare.before", fs.ErrQuota)
+			meanwhile(r, n)
+			_, err := r.PrepareName(t.Context(), n.ino)
+			r.wantErr(err, fs.ErrQuota)
+		})
+	}
+}
+
+func TestLostOperations_CountAsTheWorstLossOfEachInode(t *testing.T) {
+	got := kindsOfLoss([]fs.Op{&fs.Setattr{Ino: 5, Set: fs.SetSize}, &fs.Setattr{Ino: 5, Set: fs.SetMode},
+		&fs.Setattr{Ino: 6, Set: fs.SetMode}, &fs.Unlink{Parent: 7, Name: "f"}})
+	if got[5] != losses.OfData || got[6] != losses.OfMetadata || got[7] != losses.OfMetadata {
+		t.Errorf("the kinds are %v", got)
+	}
+}
+
+// Meanwhile the mount may have released its leases, and no revocation would drop the moved name.
+func TestSlowRenameAtTheLeader_DropsTheKernelsNames(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.createSynced("f")
+		r.cfg.WriteThrough = true
+		var drops int32
+		r.on("op.decide.after", func() error {
+			time.Sleep(2 * renameHold)
+			drops = r.kernel.names.Load()
+			return nil
+		})
+		if must.Get(r.Do(t.Context(), renameOp("f", "g"))); r.kernel.names.Load() == drops {
+			t.Error("the kernel keeps its names")
+		}
+	})
+}

@@ -1,0 +1,31 @@
+package writeback
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/fs"
+	"dfs/test/must"
+)
+
+func TestSuspendedSession_KeepsTheLeasesThatMayHaveWork(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		isMapped, changing := r.createSynced("mapped"), r.createSynced("changing")
+		r.cfg.Mappings.BeginRead(isMapped.ino, 0)()
+		defer must.Get(r.client.AwaitExclusive(t.Context(), changing.ino))()
+		r.releaseLease(changing)
+		if !r.hasWork(isMapped.ino) || !r.hasWork(changing.ino) {
+			t.Errorf("work of the mapped file: %t; of the changing one: %t", r.hasWork(isMapped.ino), r.hasWork(changing.ino))
+		}
+	})
+}
+
+func TestSuspendedSession_NamesTheBaseOfStoresWithoutALease(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		r.store(n, []byte("x"))
+		if got := r.Bases(nil); !slices.Equal(got, []fs.Base{{Ino: n.ino, Version: r.committed("f").Version}}) {
+			t.Errorf("the bases are %+v", got)
+		}
+	})
+}
