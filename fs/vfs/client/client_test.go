@@ -2,7 +2,12 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,19 +18,32 @@ import (
 	"dfs/fs/vfs/mapped"
 	"dfs/fs/vfs/tasks"
 	"dfs/raftmeta/memleader"
+	"dfs/test/arch"
 	"dfs/test/must"
 )
 
-// line is a connection to a cluster in memory. The functions that are not nil replace its methods.
+// line is a connection to a cluster in memory. If commit or abort is not nil, it replaces that call.
 type line struct {
 	fs.Meta
 	commit func() (*fs.TxResult, error)
 	abort  func() (*fs.TxResult, error)
 	attach func(fs.Held)
-	faults map[string]error
+	looked func()       // is called after each lookup
+	slept  atomic.Int64 // for how long the machine was suspended
+	faults sync.Map     // an error for some failpoints
 }
 
-func (l *line) at(step string) error { return l.faults[step] }
+func (l *line) at(step string) error {
+	if err, ok := l.faults.Load(step); ok {
+		return err.(error)
+	}
+	return nil
+}
+
+func (l *line) fail(step string, err error) {
+	must.Do(arch.CheckFailpoint(step))
+	l.faults.Store(step, err)
+}
 
 func (l *line) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	if l.commit != nil {
@@ -39,6 +57,13 @@ func (l *line) Abort(ctx context.Context, epoch fs.Epoch, id fs.TxID) (*fs.TxRes
 		return l.abort()
 	}
 	return l.Meta.Abort(ctx, epoch, id)
+}
+
+func (l *line) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, error) {
+	if l.looked != nil {
+		defer l.looked()
+	}
+	return l.Meta.Lookup(ctx, dir, name)
 }
 
 func (l *line) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Stream, error) {
@@ -55,8 +80,9 @@ func withClient(t *testing.T, test func(*testing.T, *Client, *line)) {
 		defer cluster.Close()
 		group, log, began := tasks.New(t.Context()), slog.New(slog.DiscardHandler), time.Now()
 		defer group.Cancel()
+		l := new(line)
 		records := cache.New(cache.Config{LeasesMax: 1000, BytesMax: 1 << 20, Mappings: mapped.NewFiles(), Logger: log,
-			Boottime: func() time.Duration { return time.Hour + time.Since(began) }})
+			Boottime: func() time.Duration { return time.Hour + time.Since(began) + time.Duration(l.slept.Load()) }})
 		records.SetHooks(cache.Hooks{IsOpen: func(fs.Ino) bool { return false }, Release: func(inos []fs.Ino) {
 			group.Go(func() {
 				for _, ino := range inos {
@@ -65,7 +91,7 @@ func withClient(t *testing.T, test func(*testing.T, *Client, *line)) {
 				records.FinishRelease(inos)
 			})
 		}, FlushStores: func(fs.Ino) {}})
-		l := &line{Meta: cluster.Mount(nil)}
+		l.Meta = cluster.Mount(l.at)
 		c := must.Get(Open(t.Context(), Config{Meta: l, Cache: records, Locks: locktable.New(), Tasks: group, Faults: l.at,
 			OpTimeout: 10 * time.Second, Now: time.Now, Activity: func() fs.Activity { return fs.Activity{} }, Logger: log}))
 		c.hooks = Hooks{CommitJournal: func(context.Context, ...fs.Ino) error { return nil },
@@ -80,7 +106,7 @@ func startWithFile(t *testing.T, c *Client) fs.Attr {
 	c.Start(c.hooks)
 	synctest.Wait()
 	ino := must.Get(c.NewIno(t.Context()))
-	must.Get(c.Transact(t.Context(), []fs.Op{&fs.Create{Ino: ino, Parent: fs.RootIno, Name: "f", Type: fs.TypeRegular, Mode: 0o644}}))
+	must.Get(c.Transact(t.Context(), []fs.Op{&fs.Create{Ino: ino, Parent: fs.RootIno, Name: "f", Type: fs.TypeRegular}}))
 	a := must.Get(c.Getattr(t.Context(), ino))
 	if _, cached := c.cache.Cached(ino); !cached {
 		t.Fatal("the file is not cached")
@@ -100,6 +126,72 @@ func TestLayout_OfWhichAPartIsCachedSaysWhereItContinues(t *testing.T) {
 		must.Get(c.FetchLayoutAround(t.Context(), write.Ino, fs.Range{From: fs.BlobMax, To: fs.BlobMax + 1}))
 		if got := must.Get(c.Layout(t.Context(), write.Ino, fs.BlobMax)); got.More == 0 {
 			t.Errorf("the file ends after %d of %d extents", len(got.Extents), len(write.Extents))
+		}
+	})
+}
+
+// The leader would reply with the state before the journal.
+func TestRead_CommitsTheJournalOfItsInodeFirst(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, _ *line) {
+		const ino = 7
+		errJournal, ctx := errors.New("the journal is lost"), t.Context()
+		c.hooks.CommitJournal = func(_ context.Context, inos ...fs.Ino) error {
+			if slices.Contains(inos, ino) {
+				return errJournal
+			}
+			return nil
+		}
+		_, _, leased := c.LeasedAttr(ctx, ino)
+		for name, err := range map[string]error{
+			"LeasedAttr":    leased,
+			"Readlink":      errOf(c.Readlink(ctx, ino)),
+			"Listxattr":     errOf(c.Listxattr(ctx, ino)),
+			"Walk":          errOf(c.Walk(ctx, ino, 0, 1, fs.Walk{})),
+			"ReaddirSorted": errOf(c.ReaddirSorted(ctx, ino, "", 1)),
+		} {
+			if !errors.Is(err, errJournal) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	})
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+func TestLookupsThatFail_DoNotMakeANameLookAbsent(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, l *line) {
+		startWithFile(t, c)
+		c.cache.Invalidate([]fs.Ino{fs.RootIno})
+		synctest.Wait()
+		must.Get(c.Getattr(t.Context(), fs.RootIno))
+		l.fail("readdir", fs.ErrUnavailable)
+		for i := range 20 { // enough for a look-ahead
+			_, _, _ = c.Lookup(t.Context(), fs.RootIno, fmt.Sprint(i))
+		}
+		l.fail("lookup", fs.ErrUnavailable)
+		for range 2 {
+			if _, _, err := c.Lookup(t.Context(), fs.RootIno, "f"); !errors.Is(err, fs.ErrUnavailable) {
+				t.Errorf("the error is %v", err)
+			}
+		}
+	})
+}
+
+func TestReadOnlyCertificate_AllowsNoChange(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, _ *line) {
+		c.latest.Load().ReadOnly = true
+		if err := c.MayChange(); !errors.Is(err, fs.ErrReadOnly) {
+			t.Errorf("the error is %v", err)
+		}
+	})
+}
+
+func TestLookup_SaysIfItsReplyMayLackAChangeOfThisMount(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, l *line) {
+		ino := startWithFile(t, c).Ino
+		l.looked = func() { c.cache.Invalidate([]fs.Ino{ino}) }
+		if _, valid, err := c.FetchName(t.Context(), fs.RootIno, "f"); err != nil || !valid.Outdated {
+			t.Errorf("got %+v, %v", valid, err)
 		}
 	})
 }

@@ -32,8 +32,8 @@ func TestNextSession_IsNotUsedIfAnOpenFileIsNotPinned(t *testing.T) {
 		c.Pins.HoldAgain(fs.RootIno)
 		s := c.Session()
 		must.Succeed(t, c.meta.CloseSession(t.Context(), s.Session))
-		if err := c.prepareSession(t.Context(), s); !errors.Is(err, fs.ErrFenced) {
-			t.Errorf("the error is %v", err)
+		if err := c.prepareSession(t.Context(), s); !errors.Is(err, fs.ErrFenced) || len(c.abandoned) != 1 {
+			t.Errorf("the error is %v, and %d sessions are to be ended", err, len(c.abandoned))
 		}
 	})
 }
@@ -56,7 +56,8 @@ func TestLocks_AreNamedAfterASuspensionUnlessTheLeaderHasTakenThem(t *testing.T)
 	withClient(t, func(t *testing.T, c *Client, l *line) {
 		s, locked := c.Session(), []fs.Ino(nil)
 		c.cfg.Locks.Restore(s, &ledger.Locks{Owners: []ledger.LockOwner{
-			{Held: []fs.Lock{{Ino: 7, Type: fs.LockWrite, End: 1}}}, {Held: []fs.Lock{{Ino: 8, Type: fs.LockWrite, End: 1}}}}}, nil)
+			{Held: []fs.Lock{{Ino: 7, Type: fs.LockWrite, End: 1}}},
+			{Held: []fs.Lock{{Ino: 8, Type: fs.LockWrite, End: 1}}}}}, nil)
 		c.handleEvent(s, &fs.Event{LostLocks: []fs.Ino{8}})
 		l.attach, c.suspension = func(held fs.Held) { locked = held.Work.Locked }, 1
 		if stream, err := c.attach(t.Context(), s); err == nil {
@@ -64,6 +65,18 @@ func TestLocks_AreNamedAfterASuspensionUnlessTheLeaderHasTakenThem(t *testing.T)
 		}
 		if !slices.Equal(locked, []fs.Ino{7}) {
 			t.Errorf("the locked files are %v", locked)
+		}
+	})
+}
+
+func TestNextSession_BeginsWithoutAnOpenFileThatHasLeftTheSubtree(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, l *line) {
+		var gone fs.Ino
+		c.hooks.Gone = func(ino fs.Ino) { gone = ino }
+		c.Pins.HoldAgain(7)
+		l.fail("pin", fs.ErrAccess)
+		if err := c.prepareSession(t.Context(), c.Session()); err != nil || gone != 7 {
+			t.Errorf("inode %d is gone: %v", gone, err)
 		}
 	})
 }

@@ -20,9 +20,14 @@ func TestCommit_StaysInDoubtIfALaterAttemptIsNotSent(t *testing.T) {
 		defer commit.End()
 		l.commit = unavailable
 		commit.Try(t.Context())
-		l.faults = map[string]error{"op.decide.before": fs.ErrUnavailable}
+		l.fail("op.decide.before", fs.ErrUnavailable)
 		if o := commit.Try(t.Context()); !o.InDoubt {
 			t.Errorf("the outcome is %+v", o)
+		}
+		l.faults.Clear()
+		l.commit = func() (*fs.TxResult, error) { return &fs.TxResult{Err: fs.CodeFenced}, nil }
+		if o := commit.Try(t.Context()); !o.InDoubt {
+			t.Errorf("after the end of the session, the outcome is %+v", o)
 		}
 	})
 }
@@ -80,4 +85,22 @@ func TestQuotaError_IsNotReturnedIfTheSecondAttemptMayBeCommitted(t *testing.T) 
 			t.Errorf("the error is %v", err)
 		}
 	})
+}
+
+func TestRefusal_OutdatesTheRecordsThatContradictIt(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, l *line) {
+		ino := startWithFile(t, c).Ino
+		l.commit = func() (*fs.TxResult, error) { return &fs.TxResult{Err: fs.CodeNotExist}, nil }
+		_, err := c.Transact(t.Context(), []fs.Op{&fs.Setattr{Ino: ino, Set: fs.SetMode}})
+		if _, cached := c.cache.Cached(ino); cached || !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("the file is cached: %t, after %v", cached, err)
+		}
+	})
+}
+
+func TestResultOfAWrite_IncludesTheRemovalOfCapabilities(t *testing.T) {
+	result := fs.TxResult{Results: []fs.Result{{Attr: fs.Attr{Ino: 7, Version: 1}}, {Attr: fs.Attr{Ino: 7, Version: 2}}}}
+	if withRemovals([]fs.Op{&fs.Write{Ino: 7}}, &result); result.Results[0].Attr.Version != 2 {
+		t.Errorf("the result is %+v", result.Results[0].Attr)
+	}
 }

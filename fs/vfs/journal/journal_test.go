@@ -69,7 +69,8 @@ func TestDirsLosingNames_AreThoseThatLoseACommittedName(t *testing.T) {
 	got := DirsLosingNames([]*Batch{batchOf(
 		&fs.Unlink{Parent: 1, Name: "old"}, &fs.Create{Ino: 10, Parent: 1, Name: "new"},
 		&fs.Create{Ino: 11, Parent: 2, Name: "new"}, &fs.Unlink{Parent: 2, Name: "new"},
-		&fs.Rename{Parent: 3, Name: "old", NewParent: 4, NewName: "a"}, &fs.Rename{Parent: 4, Name: "a", NewParent: 5, NewName: "b"})})
+		&fs.Rename{Parent: 3, Name: "old", NewParent: 4, NewName: "a"},
+		&fs.Rename{Parent: 4, Name: "a", NewParent: 5, NewName: "b"})})
 	if !got[1] || got[2] || !got[3] || !got[5] {
 		t.Errorf("got %v", got)
 	}

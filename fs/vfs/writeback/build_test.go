@@ -54,3 +54,15 @@ func TestAttempt_PutsSmallFilesIntoABlobIfTheyDoNotFitInline(t *testing.T) {
 		}
 	})
 }
+
+func TestAttemptWithUnreservedStores_KeepsCapabilitiesAndObeysTheQuota(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n, fl := r.createSynced("f"), newFlush(r.client.Session())
+		r.store(n, []byte("x"))
+		n.unreserved = true
+		n.moveDirtyToFlushes(takeAll, func(int64, uint64) (*flush, bool) { return fl, false })
+		if call := r.leasesFor(fl, r.build(fl)); len(call.Changed) > 0 || call.Acknowledged {
+			t.Errorf("it is sent with %+v", call)
+		}
+	})
+}

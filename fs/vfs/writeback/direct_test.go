@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -43,15 +44,38 @@ func TestContendedFile_IsWrittenUnderALeaseIfItIsMapped(t *testing.T) {
 }
 
 // A repetition could append twice.
-func TestDirectWrite_WithAnUnknownOutcomeIsNotRepeated(t *testing.T) {
+func TestDirectWrite_WithAnUnknownOutcomeFailsAndIsNotRepeated(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
-		wr := write{n: r.createSynced("f")}
-		r.on("op.decide.after", func() error { return fs.ErrStillFlushing })
+		n := r.createSynced("f")
+		r.limit()
+		r.on("room", func() error { // without a reservation, the write is direct
+			time.Sleep(time.Second)
+			return fs.ErrUnavailable
+		})
 		r.on("abort", func() error { return fs.ErrUnavailable })
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		r.on("op.decide.after", func() error {
+			_, done := r.uplink.Stage(t.Context(), 1, 1, 1) // other flushes make progress, so the write may wait longer
+			done(nil)
+			return fs.ErrUnavailable
+		})
+		_, err := n.Write(t.Context(), []byte("x"), 0, true, 0)
+		if r.wantErr(err, fs.ErrUnavailable); r.committed("f").Size != 1 {
+			t.Errorf("the size is %d", r.committed("f").Size)
+		}
+	})
+}
+
+func TestDirectWrite_ThatIsInterruptedInDoubtIsNotDeclined(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		r.on("op.decide.after", func() error { return fs.ErrUnavailable })
+		r.on("abort", func() error { return fs.ErrUnavailable })
+		ctx, cancel := n.op.Interruptible(t.Context())
 		defer cancel()
-		if _, err := wr.writeThrough(ctx, []byte("x"), 0); err == nil || wr.unknown == nil {
-			t.Errorf("the error is %v, and the write may begin again", err)
+		time.AfterFunc(time.Second, func() { must.Do(n.op.LockUrgently(t.Context())) })
+		_, err := (&write{n: n}).writeDirect(ctx, []byte("x"), 0)
+		if _, unchanged := errors.AsType[declined](err); err == nil || unchanged {
+			t.Errorf("the error is %#v", err)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/uplink"
 )
 
@@ -69,5 +70,20 @@ func TestFinestFlush_FitsOneTransaction(t *testing.T) {
 	}
 	if a := r.build(fl); len(a.ops) > fs.TxOpsMax || fl.ops != flushOpsMax {
 		t.Fatalf("%d operations of %d segments", len(a.ops), fl.ops)
+	}
+}
+
+func TestSyncThatGivesUp_LeavesAnEarlierLossToTheNext(t *testing.T) {
+	for _, cause := range []error{fs.ErrUnavailable, fs.ErrNoSpace} {
+		withRig(t, func(t *testing.T, r *rig) {
+			r.write(r.createSynced("f"), blobData, 0)
+			r.losses.Record(7, losses.OfData, errFinal, nil)
+			r.on("flush.prepare.before", func() error { return cause })
+			r.startAll()
+			time.Sleep(2 * (fullAfter + reclaimWait))
+			r.wantErr(r.Sync(t.Context()), cause)
+			r.steps.Clear()
+			r.wantErr(r.Sync(t.Context()), errFinal)
+		})
 	}
 }

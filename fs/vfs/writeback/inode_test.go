@@ -35,6 +35,8 @@ func TestDirtyDataOfAFileThatIsGone_IsReportedAndLeavesTheKernel(t *testing.T) {
 		if r.wantErr(r.losses.ForRename(n.ino), fs.ErrStale); r.kernel.attrs.Load() == drops {
 			t.Error("the kernel keeps the size of the lost write")
 		}
+		n.Open(false) // it has come back into the subtree
+		r.wantErr(n.Usable(), nil)
 	})
 }
 

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"dfs/fs"
+	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/test/must"
 )
 
@@ -66,4 +68,33 @@ func TestJournal_WhileTheMountClosesReportsEachLoss(t *testing.T) {
 			t.Errorf("inode %d: %v", n.ino, err)
 		}
 	}
+}
+
+func TestJournal_WithCloseSyncTakesNoLinksAndRenames(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.cfg.CloseSync = true
+		for _, op := range []fs.Op{renameOp("f", "g"), &fs.Link{Ino: 7, Parent: fs.RootIno, Name: "g"}} {
+			if r.mayJournal(op) {
+				t.Errorf("a crash could take the name that a %T has given to a closed file", op)
+			}
+		}
+	})
+}
+
+func TestOlderLeader_GetsNeitherAJournalNorDataToMove(t *testing.T) {
+	if s := (shared{client: new(client.Client)}); s.mayJournal() || s.inlineSyncMax() > 0 {
+		t.Errorf("the journal is used: %t; %d bytes may be inline", s.mayJournal(), s.inlineSyncMax())
+	}
+}
+
+func TestLostJournal_FailsEachOfItsJobs(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.createSynced("f")
+		first, second := losses.WithJob(t.Context(), 1), losses.WithJob(t.Context(), 2)
+		must.Get(r.Do(first, renameOp("f", "g")))
+		must.Get(r.Do(second, renameOp("g", "h")))
+		r.endSession()
+		r.wantErr(r.JobError(first), losses.ErrJob)
+		r.wantErr(r.JobError(second), losses.ErrJob)
+	})
 }

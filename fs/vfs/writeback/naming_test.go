@@ -41,9 +41,9 @@ func TestLink_IsNotCommittedIfTheDataInFlightIsLost(t *testing.T) {
 		runRig(t, name, func(t *testing.T, r *rig) {
 			n := r.createSynced("f")
 			r.startDoomedWrite(n)
-			needs, do := must.Get(r.PrepareName(t.Context(), n.ino)), r.doAcquired
+			needs := must.Get(r.PrepareName(t.Context(), n.ino))
 			r.cfg.WriteThrough = atLeader
-			_, err := do(t.Context(), needs, []fs.Op{&fs.Link{Ino: n.ino, Parent: fs.RootIno, Name: "g", Time: 1}})
+			_, err := r.DoAfter(t.Context(), needs, &fs.Link{Ino: n.ino, Parent: fs.RootIno, Name: "g", Time: 1})
 			if r.wantErr(errors.Join(err, r.Sync(t.Context())), errFinal); r.committed("g").Ino != 0 {
 				t.Error("the file has got the name")
 			}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 func TestShortage_EndsWhenARefusedFlushIsCommitted(t *testing.T) {
@@ -30,5 +31,20 @@ func TestFlushThatMayBeInTheLog_DoesNotGiveUpForLackOfSpace(t *testing.T) {
 		n := r.createSynced("f")
 		r.failOnce("flush.decide.after", fs.ErrNoSpace)
 		r.writeSynced(n, blobData, 0)
+	})
+}
+
+func TestDeletedFileThatIsDroppedOnAFullCluster_ReplacesNothing(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.cfg.IsGateway = true // it gives up at the first refusal
+		n, old := r.createSynced("f"), r.createSynced("old")
+		r.write(n, blobData, 0)
+		r.rename(n, "f", "old")
+		n.Observe(must.Get(Last(r.Do(t.Context(), &fs.Unlink{Parent: fs.RootIno, Name: "old", Time: 1}))).Attr)
+		n.Close(true)
+		r.failOnce("flush.prepare.before", fs.ErrNoSpace)
+		if r.wantErr(r.Sync(t.Context()), fs.ErrNoSpace); r.committed("old").Ino != old.ino {
+			t.Error("the rename is committed without its data")
+		}
 	})
 }

@@ -57,13 +57,25 @@ func TestReservations_EndWithTheSession(t *testing.T) {
 
 func TestReservation_IsNotUsedIfAQuotaHasChangedDuringItsRequest(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
-		setQuota := func(bytes uint64) error {
-			return r.cluster.SetQuota(fs.QuotaOf{}, &fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: bytes}})
-		}
 		add := r.createSynced("f").addition(1)
-		r.on("room", func() error { return setQuota(1 << 30) })
+		r.on("room", func() error { r.setQuota(); return nil })
 		if _, granted, err := r.space.requestOnce(t.Context(), add, add, fs.Return{}); granted || err != nil {
 			t.Errorf("granted: %t, %v", granted, err)
+		}
+	})
+}
+
+// Otherwise the old owner would pay for the write.
+func TestWriteUnderLimits_ComesAfterAPendingChown(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		r.limit()
+		r.write(n, []byte("x"), 0)
+		if _, ok := n.deferSetattr(t.Context(), fs.Setattr{Ino: n.ino, Set: fs.SetUID, UID: 7}); !ok {
+			t.Fatal("the chown is not pending")
+		}
+		if r.write(n, []byte("y"), 1); r.committed("f").UID != 7 {
+			t.Error("the chown is not committed")
 		}
 	})
 }

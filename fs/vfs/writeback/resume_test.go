@@ -17,6 +17,9 @@ func TestSuspendedSession_KeepsTheLeasesThatMayHaveWork(t *testing.T) {
 		if !r.hasWork(isMapped.ino) || !r.hasWork(changing.ino) {
 			t.Errorf("work of the mapped file: %t; of the changing one: %t", r.hasWork(isMapped.ino), r.hasWork(changing.ino))
 		}
+		if !r.hasWork(r.create("new").ino) {
+			t.Error("a file in the journal has no work")
+		}
 	})
 }
 
@@ -25,6 +28,15 @@ func TestSuspendedSession_NamesTheBaseOfStoresWithoutALease(t *testing.T) {
 		n := r.createSynced("f")
 		r.store(n, []byte("x"))
 		if got := r.Bases(nil); !slices.Equal(got, []fs.Base{{Ino: n.ino, Version: r.committed("f").Version}}) {
+			t.Errorf("the bases are %+v", got)
+		}
+	})
+}
+
+func TestSuspendedSession_NamesTheVersionOfAnOpenFileWithoutARecord(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.Use(7).Observe(fs.Attr{Ino: 7, Version: 5})
+		if got := r.Bases([]fs.Lease{{Ino: 7}}); !slices.Equal(got, []fs.Base{{Ino: 7, Version: 5}}) {
 			t.Errorf("the bases are %+v", got)
 		}
 	})

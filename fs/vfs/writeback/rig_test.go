@@ -32,15 +32,14 @@ func runRig(t *testing.T, name string, test func(*testing.T, *rig)) {
 
 // fakeKernel counts what the front end is told to drop.
 type fakeKernel struct {
-	names, attrs, pages atomic.Int32
-	keepsPages          atomic.Bool
+	names, attrs atomic.Int32
+	keepsPages   atomic.Bool
 }
 
 func (k *fakeKernel) DropNames()      { k.names.Add(1) }
 func (k *fakeKernel) DropAttr(fs.Ino) { k.attrs.Add(1) }
 
 func (k *fakeKernel) DropPages(fs.Ino) bool {
-	k.pages.Add(1)
 	if k.keepsPages.Load() {
 		time.Sleep(time.Second)
 		return false
@@ -148,4 +147,16 @@ func (r *rig) endSession() {
 func (r *rig) committed(name string) (a fs.Attr) {
 	r.cluster.View(func(v state.View) { a, _ = v.Lookup(fs.RootIno, name) })
 	return a
+}
+
+// setQuota sets a quota that no test reaches.
+func (r *rig) setQuota() {
+	must.Do(r.cluster.SetQuota(fs.QuotaOf{}, &fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 30}}))
+}
+
+// limit makes writes need a reservation.
+func (r *rig) limit() {
+	r.cluster.Tell([]fs.NodeInfo{{ID: "n1"}})
+	r.setQuota()
+	synctest.Wait()
 }

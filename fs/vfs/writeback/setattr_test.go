@@ -21,6 +21,10 @@ func TestUnprivilegedChangeOfDirtyData_ClearsTheSetuidBit(t *testing.T) {
 			r.chmod(n, 0o4755)
 			truncate(r, n, 0)
 		},
+		"a write that root cuts off": func(r *rig, n *Inode) {
+			unprivileged(r, n, []byte("x"))
+			r.setattr(r.t.Context(), n, fs.Setattr{Set: fs.SetSize})
+		},
 		"a truncation of some data": func(r *rig, n *Inode) { truncate(r, n, 1) },
 		"a write whose first blob is lost": func(r *rig, n *Inode) {
 			r.cfg.BlobSize = len(blobData) - 1
@@ -63,7 +67,8 @@ func TestSetattrWithoutTheExclusiveLease_IsCommittedAtOnce(t *testing.T) {
 			r.releaseLease(n)
 			must.Get(n.Refresh(t.Context())) // brings a shared lease
 			must.Get((&write{n: n, yielded: true}).writeLocked(t.Context(), []byte("stores"), 0))
-			if _, done, err := n.setattrInMemory(t.Context(), fs.Setattr{Ino: n.ino, Set: s.Set, Size: s.Size}, false); done {
+			s.Ino = n.ino
+			if _, done, err := n.setattrInMemory(t.Context(), s, false); done {
 				t.Errorf("the change waits in memory: %v", err)
 			}
 		})
@@ -100,4 +105,16 @@ func TestChangeOfAnACL_WaitsForDataWhoseCommitSetsTheMode(t *testing.T) {
 			must.Succeed(t, n.Flush(t.Context()))
 		})
 	}
+}
+
+// The file may have an ACL, which a chmod changes, too.
+func TestChmodOfAFileWithExtendedAttributes_DoesNotWaitForItsData(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		must.Get(r.Do(t.Context(), &fs.Setxattr{Ino: n.ino, Name: "user.a", Value: []byte("x"), Time: 1}))
+		r.write(n, []byte("x"), 0)
+		if r.chmod(n, 0o600); n.IsUnflushed() {
+			t.Error("the chmod is pending")
+		}
+	})
 }

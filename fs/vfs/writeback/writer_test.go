@@ -37,7 +37,10 @@ type rig struct {
 	steps   sync.Map // a func() error for some failpoints
 }
 
-func newRig(t *testing.T) *rig {
+func newRig(t *testing.T) *rig { return newRigWith(t, func(m fs.Meta) fs.Meta { return m }) }
+
+// newRigWith wraps the connection to the cluster.
+func newRigWith(t *testing.T, wrap func(fs.Meta) fs.Meta) *rig {
 	cluster, err := memleader.New(memleader.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +54,7 @@ func newRig(t *testing.T) *rig {
 	records := cache.New(cache.Config{LeasesMax: 1000, BytesMax: 1 << 20, Mappings: mappings, Logger: log,
 		Boottime: func() time.Duration { return time.Hour + time.Since(began) }})
 	records.SetKernel(&r.kernel)
-	c, err := client.Open(t.Context(), client.Config{Meta: cluster.Mount(r.at), Cache: records, Faults: r.at,
+	c, err := client.Open(t.Context(), client.Config{Meta: wrap(cluster.Mount(r.at)), Cache: records, Faults: r.at,
 		Locks: locktable.New(), Tasks: group,
 		OpTimeout: timeout, Now: time.Now, Activity: func() fs.Activity { return fs.Activity{} }, Logger: log})
 	if err != nil {
@@ -116,7 +119,9 @@ func TestLosses_AreKeptOnlyForFilesThatExist(t *testing.T) {
 		r.pruneIfDeleted(t.Context(), ino)
 	}
 	r.failOnce("getattr", fs.ErrUnavailable)
-	r.pruneIfDeleted(t.Context(), exists)
+	if r.pruneIfDeleted(t.Context(), exists); !r.losses.IsIncomplete(exists) {
+		t.Error("an outage counts as a deletion")
+	}
 	if got := r.losses.Inodes(); !slices.Equal(got, []fs.Ino{exists}) || r.useIfPresent(exists+1) != nil {
 		t.Errorf("the table has %v", got)
 	}
