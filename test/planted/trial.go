@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,8 +19,7 @@ import (
 	"dfs/test/knob"
 )
 
-// searchTime is how long a trial searches for one fault, on one processor.
-const searchTime = 2 * time.Minute
+var searchTime = flag.Duration("time", 2*time.Minute, "how long a trial searches for one fault, on one processor")
 
 // readFaults reads the file of a blind trial; see test/sim/DESIGN.md, "Blind trials".
 func readFaults(path string) (faults []fault, err error) {
