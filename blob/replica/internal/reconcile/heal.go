@@ -119,7 +119,7 @@ func (in *Inspector) heal(ctx context.Context, id fs.BlobID, fault error) (bool,
 	// last one that is listed.
 	dispensable := errors.Is(fault, fs.ErrNotExist) && (len(r.Replicas) > 1 || r.Stripe != nil)
 	if u, err := in.Store.Usage(ctx); err == nil && u.ReadOnly && dispensable {
-		return false, errors.Join(fs.ErrNoSpace, in.giveUpReplica(ctx, &r.BlobInfo))
+		return false, in.giveUpMissing(ctx, &r.BlobInfo)
 	}
 	b, err := in.ReadToHeal(ctx, r, fault)
 	if err != nil {
@@ -164,6 +164,17 @@ func (in *Inspector) expectedHere(ctx context.Context, id fs.BlobID) (*catalog.B
 		return nil, at, err
 	}
 	return r, at, err
+}
+
+// giveUpMissing is giveUpReplica for a missing copy on a full node. Afterwards the node lacks nothing.
+// Nor does it if the blob has been deleted, and its metadata does not show that yet.
+func (in *Inspector) giveUpMissing(ctx context.Context, info *fs.BlobInfo) error {
+	if err := in.giveUpReplica(ctx, info); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return errors.Join(fs.ErrNoSpace, err)
+	}
+	in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelWarn), "this node has no space for a copy that it lacks, "+
+		"and leaves it to another node", "blob", info.ID.String())
+	return nil
 }
 
 var errAwaitsDisk = errors.New("the node waits for a failed disk")
