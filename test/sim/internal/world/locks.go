@@ -195,8 +195,17 @@ func (m *mount) riskLocksOutOfReach(id fs.SessionID) {
 
 // hasRiskedLock reports whether a risk explains why a handle of a call fails.
 func (m *mount) hasRiskedLock(k *call) bool {
-	isLost := func(h *handle) bool { return h != nil && (h.lockAtRisk || m.lockOutOfReach) && h.LockLost() != nil }
+	isLost := func(h *handle) bool {
+		return h != nil && h.LockLost() != nil && (h.lockAtRisk || m.lockOutOfReach || m.hasLockedLostFile())
+	}
 	return m.excuse("lock at risk", isLost(k.handle) || isLost(k.source))
+}
+
+// hasLockedLostFile reports whether the mount has had a lock on a file whose creation is lost. Nobody can pin
+// such a file, so the lock ends when the mount attaches again.
+func (m *mount) hasLockedLostFile() bool {
+	isOwn := func(o *claim) bool { return o.request.Mount == m.id }
+	return slices.ContainsFunc(m.losses, func(l loss) bool { return m.isLostFile(l.ino) && slices.ContainsFunc(m.claims[l.ino], isOwn) })
 }
 
 const severalLocks = "route lock of an owner that has others"
