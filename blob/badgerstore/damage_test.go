@@ -224,3 +224,18 @@ func TestDamagedIndexRecord_IsNotTakenForAMissingBlob(t *testing.T) {
 	closeStore(t, s)
 	openFails(t, cfg, fs.ErrCorrupt, "count the blobs")
 }
+
+func TestLostValue_IsDamageAndItsHealingKeepsTheBlobLive(t *testing.T) {
+	s := openStore(t, testConfig(t, t.TempDir()))
+	fill(t, s, 1, 1, 10)
+	b := seeded(1, 1, 10)
+	must.Do(updateCall(t, s, func(txn *badger.Txn) error { return txn.Delete(keyOf(valuePrefix, b.ID)) })())
+	if _, err := s.Get(t.Context(), new(b.Info(nil)), 0, 1); !errors.Is(err, fs.ErrCorrupt) {
+		t.Errorf("get: %v", err)
+	}
+	must.Do(stageCall(t, s, b)())
+	holds(t, s, b)
+	if staged := must.Get(s.Staged(t.Context())); len(staged) > 0 {
+		t.Errorf("a Drop could remove %+v", staged)
+	}
+}

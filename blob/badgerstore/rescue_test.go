@@ -359,3 +359,19 @@ func TestFindBlobsFrom_DoesNotTakeAReadErrorForTheEnd(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// Otherwise a reader could map the file anew while Badger unmaps it.
+func TestRewrite_RetiresTheMappingOfItsFile(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	s, _ := withHalfAFileOfGarbage(t, cfg)
+	reading := s.db.NewTransaction(false)
+	defer reading.Discard()
+	defer reading.NewIterator(keysOnly(indexPrefix)).Close() // Badger keeps a rewritten file mapped until then
+	must.Succeed(t, s.reclaimer.rewriteNext(t.Context(), garbageShare))
+	_, after, _ := strings.Cut(string(must.Get(os.ReadFile("/proc/self/smaps"))),
+		must.Get(filepath.EvalSymlinks(filepath.Join(s.space.dir, logName(1)))))
+	_, after, _ = strings.Cut(after, "VmFlags:")
+	if flags, _, _ := strings.Cut(after, "\n"); !slices.Contains(strings.Fields(flags), "sr") { // Retire advises sequential reads
+		t.Errorf("the mapping has the flags %q", flags)
+	}
+}

@@ -116,3 +116,25 @@ func TestSalvage_ReplacesTheLogAtomicallyAndTakesNoRecordFromInsideTheDamage(t *
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestSalvage_KeepsTheLastTransactionOnlyIfItIsWhole(t *testing.T) {
+	part := func(flags byte, version uint64) memRecord {
+		r := memRecord{logRecord("key"), version}
+		r.bytes[0] = flags
+		return r
+	}
+	first := []memRecord{part(inTransaction, 1), part(endOfTransaction, 1)}
+	change, end := part(inTransaction, 2), part(endOfTransaction, 2)
+	for name, c := range map[string]struct {
+		runs [][]memRecord
+		kept int
+	}{
+		"whole":           {[][]memRecord{nil, append(slices.Clone(first), change, end)}, 2},
+		"without its end": {[][]memRecord{append(slices.Clone(first), change), nil}, 1},
+		"with a gap":      {[][]memRecord{first, {change, end}}, 1},
+	} {
+		if got := appendCommitted(nil, c.runs); !bytes.Equal(got, bytes.Repeat(logRecord("key"), c.kept)) {
+			t.Errorf("%s: got %q, want %d records", name, got, c.kept)
+		}
+	}
+}

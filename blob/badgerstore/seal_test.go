@@ -64,3 +64,17 @@ func TestSeal_AddsAFileAtomicallyAndKeepsTheZerosAfterTheDamage(t *testing.T) {
 		t.Errorf("the file is not sealed, or has %d of %d bytes", len(now), len(log))
 	}
 }
+
+// Badger would truncate the file at the damage.
+func TestOpen_FailsIfADamagedLogCannotBeSealed(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	s := openStore(t, cfg)
+	blobs := fillBy(t, s, 1, 2, 2000, 1)
+	closeStore(t, s)
+	damage(t, cfg.Dir, blobs[0].ID, 10)
+	must.Do(os.Mkdir(filepath.Join(s.space.dir, logName(2)+".tmp"), 0o700))
+	if s, err := Open(t.Context(), cfg); err == nil {
+		closeStore(t, s)
+		t.Error("the store is opened")
+	}
+}

@@ -214,7 +214,8 @@ func TestSharedDiskThatIsFull_RefusesEachWriteAndDoesNotFailTheStore(t *testing.
 	cfg, disk := testConfig(t, t.TempDir()), new(crowdedDisk)
 	cfg.Shared = disk
 	s := openStore(t, cfg)
-	ids := []fs.BlobID{fill(t, s, 1, 1, 10)[0].ID}
+	ids := []fs.BlobID{blobtest.ID(1, 1)}
+	must.Succeed(t, stageCall(t, s, seeded(1, 1, 10))())
 	disk.full.Store(true)
 	for name, err := range map[string]error{
 		"delete": s.Delete(t.Context(), ids), "flush": s.flush(), "rotate": s.reclaimer.rotate(t.Context()),
@@ -223,8 +224,11 @@ func TestSharedDiskThatIsFull_RefusesEachWriteAndDoesNotFailTheStore(t *testing.
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if u := must.Get(s.Usage(t.Context())); !u.ReadOnly || u.FreeBytes > 0 || u.Blobs != 1 {
+	if u := must.Get(s.Usage(t.Context())); !u.ReadOnly || u.FreeBytes > 0 || u.Blobs != 1 || u.Staged != 1 {
 		t.Errorf("got %+v", u)
+	}
+	if err := stageCall(t, s, seeded(1, 2, 10))(); !errors.Is(err, fs.ErrNoSpace) || !s.staging.TryAcquire(inFlightBytes) {
+		t.Errorf("stage: %v, or it has kept its memory", err)
 	}
 	disk.full.Store(false)
 	must.Succeed(t, s.Delete(t.Context(), ids))

@@ -2,6 +2,7 @@ package badgerstore
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"log/slog"
@@ -225,4 +226,77 @@ func TestStaged_ListsExactlyTheStagedBlobsInOrder(t *testing.T) {
 	closeStore(t, s)
 	s = openStore(t, cfg)
 	expect("after a restart")
+}
+
+func TestDrop_IsCountedBeforeItRemovesOnlyTheBlobsOfItsTransaction(t *testing.T) {
+	var s *Store
+	var counted atomic.Uint64
+	cfg := testConfig(t, t.TempDir())
+	cfg.Faults = func(step string) error {
+		if step == "batch.before" {
+			counted.Store(s.Drops())
+		}
+		return nil
+	}
+	s = openStore(t, cfg)
+	var staged []blob.Staged
+	for i, tx := range []blob.Tx{blobtest.Tx(1, 1), blobtest.Tx(1, 2), blobtest.Tx(2, 1)} {
+		b := seeded(1, uint64(i+1), 10)
+		must.Get(s.Stage(t.Context(), tx, b))
+		staged = append(staged, blob.Staged{ID: b.ID, Tx: blobtest.Tx(1, 1).ID})
+	}
+	must.Do(s.Drop(t.Context(), staged))
+	if left := must.Get(s.Staged(t.Context())); len(left) != 2 || counted.Load() != 1 {
+		t.Errorf("%+v are left, and %d drops were counted before the write", left, counted.Load())
+	}
+}
+
+func TestCounts_TellTheContentFromItsCompressedSize(t *testing.T) {
+	const size = 100_000
+	cfg := testConfig(t, t.TempDir())
+	cfg.Compress = true
+	s := openStore(t, cfg)
+	expect := func(when string, content int64) {
+		t.Helper()
+		if got, stored := s.counts.content.Load(), s.counts.bytes.Load(); got != content || stored < 0 || stored > content/2 {
+			t.Errorf("%s: %d bytes of content take %d", when, got, stored)
+		}
+	}
+	b := blob.New(blobtest.ID(1, 1), make([]byte, size))
+	must.Do(stageCall(t, s, b)())
+	expect("staged", size)
+	closeStore(t, s)
+	s = openStore(t, cfg)
+	expect("after a restart", size)
+	must.Do(s.Delete(t.Context(), []fs.BlobID{b.ID}))
+	expect("deleted", 0)
+}
+
+// The leader and other nodes stage blobs of sessions that have ended.
+func TestFence_IsAskedForTheSessionOfTheTransaction(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	cfg.Fence = func(_ fs.Epoch, session fs.SessionID) bool { return session == 1 }
+	s := openStore(t, cfg)
+	_, other := s.Stage(t.Context(), blobtest.Tx(2, 1), seeded(1, 1, 10))
+	if own := stageCall(t, s, seeded(2, 1, 10))(); other != nil || !errors.Is(own, fs.ErrFenced) {
+		t.Errorf("a living session: %v; the ended one: %v", other, own)
+	}
+}
+
+func TestScanThatIsCancelled_IsNotTakenForComplete(t *testing.T) {
+	s := openStore(t, testConfig(t, t.TempDir()))
+	fill(t, s, 1, 2, 10)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	if err := s.scan(ctx, fs.BlobID{}, func(fs.BlobID, record) bool { cancel(); return true }); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestStage_RefusesOtherBytesOfTheSameLengthUnderAKnownID(t *testing.T) {
+	s, id := openStore(t, testConfig(t, t.TempDir())), blobtest.ID(1, 1)
+	must.Do(stageCall(t, s, blob.New(id, []byte("one")))())
+	if err := stageCall(t, s, blob.New(id, []byte("two")))(); !errors.Is(err, fs.ErrInvalid) {
+		t.Errorf("got %v", err)
+	}
 }

@@ -282,9 +282,14 @@ func TestDamagedTable_IsFoundByEachCheckThatDependsOnIt(t *testing.T) {
 	defer f.Close()
 	_, end := keysIn(f)
 	must.Do(os.Truncate(path, end)) // as if it were no longer active
+	damaged := filepath.Join(t.TempDir(), logName(1))
+	writeFile(t, damaged, string(make([]byte, vlogHeader))+"damage")
 	defer flipIndex(t, s.cfg.Dir)()
 	for name, err := range map[string]error{
+		"a merge":                  s.merge(func() error { return errors.New("it has begun") }),
+		"a rescue":                 s.reclaimer.rescueDamaged(t.Context(), candidate{path: damaged}),
 		"a file of garbage":        s.reclaimer.prepareRewrite(t.Context(), candidate{path: path, size: end, garbage: end}),
+		"a file with a torn end":   s.reclaimer.prepareRewrite(t.Context(), candidate{path: path, size: end + 1}),
 		"its last key":             s.verifyTablesOf([][]byte{last}),
 		"keys in any order":        s.verifyTablesOf([][]byte{beyond, beyond, last}),
 		"a page that ends with it": s.verifyPassed(nil, y.ParseKey(last)),
@@ -299,5 +304,24 @@ func TestDamagedTable_IsFoundByEachCheckThatDependsOnIt(t *testing.T) {
 func TestBadger_ChecksEachBlockThatItReads(t *testing.T) {
 	if mode := openStore(t, testConfig(t, t.TempDir())).db.Opts().ChecksumVerificationMode; mode != options.OnBlockRead {
 		t.Errorf("the mode is %v", mode)
+	}
+}
+
+// They would delete the records behind a damaged block.
+func TestBadger_RunsNoCompactorsOfItsOwn(t *testing.T) {
+	if n := openStore(t, testConfig(t, t.TempDir())).db.Opts().NumCompactors; n != 0 {
+		t.Errorf("it runs %d", n)
+	}
+}
+
+func TestList_DoesNotTakeADamagedLastBlockForTheEnd(t *testing.T) {
+	s, _ := flushed(t, testConfig(t, t.TempDir()))
+	last := s.codec.encodeRecord(fs.BlobID{}, record{length: 2000, stored: 2000, sum: seeded(1, 400, 2000).Sums.Root()})
+	path := files(t, s.cfg.Dir, ".sst")[0]
+	at := int64(bytes.LastIndex(must.Get(os.ReadFile(path)), last))
+	flip(t, path, at, last[0])
+	defer flip(t, path, at, last[0]^4)
+	if list, err := s.List(t.Context(), fs.BlobID{}, 1000); !errors.Is(err, fs.ErrCorrupt) {
+		t.Errorf("%d of 400 blobs are listed: %v", len(list), err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"dfs/blob"
 	"dfs/blob/blobrpc"
 	"dfs/blob/blobtest"
+	"dfs/blob/memstore"
 	"dfs/fs"
 	"dfs/test/must"
 )
@@ -89,5 +90,49 @@ func TestSourceOfAChain_ForwardsOnlyToCallersThatMayReadAll(t *testing.T) {
 		if err := b.stage(t, x, "a"); !errors.Is(err, blob.ErrSource) || b.has(t, x) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestChecksOfRights_SeeWhatTheCallerAsksFor(t *testing.T) {
+	x, tx := sample(1, 100), blob.Tx{ID: fs.TxID{Session: 2, Seq: 3}, Epoch: 4}
+	ref := blob.FileRef{Session: 5, Epoch: 6, Ino: 7, Off: 8, Index: 9}
+	asked := make(chan string, 10)
+	cfg := blobrpc.ServerConfig{Node: "a",
+		MayStage: func(_ context.Context, tx blob.Tx, id fs.BlobID) error {
+			asked <- fmt.Sprint(tx, id)
+			return nil
+		},
+		MayGet: func(_ context.Context, ref *blob.FileRef, id fs.BlobID, off, n uint32) (*fs.BlobInfo, error) {
+			asked <- fmt.Sprint(ref, id, off, n)
+			return nil, nil
+		}}
+	expect := func(call string, want ...any) {
+		t.Helper()
+		if got := <-asked; got != fmt.Sprint(want...) {
+			t.Errorf("%s: asked for %s, want %v", call, got, want)
+		}
+	}
+	a := serveChain(t, cfg)
+	plain := blobrpc.NewClient(serve(t, blobrpc.NewServer(a.store, cfg)), "a")
+	must.Succeed(t, a.StageFrom(t.Context(), tx, x, "", func(int) {}))
+	expect("chain", tx, x.ID)
+	if list := must.Get(a.store.List(t.Context(), fs.BlobID{}, 1)); list[0].Tx != tx {
+		t.Errorf("the blob is staged under %+v", list[0].Tx)
+	}
+	must.Get(plain.Stage(t.Context(), tx, x))
+	expect("stage", tx, x.ID)
+	must.Get(plain.Get(blob.WithFileRef(t.Context(), ref), new(x.Info(nil)), 20, 30))
+	expect("get", &ref, x.ID, 20, 30)
+	must.Succeed(t, serveChain(t, blobrpc.ServerConfig{Node: "b"}, a).stage(t, x, "a"))
+	expect("fetch", (*blob.FileRef)(nil), x.ID, 0, 100)
+}
+
+func TestRestrictedReader_NeedsNoChecksumOfTheBlob(t *testing.T) {
+	store, b := memstore.New(memstore.Config{Node: node}), sample(1, 1000)
+	info := b.Info(must.Get(store.Stage(t.Context(), blobtest.Tx(1, 1), b)))
+	c := blobrpc.NewClient(serve(t, blobrpc.NewServer(store, blobrpc.ServerConfig{Node: node, MayGet: mayGet(&info, nil)})), node)
+	r, err := c.Get(t.Context(), &fs.BlobInfo{ID: b.ID, Length: 1000}, 5, 10)
+	if err != nil || !bytes.Equal(r.Data, b.Data[5:15]) {
+		t.Errorf("got %+v, %v", r, err)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"dfs/blob/memstore"
 	"dfs/cluster/rpcerr"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // chainNode is a node that can be part of a chain.
@@ -171,5 +172,46 @@ func TestChainOrTask_MeantForAnotherNodeIsRefused(t *testing.T) {
 	}
 	if _, err := other.Do(t.Context(), &blob.Task{}); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("task: %v", err)
+	}
+}
+
+func TestStageFrom_ReturnsTheErrorOfTheStore(t *testing.T) {
+	a := serveChain(t, blobrpc.ServerConfig{Node: "a"})
+	must.Succeed(t, a.stage(t, sample(1, 10), ""))
+	if err := a.stage(t, sample(1, 20), ""); !errors.Is(err, fs.ErrInvalid) {
+		t.Errorf("another blob with the same id: %v", err)
+	}
+}
+
+type failingWorker struct{}
+
+func (failingWorker) Do(context.Context, *blob.Task) (*blob.TaskResult, error) {
+	return nil, fs.ErrNoSpace
+}
+
+func TestTask_ReturnsTheErrorOfTheWorker(t *testing.T) {
+	c := blobrpc.NewClient(serve(t, registerFunc(func(r grpc.ServiceRegistrar) {
+		blobrpc.NewServer(discard{}, blobrpc.ServerConfig{Node: node}).RegisterWork(r, failingWorker{})
+	})), node)
+	if _, err := c.Do(t.Context(), &blob.Task{}); !errors.Is(err, fs.ErrNoSpace) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestFailedUpload_DoesNotHideTheStoredBlobFromTheNextNode(t *testing.T) {
+	a, x := serveChain(t, blobrpc.ServerConfig{Node: "a"}), sample(1, 100)
+	if err := a.stage(t, &blob.Blob{ID: x.ID, Data: make([]byte, 100), Sums: x.Sums}, ""); !errors.Is(err, fs.ErrCorrupt) {
+		t.Fatalf("a damaged upload: %v", err)
+	}
+	must.Get(a.store.Stage(t.Context(), blobtest.Tx(1, 1), x))
+	must.Succeed(t, serveChain(t, blobrpc.ServerConfig{Node: "b"}, a).stage(t, x, "a"))
+}
+
+// With TLS, that is how an older node refuses the unknown call. The writer then uses Stage.
+func TestChainThatIsNotPermitted_CountsAsNotSupported(t *testing.T) {
+	a := serveChain(t, blobrpc.ServerConfig{Node: "a",
+		MayStage: func(context.Context, blob.Tx, fs.BlobID) error { return fs.ErrPermission }})
+	if err := a.stage(t, sample(1, 10), ""); !errors.Is(err, fs.ErrNotSupported) {
+		t.Errorf("got %v", err)
 	}
 }

@@ -93,7 +93,7 @@ func TestVerify_FindsDamageAtTheEndAndSendsNoData(t *testing.T) {
 	c := blobrpc.NewClient(serve(t, blobrpc.NewServer(store, blobrpc.ServerConfig{Node: node,
 		Bad:    func(fs.BlobID) { suspects.Add(1) },
 		Served: func(bytes int, _ bool) blob.Backoff { sent.Add(int64(bytes)); return blob.Backoff{} },
-	})), node)
+	}), bulk()), node)
 	info := b.Info(must.Get(store.Stage(t.Context(), blobtest.Tx(1, 1), b)))
 	if _, err := blob.Verify(t.Context(), c, &info); err != nil || sent.Load() > 0 {
 		t.Errorf("a sound copy: %v, and %d bytes were sent", err, sent.Load())
@@ -121,6 +121,19 @@ func TestVerify_FindsDamageThatTheStoreHasMissed(t *testing.T) {
 	for name, srv := range map[string]service{"current": server, "older": olderNode{server}} {
 		if _, err := blobrpc.NewClient(serve(t, srv), node).Verify(t.Context(), &info); !errors.Is(err, fs.ErrCorrupt) {
 			t.Errorf("%s node: %v", name, err)
+		}
+	}
+}
+
+func TestGet_OfADamagedCopyIsComputedOrReportsTheDamage(t *testing.T) {
+	b := sample(1, 1000)
+	for failed, want := range map[error]error{nil: nil, fs.ErrNotExist: fs.ErrCorrupt} {
+		c := blobrpc.NewClient(serve(t, blobrpc.NewServer(fixedReply{b: b, err: fs.ErrCorrupt}, blobrpc.ServerConfig{Node: node,
+			Compute: func(context.Context, *fs.BlobInfo, uint32, uint32) (*blob.Range, error) {
+				return &blob.Range{Data: bytes.Clone(b.Data), Sums: b.Sums}, failed
+			}})), node)
+		if _, err := c.Get(t.Context(), new(b.Info(nil)), 0, 1); !errors.Is(err, want) {
+			t.Errorf("the computation returns %v: got %v, want %v", failed, err, want)
 		}
 	}
 }

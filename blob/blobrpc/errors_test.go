@@ -35,7 +35,9 @@ func TestErrorOfTheStore_ReachesTheCaller(t *testing.T) {
 	c := remote(t, memstore.New(memstore.Config{Node: node, Faults: func(string) error { return fs.ErrCorrupt }}))
 	ctx, ids := t.Context(), []fs.BlobID{blobtest.ID(1, 1)}
 	_, staged := c.Staged(ctx)
-	for name, err := range map[string]error{"staged": staged, "commit": c.Commit(ctx, ids), "delete": c.Delete(ctx, ids),
+	_, drops := c.Drops(ctx)
+	for name, err := range map[string]error{"staged": staged, "drops": drops,
+		"commit": c.Commit(ctx, ids), "delete": c.Delete(ctx, ids),
 		"drop": c.Drop(ctx, []blob.Staged{{ID: ids[0]}}), "compress": c.Compress(ctx, ids, true)} {
 		if !errors.Is(err, fs.ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"dfs/blob"
@@ -43,5 +44,32 @@ func TestList_RefusesEntriesOutOfOrderOrBeyondTheLimit(t *testing.T) {
 		if _, err := remote(t, store).List(t.Context(), blobtest.ID(1, 1), 2); !errors.Is(err, fs.ErrInternal) {
 			t.Errorf("%v: %v", counters, err)
 		}
+	}
+}
+
+// countingStore reports a fixed usage, and counts the blobs that it is to commit.
+type countingStore struct {
+	blob.Store
+	usage     blob.Usage
+	committed atomic.Int64
+}
+
+func (s *countingStore) Usage(context.Context) (blob.Usage, error) { return s.usage, nil }
+
+func (s *countingStore) Commit(_ context.Context, ids []fs.BlobID) error {
+	s.committed.Add(int64(len(ids)))
+	return nil
+}
+
+func TestUsageAndLongListsOfIDs_ArriveWhole(t *testing.T) {
+	store := &countingStore{usage: blob.Usage{TotalBytes: 1, FreeBytes: 2, UsedBytes: 3, Content: 4, Blobs: 5, Staged: 6,
+		ReadOnly: true}}
+	c := remote(t, store)
+	if got, err := c.Usage(t.Context()); err != nil || got != store.usage {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	ids := slices.Repeat([]fs.BlobID{blobtest.ID(1, 1)}, blobrpc.IDsMax+1)
+	if err := c.Commit(t.Context(), ids); err != nil || store.committed.Load() != int64(len(ids)) {
+		t.Errorf("%d of %d blobs are committed: %v", store.committed.Load(), len(ids), err)
 	}
 }

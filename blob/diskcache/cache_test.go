@@ -299,3 +299,25 @@ func TestKeep_SucceedsOnlyIfTheRightBytesAreCached(t *testing.T) {
 		t.Errorf("without the directory: %v", err)
 	}
 }
+
+func TestKeep_AddsTheMissingChunksToThoseThatAreCached(t *testing.T) {
+	const size = 3 * blob.ChunkSize
+	w := newWorld(t, size)
+	c, info := w.open(1<<20), new(w.blobs[0].Info(nil))
+	must.Succeed(t, c.Keep(t.Context(), info, 0, 1), c.Keep(t.Context(), info, 0, 2*blob.ChunkSize),
+		c.Keep(t.Context(), info, size-1, 1))
+	if w.read(c, 0, 0, size) {
+		t.Error("a chunk is not cached")
+	}
+}
+
+// Two clusters use the same ids, and the files have the plain data of all users.
+func TestCachedFiles_ArePrivateAndNamedByClusterAndBlob(t *testing.T) {
+	w := newWorld(t, 1000)
+	must.Succeed(t, w.open(1<<20).Keep(t.Context(), new(w.blobs[0].Info(nil)), 0, 1))
+	for _, name := range []string{"c1", "c1/7-1"} {
+		if info, err := os.Stat(filepath.Join(w.dir, name)); err != nil || info.Mode()&0o077 != 0 {
+			t.Errorf("%s: %+v, %v", name, info, err)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"dfs/blob"
 	"dfs/blob/blobtest"
@@ -37,6 +38,9 @@ func TestStage_TriesTheNextDiskOnlyAfterAFaultOfTheDisk(t *testing.T) {
 	for _, c := range []struct{ first, second, want error }{
 		{fs.ErrUnavailable, nil, nil},
 		{fs.ErrNoSpace, nil, nil},
+		{fs.ErrCorrupt, nil, nil},
+		{fs.ErrClosed, nil, nil},
+		{errors.New("input/output error"), nil, nil},
 		{fs.ErrInvalid, nil, fs.ErrInvalid},
 		{fs.ErrNoSpace, fs.ErrNoSpace, fs.ErrNoSpace},
 		// A mount drops its data after ErrNoSpace.
@@ -64,8 +68,9 @@ func TestStage_IsNoYesVoteIfTheSessionEndsMeanwhile(t *testing.T) {
 		}
 		return nil
 	})
-	m.fence = func(fs.Epoch, fs.SessionID) bool { return ended }
-	if _, err := m.open().Stage(t.Context(), blobtest.Tx(1, 1), oneBlob()); !errors.Is(err, fs.ErrFenced) {
+	m.fence = func(epoch fs.Epoch, session fs.SessionID) bool { return ended && epoch == 7 && session == 2 }
+	tx := blob.Tx{ID: fs.TxID{Session: 2, Seq: 3}, Epoch: 7}
+	if _, err := m.open().Stage(t.Context(), tx, oneBlob()); !errors.Is(err, fs.ErrFenced) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -133,5 +138,135 @@ func TestErrorOfOneWorkingDisk_IsNotHidden(t *testing.T) {
 	must.Get(asked[1].store.Stage(ctx, blobtest.Tx(1, 1), b))
 	if _, err := s.Get(ctx, new(b.Info(nil)), 0, 1); err != nil {
 		t.Errorf("get a blob that the other disk has: %v", err)
+	}
+}
+
+func TestStage_MakesNoSecondCopy(t *testing.T) {
+	s, b := newMachine(t, 2, 0).open(), oneBlob()
+	disks := orderOf(s, b.ID)
+	must.Get(disks[1].store.Stage(t.Context(), blobtest.Tx(1, 1), b))
+	must.Get(s.Stage(t.Context(), blobtest.Tx(1, 2), b))
+	if first, last := mustList(t, disks[0].store), mustList(t, disks[1].store); len(first) > 0 || last[0].Tx.ID.Seq != 2 {
+		t.Errorf("the disks have %+v and %+v", first, last)
+	}
+}
+
+// A mount drops its data after ErrNoSpace.
+func TestStage_DoesNotTakeUnknownSpaceForAFullDisk(t *testing.T) {
+	var broken atomic.Bool
+	s := newFaultyMachine(t, func(_, step string) error {
+		if broken.Load() && step == "usage.before" {
+			return fs.ErrUnavailable
+		}
+		return nil
+	}).open()
+	broken.Store(true)
+	if _, err := s.Stage(t.Context(), blobtest.Tx(1, 1), oneBlob()); !errors.Is(err, fs.ErrUnavailable) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestCalls_ReachDisksThatHangOrAreDrained(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, ctx := newMachine(t, 2, 0), t.Context()
+		m.faults = func(string) error { return fs.ErrUnavailable } // no blob moves
+		s := m.open()
+		var blobs []*blob.Blob
+		var ids []fs.BlobID
+		for i, path := range m.paths {
+			b := blob.New(blobtest.ID(1, uint64(i+1)), []byte("data"))
+			must.Get(m.disk(path).Stage(ctx, blobtest.Tx(1, 1), b))
+			blobs, ids = append(blobs, b), append(ids, b.ID)
+		}
+		must.Succeed(t, s.Change(m.paths[0], fs.DiskDrain))
+		m.disk(m.paths[1]).hangs.Store(true)
+		expectState(t, s, m.paths[1], fs.DiskHangs)
+		if staged := must.Get(s.Staged(ctx)); len(staged) != 2 || len(mustList(t, s)) != 2 || missing(t, s, blobs) > 0 {
+			t.Errorf("a blob is missing; staged are %+v", staged)
+		}
+		for _, on := range []bool{true, false} {
+			must.Succeed(t, s.Compress(ctx, ids, on))
+			for i, path := range m.paths {
+				if m.disk(path).Compressed(ids[i]) != on {
+					t.Errorf("the compression on %s is not %t", path, on)
+				}
+			}
+		}
+		must.Succeed(t, s.Commit(ctx, ids))
+		if staged := must.Get(s.Staged(ctx)); len(staged) > 0 {
+			t.Errorf("still staged: %+v", staged)
+		}
+	})
+}
+
+func TestDrop_IsCountedAndLocksAllItsBlobsBeforeADiskSeesIt(t *testing.T) {
+	var s *Set
+	staged := []blob.Staged{{ID: blobtest.ID(1, 1)}, {ID: blobtest.ID(1, 2)}, {ID: blobtest.ID(2, 3)}}
+	m := newFaultyMachine(t, func(_, step string) error {
+		if step != "drop.before" {
+			return nil
+		}
+		for _, d := range staged {
+			if lock := &s.locks[lockOf(d.ID)]; lock.TryLock() {
+				lock.Unlock()
+				t.Errorf("blob %s can be moved", d.ID)
+			}
+		}
+		if s.Drops() != 1 {
+			t.Error("the drop is not counted yet")
+		}
+		return nil
+	})
+	s = m.open()
+	must.Succeed(t, s.Drop(t.Context(), staged))
+}
+
+// DiskFailedError is an ErrNotExist, which says that no other disk has the blob.
+func TestGet_BlamesAFailedDiskOnlyIfAllOthersLackTheBlob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, b := newMachine(t, 2, 0), oneBlob()
+		s, d := m.open(), m.disk(m.paths[1])
+		expect := func(want error) {
+			t.Helper()
+			synctest.Wait()
+			if _, err := s.Get(t.Context(), new(b.Info(nil)), 0, 1); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+		}
+		m.pull(m.paths[0])
+		expect(fs.ErrNotExist)
+		must.Get(d.Stage(t.Context(), blobtest.Tx(1, 1), b))
+		d.Damage(b.ID, 0)
+		expect(fs.ErrCorrupt)
+		m.slow = make(chan struct{})
+		defer close(m.slow)
+		d.failed <- errors.New("killed")
+		expect(fs.ErrUnavailable)
+	})
+}
+
+func TestGet_ReportsDamageOnAnyDisk(t *testing.T) {
+	for i := range 2 {
+		m, b := newMachine(t, 2, 0), oneBlob()
+		must.Get(m.disk(m.paths[i]).Stage(t.Context(), blobtest.Tx(1, 1), b))
+		m.disk(m.paths[i]).Damage(b.ID, 0)
+		if _, err := m.open().Get(t.Context(), new(b.Info(nil)), 0, 1); !errors.Is(err, fs.ErrCorrupt) {
+			t.Errorf("disk %d: %v", i, err)
+		}
+	}
+}
+
+func TestStage_NeitherAsksADiskThatHangsNorFillsOneThatIsDrained(t *testing.T) {
+	m := newFaultyMachine(t, func(path, step string) error {
+		if path == "/mnt/1" && step == "get.before" || step == "stage.before" {
+			t.Errorf("%s on %s", step, path)
+		}
+		return nil
+	})
+	s := m.open()
+	m.disk("/mnt/1").hangs.Store(true)
+	must.Succeed(t, s.Change("/mnt/2", fs.DiskDrain))
+	if _, err := s.Stage(t.Context(), blobtest.Tx(1, 1), oneBlob()); !errors.Is(err, fs.ErrUnavailable) {
+		t.Errorf("got %v", err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -492,4 +493,187 @@ func TestBlobOnTwoDisks_IsListedInTheStateThatProtectsItMost(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestMove_ReportsEachErrorOfADiskAndKeepsTheBlob(t *testing.T) {
+	for _, c := range []struct {
+		disk int // 0 is the source
+		step string
+		live bool
+	}{
+		{0, "list.before", true}, {0, "drop.before", true},
+		{1, "stage.before", false}, {1, "list.before", true}, {1, "commit.before", true},
+	} {
+		var broken atomic.Value // the path of the disk
+		s := newFaultyMachine(t, func(path, step string) error {
+			if broken.Load() == path && step == c.step {
+				return fs.ErrUnavailable
+			}
+			return nil
+		}).open()
+		b := oneBlob()
+		must.Get(s.Stage(t.Context(), blobtest.Tx(1, 1), b))
+		if c.live {
+			must.Succeed(t, s.Commit(t.Context(), []fs.BlobID{b.ID}))
+		}
+		disks := orderOf(s, b.ID)
+		broken.Store(disks[c.disk].path)
+		if err := s.move(t.Context(), disks[0], b.ID); !errors.Is(err, fs.ErrUnavailable) {
+			t.Errorf("%+v: %v", c, err)
+		}
+		if missing(t, disks[0].store, []*blob.Blob{b}) > 0 {
+			t.Errorf("%+v: the old copy is gone", c)
+		}
+	}
+}
+
+func TestGet_LooksAgainWithoutFurtherMovesAlsoIfADiskHasFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s *Set
+		b, gets := oneBlob(), 0
+		m := newFaultyMachine(t, func(_, step string) error {
+			if step == "drop.before" && s.moved.Load() == 0 {
+				t.Error("the old copy is dropped before the move is counted")
+			}
+			if step == "get.before" {
+				gets++
+				if lock := &s.locks[lockOf(b.ID)]; gets == 4 && lock.TryLock() { // after two misses and the move's read
+					lock.Unlock()
+					t.Error("the blob can move again during the second attempt")
+				}
+			}
+			return nil
+		})
+		m.paths = append(m.paths, "/mnt/pulled")
+		m.plug("/mnt/pulled", 0)
+		s = m.open()
+		m.pull("/mnt/pulled")
+		synctest.Wait()
+		disks := orderOf(s, b.ID)
+		must.Get(disks[1].store.Stage(t.Context(), blobtest.Tx(1, 1), b))
+		m.disk(disks[0].path).onMiss.Store(new(func() { must.Succeed(t, s.move(t.Context(), disks[1], b.ID)) }))
+		if missing(t, s, []*blob.Blob{b}) > 0 || gets != 4 {
+			t.Errorf("the blob is missing, or was read %d times", gets)
+		}
+	})
+}
+
+func TestDrain_SaysWhyBlobsAreLeftAndStillListsThem(t *testing.T) {
+	for _, failing := range []string{"list.before", "get.before"} {
+		synctest.Test(t, func(t *testing.T) {
+			var broken atomic.Bool
+			m := newFaultyMachine(t, func(_, step string) error {
+				if step == failing && broken.CompareAndSwap(true, false) {
+					return errors.New("bad cable")
+				}
+				return nil
+			})
+			fill(t, m.disk(m.paths[0]), movePage+1)
+			s := m.open()
+			synctest.Wait()
+			broken.Store(true)
+			must.Succeed(t, s.Change(m.paths[0], fs.DiskDrain))
+			synctest.Wait()
+			if d := stateOf(t, s, m.paths[0]); !strings.Contains(d.Error, "bad cable") || len(mustList(t, s)) != movePage+1 {
+				t.Errorf("after an error at %s, %d blobs are listed, and the disk is %+v", failing, len(mustList(t, s)), d)
+			}
+			time.Sleep(drainPause)
+			synctest.Wait()
+			if d := stateOf(t, s, m.paths[0]); d.Blobs > 0 || d.Error != "" {
+				t.Errorf("after the next attempt the disk is %+v", d)
+			}
+		})
+	}
+}
+
+func TestBlobOnTwoDisks_IsListedAsLiveIfEitherCopyIs(t *testing.T) {
+	for live := range 2 {
+		m, b := newMachine(t, 2, 0), oneBlob()
+		for _, path := range m.paths {
+			must.Get(m.disk(path).Stage(t.Context(), blobtest.Tx(1, 1), b))
+		}
+		must.Succeed(t, m.disk(m.paths[live]).Commit(t.Context(), []fs.BlobID{b.ID}))
+		if list := mustList(t, m.open()); len(list) != 1 || list[0].Staged {
+			t.Errorf("live on disk %d: %+v", live, list)
+		}
+	}
+}
+
+func TestList_FindsBlobsThatWereStagedInAnyOrderAfterAnEarlierList(t *testing.T) {
+	m := newMachine(t, 1, 0)
+	s := m.open()
+	stage := func(counter uint64) {
+		must.Get(s.Stage(t.Context(), blobtest.Tx(1, 1), blob.New(blobtest.ID(1, counter), []byte("data"))))
+	}
+	mustList(t, s)
+	stage(3)
+	stage(1)
+	if list := must.Get(s.List(t.Context(), blobtest.ID(1, 2), 10)); len(list) != 1 {
+		t.Errorf("got %+v", list)
+	}
+	// This Stage has raised the bound, and reaches the disk only after a List.
+	orderOf(s, fs.BlobID{})[0].ids.stage(blobtest.ID(1, 5))
+	mustList(t, s)
+	must.Get(m.disk(m.paths[0]).Stage(t.Context(), blobtest.Tx(1, 1), blob.New(blobtest.ID(1, 5), []byte("data"))))
+	if list := must.Get(s.List(t.Context(), blobtest.ID(1, 3), 10)); len(list) != 1 {
+		t.Errorf("got %+v", list)
+	}
+}
+
+func TestDrain_OfTheOnlyDiskIsRefused(t *testing.T) {
+	m := newMachine(t, 1, 0)
+	if err := m.open().Change(m.paths[0], fs.DiskDrain); !errors.Is(err, fs.ErrInvalid) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestList_ReadsSeveralPagesOfOneDisk(t *testing.T) {
+	const n = 4 * listPageMin
+	m := newMachine(t, 2, 0)
+	fill(t, m.disk(m.paths[0]), n)
+	if list := must.Get(m.open().List(t.Context(), fs.BlobID{}, n)); len(list) != n {
+		t.Errorf("%d of %d blobs are listed", len(list), n)
+	}
+}
+
+func TestBlobOnAllDisks_StaysOnOneThatIsNotDrained(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, b := newMachine(t, 3, 0), oneBlob()
+		s := m.open()
+		disks := orderOf(s, b.ID)
+		must.Succeed(t, s.Change(disks[0].path, fs.DiskDrain))
+		synctest.Wait()
+		for _, d := range disks {
+			d.ids.stage(b.ID)
+			must.Get(d.store.Stage(t.Context(), blobtest.Tx(1, 1), b))
+		}
+		want := mustList(t, disks[1].store)
+		expect := func(when string, holder int) {
+			t.Helper()
+			for i, d := range disks {
+				if got := mustList(t, d.store); slices.Equal(got, want) != (i == holder) {
+					t.Errorf("%s, disk %d has %+v", when, i, got)
+				}
+			}
+		}
+		must.Succeed(t, s.unite(t.Context(), b.ID))
+		expect("after the copies are united", 1)
+		must.Succeed(t, s.move(t.Context(), disks[1], b.ID))
+		expect("after a move", 2)
+	})
+}
+
+func TestUndrain_EndsADrainThatIsUnderWay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, 2, 0)
+		fill(t, m.disk(m.paths[0]), movePage+1)
+		var s *Set
+		m.faults = func(string) error { return s.Change(m.paths[0], fs.DiskUndrain) }
+		s = m.open()
+		must.Succeed(t, s.Change(m.paths[0], fs.DiskDrain))
+		synctest.Wait()
+		if d := stateOf(t, s, m.paths[0]); d.Blobs != 1 {
+			t.Errorf("the drain has not ended after its first page: %+v", d)
+		}
+	})
 }

@@ -131,6 +131,11 @@ func TestLaterAttempts_CreateAStoreOnlyOnADiskThatWasNeverUsed(t *testing.T) {
 				return nil, fs.ErrNotExist
 			}}))
 		defer func() { must.Succeed(t, s.Close()) }()
+		must.Succeed(t, s.Change(m.paths[0], fs.DiskDrain), s.Change(m.paths[0], fs.DiskOpen))
+		synctest.Wait()
+		if d := stateOf(t, s, m.paths[0]); onUsed.Load() > 0 || !d.Draining {
+			t.Errorf("a request to open the old disk has taken it for a new one: %+v", d)
+		}
 		must.Succeed(t, s.Change(m.paths[0], fs.DiskNew))
 		time.Sleep(time.Hour)
 		if onUsed.Load() != 1 || onNew.Load() < 2 {
@@ -193,5 +198,103 @@ func TestTwoFailedDisks_ReportTheTimeOfTheLaterFailure(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 		})
+	}
+}
+
+// A later attempt could otherwise create a store on an empty mount point.
+func TestRequestForANewDisk_DoesNotOutliveTheReturnOfTheOldOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, 1, 0)
+		s, path := m.open(), m.paths[0]
+		if err := s.Change(path, fs.DiskNew); !errors.Is(err, fs.ErrExist) {
+			t.Errorf("replace a working disk: %v", err)
+		}
+		d := m.disk(path)
+		m.pull(path)
+		expectState(t, s, path, fs.DiskFailed)
+		m.mu.Lock()
+		m.slow = make(chan struct{})
+		m.mu.Unlock()
+		m.putBack(path, d)
+		time.Sleep(openPauseMax)
+		must.Succeed(t, s.Change(path, fs.DiskNew))
+		close(m.slow)
+		expectState(t, s, path, fs.DiskWorks)
+		if len(s.disk(path).requests) > 0 {
+			t.Error("the request still waits")
+		}
+	})
+}
+
+func TestDiskThatFailsAfterALongTimeOfWork_ReportsTheNewTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, 1, 0)
+		s, path := m.open(), m.paths[0]
+		for range 2 {
+			d, pulledAt := m.disk(path), time.Now()
+			m.pull(path)
+			time.Sleep(time.Minute)
+			_, err := s.Get(t.Context(), new(oneBlob().Info(nil)), 0, 1)
+			if away, ok := errors.AsType[*blob.DiskFailedError](err); !ok || !away.Since.Equal(pulledAt) {
+				t.Errorf("got %v, want a failure at %v", err, pulledAt)
+			}
+			m.putBack(path, d)
+			time.Sleep(2 * stableAfter)
+		}
+	})
+}
+
+// checkedDisk notes what the Set does with a store.
+type checkedDisk struct {
+	*testDisk
+	checks, closes atomic.Int64
+}
+
+func (d *checkedDisk) SetCluster(string) error { d.checks.Add(1); return fs.ErrWrongCluster }
+func (d *checkedDisk) Close() error            { d.closes.Add(1); return nil }
+
+func TestDiskOfAnotherCluster_IsCheckedAndClosedAndDoesNotStopTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, 1, 0)
+		d := &checkedDisk{testDisk: m.disk(m.paths[0])}
+		s := must.Get(Open(t.Context(), Config{Paths: m.paths, Record: m.record,
+			Open: func(context.Context, string, bool) (Store, error) { return d, nil }}))
+		defer func() { must.Succeed(t, s.Close()) }()
+		if err := s.SetCluster("ours"); err != nil || d.checks.Load() != 1 {
+			t.Errorf("%d checks, %v", d.checks.Load(), err)
+		}
+		d.failed <- fs.ErrWrongCluster
+		expectState(t, s, m.paths[0], fs.DiskFailed)
+		if n := d.closes.Load(); n != 2 {
+			t.Errorf("the store was opened twice, and closed %d times", n)
+		}
+	})
+}
+
+func TestRequestOfTheOperator_IsNotAnsweredByAnOlderAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, 1, 0)
+		s, path := m.open(), m.paths[0]
+		m.pull(path)
+		expectState(t, s, path, fs.DiskFailed)
+		slow := make(chan struct{})
+		defer close(slow)
+		m.mu.Lock()
+		m.slow = slow
+		m.mu.Unlock()
+		time.Sleep(openPauseMax)
+		must.Succeed(t, s.Change(path, fs.DiskOpen))
+		slow <- struct{}{} // the older attempt fails
+		expectState(t, s, path, fs.DiskOpening)
+	})
+}
+
+func TestClosedSet_ReportsNothingAsMissing(t *testing.T) {
+	s := newMachine(t, 1, 0).open()
+	b := fill(t, s, 1)[0]
+	must.Succeed(t, s.Close())
+	_, get := s.Get(t.Context(), new(b.Info(nil)), 0, 1)
+	if _, list := s.List(t.Context(), fs.BlobID{}, 1); !errors.Is(get, fs.ErrUnavailable) || list == nil {
+		t.Errorf("get: %v; list: %v", get, list)
 	}
 }

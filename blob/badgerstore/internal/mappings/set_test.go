@@ -1,6 +1,7 @@
 package mappings
 
 import (
+	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"os"
@@ -87,5 +88,32 @@ func TestAddressesOfAnUnmappedFile_AreLeftAlone(t *testing.T) {
 	}
 	if logs[0][half] != 7 {
 		t.Error("other memory was replaced by a file")
+	}
+}
+
+// isPresent reports whether the first page of a mapping is in the page tables.
+func isPresent(log []byte) bool {
+	f := must.Get(os.Open("/proc/self/pagemap"))
+	defer f.Close()
+	var entry [8]byte
+	must.Get(f.ReadAt(entry[:], int64(spanOf(log).start)/int64(os.Getpagesize())*8))
+	return binary.NativeEndian.Uint64(entry[:])>>63 == 1
+}
+
+// Badger may unmap such a file at any time, and a new mapping could then replace other memory.
+func TestRetiredFile_IsNotMappedAnew(t *testing.T) {
+	s, logs := sealedLogs(t, 3)
+	s.Retire("000001.vlog")
+	s.Refresh()
+	for _, log := range logs {
+		log[0] = 1
+		s.Touched(log)
+	}
+	if retired, other := isPresent(logs[0]), isPresent(logs[1]); !retired || other {
+		t.Errorf("the retired file has kept its page tables: %t; the other one: %t", retired, other)
+	}
+	s.active = mapping{} // as if all files had been sealed just now
+	if s.Refresh(); !isPresent(logs[0]) {
+		t.Error("a refresh has mapped the retired file anew")
 	}
 }
