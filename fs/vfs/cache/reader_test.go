@@ -5,6 +5,9 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 func TestExpiredLease_IsNotUsed(t *testing.T) {
@@ -17,6 +20,11 @@ func TestExpiredLease_IsNotUsed(t *testing.T) {
 		"CachedOrJournaled": func(s *scene) bool { _, ok := s.CachedOrJournaled(inoF); return ok },
 		"MayHaveXattrs":     func(s *scene) bool { return !s.MayHaveXattrs(inoF) },
 		"List":              func(s *scene) bool { _, _, ok := s.List(inoD); return ok },
+		"Attr":              func(s *scene) bool { _, _, ok := s.Attr(inoF); return ok },
+		"Cached":            func(s *scene) bool { _, ok := s.Cached(inoF); return ok },
+		"Lookup":            func(s *scene) bool { _, _, ok := s.Lookup(inoD, "new"); return ok },
+		"Layout":            func(s *scene) bool { _, _, ok := s.Layout(inoF, fs.Range{To: 4}); return ok },
+		"kernel":            func(s *scene) bool { s.entries[inoF].inKernel = true; return s.newlyExpired() == nil },
 		"Save":              func(s *scene) bool { h := &ledger.Handover{}; s.Save(h); return h.LeasesUntil > s.clock },
 	}
 	for name, use := range uses {
@@ -73,5 +81,59 @@ func TestLastKnown_ReturnsAllExtentsOrNone(t *testing.T) {
 	s.records.LearnLayout(0, fs.SizeMax, first)
 	if _, layouts, ok := s.LastKnown(inoF); !ok || layouts != nil {
 		t.Errorf("%d layouts, %v", len(layouts), ok)
+	}
+}
+
+func TestLookup_ServesOnlyWhatIsKnownAndWhileTheLeaseLasts(t *testing.T) {
+	s := newScene(t)
+	s.hold(fs.LeaseShared, inoD, inoG)
+	s.lookUp(inoD, "f")
+	s.lookUp(inoD, "g")
+	if _, _, ok := s.Lookup(inoD, "f"); ok {
+		t.Error("a file without a lease is served")
+	}
+	if _, _, ok := s.List(inoD); ok {
+		t.Error("some names are served as a listing")
+	}
+	s.clock = sessionTimeout - 1
+	if _, valid, _ := s.Lookup(inoD, "g"); valid != (Validity{Entry: 1, Attr: 1}) {
+		t.Errorf("the kernel may cache the reply for %+v", valid)
+	}
+	call := s.BeginLookup(inoD, "other")
+	s.reply(func(re Reply) {
+		if re.LearnName(call, inoE) > 0 {
+			t.Error("the kernel may cache a name that the records lack")
+		}
+	})
+}
+
+func TestMayWrite_ObeysTheFlags(t *testing.T) {
+	for flags, mayAppend := range map[fs.InodeFlags]bool{fs.Immutable: false, fs.AppendOnly: true} {
+		s := newScene(t)
+		s.run(&command.RaiseLevel{Level: state.NewestLevel})
+		s.decide(&fs.Setxattr{Ino: inoF, Name: fs.XattrInodeFlags, Value: flags.Encode(), Flags: fs.XattrSetFlags})
+		s.hold(fs.LeaseExclusive, inoF)
+		if write, add := s.MayWrite(inoF, false), s.MayWrite(inoF, true); write == nil || (add == nil) != mayAppend {
+			t.Errorf("flags %v: write: %v; append: %v", flags, write, add)
+		}
+	}
+}
+
+func TestTrash_WithATimeIsNotOff(t *testing.T) {
+	s := newScene(t)
+	s.decide(&fs.Setxattr{Ino: inoD, Name: fs.XattrTrash, Value: []byte("24h")})
+	if s.hold(fs.LeaseShared, inoD); s.IsTrashOff(inoD) {
+		t.Error("the trash is off")
+	}
+}
+
+func TestLayout_FromAnOffsetSaysNothingAboutEarlierBytes(t *testing.T) {
+	s := newScene(t)
+	s.hold(fs.LeaseShared, inoF)
+	s.ForgetLayout(inoF)
+	at := s.Now()
+	s.reply(func(re Reply) { re.LearnLayout(inoF, 4, must.Get(s.view().Layout(inoF, 4, 4)), at) })
+	if l, _, _ := s.Layout(inoF, fs.Range{To: 4}); l != nil {
+		t.Errorf("the extents are %+v", l.Extents)
 	}
 }

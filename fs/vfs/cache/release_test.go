@@ -163,3 +163,155 @@ func TestPage_ThatWasReadUnderAnEarlierLeaseIsNotCovered(t *testing.T) {
 		t.Error("the release of the next lease covers the page")
 	}
 }
+
+func TestRelease_OfAnExclusiveLeaseWaitsForTheFlush(t *testing.T) {
+	for _, to := range []fs.LeaseMode{fs.LeaseNone, fs.LeaseShared} {
+		s := newScene(t)
+		s.hold(fs.LeaseExclusive, inoF)
+		s.recall(inoF, to)
+		if s.TryClose(inoF, func(fs.Ino) bool { return false }) || s.IsClosed(inoF) {
+			t.Errorf("revoked to %v, the lease is closed before the flush", to)
+		}
+		s.TryClose(inoF, func(fs.Ino) bool { return true })
+		if _, ok := s.Cached(inoF); ok != (to == fs.LeaseShared) {
+			t.Errorf("revoked to %v and closed, the lease is used: %v", to, ok)
+		}
+	}
+}
+
+func TestRelease_BeginsOnceAndLeavesNothing(t *testing.T) {
+	for name, begin := range map[string]func(*scene){
+		"revocation": func(s *scene) { s.recall(inoD, fs.LeaseNone) },
+		"eviction":   func(s *scene) { s.Release([]fs.Ino{inoD}, false) },
+		"invalid":    func(s *scene) { s.InvalidateChanged([]fs.Op{chmod(inoG), chmod(inoD)}) },
+		"lapse":      func(s *scene) { s.clock = sessionTimeout; s.ReleaseLapsed() },
+		"optional revocation": func(s *scene) {
+			s.HandleEvent(&fs.Event{Term: 1, Revocations: []fs.Revocation{{Ino: inoD, Seq: 1, Optional: true}}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t)
+			var begun, released []fs.Ino
+			s.hooks.Release = func(inos []fs.Ino) { begun = append(begun, inos...) }
+			s.hooks.Released = func(ino fs.Ino) { released = append(released, ino) }
+			s.hold(fs.LeaseShared, inoD)
+			s.Attr(inoD)
+			record := s.entries[inoD].record
+			if record.Ino != inoD {
+				t.Error("the ledger lacks the lease")
+			}
+			begin(s)
+			begin(s)
+			s.finish(inoD)
+			if want := []fs.Ino{inoD}; !slices.Equal(begun, want) || !slices.Equal(released, want) {
+				t.Errorf("begun: %v; released: %v", begun, released)
+			}
+			if s.front.names == 0 || !slices.Contains(slices.Concat(s.front.attrs, s.front.pages), inoD) {
+				t.Error("the kernel keeps names or attributes")
+			}
+			if s.Len() > 0 || s.records.Has(inoD) || record.Ino != 0 {
+				t.Error("the lease or its records stay")
+			}
+		})
+	}
+}
+
+func TestRelease_BeginsAtTheEndOfATurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t)
+		s.hold(fs.LeaseExclusive, inoF)
+		s.Contention().Granted(inoF, time.Now(), 0)
+		s.recall(inoF, fs.LeaseNone)
+		if time.Sleep(sessionTimeout); !s.IsReleasing(inoF) {
+			t.Error("the mount keeps the lease")
+		}
+	})
+}
+
+// The kernel gets the pages of a mapping without any attributes.
+func TestRelease_ToASharedLeaseDropsTheAttributesOfAnOpenFile(t *testing.T) {
+	s := newScene(t)
+	s.hooks.IsOpen = func(fs.Ino) bool { return true }
+	s.hold(fs.LeaseExclusive, inoD, inoF)
+	for _, ino := range []fs.Ino{inoD, inoF} {
+		s.recall(ino, fs.LeaseShared)
+		s.finish(ino)
+	}
+	if !slices.Contains(s.front.attrs, inoF) || s.front.names == 0 {
+		t.Error("the kernel keeps attributes or names")
+	}
+}
+
+func TestOptionalRevocation_DoesNotAnswerForALeaseThatIsBeingReleased(t *testing.T) {
+	s := newScene(t)
+	s.hold(fs.LeaseShared, inoF)
+	s.Attr(inoF)
+	s.front.during = func() {
+		s.HandleEvent(&fs.Event{Term: 1, Revocations: []fs.Revocation{{Ino: inoF, Seq: 1, Optional: true}}})
+		if got := s.BeginKeepalive(2); len(got) > 0 {
+			t.Errorf("released before the kernel has dropped its pages: %v", got)
+		}
+	}
+	s.giveUp(inoF)
+}
+
+func TestLoseAll_CarriesNothingOverToTheNextSession(t *testing.T) {
+	s := newScene(t)
+	s.hold(fs.LeaseExclusive, inoF)
+	s.Attr(inoF)
+	s.recall(inoG, fs.LeaseNone)
+	s.BeginKeepalive(7)
+	s.recall(inoE, fs.LeaseNone)
+	s.LoseAll()
+	if !slices.Contains(s.front.pages, inoF) {
+		t.Error("the kernel keeps the pages of a closed file")
+	}
+	if s.Renew(7, sessionTimeout); s.Valid() {
+		t.Error("a keepalive of the old session counts")
+	}
+	if released, held := s.BeginKeepalive(1), s.Reclaim(); len(released)+len(held) > 0 {
+		t.Errorf("the next session releases %v, and reclaims %v", released, held)
+	}
+}
+
+func TestAdoptedLease_KeepsItsModeAndItsEnd(t *testing.T) {
+	s, next, h := newScene(t), newScene(t), &ledger.Handover{}
+	s.hold(fs.LeaseShared, inoF)
+	s.Save(h)
+	if next.Adopt(h); next.AllExclusive(inoF) || next.until() != sessionTimeout || next.front.names == 0 {
+		t.Errorf("exclusive: %v; until %v; names dropped: %d", next.AllExclusive(inoF), next.until(), next.front.names)
+	}
+}
+
+func TestPage_IsCoveredOnlyUntilItsLeaseIsReleased(t *testing.T) {
+	s := newScene(t)
+	s.holdBare(fs.LeaseShared, inoF)
+	l, _, known := s.LeasedAttr(inoF)
+	if known {
+		t.Error("there are attributes without a record")
+	}
+	if s.giveUp(inoF); s.Covers(canceled(), l, 0) || s.Covers(canceled(), Lease{}, 0) {
+		t.Error("a page is covered without a lease")
+	}
+}
+
+func TestPage_ThatIsReadDuringADropIsNotForgotten(t *testing.T) {
+	s := newScene(t)
+	s.front.during = func() { s.cfg.Mappings.BeginRead(inoF, s.DropsBegun())() }
+	if s.DropPages(inoF); !s.cfg.Mappings.Has(inoF) {
+		t.Error("the mount has forgotten the page")
+	}
+}
+
+func TestOpen_KeepsPagesOnlyWhileTheCtimeStays(t *testing.T) {
+	s := newScene(t)
+	s.hold(fs.LeaseExclusive, inoF)
+	for n, c := range []struct {
+		ctime fs.Time
+		keep  bool
+	}{{1, false}, {1, true}, {2, false}} {
+		if got := s.Opened(fs.Attr{Ino: inoF, Mtime: 1, Ctime: c.ctime}); got != c.keep {
+			t.Errorf("open %d keeps the pages: %v", n, got)
+		}
+	}
+}

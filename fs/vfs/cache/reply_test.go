@@ -203,3 +203,75 @@ func TestLayout_IsAsOldAsItsOldestPart(t *testing.T) {
 		t.Error("the mount still uses the first extent")
 	}
 }
+
+func TestReply_YieldsToTheJournal(t *testing.T) {
+	s := newScene(t)
+	s.hold(fs.LeaseExclusive, inoD, inoF)
+	s.lookUp(inoD, "f")
+	replied := must.Get(s.view().Getattr(inoF))
+	s.journal(chmod(inoF))
+	s.reply(func(re Reply) {
+		if a, _ := re.AttrFor(replied); a.Mode != 0o600 || re.Attr(replied) != a {
+			t.Errorf("the attributes are %+v and %+v", a, re.Attr(replied))
+		}
+	})
+	if call := s.BeginLookup(inoD, "f"); call.Uncommitted != inoF || !s.BeginLookup(inoE, "f").NeedsJournal {
+		t.Error("the leader is asked before it knows the journal")
+	}
+}
+
+func TestLateReply_BringsNoLeaseOfAnEarlierStream(t *testing.T) {
+	s := newScene(t)
+	arrive := s.send(fs.LeaseShared, inoF)
+	s.Reclaim()
+	s.HandleEvent(&fs.Event{Term: 1})
+	if arrive(nothingElse); s.Len() > 0 {
+		t.Error("the lease counts")
+	}
+}
+
+func TestLateReply_BringsNoRevokedLeaseWhileOtherCallsEnd(t *testing.T) {
+	s := newScene(t)
+	other, arrive := s.send(fs.LeaseNone), s.send(fs.LeaseShared, inoF)
+	s.recall(inoF, fs.LeaseNone)
+	s.reply(nothingElse)
+	other(nothingElse)
+	s.reply(nothingElse)
+	if arrive(nothingElse); s.Len() > 0 {
+		t.Error("the lease counts")
+	}
+}
+
+func TestLateReply_BringsNoOldAttributesAfterOtherCallsHaveEnded(t *testing.T) {
+	s := newScene(t)
+	s.holdBare(fs.LeaseExclusive, inoG)
+	arrive := s.send(fs.LeaseShared, inoF, inoG)
+	s.commit(chmod(inoG))
+	s.commit(chmod(inoF))
+	arrive(nothingElse)
+	s.mustAgree(inoF)
+	s.mustAgree(inoG)
+}
+
+func TestLookAhead_BehindTheFirstEntrySaysNothingAboutEarlierNames(t *testing.T) {
+	s := newScene(t)
+	s.hold(fs.LeaseShared, inoD)
+	all := s.listing(inoD)
+	ahead := LookAhead{Request: metacall.Readdir{Dir: inoD}, After: all[0].Cookie, Limit: smallDir, at: s.Now()}
+	s.reply(func(re Reply) { re.LearnLookAhead(ahead, all[1:]) })
+	if ino, known := s.records.Name(inoD, all[0].Name); known {
+		t.Errorf("the first name means inode %d", ino)
+	}
+}
+
+func TestName_IsNotCachedInTheKernelDuringADecision(t *testing.T) {
+	s := newScene(t)
+	s.holdAll()
+	call := s.BeginLookup(inoD, "f")
+	defer s.BeginDecision([]fs.Op{unlinkF()})()
+	s.reply(func(re Reply) {
+		if re.LearnName(call, inoF) > 0 {
+			t.Error("the kernel may cache the name")
+		}
+	})
+}
