@@ -183,6 +183,10 @@ func TestGrant_ThatIsOutdatedWhenItArrivesIsIgnored(t *testing.T) {
 		"lapse":        func(h *Holder) { h.Lapse(h.Until(), func(fs.Ino) bool { return true }) },
 		"next session": func(h *Holder) { h.Lose(); h.Attached(1) },
 		"later grant":  func(h *Holder) { grant(h, 1, Grant{Ino: 7, Mode: Shared, Seq: 3}) },
+		"revocation, then another reply": func(h *Holder) {
+			h.Recalled(Recall{Ino: 7, Seq: 2})
+			grant(h, 1, Grant{})
+		},
 		"revocation, then aging": func(h *Holder) {
 			h.Recalled(Recall{Ino: 7, Seq: 2})
 			h.Age()
@@ -202,8 +206,12 @@ func TestGrant_ThatIsOutdatedWhenItArrivesIsIgnored(t *testing.T) {
 
 func TestLose_EndsTheTimeOfTheSession(t *testing.T) {
 	h := attached(1)
+	h.Create(7)
 	if h.Lose(); h.Until() != 0 {
 		t.Errorf("leases may be used until %v", h.Until())
+	}
+	if h.IsAttached() || h.Held(7).Mode != None {
+		t.Error("the attachment or a lease stays")
 	}
 }
 
@@ -244,5 +252,64 @@ func TestSharedLease_IsNotKeptUntilTheLastDirectChangeHasEnded(t *testing.T) {
 	h.Close(7)
 	if ack, ok := h.GiveBack(7); ok {
 		t.Errorf("released: %+v", ack)
+	}
+}
+
+func TestRelease_AnswersTheLatestGrantAndTheStrictestRevocation(t *testing.T) {
+	for name, c := range map[string]struct {
+		meanwhile func(*Holder)
+		want      Ack
+	}{
+		"a later grant":       {func(h *Holder) { grant(h, 1, Grant{Ino: 7, Mode: Exclusive, Seq: 2}) }, Ack{Ino: 7, Seq: 2}},
+		"its revocation":      {func(h *Holder) { h.Recalled(Recall{Ino: 7, Seq: 2}) }, Ack{Ino: 7, Seq: 2}},
+		"a milder revocation": {func(h *Holder) { h.Recalled(Recall{Ino: 7, Seq: 1, To: Shared}) }, Ack{Ino: 7, Seq: 1}},
+		"another leader":      {func(h *Holder) { h.Reclaim() }, Ack{Ino: 7}},
+	} {
+		h := attached(1)
+		grant(h, 1, Grant{Ino: 7, Mode: Exclusive, Seq: 1})
+		h.Unwanted(7, None)
+		if _, ok := h.GiveBack(7); ok {
+			t.Fatal("the lease is released before the flush")
+		}
+		c.meanwhile(h)
+		if h.Close(7); h.Readable(7, 0) > 0 {
+			t.Errorf("%s: a closed lease is used", name)
+		}
+		if got, _ := h.GiveBack(7); got != c.want {
+			t.Errorf("%s: released %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestStricterRevocation_BeginsTheReleaseAnew(t *testing.T) {
+	h := attached(1)
+	grant(h, 1, Grant{Ino: 7, Mode: Exclusive, Seq: 1})
+	h.Recalled(Recall{Ino: 7, Seq: 1, To: Shared})
+	h.Close(7)
+	h.Renew(8*time.Second, 10*time.Second)
+	if h.Recalled(Recall{Ino: 7, Seq: 1}); h.Until() != 10*time.Second {
+		t.Errorf("leases may be used until %v", h.Until())
+	}
+	if ack, ok := h.GiveBack(7); ok {
+		t.Errorf("released before the caches are dropped: %+v", ack)
+	}
+}
+
+func TestRevocation_ThatTheNextLeaderRepeatsLimitsTheUseOfLeases(t *testing.T) {
+	h := attached(1)
+	grant(h, 1, Grant{Ino: 7, Mode: Exclusive, Seq: 1})
+	h.Recalled(Recall{Ino: 7, Seq: 1})
+	h.Reclaim()
+	h.Recalled(Recall{Ino: 7})
+	if h.Renew(8*time.Second, 10*time.Second); h.Until() != 10*time.Second {
+		t.Errorf("leases may be used until %v", h.Until())
+	}
+}
+
+func TestSharedLease_IsNotUpgradedOnceItsTimeIsOver(t *testing.T) {
+	h, upgrade := attached(1), Grant{Ino: 7, Mode: Exclusive, Seq: 2}
+	grant(h, 1, Grant{Ino: 7, Mode: Shared, Seq: 1})
+	if !h.MayUpgrade(upgrade, h.Until()-1) || h.MayUpgrade(upgrade, h.Until()) {
+		t.Error("upgrades do not end with the lease time")
 	}
 }
