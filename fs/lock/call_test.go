@@ -52,3 +52,59 @@ func TestRefusedReclaim_LeavesOnlyTheLocksOfOthers(t *testing.T) {
 		t.Errorf("the obstacles are %v", got)
 	}
 }
+
+func TestDowngrade_LetsWaitingReadersIn(t *testing.T) {
+	s, l := newScript(t), write(1, 1, 0, 9)
+	s.do(1, fs.LockTry, 0, l, fs.LockGranted)
+	l.Type = fs.LockRead
+	s.do(2, fs.LockWait, 1, l, fs.LockQueued)
+	s.do(1, fs.LockDowngrade, 0, l, fs.LockGranted)
+	if woken := s.Take(); !slices.Equal(woken, []Wake{{2, 1}}) {
+		t.Errorf("woken: %v", woken)
+	}
+}
+
+func TestCancel_ReportsAGrantOnlyForTheWholeLock(t *testing.T) {
+	s, read := newScript(t), write(1, 1, 0, 9)
+	read.Type = fs.LockRead
+	s.do(1, fs.LockTry, 0, read, fs.LockGranted)
+	s.do(1, fs.LockCancel, 1, write(1, 1, 0, 9), fs.LockBusy)
+	read.End++
+	s.do(1, fs.LockCancel, 2, read, fs.LockBusy)
+}
+
+func TestReclaim_FindsAConflictOnAnyInode(t *testing.T) {
+	for ino := range fs.Ino(2) {
+		table := NewTable()
+		table.Owe(1)
+		table.Owe(2)
+		table.Reclaim(1, 1, fs.LockReclaim{Locks: []fs.Lock{write(1+ino, 1, 0, 9)}})
+		if table.Reclaim(2, 1, fs.LockReclaim{Locks: []fs.Lock{write(1, 1, 0, 9), write(2, 1, 0, 9)}}) {
+			t.Errorf("two sessions hold the lock on inode %d", 1+ino)
+		}
+	}
+}
+
+func TestObstacles_AreOnlyOtherSessionsWithConflictingLocks(t *testing.T) {
+	s, wanted := newScript(t), write(1, 9, 0, 19)
+	for id := range uint64(3) {
+		s.do(fs.SessionID(id+1), fs.LockTry, 0, write(1, 1, 10*id, 10*id+9), fs.LockGranted)
+	}
+	s.Owe(4)
+	if got := s.Obstacles(1, &wanted); !slices.Equal(got, []fs.SessionID{2}) {
+		t.Errorf("the obstacles are %v", got)
+	}
+	if got := s.Obstacles(4, &wanted); got != nil {
+		t.Errorf("a session that has not reclaimed its locks meets %v", got)
+	}
+}
+
+func TestConflict_NamesTheProcessThatLockedLast(t *testing.T) {
+	s, first, second := newScript(t), write(1, 1, 0, 4), write(1, 1, 5, 9)
+	first.PID, second.PID = 8, 7
+	s.do(1, fs.LockTry, 0, first, fs.LockGranted)
+	s.do(1, fs.LockTry, 0, second, fs.LockGranted)
+	if a := s.Do(2, 1, &fs.LockCall{Action: fs.LockTest, Lock: first}); a.Conflict.PID != 7 {
+		t.Errorf("the reply is %+v", a)
+	}
+}

@@ -81,3 +81,15 @@ func TestGracePeriod_GrantsNoDelegationAndNoWaitingRequest(t *testing.T) {
 		t.Error("when the last session is excused, the request is not woken, or is granted unseen")
 	}
 }
+
+func TestDelegation_SignalsItsEnd(t *testing.T) {
+	s := newScript(t)
+	s.delegate()
+	d := s.Delegation(1)
+	s.Closed(1, 1)
+	select {
+	case <-d.Ended:
+	default:
+		t.Error("calls go on waiting for it")
+	}
+}

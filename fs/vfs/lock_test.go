@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/mapped"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
@@ -584,4 +585,172 @@ func TestUnfinishedRelease_DelaysLaterRequests(t *testing.T) {
 			must.Succeed(t, m.lockTable.AwaitClosed(ctxT(t), h.Ino()))
 		})
 	}
+}
+
+func TestWaitingRequest_IsRepeatedToTheNextLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		h, l := w.mount(t, Config{}).create("f"), rangeLock(1, fs.LockWrite, 0, 9)
+		theirs := w.mount(t, Config{}).open("f", rw)
+		mustLock(t, theirs, l, fs.LockGranted)
+		waiting := w.waitFor(ctxT(t), t, h, l)
+		must.Succeed(t, w.meta.Failover())
+		mustUnlock(t, theirs, l)
+		must.Succeed(t, <-waiting)
+	})
+}
+
+func TestWaitingReadLock_DowngradesWhatAnotherThreadHasLockedMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		h, high := w.mount(t, Config{}).create("f"), rangeLock(1, fs.LockWrite, 10, 19)
+		theirs := w.mount(t, Config{}).open("f", rw)
+		mustLock(t, theirs, high, fs.LockGranted)
+		waiting := w.waitFor(ctxT(t), t, h, rangeLock(1, fs.LockRead, 0, 19))
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 4), fs.LockGranted)
+		mustUnlock(t, theirs, high)
+		if must.Succeed(t, <-waiting); w.heldRanges() != "0-19 read" {
+			t.Errorf("the leader has %q", w.heldRanges())
+		}
+	})
+}
+
+// The mount reports the write lock as a read lock to the next leader, which then refuses the request.
+func TestRefusedReadLock_OfAnOlderLevelLosesTheWriteLockInAFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Level: state.LevelDowngrades - 1})
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		mustLock(t, w.mount(t, Config{}).open("f", rw), rangeLock(1, fs.LockWrite, 10, 19), fs.LockGranted)
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		m.once("lock", func() {
+			_, reclaimed := m.lockTable.Generation()
+			must.Succeed(t, w.meta.Failover())
+			<-reclaimed
+		})
+		if state, _ := h.Lock(ctxT(t), rangeLock(1, fs.LockRead, 0, 19), false); state == fs.LockGranted {
+			t.Fatal("the lock is granted")
+		}
+		mustBeErr(t, h.LockLost(), fs.ErrFenced)
+	})
+}
+
+func TestAbandonedRequest_DelaysLaterOnesAndLeavesNoLockInTheMount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{OpTimeout: time.Second})
+		h := m.create("f")
+		w.openElsewhere(t, "f")
+		m.sw.set("lock.answer", fs.ErrUnavailable)
+		mustBeErr(t, errOf(h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false)), fs.ErrUnavailable)
+		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		mustBeErr(t, m.lockTable.AwaitClosed(short, h.Ino()), fs.ErrUnavailable)
+		m.sw.set("lock.answer", nil)
+		must.Succeed(t, m.lockTable.AwaitClosed(ctxT(t), h.Ino()))
+		if locked := m.lockTable.Locked(m.client.Session()); locked != nil {
+			t.Errorf("the mount would reclaim locks on %v", locked)
+		}
+	})
+}
+
+func TestUnlock_OfAReadLockFlushesToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).mount(t, Config{FlushAge: time.Hour})
+		h, l := m.createKnown("f"), rangeLock(1, fs.LockRead, 0, 9)
+		mustLock(t, h, l, fs.LockGranted)
+		h.mustWrite(t, []byte("data"), 0)
+		if mustUnlock(t, h, l); h.n.IsUnflushed() {
+			t.Error("the data is not flushed")
+		}
+	})
+}
+
+// failingLockTests is a leader that cannot answer F_GETLK.
+type failingLockTests struct{ fs.Meta }
+
+func (f failingLockTests) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (fs.LockAnswer, error) {
+	if c.Action == fs.LockTest {
+		return fs.LockAnswer{}, fs.ErrInvalid
+	}
+	return f.Meta.Lock(ctx, s, c)
+}
+
+func TestLock_OfAFileWithLateStoresFailsIfItsOtherUsersAreUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		w.wrap = func(m fs.Meta) fs.Meta { return failingLockTests{m} }
+		m := w.mount(t, Config{})
+		m.SetLateWriteBack()
+		h := m.createKnown("f")
+		h.mustWrite(t, []byte("data"), 0)
+		must.Get(h.WritePages(ctxT(t), []byte("DATA"), 0))
+		mustBeErr(t, errOf(h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false)), fs.ErrInvalid)
+	})
+}
+
+// fullUnlock is a leader that cannot split another range.
+type fullUnlock struct{ fs.Meta }
+
+func (f fullUnlock) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (fs.LockAnswer, error) {
+	if c.Action == fs.LockUnlock && c.Lock.Start == 4 {
+		return fs.LockAnswer{State: fs.LockFull}, nil
+	}
+	return f.Meta.Lock(ctx, s, c)
+}
+
+func TestUnlock_ReportsThatTheLeaderHasTooManyRanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		w.wrap = func(m fs.Meta) fs.Meta { return fullUnlock{m} }
+		h := w.mount(t, Config{}).create("f")
+		w.openElsewhere(t, "f")
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		if state := must.Get(h.Unlock(ctxT(t), rangeLock(1, fs.LockWrite, 4, 5))); state != fs.LockFull {
+			t.Errorf("the state is %d", state)
+		}
+	})
+}
+
+// pageKeeper is a kernel that fails to drop pages, and to write them back, some times.
+type pageKeeper struct {
+	*mapper
+	failures atomic.Int32
+}
+
+func (k *pageKeeper) DropPages(ino fs.Ino) bool {
+	if k.failures.Add(-1) >= 0 {
+		time.Sleep(100 * time.Millisecond)
+		return false
+	}
+	return k.mapper.DropPages(ino)
+}
+
+func TestUnlock_KeepsTheLockWhileTheKernelKeepsItsStores(t *testing.T) {
+	mappers(t, 2, func(t *testing.T, w *world, mounts []*mount, all []*mapper) {
+		l, k := rangeLock(1, fs.LockWrite, 0, 0), &pageKeeper{mapper: all[0]}
+		all[1].locked(2, 0, func() {})
+		mustLock(t, k.h, l, fs.LockGranted)
+		k.add(0)
+		k.failures.Store(1 << 30)
+		defer k.failures.Store(0)
+		mounts[0].cache.SetKernel(k)
+		mustBeErr(t, errOf(k.h.Unlock(ctxT(t), l)), fs.ErrUnavailable)
+		if time.Sleep(time.Second); w.heldRanges() == "" {
+			t.Error("the lock is released")
+		}
+	})
+}
+
+func TestLock_WaitsUntilTheKernelHasDroppedStalePages(t *testing.T) {
+	mappers(t, 1, func(t *testing.T, _ *world, mounts []*mount, all []*mapper) {
+		m, k := mounts[0], &pageKeeper{mapper: all[0]}
+		k.load(0)
+		k.failures.Store(2)
+		m.cache.SetKernel(k)
+		m.mappings.Given(k.h.Ino(), &mapped.Read{Session: m.client.Session(), Moment: m.cache.DropsBegun(), Alone: true})
+		if mustLock(t, k.h, rangeLock(1, fs.LockWrite, 0, 0), fs.LockGranted); m.mappings.MayBeStale(k.h.Ino()) {
+			t.Error("the program may see old pages")
+		}
+	})
 }

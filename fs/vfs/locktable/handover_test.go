@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"slices"
 	"testing"
 
 	"dfs/fs"
@@ -33,5 +34,25 @@ func TestHandover_KeepsWhatTheMountKnowsOfItsLocks(t *testing.T) {
 	}
 	if again, _ := next.NewTicket(); again <= ticket {
 		t.Errorf("ticket %d follows %d", again, ticket)
+	}
+}
+
+func TestHandover_KeepsEachRangeWithItsTypeAndProcess(t *testing.T) {
+	table, s, o, h := writeLocked(true)
+	read := bytesOf(1, fs.LockRead, 20, 29)
+	read.PID = 7
+	table.Requesting(o, read)
+	last := answer(table, s, o, h, read, fs.LockAnswer{State: fs.LockGranted, Delegated: true})
+	table.Requested(o, read, true)
+	saved, next := table.Save(nil), New()
+	next.Restore(s, &saved, nil)
+	first := *bytesOf(1, fs.LockWrite, 0, 9)
+	first.PID = 7
+	all := next.Reclaim(s)
+	if !slices.Equal(all.Locks, []fs.Lock{first, *read}) || all.Seq <= last.Seq {
+		t.Errorf("after call %d the next process reclaims %+v", last.Seq, all)
+	}
+	if next.EndSession(s); next.BeginCall(fs.LockCall{Lock: first}).Returns != 0 {
+		t.Error("the delegation outlives its session")
 	}
 }

@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"context"
 	"slices"
 	"testing"
 
@@ -288,5 +289,122 @@ func TestCall_ListsThoseInFlight(t *testing.T) {
 	table.EndCall(table.BeginCall(fs.LockCall{}))
 	if c := table.BeginCall(fs.LockCall{}); !slices.Equal(c.Open, []uint64{first.Seq}) {
 		t.Errorf("it lists %v", c.Open)
+	}
+}
+
+func TestAwaitClosed_WaitsForAllReleases(t *testing.T) {
+	table, _, o, h := writeLocked(false)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	table.Closing(1)
+	table.Close(h)
+	if table.Closed(1); table.AwaitClosed(ended, 1) == nil || table.Idle() {
+		t.Error("a request does not wait for the second release")
+	}
+	if table.Release(o); table.IsSettled() {
+		t.Error("the table is settled during the release")
+	}
+}
+
+func TestOwner_LastsWhileItHasUsers(t *testing.T) {
+	table, l := New(), bytesOf(1, fs.LockWrite, 0, 9)
+	o := table.Use(l)
+	found := table.Find(l)
+	if table.Release(o); table.Use(l) != found {
+		t.Error("two threads of one owner get different records")
+	}
+}
+
+func TestEndOfSession_FailsAllHandlesOfAnOwner(t *testing.T) {
+	table, s, o, first := writeLocked(false)
+	second := &handle{}
+	grant(table, 0, s, o, second, bytesOf(1, fs.LockWrite, 20, 29))
+	grant(table, 0, s, o, second, bytesOf(1, fs.LockWrite, 40, 49))
+	if second.owners != 1 {
+		t.Errorf("the handle counts %d owners", second.owners)
+	}
+	if _, all := table.Held(o); all != 3 {
+		t.Errorf("the table counts %d ranges", all)
+	}
+	other := &fs.Lock{Ino: 2, Kind: fs.LockRange, Type: fs.LockWrite}
+	grant(table, 0, s, table.Use(other), &handle{}, other)
+	if len(table.Locked(s)) != 2 || table.Locked(&session.Session{}) != nil {
+		t.Errorf("locked: %v; by another session: %v", table.Locked(s), table.Locked(&session.Session{}))
+	}
+	if table.EndSession(s); !first.lost || !second.lost || table.Losses() == 0 {
+		t.Errorf("the handles fail: %v, %v; %d losses", first.lost, second.lost, table.Losses())
+	}
+}
+
+func TestDowngrade_LosesNoLockUnlessItIsRefusedAfterAReclaim(t *testing.T) {
+	table, s, o, h := writeLocked(false)
+	granted, refused := bytesOf(1, fs.LockRead, 0, 4), bytesOf(1, fs.LockRead, 5, 19)
+	table.Requesting(o, granted)
+	table.Reclaim(s)
+	table.Requested(o, granted, true)
+	table.Requesting(o, refused)
+	if table.Requested(o, refused, false); h.lost {
+		t.Error("the handle fails")
+	}
+}
+
+func TestReclaim_OfADelegatedFileReportsWhatIsHeld(t *testing.T) {
+	table, s, o, _ := writeLocked(true)
+	table.Requesting(o, bytesOf(1, fs.LockRead, 0, 9))
+	if all := table.Reclaim(s); all.Locks[0].Type != fs.LockWrite {
+		t.Errorf("reported: %+v", all.Locks)
+	}
+	if table.Acknowledged(1); table.BeginCall(fs.LockCall{Lock: o.All()}).Returns != 0 {
+		t.Error("a call returns the delegation after its end")
+	}
+}
+
+func TestDelegation_IsReturnedWithAllLocksUntilThatIsAnswered(t *testing.T) {
+	table, s, o, h := writeLocked(false)
+	early := table.BeginCall(fs.LockCall{Lock: fs.Lock{Ino: 2}})
+	answer(table, s, o, h, bytesOf(1, fs.LockWrite, 20, 29), fs.LockAnswer{State: fs.LockGranted, Delegated: true})
+	table.Accept(0, s, o, early, &fs.LockAnswer{}, func(fs.LockState) {})
+	table.Acknowledged(9)
+	if c := answer(table, s, o, h, bytesOf(1, fs.LockWrite, 40, 49), fs.LockAnswer{State: fs.LockBusy}); len(c.Held) != 2 {
+		t.Errorf("it is returned with %+v", c.Held)
+	}
+	if table.BeginCall(fs.LockCall{Lock: o.All()}).Returns != 0 {
+		t.Error("it is returned again")
+	}
+}
+
+func TestDecide_GrantsReleasesAndReportsConflicts(t *testing.T) {
+	table, s, h, l := New(), &session.Session{}, &handle{}, bytesOf(1, fs.LockWrite, 0, 9)
+	o, wanted := table.Use(l), bytesOf(2, fs.LockWrite, 0, 19)
+	answer(table, s, o, h, l, fs.LockAnswer{State: fs.LockGranted, Delegated: true, OpenElsewhere: true})
+	for action, want := range map[fs.LockAction]fs.LockAnswer{
+		fs.LockUnlock:    {State: fs.LockGranted},
+		fs.LockDowngrade: {State: fs.LockGranted},
+		fs.LockTry:       {State: fs.LockBusy, Conflict: *l, Own: true},
+	} {
+		c := &fs.LockCall{Action: action, Lock: *wanted}
+		if got, _ := table.Decide(table.Use(wanted), c, func(fs.LockState) {}); got != want {
+			t.Errorf("action %d: %+v", action, got)
+		}
+	}
+	table.Decide(o, &fs.LockCall{Action: fs.LockTest, Lock: *l}, func(fs.LockState) {})
+	if _, shared := table.HoldsWrite(o, 0, 9); !shared {
+		t.Error("after a test, the unlock would leave its stores in the kernel")
+	}
+}
+
+func TestWake_ReachesAllTicketsOfAnEvent(t *testing.T) {
+	table := New()
+	first, a := table.NewTicket()
+	second, b := table.NewTicket()
+	if table.Wake([]uint64{first, 99, second}); len(a)+len(b) != 2 {
+		t.Error("a request goes on waiting")
+	}
+}
+
+func TestCall_AsksForNoDelegationBeyondTheLimit(t *testing.T) {
+	table, _, _, _ := writeLocked(false)
+	if table.ranges = fs.LocksHereMax; table.BeginCall(fs.LockCall{}).Delegable {
+		t.Error("it asks for one")
 	}
 }
