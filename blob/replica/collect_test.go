@@ -242,3 +242,22 @@ func TestCollect_KeepsNothingForABoundSessionThatClaimsToBeABackup(t *testing.T)
 		t.Error("the garbage stays")
 	}
 }
+
+func TestCollect_WaitsATenthOfTheGraceIfSpaceIsTight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		k := w.nodes["a"].keeper
+		k.env.Grace = 30 * time.Second
+		discard(w, written(w, w.newWriter(), 1, w.ids...))
+		for _, n := range w.nodes {
+			n.load = fs.Load{DiskTotalBytes: 100 << 30, DiskFreeBytes: 1 << 20}
+		}
+		for second := range 4 {
+			if k.collector.Round(t.Context()); (w.garbage() == 0) != (second == 3) {
+				t.Errorf("after %d s, %d blobs are garbage", second, w.garbage())
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"dfs/blob"
+	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/reconcile"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // countingStore counts the copies that it is told to compress or decompress.
@@ -81,5 +83,58 @@ func TestCompress_TakesNewCopiesAtOnce(t *testing.T) {
 	}
 	if err := n.keeper.compressor.Apply(t.Context(), <-n.keeper.compressor.Queue); err != nil || !n.disk.Compressed(p.id) {
 		t.Errorf("the new copy is not compressed: %v", err)
+	}
+}
+
+func TestCompress_MakesUpForACopyThatItHasSkipped(t *testing.T) {
+	for _, cause := range []string{"full queue", "full disk", "full disk and failed pass"} {
+		w := newWorld(t, "a", "b", "c")
+		p, n := w.newWriter().prepare(0, w.ids), w.nodes["b"]
+		p.decide()
+		w.setPolicy(fs.Policy{Compress: fs.PolicyOn})
+		must.Succeed(t, n.keeper.compressAll(t.Context())) // the copy is still staged
+		for queue := n.keeper.compressor.Queue; cause == "full queue" && len(queue) < cap(queue); {
+			queue <- reconcile.Recoding{}
+		}
+		must.Succeed(t, n.keeper.settler.Sweep(t.Context()))
+		if cause != "full queue" {
+			n.failOnDisk("compress", fs.ErrNoSpace)
+			if n.keeper.compressAll(t.Context()) == nil {
+				t.Error("the error is not reported")
+			}
+			n.failOnDisk("compress", nil)
+		}
+		if cause == "full disk and failed pass" {
+			n.failOnDisk("list", errLost)
+			if n.keeper.compressAll(t.Context()) == nil {
+				t.Error("the error is not reported")
+			}
+			n.failOnDisk("list", nil)
+		}
+		if must.Succeed(t, n.keeper.compressAll(t.Context())); !n.disk.Compressed(p.id) {
+			t.Errorf("%s: the copy is not compressed", cause)
+		}
+		w.close()
+	}
+}
+
+// withoutChangeLog is a catalog that does not know which blobs have changed their policy.
+type withoutChangeLog struct{ catalog.Catalog }
+
+func (c withoutChangeLog) Judge(ctx context.Context, copies *catalog.Copies) (*catalog.Judgment, error) {
+	return c.Catalog.Judge(ctx, &catalog.Copies{Node: copies.Node, List: copies.List})
+}
+
+func TestCompress_ChecksAllCopiesIfTheChangeLogHasAGap(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"]
+	n.keeper.env.Catalog = withoutChangeLog{n.keeper.env.Catalog}
+	for _, compress := range []string{fs.PolicyOff, fs.PolicyOn} {
+		w.setPolicy(fs.Policy{Compress: compress})
+		must.Succeed(t, n.keeper.compressAll(t.Context()))
+	}
+	if !n.disk.Compressed(id) {
+		t.Error("the copy is not compressed")
 	}
 }

@@ -314,3 +314,22 @@ func TestRepair_SpreadsAStripeToANewZone(t *testing.T) {
 		t.Error("all blobs of the stripe are still in one zone")
 	}
 }
+
+func TestRelocation_CountsTheParityOfABlobWhoseNodeIsOnlyBrieflyDown(t *testing.T) {
+	w, _ := newStripe(t)
+	k := w.nodes["a"].keeper
+	k.env.ReplaceAfter = time.Hour
+	w.nodes["b"].down.Store(true)
+	if k.repairer.Round(t.Context()); k.Relocation().AtRiskBytes != [4]uint64{2: blobLength} {
+		t.Errorf("%+v", k.Relocation())
+	}
+}
+
+func TestCompute_RefusesARangeOutsideOfItsBlob(t *testing.T) {
+	w, _ := newStripe(t)
+	for _, r := range w.table() {
+		if _, err := w.nodes["a"].keeper.Compute(t.Context(), &r.BlobInfo, 2*blob.ChunkSize, 1); !errors.Is(err, fs.ErrInvalid) {
+			t.Errorf("blob %s: %v", r.ID, err)
+		}
+	}
+}

@@ -146,7 +146,7 @@ func TestCopiesDamagedInDifferentChunks_AreHealed(t *testing.T) {
 }
 
 func TestStripeDamagedInDifferentChunks_IsHealed(t *testing.T) {
-	for _, first := range []int{0, 3} { // data, parity
+	for first := range 4 { // two data blobs, two parity blobs
 		w := newWorld(t, six[:4]...)
 		ids := striped(w, writtenLong(w, 2, six[:3]...), w.ids...)
 		for i, n := range w.ids {
@@ -323,5 +323,16 @@ func TestSearch_ComputesABlobFromAnUnlistedCopyOfItsStripe(t *testing.T) {
 	env, info := w.nodes["a"].keeper.env, blobOf(ids[1]).Info(w.replicas(ids[1]))
 	if _, err := env.ReadWhole(t.Context(), "repair.read", &info, true, ""); err != nil || env.Unreadable.Has(info.ID) {
 		t.Errorf("the blob counts as unreadable: %t, %v", env.Unreadable.Has(info.ID), err)
+	}
+}
+
+func TestLostBlob_DoesNotCountAsUnmovableWithoutADrain(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	id, k := written(w, w.newWriter(), 1, "a", "b")[0].id, w.nodes["a"].keeper
+	k.env.Unreadable.Add(id, k.env.Unreadable.Refresh())
+	k.repairer.Round(t.Context())
+	if got := k.Relocation(); got.Unmovable != 0 || !strings.Contains(got.Obstacles, "intact copy") {
+		t.Errorf("%+v", got)
 	}
 }

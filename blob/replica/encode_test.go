@@ -11,11 +11,13 @@ import (
 	"dfs/blob"
 	"dfs/blob/blobtest"
 	"dfs/blob/catalog"
+	"dfs/blob/replica/internal/nodeset"
 	"dfs/blob/replica/internal/repair"
 	"dfs/blob/stripe"
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // stripes returns the stripes, and fails if a node has two blobs of one.
@@ -371,17 +373,19 @@ func TestDissolve_KeepsTheParityUntilAllReplicasAreSound(t *testing.T) {
 			w.proposed = func(command.Command) { w.decide(&command.VoidVotes{Node: w.replicas(id)[0]}) }
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			w, ids := newStripe(t)
-			k := w.nodes["a"].keeper
-			w.setPolicy(fs.Policy{Code: fs.PolicyOff})
-			k.encoder.Round(t.Context())
-			repairFor(t, w, 5*time.Second)
-			act(w, ids[3])
-			if k.encoder.Round(t.Context()); (len(w.stripes()) == 0) != (name == "") {
-				t.Errorf("%q: %d stripes are left", name, len(w.stripes()))
-			}
-		})
+		for _, i := range []int{0, 3} {
+			synctest.Test(t, func(t *testing.T) {
+				w, ids := newStripe(t)
+				k := w.nodes["a"].keeper
+				w.setPolicy(fs.Policy{Code: fs.PolicyOff})
+				k.encoder.Round(t.Context())
+				repairFor(t, w, 5*time.Second)
+				act(w, ids[i])
+				if k.encoder.Round(t.Context()); (len(w.stripes()) == 0) != (name == "") {
+					t.Errorf("%q, blob %d: %d stripes are left", name, i, len(w.stripes()))
+				}
+			})
+		}
 	}
 }
 
@@ -395,4 +399,128 @@ func TestEncode_TriesAgainAfterAFailedTask(t *testing.T) {
 	if n := len(w.stripes()); n != 2 {
 		t.Errorf("there are %d stripes, want 2", n)
 	}
+}
+
+// A node would keep a copy that a repair has staged until the next term, if the stripe removed it.
+func TestEncode_WaitsUntilTheReplicasThatItRemovesAreLive(t *testing.T) {
+	w := newWorld(t, six[:4]...)
+	defer w.close()
+	w.decide(&command.RaiseLevel{Level: state.LevelStripes})
+	id := written(w, w.newWriter(), 2, six[:3]...)[1].id
+	for _, n := range six[:3] {
+		must.Get(w.nodes[n].disk.Stage(t.Context(), repairLabel, blobOf(id)))
+	}
+	w.code = stripe.Code{Data: 2, Parity: 2}
+	for want := range 2 {
+		if w.nodes["a"].keeper.encoder.Round(t.Context()); len(w.stripes()) != want {
+			t.Errorf("%d stripes were made, want %d", len(w.stripes()), want)
+		}
+		for _, n := range w.nodes {
+			must.Succeed(t, n.keeper.settler.Sweep(t.Context()))
+		}
+	}
+}
+
+func TestEncode_MakesNoStripeIfAnyOfItsBlobsHasMoved(t *testing.T) {
+	for moved := -1; moved < 2; moved++ {
+		w := newWorld(t, six[:5]...)
+		w.decide(&command.RaiseLevel{Level: state.LevelStripes})
+		m, leader := w.newWriter(), w.nodes["a"]
+		leader.pool.WriteOrder = func(nodes []fs.NodeInfo) []fs.NodeInfo { return nodes }
+		written(w, m, 1, "a", "e")
+		written(w, m, 1, "b", "e")
+		encoder := leader.keeper.encoder
+		encoder.Round(t.Context()) // begins the term
+		for i, r := range w.table() {
+			change := &command.SetReplicas{Blob: r.ID, Remove: []fs.NodeID{"e"}}
+			if r.Replicas = six[i : i+1]; i == moved {
+				change.Remove = r.Replicas
+			}
+			w.decide(change)
+			encoder.Waiting, encoder.After = append(encoder.Waiting, r), r.ID
+		}
+		w.catchUp()
+		w.code = stripe.Code{Data: 2, Parity: 2}
+		if encoder.Round(t.Context()); (len(w.stripes()) == 1) != (moved < 0) {
+			t.Errorf("blob %d has moved, and %d stripes were made", moved, len(w.stripes()))
+		}
+		w.close()
+	}
+}
+
+func TestEncode_IsNotHeldUpByALostBlob(t *testing.T) {
+	w := newWorld(t, six[:4]...)
+	defer w.close()
+	w.decide(&command.RaiseLevel{Level: state.LevelStripes})
+	lost := written(w, w.newWriter(), 3, six[:3]...)[0].id
+	for _, n := range w.nodes {
+		must.Succeed(t, n.disk.Delete(t.Context(), []fs.BlobID{lost}))
+	}
+	w.code = stripe.Code{Data: 2, Parity: 2}
+	if encodeEvery(t, w.nodes["a"].keeper, 0, 4); len(w.stripes()) != 1 {
+		t.Errorf("%d stripes were made of the other two blobs", len(w.stripes()))
+	}
+}
+
+func TestEncode_ProposesAStripeOnlyIfItIsUsefulAndAllowed(t *testing.T) {
+	for _, obstacle := range []string{"", "mostly unused blobs", "an old member", "a pause"} {
+		w := newWorld(t, six[:4]...)
+		m, k, hasProposed := w.newWriter(), w.nodes["a"].keeper, false
+		level := &command.RaiseLevel{Level: state.LevelStripes}
+		switch obstacle {
+		case "mostly unused blobs":
+			m.blobs = longBlobs
+		case "an old member":
+			level.Level--
+		case "a pause":
+			k.SetRepair(fs.RepairSettings{PausedUntil: fs.TimeOf(time.Now().Add(time.Hour))})
+		}
+		w.decide(level)
+		written(w, m, 2, six[:3]...)
+		w.code, w.proposed = stripe.Code{Data: 2, Parity: 2}, func(command.Command) { hasProposed = true }
+		if k.encoder.Round(t.Context()); hasProposed != (obstacle == "") {
+			t.Errorf("%q: a stripe was proposed: %t", obstacle, hasProposed)
+		}
+		w.close()
+	}
+}
+
+func TestDissolve_ReachesTheStripesAfterTheFirstPage(t *testing.T) {
+	w := newWorld(t, six[:4]...)
+	defer w.close()
+	w.decide(&command.RaiseLevel{Level: state.LevelStripes})
+	const stripes = 1025
+	m := w.newWriter()
+	var last *write
+	for i := range uint64(stripes) { // only the metadata has the blobs
+		c := &command.MakeStripe{}
+		for j := range uint64(2) {
+			last = m.prepare(2*i+j, nil)
+			last.voters = six[:2]
+			last.decide()
+			c.Data = append(c.Data, command.SetReplicas{Blob: last.id, Remove: six[j : j+1]})
+			c.Sums = append(c.Sums, nodeset.EncodeSums(blobOf(last.id).Sums))
+			c.Parity = append(c.Parity, blobOf(fs.BlobID{Session: fs.ParitySession, Counter: last.id.Counter}).Info(six[2+j:3+j]))
+		}
+		must.Succeed(t, fs.FromCode(w.decide(c).Err))
+	}
+	discard(w, []*write{last})
+	encodeEvery(t, w.nodes["a"].keeper, 0, 2)
+	if !must.Get(state.NewView(w.truth).Stripes(fs.BlobID{}, stripes))[stripes-1].Dissolving {
+		t.Error("the last stripe stays, although half of it is unused")
+	}
+}
+
+func TestDissolve_KeepsTheParityWhileABlobLacksAReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, ids := newStripe(t)
+		k := w.nodes["a"].keeper
+		w.setPolicy(fs.Policy{Code: fs.PolicyOff})
+		k.encoder.Round(t.Context())
+		repairFor(t, w, 5*time.Second)
+		w.decide(&command.SetReplicas{Blob: ids[1], Remove: w.replicas(ids[1])[:1]})
+		w.catchUp()
+		w.proposed = func(cmd command.Command) { t.Errorf("the leader proposes %+v", cmd) }
+		k.encoder.Round(t.Context())
+	})
 }

@@ -242,3 +242,65 @@ func TestFullNode_KeepsAReplicaThatItShouldNotGiveUp(t *testing.T) {
 		w.close()
 	}
 }
+
+// limitedLookups is a catalog whose lookups of single blobs fail after some have succeeded.
+type limitedLookups struct {
+	catalog.Catalog
+	left int
+}
+
+func (c *limitedLookups) Blob(ctx context.Context, id fs.BlobID) (*catalog.Blob, catalog.Position, error) {
+	if c.left--; c.left < 0 {
+		return nil, catalog.Position{}, errLost
+	}
+	return c.Catalog.Blob(ctx, id)
+}
+
+func TestMissingCopy_StaysListedAndIsReportedIfItsHealFails(t *testing.T) {
+	for name, act := range map[string]func(*node, fs.BlobID){
+		"the first lookup fails":  func(n *node, _ fs.BlobID) { n.keeper.env.Catalog = &limitedLookups{n.keeper.env.Catalog, 0} },
+		"the second lookup fails": func(n *node, _ fs.BlobID) { n.keeper.env.Catalog = &limitedLookups{n.keeper.env.Catalog, 1} },
+		"the disk fails":          func(n *node, _ fs.BlobID) { n.failOnDisk("stage", errLost) },
+		"another task has given up the blob": func(n *node, id fs.BlobID) {
+			n.keeper.env.Unreadable.Add(id, n.keeper.env.Unreadable.Refresh())
+		},
+		"a full node cannot reach the leader": func(n *node, _ fs.BlobID) {
+			n.keeper.env.Store, n.w.at = reportsFull{n.disk}, func(string) error { return errLost }
+		},
+	} {
+		w := newWorld(t, "a", "b", "c")
+		id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"]
+		must.Succeed(t, n.disk.Delete(t.Context(), []fs.BlobID{id}))
+		act(n, id)
+		must.Succeed(t, n.keeper.inspectOnce(t.Context()))
+		if c := n.keeper.Counts(); c.Damaged != 1 || c.Whole != 0 || len(w.replicas(id)) != 3 {
+			t.Errorf("%s: the replicas are %v, and the counts %+v", name, w.replicas(id), c)
+		}
+		w.close()
+	}
+}
+
+func TestFailedDisk_KeepsAReplicaIfTheOnlyOtherOneIsDamaged(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	id, n := written(w, w.newWriter(), 1, "a", "b")[0].id, w.nodes["b"]
+	w.nodes["a"].disk.Damage(id, 3)
+	failDisk(n)
+	if must.Succeed(t, n.keeper.inspectOnce(t.Context())); !slices.Contains(w.replicas(id), "b") {
+		t.Errorf("the replicas are %v", w.replicas(id))
+	}
+}
+
+func TestHeal_TellsADamagedCopyFromAMissingOne(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	id := written(w, w.newWriter(), 1, w.ids...)[0].id
+	must.Succeed(t, w.nodes["a"].disk.Delete(t.Context(), []fs.BlobID{id}))
+	w.nodes["b"].disk.Damage(id, 3)
+	for _, n := range []*node{w.nodes["a"], w.nodes["b"]} {
+		must.Succeed(t, n.keeper.inspectAndScrub(t.Context()))
+		if c := n.keeper.Counts(); c.LastHealed == 0 || (c.LastDamaged != 0) != (n.id == "b") {
+			t.Errorf("node %s: %+v", n.id, c)
+		}
+	}
+}

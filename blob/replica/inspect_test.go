@@ -131,3 +131,37 @@ func TestRefill_GoesOnAfterAPauseInAnIdleCluster(t *testing.T) {
 		}
 	})
 }
+
+func TestInspection_IsUnfinishedIfItFailsOrKeepsAnUnlistedCopy(t *testing.T) {
+	for name, act := range map[string]func(*node){
+		"":                    func(*node) {},
+		"the drop fails":      func(n *node) { n.failOnDisk("drop", errLost) },
+		"unlisted blobs stay": func(n *node) { n.keeper.env.KeepUnlisted = true },
+		"no leader replies":   func(n *node) { n.keeper.env.Catalog = withoutLeader{n.keeper.env.Catalog} },
+	} {
+		w := newWorld(t, "a", "b", "c")
+		forget(w, written(w, w.newWriter(), 1, w.ids...))
+		w.catchUp()
+		n := w.nodes["b"]
+		n.restart()
+		act(n)
+		if p, err := n.keeper.inspector.Inspect(t.Context()); p.Unfinished != (name != "") {
+			t.Errorf("%q: %+v, %v", name, p, err)
+		}
+		w.close()
+	}
+}
+
+func TestInspection_CountsTheUnlistedCopiesOfAllPages(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	const copies = 1025
+	n := w.nodes["b"]
+	n.keeper.env.KeepUnlisted = true
+	for i := range uint64(copies) {
+		must.Get(n.disk.Stage(t.Context(), repairLabel, blobOf(fs.BlobID{Session: 1, Counter: i + 1})))
+	}
+	if must.Succeed(t, n.keeper.inspectOnce(t.Context())); n.keeper.Counts().Unknown != copies {
+		t.Errorf("%+v", n.keeper.Counts())
+	}
+}

@@ -252,3 +252,48 @@ func TestRepair_SpreadsEachBlobThatItsPolicyReleasesFromAZone(t *testing.T) {
 		})
 	}
 }
+
+func TestDissolve_BeginsIfThePolicyOfAnyBlobWantsAnotherCode(t *testing.T) {
+	for i, code := range []string{fs.PolicyOff, "2+2", "", fs.PolicyOff} {
+		w, ids := newStripe(t)
+		w.setPolicy(fs.Policy{})
+		policies := []command.BlobPolicy{{Blob: ids[i], Policy: fs.Policy{Code: code}}}
+		w.decide(&command.SetBlobPolicies{Began: uint64(w.end()), Blobs: policies})
+		w.catchUp()
+		w.nodes["a"].keeper.encoder.Round(t.Context())
+		if got := w.stripes(); len(got) != 1 || got[0].Dissolving != (code != "") {
+			t.Errorf("blob %d wants the code %q: %+v", i, code, got)
+		}
+	}
+}
+
+func TestDissolve_EndsIfThePolicyWantsMoreReplicasThanThereAreNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, six[:4]...)
+		defer w.close()
+		striped(w, written(w, w.newWriter(), 2, six[:3]...), w.ids...)
+		w.setPolicy(fs.Policy{Replicas: 5})
+		for range 3 {
+			w.nodes["a"].keeper.encoder.Round(t.Context())
+			repairFor(t, w, 5*time.Second)
+		}
+		if got := w.stripes(); len(got) != 0 {
+			t.Errorf("the stripe stays: %+v", got)
+		}
+	})
+}
+
+func TestEncode_PutsOnlyBlobsWithTheSameCodeAndZonesIntoAStripe(t *testing.T) {
+	first := fs.Policy{Code: "2+2"}
+	for _, second := range []fs.Policy{first, {Code: "2+3"}, {Code: "2+2", Placement: "elsewhere"}} {
+		w := newWorld(t, six[:5]...)
+		id := written(w, w.newWriter(), 2, six[:3]...)[1].id
+		w.setPolicy(first)
+		w.decide(&command.SetBlobPolicies{Began: uint64(w.end()), Blobs: []command.BlobPolicy{{Blob: id, Policy: second}}})
+		w.catchUp()
+		if w.nodes["a"].keeper.encoder.Round(t.Context()); (len(w.stripes()) == 1) != (second == first) {
+			t.Errorf("%+v: %d stripes were made", second, len(w.stripes()))
+		}
+		w.close()
+	}
+}

@@ -331,3 +331,76 @@ func TestReelectedLeader_StagesCopiesThatLastForItsTerm(t *testing.T) {
 		w.close()
 	}
 }
+
+func TestStagedCopy_IsAbandonedOnlyIfNoCommandCanListIt(t *testing.T) {
+	for _, kind := range []string{"repair", "encode"} {
+		for _, outcome := range []string{"unknown", "refused", "not proposed"} {
+			w := newWorld(t, six[:4]...)
+			w.decide(&command.RaiseLevel{Level: state.NewestLevel})
+			written(w, w.newWriter(), 2, six[:3]...)
+			k := w.nodes["a"].keeper
+			round := k.encoder.Round
+			if w.code = (stripe.Code{Data: 2, Parity: 2}); kind == "repair" {
+				round, w.nodes["c"].drains = k.repairer.Round, true
+			}
+			failsAt := map[string]string{"unknown": "keeper." + kind + ".propose.before",
+				"not proposed": "keeper.task.send.after"}
+			w.at = func(step string) error {
+				if step == failsAt[outcome] {
+					return errLost
+				}
+				return nil
+			}
+			w.proposed = func(command.Command) { w.decide(&command.VoidVotes{Node: "d"}) }
+			round(t.Context())
+			w.at, w.proposed = nil, nil
+			k.repairer.DropAbandoned(t.Context())
+			if staged := must.Get(w.nodes["d"].disk.Staged(t.Context())); (len(staged) > 0) != (outcome == "unknown") {
+				t.Errorf("%s, command %s: the target has %v", kind, outcome, staged)
+			}
+			w.close()
+		}
+	}
+}
+
+func TestRepair_CopiesNothingToADrainingNodeOrDuringAPause(t *testing.T) {
+	for _, obstacle := range []string{"", "drain", "pause"} {
+		w := newWorld(t, "a", "b", "c")
+		id, k := written(w, w.newWriter(), 1, "a", "b")[0].id, w.nodes["a"].keeper
+		if w.nodes["c"].drains = obstacle == "drain"; obstacle == "pause" {
+			k.SetRepair(fs.RepairSettings{PausedUntil: fs.TimeOf(time.Now().Add(time.Hour))})
+		}
+		if k.repairer.Round(t.Context()); w.nodes["c"].has(id) != (obstacle == "") {
+			t.Errorf("%q: the third node has a copy: %t", obstacle, w.nodes["c"].has(id))
+		}
+		w.close()
+	}
+}
+
+// readableOnce is metadata whose reads fail after the first one.
+type readableOnce struct {
+	Metadata
+	wasRead atomic.Bool
+}
+
+func (m *readableOnce) View(fn func(state.View, catalog.Position) error) error {
+	if m.wasRead.Swap(true) {
+		return errLost
+	}
+	return m.Metadata.View(fn)
+}
+
+// The old numbers would say that no data is at risk.
+func TestRelocation_IsNotCountedUntilTheBlobsOfADeadNodeWereRead(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	written(w, w.newWriter(), 1, w.ids...)
+	k := w.nodes["a"].keeper
+	for _, want := range []bool{true, false} {
+		if k.repairer.Round(t.Context()); k.Relocation().Counted != want {
+			t.Errorf("%+v, want Counted to be %t", k.Relocation(), want)
+		}
+		w.nodes["c"].down.Store(true)
+		k.env.Meta = &readableOnce{Metadata: k.env.Meta}
+	}
+}

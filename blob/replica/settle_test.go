@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"testing"
@@ -76,5 +77,19 @@ func TestSettle_ReachesTheCopiesAfterTheFirstPage(t *testing.T) {
 			must.Get(n.disk.Stage(t.Context(), repairLabel, blobOf(fs.BlobID{Session: 1, Counter: i + 1})))
 		}
 		must.Succeed(t, settle(t.Context()), n.holdsExactly(nil))
+	}
+}
+
+func TestSettle_ReportsAFailureOfTheStore(t *testing.T) {
+	for method, decide := range map[string]func(*write){"commit": func(p *write) { p.decide() }, "drop": (*write).abort} {
+		w := newWorld(t, "a", "b", "c")
+		decide(w.newWriter().prepare(0, w.ids))
+		w.catchUp()
+		n := w.nodes["b"]
+		n.failOnDisk(method, errLost)
+		if err := n.keeper.settler.Sweep(t.Context()); !errors.Is(err, errLost) {
+			t.Errorf("%s fails: %v", method, err)
+		}
+		w.close()
 	}
 }

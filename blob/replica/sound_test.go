@@ -105,3 +105,17 @@ func TestBlobWithoutReplicas_KeepsItsUnlistedCopies(t *testing.T) {
 		t.Error("the last copy may be dropped")
 	}
 }
+
+func TestSurplusCopies_AreConfirmedOneByOne(t *testing.T) {
+	for damaged := range 2 {
+		w := newWorld(t, six[:4]...)
+		list, n := written(w, w.newWriter(), 2, w.ids...), w.nodes["d"]
+		for _, p := range list {
+			w.decide(&command.SetReplicas{Blob: p.id, Remove: six[3:4]})
+		}
+		w.catchUp()
+		w.nodes["c"].disk.Damage(list[damaged].id, 3)
+		must.Succeed(t, n.keeper.inspector.InspectStore(t.Context()), n.holdsExactly([]fs.BlobID{list[damaged].id}))
+		w.close()
+	}
+}

@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"dfs/blob"
+	"dfs/blob/replica/internal/work"
 	"dfs/blob/stripe"
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // noData is how the leader sees the other nodes: it may give them tasks, but moves no file data.
@@ -88,6 +90,7 @@ func TestTask_IsDoneOnlyForThePresentLeaderAndForMembers(t *testing.T) {
 		"a mount's label":     func(t *blob.Task) { t.Label.ID.Session = 1 },
 		"no blob":             func(t *blob.Task) { t.Moves[0].Blob = fs.BlobInfo{} },
 		"too many bytes":      func(t *blob.Task) { t.Moves[0].Blob.Length = 1 << 31 },
+		"too many moves":      func(t *blob.Task) { t.Moves = slices.Repeat(t.Moves, work.MovesMax+1) },
 		"an empty encoding":   func(t *blob.Task) { t.Encoding = []blob.Shard{{}} },
 		"the wrong checksums": func(t *blob.Task) { t.Moves[0].Blob.Sum++ },
 	} {
@@ -137,6 +140,10 @@ func TestCompactionTask_IsRefusedIfAPartIsNotWithinItsBlob(t *testing.T) {
 			t.Errorf("byte %d of %d: %v", last, info.Length, err)
 		}
 	}
+	long := blob.FilePart{Ino: 7, Extent: fs.Extent{Len: uint64(info.Length) + 1, Blob: info.ID}, Stored: info}
+	if _, err := k.Do(t.Context(), &blob.Task{Term: w.term, Repack: []blob.FilePart{long}}); !errors.Is(err, fs.ErrInvalid) {
+		t.Errorf("a part that is longer than its blob: %v", err)
+	}
 }
 
 // At this feature level, the state machine would not refuse the removal.
@@ -172,5 +179,73 @@ func TestCompactionTask_FailsIfTheCodeOfAPartIsUnknown(t *testing.T) {
 	part := blob.FilePart{Ino: 7, Extent: fs.Extent{Len: 1, Blob: r.ID}, Stored: r.BlobInfo, Stripe: r.Stripe}
 	if _, err := k.Do(t.Context(), &blob.Task{Term: w.term, Repack: []blob.FilePart{part}}); !errors.Is(err, errLost) {
 		t.Errorf("%v, want %v", err, errLost)
+	}
+}
+
+// idleWorker replies to each task without doing it.
+type idleWorker struct {
+	*remote
+	err error
+}
+
+func (s idleWorker) Do(context.Context, *blob.Task) (*blob.TaskResult, error) {
+	return &blob.TaskResult{}, s.err
+}
+
+func TestTask_FailsIfItsResultIsIncompleteAndIsRunByTheLeaderIfItIsRefused(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	written(w, w.newWriter(), 1, w.ids...)
+	leader, worker := w.nodes["a"], &idleWorker{remote: &remote{w.nodes["b"]}}
+	leader.pool.Open = func(fs.NodeInfo) (blob.Store, error) { return worker, nil }
+	move := &blob.Task{Label: repairLabel, Moves: []blob.Move{{Blob: w.table()[0].BlobInfo, Target: "a"}}}
+	for _, task := range []*blob.Task{move, {Encoding: make([]blob.Shard, 3)}} {
+		if _, err := work.Send(t.Context(), leader.keeper.env, "b", task); !errors.Is(err, fs.ErrInternal) {
+			t.Errorf("an empty result for %+v: %v", task, err)
+		}
+	}
+	worker.err = fs.ErrPermission
+	if result, err := work.Send(t.Context(), leader.keeper.env, "b", move); err != nil || !result.Moves[0].Staged {
+		t.Errorf("a refused task: %+v, %v", result, err)
+	}
+}
+
+func TestCompactionTask_AsksForTheReplicasOfEachCodedPart(t *testing.T) {
+	w, _ := newStripe(t)
+	k, parts := w.nodes["b"].keeper, []blob.FilePart{{Ino: 7, Extent: fs.Extent{Len: 1, Data: []byte{9}}}}
+	for _, r := range w.table()[:2] {
+		parts = append(parts, blob.FilePart{Ino: 8, Extent: fs.Extent{Len: 1, Blob: r.ID}, Stored: r.BlobInfo, Stripe: r.Stripe})
+	}
+	var replicas []int
+	k.env.Repack = func(_ context.Context, list []state.MappedExtent) (uint64, error) {
+		replicas = []int{list[1].Stored.Policy.Replicas, list[2].Stored.Policy.Replicas}
+		return 0, nil
+	}
+	if _, err := k.Do(t.Context(), &blob.Task{Term: w.term, Repack: parts}); err != nil || !slices.Equal(replicas, []int{3, 3}) {
+		t.Errorf("the parts want %v replicas: %v", replicas, err)
+	}
+}
+
+func TestCompaction_LeavesOutALostBlobAfterItHasFailed(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	lost := written(w, w.newWriter(), 2, w.ids...)[1].id
+	for _, n := range w.nodes {
+		must.Succeed(t, n.disk.Delete(t.Context(), []fs.BlobID{lost}))
+		n.keeper.env.Repack = func(_ context.Context, list []state.MappedExtent) (uint64, error) {
+			if list[len(list)-1].Blob == lost {
+				return 0, fs.ErrNotExist
+			}
+			return 1, nil
+		}
+	}
+	var parts []state.MappedExtent
+	for _, r := range w.table() {
+		parts = append(parts, state.MappedExtent{Ino: 7, Extent: fs.Extent{Len: 1, Blob: r.ID}, Stored: &r})
+	}
+	for want := range uint64(2) {
+		if used, err := w.nodes["a"].keeper.Repack(t.Context(), parts); used != want || (err != nil) != (want == 0) {
+			t.Errorf("attempt %d: %d bytes, %v", want, used, err)
+		}
 	}
 }

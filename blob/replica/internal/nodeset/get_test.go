@@ -139,3 +139,12 @@ func TestGet_DoesNotTakeABlobOnAFailedDiskForLost(t *testing.T) {
 		}
 	})
 }
+
+func TestGet_BlamesNoNodeThatIsNotListed(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, c *cluster) {
+		c.disks["c"].err = errLost
+		if _, err := c.get(1); !errors.Is(err, fs.ErrUnavailable) || len(c.bad) > 0 {
+			t.Errorf("any node may have the blob, and one does not reply: %v; reported as bad: %v", err, c.bad)
+		}
+	})
+}

@@ -15,6 +15,7 @@ import (
 	"dfs/blob"
 	"dfs/blob/memstore"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // cluster is a Set over stores that can be slow, hang, fail, or reply as another node.
@@ -375,6 +376,78 @@ func TestStage_NeedsTheCurrentMinReplicas(t *testing.T) {
 		c.disks["c"].err = nil
 		if voters, _, err := c.stage(2); err != nil || len(voters) != 2 {
 			t.Errorf("two votes, two needed: %v, %v", voters, err)
+		}
+	})
+}
+
+func TestList_PrefersALiveCopyAndThenTheGreatestLabel(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, c *cluster) {
+		label := func(seq uint64) blob.Tx { return blob.Tx{ID: fs.TxID{Session: blob.RepairSession, Seq: seq}} }
+		const blobs = 60 // the replies are merged in random order
+		for i := range uint64(blobs) {
+			b := blobOf(fs.BlobID{Session: 1, Counter: i + 1})
+			for j, n := range c.nodes {
+				must.Get(c.disks[n.ID].Stage(t.Context(), label((i+uint64(j))%3+1), b))
+			}
+			if i%2 == 0 {
+				must.Succeed(t, c.disks[c.nodes[i%3].ID].Commit(t.Context(), []fs.BlobID{b.ID}))
+			}
+		}
+		for i, e := range must.Get(c.set.List(t.Context(), fs.BlobID{}, blobs)) {
+			if e.Staged != (i%2 == 1) || e.Staged && e.Tx != label(3) {
+				t.Errorf("entry %d is %+v", i, e)
+			}
+		}
+	})
+}
+
+func TestSet_WithoutNodesIsUnavailable(t *testing.T) {
+	simulate(t, 0, func(t *testing.T, c *cluster) {
+		_, _, staging := c.stage(1)
+		_, getting := c.get(1)
+		for call, err := range map[string]error{"stage": staging, "get": getting, "commit": c.set.Commit(t.Context(), nil)} {
+			if !errors.Is(err, fs.ErrUnavailable) {
+				t.Errorf("%s: %v", call, err)
+			}
+		}
+	})
+}
+
+func TestStage_NeedsAVoteEvenIfMinReplicasIsUnknown(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, c *cluster) {
+		c.set.pool.MinReplicas, c.disks["a"].err = func() int { return 0 }, errLost
+		if voters, _, err := c.stage(1); !errors.Is(err, fs.ErrUnavailable) {
+			t.Errorf("%v have voted: %v", voters, err)
+		}
+	})
+}
+
+// A caller would repeat the call after ErrUnavailable.
+func TestSet_ReturnsALackOfRightsAsItIs(t *testing.T) {
+	for _, refusal := range []error{fs.ErrAccess, fs.ErrReadOnly} {
+		simulate(t, 3, func(t *testing.T, c *cluster) {
+			for _, d := range c.disks {
+				d.err = refusal
+			}
+			if _, _, err := c.stage(1); !errors.Is(err, refusal) {
+				t.Errorf("stage: %v, want %v", err, refusal)
+			}
+			if _, err := c.get(1, "a", "b"); errors.Is(refusal, fs.ErrAccess) && !errors.Is(err, refusal) {
+				t.Errorf("get: %v, want %v", err, refusal)
+			}
+		})
+	}
+}
+
+func TestStage_FollowsANodeToItsNewAddress(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, c *cluster) {
+		if _, _, err := c.stage(1); err != nil {
+			t.Fatal(err)
+		}
+		c.disks["a"].err = errLost
+		c.nodes[0].Addr, c.disks["a"] = "elsewhere", &disk{Store: c.disks["a"].Store}
+		if voters, _, err := c.stage(2); len(voters) != 3 {
+			t.Errorf("%v have voted: %v", voters, err)
 		}
 	})
 }
