@@ -103,3 +103,17 @@ func TestFileInASnapshot_HasThePermissionsOfItsInodeAfterARename(t *testing.T) {
 		mustBeErr(t, m.SameToday(ctx, &then, at), fs.ErrAccess)
 	})
 }
+
+func TestFileInASnapshot_HasNoPresentOnceItIsRemovedOrItsDirectoryIsAFile(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		m.switchTrashOff()
+		ctx, ino, at := ctxT(t), m.stored("f", nil).Ino(), Place{Dir: fs.RootIno, Name: "f"}
+		if below := must.Get(m.PlaceBelow(ctx, ino.In(1), at, "name")); below != (Place{}) {
+			t.Errorf("the place below a file is %+v", below)
+		}
+		then := setattr(t, m, ino, fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+		then.Ino = ino.In(1)
+		must.Succeed(t, m.Unlink(ctx, fs.RootIno, "f")) // it is still open
+		mustBeErr(t, m.MayToday(ctx, &state.User{UID: 7}, &then, at, state.PermRead), nil)
+	})
+}

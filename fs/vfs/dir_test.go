@@ -235,3 +235,30 @@ func TestRewoundListing_HasTheNewNamesAndNotTheRemovedOnes(t *testing.T) {
 		}
 	})
 }
+
+func TestListing_ThatSkipsEntriesIsNotCached(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		const count = 2 * listMin
+		other.fill(count)
+		must.Succeed(t, other.Sync(ctxT(t)))
+		all, d := other.openRoot().readSome(t, 0, count), m.openRoot()
+		d.readSome(t, 0, 1)
+		d.readSome(t, all[count-2].Cookie, count)
+		if names := m.names(t); len(names) != count {
+			t.Errorf("%d names, want %d", len(names), count)
+		}
+	})
+}
+
+func TestCachedListing_DoesNotReachNamesThatWereAddedSinceItBegan(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		m.fill(3)
+		m.names(t) // the listing is cached now
+		d := m.openRoot()
+		begun := d.readSome(t, 0, 2)
+		m.create("late")
+		if rest := d.readSome(t, begun[0].Cookie, 10); len(rest) != 2 {
+			t.Errorf("the rest is %+v", rest)
+		}
+	})
+}

@@ -97,3 +97,16 @@ func TestFileReader_FillsHolesWithZeros(t *testing.T) {
 		}
 	})
 }
+
+func TestFileReader_EndsWithTheFileWhateverRangeIsAskedFor(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		r := must.Get(m.OpenReader(ctxT(t), m.stored("f", []byte("abc")).Ino()))
+		defer r.Release()
+		for end, want := range map[uint64]int{2: 2, 10: 3} {
+			r.Until(end)
+			if n := must.Get(r.Read(ctxT(t), make([]byte, 10), 0)); n != want {
+				t.Errorf("until %d: %d bytes, want %d", end, n, want)
+			}
+		}
+	})
+}

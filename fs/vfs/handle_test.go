@@ -10,6 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/mapped"
 	"dfs/raftmeta/memleader"
+	"dfs/raftmeta/state"
 	"dfs/test/must"
 )
 
@@ -54,6 +55,7 @@ func TestHandle_ThatWasWritableWhenLocksWereLostFailsEachCall(t *testing.T) {
 			"close":                  h.Flush(ctx),
 			"clone":                  errOf(h.CopyTo(ctx, sound, fs.Clone{Len: cloneMin})),
 			"lock":                   errOf(h.Lock(ctx, rangeLock(2, fs.LockWrite, 0, 0), false)),
+			"unlock":                 errOf(h.Unlock(ctx, rangeLock(2, fs.LockWrite, 0, 0))),
 			"seek":                   errOf(h.Seek(ctx, 0, SeekData)),
 			"link":                   errOf(h.LinkNew(ctx, fs.RootIno, "link")),
 			"write pages":            errOf(h.WritePages(ctx, make([]byte, mapped.PageSize), 0)),
@@ -70,7 +72,10 @@ func TestAllocateAndCopy_RefuseRangesThatCannotWork(t *testing.T) {
 		h, ctx := m.stored("f", []byte("content")), ctxT(t)
 		mustBeErr(t, h.Allocate(ctx, fs.Allocate{Off: fs.SizeMax, Len: 1, KeepSize: true}), fs.ErrFileTooBig)
 		mustBeErr(t, errOf(h.CopyTo(ctx, h, fs.Clone{DstOff: 2, Len: 3})), fs.ErrInvalid)
+		mustBeErr(t, errOf(h.CopyTo(ctx, h, fs.Clone{SrcOff: 2, Len: 3})), fs.ErrInvalid)
 		h.mustBe(t, []byte("content"))
+		must.Get(h.CopyTo(ctx, h, fs.Clone{DstOff: 3, Len: 3})) // adjacent ranges do not overlap
+		h.mustBe(t, []byte("concont"))
 	})
 }
 
@@ -84,7 +89,7 @@ func TestCopy_WritesAtItsOffsetAndTakesSetIDBits(t *testing.T) {
 		} {
 			h := m.stored(name, []byte("1234"))
 			setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o4755})
-			must.Get(copyTo(ctx, m.open(name, rw|syscall.O_APPEND), fs.Clone{DstOff: 1, Len: 2, KillPriv: true}))
+			must.Get(copyTo(ctx, m.open(name, rw|syscall.O_APPEND), fs.Clone{DstOff: 1, Len: 3, KillPriv: true}))
 			h.mustBe(t, []byte("1ab4"))
 			if mode := m.attr(h.Ino()).Mode; mode != 0o755 {
 				t.Errorf("%s: the mode is %o", name, mode)
@@ -113,5 +118,52 @@ func TestUncachedAppend_GoesToTheEndOfTheFile(t *testing.T) {
 		a, _, ha, _ := contendedFile(t, newWorld(t, memleader.Config{}))
 		a.open("f", rw|syscall.O_APPEND|OpenUncached).mustWrite(t, []byte("!"), 0)
 		ha.mustBe(t, []byte("other!"))
+	})
+}
+
+func TestAllocate_ExtendsOrZeroesAsItsModeSays(t *testing.T) {
+	for want, op := range map[string]fs.Allocate{
+		"abc":           {KeepSize: true},
+		"abc\x00":       {},
+		"a\x00\x00":     {Mode: fs.AllocateZero, KeepSize: true},
+		"a\x00\x00\x00": {Mode: fs.AllocateZero},
+	} {
+		race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+			h := m.stored("f", []byte("abc"))
+			op.Off, op.Len = 1, 3
+			must.Succeed(t, h.Allocate(ctxT(t), op))
+			h.mustBe(t, []byte(want))
+		})
+	}
+}
+
+func TestCloseLocks_ReleasesEveryRangeOfItsOwner(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		h, last := m.stored("f", nil), rangeLock(1, fs.LockWrite, 1<<62, fs.LockEnd)
+		mustLock(t, h, last, fs.LockGranted)
+		if _, own, busy, err := h.TestLock(ctxT(t), rangeLock(2, fs.LockRead, 0, fs.LockEnd)); !own || !busy || err != nil {
+			t.Errorf("own %v, busy %v, %v", own, busy, err)
+		}
+		must.Succeed(t, h.CloseLocks(ctxT(t), 1))
+		mustLock(t, other.open("f", rw), last, fs.LockGranted)
+	})
+}
+
+func TestOpen_NeedsThePermissionsOfItsAccessMode(t *testing.T) {
+	for flags, want := range map[uint32]uint32{
+		syscall.O_RDONLY: state.PermRead, syscall.O_WRONLY: state.PermWrite, rw: state.PermRead | state.PermWrite,
+	} {
+		if got := permissionsFor(flags); got != want {
+			t.Errorf("flags %d need %o, want %o", flags, got, want)
+		}
+	}
+}
+
+func TestSeek_FindsNothingAtTheEndOfTheFile(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		h := m.stored("f", []byte("abc"))
+		for _, whence := range []Whence{SeekData, SeekHole} {
+			mustBeErr(t, errOf(h.Seek(ctxT(t), 3, whence)), ErrNoData)
+		}
 	})
 }

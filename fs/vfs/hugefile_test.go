@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -478,4 +479,89 @@ func TestMoveOverFrom_OfAHugeFileKeepsGuardsAndPrivileges(t *testing.T) {
 			t.Errorf("the file has %d names", a.Nlink)
 		}
 	})
+}
+
+func TestCopyAndMove_TakeTheRangeThatWasAskedFor(t *testing.T) {
+	const from, to = 3, 7
+	for name, transfer := range map[string]func(ctx context.Context, m *mount, src, dst *Handle, op fs.Clone){
+		"copy": func(ctx context.Context, _ *mount, src, dst *Handle, op fs.Clone) { must.Get(src.CopyTo(ctx, dst, op)) },
+		"copy of a version": func(ctx context.Context, m *mount, src, dst *Handle, op fs.Clone) {
+			r := must.Get(m.OpenReader(ctx, src.Ino()))
+			defer r.Release()
+			must.Get(r.CopyTo(ctx, dst, op))
+		},
+		"move": func(ctx context.Context, m *mount, _, _ *Handle, op fs.Clone) {
+			m.createWith("record", nil)
+			a := must.Get(m.MoveRange(ctx, Move{Src: m.now("src"), Dst: m.now("dst"), SrcOff: op.SrcOff, DstOff: op.DstOff,
+				Len: op.Len, Record: m.entryOf("record"), NewName: "moved", Metadata: Metadata{Attr: mtime(5)}}))
+			if record := m.entryOf("moved").Attr; a != m.entryOf("dst").Attr || record.Mtime != 5 {
+				m.t.Errorf("the result is %+v, and the record %+v", a, record)
+			}
+		},
+	} {
+		for _, length := range []int{100, cloneMin, 2*cloneMin + 1} { // the last one needs steps
+			t.Run(fmt.Sprint(name, " ", length), func(t *testing.T) {
+				withNarrow(t, cloneMin, func(t *testing.T, _ *world, m *mount, _ *narrow) {
+					content, want := pattern(1, length+20), pattern(2, length+20)
+					src, dst := m.createWith("src", content), m.createWith("dst", want)
+					setattr(t, m, dst.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o4755})
+					transfer(t.Context(), m, src, dst, fs.Clone{SrcOff: from, DstOff: to, Len: uint64(length), KillPriv: true})
+					copy(want[to:], content[from:][:length])
+					dst.mustBe(t, want)
+					if name == "move" && length <= cloneMin {
+						clear(content[from:][:length])
+					}
+					src.mustBe(t, content)
+					if mode := m.attr(dst.Ino()).Mode; mode != 0o755 {
+						t.Errorf("the mode is %o", mode)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestReplaceFrom_GivesTheMetadataToTheReplacedFile(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		m.stored("upload", []byte("new"))
+		old := m.attr(m.stored("f", []byte("old")).Ino())
+		a := must.Get(m.ReplaceFrom(ctxT(t), &old, m.entryOf("upload"), "aside", Metadata{Attr: mtime(5)}))
+		if a.Ino != old.Ino || a.Mtime != 5 {
+			t.Errorf("the file is %+v", a)
+		}
+	})
+}
+
+func TestMoveInSteps_CoversItsRangeExactly(t *testing.T) {
+	src, dst := pattern(1, 30), make([]byte, 30)
+	wantSrc, wantDst := slices.Clone(src), slices.Clone(dst)
+	copy(wantDst[7:], src[3:20])
+	clear(wantSrc[3:20])
+	for _, op := range moveOps(fs.Clone{SrcOff: 3, DstOff: 7, Len: 17}, 8) {
+		if c, ok := op.(*fs.Clone); ok {
+			copy(dst[c.DstOff:], src[c.SrcOff:][:c.Len])
+		} else if punch, ok := op.(*fs.Allocate); ok {
+			clear(src[punch.Off:][:punch.Len])
+		}
+	}
+	if !slices.Equal(src, wantSrc) || !slices.Equal(dst, wantDst) {
+		t.Errorf("the source is %v, and the target %v", src, dst)
+	}
+}
+
+func TestMoveOverFrom_AnotherDirectoryKeepsOwnerAndAccessTime(t *testing.T) {
+	for _, meta := range []Metadata{{}, {Attr: mtime(5)}} {
+		withNarrow(t, 100, func(t *testing.T, _ *world, m *mount, _ *narrow) {
+			ctx, dir := t.Context(), m.mkdir(fs.RootIno, "uploads")
+			old, upload := m.createWith("f", pattern(1, 1000)).Ino(), m.createWith("upload", pattern(2, 1000)).Ino()
+			must.Succeed(t, m.Rename(ctx, fs.RootIno, "upload", dir, "upload", 0))
+			setattr(t, m, old, fs.Setattr{Set: fs.SetUID | times, UID: 7, Atime: 2, Mtime: 3})
+			from := Entry{Parent: dir, Name: "upload", Attr: m.attr(upload)}
+			must.Get(m.MoveOverFrom(ctx, m.entryOf("f"), from, "aside", meta))
+			a := m.entryOf("f").Attr
+			if a.Ino != upload || a.UID != 7 || a.Atime != 2 || a.Mtime != cmp.Or(meta.Attr.Mtime, a.Ctime) {
+				t.Errorf("the file is %+v", a)
+			}
+		})
+	}
 }

@@ -493,3 +493,29 @@ func TestSettle_FailsWhileSomethingIsUnfinished(t *testing.T) {
 		})
 	}
 }
+
+func TestLostStores_FailOnlyTheirFileAndOnlyUntilItIsClosed(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		first, second, other := a.create("f"), a.open("f", rw), a.create("other")
+		for _, h := range []*Handle{first, second, other} {
+			a.keep(h)
+		}
+		a.kept.loseStores(first.Ino())
+		mustBeErr(t, first.LockLost(), fs.ErrFenced)
+		mustBeErr(t, a.kept.mayStore(other.Ino()), nil)
+		first.Release()
+		mustBeErr(t, a.kept.mayStore(first.Ino()), fs.ErrFenced)
+		second.Release()
+		mustBeErr(t, a.kept.mayStore(first.Ino()), nil)
+	})
+}
+
+func TestUpgrade_DoesNotFailAFileThatWasOpenedAfterALossOfLocks(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		mustLock(t, a.handles[a.keep(a.stored("locked", nil))], rangeLock(1, fs.LockWrite, 0, 0), fs.LockGranted)
+		a.crash(nil)
+		f := a.keep(a.create("f"))
+		a.upgrade()
+		a.handles[f].mustWrite(t, []byte("x"), 0)
+	})
+}

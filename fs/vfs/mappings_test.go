@@ -476,6 +476,9 @@ func TestMapping_StoreCountsAfterItsBytesWereZeroed(t *testing.T) {
 		"punch": func(t *testing.T, _ *mount, h *Handle) {
 			must.Succeed(t, h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: size - 8, Len: 8, KeepSize: true}))
 		},
+		"zeroed range": func(t *testing.T, _ *mount, h *Handle) {
+			must.Succeed(t, h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocateZero, Off: size - 8, Len: 8}))
+		},
 		"truncation":          func(t *testing.T, m *mount, h *Handle) { truncate(t, m, h, size-8) },
 		"truncation in steps": func(t *testing.T, m *mount, h *Handle) { truncate(t, m, h, 8) },
 	} {
@@ -547,5 +550,19 @@ func TestMapping_PageThatIsReadWhileTheSessionEndsCanBeWrittenBack(t *testing.T)
 		close(g.open)
 		must.Succeed(t, <-read)
 		must.Succeed(t, errOf(h.WritePages(ctxT(t), page, 0)))
+	})
+}
+
+func TestMapping_CallThatKeepsTheBytesMakesNoStores(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		page := slices.Repeat([]byte{1}, mapped.PageSize)
+		h := m.stored("f", page)
+		m.giveWithTwin(h, page)
+		setattr(t, m, h.Ino(), mtime(5))
+		must.Succeed(t, h.Allocate(ctxT(t), fs.Allocate{Len: mapped.PageSize}))
+		m.mappings.Refreshed(h.Ino(), 0, mapped.PageSize)
+		if stores := must.Get(m.mappings.Changed(h.Ino(), 0, page)); len(stores) != 0 {
+			t.Errorf("the stores are %v", stores)
+		}
 	})
 }

@@ -280,3 +280,72 @@ func TestLookup_ShowsAChangeThatOvertakesItsReply(t *testing.T) {
 		}
 	})
 }
+
+func TestExchange_IsRefusedIfEitherFileHasLostData(t *testing.T) {
+	for _, names := range [][2]string{{"lost", "f"}, {"f", "lost"}} {
+		race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+			m.stored("f", []byte("old"))
+			m.loseAWrite("lost")
+			mustBeErr(t, m.Rename(ctxT(t), fs.RootIno, names[0], fs.RootIno, names[1], fs.RenameExchange), errFinal)
+			other.open("f", 0).mustBe(t, []byte("old"))
+		})
+	}
+}
+
+func TestRenameWhiteout_LeavesADeviceAndReturnsTheMovedFile(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		ino, op := m.stored("f", nil).Ino(), fs.Rename{Parent: fs.RootIno, Name: "f", NewParent: fs.RootIno, NewName: "g"}
+		if r := must.Get(m.RenameWhiteout(ctxT(t), Caller{}, op)); r.Attr.Ino != ino {
+			t.Errorf("the result is %+v", r.Attr)
+		}
+		if a := other.entryOf("f").Attr; a.Type != fs.TypeChar || a.Rdev != 0 {
+			t.Errorf("the whiteout is %+v", a)
+		}
+	})
+}
+
+func TestMknod_KeepsTheDeviceNumber(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		must.Get(m.Mknod(ctxT(t), Caller{}, fs.RootIno, "null", fs.TypeChar, 0o666, 0x103))
+		a := other.entryOf("null").Attr
+		if a.Rdev != 0x103 {
+			t.Errorf("the device is %+v", a)
+		}
+		_, _, _, err := other.Open(ctxT(t), a.Ino, rw)
+		mustBeErr(t, err, fs.ErrInvalid)
+		mustBeErr(t, errOf(other.OpenReaderOf(a)), fs.ErrInvalid)
+	})
+}
+
+func TestLink_DoesNotNameAFileWhoseDataIsLost(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		done, ino := m.createStoring("new"), m.now("new").Ino
+		linked := underWay(func() error { return errors.Join(errOf(m.Link(ctxT(t), ino, fs.RootIno, "f")), m.Sync(ctxT(t))) })
+		done(errFinal)
+		mustBeErr(t, <-linked, errFinal)
+		other.mustFind(fs.RootIno, "f", 0)
+	})
+}
+
+func TestCreate_OfAnExistingFileKeepsTheAppendFlag(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		m.stored("f", []byte("a"))
+		_, h, err := m.Create(ctxT(t), Caller{}, fs.RootIno, "f", 0o644, rw|syscall.O_APPEND)
+		must.Succeed(t, err)
+		defer h.Release()
+		h.mustWrite(t, []byte("b"), 0)
+		h.mustBe(t, []byte("ab"))
+	})
+}
+
+func TestRemoveTree_HasThePermissionsOfItsCaller(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		ctx := ctxT(t)
+		setattr(t, m, fs.RootIno, fs.Setattr{Set: fs.SetMode, Mode: 0o777})
+		m.mustMake(must.Get(m.Mkdir(ctx, Caller{}, fs.RootIno, "d", 0o700)).Ino, "f", fs.TypeRegular)
+		must.Succeed(t, m.Sync(ctx))
+		if m.RemoveTree(ctx, nil, fs.RootIno, "d", fs.Remover{UID: 7}) == nil {
+			t.Error("a user has removed the private directory of another")
+		}
+	})
+}

@@ -26,6 +26,7 @@ func TestRemovedFile_DoesNotOpenWithoutItsLastWrites(t *testing.T) {
 		if _, _, _, err := m.Open(ctxT(t), h.Ino(), syscall.O_RDONLY); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("open of a file whose data was dropped: %v, want ErrNotExist", err)
 		}
+		mustBeErr(t, errOf(m.OpenReader(ctxT(t), h.Ino())), fs.ErrNotExist)
 	})
 }
 

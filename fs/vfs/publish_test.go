@@ -3,8 +3,11 @@ package vfs
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -307,7 +310,15 @@ func TestGuardedChange_IsRefusedIfAFileHasChangedOrANameIsTaken(t *testing.T) {
 			return errOf(m.MoveRange(ctx, Move{Src: src.guard(), Dst: a.guard(), Len: 1, Record: record, NewName: "moved"}))
 		}
 		create := &fs.Create{Parent: root, Name: "d", Ino: must.Get(m.NewIno(ctx)), Type: fs.TypeDir}
+		m.mkdir(root, "empty")
+		must.Succeed(t, m.Sync(ctx))
+		over, stale := fs.Rename{Parent: root, Name: "a", NewParent: root, NewName: "b"}, Guards{old.guard()}
+		intoOld := Move{Src: a.guard(), Dst: old.guard(), Len: 1, Record: b, NewName: "moved"}
 		for name, err := range map[string]error{
+			"target of a move":        errOf(m.MoveRange(ctx, intoOld)),
+			"rename aside":            m.RenameAside(ctx, stale, over, "aside"),
+			"rmdir":                   m.RmdirIf(ctx, stale, root, "empty"),
+			"removal of a tree":       m.RemoveTree(ctx, stale, root, "empty", fs.Remover{Root: true}),
 			"source of a move":        move(old, b),
 			"record of a move":        move(b, old),
 			"rename":                  rename(old, "new"),
@@ -322,7 +333,6 @@ func TestGuardedChange_IsRefusedIfAFileHasChangedOrANameIsTaken(t *testing.T) {
 			}
 		}
 		mustBeErr(t, rename(a, "b"), fs.ErrExist)
-		over := fs.Rename{Parent: root, Name: "a", NewParent: root, NewName: "b"}
 		mustBeErr(t, m.RenameAside(ctx, nil, over, "changed"), fs.ErrExist)
 		mustBeErr(t, m.WithStage(ctx, Caller{}, root, func(ctx context.Context, s *Stage) error {
 			op := &fs.Create{Parent: s.Dir(), Name: "f", Ino: must.Get(s.NewIno(ctx)), Type: fs.TypeRegular}
@@ -334,7 +344,10 @@ func TestGuardedChange_IsRefusedIfAFileHasChangedOrANameIsTaken(t *testing.T) {
 
 func TestExchangeAndRenameAside_DoNotNameAFileWhoseDataIsLost(t *testing.T) {
 	for name, rename := range map[string]func(ctx context.Context, m *mount) error{
-		"exchange": func(ctx context.Context, m *mount) error {
+		"exchange of the first file": func(ctx context.Context, m *mount) error {
+			return m.Rename(ctx, fs.RootIno, "new", fs.RootIno, "f", fs.RenameExchange)
+		},
+		"exchange of the second file": func(ctx context.Context, m *mount) error {
 			return m.Rename(ctx, fs.RootIno, "f", fs.RootIno, "new", fs.RenameExchange)
 		},
 		"aside": func(ctx context.Context, m *mount) error {
@@ -375,5 +388,108 @@ func TestReplacement_ThatExceedsAQuotaLeavesASourceThatIsStillNeeded(t *testing.
 		must.Get(h.LinkNew(ctx, fs.RootIno, "named"))
 		mustBeErr(t, errOf(h.MoveInto(ctx, m.now("f"), Metadata{})), fs.ErrQuota)
 		h.mustBe(t, pattern(1, size))
+	})
+}
+
+func TestNewName_GetsItsDirectoriesAndItsMetadata(t *testing.T) {
+	const value = " value "
+	meta := Metadata{Attr: mtime(5), Xattrs: func(fs.Time) []Xattr { return []Xattr{{Name: "user.a", Value: []byte(value)}} }}
+	for name, publish := range map[string]func(ctx context.Context, m *mount, to NewName) (fs.Attr, []fs.Attr, error){
+		"link": func(ctx context.Context, m *mount, to NewName) (fs.Attr, []fs.Attr, error) {
+			_, h, err := m.Tmpfile(ctx, to.Maker, fs.RootIno, 0o666, rw)
+			must.Succeed(m.t, err)
+			defer h.Release()
+			return h.LinkWith(ctx, to, meta)
+		},
+		"rename": func(ctx context.Context, m *mount, to NewName) (fs.Attr, []fs.Attr, error) {
+			must.Get(m.Mknod(ctx, to.Maker, fs.RootIno, "upload", fs.TypeRegular, 0o666, 0))
+			return m.RenameWith(ctx, m.entryOf("upload"), to, meta)
+		},
+		"create": func(ctx context.Context, m *mount, to NewName) (fs.Attr, []fs.Attr, error) {
+			return m.CreateWith(ctx, to, fs.Create{Type: fs.TypeRegular, Mode: 0o666}, meta)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			race(t, Config{WriteThrough: true}, func(t *testing.T, _ *world, m, other *mount) {
+				ctx, dir := ctxT(t), m.mkdir(fs.RootIno, "top")
+				to := NewName{Parent: dir, Dirs: []string{"a", "b"}, DirMode: 0o755, Maker: Caller{7, 8, 0o007}, Name: "f"}
+				file, dirs, err := publish(ctx, m, to)
+				must.Succeed(t, err)
+				for i, name := range to.Dirs {
+					a := must.Get(other.Lookup(ctx, dir, name))
+					if dir = a.Ino; a.Ino != dirs[i].Ino || a.UID != 7 || a.GID != 8 || a.Mode != 0o750 {
+						t.Errorf("directory %s is %+v, and is reported as inode %d", name, a, dirs[i].Ino)
+					}
+				}
+				if a := must.Get(other.Lookup(ctx, dir, "f")); a != file || a.UID != 7 || a.Mode != 0o660 || a.Mtime != 5 {
+					t.Errorf("the file is %+v, and is reported as %+v", a, file)
+				}
+				if got := must.Get(other.Getxattr(ctx, file.Ino, "user.a")); string(got) != value {
+					t.Errorf("the xattr is %q", got)
+				}
+			})
+		})
+	}
+}
+
+func TestCreateSmall_StoresTheModeAndASingleByte(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		if a := must.Get(m.CreateSmall(ctxT(t), NewName{Parent: fs.RootIno, Name: "f"}, 0o600, []byte("x"))); a.Mode != 0o600 {
+			t.Errorf("the mode is %o", a.Mode)
+		}
+		other.open("f", 0).mustBe(t, []byte("x"))
+	})
+}
+
+func TestRenameAside_KeepsTheOldFileInItsOwnDirectory(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		old, uploads := m.stored("f", nil).Ino(), m.mkdir(fs.RootIno, "uploads")
+		upload := m.mustMake(uploads, "new", fs.TypeRegular)
+		op := fs.Rename{Parent: uploads, Name: "new", NewParent: fs.RootIno, NewName: "f"}
+		must.Succeed(t, m.RenameAside(ctxT(t), nil, op, "aside"))
+		other.mustFind(fs.RootIno, "f", upload)
+		other.mustFind(fs.RootIno, "aside", old)
+	})
+}
+
+func TestStage_IsPrivateAndNamesARefusedOperation(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		must.Succeed(t, m.Setxattr(ctxT(t), fs.RootIno, fs.XattrACLDefault, []byte(groupACL), 0))
+		must.Succeed(t, m.WithStage(ctxT(t), Caller{}, fs.RootIno, func(ctx context.Context, s *Stage) error {
+			if mode := m.attr(s.Dir()).Mode; mode != 0o700 {
+				t.Errorf("the mode is %o", mode)
+			}
+			mustBeErr(t, errOf(m.Getxattr(ctx, s.Dir(), fs.XattrACLDefault)), fs.ErrNoXattr)
+			err := s.Commit(ctx, []fs.Op{&fs.Setattr{Ino: s.Dir(), Set: fs.SetMtime}, &fs.Unlink{Parent: s.Dir(), Name: "f"}})
+			if refused, ok := errors.AsType[*RefusedOp](err); !ok || refused.Index != 1 {
+				t.Errorf("the error is %#v", err)
+			}
+			return nil
+		}))
+	})
+}
+
+// lastActors is a leader that remembers the actors of the last transaction.
+type lastActors struct {
+	fs.Meta
+	actors atomic.Value
+}
+
+func (l *lastActors) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
+	l.actors.Store(fmt.Sprint(tx.Actors))
+	return l.Meta.Commit(ctx, tx)
+}
+
+func TestStage_TellsTheLeaderWhoActs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, line := newWorld(t, memleader.Config{}), new(lastActors)
+		w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
+		ctx := WithActor(ctxT(t), fs.Actor{Known: true, Account: "alice"})
+		must.Succeed(t, w.mount(t, Config{}).WithStage(ctx, Caller{}, fs.RootIno, func(context.Context, *Stage) error {
+			if actors := line.actors.Load().(string); !strings.Contains(actors, "alice") {
+				t.Errorf("the actors are %s", actors)
+			}
+			return nil
+		}))
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/raftmeta/state"
 	"dfs/test/must"
 )
 
@@ -112,6 +113,7 @@ func TestSquashedRoot_HasNoRightsToTheFilesOfAUser(t *testing.T) {
 		ino, ctx := m.createAsUser(dir, "f", 0o600).Ino(), FromRoot(ctxT(t))
 		_, _, _, err := m.Open(ctx, ino, 0)
 		mustBeErr(t, err, fs.ErrAccess)
+		mustBeErr(t, m.Access(ctx, ino, state.PermWrite), fs.ErrAccess)
 		mustBeErr(t, errOf(m.OpenDir(ctx, dir)), fs.ErrAccess)
 		mustBeErr(t, errOf(m.Lookup(ctx, dir, "f")), fs.ErrAccess)
 		mustBeErr(t, errOf(m.Setattr(ctx, ino, fs.Setattr{Set: fs.SetMode, Mode: 0o666})), fs.ErrPermission)
@@ -141,6 +143,16 @@ func TestSquashedMount_KeepsNoSetIDBitsOfAFileThatItChanges(t *testing.T) {
 			if change(m.open(name, rw)); m.attr(ino).Mode != 0o777 || trusted.attr(ino).Mode != 0o777 {
 				t.Errorf("%s: the mode is %o", name, m.attr(ino).Mode)
 			}
+		}
+	})
+}
+
+func TestSquashedMount_KeepsSetIDBitsWhenOnlyTheTimesChange(t *testing.T) {
+	withRootSquash(t, func(t *testing.T, m, trusted *mount) {
+		ino := trusted.stored("f", nil).Ino()
+		setattr(t, trusted, ino, fs.Setattr{Set: fs.SetUID | fs.SetMode, UID: squashedUser.UID, Mode: 0o4755})
+		if a := setattr(t, m, ino, mtime(5)); a.Mode != 0o4755 {
+			t.Errorf("the mode is %o", a.Mode)
 		}
 	})
 }

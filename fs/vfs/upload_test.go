@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"context"
 	"syscall"
 	"testing"
 
@@ -53,4 +54,19 @@ func TestFileWithoutAName_IsChargedToItsDirectoryOnce(t *testing.T) {
 			test(t, upload, old)
 		})
 	}
+}
+
+// fullCluster is a leader that has no space for any upload.
+type fullCluster struct{ fs.Meta }
+
+func (fullCluster) Reserve(context.Context, fs.Session, fs.Addition, fs.Return) (fs.Reservation, error) {
+	return fs.Reservation{}, fs.ErrNoSpace
+}
+
+func TestLargeUpload_ToAFullClusterIsRefusedBeforeItBegins(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, w *world, _, owner *mount) {
+		owner.stored("f", nil)
+		w.wrap = func(line fs.Meta) fs.Meta { return fullCluster{line} }
+		mustBeErr(t, w.mount(t, Config{}).open("f", rw).CheckRoom(ctxT(t), uncheckedMax+1), fs.ErrNoSpace)
+	})
 }

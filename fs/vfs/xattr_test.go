@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"encoding/json"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -218,6 +219,24 @@ func TestSetxattr_DoesNotKeepTheCallersBuffer(t *testing.T) {
 		must.Succeed(t, m.Sync(ctxT(t)))
 		if got := must.Get(other.Getxattr(ctxT(t), ino, "user.a")); string(got) != "value" {
 			t.Errorf("the value is %q", got)
+		}
+	})
+}
+
+func TestSetxattr_ThatOnlyReplacesCreatesNothing(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		mustBeErr(t, m.Setxattr(ctxT(t), m.create("f").Ino(), "user.a", nil, fs.XattrReplace), fs.ErrNoXattr)
+	})
+}
+
+func TestIdentity_HasTheVersionAfterTheLastWrite(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		h := m.stored("f", nil)
+		h.mustWrite(t, []byte("x"), 0)
+		var got Identity
+		must.Succeed(t, json.Unmarshal(must.Get(m.Getxattr(ctxT(t), h.Ino(), XattrIdentity)), &got))
+		if want := (Identity{Cluster: m.Cluster(), Ino: h.Ino(), Version: other.now("f").Version}); got != want {
+			t.Errorf("%+v, want %+v", got, want)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package blobreader
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"testing"
@@ -71,5 +72,15 @@ func TestDiskCache_IsNotUsedByASessionThatMayReadOnlyItsOwnFiles(t *testing.T) {
 		if err := r.Keep(t.Context(), nil); !errors.Is(err, want) {
 			t.Errorf("bound %v: %v, want %v", bound, err, want)
 		}
+	}
+}
+
+func TestJoin_KeepsASingleByteBeforeAndBehindLentData(t *testing.T) {
+	var l Lender
+	p, lent := make([]byte, lendMin+2), bytes.Repeat([]byte("-"), lendMin)
+	p[0], p[lendMin+1] = '<', '>'
+	l.lend(11, lent)
+	if got := bytes.Join(l.Join(p, 10), nil); string(got) != "<"+string(lent)+">" {
+		t.Errorf("%d bytes, which begin with %.3q", len(got), got)
 	}
 }

@@ -94,3 +94,43 @@ func TestCrash_IsANewLossForEachJobWithUnsyncedChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestLossOfData_OutlivesACloseAndACrash(t *testing.T) {
+	l := must.Get(ledger.New())
+	defer l.Close()
+	table := New(l, nil)
+	c := table.Open(7)
+	table.Record(7, OfData, fs.ErrQuota, nil)
+	if once, twice := table.ForClose(7, &c), table.ForClose(7, &c); once == nil || twice != nil || table.Peek(7, &c) == nil {
+		t.Errorf("close reports %v, and then %v; Peek reports %v", once, twice, table.Peek(7, &c))
+	}
+	table.Closed(7)
+
+	next := must.Get(ledger.Open(must.Get(syscall.Dup(l.Descriptor()))))
+	defer next.Close()
+	must.Succeed(t, next.Load())
+	table = New(next, nil)
+	table.Inherit(next.Changes.Inherited())
+	for call, err := range map[string]error{
+		"rename": table.ForRename(7), "fsync": table.ForFsync(7, new(table.Open(7))), "sync": table.ForSync(),
+	} {
+		if !errors.Is(err, fs.ErrQuota) {
+			t.Errorf("%s: %v", call, err)
+		}
+	}
+}
+
+func TestLossOfAFile_IsReportedByItsDirectoryIfThatIsOpenedLater(t *testing.T) {
+	const dir, file = 2, 7
+	l := ledger.Private()
+	l.SetNamer(func(ino fs.Ino, name *ledger.Name) {
+		if ino == file {
+			name.Set(dir, "f", false)
+		}
+	})
+	table := New(l, nil)
+	table.Record(file, OfData, fs.ErrQuota, nil)
+	if err := table.ForFsync(dir, new(table.Open(dir))); !errors.Is(err, fs.ErrQuota) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"syscall"
 	"testing"
@@ -230,5 +231,42 @@ func TestIndex_SaysWhetherADirectoryHasMoreLostWork(t *testing.T) {
 	}
 	if len(dirs) != 5 || dirs["whole"].Since != 10 || saved.Incomplete != 1 {
 		t.Errorf("%+v with %+v", saved, dirs)
+	}
+}
+
+func TestIndex_DescribesEachSavedFile(t *testing.T) {
+	attr := fs.Attr{Ino: 2, Version: 3, Size: 4, Used: 4, Mode: 0o640, GID: 8, Mtime: 5}
+	data := dirty.Segments{{Off: 1, Data: []byte("x")}}
+	job := newJob(t.TempDir(),
+		File{Path: "/new", Attr: attr, Data: data, IsNew: true},
+		File{Path: "/old", Attr: attr, Data: data, Committed: 4, ACL: []byte("acl"), KnowsACL: true, OwnCtimes: []fs.Time{6},
+			Fetch: func(context.Context, []fs.Range, WriteAt) error { return fs.ErrUnavailable }})
+	job.Root.Cluster, job.Names = "c", []Name{{Path: "/name"}}
+	index := must.Get(ReadIndex(filepath.Join(must.Get(job.Save(t.Context())).Dir, "0")))
+	want := []Saved{
+		{Path: "new", Copy: "files/new", Ino: 2, Size: 4, Mode: 0o640, GID: 8, Mtime: 5, Complete: true,
+			Ranges: []fs.Range{{To: 4}}},
+		{Path: "old", Copy: "incomplete/old", Ino: 2, Size: 4, Mode: 0o640, GID: 8, Mtime: 5,
+			Ranges: []fs.Range{{From: 1, To: 2}},
+			Base:   Identity{"c", 2, 3}, OwnCtimes: []fs.Time{6}, HasPermissions: true, ACL: []byte("acl")},
+	}
+	if !reflect.DeepEqual(index.Files, want) || index.Others != 1 {
+		t.Errorf("%d others and\n%+v, want 1 and\n%+v", index.Others, index.Files, want)
+	}
+}
+
+func TestMissingRanges_EndWithTheCommittedDataUnlessWritesWereLost(t *testing.T) {
+	for name, c := range map[string]struct {
+		file File
+		want []fs.Range
+	}{
+		"extended":    {File{Committed: 2}, []fs.Range{{To: 2}}},
+		"shortened":   {File{Committed: 20}, []fs.Range{{To: 5}, {From: 6, To: 10}}},
+		"lost writes": {File{Committed: 2, HasGaps: true}, []fs.Range{{To: 5}, {From: 6, To: 10}}},
+	} {
+		c.file.Attr.Size, c.file.Data = 10, dirty.Segments{{Off: 5, Data: []byte("x")}}
+		if got := c.file.missing(); !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
 	}
 }
