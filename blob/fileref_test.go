@@ -26,6 +26,7 @@ func TestCutRange_HidesItsNeighboursAndIsVerified(t *testing.T) {
 	for name, spoil := range map[string]func(*blob.Range){
 		"a flipped bit":  func(r *blob.Range) { r.Data[3] ^= 1 },
 		"another offset": func(r *blob.Range) { r.Off++ },
+		"too many bytes": func(r *blob.Range) { r.Data, r.Sums = b.Data[8:], blob.SumsOf(b.Data[8:]) },
 		"too few bytes":  func(r *blob.Range) { r.Data, r.Sums = r.Data[:3], blob.SumsOf(r.Data[:3]) },
 	} {
 		r := cut()

@@ -112,6 +112,19 @@ func TestRangeVerify_RefusesAnswersOfTheWrongShape(t *testing.T) {
 	}
 }
 
+// The checksums of the removed ends make such a reply add up, but it lacks bytes that were asked for.
+func TestRangeVerify_RefusesAReplyThatIsTrimmedToOtherBytes(t *testing.T) {
+	b := blob.New(fs.BlobID{Session: 1, Counter: 1}, randomBytes(100, 8))
+	info := b.Info(nil)
+	for _, sent := range []struct{ off, n uint32 }{{9, 20}, {11, 20}, {10, 19}, {0, 15}} {
+		r := rangeOf(b, 0, 100)
+		r.Trim(sent.off, sent.n)
+		if _, err := r.Verify(&info, 10, 20); !errors.Is(err, fs.ErrCorrupt) {
+			t.Errorf("%+v: %v", sent, err)
+		}
+	}
+}
+
 func BenchmarkSumsOf(b *testing.B) {
 	data := randomBytes(fs.BlobMax, 5)
 	b.SetBytes(int64(len(data)))

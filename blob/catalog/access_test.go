@@ -72,6 +72,10 @@ func TestAccess_IsNotRefusedByANodeThatIsBehind(t *testing.T) {
 	if _, err := c.MayGet(t.Context(), read); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("a new file: %v", err)
 	}
+	read.File = blob.FileRef{Session: tx.ID.Session, Epoch: tx.Epoch, Ino: h.file}
+	if _, err := c.MayGet(t.Context(), read); !errors.Is(err, fs.ErrUnavailable) {
+		t.Errorf("a read of a new session: %v", err)
+	}
 }
 
 func TestGrant_Expires(t *testing.T) {
@@ -83,4 +87,30 @@ func TestGrant_Expires(t *testing.T) {
 			t.Error("the grant still holds")
 		}
 	})
+}
+
+func TestAccess_ToAllButTheLastByteIsNotToTheWholeBlob(t *testing.T) {
+	h, info := newHistory(t)
+	h.commit(nil, &fs.Setattr{Ino: h.file, Set: fs.SetSize, Size: uint64(info.Length) - 1})
+	for _, c := range h.catalogs() {
+		read := &Read{File: blob.FileRef{Session: 1, Epoch: firstEpoch, Ino: h.file}, Blob: info.ID, N: 1}
+		if g, err := c.MayGet(t.Context(), read); err != nil || g.Whole {
+			t.Errorf("%T: %+v, %v", c, g, err)
+		}
+	}
+}
+
+func TestGrant_HoldsOnlyForItsSessionAndFile(t *testing.T) {
+	h, info := newHistory(t)
+	c := testClient(t, &Seen{}, h.upTo(len(h.log), 1))
+	must.Get(c.MayGet(t.Context(), &Read{File: blob.FileRef{Session: 1, Epoch: firstEpoch, Ino: h.file}, Blob: info.ID, N: 1}))
+	for _, file := range []blob.FileRef{
+		{Session: 2, Epoch: firstEpoch, Ino: h.file},
+		{Session: 1, Epoch: firstEpoch - 1, Ino: h.file},
+		{Session: 1, Epoch: firstEpoch, Ino: h.file + 1},
+	} {
+		if g, err := c.MayGet(t.Context(), &Read{File: file, Blob: info.ID, N: 1}); err == nil {
+			t.Errorf("%+v may read %+v", file, g)
+		}
+	}
 }

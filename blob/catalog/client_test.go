@@ -454,3 +454,15 @@ func TestCommitted_IsAskedOfANodeThatKnowsIt(t *testing.T) {
 		t.Errorf("got %d, %v", index, err)
 	}
 }
+
+func TestOverview_HasTheZonesAndAllRevokedCertificates(t *testing.T) {
+	h, _ := newHistory(t)
+	h.log = append(h.log, &command.PutNode{Node: fs.NodeInfo{ID: "x", Zone: "east"}},
+		&command.RevokeCertificate{Name: "lost"}, &command.RevokeCertificate{Name: "stolen"})
+	for _, c := range h.catalogs() {
+		o, err := c.Overview(t.Context(), "y")
+		if err != nil || o.Nodes[0].Zone != "east" || !slices.Equal(o.Revoked, []string{"lost", "stolen"}) {
+			t.Errorf("%T: %+v, %v", c, o, err)
+		}
+	}
+}

@@ -29,3 +29,12 @@ func TestVerdict_OfANewerVersionKeepsTheCopy(t *testing.T) {
 		t.Errorf("the action is %v", got)
 	}
 }
+
+func TestCaller_ArrivesWithItsWholeScope(t *testing.T) {
+	for _, scope := range []fs.Scope{{ReadOnly: true}, {Squash: fs.Squash{All: true, UID: 1, GID: 2}}} {
+		caller := fs.Owner{Name: "m", Role: "mount", Scope: scope}
+		if got := callerFromPB(callerToPB(caller)); got != caller {
+			t.Errorf("%+v arrives as %+v", caller, got)
+		}
+	}
+}

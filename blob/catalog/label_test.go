@@ -34,7 +34,8 @@ func TestLabels_IncreaseWithinATermAndFromTermToTerm(t *testing.T) {
 	if writer.Supersedes(heal) || !heal.Supersedes(writer) || heal.Supersedes(repair) || !repair.Supersedes(heal) {
 		t.Error("labels are not in the order writer, heal, repair")
 	}
-	if !IsReserved(blob.HealSession) || !IsReserved(blob.RepairSession) || IsReserved(writer.ID.Session) {
+	if !IsReserved(blob.HealSession) || !IsReserved(blob.RepairSession) || !IsReserved(fs.ParitySession) ||
+		IsReserved(writer.ID.Session) {
 		t.Error("IsReserved does not distinguish the sessions of keepers and mounts")
 	}
 }

@@ -44,6 +44,17 @@ func TestCode_ComputesEachBlobFromAnyOthers(t *testing.T) {
 	}
 }
 
+func TestEncode_PadsABlobThatLacksOneByte(t *testing.T) {
+	c := Code{2, 1}
+	parity, err := c.Encode([][]byte{{1, 2}, {3}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := c.Compute([][]byte{nil, {3, 0}, parity[0]}, 0); err != nil || !bytes.Equal(got, []byte{1, 2}) {
+		t.Errorf("got %v, %v", got, err)
+	}
+}
+
 // part returns some bytes of a blob, with zeros behind its end.
 func part(b []byte, from, to int) []byte {
 	whole := make([]byte, 1000)

@@ -31,7 +31,7 @@ func TestNoteBackup_KeepsTheScheduleAndTheLastGoodTime(t *testing.T) {
 		t.Errorf("the newest place is missing from %v", got)
 	}
 	c.do(&command.NoteBackup{BackupStatus: want[0], Remove: true})
-	if got := must.Get(c.view().Backups()); got[0] != want[1] {
+	if got := must.Get(c.view().Backups()); got[0] != want[1] || slices.Contains(got, want[0]) {
 		t.Errorf("after a removal, the places are %v", got)
 	}
 }

@@ -480,3 +480,69 @@ func TestCountRemoval_CountsOnlyBlobsInUseAndCopiesOnLiveNodes(t *testing.T) {
 		}
 	}
 }
+
+func TestRegister_TakesABlobOfTheLargestSizeButNoIDTwice(t *testing.T) {
+	c := withFiles(t, 1)
+	garbage, twice := c.info(fs.BlobMax), c.info(10)
+	for n, x := range []struct {
+		blobs []fs.BlobInfo
+		want  fs.Code
+	}{
+		{[]fs.BlobInfo{garbage}, fs.CodeOK},
+		{[]fs.BlobInfo{garbage}, fs.CodeInvalid},
+		{[]fs.BlobInfo{twice, twice}, fs.CodeInvalid},
+		{[]fs.BlobInfo{c.info(10, "n1")}, fs.CodeConflict}, // the cluster's minimum counts
+	} {
+		tx := c.newTx()
+		tx.Blobs, tx.Replicas = x.blobs, 1
+		if got := c.do(tx).Tx.Err; got != x.want {
+			t.Errorf("transaction %d: %v, want %v", n, fs.FromCode(got), fs.FromCode(x.want))
+		}
+	}
+}
+
+func TestSetReplicas_CountsNoRemovedNode(t *testing.T) {
+	c := withFiles(t, 1)
+	id := c.extents(2)[0].Blob
+	c.do(&command.RemoveNode{Node: "n3"})
+	c.refuse(fs.CodeInvalid, &command.SetReplicas{Blob: id, Remove: []fs.NodeID{"n1", "n2"}})
+	c.refuse(fs.CodeConflict, &command.SetReplicas{Blob: id, Add: []fs.NodeID{"n4", "n3"}})
+}
+
+func TestPutNode_DoesNotEndADrain(t *testing.T) {
+	c := withFiles(t, 1)
+	c.do(&command.DrainNode{Node: "n1", Drain: true})
+	c.do(&command.PutNode{Node: fs.NodeInfo{ID: "n1", Addr: "moved:1"}, Storing: true})
+	c.do(&command.PutNode{Node: fs.NodeInfo{ID: "witness"}})
+	if got := must.Get(c.view().NodeRecords()); !got[0].Draining || !got[0].Storing || got[3].Storing {
+		t.Errorf("the nodes are %+v", got)
+	}
+}
+
+func TestCountRemoval_CountsEachBlobOfSeveralPagesOnce(t *testing.T) {
+	const blobs = 1030
+	for _, level := range []uint64{state.LevelRepair - 1, state.NewestLevel} { // without and with the replica index
+		c := newCluster(t)
+		c.do(&command.RaiseLevel{Level: level})
+		c.file(2, "f")
+		for n := range uint64(blobs) {
+			c.store(2, n, c.info(1, "n1", "n2"))
+		}
+		c.store(2, blobs, c.info(1, "n2", "n3"))
+		r := fs.Removal{Node: "n1"}
+		if err := c.view().CountRemoval(&r, allBut("n2"), neverStop); err != nil || r.Blobs != blobs || r.Last != blobs {
+			t.Errorf("at level %d: %+v, %v", level, r, err)
+		}
+	}
+}
+
+// After a recovery, nodes may still have blobs of sessions that the metadata has lost.
+func TestSkipIDs_LeavesOutManySessionsAndInodes(t *testing.T) {
+	c := withFiles(t, 1)
+	c.do(&command.SkipIDs{})
+	s := c.do(&command.OpenSession{}).Session
+	inos := c.do(&command.AllocInos{Session: s.ID, Epoch: s.Epoch, N: 1}).Inos
+	if s.ID <= 1<<20 || inos.From <= 1<<28 {
+		t.Errorf("the next session is %d, the next inode %d", s.ID, inos.From)
+	}
+}

@@ -467,3 +467,77 @@ func TestPolicy_FollowsAFileThatHasOnlyATail(t *testing.T) {
 	c.ok(&fs.Rename{Parent: 2, Name: "f", NewParent: 3, NewName: "f"})
 	c.wants(info.ID, 5)
 }
+
+// A file without a policy wants the cluster's three replicas, which is more than one.
+func TestPolicy_OfOneReplicaIsWeakerThanNone(t *testing.T) {
+	for _, dirs := range [][2]fs.Ino{{2, 4}, {4, 2}} {
+		c := withPolicies(t)
+		c.make(fs.TypeRegular, dirs[0], 10, "f")
+		c.make(fs.TypeRegular, dirs[1], 11, "f")
+		info, began := c.info(10), c.index
+		c.store(10, 0, info)
+		c.ok(&fs.Clone{Src: 10, Dst: 11, Len: 10})
+		c.wants(info.ID, 3)
+		c.do(&command.SetBlobPolicies{Began: began, Blobs: []command.BlobPolicy{{Blob: info.ID, Policy: fs.Policy{Replicas: 1}}}})
+		c.wants(info.ID, 3)
+		c.scanPolicies(0)
+		for _, files := range [][]fs.Ino{{10}, {11}, {10, 11}} {
+			for _, m := range must.Get(c.view().ScanTreePolicies(c.index, files, neverStop)).Commands {
+				c.do(m)
+			}
+			c.wants(info.ID, 3)
+		}
+	}
+}
+
+func TestPolicy_OfZonesFollowsEveryBlobOfAFileThatMoves(t *testing.T) {
+	c := withPolicies(t)
+	c.dir(5, "zoned")
+	c.do(&command.SetPolicy{Path: "/zoned", Policy: fs.Policy{Placement: "z"}})
+	c.scanPolicies(0)
+	c.make(fs.TypeRegular, 4, 10, "f")
+	c.ok(&fs.Write{Ino: 10, Extents: []fs.Extent{inline(0, "head")}})
+	blobs := []fs.BlobInfo{c.info(10), c.info(10)}
+	c.store(10, 10, blobs[0])
+	c.store(10, 20, blobs[1])
+	c.ok(&fs.Rename{Parent: 4, Name: "f", NewParent: 5, NewName: "f"})
+	for _, info := range blobs {
+		if p := c.blob(info.ID).Policy; p.Placement != "z" {
+			t.Errorf("blob %v has the policy %+v", info.ID, p)
+		}
+	}
+}
+
+func TestSetBlobPolicies_ReportsEachChangeOfZones(t *testing.T) {
+	c := withFiles(t, 1)
+	id, gone := c.extents(2)[0].Blob, c.info(1).ID
+	for _, zones := range []string{"a", "b", ""} {
+		began, p := c.index, fs.Policy{Placement: zones}
+		c.do(&command.SetBlobPolicies{Began: began, Blobs: []command.BlobPolicy{{Blob: gone, Policy: p}, {Blob: id, Policy: p}}})
+		if got, until, err := c.view().Rezoned(began); err != nil || until != c.index || len(got) != 1 || got[0] != id {
+			t.Errorf("with the zones %q, %v have changed until %d, %v", zones, got, until, err)
+		}
+	}
+	c.refuse(fs.CodeInvalid, &command.SetBlobPolicies{Began: c.index,
+		Blobs: []command.BlobPolicy{{Blob: id, Policy: fs.Policy{Replicas: -1}}}})
+}
+
+func TestSetBlobPolicies_LowersNoBlobThatWasMappedRightAfterTheScanBegan(t *testing.T) {
+	c := withPolicies(t)
+	c.make(fs.TypeRegular, 3, 10, "f")
+	info, began := c.info(10), c.index
+	c.store(10, 0, info)
+	c.do(&command.SetBlobPolicies{Began: began, Blobs: []command.BlobPolicy{{Blob: info.ID, Policy: fs.Policy{Replicas: 1}}}})
+	c.wants(info.ID, 5)
+}
+
+func TestBlob_LacksReplicasUntilItHasAllThatItsPolicyWants(t *testing.T) {
+	c := withPolicies(t)
+	c.make(fs.TypeRegular, 3, 10, "f")
+	info := c.info(10, "n1", "n2", "n3", "n4")
+	c.store(10, 0, info)
+	if got := c.underReplicated(); len(got) != 1 {
+		t.Errorf("under-replicated: %v", got)
+	}
+	c.refuse(fs.CodeConflict, &command.SetReplicas{Blob: info.ID, Remove: []fs.NodeID{"n1"}, CheckedAfter: c.index})
+}

@@ -291,3 +291,63 @@ func TestPolicyScan_ReachesDataWhileANewerSnapshotIsRemoved(t *testing.T) {
 	c.finishInSteps(scan)
 	c.wants(id, 4)
 }
+
+func TestPolicyScans_JoinWhatASnapshotWantsWithThePresent(t *testing.T) {
+	for name, x := range map[string]struct{ then, now, want fs.Policy }{
+		"the cluster's replicas": {fs.Policy{Code: fs.PolicyOff}, fs.Policy{Replicas: 1}, fs.Policy{Code: fs.PolicyOff}},
+		"zones":                  {fs.Policy{Placement: "a"}, fs.Policy{Placement: "b"}, fs.Policy{Placement: "a,b"}},
+		"an inner policy":        {fs.Policy{Replicas: 5}, fs.Policy{Replicas: 1}, fs.Policy{Replicas: 5}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := withPolicies(t)
+			if x.then.Replicas > 0 {
+				c.do(&command.SetPolicy{Path: "/plain", Policy: x.now})
+			}
+			c.make(fs.TypeDir, 4, 5, "then")
+			c.make(fs.TypeDir, 4, 6, "now")
+			c.do(&command.SetPolicy{Path: "/plain/then", Policy: x.then})
+			c.do(&command.SetPolicy{Path: "/plain/now", Policy: x.now})
+			c.scanPolicies(0)
+			id := c.snapshotOfFile(5)
+			c.ok(&fs.Rename{Parent: 5, Name: "f", NewParent: 6, NewName: "f"})
+			c.do(&command.CreateSnapshot{Name: "tuesday"})
+			c.scanTrees(false)
+			byTree := c.blob(id).Policy
+			c.finishInSteps(state.NewPolicyScan(c.index, 0))
+			if got := c.blob(id).Policy; byTree != x.want || got != x.want {
+				t.Errorf("after a tree scan %+v, after a full scan %+v, want %+v", byTree, got, x.want)
+			}
+		})
+	}
+}
+
+func TestPolicyScan_KeepsWhatSnapshotsWantForFilesThatHaveMoved(t *testing.T) {
+	for _, records := range []int{1, 100} {
+		c := withPolicies(t)
+		c.make(fs.TypeRegular, 3, 11, "g")
+		c.store(11, 0, c.info(10))
+		c.snapshotOfFile(3)
+		for _, name := range []string{"f", "g"} {
+			c.ok(&fs.Rename{Parent: 3, Name: name, NewParent: 2, NewName: name})
+		}
+		for scan := state.NewPolicyScan(c.index, 0); !c.advance(scan, c.view(), records); {
+		}
+		c.wants(c.extents(10)[0].Blob, 5)
+		c.wants(c.extents(11)[0].Blob, 5)
+	}
+}
+
+func TestPolicy_OfOneReplicaForOneNameInASnapshotIsWeakerThanNone(t *testing.T) {
+	c := withPolicies(t)
+	c.make(fs.TypeDir, 4, 5, "scratch")
+	c.make(fs.TypeRegular, 4, 10, "f")
+	info := c.info(10)
+	c.store(10, 0, info)
+	c.ok(&fs.Link{Ino: 10, Parent: 5, Name: "f"})
+	c.do(&command.CreateSnapshot{Name: "monday"})
+	c.ok(&fs.Unlink{Parent: 5, Name: "f"})
+	c.removeFile(4, 10, "f")
+	c.do(&command.SetPolicy{Path: "/plain/scratch", Policy: fs.Policy{Replicas: 1}})
+	c.scanPolicies(0)
+	c.wants(info.ID, 3)
+}

@@ -266,3 +266,34 @@ func TestRevisedScan_LowersNoSharedBlobThatIsWantedAgain(t *testing.T) {
 	c.finishInSteps(scan)
 	c.wants(info.ID, 5)
 }
+
+func TestRevisedScan_LowersNoBlobWhosePolicyReturnsAtAnyStep(t *testing.T) {
+	for steps := range 8 {
+		c := withPolicies(t)
+		c.snapshotOfFile(3)
+		c.store(10, 10, c.info(10))
+		c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Replicas: 2}})
+		scan := state.NewPolicyScan(c.index, 0)
+		for range steps {
+			c.advance(scan, c.view(), 1)
+		}
+		c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Replicas: 5}})
+		must.Succeed(t, c.revise(scan, c.view(), true))
+		c.finishInSteps(scan)
+		for _, e := range c.extents(10) {
+			c.wants(e.Blob, 5)
+		}
+	}
+}
+
+// The ids of blobs are ordered by their sessions first.
+func TestPolicyScan_ReachesTheBlobsOfSeveralSessions(t *testing.T) {
+	c := withPolicies(t)
+	c.make(fs.TypeRegular, 3, 10, "f")
+	for n := range uint64(3) {
+		c.s, c.seq, c.blobs = c.do(&command.OpenSession{}).Session, 0, 9-n
+		c.store(10, 10*n, c.info(10))
+	}
+	c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Replicas: 4}})
+	c.scanPolicies(3)
+}

@@ -260,3 +260,19 @@ func TestTreeScan_FindsAFileThatMovedDuringTheLastScan(t *testing.T) {
 	c.scanTrees(false)
 	c.wants(info.ID, 1)
 }
+
+func TestTreeScan_GivesNewZonesToEachOpenFileWithoutAName(t *testing.T) {
+	c := withPolicies(t)
+	for _, ino := range []fs.Ino{10, 11} {
+		c.make(fs.TypeRegular, 3, ino, "f")
+		c.store(ino, 0, c.info(10))
+		c.ok(&fs.Unlink{Parent: 3, Name: "f"})
+	}
+	c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Placement: "z"}})
+	c.scanTrees(false)
+	for _, b := range must.Get(c.view().Blobs(fs.BlobID{}, 2)) {
+		if b.Policy.Placement != "z" {
+			t.Errorf("the blob is %+v", b)
+		}
+	}
+}

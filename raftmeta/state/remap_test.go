@@ -127,3 +127,12 @@ func TestRemap_LeavesAloneTheSamePlaceOfAnotherBlob(t *testing.T) {
 		t.Errorf("the extents are %s, want %s", got, want)
 	}
 }
+
+func TestRemap_SkipsTheCopiesOfAnExtentThatIsGone(t *testing.T) {
+	c, from := remapped(t)
+	c.ok(&fs.Allocate{Ino: 2, Len: 10, Mode: fs.AllocatePunch})
+	c.remap(fs.Remap{From: from})
+	if got, want := spell(c.extents(2)), "10+5:3@10 20+10:3@15"; got != want {
+		t.Errorf("the extents are %s, want %s", got, want)
+	}
+}

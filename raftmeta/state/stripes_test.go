@@ -163,6 +163,8 @@ func TestMakeStripe_RefusesWhatHasChanged(t *testing.T) {
 		{"parity on the same node", fs.CodeConflict, func(m *command.MakeStripe) { m.Parity[0].Replicas = []fs.NodeID{"n1"} }},
 		{"parity nowhere", fs.CodeConflict, func(m *command.MakeStripe) { m.Parity[0].Replicas = nil }},
 		{"parity of another length", fs.CodeInvalid, func(m *command.MakeStripe) { m.Parity[0].Length++ }},
+		{"parity that is too short", fs.CodeInvalid, func(m *command.MakeStripe) { m.Parity[0].Length-- }},
+		{"the same parity twice", fs.CodeExist, func(m *command.MakeStripe) { m.Parity = append(m.Parity, m.Parity[0]) }},
 		{"parity that exists", fs.CodeExist, func(m *command.MakeStripe) { m.Parity[0].ID = parity }},
 		{"parity with the id of a mount's blob", fs.CodeInvalid, func(m *command.MakeStripe) {
 			m.Parity[0].ID = fs.BlobID{Session: 1, Counter: 99}
@@ -291,4 +293,64 @@ func TestStripe_DoesNotEndWhileABlobHasNoReplica(t *testing.T) {
 		c.do(&command.RemoveNode{Node: id})
 	}
 	c.refuse(fs.CodeConflict, &command.DissolveStripe{Stripe: parity, End: true})
+}
+
+func TestMakeStripe_IsNamedAfterItsFirstParityBlobWhichMustBeNew(t *testing.T) {
+	c := withFiles(t, 2)
+	id := c.extents(2)[0].Blob
+	m := mirroredStripe(id)
+	m.Parity = append(m.Parity, fs.BlobInfo{ID: fs.BlobID{Session: fs.ParitySession, Counter: 2}, Length: 10,
+		Replicas: []fs.NodeID{"n3"}})
+	c.do(m)
+	if got := c.blob(id).Stripe; got != parity {
+		t.Fatalf("the blob is in stripe %v", got)
+	}
+	c.ok(&fs.Setattr{Ino: 2, Set: fs.SetSize}) // the parity is garbage now
+	c.refuse(fs.CodeExist, mirroredStripe(c.extents(3)[0].Blob))
+}
+
+func TestStripe_ProtectsItsSecondBlobWhileItIsDissolvedWithoutTheFirst(t *testing.T) {
+	c, a, b := striped(t)
+	c.ok(&fs.Allocate{Ino: 2, Len: 10, Mode: fs.AllocatePunch})
+	c.refuse(fs.CodeConflict, &command.DissolveStripe{Stripe: parity, End: true})
+	c.do(&command.DissolveStripe{Stripe: parity})
+	c.wants(b, 3)
+	c.do(&command.SetReplicas{Blob: a, Remove: []fs.NodeID{"n1"}})
+	c.refuse(fs.CodeInvalid, &command.SetReplicas{Blob: b, Remove: []fs.NodeID{"n2"}})
+}
+
+func TestStripe_CountsNoReplicaOnARemovedNode(t *testing.T) {
+	c, a, _ := striped(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.do(&command.SetReplicas{Blob: a, Add: []fs.NodeID{"n4"}})
+	c.do(&command.RemoveNode{Node: "n4"})
+	c.do(&command.RemoveNode{Node: "n3"})
+	c.refuse(fs.CodeInvalid, &command.SetReplicas{Blob: a, Remove: []fs.NodeID{"n1"}})
+}
+
+func TestCountRemoval_CountsTheBlobsOfAStripeThatNeedTheNode(t *testing.T) {
+	c, a, b := striped(t)
+	count := func(node, down fs.NodeID, want uint64) {
+		t.Helper()
+		r := fs.Removal{Node: node}
+		if err := c.view().CountRemoval(&r, allBut(down), neverStop); err != nil || r.Blobs != 1 || r.Last != want {
+			t.Errorf("%s while %s is down: %+v, %v; want %d", node, down, r, err, want)
+		}
+	}
+	depends := func(id fs.BlobID, node fs.NodeID, alive func(fs.NodeID) bool, want bool) {
+		t.Helper()
+		r := c.blob(id)
+		if got := must.Get(c.view().DependsOn(&r, node, alive)); got != want {
+			t.Errorf("blob %v depends on %s: %v", id, node, got)
+		}
+	}
+	none := func(fs.NodeID) bool { return false }
+	count("n1", "n5", 0)
+	count("n1", "n2", 1)
+	count("n3", "n1", 1)
+	depends(a, "n3", none, true) // n2 may return
+	depends(a, "n4", none, false)
+	c.ok(&fs.Setattr{Ino: 2, Set: fs.SetSize, Size: 10})
+	depends(b, "n2", none, false)
+	count("n3", "n2", 0)
 }

@@ -28,6 +28,7 @@ func TestVote_CountsOnlyIfItsNodeStandsBehindIt(t *testing.T) {
 	commit("a new vote", fs.CodeOK, c.index, "a", "b")
 	c.do(&command.PutNode{Node: fs.NodeInfo{ID: "a", Addr: "moved:1"}})
 	commit("one void vote of three", fs.CodeConflict, before, "a", "b", "c")
+	commit("a void vote after a good one", fs.CodeConflict, before, "b", "a")
 	commit("old votes of other nodes", fs.CodeOK, before, "b", "c")
 	commit("votes from an older mount", fs.CodeOK, 0, "a", "b")
 
@@ -77,6 +78,10 @@ func TestVotes_AreVoidedByTheUpgradeAndByEachLaterDrain(t *testing.T) {
 	voidedAt(c.index, "n1")
 	c.do(&command.VoidVotes{Node: "stranger"})
 	voidedAt(0, "stranger")
+	drained := c.index - 1
+	c.do(&command.DrainNode{Node: "n1"})
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	voidedAt(drained, "n1")
 }
 
 func TestSetReplicas_RefusesWhatHasChangedSinceTheCopiesWereChecked(t *testing.T) {
@@ -87,12 +92,13 @@ func TestSetReplicas_RefusesWhatHasChangedSinceTheCopiesWereChecked(t *testing.T
 		add, remove ids
 		want        fs.Code
 	}{
-		"the new copy is void":      {&command.VoidVotes{Node: "n4"}, ids{"n4"}, nil, fs.CodeConflict},
-		"a kept copy is void":       {&command.VoidVotes{Node: "n2"}, ids{"n4"}, ids{"n1"}, fs.CodeConflict},
-		"the removed copy is void":  {&command.VoidVotes{Node: "n1"}, ids{"n4"}, ids{"n1"}, fs.CodeOK},
-		"a kept copy is gone":       {&command.SetReplicas{Blob: id, Remove: ids{"n2"}}, ids{"n4"}, ids{"n1"}, fs.CodeConflict},
-		"a kept copy's node left":   {&command.RemoveNode{Node: "n2"}, ids{"n4"}, ids{"n1"}, fs.CodeConflict},
-		"one of two missing copies": {&command.SetReplicas{Blob: id, Remove: ids{"n1", "n2"}}, ids{"n4"}, nil, fs.CodeOK},
+		"the new copy is void":       {&command.VoidVotes{Node: "n4"}, ids{"n4"}, nil, fs.CodeConflict},
+		"a kept copy is void":        {&command.VoidVotes{Node: "n2"}, ids{"n4"}, ids{"n1"}, fs.CodeConflict},
+		"the last kept copy is void": {&command.VoidVotes{Node: "n3"}, ids{"n4"}, ids{"n1"}, fs.CodeConflict},
+		"the removed copy is void":   {&command.VoidVotes{Node: "n1"}, ids{"n4"}, ids{"n1"}, fs.CodeOK},
+		"a kept copy is gone":        {&command.SetReplicas{Blob: id, Remove: ids{"n2"}}, ids{"n4"}, ids{"n1"}, fs.CodeConflict},
+		"a kept copy's node left":    {&command.RemoveNode{Node: "n2"}, ids{"n4"}, ids{"n1"}, fs.CodeConflict},
+		"one of two missing copies":  {&command.SetReplicas{Blob: id, Remove: ids{"n1", "n2"}}, ids{"n4"}, nil, fs.CodeOK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := withFiles(t, 1)
@@ -111,4 +117,5 @@ func TestDrainingNode_KeepsItsCopiesButGetsNoNewOnes(t *testing.T) {
 	c.do(&command.SetReplicas{Blob: id, Add: []fs.NodeID{"n4"}, Remove: []fs.NodeID{"n1"}, CheckedAfter: c.index})
 	c.do(&command.DrainNode{Node: "n1", Drain: true})
 	c.refuse(fs.CodeConflict, &command.SetReplicas{Blob: id, Add: []fs.NodeID{"n1"}, CheckedAfter: c.index})
+	c.refuse(fs.CodeConflict, &command.SetReplicas{Blob: id, Add: []fs.NodeID{"n5", "n1"}, CheckedAfter: c.index})
 }
