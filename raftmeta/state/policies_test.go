@@ -417,6 +417,9 @@ func TestSetBlobPolicies_LowersNoBlobThatWasMappedDuringTheScan(t *testing.T) {
 	if _, anywhere, err := c.view().PoliciesLowered(); err != nil || !anywhere {
 		t.Errorf("no further scan is due: %v", err)
 	}
+	if _, settled, err := c.view().Placed(); err != nil || settled {
+		t.Errorf("the zones of blobs are settled: %v, %v", settled, err)
+	}
 }
 
 func TestPolicyScan_MustBeginAfterAChangeAndItsQuotaScan(t *testing.T) {
@@ -540,4 +543,22 @@ func TestBlob_LacksReplicasUntilItHasAllThatItsPolicyWants(t *testing.T) {
 		t.Errorf("under-replicated: %v", got)
 	}
 	c.refuse(fs.CodeConflict, &command.SetReplicas{Blob: info.ID, Remove: []fs.NodeID{"n1"}, CheckedAfter: c.index})
+}
+
+func TestSetPolicy_CreatesNoQuota(t *testing.T) {
+	c := withPolicies(t)
+	c.do(&command.SetPolicy{Path: "/one", Policy: fs.Policy{Replicas: 2}}) // its second one
+	c.refuse(fs.CodeNotExist, &command.SetQuota{Of: fs.QuotaOf{Path: "/one"}, Remove: true})
+}
+
+func TestBlob_IsNotMisplacedInAStripeOrAsGarbage(t *testing.T) {
+	c := withFiles(t, 2)
+	coded, dead, p := c.extents(2)[0].Blob, c.extents(3)[0].Blob, fs.Policy{Placement: "z"}
+	c.do(&command.SetBlobPolicies{Began: c.index, Blobs: []command.BlobPolicy{{Blob: coded, Policy: p}, {Blob: dead, Policy: p}}})
+	c.do(mirroredStripe(coded))
+	c.do(&command.SetReplicas{Blob: coded, Add: []fs.NodeID{"n3"}})
+	c.ok(&fs.Setattr{Ino: 3, Set: fs.SetSize})
+	if got := must.Get(c.view().Misplaced(fs.BlobID{}, 10)); len(got) != 0 {
+		t.Errorf("misplaced: %+v", got)
+	}
 }

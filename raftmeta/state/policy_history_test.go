@@ -351,3 +351,14 @@ func TestPolicy_OfOneReplicaForOneNameInASnapshotIsWeakerThanNone(t *testing.T) 
 	c.scanPolicies(0)
 	c.wants(info.ID, 3)
 }
+
+// Only the newer snapshot's history has the extent, and the file is back where the older one has it.
+func TestPolicyScan_ComparesASnapshotWithTheNextOne(t *testing.T) {
+	c := withPolicies(t)
+	id := c.snapshotOfFile(3)
+	c.ok(&fs.Rename{Parent: 3, Name: "f", NewParent: 2, NewName: "f"})
+	c.do(&command.CreateSnapshot{Name: "tuesday"})
+	c.ok(&fs.Setattr{Ino: 10, Set: fs.SetSize}, &fs.Rename{Parent: 2, Name: "f", NewParent: 3, NewName: "f"})
+	c.scanPolicies(0)
+	c.wants(id, 5)
+}

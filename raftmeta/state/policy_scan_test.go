@@ -297,3 +297,21 @@ func TestPolicyScan_ReachesTheBlobsOfSeveralSessions(t *testing.T) {
 	c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Replicas: 4}})
 	c.scanPolicies(3)
 }
+
+func TestRevisedScan_LeavesTheClustersReplicasToASharedBlob(t *testing.T) {
+	c := withPolicies(t)
+	c.make(fs.TypeRegular, 3, 10, "f")
+	c.make(fs.TypeRegular, 2, 11, "clone")
+	c.do(&command.SetPolicy{Path: "/five", Policy: fs.Policy{Replicas: 1}})
+	info := c.info(10)
+	c.store(10, 0, info)
+	c.ok(&fs.Clone{Src: 10, Dst: 11, Len: 1})
+	scan := state.NewPolicyScan(c.index, 0)
+	for range 2 { // the blobs and the present files
+		c.advance(scan, c.view(), 100)
+	}
+	c.do(&command.SetPolicy{Path: "/five", Remove: true})
+	c.recordsOfQuotaScan()
+	c.finishInSteps(scan)
+	c.wants(info.ID, 3)
+}

@@ -276,3 +276,19 @@ func TestTreeScan_GivesNewZonesToEachOpenFileWithoutAName(t *testing.T) {
 		}
 	}
 }
+
+func TestTreeScan_GivesUpIfItCannotListAllOrphans(t *testing.T) {
+	const orphans = 4096
+	c := withPolicies(t)
+	first := c.do(&command.AllocInos{Session: c.s.ID, Epoch: c.s.Epoch, N: orphans + 1}).Inos.From
+	for n := range fs.Ino(orphans) {
+		c.make(fs.TypeRegular, 4, first+n, "f")
+		c.ok(&fs.Unlink{Parent: 4, Name: "f"})
+	}
+	c.make(fs.TypeRegular, 2, first+orphans, "f")
+	c.ok(&fs.Unlink{Parent: 2, Name: "f"})
+	c.do(&command.SetPolicy{Path: "/one", Policy: fs.Policy{Replicas: 4}})
+	if _, err := c.view().ScanTreePolicies(c.index, nil, neverStop); !errors.Is(err, state.ErrScanAll) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -353,4 +353,9 @@ func TestCountRemoval_CountsTheBlobsOfAStripeThatNeedTheNode(t *testing.T) {
 	c.ok(&fs.Setattr{Ino: 2, Set: fs.SetSize, Size: 10})
 	depends(b, "n2", none, false)
 	count("n3", "n2", 0)
+	c.store(2, 10, c.info(1))
+	r := fs.Removal{Node: "n1"}
+	if err := c.view().CountRemoval(&r, allBut("n2"), neverStop); err != nil || r.Blobs != 2 || r.Last != 1 {
+		t.Errorf("with a replicated blob: %+v, %v", r, err)
+	}
 }

@@ -119,3 +119,17 @@ func TestDrainingNode_KeepsItsCopiesButGetsNoNewOnes(t *testing.T) {
 	c.refuse(fs.CodeConflict, &command.SetReplicas{Blob: id, Add: []fs.NodeID{"n1"}, CheckedAfter: c.index})
 	c.refuse(fs.CodeConflict, &command.SetReplicas{Blob: id, Add: []fs.NodeID{"n5", "n1"}, CheckedAfter: c.index})
 }
+
+func TestVote_OfARemovedNodeDoesNotHelpDrainingOnes(t *testing.T) {
+	c := withFiles(t, 1)
+	c.do(&command.RemoveNode{Node: "n3"})
+	c.do(&command.ForgetReplicas{Blobs: 10})
+	c.do(&command.PutNode{Node: fs.NodeInfo{ID: "n4"}, Storing: true})
+	c.do(&command.DrainNode{Node: "n1", Drain: true})
+	c.do(&command.DrainNode{Node: "n2", Drain: true})
+	tx := c.newTx()
+	tx.Blobs, tx.StagedAfter = []fs.BlobInfo{c.info(1, "n1", "n2", "n3")}, c.index
+	if got := c.do(tx).Tx.Err; got != fs.CodeConflict {
+		t.Errorf("got %v", fs.FromCode(got))
+	}
+}
