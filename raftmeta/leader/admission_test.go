@@ -332,3 +332,69 @@ func TestTrash_DoesNotGiveWayToTheMetadataOfADeadNode(t *testing.T) {
 		f.keeps("2")
 	})
 }
+
+func TestSpaceLeft_IsZeroWhileTooFewNodesWork(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		f.report(diskBytes, 0)
+		f.nodes[0].State = fs.NodeDead
+		if left := f.l.spaceLeft(fs.Event{Nodes: f.nodes, MinReplicas: 3}); left != 0 {
+			t.Errorf("%d bytes are left", left)
+		}
+	})
+}
+
+func TestSnapshots_GiveWayToMetadataOnlyIfALiveNodeReportsAFullDisk(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		f.l.logSpace.full.Store(&f.nodes[0].ID)
+		for _, nodeState := range []fs.NodeState{fs.NodeAlive, fs.NodeDead} {
+			for _, full := range []bool{false, true} {
+				f.nodes[0].State, f.nodes[0].Load.MetaFull = nodeState, full
+				if short := f.findShortage(must.Get(f.l.disks())); short.metadata != (full && nodeState == fs.NodeAlive) {
+					t.Errorf("state %v, full is %v: %+v", nodeState, full, short)
+				}
+			}
+		}
+	})
+}
+
+func TestSnapshots_GiveWayNoFurtherWhileTheLastOneIsBeingForgotten(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		for ino := fs.Ino(2); ino <= 4; ino++ {
+			f.do(&command.MakeSnapshot{Name: fmt.Sprint(ino), Time: fs.TimeOf(f.now), Origin: fs.OriginHourly})
+			f.truncate(ino)
+		}
+		f.report(space.Tight.Bytes(diskBytes)-mib, 0)
+		must.Succeed(t, f.step(f.now), f.step(f.now))
+		f.want("3", "4")
+	})
+}
+
+// Such a snapshot would have a half of a round.
+func TestSchedule_MakesNoSnapshotWhileAMirrorAppliesChanges(t *testing.T) {
+	s := newScheduled(t, state.NewestLevel, fs.DefaultSnapshotSchedule)
+	s.do(&command.SetMirror{Mirror: fs.Mirror{Version: 1, Role: fs.MirrorRewinding, Writer: fs.MirrorWriterPrefix + "1",
+		Applying: true}})
+	s.pass(time.Hour + time.Minute)
+	s.want()
+}
+
+func TestSnapshots_WaitForTheTrashInEachShortage(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		short := space.Tight.Bytes(diskBytes) - 8*mib
+		f.remove(2)
+		f.report(short, 0)
+		f.pass(time.Minute)
+		f.keeps()
+		f.collect()
+		time.Sleep(time.Hour)
+		f.report(diskBytes/2, 0)
+		f.pass(time.Minute)
+		f.remove(3)
+		f.do(&command.MakeSnapshot{Name: "s", Time: fs.TimeOf(f.now), Origin: fs.OriginHourly})
+		f.truncate(4)
+		time.Sleep(time.Hour)
+		f.report(short, 0)
+		f.pass(5 * time.Minute)
+		f.want("s")
+	})
+}

@@ -274,3 +274,58 @@ func TestOrphans_BeyondTheListOfANewLeaderCountAsOld(t *testing.T) {
 		t.Errorf("an inode that is not listed counts as old: %v; one after the end of the list: %v", within, beyond)
 	}
 }
+
+func TestSessionThatIsNotCourteous_EndsIfItKeepsARevokedLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table := testTable()
+		table.add(&state.SessionRecord{Session: fs.Session{ID: 1, TimeoutMillis: time.Hour.Milliseconds()}}, true)
+		must.Succeed(t, table.leases.Attach(1, time.Second, func([]fs.Revocation) {}))
+		must.Get(table.leases.Read(t.Context(), 1, fs.LeaseExclusive, 5))
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		if _, err := table.leases.Read(ctx, 0, fs.LeaseNone, 5); err == nil || len(markSilent(table)) != 1 {
+			t.Errorf("the session goes on; the read returns %v", err)
+		}
+	})
+}
+
+// The mount may have buffered changes under an exclusive lease.
+func TestSilentSession_LosesOnlyItsSharedLeasesOnDirectories(t *testing.T) {
+	table := testTable()
+	table.add(&state.SessionRecord{Session: fs.Session{ID: 1}}, true)
+	e, needs := table.sessions[1], []leases.Need{{Ino: 5, Held: fs.LeaseExclusive}, {Ino: 6, Held: fs.LeaseShared}}
+	table.step(e, lifecycle.Lapse, "")
+	if left := table.takeDirs(e, needs, inoSet{5: true, 6: true}); len(left) != 1 || left[0].Ino != 5 {
+		t.Errorf("these are still needed: %v", left)
+	}
+}
+
+func TestFullGroup_EndsTheSessionThatHasBeenAwayLongest(t *testing.T) {
+	table := testTable()
+	for id := range fs.SessionID(3) {
+		table.add(&state.SessionRecord{Session: fs.Session{ID: id + 1}, Absence: 1}, false)
+		table.sessions[id+1].heard = time.Duration(id)
+	}
+	must.Succeed(t, table.makeRoom(3, "machine", func(*session) bool { return true }))
+	if !table.sessions[1].life.IsEnding() {
+		t.Error("the oldest session goes on")
+	}
+}
+
+func TestEndingSession_IsRefused(t *testing.T) {
+	table, s := testTable(), fs.Session{ID: 1}
+	table.add(&state.SessionRecord{Session: s}, true)
+	table.step(table.sessions[1], lifecycle.Expire, "")
+	table.l.log = &lateViews{views: []*staleLog{{view: state.NewView(state.NewMemory())}}}
+	if _, err := table.pins.pinCreated(t.Context(), s, []fs.Ino{5}); !errors.Is(err, fs.ErrUnavailable) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestEvent_IsUrgentIfWritersMustActOnTheChange(t *testing.T) {
+	for _, changed := range []fs.Event{{MinReplicas: 2}, {Limits: true}, {ReservesInodes: true}} {
+		if sameEvent(fs.Event{}, changed) {
+			t.Errorf("%+v waits for the next keepalive", changed)
+		}
+	}
+}

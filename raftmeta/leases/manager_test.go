@@ -866,3 +866,105 @@ func TestRecall_IsExtendedAgainAfterTheLeaderHasDelayedTheFlush(t *testing.T) {
 		}
 	})
 }
+
+func TestUpgradeAndShare_NeitherRevokeNorQueue(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.hold(1, fs.LeaseShared, 5)
+		o.hold(2, fs.LeaseShared, 5)
+		o.hold(2, fs.LeaseExclusive, 6)
+		upgraded, shared := must.Get(o.Upgrade(1, []fs.Ino{5, 7})), must.Get(o.Share(1, []fs.Ino{6}))
+		if recalls := o.recalls(2); len(upgraded)+len(shared)+len(recalls) > 0 {
+			t.Errorf("granted %v and %v, revoked %v", upgraded, shared, recalls)
+		}
+	})
+}
+
+func TestList_FailsIfItsCallerOrTheTermEnds(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.hold(2, fs.LeaseExclusive, 5)
+		ctx, cancel := context.WithTimeout(t.Context(), listWait/2)
+		defer cancel()
+		if _, err := o.List(ctx, 1, fs.LeaseShared, []fs.Ino{5}); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the caller has given up: %v", err)
+		}
+		time.AfterFunc(listWait/2, func() { o.Close(fs.ErrNotLeader) })
+		if _, err := o.List(t.Context(), 1, fs.LeaseShared, []fs.Ino{5}); !errors.Is(err, fs.ErrNotLeader) {
+			t.Errorf("the term has ended: %v", err)
+		}
+	})
+}
+
+func TestListing_NeedsNoLeaseAndAGuessIsNeverOverdue(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.hold(2, fs.LeaseExclusive, 5)
+		o.hold(2, fs.LeaseExclusive, 6)
+		o.later(func(l *later) { l.list, l.err = o.ListBefore(t.Context(), 1, fs.LeaseShared, []fs.Ino{5}, []fs.Ino{6}) })
+		recalls := o.recalls(2)
+		_, required, _ := o.Counts(2)
+		if needs := o.Needs(map[fs.SessionID]bool{2: true}); len(recalls) != 2 || required != 1 || len(needs) > 0 {
+			t.Errorf("%d of %v are required; needs: %v", required, recalls, needs)
+		}
+	})
+}
+
+func TestRecall_OfALaterGrantBecomesOverdueToo(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		for range 2 {
+			o.hold(2, fs.LeaseShared, 5)
+			w := o.begin(t.Context(), 1, fs.LeaseCall{Stray: true}, nil, write(5))
+			if w.waits() {
+				t.Fatal("a stray write waits")
+			}
+			w.work.End(true)
+			time.Sleep(limit + time.Second)
+			if !slices.Contains(o.Overdue(), 2) {
+				t.Fatal("the recall is not overdue")
+			}
+			// The lease ends without a release, so the manager still has its recall.
+			must.Succeed(t, o.do(func() error { o.table.TakeAway(2, 5); return nil }))
+		}
+	})
+}
+
+func TestRecall_BecomesOverdueAlsoWithoutAStreamOrAfterAWrongRelease(t *testing.T) {
+	at(t, []fs.SessionID{2}, func(t *testing.T, o *office) {
+		must.Succeed(t, o.Told(2, []fs.Lease{{Ino: 5, Mode: fs.LeaseExclusive}}))
+		o.read(t.Context(), 1, fs.LeaseShared, 5).waits()
+		o.giveBack(2, fs.Lease{Ino: 5, Seq: 1 << 50}, fs.LeaseExclusive)
+		if time.Sleep(limit + time.Second); !slices.Contains(o.Overdue(), 2) {
+			t.Error("the reader would wait for ever")
+		}
+	})
+}
+
+func TestLease_IsRevokedIfTheMountSaysThatItHasLess(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.hold(1, fs.LeaseExclusive, 5)
+		o.hold(2, fs.LeaseExclusive, 6)
+		o.giveBack(1, fs.Lease{Ino: 5}, fs.LeaseNone)
+		o.Prune(2, []fs.Lease{{Ino: 6, Mode: fs.LeaseShared}})
+		if released, listed := o.recalls(1), o.recalls(2); len(released) != 1 || len(listed) != 1 {
+			t.Errorf("after a release without a number: %v; after a list with a weaker mode: %v", released, listed)
+		}
+	})
+}
+
+func TestOpen_LeavesALiveSessionAsItIs(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.Open(1)
+		o.hold(1, fs.LeaseShared, 5)
+	})
+}
+
+func TestSession_IsHeldUpOnlyByItsOwnWait(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		o.hold(1, fs.LeaseExclusive, 5)
+		o.hold(2, fs.LeaseExclusive, 6)
+		o.read(t.Context(), 2, fs.LeaseShared, 5)
+		time.Sleep(limit / 2)
+		before := o.IsHeldUp(1)
+		if o.read(t.Context(), 1, fs.LeaseShared, 6).waits(); before || !o.IsHeldUp(1) {
+			t.Errorf("before its own call, it is held up: %v", before)
+		}
+	})
+}

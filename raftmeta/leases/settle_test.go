@@ -188,3 +188,19 @@ func TestSilentHolder_IsSkippedOnlyBySettleAndOnlyUntilItIsBack(t *testing.T) {
 		}
 	})
 }
+
+func TestPausesAndDrains_LastUntilTheLastOneEnds(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		for name, begin := range map[string]func() (func(), error){
+			"pause": func() (func(), error) { return o.Pause(t.Context()) },
+			"drain": func() (func(), error) { return o.Drain(t.Context(), 1) },
+		} {
+			first, second := must.Get(begin()), must.Get(begin())
+			first()
+			if got := must.Get(o.Read(t.Context(), 1, fs.LeaseExclusive, 5)); len(got) > 0 {
+				t.Fatalf("during the second %s: %v", name, got)
+			}
+			second()
+		}
+	})
+}

@@ -1,8 +1,10 @@
 package memleader
 
 import (
+	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -135,10 +137,12 @@ func TestSquashedSession_FlushesAndBuffersNothingWhileItLosesADirectory(t *testi
 }
 
 func TestEvents_OfferOnlyWhatTheFeatureLevelHas(t *testing.T) {
-	for _, level := range []uint64{state.LevelManyLeases - 1, state.LevelDowngrades - 1, state.NewestLevel} {
+	for _, level := range []uint64{state.LevelPlacement - 1, state.LevelManyLeases - 1, state.LevelDowngrades - 1,
+		state.NewestLevel} {
 		inSceneAt(t, level, func(t *testing.T, s *scene) {
 			e := must.Get(s.laptop.takeStream().Recv())
-			if e.ManyLeases != (level >= state.LevelManyLeases) || e.Downgrades != (level >= state.LevelDowngrades) {
+			if e.ManyLeases != (level >= state.LevelManyLeases) || e.Downgrades != (level >= state.LevelDowngrades) ||
+				e.Compacts != (level >= state.LevelPlacement) {
 				t.Errorf("level %d: %+v", level, e)
 			}
 		})
@@ -160,5 +164,115 @@ func TestEvents_NameAccountsOnlyToAGatewayThatSeesAllFiles(t *testing.T) {
 				t.Errorf("subtree %q: %+v", subtree, event.RateLimits)
 			}
 		}
+	})
+}
+
+func TestSubtreeSession_NeitherReadsLinksNorDisturbsLeasesOutside(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		link, own := s.other.newIno(), s.other.add(s.dir, "own", fs.TypeRegular)
+		s.other.must(&fs.Create{Parent: fs.RootIno, Name: "link", Ino: link, Type: fs.TypeSymlink, Target: "secret", Time: 1})
+		p := s.scopedPeer(fs.Scope{Subtree: "/dir"})
+		defer p.sleep()
+		as := func(call *fs.LeaseCall) context.Context {
+			return fs.WithCaller(p.wanting(call), fs.Caller{Session: p.s.ID, Epoch: p.s.Epoch})
+		}
+		s.laptop.lease(s.file, fs.LeaseExclusive)
+		for name, err := range map[string]error{
+			"readlink": errOf(p.Readlink(as(&fs.LeaseCall{}), link)),
+			"getattr":  errOf(p.Getattr(as(&fs.LeaseCall{Want: fs.LeaseShared}), s.file)),
+			"clone":    p.try(t.Context(), &fs.Clone{Src: s.file, Dst: own, Len: 1, Time: 2}),
+		} {
+			if !errors.Is(err, fs.ErrAccess) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		_, heard := s.laptop.listen()
+		s.laptop.lease(own, fs.LeaseShared)
+		time.Sleep(time.Second) // the leader delays the recall of a new lease
+		done := s.blocked(func() error {
+			return errOf(p.Getattr(as(&fs.LeaseCall{Want: fs.LeaseExclusive, Upgrade: []fs.Ino{s.file}}), own))
+		})
+		if list := heard().Revocations; len(list) != 1 || list[0].Ino != own {
+			t.Errorf("revoked: %+v", list)
+		}
+		s.release(s.laptop)
+		must.Succeed(t, s.result(done))
+	})
+}
+
+func TestSession_CannotBeClosedWithAnotherCertificate(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		ctx := fs.WithCaller(t.Context(), fs.Caller{Owner: fs.Owner{Name: "stranger", Role: "mount"}})
+		if err := s.laptop.CloseSession(ctx, s.laptop.s); !errors.Is(err, fs.ErrPermission) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestRevokedCertificate_LosesItsSessionsBeforeTheCallReturns(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		log, p := s.hook(), s.scopedPeer(fs.Scope{})
+		defer p.sleep()
+		stop := withhold[*command.RevokeCertificate](log)
+		if err := s.present().RevokeCertificate(t.Context(), "scoped"); !errors.Is(err, fs.ErrUnavailable) {
+			t.Errorf("in doubt: %v", err)
+		}
+		stop()
+		must.Succeed(t, s.present().RevokeCertificate(t.Context(), "scoped"))
+		s.want(p, "ended")
+	})
+}
+
+func TestBoundSession_FlushesBeforeAnyOperationOfATransactionTakesItsFiles(t *testing.T) {
+	move := func(dir fs.Ino, name string, to fs.Ino) fs.Op {
+		return &fs.Rename{Parent: dir, Name: name, NewParent: to, NewName: name, Time: 2}
+	}
+	chmod := func(ino fs.Ino) fs.Op { return &fs.Setattr{Ino: ino, Set: fs.SetMode, Mode: 0o700, Time: 2} }
+	for _, name := range []string{"out of the subtree", "into a closed directory", "chmod"} {
+		inScene(t, func(t *testing.T, s *scene) {
+			top := s.other.add(fs.RootIno, "top", fs.TypeDir)
+			open := s.other.add(top, "open", fs.TypeDir)
+			ino, unseen := s.other.add(open, "f", fs.TypeRegular), s.other.add(s.dir, "unseen", fs.TypeDir)
+			s.other.add(s.dir, "second", fs.TypeDir)
+			own := s.other.add(fs.RootIno, "own", fs.TypeDir)
+			s.other.must(&fs.Setattr{Ino: own, Set: fs.SetUID, UID: squashed.Squash.UID, Time: 2})
+			s.other.add(own, "f", fs.TypeRegular)
+			scope, ops := squashed, []fs.Op{move(top, "open", s.dir), move(s.dir, "second", unseen)}
+			switch name {
+			case "out of the subtree":
+				scope = fs.Scope{Subtree: "/top"}
+			case "chmod":
+				ops = []fs.Op{chmod(open), chmod(own)}
+			}
+			p := s.scopedPeer(scope)
+			defer p.sleep()
+			p.lease(ino, fs.LeaseExclusive)
+			short, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if s.other.try(short, ops...) == nil {
+				t.Fatalf("%s: the transaction has not waited", name)
+			}
+			s.release(p)
+			p.lease(ino, fs.LeaseExclusive) // the attempt has left no drain behind
+			s.wantWaitFor(p, func() error { return s.other.try(t.Context(), ops...) })
+		})
+	}
+}
+
+func TestSquashedSession_OpensAFileAfterBufferedChmodsAboveIt(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		sub := s.other.add(s.dir, "sub", fs.TypeDir)
+		ino, p := s.other.add(sub, "f", fs.TypeRegular), s.scopedPeer(squashed)
+		defer p.sleep()
+		s.chmod(sub)
+		s.laptop.lease(s.dir, fs.LeaseExclusive)
+		s.other.lease(sub, fs.LeaseExclusive)
+		done := s.blocked(func() error { return errOf(p.Pin(t.Context(), p.s, ino)) })
+		s.laptop.must(&fs.Setattr{Ino: s.dir, Set: fs.SetMode, Mode: 0o777, Time: 3})
+		s.release(s.laptop)
+		time.Sleep(time.Second)
+		s.other.must(&fs.Setattr{Ino: sub, Set: fs.SetMode, Mode: 0o777, Time: 3})
+		s.release(s.other)
+		must.Succeed(t, s.result(done))
 	})
 }

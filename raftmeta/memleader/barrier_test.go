@@ -37,11 +37,14 @@ func TestConfirmation_CountsOnlyForItsOwnRoundAndTerm(t *testing.T) {
 			s.other.must(&fs.Setxattr{Ino: s.dir, Name: fs.XattrTrash, Value: []byte(fs.TrashOff), Time: 2})
 			for round := range 3 {
 				s.other.add(s.dir, fmt.Sprint(round), fs.TypeDir)
+				s.other.add(s.dir, fmt.Sprint("stays off", round), fs.TypeDir)
 			}
+			off := s.other.add(s.dir, "off", fs.TypeDir)
 			return func(round int) error {
 				name := fmt.Sprint(round)
 				move := &fs.Rename{Parent: s.dir, Name: name, NewParent: fs.RootIno, NewName: name, Time: 2}
-				return s.other.try(s.t.Context(), move)
+				within := &fs.Rename{Parent: s.dir, Name: "stays off" + name, NewParent: off, NewName: name, Time: 2}
+				return s.other.try(s.t.Context(), move, within)
 			}
 		},
 	} {
@@ -155,6 +158,80 @@ func TestReservation_NamesNoFinalTreeForAFileWithNamesInTwo(t *testing.T) {
 		must.Succeed(t, s.beginQuota("/dir"), s.countQuotas())
 		if r := s.laptop.reserve(s.file, fs.Usage{Bytes: 1}); !r.Counting {
 			t.Errorf("%+v", r)
+		}
+	})
+}
+
+func TestQuota_BelowItsUsageReservesNoInode(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.limitInodes(1)
+		if r := s.laptop.reserve(s.dir, fs.Usage{Inodes: 1}); r.Inodes > 0 {
+			t.Errorf("%+v", r)
+		}
+	})
+}
+
+func TestReservation_EndsWithItsSession(t *testing.T) {
+	for _, inFlight := range []bool{false, true} {
+		inScene(t, func(t *testing.T, s *scene) {
+			log, p := s.hook(), s.laptop
+			s.limitInodes(100)
+			time.Sleep(absence) // the reservations of the last term run out
+			end := func() { must.Succeed(t, p.CloseSession(t.Context(), p.s)) }
+			if inFlight {
+				log.before.Store(&end)
+			}
+			_, err := p.Reserve(t.Context(), p.s, fs.Addition{Ino: s.dir, Usage: fs.Usage{Inodes: 1}}, fs.Return{})
+			if end(); (err != nil) != inFlight || !s.present().Probe().NothingReserved() {
+				t.Errorf("in flight is %v: space stays reserved, or %v", inFlight, err)
+			}
+		})
+	}
+}
+
+func TestNewLeader_ReservesNothingThatTheLastOneMayHavePromised(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.limitInodes(100)
+		s.hook()
+		add := fs.Addition{Ino: s.dir, Usage: fs.Usage{Inodes: 1}}
+		if r := must.Get(s.other.Reserve(t.Context(), s.other.s, add, fs.Return{})); r.Inodes > 0 {
+			t.Errorf("%+v", r)
+		}
+	})
+}
+
+func TestFullQuota_EndsNoAwaySessionThatKeepsNoneOfItsSpace(t *testing.T) {
+	for _, inQuota := range []bool{false, true} {
+		inScene(t, func(t *testing.T, s *scene) {
+			removed := s.other.add(s.dir, "removed", fs.TypeRegular)
+			s.other.add(s.dir, "kept", fs.TypeRegular)
+			s.other.pin(removed)
+			must.Succeed(t, s.beginQuota("/"), s.countQuotas())
+			limit := func(inodes uint64) error {
+				return s.SetQuota(fs.QuotaOf{Path: "/dir"}, &fs.LimitChange{SetInodes: true, Limits: fs.Limits{Inodes: inodes}})
+			}
+			must.Succeed(t, limit(100))
+			s.laptop.reserve(s.dir, fs.Usage{Inodes: 1})
+			must.Succeed(t, limit(1))
+			if inQuota {
+				s.other.must(&fs.Unlink{Parent: s.dir, Name: "removed", Time: 2})
+			} else {
+				s.other.must(&fs.Unlink{Parent: fs.RootIno, Name: "file", Time: 2})
+			}
+			s.laptop.sleep()
+			time.Sleep(absence)
+			s.other.reserve(s.dir, fs.Usage{Inodes: 1})
+			s.want(s.laptop, "away")
+		})
+	}
+}
+
+// Only reservations tell a mount which links would cross the border of a tree.
+func TestQuotaWithoutLimits_MakesMountsReserve(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		must.Succeed(t, s.SetQuota(fs.QuotaOf{Path: "/dir"}, &fs.LimitChange{SetBytes: true}))
+		if event := s.present().Probe().Event(); !event.Limits {
+			t.Errorf("%+v", event)
 		}
 	})
 }

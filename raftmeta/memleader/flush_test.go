@@ -171,6 +171,7 @@ func TestWriters_StayPausedUntilTheCommandIsApplied(t *testing.T) {
 func TestSnapshot_WithATakenNameSucceedsOnlyAsARepetition(t *testing.T) {
 	c := newCluster(t)
 	must.Succeed(t, c.CreateSnapshot(t.Context(), "s", 1), c.CreateSnapshot(t.Context(), "s", 1))
+	must.Succeed(t, c.CreateSnapshot(t.Context(), "another", 2))
 	if err := c.CreateSnapshot(t.Context(), "s", 2); !errors.Is(err, fs.ErrExist) {
 		t.Errorf("got %v", err)
 	}
@@ -218,5 +219,65 @@ func TestListingOfTheTrash_WaitsForTheLastWritesOfItsFiles(t *testing.T) {
 			&fs.Unlink{Parent: s.dir, Name: "f", Time: 2})
 		must.Succeed(t, s.Reap())
 		s.wantWaitFor(s.laptop, func() error { return errOf(s.other.Readdir(t.Context(), s.dir.In(fs.Trash), 0, 10)) })
+	})
+}
+
+func TestCall_FailsIfTheMountsCannotBeFlushed(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		stage := s.other.newIno()
+		s.other.must(&fs.Create{Near: s.dir, Ino: stage, Type: fs.TypeDir, Pin: true, Time: 1})
+		must.Succeed(t, s.CreateSnapshot(t.Context(), "s", 1))
+		s.laptop.lease(s.file, fs.LeaseExclusive)
+		l := s.present()
+		for name, call := range map[string]func(context.Context) error{
+			"clone": func(ctx context.Context) error { return s.other.try(ctx, &fs.HoldSnapshot{Ino: stage, Time: 2}) },
+			"mirror": func(ctx context.Context) error {
+				return l.SetMirror(ctx, fs.Mirror{Version: 1, Role: fs.MirrorRewinding, Writer: fs.MirrorWriterPrefix + "1"})
+			},
+			"snapshot": func(ctx context.Context) error { return l.CreateSnapshot(ctx, "new", 2) },
+			"diff": func(ctx context.Context) error {
+				_, _, err := l.SnapshotDiff(ctx, "s", "", fs.DiffPosition{})
+				return err
+			},
+			"quota": func(ctx context.Context) error {
+				return l.SetQuota(ctx, fs.QuotaOf{Path: "/"}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1}})
+			},
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
+			if call(ctx) == nil {
+				t.Errorf("%s has succeeded without the buffered work", name)
+			}
+			cancel()
+		}
+	})
+}
+
+func TestQuota_WaitsForBufferedWorkOnEachPartOfItsPath(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.laptop.lease(s.dir, fs.LeaseExclusive)
+		done := s.blocked(func() error { return s.beginQuota("/dir/new") })
+		s.laptop.add(s.dir, "new", fs.TypeDir)
+		s.release(s.laptop)
+		must.Succeed(t, s.result(done))
+		if err := s.beginQuota("/missing"); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("a missing directory: %v", err)
+		}
+	})
+}
+
+func TestRemoveTree_IsRefusedIfBufferedWorkForbidsIt(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		sub := s.other.add(s.other.add(fs.RootIno, "top", fs.TypeDir), "sub", fs.TypeDir)
+		s.other.add(sub, "f", fs.TypeRegular)
+		s.other.must(&fs.Setattr{Ino: fs.RootIno, Set: fs.SetMode, Mode: 0o777, Time: 2})
+		s.laptop.lease(sub, fs.LeaseExclusive)
+		done := s.blocked(func() error {
+			return s.other.try(t.Context(), &fs.RemoveTree{Parent: fs.RootIno, Name: "top", By: fs.Remover{UID: 7}, Time: 2})
+		})
+		s.laptop.must(&fs.Setattr{Ino: sub, Set: fs.SetMode, Mode: 0o755, Time: 2})
+		s.release(s.laptop)
+		if err := s.result(done); !errors.Is(err, fs.ErrAccess) {
+			t.Errorf("got %v", err)
+		}
 	})
 }

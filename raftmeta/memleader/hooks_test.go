@@ -25,9 +25,10 @@ type hookedLog struct {
 
 // proposal is a command that is not decided yet.
 type proposal struct {
-	ctx   context.Context
-	cmd   command.Command
-	apply func() leader.Outcome
+	ctx     context.Context
+	cmd     command.Command
+	apply   func() leader.Outcome
+	settled func(leader.Outcome)
 }
 
 // inDoubt is the outcome of a proposal that may still be applied.
@@ -105,7 +106,7 @@ func postpone[C command.Command](l *hookedLog) (apply func()) {
 func (l *hookedLog) Propose(ctx context.Context, cmd []byte, settled func(leader.Outcome)) leader.Outcome {
 	apply := func() leader.Outcome { return l.memLog.Propose(ctx, cmd, settled) }
 	if intercept := l.intercept.Load(); intercept != nil {
-		return (*intercept)(proposal{ctx, must.Get(command.Decode(cmd)), apply})
+		return (*intercept)(proposal{ctx, must.Get(command.Decode(cmd)), apply, settled})
 	}
 	return apply()
 }

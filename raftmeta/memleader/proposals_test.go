@@ -169,3 +169,110 @@ func TestCommittedBlobs_TakeSpaceBeforeTheNodesReportThem(t *testing.T) {
 		}
 	})
 }
+
+func TestRemovalOfANode_NoticesEachBlobThatItMayHaveGained(t *testing.T) {
+	for _, outcome := range []leader.Outcome{inDoubt, {Index: 9, Answer: state.Reply{Tx: &fs.TxResult{Index: 9}}}} {
+		inScene(t, func(t *testing.T, s *scene) {
+			onEach[*command.Tx](s.hook(), func(p proposal) leader.Outcome { p.settled(outcome); return outcome })
+			watch, tx := s.present().WatchVotes("n1"), s.other.tx()
+			defer watch.Close()
+			tx.Blobs = []fs.BlobInfo{{ID: fs.BlobID{Session: s.other.s.ID, Counter: 1}, Length: 1, Replicas: []fs.NodeID{"n1"}}}
+			_, _ = s.other.Commit(t.Context(), tx)
+			if err := watch.Seal(); !errors.Is(err, fs.ErrBusy) {
+				t.Errorf("after %+v: %v", outcome, err)
+			}
+		})
+	}
+}
+
+func TestFullLog_RefusesATransactionIfAnyOperationAddsSomething(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.hook().space.Store(&[]leader.LogSpace{{Node: "n1", Bytes: 1 << 20, Full: true}})
+		time.Sleep(2 * time.Second)
+		for i, ops := range [][]fs.Op{
+			{&fs.Create{Parent: s.dir, Name: "new", Ino: s.other.newIno(), Type: fs.TypeRegular, Time: 1},
+				&fs.Unlink{Parent: fs.RootIno, Name: "file", Time: 2}},
+			{&fs.Setxattr{Ino: s.dir, Name: "user.a", Value: []byte("1"), Time: 2}},
+			{&fs.Setxattr{Ino: s.dir, Name: fs.XattrEmptyTrash, Value: []byte("long"), Time: 2}},
+		} {
+			if err := s.other.try(t.Context(), ops...); !errors.Is(err, fs.ErrNoSpace) {
+				t.Errorf("transaction %d: %v", i, err)
+			}
+		}
+	})
+}
+
+func TestLogSpace_ShrinksWithEachCommitAndIsFullOnlyAfterOneLongDelay(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		log, probe := s.hook(), s.present().Probe()
+		before, _, _ := probe.LogSpace()
+		s.other.create("new")
+		if after, _, _ := probe.LogSpace(); after >= before {
+			t.Errorf("%d bytes were left, and now %d", before, after)
+		}
+		for range 10 {
+			for _, behind := range []int64{1<<40 - 1<<20, 0} {
+				log.space.Store(&[]leader.LogSpace{{Node: "n1", Bytes: 1 << 40, Behind: behind}})
+				time.Sleep(2 * time.Second)
+				if _, full, _ := probe.LogSpace(); full {
+					t.Fatal("a member that keeps catching up counts as full")
+				}
+			}
+		}
+	})
+}
+
+type countingBacklog struct {
+	writes int
+	isFull bool
+}
+
+func (b *countingBacklog) Add(*fs.Write) { b.writes++ }
+func (b *countingBacklog) HasRoom() bool { return !b.isFull }
+
+func TestBacklog_IsOfferedOnlyWithRoomAndGetsOnlyCommittedWritesThatAskForIt(t *testing.T) {
+	for _, backlog := range []*countingBacklog{{}, {isFull: true}} {
+		c := must.Get(New(Config{Backlog: backlog}))
+		t.Cleanup(c.Close)
+		p := &peer{client: newClient(t, c, nil)}
+		st := must.Get(p.Attach(t.Context(), p.s, fs.Held{}))
+		must.Succeed(t, st.Send(fs.Keepalive{Seq: 1}))
+		if event := must.Get(st.Recv()); event.Compacts == backlog.isFull {
+			t.Errorf("%+v: Compacts is %v", backlog, event.Compacts)
+		}
+		asked, other := p.create("asked"), p.create("other")
+		write := func(ino fs.Ino) fs.Op { return &fs.Write{Ino: ino, Extents: []fs.Extent{{Len: 1, Data: []byte("x")}}} }
+		ctx := p.wanting(&fs.LeaseCall{Compact: []fs.Ino{asked}})
+		must.Succeed(t, p.try(ctx, write(asked), write(other)))
+		if err := p.try(ctx, write(asked), &fs.Unlink{Parent: fs.RootIno, Name: "missing"}); err == nil || backlog.writes != 1 {
+			t.Errorf("%d writes are in the backlog after %v", backlog.writes, err)
+		}
+	}
+}
+
+func TestChangedFile_LosesItsCapabilitiesIfTheMountNamesIt(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		p := s.other
+		p.must(&fs.Setxattr{Ino: s.file, Name: fs.CapabilityXattr, Value: []byte("cap"), Time: 2})
+		must.Succeed(t, p.try(p.wanting(&fs.LeaseCall{Changed: []fs.Ino{s.file}}),
+			&fs.Setattr{Ino: s.file, Set: fs.SetSize, Size: 1, Time: 3},
+			&fs.Setattr{Ino: s.dir, Set: fs.SetMode, Mode: 0o700, Time: 4}))
+		_, err := p.Getxattr(t.Context(), s.file, fs.CapabilityXattr)
+		if a := must.Get(p.Getattr(t.Context(), s.file)); !errors.Is(err, fs.ErrNoXattr) || a.Ctime != 3 {
+			t.Errorf("the ctime is %d; the capabilities: %v", a.Ctime, err)
+		}
+	})
+}
+
+func TestOrphan_ThatIsLinkedWhileItsReapIsInDoubtIsNotReportedAsMissing(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		withhold[*command.Reap](s.hook())
+		ino := s.other.newIno()
+		s.other.must(&fs.Create{Near: s.dir, Ino: ino, Type: fs.TypeRegular, Time: 1})
+		time.Sleep(2500 * time.Millisecond) // between two rounds of the reaper
+		s.other.must(&fs.Link{Ino: ino, Parent: s.dir, Name: "linked", Time: 2})
+		if _, err := s.laptop.Pin(t.Context(), s.laptop.s, ino); !errors.Is(err, fs.ErrUnavailable) {
+			t.Errorf("got %v", err)
+		}
+	})
+}

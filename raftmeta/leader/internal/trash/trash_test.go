@@ -418,6 +418,10 @@ func TestGate_ChecksAgainAfterAChangeThatMayForbidTheRemoval(t *testing.T) {
 		w, g, checks := newWorld(t), &Gate{}, 0
 		w.commit(&fs.Setattr{Ino: fs.RootIno, Set: fs.SetMode, Mode: 0o777})
 		w.make(w.make(fs.RootIno, "top", fs.TypeDir, 0o755, 7), "file", fs.TypeRegular, 0o644, 7)
+		var elsewhere []fs.Op
+		for _, other := range []string{"a", "b", "c"} {
+			elsewhere = append(elsewhere, &fs.Setattr{Ino: w.make(fs.RootIno, other, fs.TypeDir, 0o755, 7), Set: fs.SetMode})
+		}
 		err := g.Remove(t.Context(), &Removal{
 			Op:    &fs.RemoveTree{Parent: fs.RootIno, Name: "top", By: fs.Remover{UID: 7}},
 			Local: w.Local,
@@ -425,7 +429,7 @@ func TestGate_ChecksAgainAfterAChangeThatMayForbidTheRemoval(t *testing.T) {
 				if checks++; checks > 1 {
 					return fs.ErrUnavailable
 				}
-				g.Pass(w.tx(op), func() {})
+				g.Pass(w.tx(append(elsewhere, op)...), func() {})
 				return nil
 			},
 			Propose: func() { t.Errorf("%s: the removal is proposed", name) }})
