@@ -28,6 +28,7 @@ type line struct {
 	commit func() (*fs.TxResult, error)
 	abort  func() (*fs.TxResult, error)
 	attach func(fs.Held)
+	sent   func(*fs.Tx)
 	looked func()       // is called after each lookup
 	slept  atomic.Int64 // for how long the machine was suspended
 	faults sync.Map     // an error for some failpoints
@@ -46,6 +47,9 @@ func (l *line) fail(step string, err error) {
 }
 
 func (l *line) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
+	if l.sent != nil {
+		l.sent(tx)
+	}
 	if l.commit != nil {
 		return l.commit()
 	}
@@ -192,6 +196,42 @@ func TestLookup_SaysIfItsReplyMayLackAChangeOfThisMount(t *testing.T) {
 		l.looked = func() { c.cache.Invalidate([]fs.Ino{ino}) }
 		if _, valid, err := c.FetchName(t.Context(), fs.RootIno, "f"); err != nil || !valid.Outdated {
 			t.Errorf("got %+v, %v", valid, err)
+		}
+	})
+}
+
+func TestLeaseThatIsNotRequested_IsNotHeld(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, _ *line) {
+		startWithFile(t, c)
+		if _, held, err := c.acquire(t.Context(), []fs.Ino{999}, nil, func(fs.Ino) bool { return true }); held || err != nil {
+			t.Errorf("held: %t, %v", held, err)
+		}
+	})
+}
+
+func TestAttributes_AreNotFetchedIfTheJournalIsNotCommitted(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, _ *line) {
+		c.hooks.CommitJournal = func(context.Context, ...fs.Ino) error { return fs.ErrNoSpace }
+		if _, _, err := c.FetchAttr(t.Context(), fs.RootIno); !errors.Is(err, fs.ErrNoSpace) {
+			t.Errorf("the error is %v", err)
+		}
+	})
+}
+
+func TestRemoval_KeepsTheLeaseOnTheFileThatItFindsByName(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, _ *line) {
+		ino := startWithFile(t, c).Ino
+		must.Get(c.AwaitExclusive(t.Context(), fs.RootIno))()
+		_, _, err := c.Lookup(t.Context(), fs.RootIno, "f")
+		must.Succeed(t, err)
+		done, _, err := c.AcquireFor(t.Context(), []fs.Op{&fs.Unlink{Parent: fs.RootIno, Name: "f"}})
+		must.Succeed(t, err)
+		defer done()
+		synctest.Wait()
+		c.cache.SetHooks(cache.Hooks{IsOpen: func(fs.Ino) bool { return false }, Release: func([]fs.Ino) {}})
+		c.cache.Release([]fs.Ino{ino}, false)
+		if unused, _ := c.cache.IsUnused(ino); unused {
+			t.Error("the lease may be released during the removal")
 		}
 	})
 }

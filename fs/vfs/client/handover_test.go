@@ -36,3 +36,32 @@ func TestNextProcess_KnowsTheLimitsBeforeTheFirstEvent(t *testing.T) {
 		t.Error("it would buffer writes without a reservation")
 	}
 }
+
+// noteInMemory is a ledger.Note that only a test reads.
+type noteInMemory[T any] struct{ value *T }
+
+func (n *noteInMemory[T]) Set(value *T)     { n.value = value }
+func (n *noteInMemory[T]) Get() (*T, error) { return n.value, nil }
+
+func TestLedger_HasTheScopeAndEachSessionThatIsStillToBeEnded(t *testing.T) {
+	withClient(t, func(t *testing.T, first *Client, _ *line) {
+		cfg, dead := first.cfg, first.Session().Session
+		cfg.Ledger.Sessions = new(noteInMemory[ledger.Sessions])
+		cfg.Mount.Subtree, cfg.Mount.ReadOnly = "/d", true
+		Continue(cfg, &ledger.Sessions{Latest: dead}, nil).recordSessions()
+		got := must.Get(cfg.Ledger.Sessions.Get())
+		if len(got.Abandoned) != 1 || got.Asked.Subtree != "/d" || !got.Asked.ReadOnly {
+			t.Errorf("the ledger has %+v", got)
+		}
+	})
+}
+
+func TestNextProcess_KnowsTheNewAddressOfANode(t *testing.T) {
+	n := Nodes{note: new(noteInMemory[[]fs.NodeInfo])}
+	for _, addr := range []string{"old", "new"} {
+		n.update(&fs.Event{Nodes: []fs.NodeInfo{{ID: "n1", Addr: addr}}})
+	}
+	if got := *must.Get(n.note.Get()); got[0].Addr != "new" {
+		t.Errorf("the ledger has %+v", got)
+	}
+}

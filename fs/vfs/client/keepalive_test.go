@@ -79,3 +79,21 @@ func TestAttach_IsRepeatedIfItsLeasesLapseMeanwhile(t *testing.T) {
 		}
 	})
 }
+
+func TestKeepalive_AnswersATidyOnlyWhenItIsDone(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, _ *line) {
+		if c.handleEvent(c.Session(), &fs.Event{Tidy: 1}); firstKeepalive(c).Tidy != 0 {
+			t.Error("the leader would take the deletions for committed")
+		}
+	})
+}
+
+func TestListOfNodes_ComesWithTheLeastNumberOfCopies(t *testing.T) {
+	var n Nodes
+	var got []int
+	n.update(&fs.Event{Nodes: []fs.NodeInfo{}, MinReplicas: 2})
+	n.OnChange(func(_ []fs.NodeInfo, minReplicas int) { got = append(got, minReplicas) })
+	if n.update(&fs.Event{Nodes: []fs.NodeInfo{}, MinReplicas: 3}); !slices.Equal(got, []int{2, 3}) {
+		t.Errorf("the store is told %v", got)
+	}
+}

@@ -58,7 +58,7 @@ func TestLocks_AreNamedAfterASuspensionUnlessTheLeaderHasTakenThem(t *testing.T)
 		c.cfg.Locks.Restore(s, &ledger.Locks{Owners: []ledger.LockOwner{
 			{Held: []fs.Lock{{Ino: 7, Type: fs.LockWrite, End: 1}}},
 			{Held: []fs.Lock{{Ino: 8, Type: fs.LockWrite, End: 1}}}}}, nil)
-		c.handleEvent(s, &fs.Event{LostLocks: []fs.Ino{8}})
+		c.handleEvent(s, &fs.Event{LostLocks: []fs.Ino{6, 8}})
 		l.attach, c.suspension = func(held fs.Held) { locked = held.Work.Locked }, 1
 		if stream, err := c.attach(t.Context(), s); err == nil {
 			must.Succeed(t, stream.Close())
@@ -77,6 +77,35 @@ func TestNextSession_BeginsWithoutAnOpenFileThatHasLeftTheSubtree(t *testing.T) 
 		l.fail("pin", fs.ErrAccess)
 		if err := c.prepareSession(t.Context(), c.Session()); err != nil || gone != 7 {
 			t.Errorf("inode %d is gone: %v", gone, err)
+		}
+	})
+}
+
+func TestNextSession_MustBeOfTheSameCluster(t *testing.T) {
+	var c Client
+	c.latest.Store(&fs.Session{ID: 1, Cluster: "a"})
+	if err := c.checkSuccessor(&fs.Session{ID: 2, Cluster: "b"}); !errors.Is(err, fs.ErrWrongCluster) {
+		t.Errorf("the error is %v", err)
+	}
+}
+
+func TestGreetingOfANewSession_KeepsItsPins(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, l *line) {
+		var pins []fs.Ino
+		l.attach = func(held fs.Held) { pins = held.Pins }
+		c.Pins.HoldAgain(fs.RootIno)
+		if c.greet(t.Context(), c.Session()); len(pins) != 1 {
+			t.Errorf("it pins %v", pins)
+		}
+	})
+}
+
+func TestRequestOfAnEndedSession_BeginsNoChange(t *testing.T) {
+	withClient(t, func(t *testing.T, c *Client, _ *line) {
+		ctx := c.Begin(t.Context())
+		c.Origins.End(false, 0)
+		if _, err := c.BeginChange(ctx); !errors.Is(err, fs.ErrFenced) {
+			t.Errorf("the error is %v", err)
 		}
 	})
 }

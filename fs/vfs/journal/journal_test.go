@@ -75,3 +75,22 @@ func TestDirsLosingNames_AreThoseThatLoseACommittedName(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+func TestDrop_FollowsBothNamesOfARenameAndTheFileOfALink(t *testing.T) {
+	rename := &fs.Rename{Parent: 1, Name: "a", NewParent: 1, NewName: "b"}
+	b := batchOf(rename, &fs.Create{Ino: 10, Parent: 1, Name: "a"}, &fs.Unlink{Parent: 1, Name: "b"})
+	link, rmdir := &fs.Link{Ino: 11, Parent: 1, Name: "new"}, &fs.Rmdir{Parent: 1, Name: "d"}
+	b.Add(link, &fs.Result{})
+	b.Add(&fs.Unlink{Parent: 1, Name: "old"}, &fs.Result{Attr: fs.Attr{Ino: 11, Nlink: 1}})
+	b.Add(rmdir, &fs.Result{Attr: fs.Attr{Ino: 12}})
+	if _, inos := b.Drop(rename, link, rmdir); len(b.Ops) > 0 || !slices.Equal(inos, []fs.Ino{1, 10, 11, 12}) {
+		t.Errorf("it keeps %v, and invalidates the inodes %v", b.Ops, inos)
+	}
+}
+
+func TestCtimes_HaveOneTimeForEachBatch(t *testing.T) {
+	got := Ctimes([]*Batch{batchOf(&fs.Create{Ino: 10, Parent: 1, Time: 5}), batchOf(&fs.Setxattr{Ino: 10, Time: 6})})
+	if !slices.Equal(got[10], []fs.Time{5, 6}) {
+		t.Errorf("the ctimes are %v", got)
+	}
+}

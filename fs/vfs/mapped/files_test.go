@@ -232,3 +232,52 @@ func TestPagesWithoutTwins_StayRefusedUnderTheNextProcess(t *testing.T) {
 		}
 	}
 }
+
+func TestWriteBack_SkipsExactlyTheRangesOfEachCall(t *testing.T) {
+	m := NewFiles()
+	readPage(m, 0, Read{Alone: true})
+	m.Replaced(5, 10, 10)
+	m.Replaced(5, 30, 10)
+	m.Replaced(5, 50, 10)
+	m.Refreshed(5, 32, 2)
+	wantChanged(t, m, ones(1), fs.Range{To: 10}, fs.Range{From: 20, To: 30}, fs.Range{From: 32, To: 34},
+		fs.Range{From: 40, To: 50}, fs.Range{From: 60, To: PageSize})
+}
+
+func TestWriteBackWithinAPage_IsComparedAtItsOffset(t *testing.T) {
+	m := NewFiles()
+	m.BeginRead(5, 0)()
+	m.Given(5, &Read{Length: PageSize, Data: [][]byte{{1, 2}}})
+	if got, err := m.Changed(5, 1, []byte{2, 3}); err != nil || !slices.Equal(got, []fs.Range{{From: 2, To: 3}}) {
+		t.Errorf("%v is written back: %v", got, err)
+	}
+}
+
+func TestAddedTwins_LastUntilThePagesAreDropped(t *testing.T) {
+	m := NewFiles()
+	readPage(m, 0, Read{Moment: 2, Alone: true})
+	m.AddTwins(5, ones(1))
+	m.Dropped(5, 2)
+	wantChanged(t, m, ones(1))
+}
+
+func TestAddedTwinsAndRestoredPages_EndWithTheirSession(t *testing.T) {
+	m, next, s := NewFiles(), NewFiles(), session.New(fs.Session{ID: 1})
+	readPage(m, 0, Read{Session: s, Alone: true})
+	next.Restore(s, &m.Save()[0])
+	m.AddTwins(5, ones(1))
+	session.NewCurrent(s).Drop(s)
+	for name, files := range map[string]*Files{"added": m, "restored": next} {
+		if _, err := files.Changed(5, 0, ones(1)); !errors.Is(err, fs.ErrFenced) {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestWriteBack_KeepsStoresThatAreApartFromACall(t *testing.T) {
+	m, page := NewFiles(), ones(1)
+	readPage(m, 0, Read{})
+	m.Replaced(5, 10, 10)
+	page[0], page[15], page[30] = 2, 2, 2
+	wantChanged(t, m, page, fs.Range{To: 1}, fs.Range{From: 30, To: 31})
+}

@@ -3,6 +3,7 @@ package session
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs"
@@ -212,4 +213,40 @@ func TestOrigins_TellHowTheLastSessionHasEnded(t *testing.T) {
 			t.Errorf("with locks %t: got %t, %d", hadLocks, got, last)
 		}
 	}
+}
+
+func TestNextProcess_KeepsTheInodeNumbersAndSkipsTheBlobs(t *testing.T) {
+	s := New(fs.Session{ID: 1, Replicas: 3})
+	s.AddInos(fs.InoRange{From: 10, N: 5})
+	next := Continue(s.Session, s.Used())
+	if next.NextBlob() == s.NextBlob() || !next.Allocated([]fs.Op{&fs.Create{Ino: 10}}) {
+		t.Error("it repeats a blob, or has forgotten its range")
+	}
+	if tx := next.Tx(next.Begin(), nil, nil); tx.Replicas != 3 {
+		t.Errorf("a transaction asks for %d replicas", tx.Replicas)
+	}
+}
+
+func TestTx_UsesTheLatestIndexEvenIfTheLogHasShrunk(t *testing.T) {
+	s := New(fs.Session{ID: 1})
+	s.NoteCommitted(9)
+	s.NoteCommitted(5)
+	if tx := s.Tx(s.Begin(), nil, make([]fs.BlobInfo, 1)); tx.StagedAfter != 5 {
+		t.Errorf("the blob is staged after %d", tx.StagedAfter)
+	}
+}
+
+func TestPins_AreUnpinnedAgainWhenNoRequestCanArriveAnyMore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPins()
+		p.HoldAgain(8)
+		p.Requested(7, 8)
+		time.Sleep(requestLife + time.Second)
+		if got := p.TakeUnpinsWith(1); !slices.Equal(got, []fs.Ino{7}) {
+			t.Errorf("it unpins %v", got)
+		}
+		if p.Reported(7); p.HoldUnreported(7) {
+			t.Error("a late reply lets a pin overtake the unpin")
+		}
+	})
 }

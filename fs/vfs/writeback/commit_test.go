@@ -114,3 +114,58 @@ func TestFlushOfAFile_CommitsItsOperationsAfterItsData(t *testing.T) {
 		}
 	})
 }
+
+func TestRefusedPart_IsLostAloneAndKeepsAChmodOnlyBehindItsData(t *testing.T) {
+	for name, hasData := range map[string]bool{"data": true, "a bare chmod": false} {
+		runRig(t, name, func(t *testing.T, r *rig) {
+			other, n, job := r.createSynced("other"), r.createSynced("f"), losses.WithJob(t.Context(), 1)
+			r.write(other, []byte("x"), 0)
+			if r.write(n, []byte("x"), 0); !hasData {
+				r.packUnstarted(n)
+			}
+			r.setattr(job, n, fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+			fl := r.packUnstarted(other, n)
+			r.dropRefused(fl, r.build(fl), &fs.TxResult{Err: fs.CodeQuota, Failed: 1})
+			r.wantErr(r.JobError(job), losses.ErrJob)
+			if r.losses.Has(other.ino) || r.losses.IsIncomplete(n.ino) != hasData || (n.pending != nil) != hasData {
+				t.Errorf("the files %v have losses, and %+v is pending", r.losses.Inodes(), n.pending)
+			}
+		})
+	}
+}
+
+func TestRefusedOperation_IsLostWithoutTheOnesBeforeIt(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		a, b := r.createSynced("a"), r.createSynced("b")
+		r.rename(a, "a", "a2")
+		r.rename(b, "b", "b2")
+		fl := r.journal.current()
+		r.dropRefused(fl, r.build(fl), &fs.TxResult{Err: fs.CodeQuota, Failed: 1})
+		if _, cached := r.cache.Cached(b.ino); cached {
+			t.Error("the next operation may rely on the lost one")
+		}
+		if r.wantErr(r.Sync(t.Context()), fs.ErrQuota); r.committed("a2").Ino != a.ino || r.committed("b").Ino != b.ino {
+			t.Error("the wrong rename is lost")
+		}
+	})
+}
+
+func TestLostFlush_StopsItsJobsAndThoseThatRelyOnIt(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n, _ := r.createSynced("a"), r.createSynced("b")
+		job := func(j losses.Job) context.Context { return losses.WithJob(t.Context(), j) }
+		must.Get(r.Do(job(1), renameOp("a", "a2")))
+		must.Get(r.Do(job(2), renameOp("b", "b2")))
+		r.delayOnce("flush.decide.before", errFinal)
+		r.startAll()
+		must.Get(r.Do(job(3), renameOp("a2", "a3")))
+		r.wantErr(r.Sync(t.Context()), errFinal)
+		chmod := &fs.Setattr{Ino: n.ino, Set: fs.SetMode}
+		for j := range losses.Job(3) {
+			_, err := r.Do(job(1+j), chmod)
+			r.wantErr(err, losses.ErrJob)
+			_, err = r.DoFlushed(job(1+j), n.ino, chmod)
+			r.wantErr(err, losses.ErrJob)
+		}
+	})
+}

@@ -89,3 +89,29 @@ func (r *rig) contend(n *Inode) {
 	r.cache.Contention().OtherWriter(n.ino)
 	r.releaseLease(n)
 }
+
+func TestCommittedWrite_HasItsTimeAndClearsSetuidOnlyWithoutPrivilege(t *testing.T) {
+	for name, commit := range map[string]func(*rig, *Inode, Privileges){
+		"buffered": func(r *rig, n *Inode, removes Privileges) {
+			must.Get(n.WriteUncached(r.t.Context(), []byte("x"), 0, removes))
+			must.Succeed(r.t, n.Flush(r.t.Context()))
+		},
+		"direct": func(r *rig, n *Inode, removes Privileges) {
+			must.Get((&write{n: n, removes: removes}).writeThrough(r.t.Context(), []byte("x"), 0))
+		},
+	} {
+		for removes, mode := range map[Privileges]uint32{Capabilities: 0o4755, Capabilities | SetID: 0o755} {
+			runRig(t, name, func(t *testing.T, r *rig) {
+				n := r.createSynced("f")
+				r.chmod(n, 0o4755)
+				r.write(n, []byte("earlier"), 0)
+				time.Sleep(time.Second)
+				now := fs.TimeOf(time.Now())
+				commit(r, n, removes)
+				if a := r.committed("f"); a.Mode != mode || a.Mtime != now {
+					t.Errorf("the mode is %o and the mtime %d, want %o and %d", a.Mode, a.Mtime, mode, now)
+				}
+			})
+		}
+	}
+}

@@ -87,3 +87,49 @@ func TestSyncThatGivesUp_LeavesAnEarlierLossToTheNext(t *testing.T) {
 		})
 	}
 }
+
+func TestOldChange_IsFlushedDespiteNewerOnes(t *testing.T) {
+	write := func(r *rig, n *Inode) { r.write(n, []byte("x"), 0) }
+	chmod := func(r *rig, n *Inode) { r.chmod(n, 0o600) }
+	for name, change := range map[string]func(*rig, *Inode){"write": write, "chmod": chmod} {
+		runRig(t, name, func(t *testing.T, r *rig) {
+			n := r.createSynced("f")
+			r.cfg.FlushAge = time.Second
+			write(r, n)
+			r.delayOnce("flush.decide.before", nil)
+			r.startAll()
+			change(r, n)
+			time.Sleep(2 * r.cfg.FlushAge)
+			change(r, n)
+			r.flushOld()
+			if synctest.Wait(); n.IsUnflushed() {
+				t.Error("the change stays in memory")
+			}
+		})
+	}
+}
+
+func TestDataInFlight_StillCountsAsUnflushed(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		r.write(n, []byte("x"), 0)
+		r.packUnstarted(n)
+		if flushes := r.Flushes(); n.IsFlushedForOthers() || r.FlushIfKnown(t.Context(), n.ino) != nil || r.Flushes() == flushes {
+			t.Error("the file counts as flushed too early, or never")
+		}
+	})
+}
+
+// The data would undo the change later.
+func TestChangeBehindData_FailsIfTheDataCannotBeFlushed(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		r.write(n, blobData, 0)
+		r.on("flush.prepare.before", func() error { return fs.ErrUnavailable })
+		chmod := fs.Setattr{Ino: n.ino, Set: fs.SetMode}
+		_, err := r.DoFlushed(t.Context(), n.ino, &chmod)
+		r.wantErr(err, fs.ErrUnavailable)
+		_, err = r.Setattr(t.Context(), chmod, false)
+		r.wantErr(err, fs.ErrUnavailable)
+	})
+}

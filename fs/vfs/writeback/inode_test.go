@@ -61,3 +61,27 @@ func TestLostChange_FailsEachJobThatHasAShareInIt(t *testing.T) {
 		})
 	}
 }
+
+func TestBareChmodOfAFileThatIsGone_IsLost(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n, job := r.createSynced("f"), losses.WithJob(t.Context(), 1)
+		r.write(n, []byte("x"), 0)
+		r.packUnstarted(n)
+		r.setattr(job, n, fs.Setattr{Set: fs.SetMode})
+		r.Gone(n.ino)
+		r.wantErr(r.JobError(job), losses.ErrJob)
+		r.wantErr(n.Usable(), fs.ErrStale)
+	})
+}
+
+func TestRemovalOfOneName_SetsTheCtimeOfAFileWithDirtyData(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		r.write(n, []byte("x"), 0)
+		a := n.Attr()
+		a.Ctime++
+		if r.NameRemovedFrom(fs.RootIno, a); n.Attr().Ctime != a.Ctime {
+			t.Error("the flush would set the ctime back")
+		}
+	})
+}

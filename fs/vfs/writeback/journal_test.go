@@ -1,13 +1,17 @@
 package writeback
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/internal/losses"
+	"dfs/fs/vfs/session"
 	"dfs/test/must"
 )
 
@@ -96,5 +100,79 @@ func TestLostJournal_FailsEachOfItsJobs(t *testing.T) {
 		r.endSession()
 		r.wantErr(r.JobError(first), losses.ErrJob)
 		r.wantErr(r.JobError(second), losses.ErrJob)
+	})
+}
+
+func TestJournalFlush_NamesItsUsersAndTheOpenFilesThatItRemoves(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		replaced, _ := r.createSynced("b"), r.createSynced("a")
+		first, second := fs.Actor{Known: true, UID: 7}, fs.Actor{Known: true, UID: 8}
+		must.Get(r.Do(session.WithActor(t.Context(), first), renameOp("a", "c")))
+		must.Get(r.Do(session.WithActor(t.Context(), second), renameOp("c", "b")))
+		fl := r.journal.current()
+		a := r.build(fl)
+		if !slices.Equal(a.actors, fs.Actors{{Actor: first}, {From: 1, Actor: second}, {From: 2}}) {
+			t.Errorf("the actors are %+v", a.actors)
+		}
+		if call := r.leasesFor(fl, a); !call.Acknowledged || !slices.Equal(call.Open, []fs.Ino{replaced.ino}) {
+			t.Errorf("it is sent with %+v", call)
+		}
+	})
+}
+
+func TestJournal_WithCloseSyncTakesNoChangesOfOtherFileTypes(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.cfg.CloseSync = true
+		for _, op := range []fs.Op{&fs.Create{Type: fs.TypeSymlink}, &fs.Removexattr{Ino: fs.RootIno}} {
+			if r.mayJournal(op) {
+				t.Errorf("no close would commit a %T", op)
+			}
+		}
+	})
+}
+
+func TestJournal_TakesNothingThatNeedsSpaceWhileThatIsTight(t *testing.T) {
+	s := shared{client: new(client.Client)}
+	s.client.Nodes.Restore(&ledger.Handover{Limits: true, Journal: true})
+	for op, want := range map[fs.Op]bool{&fs.Create{Ino: 7}: false, &fs.Setattr{Ino: 7, Set: fs.SetUID}: false,
+		&fs.Unlink{Parent: fs.RootIno, Name: "f"}: true} {
+		if s.mayJournal(op) != want {
+			t.Errorf("it takes a %T: %t", op, !want)
+		}
+	}
+}
+
+// The reply of the leader would overwrite the operation's records.
+func TestJournal_TakesNoOperationOnAFileWhoseChangeTheLeaderDecides(t *testing.T) {
+	for name, change := range map[string]func(context.Context, *rig, *Inode){
+		"a transaction": func(ctx context.Context, r *rig, n *Inode) {
+			must.Get(r.transact(ctx, []fs.Op{&fs.Setattr{Ino: n.ino, Set: fs.SetAtime}}))
+		},
+		"a direct write": func(ctx context.Context, _ *rig, n *Inode) {
+			must.Get((&write{n: n}).writeDirect(ctx, []byte("x"), 0))
+		},
+	} {
+		runRig(t, name, func(t *testing.T, r *rig) {
+			n := r.createSynced("f")
+			r.on("op.decide.before", func() error {
+				chmod := []fs.Op{&fs.Setattr{Ino: n.ino, Set: fs.SetMode}}
+				if _, obstacle, _ := r.tryApply(t.Context(), chmod, nil); obstacle == nil {
+					t.Error("the journal has taken a chmod")
+				}
+				return nil
+			})
+			change(t.Context(), r, n)
+		})
+	}
+}
+
+// The next process tells these jobs of the loss.
+func TestJournal_RecordsItsJobsForACrash(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.createSynced("f")
+		must.Get(r.Do(losses.WithJob(t.Context(), 1), renameOp("f", "g")))
+		if got := r.journal.current().authors; !slices.Contains(got, 1) {
+			t.Errorf("the jobs are %v", got)
+		}
 	})
 }

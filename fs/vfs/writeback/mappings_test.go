@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/test/must"
 )
 
@@ -87,5 +88,63 @@ func TestStoresThatTimeOutWaitingForMemory_AreBufferedNevertheless(t *testing.T)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		must.Succeed(t, (&write{n: r.create("f"), yielded: true}).takeMemory(ctx, 5000))
+	})
+}
+
+func TestRefusedStores_AreLostDataOfTheirJob(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n, job := r.createSynced("f"), losses.WithJob(t.Context(), 1)
+		n.LoseStores(job, errFinal)
+		r.wantErr(r.JobError(job), losses.ErrJob)
+		r.wantErr(r.losses.ForRename(n.ino), errFinal)
+	})
+}
+
+func TestStoresOfAnEndedSession_AreNeitherAloneNorBuffered(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n, old := r.createSynced("f"), r.client.Begin(t.Context())
+		r.endSession()
+		r.wantErr(n.WriteStores(old, 0, func(alone bool) ([]byte, []fs.Range, error) {
+			if alone {
+				t.Error("the mount counts as the only writer")
+			}
+			return []byte("x"), []fs.Range{{To: 1}}, nil
+		}), fs.ErrFenced)
+	})
+}
+
+func TestFlushOfMappings_ComesAfterTheWritesToOtherFiles(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n, log := r.createSynced("index"), r.createSynced("log")
+		r.write(log, []byte("x"), 0)
+		r.store(n, []byte("x"))
+		if must.Succeed(t, r.FlushMappings(t.Context(), n.ino)); log.IsUnflushed() {
+			t.Error("the stores are committed before the writes that they publish")
+		}
+	})
+}
+
+func TestFlushWithoutAllLeases_LeavesStalePagesOfEachFile(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		leased, n := r.createSynced("leased"), r.createSynced("f")
+		r.releaseLease(n)
+		r.write(leased, []byte("x"), 0)
+		must.Get((&write{n: n, yielded: true}).writeLocked(t.Context(), []byte("stores"), 0))
+		if must.Succeed(t, r.Sync(t.Context())); n.IsFlushedForOthers() {
+			t.Error("an unlock would not wait for the other mounts")
+		}
+	})
+}
+
+// They have no reservation, so other writers may take their space.
+func TestStoresUnderLimits_AreFlushedAtOnce(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		r.limit()
+		must.Get(r.client.AwaitExclusive(t.Context(), n.ino))()
+		r.store(n, []byte("x"))
+		if synctest.Wait(); n.IsUnflushed() {
+			t.Error("the stores stay in memory")
+		}
 	})
 }

@@ -24,6 +24,15 @@ func TestFileWithLostData_GetsNoName(t *testing.T) {
 		"as the target of an exchange": func(ctx context.Context, r *rig, _ *Inode) ([]fs.Result, error) {
 			return r.Do(ctx, exchange)
 		},
+		"as the source of an exchange": func(ctx context.Context, r *rig, _ *Inode) ([]fs.Result, error) {
+			r.losses.Record(999, losses.OfData, errFinal, nil) // so each name is checked
+			op := renameOp("f", "other")
+			op.Flags = fs.RenameExchange
+			return r.Do(ctx, op)
+		},
+		"after its target is moved aside": func(ctx context.Context, r *rig, _ *Inode) ([]fs.Result, error) {
+			return r.Do(ctx, renameOp("other", "aside"), renameOp("f", "other"))
+		},
 		"after a drain": func(ctx context.Context, _ *rig, n *Inode) ([]fs.Result, error) { return nil, n.DrainWhole(ctx) },
 	} {
 		runRig(t, name, func(t *testing.T, r *rig) {
@@ -92,4 +101,42 @@ func TestSlowRenameAtTheLeader_DropsTheKernelsNames(t *testing.T) {
 			t.Error("the kernel keeps its names")
 		}
 	})
+}
+
+func TestRenames_AreAllDroppedIfTheirDataIsLostInSeveralFlushes(t *testing.T) {
+	for name, do := range map[string]func(*rig, Data, fs.Op){
+		"in the journal":       func(r *rig, needs Data, op fs.Op) { must.Get(r.DoAfter(r.t.Context(), needs, op)) },
+		"with acquired leases": func(r *rig, needs Data, op fs.Op) { must.Get(r.doAcquired(r.t.Context(), needs, []fs.Op{op})) },
+		"at the leader": func(r *rig, needs Data, op fs.Op) {
+			r.cfg.WriteThrough = true
+			_, err := r.DoAfter(r.t.Context(), needs, op)
+			r.wantErr(err, errFinal)
+		},
+	} {
+		runRig(t, name, func(t *testing.T, r *rig) {
+			names, files := []string{"a", "b"}, []*Inode{r.createSynced("a"), r.createSynced("b")}
+			var needs []Data
+			for i, n := range files {
+				_, _, err := r.client.FetchName(t.Context(), fs.RootIno, names[i]+"2") // the journal needs this record
+				r.wantErr(err, fs.ErrNotExist)
+				r.write(n, blobData, 0)
+				r.once("flush.prepare.before", time.Duration(1+i)*time.Second, errFinal)
+				r.startAll()
+				needs = append(needs, must.Get(r.PrepareName(t.Context(), n.ino)))
+			}
+			for i, name := range names {
+				do(r, needs[i], renameOp(name, name+"2"))
+			}
+			if r.wantErr(r.Sync(t.Context()), errFinal); r.committed("a2").Ino != 0 || r.committed("b2").Ino != 0 {
+				t.Error("a file has got its name without its data")
+			}
+		})
+	}
+}
+
+func TestLostRename_IsALossOfBothDirectories(t *testing.T) {
+	got := kindsOfLoss([]fs.Op{&fs.Rename{Parent: 5, Name: "f", NewParent: 6, NewName: "g"}})
+	if got[5] != losses.OfMetadata || got[6] != losses.OfMetadata {
+		t.Errorf("the kinds are %v", got)
+	}
 }

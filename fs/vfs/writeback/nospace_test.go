@@ -48,3 +48,59 @@ func TestDeletedFileThatIsDroppedOnAFullCluster_ReplacesNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestClosedFileWithAName_KeepsItsDataOnAFullCluster(t *testing.T) {
+	if p := (part{n: &Inode{changes: changes{attr: fs.Attr{Nlink: 1}}}}); p.isDeleted() {
+		t.Error("the file counts as deleted")
+	}
+}
+
+func TestJournalDuringAShortage_DoesNotCountAsCommitted(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.create("f")
+		if r.fullness.noteRefusal(); must.Get(r.CommitUnlessShort(t.Context(), n.ino)) {
+			t.Error("the creation counts as committed")
+		}
+	})
+}
+
+func TestChmod_DoesNotMakeAFlushGiveUp(t *testing.T) {
+	if freesSpace(&fs.Setattr{Ino: 7, Set: fs.SetMode}) {
+		t.Error("it counts as a truncation")
+	}
+}
+
+func TestUrgentFlush_OutlastsAShortShortage(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		r.write(n, blobData, 0)
+		r.delayOnce("flush.prepare.before", fs.ErrNoSpace)
+		must.Succeed(t, n.Flush(Urgent(t.Context())))
+	})
+}
+
+func TestFlushThatGivesUp_SavesItsFiles(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n, saved := r.createSynced("f"), 0
+		r.cfg.IsGateway = true // it gives up at the first refusal
+		r.cfg.Rescue = func(files []Unsynced, _ error) { saved = len(files) }
+		r.write(n, blobData, 0)
+		r.failOnce("flush.prepare.before", fs.ErrNoSpace)
+		if r.wantErr(r.Sync(t.Context()), fs.ErrNoSpace); saved != 1 {
+			t.Errorf("%d files are saved", saved)
+		}
+	})
+}
+
+func TestJournalOnAFullCluster_DoesNotCountAsCommitted(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		r.cfg.OpTimeout = time.Hour
+		r.write(n, blobData, 0)
+		r.rename(n, "f", "g")
+		r.on("flush.prepare.before", func() error { return fs.ErrNoSpace })
+		if must.Get(r.CommitUnlessShort(t.Context(), n.ino)) {
+			t.Error("the rename counts as committed")
+		}
+	})
+}

@@ -13,10 +13,13 @@ func TestRemovedFile_KeepsItsDirtyDataIfAnotherMountMayOpenIt(t *testing.T) {
 		before func(*rig, *Inode)
 		keeps  bool
 	}{
-		"it is private":        {func(*rig, *Inode) {}, false},
-		"it is being linked":   {func(_ *rig, n *Inode) { must.Do(n.BeginLink()) }, true},
-		"it has another pin":   {func(r *rig, n *Inode) { r.client.Pins.HoldAgain(n.ino) }, true},
-		"its lease is leaving": {func(r *rig, n *Inode) { r.releaseLease(n); n.MarkPrivate() }, true},
+		"it is private":         {func(*rig, *Inode) {}, false},
+		"it is being linked":    {func(_ *rig, n *Inode) { must.Do(n.BeginLink()) }, true},
+		"it has another handle": {func(_ *rig, n *Inode) { n.Open(false) }, true},
+		"the trash needs it":    {func(_ *rig, n *Inode) { n.forTrash = true }, true},
+		"it has a name again":   {func(_ *rig, n *Inode) { n.attr.Nlink = 1 }, true},
+		"it has another pin":    {func(r *rig, n *Inode) { r.client.Pins.HoldAgain(n.ino) }, true},
+		"its lease is leaving":  {func(r *rig, n *Inode) { r.releaseLease(n); n.MarkPrivate() }, true},
 		"its session has ended": {func(_ *rig, n *Inode) {
 			n.privateIn = session.New(fs.Session{})
 			session.NewCurrent(n.privateIn).Drop(n.privateIn)
@@ -36,6 +39,9 @@ func TestRemovedFile_KeepsItsDirtyDataIfAnotherMountMayOpenIt(t *testing.T) {
 			if n.Unpin(); n.IsUnflushed() != c.keeps {
 				t.Errorf("the data is kept: %t", !c.keeps)
 			}
+			if err := n.BeginLink(); (err == nil) != c.keeps {
+				t.Errorf("a link gets %v", err)
+			}
 		})
 	}
 }
@@ -53,4 +59,13 @@ func TestNewFile_IsKnownToOthersOnceItsLeaseIsGone(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTrash_NeedsABareChmod(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.Use(7)
+		if n.pending = (&fs.Setattr{Set: fs.SetMode}); !n.isNeededInTrash(8) {
+			t.Error("the trash would have the old mode")
+		}
+	})
 }

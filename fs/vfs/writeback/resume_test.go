@@ -41,3 +41,12 @@ func TestSuspendedSession_NamesTheVersionOfAnOpenFileWithoutARecord(t *testing.T
 		}
 	})
 }
+
+func TestFileWithDirtyData_HasWork(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		if r.write(n, []byte("x"), 0); !r.hasWork(n.ino) {
+			t.Error("a suspended session would release its lease")
+		}
+	})
+}

@@ -6,7 +6,10 @@ import (
 	"testing/synctest"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
+	"dfs/fs/vfs/client"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // rootSquash tells a mount that root is user 7. The cluster does not enforce that.
@@ -30,8 +33,12 @@ func TestSquashedRoot_HasNoAccessToTheFilesOfOthers(t *testing.T) {
 		r.wantErr(r.PermitOpen(t.Context(), n.ino, state.PermExecute), nil)
 		r.wantErr(r.PermitOpen(root, n.ino, state.PermExecute), fs.ErrAccess)
 		r.wantErr(r.PermitSearch(root, n.ino), fs.ErrAccess)
-		if _, err := r.Do(root, &fs.Setattr{Ino: n.ino, Set: fs.SetMode, Mode: 0o777}); err == nil {
+		chmod := fs.Setattr{Ino: n.ino, Set: fs.SetMode, Mode: 0o777}
+		if _, err := r.Do(root, &chmod); err == nil {
 			t.Error("root has changed the mode")
+		}
+		if r.PermitSetattr(root, chmod) == nil || r.permitRoot(root, []fs.Op{&fs.UpdateAtime{Ino: fs.RootIno}, &chmod}) == nil {
+			t.Error("root may change the mode with a pending change, or with a second operation")
 		}
 	})
 }
@@ -50,4 +57,21 @@ func TestCheckOfPermissions_FailsDuringAnOutage(t *testing.T) {
 		_, err = files.Child(7, "f")
 		r.wantErr(err, fs.ErrUnavailable)
 	})
+}
+
+func TestJournal_RefusesWhatTheCertificateForbids(t *testing.T) {
+	for _, isInherited := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRigWith(t, func(m fs.Meta) fs.Meta { return rootSquash{m} })
+			if isInherited {
+				r.cache.SetSquash(fs.Squash{})
+				client.Continue(client.Config{Cache: r.cache}, &ledger.Sessions{Latest: r.client.Session().Session}, nil)
+			}
+			ino := must.Get(r.client.NewIno(t.Context()))
+			create := &fs.Create{Ino: ino, Parent: fs.RootIno, Name: "f", Type: fs.TypeRegular}
+			if _, err := r.Do(t.Context(), create); err == nil {
+				t.Errorf("inherited: %t; the mount has created a file of root", isInherited)
+			}
+		})
+	}
 }

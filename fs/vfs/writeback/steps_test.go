@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"context"
+	"reflect"
 	"testing"
 
 	"dfs/fs"
@@ -23,6 +24,16 @@ func TestRead_IsRepeatedIfAChangeInStepsHasRunMeanwhile(t *testing.T) {
 		}))
 		if reads != 2 {
 			t.Errorf("%d reads", reads)
+		}
+	})
+}
+
+func TestFileDuringAChangeInSteps_ShowsItsOldAttributes(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n, before := r.Use(7), fs.Attr{Ino: 7, Size: 1, Used: 2, Mtime: 3, Version: 4}
+		n.partial.Store(&partialChange{before, make(chan struct{})})
+		if got := n.Show(fs.Attr{Ino: 7, Version: 5}); !reflect.DeepEqual(got, before) {
+			t.Errorf("the attributes are %+v", got)
 		}
 	})
 }

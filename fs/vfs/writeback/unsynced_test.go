@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/internal/baseline"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/test/must"
 )
 
@@ -69,5 +71,56 @@ func TestCopyOfAFile_HasTheTimesOfItsChangesInFlight(t *testing.T) {
 			t.Errorf("it is unsynced since %d, and its own ctimes are %d", u.Dir.Since, u.OwnCtimes)
 		}
 		must.Succeed(t, n.Flush(t.Context()))
+	})
+}
+
+func TestJournal_SaysWhatItDoesToEachFile(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		a, b, exchange := r.createSynced("a"), r.createSynced("b"), renameOp("a", "b")
+		exchange.Flags = fs.RenameExchange
+		must.Get(r.Do(t.Context(), exchange))
+		r.rename(a, "b", "c")
+		r.chmod(a, 0o600)
+		got := r.journal.changes()
+		if got[a.ino] != (journalChange{named: true, oldName: "a"}) || got[b.ino] != (journalChange{named: true, oldName: "b"}) {
+			t.Errorf("the changes are %+v", got)
+		}
+	})
+}
+
+func TestCopyOfAnExtendedFile_IsNotNewAndKnowsItsGaps(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n := r.createSynced("f")
+		r.setattr(t.Context(), n, fs.Setattr{Set: fs.SetSize, Size: 10})
+		r.write(n, []byte("x"), 0)
+		r.losses.Record(n.ino, losses.OfData, errFinal, nil)
+		if files := r.copyUnsynced(); len(files) != 1 || !files[0].HasGaps {
+			t.Errorf("the copies are %+v", files)
+		}
+		if bases := r.Bases(nil); len(bases) != 1 || bases[0].IsNew {
+			t.Errorf("the bases are %+v", bases)
+		}
+	})
+}
+
+func TestCopyOfAFile_HasTheOwnerAndTheGroupOfItsDirectory(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.createSynced("gets the lease on the root")
+		must.Get(r.Do(t.Context(), &fs.Setattr{Ino: fs.RootIno, Set: owners, UID: 7, GID: 8}))
+		if got := r.permissionsFrom(fs.RootIno, map[fs.Ino][]baseline.Permissions{0: nil}); got[0].UID != 7 || got[0].GID != 8 {
+			t.Errorf("the permissions are %+v", got)
+		}
+	})
+}
+
+func TestCopyOfAFile_KnowsOfTheLastCommitOfItsMount(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		n, other := r.createSynced("f"), r.createSynced("other")
+		r.write(n, []byte("x"), 0)
+		time.Sleep(time.Second)
+		r.writeSynced(other, []byte("x"), 0)
+		if files := r.copyUnsynced(); len(files) != 1 || files[0].Dir.Since != r.client.LastCommit() {
+			t.Errorf("the copies are %+v", files)
+		}
 	})
 }
