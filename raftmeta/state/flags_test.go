@@ -152,3 +152,14 @@ func TestFlags_ForbidNothingBelowTheirLevel(t *testing.T) {
 	c.file(2, "f")
 	c.ok(&fs.Setxattr{Ino: 2, Name: fs.XattrInodeFlags, Value: fs.Immutable.Encode()}, put(2, 0, 1))
 }
+
+func TestFlags_OfTheDestinationDecideOverAClone(t *testing.T) {
+	c := withTails(t)
+	c.ok(put(2, 0, 9), put(3, 0, 5))
+	before := c.attr(3).Version
+	if c.ok(setFlags(3, fs.AppendOnly)).Attr.Version <= before {
+		t.Error("new flags keep the version")
+	}
+	c.refused(fs.CodePermission, &fs.Clone{Src: 2, Dst: 3, SrcOff: 6, Len: 1})
+	c.ok(setFlags(2, fs.Immutable), &fs.Clone{Src: 2, Dst: 3, DstOff: 5, Len: 1})
+}

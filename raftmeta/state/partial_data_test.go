@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -212,4 +213,50 @@ func TestPartial_TakesNoEvictedExtentForAHole(t *testing.T) {
 	p.LearnLayout(page, page+2, &fs.Layout{Attr: a, Extents: []fs.Extent{inline(page, "xy")}})
 	learnPage(pagesKept + 1)
 	wantUnknown(page)
+}
+
+func TestPartial_TakesNoPartOfALayoutForTheWhole(t *testing.T) {
+	c := withTails(t)
+	c.scattered(2, fs.LayoutMax+1)
+	p, a := c.partialOf(2), c.attr(2)
+	if list := must.Get(c.view().ExtentRecords(2, true)); len(list) > 0 {
+		t.Errorf("a lease brings %d of the extents", len(list))
+	}
+	first := must.Get(c.view().Layout(2, 0, a.Size))
+	p.LearnLayout(0, a.Size, first)
+	if l, _, ok := p.Layout(&a, first.More, a.Size); ok {
+		t.Errorf("the rest of the file is known to have %v", l.Extents)
+	}
+	rest := must.Get(c.view().Layout(2, first.More, a.Size))
+	p.LearnLayout(first.More, a.Size, rest)
+	if l, _, ok := p.Layout(&a, 0, a.Size); !ok || l.More == 0 || l.More > rest.Extents[0].Off {
+		t.Errorf("the layout does not continue with the extent at %d", rest.Extents[0].Off)
+	}
+}
+
+func TestPartial_TakesNothingForAHoleThatAShorterExtentLeaves(t *testing.T) {
+	for _, off := range []uint64{0, 5} {
+		c := withTails(t)
+		b := c.info(10)
+		c.store(2, 0, b)
+		p, a := c.partialOf(2), c.attr(2)
+		p.LearnLayout(0, 10, must.Get(c.view().Layout(2, 0, 10)))
+		half := fs.Extent{Off: off, Len: 5, Blob: b.ID, BlobOff: off}
+		p.LearnLayout(off, off+5, &fs.Layout{Attr: a, Extents: []fs.Extent{half}, Blobs: []fs.BlobInfo{b}})
+		if l, _, ok := p.Layout(&a, 5-off, 10-off); ok && len(l.Extents) == 0 {
+			t.Errorf("the bytes at %d are a hole", 5-off)
+		}
+	}
+}
+
+func TestPartial_LearnsWhereABlobHasMoved(t *testing.T) {
+	c := withTails(t)
+	c.store(2, 0, c.info(10))
+	p, l := c.partialOf(2), must.Get(c.view().Layout(2, 0, 10))
+	p.LearnLayout(0, 10, l)
+	l.Blobs[0].Replicas = []fs.NodeID{"n4"}
+	p.LearnLayout(0, 10, l)
+	if got, _, ok := p.Layout(&l.Attr, 0, 10); !ok || !slices.Equal(got.Blobs[0].Replicas, l.Blobs[0].Replicas) {
+		t.Errorf("the layout is %+v", got)
+	}
 }

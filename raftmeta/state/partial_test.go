@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"errors"
+	"math"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -291,5 +292,62 @@ func TestPartial_ListsNamesThatChangeBetweenItsPages(t *testing.T) {
 		c.ok(op)
 		must.Get(p.Apply([]fs.Op{op}))
 		must.Succeed(t, p.Differs(c.kv))
+	}
+}
+
+func TestPartial_LearnsAndClaimsOnlyWhatItMay(t *testing.T) {
+	c := withTails(t)
+	c.ok(&fs.Setxattr{Ino: 2, Name: "user.a"})
+	p := state.NewPartial()
+	records := slices.Concat(c.bundleOf(1), c.bundleOf(2), c.bundleOf(3), must.Get(c.view().NameRecord(1, "a")))
+	must.Succeed(t, p.Learn(records, func(ino fs.Ino, name bool) bool { return ino != 3 && !name }))
+	if _, known := p.Name(1, "a"); known || p.Has(3) {
+		t.Error("it has records that are not wanted")
+	}
+	if p.MayHaveXattrs(1) || !p.MayHaveXattrs(2) || !p.MayHaveXattrs(3) {
+		t.Error("only the root is known to have no extended attributes")
+	}
+	p.LearnAttr(&fs.Attr{Ino: 2, Version: 77})
+	if a, _ := p.Attr(2); a.Version != 77 {
+		t.Errorf("the attributes are %+v", a)
+	}
+
+	p.LearnEntries(1, must.Get(c.view().Names(1, 0, 9)))
+	p.ForgetNames(1, []string{"a", "absent"})
+	p.ForgetAbsent(nil)
+	p.ForgetNames(1, []string{"a", "b"})
+	if ino, _ := p.Name(1, "a"); ino != 2 {
+		t.Errorf("the name that was kept has inode %d", ino)
+	}
+	if ino, known := p.Name(1, "b"); known {
+		t.Errorf("a forgotten name is known to have inode %d", ino)
+	}
+}
+
+func TestPartial_LeavesLoopsAndLargeChangesToTheCluster(t *testing.T) {
+	c := withTails(t)
+	c.dir(4, "moved")
+	c.dir(5, "into")
+	c.scattered(2, 100)
+	p := c.partialOf(1, 2, 3, 4, 5)
+	p.LearnEntries(1, must.Get(c.view().Names(1, 0, 9)))
+	p.LearnEntries(5, nil)
+	p.LearnLayout(0, math.MaxUint64, must.Get(c.view().Layout(2, 0, fs.SizeMax)))
+	for _, op := range []fs.Op{
+		size(2, 0), &fs.Rename{Parent: 1, Name: "moved", NewParent: 5, NewName: "moved"},
+		&fs.Create{Ino: 9, Type: fs.TypeRegular}, &fs.Allocate{Ino: 3, Len: 1, Mode: fs.AllocatePunch},
+	} {
+		if _, err := p.Apply([]fs.Op{op}); !errors.Is(err, state.ErrUnknown) {
+			t.Errorf("%T: %v, want ErrUnknown", op, err)
+		}
+	}
+}
+
+func TestPartial_ContinuesAListingBehindItsCookie(t *testing.T) {
+	c := withTails(t)
+	p := c.partialOf(1)
+	p.LearnEntries(1, must.Get(c.view().Names(1, 0, 9)))
+	if list, _, err := p.EntriesAfter(1, p.Cookie(1, "a"), 9); err != nil || len(list) != 1 {
+		t.Errorf("the last page has %+v: %v", list, err)
 	}
 }

@@ -36,3 +36,18 @@ func TestStickyDirectory_LetsOnlyTheOwnersRemoveAName(t *testing.T) {
 		}
 	}
 }
+
+func TestPermits_NeedsAllWantedPermissions(t *testing.T) {
+	u := state.User{UID: alice, Groups: []uint32{staff}}
+	for _, r := range []struct {
+		uid, gid uint32
+		acl      []byte
+	}{
+		{alice, 0, nil}, {0, staff, nil}, {0, 0, nil},
+		{0, 0, acl(t, "u::r-x u:1000:r-x g::r-x m::r-x o::r-x")}, {0, 0, acl(t, "u::r-x u:1001:r-x g::r-x m::r-x o::r-x")},
+	} {
+		if must.Get(u.Permits(&fs.Attr{Mode: 0o555, UID: r.uid, GID: r.gid}, r.acl, state.PermWrite|state.PermExecute)) {
+			t.Errorf("the user may add names to %+v", r)
+		}
+	}
+}

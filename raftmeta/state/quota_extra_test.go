@@ -153,3 +153,13 @@ func TestQuota_DoesNotEncloseAFileWhoseLastOfManyDirectoriesIsOutside(t *testing
 	c.limit(fs.QuotaOf{Path: "/top"}, 10, 0)
 	c.refused(fs.CodeCrossDevice, &fs.Link{Ino: file, Parent: top, Name: "f"})
 }
+
+func TestUploadPart_CountsAsHavingANameInTheTreeThatPaysForIt(t *testing.T) {
+	c := withQuotas(t, state.NewestLevel)
+	c.dir(3, "parts")
+	c.ok(&fs.Setxattr{Ino: 3, Name: fs.XattrUploadParts})
+	c.ok(&fs.Create{Near: 2, Ino: 4, Type: fs.TypeRegular}, &fs.Link{Ino: 4, Parent: 3, Name: "1"})
+	if !must.Get(c.view().HasNameElsewhere(4)) {
+		t.Error("the part counts as being only in its own tree")
+	}
+}

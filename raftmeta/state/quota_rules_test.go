@@ -1,12 +1,14 @@
 package state_test
 
 import (
+	"slices"
 	"testing"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/state/internal/record"
+	"dfs/test/must"
 )
 
 // limit sets the limits of a tree or a user, and finishes the quota scan.
@@ -319,4 +321,74 @@ func TestCheckOperation_FindsAQuotaFromItsLevelOn(t *testing.T) {
 	c.do(&command.RaiseLevel{Level: record.LevelQuotaChecks})
 	c.ok(&fs.Check{Ino: 3, Version: fs.VersionWithoutQuota})
 	c.refused(fs.CodeBusy, &fs.Check{Ino: 2, Version: fs.VersionWithoutQuota})
+}
+
+func TestPayers_AreAllAccountsWithLimitsThatAnAdditionCosts(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.dir(2, "outer")
+	c.make(fs.TypeDir, 2, 3, "inner")
+	c.dir(4, "other")
+	c.make(fs.TypeRegular, 3, 5, "f")
+	c.make(fs.TypeRegular, 3, 6, "linked")
+	c.ok(&fs.Link{Ino: 6, Parent: 4, Name: "link"})
+	for _, of := range []fs.QuotaOf{
+		{Path: "/outer"}, {Path: "/outer/inner"}, {Path: "/other"}, {User: true, UID: 7}, {Group: true, GID: 7},
+	} {
+		c.limit(of, 100, 0)
+	}
+	other := uint32(7)
+	for of, want := range map[fs.Addition][]fs.QuotaID{
+		{Ino: 5, UID: &other, GID: &other}: {userID(7), groupID(7), treeID(3), treeID(2)},
+		{Ino: 6}:                           {treeID(2), treeID(3), treeID(4)},
+	} {
+		_, payers, err := c.view().PayersOfAddition(&of)
+		var got []fs.QuotaID
+		for _, p := range payers {
+			got = append(got, p.ID)
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("the payers for inode %d are %v, %v; want %v", of.Ino, got, err, want)
+		}
+	}
+	if must.Get(c.view().HasNameElsewhere(5)) || !must.Get(c.view().HasNameElsewhere(6)) {
+		t.Error("only the linked file has a name in another tree")
+	}
+}
+
+func TestQuota_ThatIsSetAgainOutlastsItsPendingRemoval(t *testing.T) {
+	c := withPolicies(t)
+	of, change := fs.QuotaOf{Path: "/plain"}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1}}
+	c.make(fs.TypeRegular, 4, 10, "f")
+	c.do(&command.SetQuota{Of: of, Change: change})
+	c.do(&command.SetQuota{Of: of, Remove: true})
+	c.do(&command.SetQuota{Of: of, Change: change})
+	c.finishScan()
+	c.refused(fs.CodeQuota, put(10, 0, 2))
+}
+
+func TestQuota_OfATreeWithAPolicyExistsOnlyWhileItIsSet(t *testing.T) {
+	c := withPolicies(t)
+	remove := &command.SetQuota{Of: fs.QuotaOf{Path: "/five"}, Remove: true}
+	c.limit(remove.Of, 1, 0)
+	c.do(remove)
+	if code := c.send(remove).Err; code != fs.CodeNotExist {
+		t.Errorf("the second removal: %v", fs.FromCode(code))
+	}
+}
+
+func TestQuota_OnlyOfATreeIsABorderAndShowsInStatfs(t *testing.T) {
+	c := withTails(t)
+	c.limit(fs.QuotaOf{User: true, UID: 1}, 10, 0)
+	whole := fs.Statfs{TotalBytes: 100, FreeBytes: 100}
+	if got := must.Get(c.view().Statfs(2, whole)); got != whole || must.Get(c.view().HasBorders()) {
+		t.Errorf("the quota of a user is a border, or changes statfs to %+v", got)
+	}
+	if !must.Get(withQuotas(t, state.NewestLevel).view().HasBorders()) {
+		t.Error("the quota of a directory is no border")
+	}
+	c.do(&command.SetQuota{Of: fs.QuotaOf{Path: "/"}})
+	if !must.Get(c.view().HasBorders()) {
+		t.Error("the edge of a scan is no border")
+	}
 }

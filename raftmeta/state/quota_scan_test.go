@@ -1,10 +1,13 @@
 package state_test
 
 import (
+	"fmt"
 	"testing"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // One QuotaScan command may count or remove several trees.
@@ -58,4 +61,28 @@ func TestQuotaScan_ChangesPayersOnlyInItsTree(t *testing.T) {
 	mayChange(map[fs.Ino]bool{fs.RootIno: false, 10: true, 20: true, 11: false})
 	c.do(&command.QuotaScan{Inodes: 1000})
 	mayChange(map[fs.Ino]bool{10: false, 20: false})
+}
+
+func TestQuotaScan_MayChangeThePayersOfFilesThatItHasNotVisited(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.dir(2, "d")
+	c.make(fs.TypeRegular, 2, 3, "f")
+	c.file(4, "linked")
+	for dir := fs.Ino(10); dir < 30; dir++ {
+		c.dir(dir, fmt.Sprint(dir))
+		c.ok(&fs.Link{Ino: 4, Parent: dir, Name: "link"})
+	}
+	c.do(&command.EnableQuotas{})
+	if !must.Get(c.view().PayersMayChange(3)) {
+		t.Error("the payers are final before the users are counted")
+	}
+	c.finishScan()
+	c.do(&command.SetQuota{Of: fs.QuotaOf{Path: "/d"}})
+	c.do(&command.SetQuota{Of: fs.QuotaOf{Path: "/29"}})
+	for _, ino := range []fs.Ino{3, 4} {
+		if !must.Get(c.view().HasNameElsewhere(ino)) {
+			t.Errorf("inode %d counts as having all its names in its tree", ino)
+		}
+	}
 }

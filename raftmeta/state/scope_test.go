@@ -512,3 +512,30 @@ func TestBoundSession_GetsNoNumbersOfOuterDirectoriesWithAnInode(t *testing.T) {
 		t.Errorf("the session gets %d records and the quota tree %d, want 1 and 2", len(list), i.Tree)
 	}
 }
+
+func TestBoundSession_UsesEarlierRangesOfItsOwnButNoLowerNumbers(t *testing.T) {
+	c := withTrash(t)
+	s, own := c.bind(fs.Mount{Subtree: "/plain"})
+	c.do(&command.AllocInos{Session: s.ID, Epoch: s.Epoch, N: 1})
+	c.as(s, func() {
+		c.refused(fs.CodeAccess, &fs.Create{Parent: 4, Name: "f", Ino: own - 1, Type: fs.TypeRegular})
+		c.make(fs.TypeRegular, 4, own, "f")
+	})
+}
+
+func TestBoundSession_LearnsNothingAboveItsRootFromAResultOrASnapshot(t *testing.T) {
+	c := withTrash(t)
+	c.dir(10, "moved")
+	c.do(&command.CreateSnapshot{Name: "s"})
+	c.ok(&fs.Rename{Parent: 1, Name: "moved", NewParent: 4, NewName: "moved"})
+	s, _ := c.bind(fs.Mount{Subtree: "/plain"})
+	c.as(s, func() {
+		if a := c.ok(&fs.Setattr{Ino: 4}).Attr; a.Parent != a.Ino {
+			t.Errorf("the result has the parent %d", a.Parent)
+		}
+	})
+	v := c.view().As(&state.SessionRecord{Session: s})
+	if l, err := v.Readdir(fs.Ino(10).In(fs.SnapshotList), 0, 9); err != nil || len(l.Entries) > 0 {
+		t.Errorf("a directory that was outside has the snapshots %+v: %v", l.Entries, err)
+	}
+}

@@ -96,3 +96,14 @@ func TestAllocInos_StaysBelowTheSlot(t *testing.T) {
 	c.do(one)
 	c.refuse(fs.CodeNoSpace, one)
 }
+
+func TestSnapshot_KeepsItsSlotUntilItsHistoryIsDeleted(t *testing.T) {
+	c := withTails(t)
+	c.do(&command.CreateSnapshot{Name: "old"})
+	c.do(&command.RemoveSnapshot{Name: "old"})
+	c.skipSnapshotsTo(slots)
+	c.do(&command.CreateSnapshot{Name: "new"})
+	if _, err := c.view().Whole().Lookup(fs.RootIno.In(2), "a"); err != nil {
+		t.Errorf("the new snapshot is not in the next slot: %v", err)
+	}
+}

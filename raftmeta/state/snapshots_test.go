@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -275,5 +276,148 @@ func TestSnapshot_ListsADirectoryThatHasLostVeryManyNames(t *testing.T) {
 	c.ok(unlink...)
 	if list := must.Get(must.Get(c.view().InSnapshot("s")).Names(1, 0, 2*count)); len(list) != count {
 		t.Errorf("the snapshot lists %d names, want %d", len(list), count)
+	}
+}
+
+func TestCreateSnapshot_NeedsAValidFreeNameAndOrigin(t *testing.T) {
+	c := withTrash(t)
+	for n, step := range []struct {
+		cmd  command.Command
+		want fs.Code
+	}{
+		{&command.CreateSnapshot{Name: "a/b"}, fs.CodeInvalid},
+		{&command.MakeSnapshot{Name: "s", Origin: fs.OriginTemporary}, fs.CodeInvalid},
+		{&command.CreateSnapshot{Name: "s"}, fs.CodeOK},
+		{&command.CreateSnapshot{Name: "s"}, fs.CodeExist},
+		{&command.RemoveSnapshot{Name: "s"}, fs.CodeOK},
+		{&command.CreateSnapshot{Name: "s"}, fs.CodeOK},
+	} {
+		if got := c.send(step.cmd).Err; got != step.want {
+			t.Errorf("step %d: %v, want %v", n, fs.FromCode(got), fs.FromCode(step.want))
+		}
+	}
+	if _, err := c.view().Whole().Getattr(fs.RootIno.In(1)); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the removed snapshot: %v", err)
+	}
+}
+
+func TestSnapshot_RepliesWithItsOwnNumbersAndAttributes(t *testing.T) {
+	c := withTails(t)
+	c.dir(4, "d")
+	c.make(fs.TypeDir, 4, 5, "sub")
+	c.ok(put(2, 0, 5), &fs.Setxattr{Ino: 2, Name: "user.a"})
+	c.do(&command.CreateSnapshot{Name: "first"})
+	c.ok(size(2, 0))
+	c.do(&command.CreateSnapshot{Name: "second"})
+	v := c.view().Whole()
+	if a := must.Get(v.Getattr(fs.Ino(4).In(1))); a.Parent != fs.RootIno.In(1) {
+		t.Errorf("the parent is %d", a.Parent)
+	}
+	if a := must.Get(v.Layout(fs.Ino(2).In(1), 0, 5)).Attr; a.Ino != fs.Ino(2).In(1) {
+		t.Errorf("the layout is that of inode %d", a.Ino)
+	}
+	if e := must.Get(v.Readdir(fs.RootIno.In(1), 0, 1)).Entries[0]; e.NoXattrs {
+		t.Errorf("%q is listed without extended attributes", e.Name)
+	}
+	all := fs.RootIno.In(fs.SnapshotList)
+	if mode := must.Get(v.Getattr(all)).Mode; mode&0o222 != 0 {
+		t.Errorf("the list of snapshots has the mode %o", mode)
+	}
+	after := must.Get(v.Readdir(all, 0, 1)).Entries[0].Cookie
+	if rest := must.Get(v.Readdir(all, after, 9)).Entries; len(rest) != 1 || rest[0].Name != "second" {
+		t.Errorf("the second page has %+v", rest)
+	}
+	s, _ := c.bind(fs.Mount{Subtree: "/d"})
+	session, _, err := c.view().Session(s.ID)
+	must.Succeed(t, err)
+	if a := must.Get(c.view().As(&session).Getattr(fs.Ino(4).In(1))); a.Parent != a.Ino {
+		t.Errorf("a bound session sees the parent %d of its root", a.Parent)
+	}
+}
+
+func TestSnapshotDiff_ListsADirectoryWithAnotherOwnerOrGroup(t *testing.T) {
+	c := withTrash(t)
+	c.do(&command.CreateSnapshot{Name: "s"})
+	c.ok(&fs.Setattr{Ino: 2, Set: fs.SetUID, UID: 7}, &fs.Setattr{Ino: 4, Set: fs.SetGID, GID: 7})
+	if got := must.Get(c.view().DiffInParts("s", "", 9, 999)); len(got) != 2 {
+		t.Errorf("the changes are %+v", got)
+	}
+}
+
+func TestSnapshotDiff_ListsEachNameOfAFileThatHasHintsForSome(t *testing.T) {
+	c := newCluster(t)
+	c.file(2, "old")
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.ok(&fs.Link{Ino: 2, Parent: 1, Name: "new"})
+	c.do(&command.CreateSnapshot{Name: "s"})
+	c.ok(put(2, 0, 1))
+	if got := must.Get(c.view().DiffInParts("s", "", 9, 999)); len(got) != 2 {
+		t.Errorf("the changes are %+v", got)
+	}
+}
+
+func TestBackupRecords_CountOnlyTheBytesOfFilesWithAName(t *testing.T) {
+	c := withTrash(t)
+	b := c.info(20)
+	c.file(10, "named")
+	c.store(10, 0, b)
+	for _, ino := range []fs.Ino{11, 12} {
+		c.file(ino, "deleted")
+		c.ok(&fs.Clone{Src: 10, Dst: ino, Len: 20}, &fs.Unlink{Parent: 1, Name: "deleted"})
+	}
+	c.ok(&fs.Allocate{Ino: 10, Off: 5, Len: 5, Mode: fs.AllocatePunch})
+	c.reapAll(11) // it moves to the trash, and the other file stays an orphan
+	c.do(&command.CreateSnapshot{Name: "s"})
+	each := func(r state.Reader, fn func(key, value []byte)) {
+		must.Succeed(t, r.Scan([]byte(record.KeysFrom), []byte(record.KeysTo), func(key, value []byte) bool {
+			fn(key, value)
+			return true
+		}))
+	}
+	var live []uint64
+	note := func(key, value []byte) {
+		if key[0] == record.KeyBlob {
+			live = append(live, must.Get(state.DecodeBlob(value)).LiveBytes)
+		}
+	}
+	named := state.NewNamedFiles()
+	each(c.kv, func(key, value []byte) { must.Succeed(t, named.Count(key, value)) })
+	each(c.kv, func(key, value []byte) { note(key, must.Get(named.Filter(key, value))) })
+	each(must.Get(c.view().SnapshotFiles("s")), note)
+	if !slices.Equal(live, []uint64{15, 15}) {
+		t.Errorf("the live bytes are %v, want 15 in the present and in the snapshot", live)
+	}
+}
+
+func TestSnapshots_OwnTheBytesThatWereWrittenSinceTheOneBefore(t *testing.T) {
+	c := withTails(t)
+	c.do(&command.CreateSnapshot{Name: "first"})
+	c.store(2, 0, c.info(20))
+	c.do(&command.CreateSnapshot{Name: "second"})
+	c.ok(size(2, 0))
+	if list := must.Get(c.view().Snapshots(true)); list[0].Bytes != 0 || list[1].Bytes != 20 {
+		t.Errorf("the snapshots are %+v", list)
+	}
+}
+
+func TestSnapshots_AreLimited(t *testing.T) {
+	tier.Slow.Test(t)
+	c := withTails(t)
+	for n := range fs.SnapshotsMax {
+		c.do(&command.CreateSnapshot{Name: fmt.Sprint(n)})
+	}
+	if code := c.send(&command.CreateSnapshot{Name: "more"}).Err; code != fs.CodeTooLarge {
+		t.Errorf("got %v", fs.FromCode(code))
+	}
+}
+
+func TestExpireSnapshot_SparesAManualOneWithTheNameOfARemovedAutomaticOne(t *testing.T) {
+	c := withTails(t)
+	expire := &command.ExpireSnapshot{ExpiredSnapshot: fs.ExpiredSnapshot{Name: "s"}}
+	c.do(&command.MakeSnapshot{Name: "s", Origin: fs.OriginHourly})
+	c.do(expire)
+	c.do(&command.MakeSnapshot{Name: "s", Origin: fs.OriginManual})
+	if code := c.send(expire).Err; code != fs.CodeNotExist {
+		t.Errorf("the repeated command: %v", fs.FromCode(code))
 	}
 }

@@ -444,3 +444,136 @@ func TestPartial_LeavesThePermissionsOfSeveralOperationsToTheCluster(t *testing.
 		t.Errorf("got %v, want ErrUnknown", err)
 	}
 }
+
+func TestSquash_NeedsToSearchEachDirectoryUpToItsRoot(t *testing.T) {
+	for _, dir := range []fs.Ino{fs.RootIno, tmp} {
+		for mode, want := range map[uint32]error{0o711: nil, 0o766: fs.ErrAccess} {
+			c := shared(t)
+			c.make(fs.TypeRegular, home, 100, "copy")
+			c.ok(&fs.Setattr{Ino: 100, Set: fs.SetUID, UID: alice}, &fs.Setattr{Ino: dir, Set: fs.SetMode, Mode: mode})
+			c.do(&command.CreateSnapshot{Name: "s", Time: 1})
+			s, _ := c.squashed(onlyAlice)
+			v := c.seenBy(s)
+			got := map[string]error{"read": v.CheckRead(rootsTmp), "lookup": errOf(v.Lookup(tmp, "roots"))}
+			c.as(s, func() { got["write"] = fs.FromCode(c.try(put(rootsTmp, 0, 1)).Err) })
+			got["mount"] = fs.FromCode(c.send(openSquashed(onlyAlice, "", "/tmp/none")).Err)
+			if errors.Is(got["mount"], fs.ErrNotExist) {
+				got["mount"] = nil // the path was searched
+			}
+			c.ok(&fs.Setattr{Ino: dir, Set: fs.SetMode, Mode: 0o755})
+			got["read of the snapshot"] = v.CheckRead(rootsTmp.In(1))
+			c.as(s, func() { got["clone"] = fs.FromCode(c.try(&fs.Clone{Src: rootsTmp.In(1), Dst: 100, Len: 1}).Err) })
+			for name, err := range got {
+				if !errors.Is(err, want) {
+					t.Errorf("%s, with the mode %o of directory %d: %v, want %v", name, mode, dir, err, want)
+				}
+			}
+		}
+	}
+}
+
+func TestSquash_ReachesAFileByAnyOfItsNames(t *testing.T) {
+	c := shared(t)
+	c.ok(&fs.Link{Ino: inPrivate, Parent: openInside, Name: "l"}, &fs.Link{Ino: inPrivate, Parent: home, Name: "l"})
+	s, _ := c.squashed(onlyAlice)
+	must.Succeed(t, c.seenBy(s).CheckRead(inPrivate))
+}
+
+func TestSquash_ListsOnlyWhatItMayReadAndSearch(t *testing.T) {
+	c := shared(t)
+	s, _ := c.squashed(onlyAlice)
+	for _, mode := range []uint32{0o744, 0o711} {
+		c.ok(&fs.Setattr{Ino: private, Set: fs.SetMode, Mode: mode})
+		v := c.seenBy(s)
+		for n, err := range []error{errOf(v.Readdir(private, 0, 9)), errOf(v.Names(private, 0, 9))} {
+			if !errors.Is(err, fs.ErrAccess) {
+				t.Errorf("listing %d with the mode %o: %v", n, mode, err)
+			}
+		}
+	}
+	if must.Get(c.seenBy(s).Pinnable(secret)) {
+		t.Error("it may pin a file that it may not open")
+	}
+	for _, name := range []string{fs.CapabilityXattr, fs.XattrACLAccess} { // they need no permission
+		if _, err := c.seenBy(s).Getxattr(secret, name); !errors.Is(err, fs.ErrNoXattr) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestSquash_ObeysTheACLOfASnapshot(t *testing.T) {
+	c := shared(t)
+	c.setACL(public, fs.XattrACLAccess, "u::rw- u:1000:--- g::r-- m::r-- o::r--")
+	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
+	c.ok(&fs.Removexattr{Ino: public, Name: fs.XattrACLAccess})
+	s, _ := c.squashed(onlyAlice)
+	if err := c.seenBy(s).CheckRead(public.In(1)); !errors.Is(err, fs.ErrAccess) {
+		t.Errorf("a read: %v", err)
+	}
+	c.as(s, func() { c.refused(fs.CodeAccess, &fs.Clone{Src: public.In(1), Dst: alices, Len: 5}) })
+}
+
+func TestSquash_HasExactlyTheRightsOfAnOwner(t *testing.T) {
+	const ok, access, perm = fs.CodeOK, fs.CodeAccess, fs.CodePermission
+	chmod := func(ino fs.Ino, mode uint32) fs.Op { return &fs.Setattr{Ino: ino, Set: fs.SetMode, Mode: mode} }
+	own := func(ino fs.Ino, mode, gid uint32) fs.Op {
+		return &fs.Setattr{Ino: ino, Set: fs.SetMode | fs.SetUID | fs.SetGID, Mode: mode, UID: alice, GID: gid}
+	}
+	setACL := func(ino fs.Ino, kill bool) fs.Op {
+		return &fs.Setxattr{Ino: ino, Name: fs.XattrACLAccess, Value: acl(t, "u::rwx g::rwx o::---"), KillSetgid: kill}
+	}
+	move := func(name string) fs.Op { return &fs.Rename{Parent: home, Name: name, NewParent: tmp, NewName: "new"} }
+	takeRoots := &fs.Rename{Parent: tmp, Name: "roots", NewParent: home, NewName: "g"}
+	tmpfile := &fs.Create{Near: project, Type: fs.TypeRegular, Mode: 0o2755, UID: alice, GID: staff}
+	whiteout := &fs.Create{Parent: home, Name: "w", Type: fs.TypeChar, UID: alice, GID: staff}
+	for name, r := range map[string]struct {
+		byRoot, op fs.Op
+		want       fs.Code
+	}{
+		"inherit set-gid 0 without a name": {chmod(project, 0o2777), tmpfile, perm},
+		"whiteout":                         {chmod(home, 0o755), whiteout, ok},
+		"ACL that clears set-gid 0":        {chmod(ofWheel, 0o2644), setACL(ofWheel, true), ok},
+		"ACL of a set-gid directory":       {own(project, 0o2777, 0), setACL(project, false), ok},
+		"chmod with group 0":               {chmod(ofWheel, 0o644), chmod(ofWheel, 0o600), ok},
+		"move own read-only directory":     {own(rootsDir, 0o555, staff), move("d"), access},
+		"move own read-only file":          {chmod(alices, 0o400), move("f"), ok},
+		"move out of own sticky directory": {own(tmp, 0o1777, staff), takeRoots, ok},
+		"attribute of own sticky":          {chmod(home, 0o1777), &fs.Setxattr{Ino: home, Name: "user.a"}, ok},
+		"clone own unreadable file":        {chmod(alices, 0), &fs.Clone{Src: alices, Dst: rootsTmp, Len: 1}, ok},
+		"write an open file":               {chmod(home, 0), put(alices, 0, 1), ok},
+	} {
+		c := shared(t)
+		c.ok(r.byRoot)
+		s, ino := c.squashed(onlyAlice)
+		if o, is := r.op.(*fs.Create); is {
+			o.Ino = ino
+		}
+		c.as(s, func() {
+			if got := c.try(r.op).Err; got != r.want {
+				t.Errorf("%s: %v, want %v", name, fs.FromCode(got), fs.FromCode(r.want))
+			}
+		})
+	}
+}
+
+func TestSquash_EachChangeOfDataClearsAForeignSetUIDBit(t *testing.T) {
+	c := shared(t)
+	s, _ := c.squashed(onlyAlice)
+	for _, op := range []fs.Op{
+		size(program, 9), &fs.Allocate{Ino: program, Len: 1}, &fs.Clone{Src: public, Dst: program, Len: 5},
+	} {
+		c.ok(&fs.Setattr{Ino: program, Set: fs.SetMode, Mode: 0o4777})
+		c.as(s, func() { c.ok(op) })
+		if mode := c.attr(program).Mode; mode != 0o777 {
+			t.Errorf("after %T, the mode is %o", op, mode)
+		}
+	}
+}
+
+func TestSquash_ReadsADeletedFileWithThePermissionsOfItsSnapshot(t *testing.T) {
+	c := shared(t)
+	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
+	c.ok(&fs.Unlink{Parent: 1, Name: "public"}, &fs.Setattr{Ino: public, Set: fs.SetMode, Mode: 0o600})
+	s, _ := c.squashed(onlyAlice)
+	must.Succeed(t, c.seenBy(s).CheckRead(public.In(1)))
+}

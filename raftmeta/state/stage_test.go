@@ -181,3 +181,24 @@ func TestCloneFromASnapshot_IgnoresTodaysPermissionsOfADeletedFile(t *testing.T)
 	s, _ := c.squashed(onlyAlice)
 	c.as(s, func() { c.ok(&fs.Clone{Src: public.In(1), Dst: alices, Len: 5}) })
 }
+
+func TestCloneFromASnapshot_NeedsARegularFileInTheSubtree(t *testing.T) {
+	c := withTrash(t)
+	c.file(10, "outside")
+	c.make(fs.TypeRegular, 4, 11, "copy")
+	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
+	c.refused(fs.CodeIsDir, &fs.Clone{Src: fs.Ino(4).In(1), Dst: 11, Len: 1})
+	s, _ := c.bind(fs.Mount{Subtree: "/plain"})
+	c.as(s, func() { c.refused(fs.CodeAccess, &fs.Clone{Src: fs.Ino(10).In(1), Dst: 11, Len: 1}) })
+}
+
+func TestStage_ThatIsAbandonedSetsNoCtimeBack(t *testing.T) {
+	c := withTrash(t)
+	c.stage(4, 10)
+	before := c.make(fs.TypeRegular, 10, 11, "f").Ctime
+	c.reapAll(10)
+	c.do(&command.PruneTree{Top: 10, Names: []fs.Name{{Dir: 10, Name: "f"}}})
+	if after := c.attr(11).Ctime; after < before {
+		t.Errorf("the ctime has gone from %d to %d", before, after)
+	}
+}

@@ -69,3 +69,16 @@ func TestLockedInos_MayHaveEveryInodeOnceTheyAreTooMany(t *testing.T) {
 		t.Errorf("the set has %d inodes, and the last one: %v", len(set), set.MayHave(many-1))
 	}
 }
+
+func TestSuspension_RemembersEachLockOfOthers(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	for _, ino := range []fs.Ino{7, 8, 0} {
+		c.do(&command.Suspend{Session: c.s.ID, Epoch: c.s.Epoch, Mark: 1, Locked: ino})
+	}
+	for ino, want := range map[fs.Ino]bool{7: true, 8: true, 9: false} {
+		if why := must.Get(c.view().ConflictOf(c.s.ID, &fs.Work{Locked: []fs.Ino{ino}})); (why != "") != want {
+			t.Errorf("the conflict of a lock on inode %d is %q", ino, why)
+		}
+	}
+}

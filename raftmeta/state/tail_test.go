@@ -207,3 +207,20 @@ func TestExtentRecords_LeaveOutTheTail(t *testing.T) {
 		t.Errorf("a mount gets %d extents, want 1", len(list))
 	}
 }
+
+func TestGrowthOverATail_LeavesHolesUpToItsLastByte(t *testing.T) {
+	for _, op := range []fs.Op{
+		&fs.Write{Ino: 2, Extents: []fs.Extent{inline(0, "x"), inline(30, "y")}},
+		&fs.Clone{Src: 3, Dst: 2, DstOff: 30, Len: 1},
+	} {
+		c := withTails(t)
+		c.store(2, 10, c.info(10))
+		c.ok(put(3, 0, 1), cutTo(2, 0))
+		c.ok(op)
+		for _, e := range c.extents(2) {
+			if !e.Inline() {
+				t.Errorf("after %T, the file has its old extent %+v", op, e)
+			}
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -163,6 +164,7 @@ func TestTrash_ARemovedTreeIsIncompleteIfADetachedPartIsNotKept(t *testing.T) {
 	c.wantTrash(2, false, "d")
 	c.do(&command.PruneTree{Top: part, Names: []fs.Name{{Dir: part, Name: "d"}}})
 	c.wantTrash(2, true, "d")
+	c.wantTrash(part, true)
 }
 
 func TestTrash_AFileThatIsPartlyPurgedCannotBeRead(t *testing.T) {
@@ -428,4 +430,197 @@ func TestCloneFromTheTrash_IsRefusedToASubtreeAfterTheDirectoryWasPurged(t *test
 	c.as(s, func() { c.ok(restore) })
 	c.do(&command.TendTrash{Purge: []command.TrashedName{{Dir: 4, Cookie: fs.FirstCookie + 1}}})
 	c.as(s, func() { c.refused(fs.CodeAccess, restore) })
+}
+
+func TestTrash_KeepsAFileForItsLastNameOnly(t *testing.T) {
+	c := withTrash(t)
+	keptFor := func(n fs.Cookie) uint64 {
+		return must.Get(c.view().KeptBytes(command.TrashedName{Dir: 1, Cookie: fs.FirstCookie + n}))
+	}
+	c.file(10, "last")
+	c.ok(put(10, 0, 5), &fs.Link{Ino: 10, Parent: 1, Name: "first"}, &fs.Unlink{Parent: 1, Name: "first"})
+	if n := keptFor(0); n != 0 {
+		t.Errorf("the trash keeps %d bytes of a file that still has a name", n)
+	}
+	c.ok(&fs.Unlink{Parent: 1, Name: "last"})
+	c.reapAll(10)
+	if first, last := keptFor(0), keptFor(1); first != 0 || last != 5 {
+		t.Errorf("the names keep %d and %d bytes, want 0 and 5", first, last)
+	}
+	c.purgeOldest(false)
+	c.wantTrash(1, false, "last")
+	if l := must.Get(c.view().Whole().Layout(fs.Ino(10).In(fs.Trash), 0, 5)); len(l.Extents) != 1 {
+		t.Errorf("the file has the extents %v", l.Extents)
+	}
+}
+
+func TestTrash_APurgeMakesAllRemovedDirectoriesAboveItIncomplete(t *testing.T) {
+	c := withTrash(t)
+	c.make(fs.TypeDir, 4, 10, "d")
+	c.make(fs.TypeRegular, 10, 11, "f")
+	c.ok(&fs.Unlink{Parent: 10, Name: "f"}, &fs.Rmdir{Parent: 4, Name: "d"}, &fs.Rmdir{Parent: 1, Name: "plain"})
+	c.purgeOldest(false)
+	c.wantTrash(10, true)
+	c.wantTrash(4, true, "d")
+}
+
+func TestTrash_OnlyAnRmdirMayLackANameThatWasPurgedEarlyBeforeIt(t *testing.T) {
+	const now = fs.Time(3 * time.Hour)
+	for _, early := range []bool{false, true} {
+		c := withTrash(t)
+		c.file(10, "f")
+		c.ok(&fs.Unlink{Parent: 1, Name: "f", Time: now - fs.Time(time.Minute)})
+		c.purgeOldest(early)
+		c.ok(&fs.Rmdir{Parent: 1, Name: "plain", Time: now}, &fs.RemoveTree{Parent: 1, Name: "one", Time: now})
+		for dir, want := range map[fs.Ino]fs.TrashState{4: {Incomplete: early}, 2: {Exact: true}} {
+			var got fs.TrashState
+			must.Succeed(t, json.Unmarshal(must.Get(c.view().Whole().Getxattr(dir.In(fs.Trash), fs.XattrTrashState)), &got))
+			if got.KeepSeconds = 0; got != want {
+				t.Errorf("early %v: directory %d has %+v, want %+v", early, dir, got, want)
+			}
+		}
+	}
+}
+
+func TestTrash_KeepsTheNewestVersionsOfAName(t *testing.T) {
+	const first, last fs.Ino = 10, 10 + fs.TrashVersionsMax
+	c := withTrash(t)
+	for ino := first; ino <= last; ino++ {
+		c.ok(&fs.Create{Parent: 4, Name: "f", Ino: ino, Type: fs.TypeRegular}, &fs.Unlink{Parent: 4, Name: "f"})
+	}
+	due := must.Get(c.view().TrashedNames(state.TrashedName{}, 2))
+	if due[0].Cookie != fs.FirstCookie || due[0].Due != state.TrashTick || due[1].Due == state.TrashTick {
+		t.Errorf("the first names to expire are %+v, want only the oldest one at the next tick", due)
+	}
+	a := must.Get(c.view().Whole().Lookup(fs.Ino(4).In(fs.Trash), fs.EarlierInTrash("f", 1)))
+	if a.Ino != (last - 1).In(fs.Trash) {
+		t.Errorf("the version before the last is %+v", a)
+	}
+	c.ok(&fs.Rmdir{Parent: 1, Name: "plain"})
+	c.wantTrash(4, false, "f")
+	getxattr := func(name string) ([]byte, error) { return c.view().Whole().Getxattr(fs.Ino(4).In(fs.Trash), name) }
+	if all := must.Get(fs.ReadDeleters(0, must.Get(c.view().Trash()).NextCookie, getxattr)); len(all) != 1 {
+		t.Errorf("the deleters of the removed directory are %v", all)
+	}
+}
+
+func TestTrash_ShortensALongNameBetweenItsCharacters(t *testing.T) {
+	for cookie, suffix := range map[fs.Cookie]string{5: ".~5~", 55: ".~55~"} {
+		if got := record.OlderName(strings.Repeat("ä", 127), cookie); got != strings.Repeat("ä", 125)+suffix {
+			t.Errorf("the name is %q", got)
+		}
+	}
+}
+
+func TestTrash_ItsTimeAppliesToAllDirectoriesBelow(t *testing.T) {
+	c := withTrash(t)
+	c.make(fs.TypeDir, 4, 10, "top")
+	c.make(fs.TypeRegular, 10, 11, "f")
+	c.ok(&fs.Setxattr{Ino: 4, Name: fs.XattrTrash, Value: []byte(fs.TrashOff)}, &fs.RemoveTree{Parent: 4, Name: "top"})
+	c.do(&command.PruneTree{Top: 10, Names: []fs.Name{{Dir: 10, Name: "f"}}})
+	if n := must.Get(c.view().Trash()).Names; n != 0 {
+		t.Errorf("the trash has %d names", n)
+	}
+}
+
+func TestTrash_ListsItsNamesAndDeletersAfterACookie(t *testing.T) {
+	c := withTrash(t)
+	c.make(fs.TypeRegular, 4, 10, "a")
+	c.make(fs.TypeRegular, 4, 11, "b")
+	c.ok(&fs.Unlink{Parent: 4, Name: "a"}, &fs.Unlink{Parent: 4, Name: "b"})
+	v := c.view().Whole()
+	dir := must.Get(v.Lookup(fs.Ino(4).In(fs.SnapshotList), fs.TrashName)).Ino
+	if l := must.Get(v.Readdir(dir, fs.FirstCookie, 9)); len(l.Entries) != 1 || l.Entries[0].Name != "b" {
+		t.Errorf("the listing has %+v", l.Entries)
+	}
+	var page []fs.Deletion
+	must.Succeed(t, json.Unmarshal(must.Get(v.Getxattr(dir, fmt.Sprintf("%s%d", fs.XattrTrashDeleters, fs.FirstCookie))), &page))
+	if len(page) != 1 || string(page[0].Name) != "b" {
+		t.Errorf("the deleters are %+v", page)
+	}
+}
+
+func TestEmptying_CoversTheNamesInADirectoryThatItHasPurged(t *testing.T) {
+	for _, reaped := range [][]fs.Ino{nil, {11, 10}} {
+		c := withTrash(t)
+		c.make(fs.TypeDir, 4, 10, "top")
+		c.make(fs.TypeRegular, 10, 11, "f")
+		c.ok(&fs.RemoveTree{Parent: 4, Name: "top"}, &fs.Setxattr{Ino: 4, Name: fs.XattrEmptyTrash})
+		c.do(&command.PruneTree{Top: 10, Names: []fs.Name{{Dir: 10, Name: "f"}}})
+		c.reapAll(reaped...)
+		c.purgeOldest(false)
+		left := must.Get(c.view().TrashedNames(state.TrashedName{}, 9))
+		if got := must.Get(c.view().ToEmpty(must.Get(c.view().NextEmptying()), left)); len(got) != 1 || got[0].Dir != 10 {
+			t.Errorf("with %v reaped, the request covers %v of %v", reaped, got, left)
+		}
+	}
+}
+
+func TestTrash_KnowsTheDeleterOfEachOperation(t *testing.T) {
+	c := withTrash(t)
+	tx := c.newTx(&fs.Rmdir{Parent: 1, Name: "one"}, &fs.Rmdir{Parent: 1, Name: "plain"})
+	tx.Actors.Add(0, fs.Actor{Known: true, UID: alice})
+	tx.Actors.Add(1, fs.Actor{Known: true, UID: bob})
+	c.do(tx)
+	getxattr := func(name string) ([]byte, error) { return c.view().Whole().Getxattr(fs.RootIno.In(fs.Trash), name) }
+	if all := must.Get(fs.ReadDeleters(0, fs.FirstCookie+2, getxattr)); all["one"].UID != alice || all["plain"].UID != bob {
+		t.Errorf("the deleters are %+v", all)
+	}
+}
+
+func TestTrash_NeedsItsLevel(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelTrash - 1})
+	if code := c.send(&command.TendTrash{}).Err; code != fs.CodeNotSupported {
+		t.Errorf("got %v", fs.FromCode(code))
+	}
+}
+
+func TestTrash_SortsTheOlderVersionOfItsFirstName(t *testing.T) {
+	c := withTrash(t)
+	for ino := range fs.Ino(2) {
+		c.file(10+ino, "f")
+		c.ok(&fs.Unlink{Parent: 1, Name: "f"})
+	}
+	if l := must.Get(c.view().Whole().ReaddirSorted(fs.RootIno.In(fs.Trash), "", 9)); !l.Sorted || len(l.Entries) != 2 {
+		t.Errorf("the sorted listing is %+v", l)
+	}
+}
+
+func TestPruneTree_DeletesAtTheTimeOfTheRemoval(t *testing.T) {
+	c := withTrash(t)
+	c.make(fs.TypeRegular, 4, 10, "f")
+	c.ok(&fs.RemoveTree{Parent: 1, Name: "plain", Time: 900})
+	c.do(&command.PruneTree{Top: 4, Names: []fs.Name{{Dir: 4, Name: "f"}}})
+	if ctime := c.attr(10).Ctime; ctime != 900 {
+		t.Errorf("the ctime is %d, want 900", ctime)
+	}
+}
+
+func TestTrash_APurgeLeavesTheFileInTheLastSnapshotThatHasIt(t *testing.T) {
+	c := withTrash(t)
+	c.file(10, "f")
+	c.ok(put(10, 0, 5))
+	c.do(&command.CreateSnapshot{Name: "before"})
+	c.ok(&fs.Unlink{Parent: 1, Name: "f"})
+	c.reapAll(10)
+	c.do(&command.CreateSnapshot{Name: "after"})
+	c.purgeOldest(false)
+	if l := must.Get(c.view().Whole().Layout(fs.Ino(10).In(1), 0, 5)); len(l.Extents) != 1 {
+		t.Errorf("the snapshot has the extents %v", l.Extents)
+	}
+}
+
+func TestOrphans_AreFoundAtAnyDepthAndNotCompactedInTheTrash(t *testing.T) {
+	c := withTrash(t)
+	c.make(fs.TypeDir, 4, 10, "d")
+	c.make(fs.TypeRegular, 10, 11, "f")
+	c.ok(put(11, 0, 5), &fs.Unlink{Parent: 10, Name: "f"}, &fs.Rmdir{Parent: 4, Name: "d"}, &fs.Rmdir{Parent: 1, Name: "plain"})
+	if got := must.Get(c.view().WithOrphansBelow([]fs.Ino{4}, 9)); !slices.Equal(got, []fs.Ino{4, 10, 11}) {
+		t.Errorf("the orphans are %v", got)
+	}
+	c.reapAll(11)
+	if got := must.Get(c.view().MappedExtents(0, 0, 9)); len(got) > 0 {
+		t.Errorf("the compactor gets %+v", got)
+	}
 }

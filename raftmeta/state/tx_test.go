@@ -264,3 +264,11 @@ func TestCheckOperation_FailsTheTransactionIfTheVersionChanged(t *testing.T) {
 	c.refused(fs.CodeConflict, &fs.Check{Ino: 2, Version: v})
 	c.refused(fs.CodeConflict, &fs.Check{Ino: 99, Version: v})
 }
+
+func TestAbort_OfAReadOnlySessionStoresNoResult(t *testing.T) {
+	c := newCluster(t)
+	s := c.do(&command.OpenSession{Mount: fs.Mount{ReadOnly: true}}).Session
+	if code := c.send(&command.Abort{Tx: fs.TxID{Session: s.ID, Seq: 1}, Epoch: s.Epoch}).Err; code != fs.CodeReadOnly {
+		t.Errorf("got %v", fs.FromCode(code))
+	}
+}

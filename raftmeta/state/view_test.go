@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 func TestView_Errors(t *testing.T) {
@@ -195,4 +196,19 @@ func lastOf[T any](list []T, number func(T) uint64) uint64 {
 		return 0
 	}
 	return number(list[len(list)-1])
+}
+
+func TestView_ReaddirSortedPutsADirectoryWhereItsFilesWouldBe(t *testing.T) {
+	c := newCluster(t)
+	c.dir(2, "a")
+	c.file(3, "a.txt")
+	for from, want := range map[string][]string{"": {"a.txt", "a"}, "a/": {"a"}, "a/b": nil} {
+		var got []string
+		for _, e := range must.Get(c.view().Whole().ReaddirSorted(1, from, 9)).Entries {
+			got = append(got, e.Name)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("from %q on, the names are %q, want %q", from, got, want)
+		}
+	}
 }
