@@ -166,12 +166,13 @@ func (in *Inspector) expectedHere(ctx context.Context, id fs.BlobID) (*catalog.B
 	return r, at, err
 }
 
-// giveUpMissing is giveUpReplica for a missing copy on a full node. Afterwards the node lacks nothing.
-// Nor does it if the blob has been deleted, and its metadata does not show that yet.
+// giveUpMissing is giveUpReplica for a missing copy on a full node. After a success, the copy counts as
+// neither missing nor lost.
 func (in *Inspector) giveUpMissing(ctx context.Context, info *fs.BlobInfo) error {
-	if err := in.giveUpReplica(ctx, info); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := in.giveUpReplica(ctx, info); err != nil {
 		return errors.Join(fs.ErrNoSpace, err)
 	}
+	in.again.Store(true) // the leader keeps the last replica listed, and does not say so
 	in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelWarn), "this node has no space for a copy that it lacks, "+
 		"and leaves it to another node", "blob", info.ID.String())
 	return nil
@@ -196,7 +197,8 @@ func (in *Inspector) giveUpReplica(ctx context.Context, info *fs.BlobInfo) error
 		}
 	}
 	return in.Step("heal.disown", func() error {
-		if err := in.Meta.GiveUpReplicas(ctx, []fs.BlobID{info.ID}); err != nil {
+		err := in.Meta.GiveUpReplicas(ctx, []fs.BlobID{info.ID})
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a deleted blob needs no replica
 			return fmt.Errorf("remove this node from the blob's replicas: %w", err)
 		}
 		return nil
