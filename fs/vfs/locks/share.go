@@ -49,17 +49,23 @@ func (m *Manager) hasSharedAll(n *writeback.Inode, o *locktable.Owner, l *fs.Loc
 	return !(isWriteLock && m.othersNeedStores(n.Ino(), openElsewhere)) && n.IsFlushedForOthers()
 }
 
-// othersNeedStores reports whether the kernel may have stores to mappings of a file that other
+// othersNeedStores reports whether this mount may have stores to mappings of a file that other
 // mounts must see after an unlock. openElsewhere says that another mount has the file open.
 func (m *Manager) othersNeedStores(ino fs.Ino, openElsewhere bool) bool {
-	return m.cfg.Mappings.HasTwins(ino) || openElsewhere && m.cfg.Mappings.Has(ino)
+	return m.cfg.Mappings.HasTwins(ino) || openElsewhere && m.mayHaveStores(ino)
+}
+
+// mayHaveStores reports whether stores to mappings of a file may be in the kernel, or wait for a
+// flush. A failed attempt to share them leaves them unflushed, but has dropped the kernel's pages.
+func (m *Manager) mayHaveStores(ino fs.Ino) bool {
+	return m.cfg.Mappings.Has(ino) || m.cfg.Writer.MayHaveUnflushedStores(ino)
 }
 
 // shareStores is called before the leader can let another mount lock a file that was delegated to
 // this one. Until now, unlocking has left in the kernel what was stored in mappings of the file.
 // After an error the call may be repeated. Lost data is no error here, as in shareWritten.
 func (m *Manager) shareStores(ctx context.Context, ino fs.Ino) error {
-	if !m.cfg.Mappings.Has(ino) && !m.cfg.Writer.MayHaveUnflushedStores(ino) { // an earlier attempt drops the pages
+	if !m.mayHaveStores(ino) {
 		return nil
 	}
 	if err := m.cfg.Writer.FlushMappings(ctx, ino); err != nil && fs.MayRetry(err) {
