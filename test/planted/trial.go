@@ -21,7 +21,10 @@ import (
 
 var searchTime = flag.Duration("time", 2*time.Minute, "how long a trial searches for one fault, on one processor")
 
-// readFaults reads the file of a blind trial; see test/sim/DESIGN.md, "Blind trials".
+// readFaults reads the file of a blind trial, which test/sim/DESIGN.md describes. Each edit replaces
+// code by bad:
+//
+//	[{"what": "...", "edits": [{"file": "...", "code": "...", "bad": "..."}]}]
 func readFaults(path string) (faults []fault, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
