@@ -116,7 +116,7 @@ func TestFailedDisk_KeepsItsReplicasUntilReplaceAfter(t *testing.T) {
 		expect("after the return", true, 0)
 		failDisk(n)
 		time.Sleep(time.Minute)
-		expect("after the time", false, 0)
+		expect("after the time", false, 1)
 	})
 }
 

@@ -46,6 +46,8 @@ func (in *Inspector) healOrRecord(ctx context.Context, id fs.BlobID, fault error
 		// Old metadata lists copies that have moved away since. Their absence is no sign of a bad disk.
 		in.Damage.Remove(id)
 		in.again.Store(true)
+		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelInfo), "fetched a missing copy of a blob, which may have moved "+
+			"to another node, because this node's metadata is old", "blob", id.String())
 	case err == nil:
 		in.Damage.Remove(id)
 		in.countHeal(fault)
@@ -119,7 +121,7 @@ func (in *Inspector) heal(ctx context.Context, id fs.BlobID, fault error) (bool,
 	// last one that is listed.
 	dispensable := errors.Is(fault, fs.ErrNotExist) && (len(r.Replicas) > 1 || r.Stripe != nil)
 	if u, err := in.Store.Usage(ctx); err == nil && u.ReadOnly && dispensable {
-		return false, in.giveUpMissing(ctx, &r.BlobInfo)
+		return false, errors.Join(fs.ErrNoSpace, in.giveUpReplica(ctx, &r.BlobInfo))
 	}
 	b, err := in.ReadToHeal(ctx, r, fault)
 	if err != nil {
@@ -166,18 +168,6 @@ func (in *Inspector) expectedHere(ctx context.Context, id fs.BlobID) (*catalog.B
 	return r, at, err
 }
 
-// giveUpMissing is giveUpReplica for a missing copy on a full node. After a success, the copy counts as
-// neither missing nor lost.
-func (in *Inspector) giveUpMissing(ctx context.Context, info *fs.BlobInfo) error {
-	if err := in.giveUpReplica(ctx, info); err != nil {
-		return errors.Join(fs.ErrNoSpace, err)
-	}
-	in.again.Store(true) // the leader keeps the last replica listed, and does not say so
-	in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelWarn), "this node has no space for a copy that it lacks, "+
-		"and leaves it to another node", "blob", info.ID.String())
-	return nil
-}
-
 var errAwaitsDisk = errors.New("the node waits for a failed disk")
 
 // giveUpReplica asks the leader to remove this node from the blob's replicas, so that repair makes
@@ -197,8 +187,7 @@ func (in *Inspector) giveUpReplica(ctx context.Context, info *fs.BlobInfo) error
 		}
 	}
 	return in.Step("heal.disown", func() error {
-		err := in.Meta.GiveUpReplicas(ctx, []fs.BlobID{info.ID})
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a deleted blob needs no replica
+		if err := in.Meta.GiveUpReplicas(ctx, []fs.BlobID{info.ID}); err != nil {
 			return fmt.Errorf("remove this node from the blob's replicas: %w", err)
 		}
 		return nil
