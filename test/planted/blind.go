@@ -7,7 +7,7 @@ var blindFaults = []fault{
 			"slices.ContainsFunc(i.holders, func(h *holder) bool { return h.session != s })",
 			"i.holders[0].session != s"},
 	}},
-	{"a release flushes the stores before the kernel has written them back", inVFS("TestMapping_IsFlushedBeforeAnother"), []edit{
+	{"a release flushes the stores before the kernel has written them back", test{"./fs/vfs/cache", "FlushesTheStores"}, []edit{
 		{"fs/vfs/cache/release.go",
 			"\t\trl.kernel.dropWithPages(ended, rl.beginDrop(ended))\n\t\trl.endDrop(ended)\n" +
 				"\t\tfor _, k := range ended {\n\t\t\trl.hooks.FlushStores(k.ino)\n\t\t}\n",

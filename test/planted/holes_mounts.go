@@ -31,7 +31,7 @@ var mountFaults = []fault{
 	{"locks: a downgrade wakes no reader", fixedSeeds, []edit{
 		{"fs/lock/call.go", "t.editRanges(h, e)\n\tt.serve(l.Ino)", "t.editRanges(h, e)"},
 	}},
-	{"locks: a request for a read lock downgrades at once", fixedSeeds, []edit{
+	{"locks: a request for a read lock downgrades at once", inVFS("TestLock_WithoutAnAnswerOverAHeldRange"), []edit{
 		{"fs/vfs/locks/lock.go", "fs.LockRange && m.client.Nodes.Downgrades()", "fs.LockRange && false"},
 	}},
 	{"locks: a mount relies on a lock that has left its subtree", storedPlan("locked-file-leaves-the-subtree"), []edit{
