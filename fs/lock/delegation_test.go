@@ -26,6 +26,14 @@ func TestLateKeepalive_KeepsTheLockOfACallThatHasOvertakenAnother(t *testing.T) 
 	}
 }
 
+func TestLateKeepalive_LeavesADelegationOfALaterCall(t *testing.T) {
+	table := NewTable()
+	table.Do(1, 0, &fs.LockCall{Seq: 2, Action: fs.LockTry, Delegable: true, Lock: write(5, 1, 0, 9)})
+	if table.Reclaim(1, 0, fs.LockReclaim{Seq: 1}); table.Delegation(5) == nil {
+		t.Error("a list from before the call has ended its delegation")
+	}
+}
+
 func TestDelegation_IsReturnedByATestButNotWithTheListOfAnother(t *testing.T) {
 	for returns, want := range map[uint64]fs.Lock{1: write(1, 1, 20, 29), 9: write(1, 1, 0, 9)} {
 		s := newScript(t)

@@ -154,6 +154,8 @@ func TestBoundSession_MapsItsOwnBlobsOnly(t *testing.T) {
 	s, _ := c.bind(fs.Mount{Subtree: "/in"})
 	c.as(s, func() {
 		c.refused(fs.CodeAccess, &fs.Write{Ino: 10, Extents: []fs.Extent{{Len: 10, Blob: secret.ID}}})
+		mixed := []fs.Extent{{Len: 1, Data: []byte("x")}, {Off: 1, Len: 10, Blob: secret.ID}}
+		c.refused(fs.CodeAccess, &fs.Write{Ino: 10, Extents: mixed})
 		c.store(10, 0, c.info(10))
 	})
 }
