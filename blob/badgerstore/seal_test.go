@@ -65,7 +65,7 @@ func TestSeal_AddsAFileAtomicallyAndKeepsTheZerosAfterTheDamage(t *testing.T) {
 	}
 }
 
-// Badger would truncate the file at the damage.
+// If Open went on, Badger would truncate the value log at the damaged record and lose the blobs after it.
 func TestOpen_FailsIfADamagedLogCannotBeSealed(t *testing.T) {
 	cfg := testConfig(t, t.TempDir())
 	s := openStore(t, cfg)

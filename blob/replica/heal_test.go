@@ -136,6 +136,9 @@ func TestFailedDisk_KeepsAReplicaThatNoOtherNodeHasIntact(t *testing.T) {
 		if !slices.Contains(w.replicas(id), "b") {
 			t.Errorf("the replicas are %v", w.replicas(id))
 		}
+		if c := n.keeper.Counts(); c.Missing != 1 || c.Damaged != 1 {
+			t.Errorf("no copy of the blob can be read, but the counts are %+v", c)
+		}
 	})
 }
 

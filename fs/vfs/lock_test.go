@@ -712,7 +712,7 @@ func TestUnlock_ReportsThatTheLeaderHasTooManyRanges(t *testing.T) {
 	})
 }
 
-// pageKeeper is a kernel that fails to drop pages, and to write them back, some times.
+// pageKeeper is a fake kernel. For a set number of calls, it neither writes back nor drops its pages.
 type pageKeeper struct {
 	*mapper
 	failures atomic.Int32

@@ -224,7 +224,7 @@ func TestCertificateBeyondALimit_LosesOnlyItsLargestSessions(t *testing.T) {
 	}
 }
 
-// lateViews is a Log whose reads return some states in turn.
+// lateViews is a fake Log. Each read returns the next state of a prepared list.
 type lateViews struct {
 	Log
 	views []*staleLog

@@ -286,7 +286,7 @@ func TestRevisedScan_LowersNoBlobWhosePolicyReturnsAtAnyStep(t *testing.T) {
 	}
 }
 
-// The ids of blobs are ordered by their sessions first.
+// Blob ids sort by session and then by counter, so the scan must go on past the first session.
 func TestPolicyScan_ReachesTheBlobsOfSeveralSessions(t *testing.T) {
 	c := withPolicies(t)
 	c.make(fs.TypeRegular, 3, 10, "f")

@@ -339,7 +339,7 @@ func TestRepliesToTwoCommits_LeaveTheLeadersRecordsInAnyOrder(t *testing.T) {
 		"a move and a rename":       {moveF(), rename("g", "f")},
 		"a rename and a move":       {rename("g", "f"), moveF()},
 	} {
-		// The digits are the replies, and r reads all records again.
+		// Each string is an order of events: a digit delivers that reply, and r rereads all records.
 		for _, order := range []string{"01", "10", "r01", "1r0", "0r1"} {
 			s := newScene(t)
 			s.run(&command.RaiseLevel{Level: state.NewestLevel})
