@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 // killing returns all changes of a file's data, made by a caller that may not keep the set-id bits.
@@ -116,6 +117,18 @@ func TestPrivilegedWrite_KeepsBitsThatWereSetAfterAnUnprivilegedOne(t *testing.T
 			if a := other.attr(h.Ino()); a.Mode != 0o4755 {
 				t.Errorf("%s: mode %o after a privileged write", name, a.Mode)
 			}
+		}
+	})
+}
+
+func TestSetattrOfTimes_TakesSetIDBitsFromAFileWithUnflushedData(t *testing.T) {
+	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
+		h := m.stored("f", nil)
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o4755})
+		must.Get(h.Write(ctxT(t), []byte("x"), 0))
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMtime, Mtime: 5, KillPriv: true})
+		if mode := other.attr(h.Ino()).Mode; mode != 0o755 {
+			t.Errorf("the mode is %o", mode)
 		}
 	})
 }

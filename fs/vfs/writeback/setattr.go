@@ -75,7 +75,7 @@ func (n *Inode) setattrInMemory(ctx context.Context, s fs.Setattr, held bool) (a
 		n.fetchExtents(ctx, s.Size)
 		defer w.startClosed()
 		return n.truncateInJournal(ctx, s)
-	case s.Set&fs.SetSize != 0:
+	case s.Set&fs.SetSize != 0, s.KillPriv && s.Set&^times == 0: // a pending change keeps KillPriv only in its mode
 		return fs.Attr{}, false, nil
 	case held && (onlyTimes(&s) || w.mayJournal() && !w.cache.MayHaveXattrs(s.Ino) && n.reserveForChown(ctx, &s)):
 		// An inode with extended attributes may have an ACL, which chmod changes, too.
