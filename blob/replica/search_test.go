@@ -112,3 +112,19 @@ func TestUnreadableBlob_IsSoughtAgainIfASourceMayBeBack(t *testing.T) {
 		})
 	}
 }
+
+func TestSearch_FindsACopyThatWasHealedAfterItsRead(t *testing.T) {
+	withLostBlob(t, func(t *testing.T, w *world, env *task.Env, info *fs.BlobInfo) {
+		a := w.nodes["a"].disk
+		must.Get(a.Stage(t.Context(), repairLabel, blobOf(info.ID)))
+		a.Damage(info.ID, 3)
+		w.nodes["d"].onDisk("get", func() error {
+			must.Succeed(t, a.Delete(t.Context(), []fs.BlobID{info.ID}))
+			must.Get(a.Stage(t.Context(), repairLabel, blobOf(info.ID)))
+			return nil
+		})
+		if _, err := env.ReadWhole(t.Context(), "repair.read", info, false, ""); err != nil || env.Unreadable.Has(info.ID) {
+			t.Errorf("the search has given up the blob: %v", err)
+		}
+	})
+}

@@ -25,7 +25,7 @@ var storageHoles = []fault{
 	{"a coded blob that was just healed counts as unreadable",
 		test{"./blob/replica", "TestSearch_FindsACodedBlob"}, []edit{
 			{"blob/replica/internal/task/search.go",
-				"inStripe && s.rotten && !s.unsure", "false"},
+				"s.rotten && !s.unsure", "false"},
 		}},
 	{"a search ignores unlisted copies of the stripe's other blobs",
 		test{"./blob/replica", "TestSearch_ComputesABlobFromAnUnlisted"}, []edit{

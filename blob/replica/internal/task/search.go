@@ -71,12 +71,13 @@ func (s *search) run(ctx context.Context, info *fs.BlobInfo, inStripe bool) (*bl
 			return b, nil
 		}
 	}
-	if inStripe && s.rotten && !s.unsure { // a failed read makes its node heal the copy, which may be done by now
+	if s.rotten && !s.unsure { // a failed read makes its node heal the copy, which may be done by now
 		again := s.newSearch()
 		again.onlyWorking = s.onlyWorking
 		if r, err := again.readRange(ctx, info, inStripe, 0, info.Length); err == nil {
 			return &blob.Blob{ID: info.ID, Data: r.Data, Sums: r.Sums}, nil
 		}
+		s.unsure = again.unsure
 	}
 	if !s.unsure && ctx.Err() == nil && s.isCurrent(ctx, info) {
 		if s.Unreadable.Add(info.ID, epoch); s.isAway {
