@@ -102,6 +102,7 @@ func TestLostBlob_IsCountedInSilenceUntilItIsDeleted(t *testing.T) {
 				b.disk.Damage(id, 3)
 				w.nodes["c"].disk.Damage(id, 3)
 				act(w, id)
+				w.catchUp()
 				wantSilence(t, w, serve(t, w))
 				wantDamaged(t, a.keeper, 1)
 				wantDamaged(t, b.keeper, 1)

@@ -59,6 +59,7 @@ func everyStep(t *testing.T, from metadataAt, fault func(step string) error) {
 	_ = w.nodes["d"].disk.Commit(ctx, []fs.BlobID{stray.id})
 	for range 2 {
 		for _, id := range w.ids {
+			w.catchUp() // a node heals no missing copy by old metadata
 			_ = w.nodes[id].keeper.inspectAndScrub(ctx)
 		}
 		w.nodes["a"].keeper.collector.Round(ctx)

@@ -50,20 +50,64 @@ func TestDamagedCopy_StaysListedWhileTheMetadataIsOld(t *testing.T) {
 	}
 }
 
-func TestCopyThatHasMovedAway_DoesNotCountAsHealedWhileTheMetadataIsOld(t *testing.T) {
-	w := newWorld(t, "a", "b", "c")
-	defer w.close()
-	id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"]
-	w.settle()
-	before := w.end()
-	w.decide(&command.SetReplicas{Blob: id, Remove: []fs.NodeID{"b"}})
-	must.Succeed(t, n.disk.Delete(t.Context(), []fs.BlobID{id}))
-	n.restart()
-	n.apply(before)
-	must.Succeed(t, n.keeper.inspectOnce(t.Context()))
-	if healed := n.keeper.env.Counters.Healed.Load(); healed != 0 || !n.intact(id) {
-		t.Errorf("%d copies count as healed; the node has a copy: %v", healed, n.intact(id))
+// withGap runs a test for each way in which a node notices that it lacks a copy.
+func withGap(t *testing.T, test func(t *testing.T, w *world, n *node, id fs.BlobID, notice func())) {
+	for _, by := range []string{"inspection", "reader"} {
+		t.Run(by, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, "a", "b", "c")
+				defer w.close()
+				id, n := written(w, w.newWriter(), 1, w.ids...)[0].id, w.nodes["b"]
+				w.settle()
+				must.Succeed(t, n.keeper.inspectOnce(t.Context()))
+				must.Succeed(t, n.disk.Delete(t.Context(), []fs.BlobID{id}))
+				n.keeper.inspector.CatchUpMax = time.Second
+				go n.keeper.inspector.CheckSuspects(t.Context())
+				test(t, w, n, id, func() {
+					if by == "reader" {
+						n.keeper.Suspect(id)
+					} else {
+						go n.keeper.inspectOnce(t.Context())
+					}
+					synctest.Wait()
+				})
+			})
+		})
 	}
+}
+
+func TestCopyThatHasMovedAway_IsNeitherHealedNorReportedByOldMetadata(t *testing.T) {
+	withGap(t, func(t *testing.T, w *world, n *node, id fs.BlobID, notice func()) {
+		w.decide(&command.SetReplicas{Blob: id, Remove: []fs.NodeID{n.id}})
+		notice()
+		n.apply(w.end())
+		time.Sleep(time.Minute)
+		if c := n.keeper.Counts(); c.Healed+c.Missing+c.Damaged != 0 || c.Whole == 0 || n.intact(id) {
+			t.Errorf("%+v; the node has a copy: %v", c, n.intact(id))
+		}
+	})
+}
+
+func TestMissingCopy_IsInDoubtWithoutCurrentMetadataAndIsCountedLater(t *testing.T) {
+	withGap(t, func(t *testing.T, _ *world, n *node, id fs.BlobID, notice func()) {
+		current := n.keeper.env.Catalog
+		for _, old := range []catalog.Catalog{withoutLeader{current}, behindTheLog{current}} {
+			n.keeper.env.Catalog = old
+			n.keeper.env.Counters.Whole.Store(1)
+			notice()
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			if c := n.keeper.Counts(); c.Healed+c.Missing+c.Damaged+c.Whole != 0 {
+				t.Errorf("with %T: %+v", old, c)
+			}
+		}
+		n.keeper.env.Catalog = current
+		notice()
+		time.Sleep(time.Minute)
+		if c := n.keeper.Counts(); c.Healed != 1 || !n.intact(id) {
+			t.Errorf("%+v; the node has a copy: %v", c, n.intact(id))
+		}
+	})
 }
 
 func TestUnreadableBlob_ConfirmsNoReplica(t *testing.T) {
@@ -259,10 +303,11 @@ func (c *limitedLookups) Blob(ctx context.Context, id fs.BlobID) (*catalog.Blob,
 	return c.Catalog.Blob(ctx, id)
 }
 
+// The inspection makes one lookup before those of the heal.
 func TestMissingCopy_StaysListedAndIsReportedIfItsHealFails(t *testing.T) {
 	for name, act := range map[string]func(*node, fs.BlobID){
-		"the first lookup fails":  func(n *node, _ fs.BlobID) { n.keeper.env.Catalog = &limitedLookups{n.keeper.env.Catalog, 0} },
-		"the second lookup fails": func(n *node, _ fs.BlobID) { n.keeper.env.Catalog = &limitedLookups{n.keeper.env.Catalog, 1} },
+		"the first lookup fails":  func(n *node, _ fs.BlobID) { n.keeper.env.Catalog = &limitedLookups{n.keeper.env.Catalog, 1} },
+		"the second lookup fails": func(n *node, _ fs.BlobID) { n.keeper.env.Catalog = &limitedLookups{n.keeper.env.Catalog, 2} },
 		"the disk fails":          func(n *node, _ fs.BlobID) { n.failOnDisk("stage", errLost) },
 		"another task has given up the blob": func(n *node, id fs.BlobID) {
 			n.keeper.env.Unreadable.Add(id, n.keeper.env.Unreadable.Refresh())

@@ -268,12 +268,10 @@ func TestInspect_RaisesNoAlarmForBlobsThatWereDeletedSince(t *testing.T) {
 	}
 	n.restart()
 	n.apply(before) // it rebuilds its state from the log
-	for _, missing := range []uint64{1, 0} {
-		if err := n.keeper.inspectOnce(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if c := n.keeper.Counts(); c.Lost != 0 || c.Missing != missing {
-			t.Errorf("counts %+v, want %d missing and none lost", c, missing)
+	for _, isCurrent := range []bool{false, true} {
+		err := n.keeper.inspectOnce(t.Context())
+		if c := n.keeper.Counts(); c.Lost != 0 || c.Missing != 0 || (c.Whole != 0) != isCurrent || (err == nil) != isCurrent {
+			t.Errorf("the metadata is current: %t; counts %+v, %v", isCurrent, c, err)
 		}
 		n.apply(w.end())
 	}

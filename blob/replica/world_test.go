@@ -122,7 +122,7 @@ func (n *node) restart() {
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	n.keeper.settler.Delay = 0
+	n.keeper.settler.Delay, n.keeper.inspector.CatchUpMax = 0, 0
 	n.keeper.env.Grace, n.keeper.env.ReplaceAfter = 0, 0
 	n.keeper.env.Code = func(*state.BlobRecord) stripe.Code { return n.w.code }
 	n.keeper.env.CodeAfter, n.keeper.env.LeadEvery, n.keeper.env.CodeBytesMin = 0, 0, 1

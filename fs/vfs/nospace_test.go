@@ -166,3 +166,24 @@ func TestFullCluster_DropsOnlyTheDeletedFileOfAFlush(t *testing.T) {
 		m.other.open("f", rw).mustBe(t, m.data)
 	})
 }
+
+func TestFsync_IsNotFailedByARefusalThatWasInFlightWhenItBegan(t *testing.T) {
+	runInFakeTime(t, "stage", func(t *testing.T) {
+		m, refused := newCrampedMount(t, Config{Hard: true}), make(chan struct{})
+		m.refuse("stage", fs.CodeNoSpace)
+		mustBeErr(t, m.f.Fsync(ctxT(t), false), fs.ErrNoSpace)
+		var isFreed atomic.Bool
+		m.sw.hook("stage", func() error {
+			if isFreed.Swap(true) {
+				return nil
+			}
+			time.Sleep(time.Millisecond)
+			close(refused)
+			time.Sleep(time.Millisecond)
+			return fs.ErrNoSpace
+		})
+		m.refuse("stage", fs.CodeOK)
+		<-refused
+		must.Succeed(t, m.f.Fsync(ctxT(t), false))
+	})
+}

@@ -125,7 +125,7 @@ var rareFaults = []fault{
 	}},
 	{"a call gets ENOSPC for a refusal before it began", inVFS("TestFsync_GetsAnotherAttempt"), []edit{
 		{"fs/vfs/writeback/nospace.go", "full := c.judgeRefusal(ctx)",
-			"full := c.judgeRefusal(ctx); refusedAt = time.Now()"},
+			"full := c.judgeRefusal(ctx); sentAt = time.Now()"},
 	}},
 	{"an append leaves a hole if the end is lost while it waits", inVFS("TestAppend_LeavesNoHole"), []edit{
 		{"fs/vfs/writeback/write.go", "wr.appends && off > n.mergedAttr().Size", "false"},
@@ -224,6 +224,6 @@ var rareFaults = []fault{
 			{"raftmeta/leader/internal/trash/gate.go", "!slices.Equal(dirs, *settled)", "false"},
 		}},
 	{"a copy that only old metadata lists counts as healed", test{"./blob/replica", "TestCopyThatHasMovedAway"}, []edit{
-		{"blob/replica/internal/reconcile/heal.go", "case err == nil && errors.Is(fault, fs.ErrNotExist) &&", "case false &&"},
+		{"blob/replica/internal/reconcile/current.go", "at.Index >= committed", "at.Index > 0"},
 	}},
 }

@@ -3,6 +3,7 @@ package writeback
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"dfs/blob"
 	"dfs/fs"
@@ -45,6 +46,7 @@ type attempt struct {
 	toCompact []fs.Ino // see fs.LeaseCall.Compact
 
 	id     fs.TxID
+	sentAt time.Time             // when the last try began
 	tries  int                   // to stage the blob
 	staged []fs.BlobInfo         // the blob, with the nodes that have voted for it
 	commit *client.PendingCommit // nil until the transaction is first sent to the leader

@@ -87,20 +87,19 @@ func (c *committer) judgeRefusal(ctx context.Context) (full bool) {
 }
 
 // awaitSpace waits until a flush that was refused for lack of space should try again. It returns
-// false if the flush must give up instead.
-func (c *committer) awaitSpace(ctx context.Context, fl *flush, refusal error) (again bool) {
+// false if the flush must give up instead. A call that began after sentAt gets another try.
+func (c *committer) awaitSpace(ctx context.Context, fl *flush, sentAt time.Time, refusal error) (again bool) {
 	if c.cfg.IsGateway {
 		return false
 	}
 	c.noteRetry(fl, refusal)
 	fl.lackedSpace = true
-	refusedAt := time.Now() // a call that begins while the leader is asked gets another attempt
 	full := c.judgeRefusal(ctx)
 	if full && (fl.urgentCalls.Load() > 0 || slices.ContainsFunc(fl.parts, (*part).isDeleted) || c.journal.hasRemovalBehind(fl)) {
 		return false
 	}
 	if full {
-		fl.foundFullAt.Store(&refusedAt)
+		fl.foundFullAt.Store(&sentAt)
 		c.budget.Give(0) // wakes the writers that wait for memory
 	}
 	_ = fl.spacePause.SleepOr(ctx, fl.wake) // if ctx has ended, the next attempt fails

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/retry"
@@ -81,6 +82,7 @@ func (c *committer) commitFlush(ctx context.Context, fl *flush) (err error) {
 		if a == nil {
 			a = c.begin(fl)
 		}
+		a.sentAt = time.Now()
 		o := c.send(ctx, fl, a)
 		if o.needs(ctx, fl, sameID) && c.prepareRetry(ctx, fl, a, o, &wait) {
 			continue
@@ -112,7 +114,7 @@ func (c *committer) prepareRetry(ctx context.Context, fl *flush, a *attempt, o o
 	case code == fs.CodeTooManyExtents:
 		return o.result.Failed >= a.applied && fl.divide(a) // the journal's operations stay together
 	case code == fs.CodeNoSpace && o.phase != deciding: // a transaction that may be in the log never gives up
-		return c.awaitSpace(ctx, fl, o.err)
+		return c.awaitSpace(ctx, fl, a.sentAt, o.err)
 	case code == fs.CodeNoXattr && o.phase == refusedTx:
 		// Another client has removed the capabilities first. The leader will not add their removal
 		// to the next attempt.

@@ -17,9 +17,19 @@ import (
 )
 
 // verifyAndHeal reads this node's copy of a blob whole, and heals it if it is missing or damaged. It
-// returns false if the copy is known to stay so.
+// returns false if the copy stays so.
 func (in *Inspector) verifyAndHeal(ctx context.Context, info *fs.BlobInfo) bool {
 	_, err := blob.Verify(ctx, in.Store, info)
+	if errors.Is(err, fs.ErrNotExist) && !in.Damage.Has(info.ID) {
+		switch listed, err := in.isListedNow(ctx, info.ID); {
+		case err != nil:
+			in.Request() // the node's copies are in doubt until an inspection can tell
+			return false
+		case !listed:
+			return true
+		}
+		_, err = blob.Verify(ctx, in.Store, info) // a repair may have brought the copy back
+	}
 	switch {
 	case err == nil:
 		in.Damage.Remove(info.ID)
@@ -42,25 +52,19 @@ func (in *Inspector) healOrRecord(ctx context.Context, id fs.BlobID, fault error
 	switch {
 	case err == nil && !healed:
 		// The metadata may be old, so only an inspection removes the copy from the list.
-	case err == nil && errors.Is(fault, fs.ErrNotExist) && in.mayBeDeleted(ctx, id):
-		// Old metadata lists copies that have moved away since. Their absence is no sign of a bad disk.
-		in.Damage.Remove(id)
-		in.again.Store(true)
-		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelInfo), "fetched a missing copy of a blob, which may have moved "+
-			"to another node, because this node's metadata is old", "blob", id.String())
 	case err == nil:
 		in.Damage.Remove(id)
 		in.countHeal(fault)
 		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelWarn), "replaced this node's missing or damaged copy of a blob",
 			"blob", id.String(), "fault", fault, "replaced so far", in.Counters.Healed.Load())
 	case ctx.Err() != nil:
-	case errors.Is(fault, fs.ErrNotExist) && in.mayBeDeleted(ctx, id):
-		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelInfo), "a blob is missing, but it may have been deleted, "+
-			"because this node's metadata is old; the next inspection tells", "blob", id.String(), "err", err)
 	case errors.Is(err, errAwaitsDisk):
 		in.Damage.Await(id) // so the copy counts again only after it has been verified
 		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelInfo), "a copy of a blob may be on a failed disk, "+
 			"and no other disk of this node has space; the node waits for the disk", "blob", id.String())
+	case errors.Is(fault, fs.ErrNotExist) && in.isUnlistedNow(ctx, id):
+		in.Log.Log(ctx, levelWithin(in.healsLogged, slog.LevelInfo), "this node does not replace a missing copy of a blob, "+
+			"because the blob was deleted or left to another node", "blob", id.String(), "err", err)
 	default:
 		in.Damage.Add(id)
 		if in.unhealed.Load() == nil || !in.isBeyondRepair(id) {
@@ -100,14 +104,6 @@ func levelWithin(limit *rate.Limiter, level slog.Level) slog.Level {
 		return level
 	}
 	return slog.LevelDebug
-}
-
-// mayBeDeleted reports whether the blob is not needed here any more, or the metadata is too old to
-// tell. A node that replays the log meets blobs that were deleted long ago.
-func (in *Inspector) mayBeDeleted(ctx context.Context, id fs.BlobID) bool {
-	committed := in.settler.learnCommitted(ctx)
-	info, at, err := in.expectedHere(ctx, id)
-	return err == nil && (info == nil || committed == 0 || at.Index < committed)
 }
 
 // heal reads a blob from another replica, or computes it, and stages it here. It returns false if

@@ -36,6 +36,8 @@ const (
 // Inspector compares the local store with the metadata, and heals missing and damaged copies.
 type Inspector struct {
 	*task.Env
+	CatchUpMax time.Duration // limits each wait for current metadata
+
 	settler   *Settler
 	labels    catalog.Labels // for healed copies
 	requested chan struct{}
@@ -46,7 +48,7 @@ type Inspector struct {
 	unhealed atomic.Pointer[fs.BlobID]
 
 	mu     sync.Mutex // held while Counters.Whole changes
-	losses uint64     // calls of Request; an inspection that one has overtaken proves nothing
+	losses uint64     // calls of doubt; an inspection that one has overtaken proves nothing
 
 	rechecks                    *rate.Limiter // of suspects that are in the damage list
 	healsLogged, failuresLogged *rate.Limiter
@@ -54,7 +56,7 @@ type Inspector struct {
 
 func NewInspector(s *Settler) *Inspector {
 	return &Inspector{Env: s.Env, settler: s, requested: make(chan struct{}, 1), suspects: make(chan fs.BlobID, suspectsMax),
-		rechecks: rate.NewLimiter(1, 8), healsLogged: newLogLimit(), failuresLogged: newLogLimit()}
+		rechecks: rate.NewLimiter(1, 8), healsLogged: newLogLimit(), failuresLogged: newLogLimit(), CatchUpMax: catchUpMax}
 }
 
 // Run inspects soon after the start, and then, if the metadata has changed, at intervals that
@@ -143,11 +145,16 @@ func (in *Inspector) Inspect(ctx context.Context) (p catalog.Pass, err error) {
 // Request says that the store may have lost blobs, so that earlier inspections no longer count. It makes
 // Run inspect at once, and then as often as after a start. It never blocks.
 func (in *Inspector) Request() {
+	in.doubt()
+	in.wake()
+}
+
+// doubt voids the inspections that have begun so far.
+func (in *Inspector) doubt() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.losses++
 	in.Counters.Whole.Store(0)
-	in.wake()
 }
 
 // wake is Request if nothing was lost, so that the last inspection still counts.
@@ -159,22 +166,20 @@ func (in *Inspector) inspectExpected(ctx context.Context, losses uint64) (examin
 	missing, began := uint64(0), uint64(0)
 	unneeded := in.Damage.Snapshot()
 	for page := (&catalog.Page{}); !page.End; {
-		page, err = in.Catalog.Expected(ctx, in.Node, page.Last)
-		if err != nil {
-			return examined, fmt.Errorf("read the list of blobs: %w", err)
+		var held heldCopies
+		if page, held, err = in.comparablePage(ctx, page.Last); err != nil {
+			return examined, err
 		}
 		examined += page.Examined
 		began = cmp.Or(began, page.At.Index)
 		for i := range page.Blobs {
 			unneeded.Remove(page.Blobs[i].ID)
 		}
-		if len(page.Blobs) > 0 {
-			left, err := in.inspectPage(ctx, page.Blobs)
-			if err != nil {
-				return examined, err
-			}
-			missing += left
+		left, err := in.inspectPage(ctx, page.Blobs, held)
+		if err != nil {
+			return examined, err
 		}
+		missing += left
 	}
 	in.removeUnneeded(ctx, unneeded, began)
 	in.mu.Lock()
@@ -185,13 +190,43 @@ func (in *Inspector) inspectExpected(ctx context.Context, losses uint64) (examin
 	return examined, nil
 }
 
+// heldCopies are the copies that the store has in a range of ids.
+type heldCopies map[fs.BlobID]blob.Entry
+
+// comparablePage is readPage. If the store lacks a blob, it reads both again from current metadata. If
+// there is none, the node's copies are in doubt.
+func (in *Inspector) comparablePage(ctx context.Context, after fs.BlobID) (*catalog.Page, heldCopies, error) {
+	page, held, err := in.readPage(ctx, after)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, b := range page.Blobs {
+		if _, exists := held[b.ID]; exists || in.Damage.Has(b.ID) {
+			continue
+		}
+		if _, err := in.isListedNow(ctx, b.ID); err != nil {
+			in.doubt()
+			return nil, nil, fmt.Errorf("find out whether this node should have blob %s: %w", b.ID, err)
+		}
+		return in.readPage(ctx, after)
+	}
+	return page, held, nil
+}
+
+// readPage returns the next blobs that this node should have, and what the store has in their range.
+func (in *Inspector) readPage(ctx context.Context, after fs.BlobID) (page *catalog.Page, held heldCopies, err error) {
+	if page, err = in.Catalog.Expected(ctx, in.Node, after); err != nil {
+		return nil, nil, fmt.Errorf("read the list of blobs: %w", err)
+	}
+	if n := len(page.Blobs); n > 0 {
+		held, err = in.listRange(ctx, page.Blobs[0].ID, page.Blobs[n-1].ID)
+	}
+	return page, held, err
+}
+
 // inspectPage checks that the store has the given blobs, which are sorted by id. It heals those that
 // are missing or in the damage list, and returns how many it could not heal. It reads no others.
-func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo) (left uint64, err error) {
-	held, err := in.listRange(ctx, mine[0].ID, mine[len(mine)-1].ID)
-	if err != nil {
-		return 0, err
-	}
+func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, held heldCopies) (left uint64, err error) {
 	found := slices.DeleteFunc(slices.Clone(mine), func(b fs.BlobInfo) bool {
 		return held[b.ID].Length == b.Length && held[b.ID].Sum == b.Sum && !in.Damage.Has(b.ID)
 	})
@@ -228,8 +263,8 @@ func (in *Inspector) inspectCopy(ctx context.Context, info *fs.BlobInfo, exists 
 	return in.healOrRecord(ctx, info.ID, fs.ErrNotExist)
 }
 
-func (in *Inspector) listRange(ctx context.Context, from, to fs.BlobID) (map[fs.BlobID]blob.Entry, error) {
-	held := map[fs.BlobID]blob.Entry{}
+func (in *Inspector) listRange(ctx context.Context, from, to fs.BlobID) (heldCopies, error) {
+	held := heldCopies{}
 	for after := blob.JustBelow(from); ; {
 		page, err := in.Store.List(ctx, after, listPage)
 		if err != nil {
