@@ -36,6 +36,7 @@ type node struct {
 	NodeConfig
 	log       *slog.Logger
 	running   busy
+	walks     groupWalks
 	signalled sync.Map // process ids with mount points, of processes that awaitEnd has told to end
 }
 
@@ -95,6 +96,7 @@ func (n *node) NodeUnstageVolume(ctx context.Context, r *csi.NodeUnstageVolumeRe
 		return nil, err
 	}
 	defer end()
+	n.walks.stop(r.GetStagingTargetPath())
 	n.removeOldLogs() // first, so that this volume's log stays
 	if err := unmount(r.GetStagingTargetPath()); err != nil {
 		return nil, err
@@ -131,7 +133,7 @@ func (n *node) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRe
 	// Only for a new pod: two with different groups would otherwise take turns every minute.
 	_, published, err := fusefs.MountedAt(r.GetTargetPath())
 	if err == nil && !published && !readOnly && gid >= 0 {
-		err = giveToGroup(ctx, r.GetStagingTargetPath(), gid)
+		err = n.walks.give(ctx, r.GetStagingTargetPath(), gid)
 	}
 	if err != nil {
 		return nil, err

@@ -54,6 +54,7 @@ func Serve(ctx context.Context, ln net.Listener, cfg Config) error {
 			_ = group.Close() // nothing was written to it
 		}
 		n := &node{NodeConfig: *cfg.Node, log: cfg.Logger}
+		defer n.walks.close()
 		csi.RegisterNodeServer(server, n)
 		if n.Upgrade != nil {
 			ctx, cancel := context.WithCancel(ctx)
