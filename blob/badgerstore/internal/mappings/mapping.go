@@ -118,9 +118,12 @@ const folioMax = 2 << 20
 // cacheInLargeFolios makes the kernel use its largest folios where they lie entirely within n bytes of
 // a file. They cost much less to map and to write back than their single pages. The advice goes to a
 // mapping of its own, because it would split Badger's. Errors only cost that gain.
+//
+// The advice asks for huge pages, which have folioMax bytes only if a page has 4 KiB. With pages of
+// 16 KiB they have 32 MiB, and each later append there would write all of that to the disk.
 func cacheInLargeFolios(path string, off, n int) {
 	from, to := (off+folioMax-1)/folioMax*folioMax, (off+n)/folioMax*folioMax
-	if from >= to {
+	if from >= to || os.Getpagesize() != 4<<10 {
 		return
 	}
 	f, err := os.Open(path)
