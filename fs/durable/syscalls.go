@@ -15,7 +15,7 @@ func DiskSpace(dir string) (total, free uint64, err error) {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, 0, fmt.Errorf("statfs %s: %w", dir, err)
 	}
-	return st.Blocks * uint64(st.Bsize), st.Bavail * uint64(st.Bsize), nil
+	return st.Blocks * uint64(st.Frsize), st.Bavail * uint64(st.Frsize), nil // Bsize is only the best size for I/O
 }
 
 // Uninterrupted repeats a system call that a signal of the Go runtime has interrupted, as on FUSE and SMB.

@@ -46,7 +46,7 @@ func examineMachine(dir string) (*machine, error) {
 			return nil, fmt.Errorf("data directory %s: %w", dir, err)
 		}
 		m.DataDir, m.DataType = dir, filesystemName(int64(disk.Type))
-		m.FreeBytes, m.Total = disk.Bavail*uint64(disk.Bsize), disk.Blocks*uint64(disk.Bsize)
+		m.FreeBytes, m.Total = disk.Bavail*uint64(disk.Frsize), disk.Blocks*uint64(disk.Frsize)
 	}
 	var err error
 	if m.Mounts, err = localMounts(); err != nil {

@@ -181,5 +181,5 @@ func freeBytes(root *os.Root) uint64 {
 	if unix.Fstatfs(int(dir.Fd()), &stat) != nil {
 		return 0
 	}
-	return stat.Bavail * uint64(stat.Bsize)
+	return stat.Bavail * uint64(stat.Frsize)
 }
