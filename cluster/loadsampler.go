@@ -1,18 +1,12 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/shirou/gopsutil/v4/cpu"
-	"github.com/shirou/gopsutil/v4/disk"
-	"github.com/shirou/gopsutil/v4/mem"
 
 	"dfs/cluster/internal/endpoint"
 	"dfs/fs"
@@ -105,30 +99,4 @@ func (s *Sampler) sample(ctx context.Context) {
 		s.log.Warn("cannot measure this machine's load", "err", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	s.failed = err != nil
-}
-
-func systemGauges() gauges {
-	return gauges{
-		cpu: func(ctx context.Context) (float64, error) {
-			all, err := cpu.PercentWithContext(ctx, 0, false)
-			if err != nil || len(all) == 0 {
-				return 0, fmt.Errorf("cpu: %w", cmp.Or[error](err, fs.ErrUnavailable))
-			}
-			return all[0] / 100, nil
-		},
-		memory: func(ctx context.Context) (float64, error) {
-			m, err := mem.VirtualMemoryWithContext(ctx)
-			if err != nil {
-				return 0, fmt.Errorf("memory: %w", err)
-			}
-			return m.UsedPercent / 100, nil
-		},
-		disk: func(ctx context.Context, dir string) (uint64, uint64, error) {
-			u, err := disk.UsageWithContext(ctx, dir)
-			if err != nil {
-				return 0, 0, fmt.Errorf("disk of %s: %w", dir, err)
-			}
-			return u.Total, u.Free, nil
-		},
-	}
 }

@@ -14,7 +14,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/pkg/xattr"
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/dfs/internal/admintest"
@@ -70,12 +69,13 @@ func TestCp_KeepsAllButTheContentOfAnExistingFile(t *testing.T) {
 			must.Succeed(t, os.Chown(name, 1000, 1001))
 		}
 	}
-	must.Succeed(t, errors.Join(os.Link("linked", "other"), xattr.Set("acl", aclKey, []byte(acl)),
-		xattr.Set(".", "system.posix_acl_default", []byte(acl))))
+	must.Succeed(t, errors.Join(os.Link("linked", "other"), unix.Setxattr("acl", aclKey, []byte(acl), 0),
+		unix.Setxattr(".", "system.posix_acl_default", []byte(acl), 0)))
 	rights := func(name string) string {
 		s := statOf(t, name)
-		acl, _ := xattr.Get(name, aclKey) // most have none
-		return fmt.Sprintf("%d:%d %o %x", s.Uid, s.Gid, s.Mode, acl)
+		acl := make([]byte, xattrBytesMax)
+		n, _ := unix.Getxattr(name, aclKey, acl) // most have none
+		return fmt.Sprintf("%d:%d %o %x", s.Uid, s.Gid, s.Mode, acl[:max(n, 0)])
 	}
 	for _, name := range names {
 		before := rights(name)

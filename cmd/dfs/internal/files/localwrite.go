@@ -7,9 +7,9 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 
-	"github.com/pkg/xattr"
 	"golang.org/x/sys/unix"
 
 	"dfs/fs"
@@ -95,24 +95,28 @@ func newDraft(dir string, perm os.FileMode) (d *draft, err error) {
 	return d, errors.Unwrap(err) // the user does not know the name temp
 }
 
+// xattrBytesMax is the limit of Linux for a value, and for the list of names.
+const xattrBytesMax = 64 << 10
+
 // imitate gives the draft the owner, the permissions and the extended attributes of a file. As after
 // a write, set-id bits and capabilities are gone.
 func (d *draft) imitate(name string, stat *syscall.Stat_t) error {
 	if err := d.file.Chown(int(stat.Uid), int(stat.Gid)); err != nil {
 		return err
 	}
-	err := xattr.FRemove(d.file, fs.XattrACLAccess) // inherited from the directory
+	fd, buf := int(d.file.Fd()), make([]byte, xattrBytesMax)
+	err := unix.Fremovexattr(fd, fs.XattrACLAccess) // inherited from the directory
 	if err != nil && !errors.Is(err, unix.ENODATA) && !errors.Is(err, unix.ENOTSUP) {
 		return err
 	}
-	keys, err := xattr.List(name)
+	n, err := unix.Listxattr(name, buf)
 	if err != nil && !errors.Is(err, unix.ENOTSUP) {
 		return err
 	}
-	for _, key := range keys {
-		value, err := xattr.Get(name, key)
+	for key := range strings.FieldsFuncSeq(string(buf[:max(n, 0)]), func(r rune) bool { return r == 0 }) {
+		n, err := unix.Getxattr(name, key, buf)
 		if err == nil && key != fs.CapabilityXattr {
-			err = xattr.FSet(d.file, key, value)
+			err = unix.Fsetxattr(fd, key, buf[:n], 0)
 		}
 		if err != nil {
 			return err

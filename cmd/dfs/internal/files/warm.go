@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"github.com/dustin/go-humanize"
-	"github.com/shirou/gopsutil/v4/mem"
+	"github.com/prometheus/procfs"
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
@@ -106,12 +106,28 @@ func cacheOf(name string) (mountCache, error) {
 	case size > 0:
 		return mountCache{onDisk: true, capacity: size, name: "the disk cache", advice: "mount with a larger --cache-size"}, nil
 	}
-	memory, err := mem.VirtualMemory()
+	available, err := availableMemory()
 	if err != nil {
 		return mountCache{}, err
 	}
-	return mountCache{capacity: memory.Available, name: "free memory", advice: "mount the whole filesystem with --cache-dir",
+	return mountCache{capacity: available, name: "free memory", advice: "mount the whole filesystem with --cache-dir",
 		caveat: ". This mount uses no disk cache (--cache-dir), so the data stays only until other programs need the memory"}, nil
+}
+
+// availableMemory returns how many bytes the kernel could give to its cache.
+func availableMemory() (uint64, error) {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return 0, err
+	}
+	m, err := proc.Meminfo()
+	if err != nil {
+		return 0, err
+	}
+	if m.MemAvailableBytes == nil {
+		return 0, errors.New("/proc/meminfo does not say how much memory is available")
+	}
+	return *m.MemAvailableBytes, nil
 }
 
 // warmPlan is what there is to load.
