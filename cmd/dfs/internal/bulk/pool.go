@@ -143,6 +143,9 @@ func (w *poolWriter) writeFirst(ctx context.Context) error {
 	}
 	for _, s := range f.spans {
 		if f.err == nil {
+			if err := w.FS.Gate().PassOwn(ctx, 1, 0, s.to-s.from); err != nil {
+				return err
+			}
 			if err := WriteAt(ctx, w.file, f.data[s.from:s.to], s.poolOff); err != nil {
 				return err
 			}

@@ -68,6 +68,9 @@ func RemoveEntries(dir fs.Ino, entries []WorkEntry, at fs.Time) (ops []fs.Op) {
 // Commit makes operations durable if a work directory still has the Version of guard, and updates
 // guard from the result of the last one. With Version 0, the operations create it.
 func Commit(ctx context.Context, f *vfs.FS, guard *vfs.Guard, ops []fs.Op) error {
+	if err := f.Gate().PassOwn(ctx, uint64(len(ops)), 0, 0); err != nil {
+		return err
+	}
 	var guards vfs.Guards
 	if guard.Version != 0 {
 		guards = vfs.Guards{*guard}

@@ -80,7 +80,13 @@ func (r *round) fillPool(ctx context.Context, from Source, c *changes) error {
 	if err := r.work.prepare(ctx, r.state.Next, c.plan.Sum); err != nil {
 		return err
 	}
-	read := func(ctx context.Context, b *fs.BlobInfo) ([]byte, error) { return from.read(ctx, b, 0, b.Length) }
+	rate := bulk.NewRate(r.Rate)
+	read := func(ctx context.Context, b *fs.BlobInfo) ([]byte, error) {
+		if err := rate.Wait(ctx, b.Length, nil); err != nil {
+			return nil, err
+		}
+		return from.read(ctx, b, 0, b.Length)
+	}
 	pool := &bulk.Pool{Plan: c.plan, FS: r.work.fs, Ino: r.work.pool, Written: r.work.PoolBytes, Blob: c.blob,
 		ReadBlob: read, Checkpoint: r.work.notePool, Progress: r.Progress, Gaps: gaps}
 	return pool.Fill(ctx)

@@ -32,6 +32,7 @@ type Process struct {
 	Every    time.Duration // see fs.Mirror; a round may raise it; 0: as before
 	Keep     int           // how many moments stay as snapshots
 	Temp     string        // local directory for the list of changes; empty: the system's
+	Rate     uint64        // bytes of file data that it copies in a second; 0: no limit
 	Logger   *slog.Logger
 	Progress func(doneBytes, allBytes uint64)
 

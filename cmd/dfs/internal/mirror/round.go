@@ -60,8 +60,8 @@ func (r *round) follow(ctx context.Context, from Source) error {
 	case errors.Is(err, ErrEmptySource), errors.Is(err, ErrDamaged), isDamage(err) && slices.Max(append(all, 0)) > m.Next:
 		return errors.Join(err, r.drop(ctx, from))
 	case isDamage(err) || errors.Is(err, fs.ErrNoSpace):
-		return fmt.Errorf("%w; to give up the moment %s, remove its snapshot or backup in the source",
-			err, backup.NameAt(m.Next.Std()))
+		return fmt.Errorf("%w; check the mirror's free space, and that the source is readable; only if neither helps, "+
+			"give up the moment %s: remove its snapshot, or move its backup's metadata away", err, backup.NameAt(m.Next.Std()))
 	case err != nil:
 		return err
 	}

@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -73,6 +74,7 @@ func followCommand(a *admin.Options) *cobra.Command {
 	cmd.Flags().StringVar(&f.path, "path", "/", "the directory of the source that becomes the mirror's root")
 	cmd.Flags().DurationVar(&f.every, "every", mirror.DefaultInterval, "time between two rounds; for backups, their interval")
 	cmd.Flags().IntVar(&f.keep, "keep", 4, "how many moments to keep as snapshots, in both clusters")
+	cmd.Flags().Var(&f.rate, "rate", rateHelp)
 	cmd.Flags().BoolVar(&f.once, "once", false, "bring the mirror up to date, and exit")
 	cmd.Flags().String("key-file", "", keyFileHelp)
 	f.source.register(cmd)
@@ -88,10 +90,13 @@ func promoteCommand(a *admin.Options) *cobra.Command {
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withCluster(cmd, a, state.LevelMirrors, func(c *mirror.Cluster) error {
+				p := newProcess(cmd, "")
 				if m, err := c.Mirror(cmd.Context()); err == nil && m.Role == fs.MirrorPromoted {
+					if renamed, err := p.Uncover(cmd.Context(), c); renamed || err != nil {
+						return err
+					}
 					return output.Printf(cmd.OutOrStdout(), "the cluster was promoted earlier; nothing was changed\n")
 				}
-				p := newProcess(cmd, "")
 				moment, err := p.Promote(cmd.Context(), c)
 				if err != nil {
 					return err
@@ -105,7 +110,9 @@ func promoteCommand(a *admin.Options) *cobra.Command {
 				if moment == 0 {
 					files = "and keeps its present files"
 				}
-				return output.Printf(cmd.OutOrStdout(), "the cluster was promoted %s; mount it again to write\n", files)
+				printed := output.Printf(cmd.OutOrStdout(), "the cluster was promoted %s; mount it again to write\n", files)
+				_, err = p.Uncover(cmd.Context(), c)
+				return errors.Join(err, printed)
 			})
 		},
 	}

@@ -32,6 +32,7 @@ type follower struct {
 	every   time.Duration
 	keep    int
 	once    bool
+	rate    config.Bytes
 
 	process *mirror.Process
 	printed fs.Time // the last moment that was reported
@@ -52,6 +53,7 @@ func (f *follower) run(cmd *cobra.Command, source string) error {
 	}
 	f.process = newProcess(cmd, f.source.temp)
 	f.process.Path, f.process.Every, f.process.Keep = path.Join("/", strings.TrimPrefix(f.path, remote.Prefix)), f.every, f.keep
+	f.process.Rate = uint64(f.rate)
 	if !f.once {
 		defer f.options.KeepRenewed(cmd.Context())()
 		if other != nil && other.TLS != f.options.TLS {
@@ -85,6 +87,9 @@ func (f *follower) repeat(cmd *cobra.Command, source string) error {
 		case errors.Is(err, mirror.ErrDamaged):
 			delay = delayMin
 			f.process.Logger.Error("The mirror lacks data", "err", err)
+		case errors.Is(err, mirror.ErrCovered):
+			delay = delayMin
+			f.process.Logger.Warn("The mirror hides a name", "err", err)
 		default:
 			if !errors.Is(err, mirror.ErrEmptySource) { // for that one, each attempt makes a snapshot
 				wait, delay = delay, min(2*delay, delayMax)
@@ -108,11 +113,15 @@ func (f *follower) catchUp(cmd *cobra.Command, source string) error {
 			if err == nil && r.Resumed {
 				r, err = f.round(cmd, to, from)
 			}
-			if err != nil || len(r.Damaged) == 0 {
+			if err != nil {
 				return err
 			}
+			if len(r.Damaged) == 0 {
+				return to.CheckCovered(ctx)
+			}
 			logDamage(f.process.Logger, r.Damaged)
-			return fmt.Errorf("%w; all others were copied; replace or remove the damaged ones there", mirror.ErrDamaged)
+			return fmt.Errorf("%w; all others were copied; check the source's nodes and disks first, "+
+				"and replace or remove there only the files that stay damaged", mirror.ErrDamaged)
 		})
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/dfs/backup"
 	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/bulk"
 	"dfs/cmd/dfs/internal/mirror"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/config"
@@ -110,7 +111,8 @@ func withCluster(cmd *cobra.Command, a *admin.Options, level uint64, fn func(*mi
 					level, a.Addr, s.Level, fs.ErrNotSupported)
 			}
 			status := func(ctx context.Context) (*fs.Status, error) { return admin.LeaderStatus(ctx, client) }
-			return fn(&mirror.Cluster{ID: c.Cluster, Level: s.Level, Admin: client, Data: c, Status: status, Mount: mountAs})
+			data := countedClient{c, bulk.NewRate(0)}
+			return fn(&mirror.Cluster{ID: c.Cluster, Level: s.Level, Admin: client, Data: data, Status: status, Mount: mountAs})
 		})
 	})
 }
