@@ -44,6 +44,7 @@ func TestColdUpgrade_KeepsDataAndInterfaces(t *testing.T) {
 			c.checkBackup(m)
 		}
 		if encrypts {
+			c.continueHistory(m)
 			c.continueBackup(m, `"$WORK/backup"`)
 			c.continueBackup(m, encryptedBackup)
 		}
@@ -58,6 +59,14 @@ func (c *cluster) checkBackup(m *harness.Mount) {
 	must.Succeed(c.t, fresh.Dfs(fresh.Addrs(), "restore", filepath.Join(c.work, "backup")).Failure())
 	c.same("the restored files", fresh.Mount().Sh(stepTime, describe), c.files)
 	c.sh(m, harness.Program(c.t, "dfs"), `$DFS backup "$WORK/backup"; $DFS backup verify "$WORK/backup"`)
+}
+
+// continueHistory gives the release's backup the names of ten months. A backup without rules deletes none.
+func (c *cluster) continueHistory(m *harness.Mount) {
+	c.t.Helper()
+	c.sh(m, harness.Program(c.t, "dfs"), `cd "$WORK/backup/metadata"; first=$(ls | sed -n 1p)
+		for month in $(seq -w 10); do cp $first 2020-$month-01T00-00-00.000Z; done
+		$DFS backup "$WORK/backup"; test $(ls 2020-* | wc -l) = 10`)
 }
 
 const encryptedBackup = `"$WORK/encrypted" --key-file "$WORK/key"`

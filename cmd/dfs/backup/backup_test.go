@@ -314,8 +314,8 @@ func TestIncompleteBackup_DeletesNoOlderOnes(t *testing.T) {
 		w.remove(w.fs.Root(), "old")
 		w.write(w.fs.Root(), "lost", 0o644, 0, append(make([]byte, 100_000), 1))
 		incomplete := create(t, d, &source{w, func(*fs.BlobInfo) error { return fs.ErrNotExist }}, 1)
-		if all, want := must.Get(d.Backups(t.Context())), []Backup{{complete.Name, false},
-			{incomplete.Name, true}}; !slices.Equal(all, want) {
+		if all, want := must.Get(d.Backups(t.Context())), []Backup{{Name: complete.Name},
+			{Name: incomplete.Name, Incomplete: true}}; !slices.Equal(all, want) {
 			t.Errorf("the backups are %v, want %v", all, want)
 		}
 		old := newWorld(t)

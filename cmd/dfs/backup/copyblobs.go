@@ -76,7 +76,7 @@ func (c *creation) copyMissing(ctx context.Context, share uint64) error {
 		switch {
 		case !ok:
 			copies.Go(func() error { return c.copy(ctx, info) })
-		case c.RenewAfter > 0 && time.Since(o.modified) > c.RenewAfter:
+		case c.RenewAfter > 0 && max(o.age, time.Since(o.modified)) > c.RenewAfter:
 			copies.Go(func() error { return c.renew(ctx, info) })
 		case c.beginCheck(name, share) || o.size != int64(info.Length):
 			copies.Go(func() error { return c.check(ctx, info, o) })

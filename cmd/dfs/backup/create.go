@@ -61,6 +61,13 @@ type Result struct {
 	Deleted      []string // older backups
 	DeletedBlobs uint64
 	Postponed    error // as in Pruned
+	// Retention is what the backups were kept by. Unruled counts those that stay whatever it says, because
+	// the place has no rules yet, and an earlier version has kept them.
+	Retention Retention
+	Unruled   int
+
+	Made        string // as in Backup
+	DateInDoubt error  // why a clock seems to be wrong, or nil
 
 	// Lifetime is the age at which a rule of the storage deletes blobs; 0 if none is known.
 	Lifetime time.Duration
@@ -73,8 +80,11 @@ type CreateConfig struct {
 	Cluster string // id of the cluster
 	From    Source
 	Keep    int // how many backups are left; older ones are deleted
-	// Retention keeps further backups.
+	// Retention keeps further backups. The place stores it and Keep. If both are zero, the stored rules
+	// apply. Without any, the last seven of the backups that were made without rules stay.
 	Retention Retention
+	// ClusterAhead is the cluster's clock minus this machine's.
+	ClusterAhead time.Duration
 	// With Snapshots the backup is made from a snapshot, which stays until the next one. It may be nil.
 	Snapshots Snapshots
 	// Sessions gets the marks by which a mirror notices that the cluster has gone back in time. It may be nil.
@@ -115,6 +125,13 @@ func (r *Repository) Create(ctx context.Context, cfg CreateConfig) (result *Resu
 	if c.earlier, err = r.Backups(ctx); err != nil {
 		return nil, err
 	}
+	if c.rules, err = r.readRules(ctx); err != nil {
+		return nil, err
+	}
+	c.rules = c.rules.forRun(cfg.retention(), c.earlier)
+	if c.result.Retention = c.rules.retention(); !c.rules.unreadable {
+		c.result.Unruled = len(c.earlier) - len(c.rules.governed(c.earlier))
+	}
 	if c.checks, err = r.readChecks(ctx); err != nil {
 		return nil, err
 	}
@@ -140,6 +157,8 @@ type creation struct {
 	CreateConfig
 	r       *Repository
 	earlier []Backup // as listed at the beginning
+	rules   rules    // for the earlier backups
+	next    Backup   // the new one
 	checked bool     // a round has checked its whole share
 	dump    *os.File // the newest dump; the file has no name
 	size    int64    // of the dump
@@ -218,9 +237,12 @@ func isLost(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is
 
 // writeDump replaces the dump, and names the backup after the time at which the new one began.
 func (c *creation) writeDump(ctx context.Context) (err error) {
-	if c.result.Name, err = c.r.nextName(ctx); err != nil {
+	all, err := c.r.Backups(ctx)
+	if err != nil {
 		return err
 	}
+	c.next = nextBackup(all, time.Now(), c.ClusterAhead)
+	c.result.Name, c.result.Made, c.result.DateInDoubt = c.next.Name, c.next.Made, c.doubtDate()
 	whole, err := scratch.File(c.r.temp)
 	if err != nil {
 		return err
@@ -266,7 +288,7 @@ func (c *creation) eachBlob(fn func(info *fs.BlobInfo) error) error {
 
 // finish verifies the dump, and stores it when everything that it needs is stored for good. That
 // includes the mark of an incomplete backup, the names of damaged blobs, and new copies of the
-// shared objects.
+// shared objects and the rules.
 func (c *creation) finish(ctx context.Context) (err error) {
 	if _, err := storage.VerifyDump(c.readDump()); err != nil {
 		return err
@@ -280,7 +302,15 @@ func (c *creation) finish(ctx context.Context) (err error) {
 	if c.result.DoubtfulKeys, err = c.r.renewKeys(ctx); err != nil {
 		return err
 	}
+	if err := c.r.writeRules(ctx, c.rules.with(c.next)); err != nil {
+		return err
+	}
 	name := path.Join(dumpsDir, c.result.Name)
+	if c.next.Made != "" {
+		if err := putText(ctx, c.r, name+madeInfix+c.next.Made, "the backup's name is not its time\n"); err != nil {
+			return err
+		}
+	}
 	if n := len(c.result.Missing); n > 0 {
 		text := fmt.Sprintf("%d blobs could not be read from the cluster\n", n)
 		if err := putText(ctx, c.r, name+incompleteSuffix, text); err != nil {

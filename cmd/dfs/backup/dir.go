@@ -118,7 +118,7 @@ func (d dir) list(_ context.Context, below string) iter.Seq2[object, error] {
 			if err != nil {
 				return err
 			}
-			if !yield(object{filepath.ToSlash(name), info.Size(), info.ModTime()}, nil) {
+			if !yield(object{name: filepath.ToSlash(name), size: info.Size(), modified: info.ModTime()}, nil) {
 				return iofs.SkipAll
 			}
 			return nil

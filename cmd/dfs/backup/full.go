@@ -22,17 +22,18 @@ func (c *creation) storeOrMakeSpace(ctx context.Context) error {
 	if !errors.Is(err, errFull) || lacksData { // an older backup may have what the cluster has lost
 		return err
 	}
-	p := &pruning{r: c.r, keep: c.retention(), pending: c.readDump}
+	p := c.newPruning(c.rules)
+	p.pending = c.readDump
 	failed := p.withoutNewBackup(ctx, c.earlier)
 	c.result.Deleted, c.result.DeletedBlobs = p.Deleted, p.DeletedBlobs
 	if failed != nil || len(p.Deleted) == 0 && p.DeletedBlobs == 0 {
 		err = errors.Join(err, failed, p.Postponed)
 	} else {
-		c.earlier = slices.DeleteFunc(c.earlier, func(b Backup) bool { return slices.Contains(p.Deleted, b.Name) })
+		c.earlier = without(c.earlier, p.Deleted)
 		err = c.store(ctx)
 	}
 	if err != nil && len(p.Deleted) > 0 {
-		err = fmt.Errorf("deleted the backups %v because of %v, but: %w", p.Deleted, p.keep, err)
+		err = fmt.Errorf("deleted the backups %v because of %v, but: %w", p.Deleted, c.result.Retention, err)
 	}
 	return err
 }
@@ -74,8 +75,7 @@ func (r *Repository) requireIdle(ctx context.Context, known []Backup) error {
 	if err != nil {
 		return err
 	}
-	isNew := func(b Backup) bool { return !slices.Contains(known, b) }
-	if slices.ContainsFunc(unreleased(locks), mayBeAlive) || slices.ContainsFunc(all, isNew) {
+	if slices.ContainsFunc(unreleased(locks), mayBeAlive) || len(without(all, namesOf(known))) > 0 {
 		return fmt.Errorf("%s is used by a dfs backup; if that has died, try again in %v: %w",
 			r, lockDeadAfter+clockSkewMax, fs.ErrBusy)
 	}

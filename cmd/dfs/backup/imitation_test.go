@@ -71,6 +71,7 @@ func (m *imitation) Do(r *http.Request) (*http.Response, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	w := httptest.NewRecorder()
+	w.Header().Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	key, query := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/bucket"), "/"), r.URL.Query()
 	o, exists := m.objects[key]
 	switch code, sum := m.rule(r, key, w.Header()), md5.Sum(body); {

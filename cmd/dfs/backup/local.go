@@ -32,6 +32,9 @@ func (r *Repository) RestoreLocal(ctx context.Context, cfg RestoreConfig, dir st
 	if err := r.requireKey(ctx); err != nil {
 		return nil, err
 	}
+	if _, err := r.choose(ctx, cfg.Name); err != nil { // before any advice about the destination
+		return nil, err
+	}
 	to, err := restore.FindLocalTarget(cfg.Path, dir)
 	if err != nil {
 		return nil, err

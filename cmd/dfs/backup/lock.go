@@ -21,7 +21,7 @@ const (
 	lockLostAfter  = 2 * time.Minute  // without a renewal, the owner stops
 	lockDeadAfter  = 5 * time.Minute  // without a renewal, others ignore the lock
 
-	clockSkewMax = 15 * time.Minute // S3 refuses the requests of a machine whose clock is further off
+	clockSkewMax = 15 * time.Minute // between two clocks that count as equal, as in S3
 
 	lockAttempts = 4
 
@@ -106,7 +106,7 @@ func findOtherLock(ctx context.Context, o objects, own string) error {
 		}
 		if age < lockDeadAfter && !thisProcess().outlives(l.name, age, uptime()) {
 			return fmt.Errorf("%s is used by another dfs backup; if that has died, "+
-				"try again in %v, or delete %s there: %w", o, (lockDeadAfter - age).Round(time.Second), l.name, fs.ErrBusy)
+				"try again in %v, when %s has run out: %w", o, (lockDeadAfter - age).Round(time.Second), l.name, fs.ErrBusy)
 		}
 	}
 	return unlessRefused(removeAll(ctx, o, locks))
@@ -124,9 +124,10 @@ func unreleased(locks []object) []object {
 	})
 }
 
-// mayBeAlive judges the owner of a lock or pin without knowing the storage's time.
+// mayBeAlive judges the owner of a lock or pin by the storage's clock and by this machine's. It
+// counts as dead only if both say so.
 func mayBeAlive(o object) bool {
-	ageMin := time.Since(o.modified) - clockSkewMax
+	ageMin := min(o.age, time.Since(o.modified)) - clockSkewMax
 	return ageMin < lockDeadAfter && !thisProcess().outlives(o.name, ageMin, uptime())
 }
 

@@ -14,7 +14,7 @@ import (
 
 // Errors of a storage.
 var (
-	errFull     = errors.New(`the place is full; a lower --keep, or "dfs backup prune", makes space`)
+	errFull     = errors.New(`the place is full; enlarge it, or see what "dfs backup prune --dry-run" with a lower --keep would delete`)
 	errRefused  = fmt.Errorf("%w", os.ErrPermission) // by a bucket's policy or retention
 	errDenied   = fmt.Errorf("%w", errRefused)       // by its policy
 	errArchived = errors.New("a lifecycle rule has archived the object")
@@ -76,7 +76,8 @@ type objects interface {
 type object struct {
 	name     string
 	size     int64
-	modified time.Time // by the clock of the storage
+	modified time.Time     // by the clock of the storage
+	age      time.Duration // when it was listed, by that clock; 0 if the storage does not tell its time
 }
 
 // listByAge returns the objects of a small directory, the oldest first.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -23,19 +24,21 @@ import (
 type Pruned struct {
 	Deleted      []string // backups
 	DeletedBlobs uint64
-	// Postponed is why more is left than the retention asks for, or nil. A backup is being read, or
-	// the bucket protects or archives its objects.
+	// Postponed is why more is left than the retention asks for, or nil. A backup is being read, the
+	// bucket protects or archives its objects, or the rules or the date are in doubt.
 	Postponed error
 }
 
 // Prune deletes the backups that keep does not ask for, and then all blobs that no backup needs. It
-// needs neither a cluster nor free space. The result is valid after an error, too.
+// needs neither a cluster nor free space. The result is valid after an error, too. The stored rules
+// stay as they are.
 func (r *Repository) Prune(ctx context.Context, keep Retention) (Pruned, error) {
 	all, err := r.choose(ctx, "")
 	if err != nil {
 		return Pruned{}, err
 	}
-	p := &pruning{r: r, keep: keep}
+	keep.Last = max(keep.Last, 1)
+	p := &pruning{r: r, rules: rules{Keep: keep}}
 	if err = p.withLock(ctx); errors.Is(err, errFull) {
 		p.r = r.withoutLock(all)
 		err = p.withoutNewBackup(ctx, all)
@@ -55,22 +58,33 @@ func (c *creation) prune(ctx context.Context) error {
 	if err := c.dropExpired(ctx); err != nil {
 		return err
 	}
-	all := append(slices.Clone(c.earlier), Backup{Name: c.result.Name})
+	all := append(slices.Clone(c.earlier), c.next)
 	if err := c.r.requireListed(ctx, all); err != nil {
 		return err
 	}
 	if err := c.r.verifyDump(ctx, c.result.Name); err != nil {
 		return err
 	}
-	p := &pruning{r: c.r, keep: c.retention(), Pruned: Pruned{Deleted: c.result.Deleted, DeletedBlobs: c.result.DeletedBlobs}}
+	p := c.newPruning(c.rules.with(c.next))
 	err := p.run(ctx, all, c.result.Name)
 	c.result.Deleted, c.result.DeletedBlobs, c.result.Postponed = p.Deleted, p.DeletedBlobs, p.Postponed
 	// A retention ends by itself. Without the permission, the place would grow for ever.
-	if _, old := p.keep.split(all); len(old) > 0 && errors.Is(p.Postponed, errDenied) {
+	if len(p.rules.old(all)) > 0 && errors.Is(p.Postponed, errDenied) {
 		c.result.Postponed = nil
 		return fmt.Errorf("%w; if the credentials are not meant to delete, use --keep unlimited", p.Postponed)
 	}
 	return err
+}
+
+// newPruning returns a pruning that deletes no backup if its rules, or a date that they need, are in doubt.
+func (c *creation) newPruning(k rules) *pruning {
+	p := &pruning{r: c.r, rules: k, Pruned: Pruned{Deleted: c.result.Deleted, DeletedBlobs: c.result.DeletedBlobs}}
+	if k.unreadable {
+		p.Postponed = errRulesUnreadable
+	} else if c.result.DateInDoubt != nil && k.Keep.usesCalendar() {
+		p.rules.Keep.Last, p.Postponed = Unlimited, errDateInDoubt
+	}
+	return p
 }
 
 // dropExpired removes from c.earlier the backups that a rule of the bucket has deleted meanwhile.
@@ -83,7 +97,7 @@ func (c *creation) dropExpired(ctx context.Context) error {
 		return err
 	}
 	c.earlier = slices.DeleteFunc(c.earlier, func(b Backup) bool {
-		return time.Since(b.Time()) > c.RenewAfter && !slices.Contains(left, b)
+		return time.Since(b.date()) > c.RenewAfter && !slices.Contains(left, b)
 	})
 	return nil
 }
@@ -101,7 +115,7 @@ func (r *Repository) requireListed(ctx context.Context, want []Backup) error {
 type pruning struct {
 	Pruned
 	r       *Repository
-	keep    Retention
+	rules   rules
 	pending func() *io.SectionReader // reads the dump of an unfinished backup, whose blobs stay; may be nil
 }
 
@@ -131,9 +145,9 @@ func (p *pruning) withoutNewBackup(ctx context.Context, all []Backup) error {
 			return err
 		}
 	}
-	if _, old := p.keep.split(all); len(old) > 0 {
-		p.Postponed = fmt.Errorf("no backup is whole, so all stay; see \"dfs backup verify\", "+
-			"delete those that you do not need from %s/%s, and try again", p.r, dumpsDir)
+	if len(p.rules.old(all)) > 0 {
+		p.Postponed = fmt.Errorf("no backup is whole, so all stay; check that all of %s is mounted and readable, "+
+			"and run \"dfs backup verify\"", p.r)
 	}
 	return p.run(ctx, all, allBackups)
 }
@@ -165,8 +179,7 @@ func (r *Repository) requireObjects(ctx context.Context, backup string) error {
 
 // run prunes. stays is a backup that is kept in any case, or allBackups.
 func (p *pruning) run(ctx context.Context, all []Backup, stays string) error {
-	_, old := p.keep.split(all)
-	old = slices.DeleteFunc(old, func(b Backup) bool { return stays == allBackups || stays == b.Name })
+	old := slices.DeleteFunc(p.rules.old(all), func(b Backup) bool { return stays == allBackups || stays == b.Name })
 	err := p.deleteDumps(ctx, old)
 	if err == nil || errors.Is(err, errRefused) && len(p.Deleted) > 0 { // the oldest are no longer retained
 		err = cmp.Or(p.deleteData(ctx, all), err)
@@ -198,10 +211,8 @@ func (p *pruning) deleteDumps(ctx context.Context, old []Backup) error {
 // deleteData deletes what the remaining backups do not need.
 func (p *pruning) deleteData(ctx context.Context, all []Backup) error {
 	kept := map[string]bool{}
-	for _, b := range all {
-		if !slices.Contains(p.Deleted, b.Name) {
-			kept[b.Name] = true
-		}
+	for _, b := range without(all, p.Deleted) {
+		kept[b.Name] = true
 	}
 	// The dumps must be gone for good before their marks and the first blob are.
 	if err := p.r.sync(); err != nil {
@@ -244,7 +255,7 @@ func (r *Repository) deleteLeftovers(ctx context.Context, kept map[string]bool) 
 // Interrupted calls have left the others.
 func isNeeded(name string, kept map[string]bool) bool {
 	backup := strings.TrimSuffix(strings.TrimSuffix(name, tempSuffix), incompleteSuffix)
-	if _, err := time.Parse(nameFormat, backup); err != nil {
+	if backup, _, _ = strings.Cut(backup, madeInfix); !isName(backup) {
 		return name != oldUnfinished
 	}
 	return kept[backup] && !strings.HasSuffix(name, tempSuffix)
@@ -280,16 +291,15 @@ func (p *pruning) eachUnneeded(ctx context.Context, backups map[string]bool, fn 
 		defer needed.stop()
 		lists = append(lists, needed)
 	}
-	for name := range backups {
-		f, err := r.get(ctx, path.Join(dumpsDir, name))
-		if err != nil {
-			return err
+	kept := newLookup(func(yield func(object, error) bool) {
+		for b, err := range r.neededBy(ctx, slices.Sorted(maps.Keys(backups)), r.temp) {
+			if !yield(object{name: r.blobName(b.info())}, err) {
+				return
+			}
 		}
-		defer f.Close() // errors do not matter after reading
-		needed := newLookup(r.dumpedObjects(f))
-		defer needed.stop()
-		lists = append(lists, needed)
-	}
+	})
+	defer kept.stop()
+	lists = append(lists, kept)
 	for o, err := range r.list(ctx, blobsDir) {
 		if err != nil {
 			return err

@@ -82,9 +82,12 @@ func (r *Repository) hold(ctx context.Context) (locked context.Context, unlock f
 type Backup struct {
 	Name       string
 	Incomplete bool // it lacks data that could not be read from the cluster
+	// Made is the backup's time, in the form of a name, if Name is not: names always grow, also after
+	// one with a date in the future.
+	Made string
 }
 
-// Time returns when the backup's dump began.
+// Time returns the time in the name. The backup's dump began then, unless Made is set.
 func (b *Backup) Time() time.Time {
 	t, _ := time.Parse(nameFormat, b.Name) // Backups has checked the name
 	return t
@@ -98,10 +101,12 @@ func (r *Repository) Backups(ctx context.Context) ([]Backup, error) {
 			return nil, err
 		}
 		name := strings.TrimPrefix(o.name, dumpsDir+"/")
-		if _, err := time.Parse(nameFormat, name); err == nil {
+		if isName(name) {
 			all = append(all, Backup{Name: name})
 		} else if last := len(all) - 1; last >= 0 && name == all[last].Name+incompleteSuffix {
 			all[last].Incomplete = true
+		} else if of, made, _ := strings.Cut(name, madeInfix); last >= 0 && of == all[last].Name && isName(made) {
+			all[last].Made = made
 		}
 	}
 	return all, nil
@@ -128,20 +133,9 @@ func (r *Repository) choose(ctx context.Context, name string) ([]Backup, error) 
 	return nil, fmt.Errorf("%s has no backup %q, but %v: %w", r, name, names, fs.ErrNotExist)
 }
 
-// nextName returns the name of a backup whose dump begins now. It is greater than all others, even
-// if the clock went back.
-func (r *Repository) nextName(ctx context.Context) (string, error) {
-	all, err := r.Backups(ctx)
-	if err != nil {
-		return "", err
-	}
-	now := time.Now().UTC()
-	if len(all) > 0 {
-		if next := all[len(all)-1].Time().Add(time.Millisecond); now.Before(next) {
-			now = next
-		}
-	}
-	return now.Format(nameFormat), nil
+func isName(text string) bool {
+	_, err := time.Parse(nameFormat, text)
+	return err == nil
 }
 
 // withMetadata calls fn with the metadata of a backup, which it loads into a file in temp. The

@@ -53,6 +53,9 @@ func (r *Repository) Restore(ctx context.Context, cfg RestoreConfig) (done *Rest
 	if err := r.requireKey(ctx); err != nil {
 		return nil, err
 	}
+	if _, err := r.choose(ctx, cfg.Name); err != nil { // before any advice about the destination
+		return nil, err
+	}
 	to, err := restore.FindTarget(ctx, cfg.To, cfg.Path, cfg.As)
 	if err != nil {
 		return nil, err
@@ -120,12 +123,15 @@ func (r *Repository) findFor(ctx context.Context, t destination, cfg *RestoreCon
 	if err != nil || begun == "" || begun == name {
 		return name, newer, err
 	}
-	if err = fs.ErrExist; cfg.Name == "" {
-		_, err = r.choose(ctx, begun)
+	if _, err := r.choose(ctx, begun); errors.Is(err, fs.ErrNotExist) {
+		return "", "", fmt.Errorf("%s has an unfinished restore of backup %s; check the place, and if that backup "+
+			"is gone, move the directory away: %w", t.WorkPath(), begun, err)
+	} else if err != nil {
+		return "", "", err
 	}
-	if err != nil {
-		return "", "", fmt.Errorf("a restore of backup %s is unfinished; to restore another one, remove %s first: %w",
-			begun, t.WorkPath(), err)
+	if cfg.Name != "" {
+		return "", "", fmt.Errorf("a restore of backup %s is unfinished, and goes on without --backup; to restore "+
+			"another one, check it with \"dfs backup verify\", and then remove %s: %w", begun, t.WorkPath(), fs.ErrExist)
 	}
 	cfg.Logger.Warn("Continuing an unfinished restore, although there is a newer backup", "restoring", begun, "newest", name)
 	return begun, "", nil

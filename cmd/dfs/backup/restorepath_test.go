@@ -159,3 +159,15 @@ func TestRestore_RefusesACertificateThatWouldChangeTheOwners(t *testing.T) {
 	}
 	w.wantPaths()
 }
+
+func TestRestore_ChecksThePlaceBeforeTheDestination(t *testing.T) {
+	w, d := newWorld(t), openDir(t)
+	w.replaceFile()
+	cfg := w.restoreConfig()
+	_, err := d.Restore(t.Context(), cfg)
+	requireMessage(t, err, "no finished backup")
+	create(t, d, w, 1)
+	cfg.Path, cfg.As = "/f", "/.dfs"
+	_, err = d.Restore(t.Context(), cfg)
+	requireMessage(t, err, "mounts show their status")
+}

@@ -39,6 +39,8 @@ func (k Retention) calendarRules() []keepRule {
 	}
 }
 
+func (k Retention) usesCalendar() bool { return k != Retention{Last: k.Last} }
+
 // String returns the flags of "dfs backup" that ask for k.
 func (k Retention) String() string {
 	var flags []string
@@ -55,13 +57,12 @@ func (k Retention) String() string {
 // split divides backups into those that stay and those to delete. All lists begin with the oldest.
 func (k Retention) split(all []Backup) (kept, old []Backup) {
 	complete := slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return b.Incomplete })
-	past := slices.DeleteFunc(slices.Clone(complete), func(b Backup) bool { return time.Until(b.Time()) > 0 })
+	inOrder, ahead := splitByDates(complete)
 	chosen := slices.Concat(newestOf(all, max(1, k.Last)), newestOf(complete, 1))
 	for _, r := range k.calendarRules() {
-		// After a backup with a wrong clock, all later names are in one hour of the future. Their periods
-		// are unknown, so they are counted one by one, and apart from the others.
-		chosen = slices.Concat(chosen, r.choose(past), newestOf(complete[len(past):], r.count))
-		chosen = append(chosen, r.choose(complete)...) // or the names are right, and this clock is behind
+		// Neither group displaces the other. Earlier versions did not store Made, so many backups may be
+		// dated in one hour of the future. Their periods are unknown, so they also count one by one.
+		chosen = slices.Concat(chosen, r.choose(inOrder), r.choose(ahead), newestOf(ahead, r.count))
 	}
 	stays := map[Backup]bool{}
 	for _, b := range chosen {
@@ -80,7 +81,7 @@ func (k Retention) split(all []Backup) (kept, old []Backup) {
 func (r keepRule) choose(all []Backup) []Backup {
 	var candidates []Backup
 	for i, b := range all {
-		if i == 0 || i == len(all)-1 || r.period(b.Time()) != r.period(all[i+1].Time()) {
+		if i == 0 || i == len(all)-1 || r.period(b.date()) != r.period(all[i+1].date()) {
 			candidates = append(candidates, b)
 		}
 	}

@@ -63,10 +63,10 @@ func TestRetention_GivesTheSameWhetherItIsAppliedDailyOrOnce(t *testing.T) {
 
 func TestRetention_KeepsSeveralBackupsAfterTheClockWasWrong(t *testing.T) {
 	all := backupsAt("01-01T01 01-02T01")
-	for _, ms := range []string{"0", "1", "2"} {
+	for _, ms := range []string{"0", "1", "2", "3"} {
 		all = append(all, Backup{Name: "2999-01-01T00-00-00.00" + ms + "Z"})
 	}
-	if _, old := (Retention{Daily: 2}).split(all); !slices.Equal(old, all[2:3]) {
+	if _, old := (Retention{Daily: 2}).split(all); !slices.Equal(old, all[3:4]) {
 		t.Errorf("deletes %v", old)
 	}
 }

@@ -163,7 +163,11 @@ func (b *bucket) list(ctx context.Context, below string) iter.Seq2[object, error
 				if strings.HasSuffix(name, "/") || name == "" {
 					continue // some programs make such objects to show a directory
 				}
-				if !yield(object{name, aws.ToInt64(o.Size), aws.ToTime(o.LastModified)}, nil) {
+				listed := object{name: name, size: aws.ToInt64(o.Size), modified: aws.ToTime(o.LastModified)}
+				if now, ok := awsmiddleware.GetServerTime(page.ResultMetadata); ok {
+					listed.age = now.Sub(listed.modified)
+				}
+				if !yield(listed, nil) {
 					return
 				}
 			}

@@ -28,7 +28,8 @@ func Schedule(ctx context.Context, period time.Duration, open func(context.Conte
 	create func(context.Context) error, log *slog.Logger) {
 	pause := retry.Backoff{Min: scheduleRetryMin, Max: scheduleRetryMax}
 	newest := Backup{}
-	var seen time.Time // the latest time at which the newest backup can have been made
+	var seen time.Time        // the latest time at which the newest backup can have been made
+	var tried, made time.Time // when the last call of create began, and the last one that a backup has followed
 	for ctx.Err() == nil {
 		var all []Backup
 		r, err := open(ctx)
@@ -36,16 +37,18 @@ func Schedule(ctx context.Context, period time.Duration, open func(context.Conte
 			all, err = r.Backups(ctx)
 		}
 		if n := len(all); n > 0 && all[n-1] != newest {
-			newest, seen = all[n-1], r.storedAt(ctx, all[n-1])
+			newest, seen, made = all[n-1], r.storedAt(ctx, all[n-1]), tried
 		}
 		// If the clock was wrong, the backup may seem to be from the future.
-		due := min(time.Until(newest.Time().Add(period)), time.Until(seen.Add(period)))
+		due := min(time.Until(newest.date().Add(period)), time.Until(seen.Add(period)))
+		due = max(due, period-elapsed(made)) // or from the past, if it has the date of the cluster
 		if err == nil && due > 0 {
 			pause.Reset()
 			_ = retry.Sleep(ctx, min(due, scheduleCheckEvery)) // the loop checks ctx
 			continue
 		}
 		if err == nil {
+			tried = time.Now()
 			err = create(ctx)
 		}
 		if err == nil || ctx.Err() != nil {
@@ -56,12 +59,12 @@ func Schedule(ctx context.Context, period time.Duration, open func(context.Conte
 	}
 }
 
-// storedAt returns when a backup was stored, if its name is from the future and the storage tells a time
-// that is not. Otherwise it returns the present time. After a backup with a wrong clock all later ones have
-// such names, and each restart would put off the next backup by a whole period.
+// storedAt returns when a backup was stored, if its date is from the future and the storage tells a time
+// that is not. Otherwise it returns the present time. Without that, each restart would put off
+// the next backup by a whole period.
 func (r *Repository) storedAt(ctx context.Context, b Backup) time.Time {
 	now := time.Now()
-	if !b.Time().After(now) {
+	if !b.date().After(now) {
 		return now
 	}
 	for o, err := range r.list(ctx, dumpsDir) {

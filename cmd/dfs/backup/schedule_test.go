@@ -26,7 +26,7 @@ func schedule(t *testing.T, d repository, duration time.Duration, fail func() er
 		if err := fail(); err != nil {
 			return err
 		}
-		return putText(ctx, d, path.Join(dumpsDir, must.Get(d.nextName(ctx))), "a dump")
+		return putText(ctx, d, path.Join(dumpsDir, nextBackup(must.Get(d.Backups(ctx)), time.Now(), 0).Name), "a dump")
 	}, slog.New(slog.DiscardHandler))
 	return hours
 }

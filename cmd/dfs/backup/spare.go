@@ -154,6 +154,8 @@ func (r *Repository) verifyShared(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	damaged, err := r.verifyCopies(ctx, clusterFile)
+	more, failed := r.verifyRules(ctx)
+	damaged, err = append(damaged, more...), errors.Join(err, failed)
 	for _, k := range keys {
 		more, failed := r.plain().verifyCopies(ctx, path.Join(keysDir, k.Name))
 		damaged, err = append(damaged, more...), errors.Join(err, failed)

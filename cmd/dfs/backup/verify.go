@@ -6,15 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"log/slog"
 	"maps"
-	"path"
 	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
+	"dfs/cmd/dfs/internal/scratch"
 	"dfs/fs"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
@@ -33,7 +32,7 @@ type VerifyConfig struct {
 type Verified struct {
 	Backups []VerifiedBackup // the oldest first
 	Bytes   uint64           // of the blobs that were checked
-	// DamagedCopies names lost or damaged copies of the keys and of the cluster's id.
+	// DamagedCopies names lost or damaged copies of the keys, the rules and the cluster's id.
 	DamagedCopies []string
 	// NotRecorded is why the next backup does not learn of the damaged blobs, or nil.
 	NotRecorded error
@@ -139,7 +138,10 @@ type verification struct {
 
 	mu      sync.Mutex
 	done    Verified
-	damaged map[string]bool // names of blobs
+	damaged map[string]bool // names of the first blobs
+	// allDamaged has the plain names of all damaged blobs, and is nil until there is one.
+	allDamaged *scratch.Table
+	tableErr   error // ends the use of allDamaged
 }
 
 // dropDeleted leaves out the backups that seem damaged because they were deleted meanwhile.
@@ -157,65 +159,55 @@ func (v *verification) dropDeleted(ctx context.Context) error {
 	return nil
 }
 
-// neededBlobs goes through the blobs that a backup needs, in the order of their names.
-type neededBlobs struct {
-	r    *Repository
-	of   *VerifiedBackup
-	next func() (state.BlobRecord, error, bool)
-	info fs.BlobInfo
-	name string // of info; empty at the end
-}
-
-func (n *neededBlobs) advance() error {
-	b, err, ok := n.next()
-	if n.info, n.name = b.BlobInfo, ""; ok {
-		n.name = n.r.blobName(&n.info)
+// checkBlobs checks each blob that an intact dump needs, and then counts the damaged ones of each backup.
+func (v *verification) checkBlobs(ctx context.Context) (err error) {
+	var names []string
+	for _, b := range v.done.Backups {
+		if b.Dump == nil {
+			names = append(names, b.Name)
+		}
+	}
+	reads, reading := errgroup.WithContext(ctx)
+	reads.SetLimit(copiesMax)
+	for b, failed := range v.r.neededBy(reading, names, v.Temp) {
+		if err = cmp.Or(failed, context.Cause(reading)); err != nil {
+			break
+		}
+		reads.Go(func() error { return v.checkBlob(reading, b.info()) })
+	}
+	if err = cmp.Or(reads.Wait(), err); v.allDamaged == nil {
+		return err
+	}
+	defer v.allDamaged.Close()
+	for i := range v.done.Backups {
+		if b := &v.done.Backups[i]; err == nil && b.Dump == nil {
+			if err = confirmDamage(ctx, func() error { return v.countDamage(ctx, b) }); isDamage(err) {
+				b.Dump, b.Blobs, err = err, 0, nil // it may have been deleted meanwhile
+			}
+		}
 	}
 	return err
 }
 
-// checkBlobs merges the lists of blobs in all intact dumps, and checks each blob.
-func (v *verification) checkBlobs(ctx context.Context) error {
-	var lists []*neededBlobs
-	for i := range v.done.Backups {
-		b := &v.done.Backups[i]
-		if b.Dump != nil {
-			continue
-		}
-		f, err := v.r.get(ctx, path.Join(dumpsDir, b.Name))
+func (v *verification) countDamage(ctx context.Context, of *VerifiedBackup) error {
+	of.Blobs, of.first = 0, nil
+	for b, err := range v.r.blobsOf(ctx, of.Name) {
 		if err != nil {
 			return err
 		}
-		defer f.Close() // errors do not matter after reading
-		next, stop := iter.Pull2(storage.DumpedBlobs(f))
-		defer stop()
-		l := &neededBlobs{r: v.r, of: b, next: next}
-		if err := l.advance(); err != nil {
+		if mark, err := v.allDamaged.Get([]byte(blobName(b.info()))); err != nil {
 			return err
+		} else if mark == nil {
+			continue
 		}
-		lists = append(lists, l)
+		if of.Blobs++; len(of.first) < failuresMax {
+			of.first = append(of.first, b.ID)
+		}
 	}
-	reads, ctx := errgroup.WithContext(ctx)
-	reads.SetLimit(copiesMax)
-	var err error
-	for err == nil {
-		if lists = slices.DeleteFunc(lists, func(l *neededBlobs) bool { return l.name == "" }); len(lists) == 0 {
-			break
-		}
-		first := *slices.MinFunc(lists, func(a, b *neededBlobs) int { return cmp.Compare(a.name, b.name) })
-		var users []*VerifiedBackup
-		for _, l := range lists {
-			if l.name == first.name {
-				users, err = append(users, l.of), errors.Join(err, l.advance())
-			}
-		}
-		reads.Go(func() error { return v.checkBlob(ctx, &first.info, users) })
-		err = cmp.Or(err, context.Cause(ctx))
-	}
-	return cmp.Or(reads.Wait(), err)
+	return nil
 }
 
-func (v *verification) checkBlob(ctx context.Context, info *fs.BlobInfo, users []*VerifiedBackup) error {
+func (v *verification) checkBlob(ctx context.Context, info *fs.BlobInfo) error {
 	_, err := v.r.readBlob(ctx, info)
 	if err != nil && !isDamage(err) {
 		return err
@@ -230,12 +222,13 @@ func (v *verification) checkBlob(ctx context.Context, info *fs.BlobInfo, users [
 	if len(v.damaged) <= failuresMax { // with one more, all blobs are checked
 		v.damaged[v.r.blobName(info)] = true
 	}
-	for _, b := range users {
-		if b.Blobs++; len(b.first) < failuresMax {
-			b.first = append(b.first, info.ID)
-		}
+	if v.allDamaged == nil && v.tableErr == nil {
+		v.allDamaged, v.tableErr = scratch.NewTable(v.Temp)
 	}
-	return nil
+	if v.tableErr == nil {
+		v.tableErr = v.allDamaged.Set([]byte(blobName(info)), []byte{1})
+	}
+	return v.tableErr
 }
 
 // nameFiles finds the files that need the damaged blobs.

@@ -17,6 +17,7 @@ import (
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/printable"
 )
 
@@ -37,6 +38,11 @@ checks all of it at once.
 
 If some data cannot be read from any node, the backup is made without it and marked as incomplete,
 and the exit code is 1. Older backups are not deleted then, because they may have the data.
+
+PLACE stores the --keep flags as its rules, and a backup without any follows them. Other flags replace
+all of them; if they keep less, the command first lists what will go, and asks if it runs at a terminal.
+While a place has no rules, the last 7 backups stay, and so does a history that an earlier version of
+dfs has left there.
 
 With --every the command keeps running, and makes a backup whenever the newest one is older than
 that. It logs errors and tries again. The packages have a service for this: set the options in
@@ -74,6 +80,7 @@ var (
 // BackupCommand returns the command "dfs backup".
 func BackupCommand(a *admin.Options) *cobra.Command {
 	var keep *keepFlags
+	var rate config.Bytes
 	var renewAfter time.Duration
 	check, every, snapshot := percentFlag(backup.DefaultCheckPercent), time.Duration(0), false
 	cmd := &cobra.Command{
@@ -103,12 +110,13 @@ func BackupCommand(a *admin.Options) *cobra.Command {
 				return err
 			}
 			cfg := backup.CreateConfig{Retention: retention, CheckPercent: cmp.Or(int(check), -1), RenewAfter: renewAfter}
-			job := &backupJob{cmd: cmd, admin: a, place: args[0], cfg: cfg, period: every, snapshot: snapshot}
+			job := &backupJob{cmd: cmd, admin: a, place: args[0], cfg: cfg, period: every, snapshot: snapshot, rate: uint64(rate)}
 			return job.run(cmd.Context())
 		},
 	}
 	keep = addKeepFlags(cmd)
 	cmd.Flags().DurationVar(&every, "every", 0, "keep running, and make a backup whenever the newest one is older than this")
+	cmd.Flags().Var(&rate, "rate", rateHelp)
 	cmd.Flags().Var(&check, "check",
 		"how much of the data that is stored already to read and check; 0: only what is known to be damaged")
 	cmd.Flags().DurationVar(&renewAfter, "renew-after", 0,
@@ -167,7 +175,7 @@ func backupLsCommand() *cobra.Command {
 				} else if expires {
 					state = stateAfterExpiry(cmd.Context(), withKey, b.Name)
 				}
-				if err := output.Printf(cmd.OutOrStdout(), "%s  %s\n", b.Name, state); err != nil {
+				if err := output.Printf(cmd.OutOrStdout(), "%s  %s%s\n", b.Name, state, dateNote(b)); err != nil {
 					return err
 				}
 			}
@@ -193,7 +201,7 @@ func stateAfterExpiry(ctx context.Context, open func() (*backup.Repository, erro
 }
 
 // describeBackup says what a backup has copied, checked and deleted.
-func describeBackup(r *backup.Result, keep backup.Retention) string {
+func describeBackup(r *backup.Result) string {
 	state := "complete"
 	if len(r.Missing) > 0 {
 		state = "incomplete"
@@ -201,6 +209,12 @@ func describeBackup(r *backup.Result, keep backup.Retention) string {
 	out := &strings.Builder{}
 	output.Printf(out, "backup %s is %s: %s of file data, of which %s were copied now\n",
 		r.Name, state, humanize.IBytes(r.Bytes), humanize.IBytes(r.CopiedBytes))
+	if r.DateInDoubt != nil {
+		output.Printf(out, "A CLOCK MAY BE WRONG: %v\n", r.DateInDoubt)
+	}
+	if r.Made != "" {
+		output.Printf(out, "its name continues from one in the future; the rules go by its time, %s\n", r.Made)
+	}
 	if r.Unflushed {
 		fmt.Fprintln(out,
 			"it may lack the last second's writes that were not synced, because some nodes run an older version of dfs")
@@ -219,7 +233,11 @@ func describeBackup(r *backup.Result, keep backup.Retention) string {
 		output.Printf(out, "the bucket deletes data after %s, whatever --keep says; see --renew-after\n",
 			printable.Plural(int(r.Lifetime.Hours()/24), "day"))
 	}
-	out.WriteString(describeDeleted(r.Deleted, r.DeletedBlobs, keep))
+	out.WriteString(describeDeleted(r.Deleted, r.DeletedBlobs, r.Retention))
+	if r.Unruled > 0 {
+		output.Printf(out, "kept %s whose rules are not known; give one backup the --keep flags, and the place stores them\n",
+			printable.Plural(r.Unruled, "earlier backup"))
+	}
 	if r.Postponed != nil {
 		output.Printf(out, "NOT PRUNED, some old data stays: %v\n", r.Postponed)
 	}

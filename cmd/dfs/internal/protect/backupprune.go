@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,9 @@ import (
 const backupPruneLong = `Deletes the backups that the --keep flags do not ask for, and all data that no backup needs, such as
 that of an interrupted one. The command needs no cluster, and works if PLACE is full.
 
+The flags apply only once, and the rules that PLACE has stored stay. Without flags, those rules apply.
+If the flags keep less, the command first lists what will go, and asks if it runs at a terminal.
+
 The newest backup that has all its data always stays. If a backup is being read, or the bucket
 refuses a deletion, the exit code is 1.`
 
@@ -30,10 +34,8 @@ func backupPruneCommand() *cobra.Command {
 		Args:    cli.Args(cobra.ExactArgs(1)),
 	}
 	flags := addKeepFlags(cmd)
+	dryRun := cmd.Flags().Bool("dry-run", false, "only list the backups that would be deleted")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !flags.given() {
-			return admin.UsageError("say which backups stay, for example with --keep 3")
-		}
 		keep, err := flags.retention()
 		if err != nil {
 			return err
@@ -41,6 +43,20 @@ func backupPruneCommand() *cobra.Command {
 		r, err := openBackups(cmd, args[0])
 		if err != nil {
 			return err
+		}
+		preview, err := r.Preview(cmd.Context(), keep, false)
+		switch keep = cmp.Or(keep, preview.Stored); {
+		case err != nil:
+			return err
+		case keep == backup.Retention{}:
+			return admin.UsageError("%s has no rules that can be read; say which backups stay, with the --keep flags", r)
+		case *dryRun || preview.Tighter:
+			if err := printPreview(cmd.OutOrStdout(), preview, keep); err != nil || *dryRun {
+				return err
+			}
+			if err := output.Confirm(cmd); err != nil {
+				return err
+			}
 		}
 		p, err := r.Prune(cmd.Context(), keep)
 		text := describeDeleted(p.Deleted, p.DeletedBlobs, keep)
@@ -54,6 +70,17 @@ func backupPruneCommand() *cobra.Command {
 		return errors.Join(err, printed)
 	}
 	return cmd
+}
+
+func printPreview(to io.Writer, p backup.Preview, keep backup.Retention) error {
+	out := &strings.Builder{}
+	output.Printf(out, "the stored rules of the place: %s\n", cmp.Or(p.Stored.String(), "none"))
+	output.Printf(out, "with %v, %s will go\n", keep, printable.Plural(len(p.Old), "backup"))
+	for _, name := range p.Old {
+		output.Printf(out, "  %s\n", name)
+	}
+	_, err := io.WriteString(to, out.String())
+	return err
 }
 
 func describeDeleted(backups []string, blobs uint64, keep backup.Retention) string {

@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/dfs/backup"
 	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/bulk"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/fs"
@@ -28,6 +29,7 @@ type backupJob struct {
 	cfg      backup.CreateConfig
 	period   time.Duration
 	snapshot bool
+	rate     uint64 // bytes a second; 0: no limit
 
 	log     *slog.Logger
 	secret  string
@@ -110,9 +112,34 @@ func warnOfPlainBackup(ctx context.Context, c *mount.Client, log *slog.Logger) {
 	}
 }
 
+// announceRules says what other rules than the stored ones will delete. A single backup at a terminal
+// then asks, if they keep less.
+func (j *backupJob) announceRules(ctx context.Context, to *backup.Repository) error {
+	keep := j.cfg.Retention
+	if keep == (backup.Retention{}) {
+		return nil
+	}
+	p, err := to.Preview(ctx, keep, true)
+	if changes := p.Stored != keep && p.Stored != (backup.Retention{}); err != nil || !changes && !p.Tighter {
+		return err
+	}
+	if err := printPreview(j.cmd.OutOrStdout(), p, keep); err != nil || !p.Tighter || j.period > 0 {
+		return err
+	}
+	return output.Confirm(j.cmd)
+}
+
 func (j *backupJob) create(ctx context.Context, c *mount.Client, to *backup.Repository) error {
+	if err := j.announceRules(ctx, to); err != nil {
+		return err
+	}
+	ahead, err := clusterAhead(ctx, j.admin)
+	if err != nil {
+		return fmt.Errorf("ask the cluster for the time: %w", err)
+	}
 	cfg, p := j.cfg, output.NewProgress(j.cmd.ErrOrStderr(), "backup", -1)
-	cfg.Cluster, cfg.From, cfg.Sessions, cfg.Progress = c.Cluster, c, c.Sessions(), p.Update
+	cfg.Cluster, cfg.ClusterAhead, cfg.Sessions, cfg.Progress = c.Cluster, ahead, c.Sessions(), p.Update
+	cfg.From = countedClient{c, bulk.NewRate(j.rate)}
 	r, err := to.Create(ctx, cfg)
 	p.End()
 	if r == nil {
@@ -126,6 +153,6 @@ func (j *backupJob) create(ctx context.Context, c *mount.Client, to *backup.Repo
 	if err == nil { // one of the late errors is that the new dump cannot be read back
 		j.tellCluster(ctx, true)
 	}
-	_, printed := io.WriteString(j.cmd.OutOrStdout(), describeBackup(r, cfg.Retention))
+	_, printed := io.WriteString(j.cmd.OutOrStdout(), describeBackup(r))
 	return errors.Join(err, printed)
 }

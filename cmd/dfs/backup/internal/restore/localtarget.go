@@ -130,7 +130,7 @@ func (t *LocalTarget) openWork() (err error) {
 		return err
 	}
 	if err := json.Unmarshal(text, &t.localCheckpoint); err != nil {
-		return fmt.Errorf("continue the restore in %s (to begin again, remove that directory): %w", t.WorkPath(), err)
+		return cannotContinue(t.WorkPath(), err)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (t *LocalTarget) requireOwnWork() error {
 		return err
 	}
 	if own := file.Sys().(*syscall.Stat_t); own.Uid != dir.Uid || dir.Mode&^own.Mode&0o022 != 0 {
-		return fmt.Errorf("other users can change %s; remove it first: %w", t.WorkPath(), fs.ErrPermission)
+		return fmt.Errorf("other users can change %s; move it away first: %w", t.WorkPath(), fs.ErrPermission)
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func (t *LocalTarget) begin(o origin) error {
 		}
 	}
 	if t.Origin = cmp.Or(t.Origin, o); t.Origin != o {
-		return fmt.Errorf("a restore of another backup is unfinished; remove %s first: %w", t.WorkPath(), fs.ErrExist)
+		return cannotContinue(t.WorkPath(), errOtherBackup)
 	}
 	err := uninterrupted("removexattr", func() error { return unix.Fremovexattr(t.work.fd(), fs.XattrACLDefault) })
 	if err != nil && !errors.Is(err, unix.ENODATA) && !concernsOneFile(err) { // the files must not inherit an ACL

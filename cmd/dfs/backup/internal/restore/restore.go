@@ -80,6 +80,14 @@ func unfinished(workPath string, err error) error {
 		workPath, err)
 }
 
+var errOtherBackup = fmt.Errorf("it is a restore of another backup, so check the place: %w", fs.ErrExist)
+
+// cannotContinue advises the removal last: the cause may pass, and the backup may have lost data since.
+func cannotContinue(workPath string, err error) error {
+	return fmt.Errorf("continue the restore in %s: %w; if that lasts, and \"dfs backup verify\" finds the backup intact, "+
+		"remove that directory to begin again", workPath, err)
+}
+
 func (j *Job) copyAll(ctx context.Context, w *workDir, b *builder) error {
 	if err := j.fillPools(ctx, w, b.plan); err != nil {
 		return err

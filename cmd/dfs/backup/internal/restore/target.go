@@ -42,6 +42,9 @@ func FindTarget(ctx context.Context, f *vfs.FS, from, to string) (t *Target, err
 		}
 		return t, requireEmpty(ctx, f)
 	}
+	if strings.HasPrefix(t.to+"/", "/"+fs.StatusDir+"/") {
+		return nil, fmt.Errorf("restore to %s: mounts show their status there; name another path with --to: %w", t.to, fs.ErrInvalid)
+	}
 	for t.missing = splitPath(t.to); len(t.missing) > 0; t.missing = t.missing[1:] {
 		if t.work, err = t.findWork(ctx); err != nil || t.work != nil {
 			return t, err
@@ -66,8 +69,8 @@ func FindTarget(ctx context.Context, f *vfs.FS, from, to string) (t *Target, err
 func requireEmpty(ctx context.Context, f *vfs.FS) error {
 	l, err := f.List(ctx, f.Root(), 0, 1)
 	if err == nil && len(l.Entries) > 0 {
-		err = fmt.Errorf("the filesystem contains %q, and has no unfinished restore of everything: restore into a new "+
-			"cluster, remove all files first, or restore a part with --path: %w", l.Entries[0].Name, fs.ErrNotEmpty)
+		err = fmt.Errorf("the filesystem contains %q, and has no unfinished restore of everything: check --addr, "+
+			"restore into a new cluster, or restore a part with --path: %w", l.Entries[0].Name, fs.ErrNotEmpty)
 	}
 	return err
 }

@@ -68,7 +68,7 @@ func (t *Target) findWork(ctx context.Context) (*workDir, error) {
 		err = w.load(ctx)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("continue the restore in %s (to begin again, remove that directory): %w", t.WorkPath(), err)
+		return nil, cannotContinue(t.WorkPath(), err)
 	}
 	return w, nil
 }
@@ -115,13 +115,12 @@ func (t *Target) begin(ctx context.Context, o origin, p *plan) (*workDir, error)
 		}
 	}
 	if w.Origin != o || w.Format != format {
-		return nil, fmt.Errorf("a restore of another backup is unfinished; remove %s first: %w", t.WorkPath(), fs.ErrExist)
+		return nil, cannotContinue(t.WorkPath(), errOtherBackup)
 	}
 	for len(w.pools) < len(p.pools) {
 		more, err := w.addPool(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("open %s/%s (to begin again, remove the directory above it): %w",
-				t.WorkPath(), poolDirName(len(w.pools)), err)
+			return nil, cannotContinue(t.WorkPath(), fmt.Errorf("open %s: %w", poolDirName(len(w.pools)), err))
 		}
 		ops = append(ops, more...)
 	}

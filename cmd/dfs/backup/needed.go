@@ -1,0 +1,166 @@
+package backup
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"math"
+	"os"
+	"path"
+	"slices"
+
+	"dfs/cmd/dfs/internal/scratch"
+	"dfs/fs"
+	"dfs/raftmeta/storage"
+)
+
+// openDumpsMax bounds the dumps that are read at once. Each takes a descriptor, and up to 2 MiB.
+const openDumpsMax = 32
+
+var errTemporaryFile = errors.New("a temporary file has failed; name another directory in TMPDIR")
+
+// neededBlob has the fields of fs.BlobInfo that a stored blob depends on.
+type neededBlob struct {
+	ID          fs.BlobID
+	Length, Sum uint32
+}
+
+func (b neededBlob) info() *fs.BlobInfo { return &fs.BlobInfo{ID: b.ID, Length: b.Length, Sum: b.Sum} }
+
+// blobList has blobs in the order of their names. The reader must stop at the first error.
+type blobList = iter.Seq2[neededBlob, error]
+
+// neededBy lists each blob that any of the backups needs, once. It merges the dumps in groups, and
+// keeps the result so far in a file in temp, or else in the system's directory.
+func (r *Repository) neededBy(ctx context.Context, backups []string, temp string) blobList {
+	return func(yield func(neededBlob, error) bool) {
+		var merged *os.File
+		defer func() { _ = merged.Close() }() // a nil file only returns an error
+		var lists []blobList
+		for _, name := range backups {
+			if len(lists) == openDumpsMax {
+				next, err := saveBlobs(r.union(lists), temp)
+				if errors.Is(err, errTemporaryFile) && temp != "" { // the place may be full
+					next, err = saveBlobs(r.union(lists), "")
+				}
+				if err != nil {
+					yield(neededBlob{}, err)
+					return
+				}
+				_ = merged.Close() // next has its content
+				merged, lists = next, []blobList{savedBlobs(next)}
+			}
+			lists = append(lists, r.blobsOf(ctx, name))
+		}
+		r.union(lists)(yield)
+	}
+}
+
+func (r *Repository) blobsOf(ctx context.Context, backup string) blobList {
+	return func(yield func(neededBlob, error) bool) {
+		fail := func(err error) { yield(neededBlob{}, fmt.Errorf("the metadata of backup %s: %w", backup, err)) }
+		f, err := r.get(ctx, path.Join(dumpsDir, backup))
+		if err != nil {
+			fail(err)
+			return
+		}
+		defer f.Close() // errors do not matter after reading
+		from := &watchedReader{Reader: f}
+		for b, err := range storage.DumpedBlobs(from) {
+			if err = cmp.Or(ctx.Err(), err); err != nil {
+				fail(cmp.Or(from.failure, err))
+				return
+			}
+			if !yield(neededBlob{b.ID, b.Length, b.Sum}, nil) {
+				return
+			}
+		}
+	}
+}
+
+// union merges lists. It returns a blob only when it knows the next one of each list.
+func (r *Repository) union(lists []blobList) blobList {
+	type cursor struct {
+		next  func() (neededBlob, error, bool)
+		at    neededBlob
+		valid bool
+	}
+	return func(yield func(neededBlob, error) bool) {
+		var cursors []*cursor
+		for _, l := range lists {
+			next, stop := iter.Pull2(l)
+			defer stop()
+			cursors = append(cursors, &cursor{next: next})
+		}
+		for last := (neededBlob{}); ; {
+			for _, c := range cursors {
+				if r.compareNames(c.at, last) != 0 {
+					continue
+				}
+				var err error
+				if c.at, err, c.valid = c.next(); err != nil {
+					yield(neededBlob{}, err)
+					return
+				}
+			}
+			if cursors = slices.DeleteFunc(cursors, func(c *cursor) bool { return !c.valid }); len(cursors) == 0 {
+				return
+			}
+			last = slices.MinFunc(cursors, func(a, b *cursor) int { return r.compareNames(a.at, b.at) }).at
+			if !yield(last, nil) {
+				return
+			}
+		}
+	}
+}
+
+// compareNames computes the names only for an id that was used twice; see blobName.
+func (r *Repository) compareNames(a, b neededBlob) int {
+	if a.ID == b.ID && a.Sum != b.Sum {
+		return cmp.Compare(r.blobName(a.info()), r.blobName(b.info()))
+	}
+	return cmp.Or(cmp.Compare(a.ID.Session, b.ID.Session), cmp.Compare(a.ID.Counter, b.ID.Counter))
+}
+
+func saveBlobs(list blobList, temp string) (*os.File, error) {
+	f, err := scratch.File(temp)
+	if err != nil {
+		return nil, temporaryFileError(err)
+	}
+	to := bufio.NewWriter(f)
+	for b, failed := range list {
+		if err = cmp.Or(failed, temporaryFileError(binary.Write(to, binary.BigEndian, b))); err != nil {
+			break
+		}
+	}
+	// Without the sync, a failed write-back could leave blobs out of the list, which would be deleted.
+	if err = cmp.Or(err, temporaryFileError(cmp.Or(to.Flush(), f.Sync()))); err != nil {
+		_ = f.Close() // the content is not needed
+		return nil, err
+	}
+	return f, nil
+}
+
+func savedBlobs(f *os.File) blobList {
+	return func(yield func(neededBlob, error) bool) {
+		for from := bufio.NewReader(io.NewSectionReader(f, 0, math.MaxInt64)); ; {
+			var b neededBlob
+			if err := binary.Read(from, binary.BigEndian, &b); errors.Is(err, io.EOF) || !yield(b, temporaryFileError(err)) {
+				return
+			}
+		}
+	}
+}
+
+// temporaryFileError does not wrap err, so that it is never taken for damage of a backup.
+func temporaryFileError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %v", errTemporaryFile, err)
+}

@@ -1,0 +1,102 @@
+package backup
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/test/must"
+)
+
+func (w *world) backUp(d repository, cfg CreateConfig) *Result {
+	w.t.Helper()
+	cfg.Cluster, cfg.From, cfg.Progress = "c1", w, func(_, _ uint64) {}
+	return must.Get(d.Create(w.t.Context(), cfg))
+}
+
+// oldPlace returns a place without rules, whose n backups are a step apart, and end a step ago.
+func (w *world) oldPlace(n int, step time.Duration) repository {
+	d := openDir(w.t)
+	dump := filepath.Join(d.path, dumpsDir, create(w.t, d, w, 1).Name)
+	for i := range time.Duration(n) {
+		must.Succeed(w.t, os.Link(dump, filepath.Join(d.path, dumpsDir, NameAt(time.Now().Add(-(i+1)*step)))))
+	}
+	must.Succeed(w.t, errors.Join(os.Remove(dump), os.RemoveAll(filepath.Join(d.path, rulesDir))))
+	return d
+}
+
+func TestBackupWithoutRules_FollowsTheStoredOnes(t *testing.T) {
+	imitate(t, func(t *testing.T, m *imitation) {
+		w, d := newWorld(t), m.open(t).encrypted(t, "one")
+		create(t, d, w, 9)
+		must.Get(d.Prune(t.Context(), Retention{Last: 1})) // applies only once
+		for range 10 {
+			create(t, d, w, 0)
+		}
+		if left := backups(t, d); len(left) != 9 {
+			t.Errorf("left: %v", left)
+		}
+	})
+}
+
+func TestPlaceWithUnknownRules_KeepsAHistoryAndPrunesANightlyJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		for _, c := range []struct{ n, days, stay int }{{7, 1, 0}, {30, 1, 30}, {4, 31, 4}, {12, 31, 12}} {
+			d := w.oldPlace(c.n, time.Duration(c.days)*oneDay)
+			history := backups(t, d)[:c.stay]
+			for range keepDefault + 2 {
+				if r := create(t, d, w, 0); r.Unruled != c.stay {
+					t.Errorf("%+v: %+v", c, r)
+				}
+			}
+			if left := backups(t, d); len(left) != c.stay+keepDefault || !slices.Equal(left[:c.stay], history) {
+				t.Errorf("%+v leaves %v", c, left)
+			}
+		}
+	})
+}
+
+func TestDamagedRules_DeleteNothingUntilTheyAreSetAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, d := newWorld(t), openDir(t)
+		create(t, d, w, 1)
+		for copies, deleted := range []int{1, 1, 0} {
+			for _, file := range must.Get(filepath.Glob(filepath.Join(d.path, rulesDir, "*")))[:copies] {
+				must.Succeed(t, os.WriteFile(file, []byte("{}\n"), 0o600))
+			}
+			if r := create(t, d, w, 0); len(r.Deleted) != deleted {
+				t.Errorf("with %d damaged copies: %+v", copies, r)
+			}
+		}
+		for range keepDefault {
+			if r := create(t, d, w, 0); r.Deleted != nil || !errors.Is(r.Postponed, errRulesUnreadable) {
+				t.Errorf("%+v", r)
+			}
+		}
+		create(t, d, w, 2)
+		if r := create(t, d, w, 0); len(r.Deleted) != 1 || r.Postponed != nil {
+			t.Errorf("with new rules: %+v", r)
+		}
+	})
+}
+
+func TestPreview_NamesWhatTheBackupDeletes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		d := w.oldPlace(9, oneDay)
+		for _, c := range []struct {
+			days    int
+			tighter bool
+		}{{9, false}, {20, false}, {3, true}, {3, false}} {
+			p := must.Get(d.Preview(t.Context(), Retention{Daily: c.days}, true))
+			if r := w.backUp(d, CreateConfig{Retention: Retention{Daily: c.days}}); p.Tighter != c.tighter || !slices.Equal(p.Old, r.Deleted) {
+				t.Errorf("%+v: %+v, but deleted %v", c, p, r.Deleted)
+			}
+		}
+	})
+}
