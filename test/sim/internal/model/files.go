@@ -176,7 +176,11 @@ func (h *History) fileEvents(ino Ino) (events []event[File]) {
 			continue
 		}
 		if e.role != seesIfIdle || h.IsIdle(ino, e.Span, nil) {
-			events = append(events, event[File]{e.effective(), e.Call, func(f File) iter.Seq[File] { return e.outcomes(f, losses) }})
+			next := newEvent(e.effective(), e.Call, func(f File) iter.Seq[File] { return e.outcomes(f, losses) })
+			if e.role == rescues { // other mounts may make hundreds of calls until the file is saved
+				next.likely = e.Begin
+			}
+			events = append(events, next)
 		}
 	}
 	return events

@@ -49,7 +49,7 @@ func (h *History) nameEvents() (events []event[Tree]) {
 		if len(e.dirs) > 0 && e.Refusal == 0 && e.Committed == 0 {
 			d = &doomed{e.Mount, h.lostFrom(e)}
 		}
-		events = append(events, event[Tree]{e.effective(), e.Call, func(t Tree) iter.Seq[Tree] { return e.outcomes(t, d) }})
+		events = append(events, newEvent(e.effective(), e.Call, func(t Tree) iter.Seq[Tree] { return e.outcomes(t, d) }))
 	}
 	return events
 }

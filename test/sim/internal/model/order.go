@@ -18,6 +18,12 @@ type event[S state] struct {
 	call *Call
 	// next returns the states that can follow; none if the call's result is impossible in this state.
 	next func(S) iter.Seq[S]
+	// likely is the moment at which the search tries the event first. A wrong guess only costs time.
+	likely Moment
+}
+
+func newEvent[S state](span Span, c *Call, next func(S) iter.Seq[S]) event[S] {
+	return event[S]{Span: span, call: c, next: next, likely: span.End}
 }
 
 // search looks for an order of events that respects their spans and explains all results. It is the
@@ -72,7 +78,7 @@ func (s *search[S]) finish(now S, from int, taken uint64) bool {
 	return false
 }
 
-// candidates returns the events that may come next, the most urgent one first.
+// candidates returns the events that may come next, the most likely one first.
 func (s *search[S]) candidates(from int) (list []int) {
 	deadline := Moment(math.MaxInt)
 	for i := from; i < len(s.events) && s.events[i].Begin <= deadline; i++ {
@@ -80,9 +86,9 @@ func (s *search[S]) candidates(from int) (list []int) {
 			list, deadline = append(list, i), min(deadline, s.events[i].End)
 		}
 	}
-	slices.SortStableFunc(list, func(a, b int) int { return cmp.Compare(s.events[a].End, s.events[b].End) })
+	slices.SortStableFunc(list, func(a, b int) int { return cmp.Compare(s.events[a].likely, s.events[b].likely) })
 	if s.stuck == nil || s.stuck.End < deadline {
-		s.stuck = &s.events[list[0]]
+		s.stuck = &s.events[list[slices.IndexFunc(list, func(i int) bool { return s.events[i].End == deadline })]]
 	}
 	return list
 }
