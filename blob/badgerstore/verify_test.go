@@ -325,3 +325,18 @@ func TestList_DoesNotTakeADamagedLastBlockForTheEnd(t *testing.T) {
 		t.Errorf("%d of 400 blobs are listed: %v", len(list), err)
 	}
 }
+
+func TestCheckOfSomeTables_GoesOnAfterOneThatItSkips(t *testing.T) {
+	opts := badger.DefaultOptions(t.TempDir()).WithLogger(nil).WithMemTableSize(8 << 20).WithValueLogFileSize(1 << 20)
+	for _, key := range []string{"a", "b"} { // each Close writes a table
+		db := must.Get(badger.Open(opts))
+		must.Succeed(t, db.Update(func(txn *badger.Txn) error { return txn.Set([]byte(key), nil) }))
+		must.Succeed(t, db.Close())
+	}
+	s, offered := &Store{db: must.Get(badger.Open(opts))}, 0
+	defer s.db.Close()
+	must.Succeed(t, s.verifyTablesIf(func(badger.TableInfo) bool { offered++; return false }))
+	if offered != 2 {
+		t.Errorf("the check has considered %d of 2 tables", offered)
+	}
+}

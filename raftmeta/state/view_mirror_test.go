@@ -193,3 +193,26 @@ func TestDelta_FindsNewDataUnderARepeatedVersion(t *testing.T) {
 		t.Errorf("the copy has %q", got)
 	}
 }
+
+func TestDelta_RemovesSeveralNamesOfAFileThatStays(t *testing.T) {
+	source, target := withTails(t), withTails(t)
+	for _, c := range []*cluster{source, target} {
+		c.ok(&fs.Link{Ino: 2, Parent: 1, Name: "second"}, &fs.Link{Ino: 2, Parent: 1, Name: "third"})
+	}
+	before := source.kv.Clone()
+	source.ok(&fs.Unlink{Parent: 1, Name: "second"}, &fs.Unlink{Parent: 1, Name: "third"})
+	const parking = 9
+	target.ok(&fs.Create{Parent: 1, Name: "parking", Ino: parking, Type: fs.TypeDir})
+	for _, op := range source.opsOfDelta(before) {
+		if o, is := op.(*fs.Rename); is && o.NewParent == command.DeltaParking {
+			o.NewParent = parking
+		}
+		if o, is := op.(*fs.Unlink); is && o.Parent == command.DeltaParking {
+			o.Parent = parking
+		}
+		target.ok(op)
+	}
+	if names := target.attr(2).Nlink; names != 1 {
+		t.Errorf("the copy has %d names", names)
+	}
+}
