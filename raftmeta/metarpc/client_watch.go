@@ -1,6 +1,7 @@
 package metarpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,7 @@ func (c *Client) Watch(ctx context.Context, r fs.WatchRequest) (fs.ChangeStream,
 		return nil, errors.Join(err, w.Close())
 	}
 	w.streams[0] = first
-	w.ino, w.merge.last = first.pending.Watched, first.pending.From
+	w.ino, w.merge.last = first.pending.Watched, cmp.Or(r.After, first.pending.From)
 	return w, nil
 }
 
