@@ -105,3 +105,21 @@ func TestRescue_RestoresOwnerModeAndACL(t *testing.T) {
 			test "$(show calm/$f)" = "$(show want/$f)"; test "$(show changed/$f.rescued-*)" = "$(show want/$f)"
 		done`)
 }
+
+func TestRescue_RootCreatesTheDirectoriesThatTheirOwnerCannot(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root to give files away")
+	}
+	run := loseWork(t, `mkdir -m 755 home moved opened elsewhere; chmod 750 opened`,
+		`umask 022; import() {
+			mkdir -m 700 $1 $1/docs; echo new | tee $1/f $1/docs/f; chown -R $2:4100 $1; chmod 750 $1 $1/docs; }
+		import home/a 4001; mkdir home/staff; import home/staff/b 4002; import moved/c 4003; import opened/d 4004`,
+		`rmdir moved; ln -s elsewhere moved; chmod 755 opened`)
+	run(`dfs rescue ls $saved; test -z "$(ls home)"
+		chmod o+w $saved/*; if dfs rescue apply $saved; then exit 1; fi; test -z "$(ls home)"; chmod o-w $saved/*
+		dfs rescue apply $saved/*/400[12]
+		test "$(cat home/a/f home/a/docs/f home/staff/b/docs/f | xargs)" = "new new new"
+		test "$(stat -c %u:%g:%a home/a home/a/docs home/staff | xargs)" = "4001:4100:750 4001:4100:750 0:0:755"
+		rm -r home/a; if dfs rescue apply $saved; then exit 1; fi
+		test ! -e home/a; test -z "$(ls elsewhere)$(ls opened)"`)
+}

@@ -38,6 +38,9 @@ Otherwise it puts each beside its name, as NAME.rescued-TIME.
 
 The commands remove nothing. Remove a rescue when you no longer need it.`
 
+// appliedName marks the directory of a user whose files are all back.
+const appliedName = "APPLIED"
+
 // rescueRun is one run of "dfs rescue ls" or "dfs rescue apply".
 type rescueRun struct {
 	cmd     *cobra.Command
@@ -125,6 +128,7 @@ func (r *rescueRun) asOwner(dir string) error {
 	if int(st.Uid) == os.Geteuid() {
 		return r.handle(dir)
 	}
+	unprepared := r.createDirsFor(st.Uid, dir) // it matters only if the user fails, too
 	cmd := exec.CommandContext(r.cmd.Context(), "/proc/self/exe", "rescue", r.cmd.Name(), "--mount="+r.mount)
 	if r.inPlace != "" {
 		cmd.Args = append(cmd.Args, "--in-place="+r.inPlace)
@@ -133,9 +137,21 @@ func (r *rescueRun) asOwner(dir string) error {
 	cmd.Env, cmd.Stdout, cmd.Stderr = []string{}, r.cmd.OutOrStdout(), r.cmd.ErrOrStderr()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: credentialOf(st.Uid), Setsid: true, AmbientCaps: []uintptr{unix.CAP_CHOWN}}
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("as user %d: %w", st.Uid, err)
+		return errors.Join(fmt.Errorf("as user %d: %w", st.Uid, err), unprepared)
 	}
 	return nil
+}
+
+// createDirsFor creates the lost directories that only root can create for the files in dir.
+func (r *rescueRun) createDirsFor(uid uint32, dir string) error {
+	if !r.applies || os.Geteuid() != 0 || r.inPlace == "" && paths.Exists(filepath.Join(dir, appliedName)) {
+		return nil
+	}
+	notes, err := rescue.CreateDirsFor(uid, filepath.Join(dir, ".."), r.mount, r.inPlace)
+	for _, note := range notes {
+		err = errors.Join(err, output.Printf(r.cmd.OutOrStdout(), "%s\n", note))
+	}
+	return err
 }
 
 // credentialOf gives a user whom this machine does not know the group "nogroup".
@@ -153,7 +169,7 @@ func credentialOf(uid uint32) *syscall.Credential {
 }
 
 func (r *rescueRun) handle(dir string) (failed error) {
-	applied := filepath.Join(dir, "APPLIED")
+	applied := filepath.Join(dir, appliedName)
 	if r.inPlace == "" && paths.Exists(applied) { // its files may have been removed on purpose since
 		return output.Printf(r.cmd.OutOrStdout(),
 			"%s has been applied; remove it, or remove APPLIED there to apply it again\n", dir)

@@ -28,6 +28,10 @@ func (dir *parent) describe() string {
 	return text
 }
 
+func (dir *parent) noteLost() string {
+	return "The lost directory " + dir.describe() + "; restore that yourself."
+}
+
 // parents returns the directories from the root of the mount down to the directory of a plan.
 func (s *Set) parents(p *Plan) []parent {
 	list := []parent{{path: p.Dir}}
@@ -90,7 +94,7 @@ func (s *Set) createParents(p *Plan) error {
 			return fmt.Errorf("create the lost directory %q: %w; create it yourself, and run the command again", dir.path, err)
 		}
 		if dir.saved.IsKnown && !isRestored {
-			p.Notes = append(p.Notes, "The lost directory "+dir.describe()+"; restore that yourself.")
+			p.Notes = append(p.Notes, dir.noteLost())
 		}
 	}
 	return nil

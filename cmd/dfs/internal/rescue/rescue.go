@@ -3,7 +3,8 @@
 //
 // The files of one directory are judged (plan.go) and applied (apply.go) together, through a mount.
 //
-// Caveat: the owner of saved files can change their index, so it must run as that user.
+// Caveat: the owner of saved files can change their index, so it must run as that user. Root only
+// creates directories for the user, from an index of its own (asroot.go).
 package rescue
 
 import (

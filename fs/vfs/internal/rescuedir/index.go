@@ -3,6 +3,7 @@ package rescuedir
 import (
 	"bytes"
 	"encoding/gob"
+	"errors"
 	"os"
 	"path"
 	"path/filepath"
@@ -109,4 +110,25 @@ func (u *userDir) writeIndex() error {
 		return err
 	}
 	return u.replace(indexName, data.Bytes())
+}
+
+// writeRootIndex writes an Index that no user can change, with the paths and owners of their files, and
+// the directories. With it, root can create lost directories for them.
+func (j *Job) writeRootIndex(root *os.Root, users []*userDir) error {
+	index := Index{Mount: j.Mount, Root: j.Root, Time: j.Time, Dirs: map[string]baseline.Directory{}}
+	for _, u := range users {
+		for _, e := range u.entries {
+			if name := localName(e.Path); u.uid != 0 && e.tree != "" && !e.HasGaps {
+				index.Files, index.Dirs[path.Dir(name)] = append(index.Files, Saved{Path: name, UID: u.uid}), e.Dir
+			}
+		}
+	}
+	if os.Geteuid() != 0 || len(index.Files) == 0 {
+		return nil
+	}
+	file, err := root.OpenFile(indexName, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(gob.NewEncoder(file).Encode(index), file.Sync(), file.Close())
 }

@@ -1,6 +1,7 @@
 // Package rescuedir writes the unsynced files of a mount to a local disk.
 //
 //	DIR/2026-01-31T08-15-00Z-k3x7qa2m/  one for each Job
+//	    .index                          the paths of other users' files; only root may read it
 //	    1000/                           one for each owner of files; only this user may enter it
 //	        README.txt                  lists the files, and the real ranges of incomplete ones
 //	        .index                      the same for "dfs rescue"
@@ -97,7 +98,7 @@ func (j *Job) Save(ctx context.Context) (Result, error) {
 		errs = append(errs, u.commit())
 		partial = append(partial, u.incomplete()...)
 	}
-	errs = append(errs, syncPath(root, "."))
+	errs = append(errs, j.writeRootIndex(root, users), syncPath(root, "."))
 	complete(ctx, root, partial)
 
 	result := Result{}

@@ -107,7 +107,9 @@ func TestEachUser_GetsOnlyTheOwnFiles(t *testing.T) {
 	must.Succeed(t, err)
 	walk(t, openRoot(t, filepath.Dir(top)), ".", func(name string, info os.FileInfo) {
 		owner, mode := "0", "drwxr-xr-x"
-		if parts := strings.Split(name, "/"); len(parts) > 2 {
+		if parts := strings.Split(name, "/"); len(parts) == 3 && parts[2] == indexName {
+			mode = "-rw-------"
+		} else if len(parts) > 2 {
 			owner, mode = parts[2], map[string]string{"plan": "-rw-------", Notes: "-rw-------",
 				indexName: "-rw-------", "tool": "-rwx------"}[info.Name()]
 			if info.IsDir() {
