@@ -45,6 +45,9 @@ func canRead(flags uint32) bool { return flags&unix.O_ACCMODE != unix.O_WRONLY }
 func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	return f.Do(OpOpen, cancel, &in.InHeader, func(r *protocol.Request) error {
 		flags := f.vfsFlags(in.Flags)
+		if flags&unix.O_TRUNC != 0 {
+			r.NameActor()
+		}
 		if in.Mode&fuse.OPEN_KILL_SUIDGID != 0 && flags&unix.O_TRUNC != 0 {
 			if _, err := f.FS.Setattr(r, r.Ino(), fs.Setattr{Set: fs.SetSize, KillPriv: true}); err != nil {
 				return protocol.StaleInode(err)

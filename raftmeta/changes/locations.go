@@ -15,7 +15,12 @@ const (
 	depthMax   = 4096      // directory levels
 	pathMax    = 16 << 10  // bytes of a path; longer ones lose their upper part
 	inodesMax  = 128 << 10 // whose names are read for one transaction
+	// shallowMax replaces depthMax after half of inodesMax, so that deep paths leave room for others.
+	shallowMax = 64
 )
+
+// elided stands for the upper part of a path that is too long or too deep.
+const elided = "…"
 
 type dirEntry struct {
 	dir  fs.Ino
@@ -25,8 +30,11 @@ type dirEntry struct {
 // location is the path of a name and the directories above it.
 type location struct {
 	path string
-	dirs []fs.Ino // from the parent directory up to the root
+	dirs []fs.Ino // from the parent directory up to the root, or as far as they were read
 }
+
+// isPartial reports whether the upper directories are unknown.
+func (w *location) isPartial() bool { return len(w.dirs) > 0 && w.dirs[len(w.dirs)-1] != fs.RootIno }
 
 // entries holds the names of all inodes that a transaction affects, and of the directories above
 // them. It follows the operations of the transaction.
@@ -39,7 +47,7 @@ func (p entries) load(v state.View, n *nameCache, ino fs.Ino) error {
 	for _, at := range p[ino] {
 		for depth := 0; depth < depthMax && err == nil; depth++ {
 			err = p.loadOne(v, n, at.dir)
-			if len(p[at.dir]) == 0 {
+			if len(p[at.dir]) == 0 || depth >= shallowMax && len(p) >= inodesMax/2 {
 				break
 			}
 			at = p[at.dir][0]
@@ -72,14 +80,29 @@ func entriesOf(v state.View, n *nameCache, ino fs.Ino) ([]dirEntry, error) {
 		return nil, err
 	}
 	var list []dirEntry
-	for _, dir := range parents[:min(len(parents), entriesMax)] {
-		name, err := n.lookup(v, dir, ino)
+	parents = parents[:min(len(parents), entriesMax)]
+	for i, dir := range parents {
+		names, err := namesIn(v, n, dir, &attr)
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, dirEntry{dir, name})
+		room := entriesMax - len(list) - len(parents[i+1:]) // each directory gets at least one
+		for _, name := range names[:min(len(names), room)] {
+			list = append(list, dirEntry{dir, name})
+		}
 	}
 	return list, nil
+}
+
+// namesIn returns one or more names of an inode in a directory.
+func namesIn(v state.View, n *nameCache, dir fs.Ino, a *fs.Attr) ([]string, error) {
+	if a.Nlink > 1 && !a.IsDir() {
+		if names, err := v.HintedNames(dir, a.Ino); err != nil || len(names) > 0 {
+			return names, err
+		}
+	}
+	name, err := n.lookup(v, dir, a.Ino)
+	return []string{name}, err
 }
 
 // add and remove record the changes that the transaction makes.
@@ -98,17 +121,20 @@ func (p entries) locate(at dirEntry) *location {
 		if dir == fs.RootIno {
 			break
 		}
-		up := p[dir]
-		if len(up) == 0 || len(w.dirs) > depthMax {
+		up, wasRead := p[dir]
+		if dir == 0 || wasRead && len(up) == 0 {
 			return nil
+		}
+		if !wasRead || len(w.dirs) > depthMax {
+			break
 		}
 		if length += 1 + len(up[0].name); length <= pathMax {
 			names = append(names, up[0].name)
 		}
 		dir = up[0].dir
 	}
-	if length > pathMax {
-		names = append(names, "…")
+	if length > pathMax || w.isPartial() {
+		names = append(names, elided)
 	}
 	slices.Reverse(names)
 	w.path = "/" + strings.Join(names, "/")

@@ -33,10 +33,14 @@ type Observation struct {
 	Attr        *fs.Attr // after the operation
 	By          fs.Actor
 	Certificate string // of the session
+	// Discards says that Op has shortened a file, or has set its size to 0. If a transaction does that in
+	// steps, only the last one has it.
+	Discards bool
 }
 
 // Observe makes the Recorder follow the log from the entry after applied on, and pass each change to fn,
-// which must not keep it. It is called before the first watch.
+// which must not keep it. A change of a file with hard links names none of them, so fn gets it for each
+// known path. Observe is called before the first watch.
 func (t *Recorder) Observe(applied uint64, fn func(*Observation)) {
 	t.observe = &fn
 	_, _ = t.feed.addWatcher(func() uint64 { return applied }) // the first one has room
@@ -84,6 +88,7 @@ type Step struct {
 
 	// of inodes, before the current operation; used to recognize renames that do nothing
 	versions map[fs.Ino]uint64
+	sizes    map[fs.Ino]uint64 // likewise, of the files that the transaction truncates
 }
 
 // Before reads the paths of all inodes that a transaction affects. Call it with the state before
@@ -98,7 +103,8 @@ func (e *Entry) Before(v state.View, tx *fs.Tx) (*Step, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Step{e: e, tx: tx, entries: entries{}, mount: session.Mount, owner: session.Owner, versions: map[fs.Ino]uint64{}}
+	s := &Step{e: e, tx: tx, entries: entries{}, mount: session.Mount, owner: session.Owner,
+		versions: map[fs.Ino]uint64{}, sizes: map[fs.Ino]uint64{}}
 	e.t.names.scansLeft = scanMax
 	for _, op := range tx.Ops {
 		for _, ino := range op.Effects().Changes { // inodes that it finds by name are known from its result
@@ -106,7 +112,7 @@ func (e *Entry) Before(v state.View, tx *fs.Tx) (*Step, error) {
 				return nil, err
 			}
 		}
-		if err := s.recordVersion(v, op); err != nil {
+		if err := errors.Join(s.recordVersion(v, op), s.recordSize(v, op)); err != nil {
 			return nil, err
 		}
 	}
@@ -140,6 +146,7 @@ func (s *Step) After(r *fs.TxResult) {
 	for i, op := range s.tx.Ops {
 		by := s.tx.Actors.Of(i).Under(s.owner.Scope.Squash)
 		s.cause = Observation{Op: op, Attr: &r.Results[i].Attr, By: by, Certificate: s.owner.Name}
+		s.cause.Discards = s.followSize(i, s.cause.Attr)
 		s.emitOp(op, &r.Results[i], written)
 	}
 }
@@ -157,6 +164,10 @@ func (s *Step) emit(c fs.Change, at, to []*location) {
 		c.Path, c.To = firstPath(at), firstPath(to)
 		s.cause.Change = c
 		(*observe)(&s.cause)
+		for i := 1; i < min(len(at), entriesMax); i++ {
+			s.cause.Path = at[i].path
+			(*observe)(&s.cause)
+		}
 	}
 }
 

@@ -91,7 +91,7 @@ func (w *Watcher) selectChanges(b batch) fs.Changes {
 	bytes := 0
 	for i, e := range b.list {
 		told, ok := w.filter(e)
-		if !ok && e.mayLackLocations() {
+		if !ok && (e.mayLackLocations() || w.mayCover(e.at) || w.mayCover(e.to)) {
 			if len(c.List) > 0 { // a message is complete, so the gap comes after this one
 				c.Upto = b.list[i-1].Position
 				break
@@ -113,7 +113,20 @@ func (w *Watcher) selectChanges(b batch) fs.Changes {
 
 // mayLackLocations reports whether the inode has names that were not looked up. One of them may be
 // below any watched directory.
-func (e *event) mayLackLocations() bool { return len(e.at) >= entriesMax && int(e.Nlink) > len(e.at) }
+func (e *event) mayLackLocations() bool {
+	if len(e.at) < entriesMax || int(e.Nlink) <= len(e.at) {
+		return false
+	}
+	sameDir := func(a, b *location) bool { return a.dirs[0] == b.dirs[0] }
+	return len(slices.CompactFunc(slices.Clone(e.at), sameDir)) >= entriesMax
+}
+
+// mayCover reports whether a path without its upper part may be below the watched directory.
+func (w *Watcher) mayCover(list []*location) bool {
+	return slices.ContainsFunc(list, func(at *location) bool {
+		return at.isPartial() || strings.HasPrefix(at.path, "/"+elided+"/") && slices.Contains(at.dirs, w.watched)
+	})
+}
 
 // filter returns the change as this watcher may see it, and whether it concerns the watched inode
 // or its subtree.

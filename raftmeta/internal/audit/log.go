@@ -1,8 +1,9 @@
-// Package audit writes a node's audit log: a line of JSON for each change of names or rights, and for
-// each act of an operator.
+// Package audit writes a node's audit log: a line of JSON for each change of names or rights, for
+// each replaced or shortened file, and for each act of an operator.
 //
 // The lines come from the Raft log as this node applies it. So each node with metadata writes the same
-// ones, whichever node leads. They wait in a bounded queue, and one goroutine writes them.
+// ones, whichever node leads. They wait in a bounded queue, of which no user can take all, and one
+// goroutine writes them.
 //
 // Invariant: for each entry that the node has applied, the log gets its lines, or a line "gap" that
 // covers it. A bookmark says up to which entry that is durable, so the next start marks what a crash lost.
@@ -11,13 +12,12 @@
 package audit
 
 import (
-	"bytes"
-	"encoding/json"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -28,10 +28,14 @@ import (
 )
 
 const (
-	queuedMax = 64 << 20        // bytes of the lines that wait
-	period    = time.Second     // between two writes, at least
-	closeMax  = 3 * time.Second // for the last write
+	period      = time.Second // between two writes, unless urgentBytes wait
+	urgentBytes = 1 << 20
+	writeMax    = 8 << 20         // bytes in one write, roughly
+	closeMax    = 3 * time.Second // for the last write
 )
+
+// rotatedLogs matches the files that the packages rotate with copytruncate.
+const rotatedLogs = "/var/log/dfs/*.log"
 
 // closedMark follows the index in the bookmark if the log has written all its lines at Close.
 const closedMark = " closed"
@@ -42,11 +46,15 @@ type Log struct {
 	bookmark string // the path of its file
 	logger   *slog.Logger
 
-	due, closing, closed chan struct{}
+	due, urgent, closing, closed chan struct{}
+
+	// Only run uses these.
+	batch     []Line // taken from the queue, and not written yet
+	batchUpTo uint64 // upTo at that time
 
 	mu      sync.Mutex
 	queue   []Line
-	queued  int    // bytes
+	shares  shares // counts the queue and the batch
 	upTo    uint64 // the last entry that is covered by the queue, or by what was written
 	failure error  // of the last write
 	missed  gap    // comes after the queue
@@ -64,11 +72,15 @@ func Open(target, bookmark string, applied uint64, logger *slog.Logger) (*Log, e
 	if err != nil {
 		return nil, fmt.Errorf("open the audit log: %w", err)
 	}
+	if isRotated, _ := filepath.Match(rotatedLogs, filepath.Clean(target)); isRotated { // the pattern is valid
+		logger.Warn("/etc/logrotate.d/dfs truncates this audit log, which loses lines, and keeps only eight old files; "+
+			"give --audit-log another path, such as /var/lib/dfs/audit.log", "path", target)
+	}
 	return start(to, bookmark, applied, logger), nil
 }
 
 func start(to sink, bookmark string, applied uint64, logger *slog.Logger) *Log {
-	l := &Log{sink: to, bookmark: bookmark, logger: logger,
+	l := &Log{sink: to, bookmark: bookmark, logger: logger, shares: newShares(), urgent: make(chan struct{}, 1),
 		due: make(chan struct{}, 1), closing: make(chan struct{}), closed: make(chan struct{})}
 	text, err := os.ReadFile(bookmark)
 	index, wasClosed := strings.CutSuffix(string(text), closedMark)
@@ -93,11 +105,16 @@ func start(to sink, bookmark string, applied uint64, logger *slog.Logger) *Log {
 func (l *Log) Add(upTo uint64, lines ...Line) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.queued >= queuedMax && len(lines) > 0 {
-		l.beginGap("the log could not be written in time")
-	} else if len(lines) > 0 {
-		l.endGap()
-		l.enqueue(lines...)
+	for _, line := range lines {
+		if u := line.user(); l.shares.hasRoom(u) {
+			l.endGap()
+			l.enqueue(line)
+		} else {
+			l.shares.drop(u, cmp.Or(line.Index, l.upTo))
+		}
+	}
+	if l.shares.total >= urgentBytes {
+		broadcast.Notify(l.urgent)
 	}
 	l.upTo = max(l.upTo, upTo)
 	broadcast.Notify(l.due)
@@ -131,15 +148,14 @@ func (l *Log) beginGap(why string) {
 func (l *Log) endGap() {
 	if g := l.missed; g.from != 0 {
 		l.missed = gap{}
-		l.enqueue(Line{Time: time.Now(), Index: l.upTo, Event: "gap",
-			Detail: fmt.Sprintf("lines may be missing from index %d on: %s", g.from, g.why)})
+		l.enqueue(gapLine(g.from, l.upTo, g.why))
 	}
 }
 
 func (l *Log) enqueue(lines ...Line) {
 	for _, line := range lines {
 		l.queue = append(l.queue, line)
-		l.queued += line.bytes()
+		l.shares.charge(line.user(), line.bytes())
 	}
 }
 
@@ -153,27 +169,28 @@ func (l *Log) run() {
 		case <-l.closing:
 			return
 		}
+		urgent := l.urgent
+		if l.Failure() != nil {
+			urgent = nil
+		}
 		select {
 		case <-time.After(period):
+		case <-urgent:
 		case <-l.closing:
 			return
 		}
 	}
 }
 
-// flush writes the queue. After an error the lines stay there, for the next round.
+// flush writes all lines that wait. After an error the rest stays for the next round.
 func (l *Log) flush(mark string) {
-	l.mu.Lock()
-	if l.queued < queuedMax {
-		l.endGap()
+	err := l.writeBatch()
+	if err == nil {
+		if l.takeBatch() {
+			l.logger.Warn("the audit log could not be written in time; its lines \"gap\" say whose acts are missing")
+		}
+		err = l.writeBatch()
 	}
-	lines, size, covered := l.queue, l.queued, l.upTo
-	if l.missed.from != 0 { // its line follows when there is room
-		covered, mark = l.missed.from-1, ""
-		broadcast.Notify(l.due)
-	}
-	l.mu.Unlock()
-	err := l.write(lines)
 	l.mu.Lock()
 	l.failure = err
 	l.mu.Unlock()
@@ -182,10 +199,34 @@ func (l *Log) flush(mark string) {
 		broadcast.Notify(l.due)
 		return
 	}
+	l.saveBookmark(strconv.FormatUint(l.batchUpTo, 10) + mark)
+}
+
+// takeBatch moves the queue and all gaps to the empty batch.
+func (l *Log) takeBatch() (hasDropped bool) {
 	l.mu.Lock()
-	l.queue, l.queued = slices.Clone(l.queue[len(lines):]), l.queued-size
-	l.mu.Unlock()
-	l.saveBookmark(strconv.FormatUint(covered, 10) + mark)
+	defer l.mu.Unlock()
+	gaps := l.shares.takeGaps()
+	l.enqueue(gaps...)
+	l.endGap()
+	l.batch, l.batchUpTo, l.queue = l.queue, l.upTo, nil
+	return len(gaps) > 0
+}
+
+func (l *Log) writeBatch() error {
+	for len(l.batch) > 0 {
+		n := 0
+		for size := 0; n < len(l.batch) && size < writeMax; n++ {
+			size += l.batch[n].bytes()
+		}
+		if err := l.write(l.batch[:n]); err != nil {
+			return err
+		}
+		clear(l.batch[:n])
+		l.batch = l.batch[n:]
+	}
+	l.batch = nil
+	return nil
 }
 
 func (l *Log) saveBookmark(text string) {
@@ -194,20 +235,21 @@ func (l *Log) saveBookmark(text string) {
 	}
 }
 
+// write writes lines, and releases their room in the queue.
 func (l *Log) write(lines []Line) error {
-	if len(lines) == 0 {
-		return nil
+	text, err := encode(lines...)
+	if err == nil {
+		err = l.sink(text)
 	}
-	var text bytes.Buffer
-	out := json.NewEncoder(&text)
-	out.SetEscapeHTML(false) // so that grep finds a name with "&"
-	for _, line := range lines {
-		line.Time = line.Time.UTC()
-		if err := out.Encode(&line); err != nil {
-			return err
-		}
+	if err != nil {
+		return err
 	}
-	return l.sink(text.Bytes())
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := range lines {
+		l.shares.charge(lines[i].user(), -lines[i].bytes())
+	}
+	return nil
 }
 
 // Close writes the last lines. If the file hangs, Close leaves the goroutine behind, so that the node

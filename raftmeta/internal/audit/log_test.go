@@ -17,6 +17,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 var quiet = slog.New(slog.DiscardHandler)
@@ -90,7 +91,7 @@ func TestLog_KeepsABoundedQueueWhileItsFileFails(t *testing.T) {
 		l := start(r.write, filepath.Join(t.TempDir(), "bookmark"), 0, quiet)
 		add(l, 1)
 		synctest.Wait()
-		l.Add(2, Line{Index: 2, Event: "huge", Path: strings.Repeat("x", queuedMax/2)})
+		l.Add(2, Line{Index: 2, Event: "huge", Path: strings.Repeat("x", queuedMax)})
 		for index := range uint64(1000) {
 			add(l, 3+index)
 		}
@@ -151,4 +152,55 @@ func TestLog_MarksTheLossOfAnActWithoutAnIndex(t *testing.T) {
 	r.setBroken(false)
 	start(r.write, bookmark, 0, quiet).Close()
 	r.mustBe(t, "gap 1 to 0")
+}
+
+// flood adds 128 MiB of lines by one user, and a line by another after each MiB.
+func flood(l *Log) {
+	long := strings.Repeat("x", 1<<20)
+	for i := uint64(1); i <= 128; i++ {
+		l.Add(i, Line{Index: i, Event: "rename", Path: long, UID: new(uint32(1))},
+			Line{Index: i, Event: "unlink", UID: new(uint32(2))})
+		synctest.Wait()
+	}
+}
+
+func TestLog_DropsLinesOnlyIfItsFileIsSlowAndOnlyOfTheHeavyUser(t *testing.T) {
+	tier.Slow.Test(t)
+	for delay, wantRenames := range map[time.Duration]int{0: 128, time.Second: 48} {
+		synctest.Test(t, func(t *testing.T) {
+			renames, unlinks, gaps := 0, 0, 0
+			l := start(func(text []byte) error {
+				time.Sleep(delay)
+				renames += bytes.Count(text, []byte("rename"))
+				unlinks += bytes.Count(text, []byte("unlink"))
+				gaps += bytes.Count(text, []byte(`index 49 on: 80 lines could not be written in time","uid":1}`))
+				return nil
+			}, filepath.Join(t.TempDir(), "bookmark"), 0, quiet)
+			flood(l)
+			time.Sleep(time.Minute)
+			l.Close()
+			if renames != wantRenames || unlinks != 128 || renames+80*gaps != 128 || len(l.shares.held) > 0 {
+				t.Errorf("writes of %v: %d renames, %d unlinks, %d gaps, %+v", delay, renames, unlinks, gaps, l.shares)
+			}
+		})
+	}
+}
+
+func TestEncode_EscapesControlCharacters(t *testing.T) {
+	const name = "ä&\n\x1b\x7f\u009b\u202e\U000e0041\\\u0085"
+	text := must.Get(encode(Line{Path: name, Host: name}))
+	var back Line
+	must.Succeed(t, json.Unmarshal(text, &back))
+	if back.Path != name || strings.Count(string(text), `"ä&\n\u001b\u007f\u009b\u202e\udb40\udc41\\\u0085"`) != 2 {
+		t.Errorf("the line is %q", text)
+	}
+}
+
+func TestFile_MarksATruncationByAnotherProgram(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.log")
+	write, line := must.Get(openSink(path)), must.Get(encode(Line{Index: 7}))
+	must.Succeed(t, errors.Join(write(line), os.Truncate(path, 0), write(line), write(line)))
+	if text := string(must.Get(os.ReadFile(path))); strings.Count(text, `"index":7,"event":"gap"`) != 1 {
+		t.Errorf("the file has %s", text)
+	}
 }

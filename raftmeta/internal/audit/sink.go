@@ -1,21 +1,16 @@
 package audit
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
-
-	"github.com/coreos/go-systemd/v22/journal"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/durable"
 )
-
-// Journal is the target that means systemd's journal.
-const Journal = "journal"
 
 // reserveMax is what the log leaves free on its disk, which may be the node's, bytes. On a small disk it
 // leaves a tenth.
@@ -26,26 +21,20 @@ type sink func(text []byte) error
 
 func openSink(target string) (sink, error) {
 	if target == Journal {
-		if !journal.Enabled() {
-			return nil, errors.New("this machine has no journal of systemd; give the path of a file")
-		}
-		return sendToJournal, nil
+		return openJournal()
 	}
 	f, err := openFile(target)
 	if err != nil {
 		return nil, err
 	}
-	return func(text []byte) error { return appendTo(target, text) }, f.Close()
+	return (&fileSink{path: target}).write, f.Close()
 }
 
-func sendToJournal(text []byte) error {
-	fields := map[string]string{"SYSLOG_IDENTIFIER": "dfs-audit"}
-	for line := range bytes.Lines(text) {
-		if err := journal.Send(string(bytes.TrimSpace(line)), journal.PriInfo, fields); err != nil {
-			return err
-		}
-	}
-	return nil
+// fileSink appends lines to a file.
+type fileSink struct {
+	path string
+	last os.FileInfo // the file of the last write; may be nil
+	size int64       // after that write
 }
 
 // openFile does not wait for the reader of a pipe.
@@ -53,8 +42,9 @@ func openFile(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, 0o600)
 }
 
-// appendTo opens the file anew, so that it can be rotated without a signal.
-func appendTo(path string, text []byte) (err error) {
+// write opens the file anew, so that it can be rotated without a signal.
+func (s *fileSink) write(text []byte) (err error) {
+	path := s.path
 	f, err := openFile(path)
 	if err != nil {
 		return err
@@ -72,16 +62,31 @@ func appendTo(path string, text []byte) (err error) {
 		free < min(total/10, reserveMax)+uint64(len(text)) {
 		return fmt.Errorf("the disk of %s is nearly full: %w", path, fs.ErrNoSpace)
 	}
+	if text, err = s.markTruncation(info, text); err != nil {
+		return err
+	}
 	if hasTornLine(path, info.Size()) {
 		text = append([]byte{'\n'}, text...)
 	}
 	if _, err := f.Write(text); err != nil {
 		return err
 	}
+	s.last, s.size = info, info.Size()+int64(len(text))
 	if info.Size() == 0 {
 		_ = durable.SyncDir(filepath.Dir(path)) // the node may be allowed to open only the file
 	}
 	return f.Sync()
+}
+
+// markTruncation puts a gap before text if the file has shrunk. logrotate's copytruncate loses the lines
+// that arrive between its two steps.
+func (s *fileSink) markTruncation(now os.FileInfo, text []byte) ([]byte, error) {
+	if !os.SameFile(s.last, now) || now.Size() >= s.size {
+		return text, nil
+	}
+	gap, err := encode(Line{Time: time.Now(), Index: indexOf(text), Event: "gap",
+		Detail: "earlier lines may be missing: another program has truncated this file; do not use copytruncate"})
+	return append(gap, text...), err
 }
 
 // hasTornLine reports whether a crash or a failed write has left a part of a line.

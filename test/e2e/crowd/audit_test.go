@@ -116,3 +116,27 @@ func TestAuditLog_HasTheRepairsOfOperatorsButNotThoseOfNodes(t *testing.T) {
 		t.Errorf("the log has other repairs, too:\n%s", text)
 	}
 }
+
+func TestAuditLog_HasReplacedFilesAndAllNamesOfAHardLink(t *testing.T) {
+	harness.Parallel(t)
+	log := filepath.Join(t.TempDir(), "audit.log")
+	s := newScene(t, harness.StartCluster(t, 1, "--audit-log", log))
+	s.addGateways()
+	s.sh(`cd bucket; await dfs trash ls; mkdir sub; umask 0; seq 9000 | tee rest webdav s3 shell short long a >/dev/null
+		ln a b; ln a sub/c; dfs sync .; chmod 600 b
+		as 4711 sh -c 'echo new >shell; echo new >fresh'; as 4712 truncate -s 5 short; truncate -s 1M long
+		as 4713 sh -c 'echo newer >shell'
+		for g in rest webdav s3; do $g $g -T /etc/passwd; done; rm -r sub; mkdir last`)
+	wants := []string{`"replace","path":"/bucket/shell",.*"uid":4711,`, `"replace","path":"/bucket/shell",.*"uid":4713,`,
+		`"truncate","path":"/bucket/short",.*to 5 bytes","uid":4712,`, `"unlink","path":"/bucket/sub/c"`, `/last"`}
+	for _, name := range []string{"a", "b", "sub/c"} {
+		wants = append(wants, `"rights","path":"/bucket/`+name+`",.*"links":3,.*mode 0600`)
+	}
+	for _, g := range gateways {
+		wants = append(wants, fmt.Sprintf(`"replace","path":"/bucket/%s",.*"account":"%[1]s"`, g))
+	}
+	text := awaitLines(t, log, wants...)
+	if strings.Count(text, "/long") != 1 || strings.Count(text, "/fresh") != 1 {
+		t.Errorf("a file that has lost no content has more lines than its creation:\n%s", text)
+	}
+}

@@ -130,9 +130,15 @@ func (c *Conn) actorOf(r *Request) fs.Actor {
 	switch r.op {
 	case OpSetattr, OpSymlink, OpMknod, OpMkdir, OpUnlink, OpRmdir, OpRename, OpLink, OpSetxattr,
 		OpRemovexattr, OpCreate, OpIoctl:
-	default:
-		return fs.Actor{}
+		return c.userOf(r)
 	}
+	return fs.Actor{}
+}
+
+// NameActor ascribes the changes of a request to its user, if its kind usually changes nothing.
+func (r *Request) NameActor() { r.Context = vfs.WithActor(r.Context, r.conn.userOf(r)) }
+
+func (c *Conn) userOf(r *Request) fs.Actor {
 	uid := r.In.Uid
 	if uid == NoID {
 		// A file server changes its user between requests, so a quick look must confirm the cached one.
