@@ -112,7 +112,7 @@ func TestRescue_RootCreatesTheDirectoriesThatTheirOwnerCannot(t *testing.T) {
 	}
 	run := loseWork(t, `mkdir -m 755 home moved opened elsewhere; chmod 750 opened`,
 		`umask 022; import() {
-			mkdir -m 700 $1 $1/docs; echo new | tee $1/f $1/docs/f; chown -R $2:4100 $1; chmod 750 $1 $1/docs; }
+			mkdir -m 700 $1 $1/docs; echo new | tee $1/f $1/docs/f; chown $2:4100 $1/f $1/docs/f $1/docs $1; chmod 750 $1 $1/docs; }
 		import home/a 4001; mkdir home/staff; import home/staff/b 4002; import moved/c 4003; import opened/d 4004`,
 		`rmdir moved; ln -s elsewhere moved; chmod 755 opened`)
 	run(`dfs rescue ls $saved; test -z "$(ls home)"
