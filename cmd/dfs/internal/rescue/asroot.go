@@ -29,7 +29,11 @@ func CreateDirsFor(uid uint32, rescueDir, mountPoint, only string) (notes []stri
 		if only != "" && p.Dir != path.Join(".", only) {
 			continue
 		}
-		if err := c.descend(s.mount, s.parents(p)); err != nil {
+		dirs := s.parents(p)
+		if last := dirs[len(dirs)-1].saved; last.UID != uid && last.Mode&0o022 == 0 {
+			continue // with these permissions, the user could not put the files there
+		}
+		if err := c.descend(s.mount, dirs); err != nil {
 			failed = cmp.Or(failed, fmt.Errorf("create the lost directory %q as root: %w", p.Dir, err))
 		}
 	}
