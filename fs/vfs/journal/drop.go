@@ -9,6 +9,7 @@ import (
 // Drop removes operations that cannot be committed from consecutive batches, and the later operations
 // that rely on them. It returns all removed operations, and the inodes that these have changed or
 // created. An operation relies on a removed one if it
+//   - belongs to the same call, before or after the other (see Join),
 //   - changes an inode that the other has created,
 //   - uses a name that the other has changed, because that name still means what it meant before, or
 //   - takes a name from a file that the other has linked, because that may be its last name.
@@ -16,13 +17,21 @@ func Drop(batches []*Batch, ops ...fs.Op) (dropped []fs.Op, inos []fs.Ino) {
 	created, linked, names := map[fs.Ino]bool{}, map[fs.Ino]bool{}, map[Name]bool{}
 	for _, b := range batches {
 		var kept []fs.Op
-		for _, op := range b.Ops {
+		mustGo := func(op fs.Op) bool {
 			e := op.Effects()
 			relies := linked[b.losers[op]] || containsAny(created, e.Changes) || containsAny(names, e.Names)
-			if !relies && !slices.Contains(ops, op) {
+			return relies || slices.Contains(ops, op)
+		}
+		goes := false
+		for _, op := range b.Ops {
+			if call := b.joined[op]; call == nil || call[0] == op {
+				goes = mustGo(op) || slices.ContainsFunc(call, mustGo)
+			}
+			if !goes {
 				kept = append(kept, op)
 				continue
 			}
+			e := op.Effects()
 			named := b.named[op]
 			delete(b.named, op)
 			dropped = append(dropped, op)

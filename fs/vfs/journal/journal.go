@@ -30,6 +30,7 @@ type Batch struct {
 	bytes  int
 	named  map[fs.Op][2]fs.Ino // the inodes to which a link or a rename gives a name
 	losers map[fs.Op]fs.Ino    // the inode that an operation unlinks, or that a rename replaces
+	joined map[fs.Op][]fs.Op   // all operations of its call, if these are several
 }
 
 // Add adds an operation that has been applied with a result. The batch keeps op.
@@ -58,6 +59,20 @@ func (b *Batch) Add(op fs.Op, result *fs.Result) {
 		if a.Ino != 0 && a.Nlink == 0 {
 			b.Unnamed = append(b.Unnamed, a.Ino)
 		}
+	}
+}
+
+// Join notes that consecutive operations belong to one call, so that Drop removes all or none of them.
+func (b *Batch) Join(ops []fs.Op) {
+	if len(ops) < 2 {
+		return
+	}
+	if b.joined == nil {
+		b.joined = map[fs.Op][]fs.Op{}
+	}
+	all := slices.Clone(ops)
+	for _, op := range ops {
+		b.joined[op] = all
 	}
 }
 

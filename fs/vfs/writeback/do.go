@@ -189,6 +189,7 @@ func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Re
 		for _, op := range ops {
 			fl.madeBy[op] = maker{author, session.ActorOf(ctx)}
 		}
+		fl.batch.Join(ops)
 		return fl.batch
 	})
 	if q.open != nil && q.open.batch.IsFull() {
