@@ -58,7 +58,10 @@ func (c *Console) addAccount(ctx context.Context, r *newAccount) (outcome, error
 	if err != nil {
 		return outcome{}, err
 	}
-	return outcome{Secret: string(a.Secret)}, manage.AddAccount(ctx, c.cfg.Cluster, a)
+	if err := manage.AddAccount(ctx, c.cfg.Cluster, a); err != nil {
+		return outcome{}, err
+	}
+	return outcome{Secret: string(a.Secret), Warnings: manage.AccountWarnings(ctx, c.cfg.Cluster, &a)}, nil
 }
 
 // named is a request about the account or snapshot with this name.

@@ -73,6 +73,39 @@ func AddAccount(ctx context.Context, c fs.Accounts, a fs.Account) error {
 	return err
 }
 
+// treeReader is the part of a cluster's client that AccountWarnings needs.
+type treeReader interface {
+	fs.UsageCounter
+	Explain(ctx context.Context, path string) (*fs.Explanation, error)
+}
+
+// AccountWarnings says why the requests of an account would fail now.
+func AccountWarnings(ctx context.Context, c treeReader, a *fs.Account) []string {
+	if a.Directory == "" {
+		return nil
+	}
+	ctx = fs.WithoutSnapshotSizes(ctx)
+	e, err := c.Explain(ctx, a.Directory)
+	if errors.Is(err, fs.ErrNotExist) { // a mount may have made it a moment ago
+		if _, err = c.DiskUsage(ctx, fs.DiskUsageRequest{Path: a.Directory, Flush: true}); err == nil {
+			e, err = c.Explain(ctx, a.Directory)
+		}
+	}
+	var fault string
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		fault = "does not exist"
+	case errors.Is(err, fs.ErrNotDir) || err == nil && !e.Attr.IsDir():
+		fault = "is not a directory, or leads through a symlink"
+	case err != nil:
+		return []string{fmt.Sprintf("cannot check whether the directory %q exists: %v", a.Directory, err)}
+	default:
+		return nil
+	}
+	return []string{fmt.Sprintf("%q %s, so all requests of the account %s fail; make the directory, "+
+		"or remove the account and add it with another one", a.Directory, fault, a.Name)}
+}
+
 // ResetAccount gives an account a new secret, and returns that.
 func ResetAccount(ctx context.Context, c fs.Accounts, name string) (fs.Secret, error) {
 	secret := newSecret()

@@ -85,6 +85,9 @@ func accountAddCommand(a *admin.Options) *cobra.Command {
 					return err
 				}
 				err = output.Printf(cmd.OutOrStdout(), "%s\n", string(account.Secret))
+				for _, warning := range manage.AccountWarnings(ctx, c, &account) {
+					output.Printf(cmd.ErrOrStderr(), "warning: %s\n", warning)
+				}
 				if err != nil || !printable.IsTerminal(cmd.ErrOrStderr()) {
 					return err // scripts take all output for the secret
 				}

@@ -84,7 +84,7 @@ class Form extends Component {
       const outcome = await action.run(values, confirmed)
       if (outcome.Confirm) return this.setState({ busy: false, risk: { action, text: outcome.Confirm } })
       await this.props.after?.()
-      if (outcome.Secret) return this.setState({ busy: false, secret: outcome.Secret })
+      if (outcome.Secret) return this.setState({ busy: false, secret: outcome.Secret, warnings: outcome.Warnings })
       if (this.dialog.current) closeForm() // otherwise the user has gone on
       say(typeof action.done === 'function' ? action.done(outcome) : action.done)
       for (const warning of outcome.Warnings ?? []) say(sentence(warning), 'warn')
@@ -119,10 +119,11 @@ class Form extends Component {
   }
 
   secretView() {
-    const { secret, copied } = this.state
+    const { secret, copied, warnings } = this.state
     const copy = () => navigator.clipboard.writeText(secret).then(() => this.setState({ copied: true }), () => {})
     return html`
       ${notice('warn', 'Copy the secret now. It cannot be shown again.')}
+      ${warnings?.map((warning) => notice('warn', sentence(warning)))}
       <code class="secret">${secret}</code>
       <p class="muted">It is the login for this console, the bearer token for REST, the password for WebDAV, and the secret key for S3.</p>
       <footer>
