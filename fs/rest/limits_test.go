@@ -15,7 +15,9 @@ import (
 
 	"dfs/blob/memstore"
 	"dfs/fs"
+	"dfs/fs/internal/load"
 	"dfs/fs/vfs"
+	"dfs/test/must"
 )
 
 func TestClientThatStopsSending_IsDisconnected(t *testing.T) {
@@ -242,4 +244,23 @@ func (m *meter) Read(p []byte) (int, error) {
 		m.note()
 	}
 	return n, nil
+}
+
+func TestLimitedAccount_KeepsNoTransferSlot(t *testing.T) {
+	var gate load.Gate
+	s := New(Config{})
+	begin := func() *call {
+		c := &call{s: s, ctx: t.Context(), load: must.Get(gate.Begin(t.Context(), fs.Consumer{Account: "slow"}))}
+		_, done, err := c.transfer(1)
+		must.Succeed(t, err)
+		t.Cleanup(done)
+		return c
+	}
+	earlier := begin()
+	gate.SetLimits([]fs.RateLimit{{RateLimitOf: fs.RateLimitOf{Account: "slow"}, Bytes: fs.RateBytesMin}})
+	begin()
+	must.Succeed(t, earlier.load.Pass(t.Context(), load.Use{Read: 1}))
+	if n := len(s.transfers); n > 0 {
+		t.Errorf("it keeps %d", n)
+	}
 }

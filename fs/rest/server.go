@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -220,17 +221,21 @@ func requestID(r *http.Request) string {
 }
 
 // transfer waits for one of the transfer slots, and returns a buffer. The caller must call done to
-// free the slot.
+// free the slot. An account with a rate limit keeps no slot; package load bounds its requests.
 func (c *call) transfer(size int64) (buf []byte, done func(), err error) {
 	select {
 	case c.s.transfers <- struct{}{}:
 	case <-c.ctx.Done():
 		return nil, nil, fmt.Errorf("%w: %w", fs.ErrUnavailable, c.ctx.Err())
 	}
+	done = sync.OnceFunc(func() { <-c.s.transfers })
+	if err := c.load.ReleaseIfLimited(done); err != nil {
+		return nil, nil, err
+	}
 	if size < 0 || size > bufferSize {
 		size = bufferSize
 	}
-	return make([]byte, max(size, 1)), func() { <-c.s.transfers }, nil
+	return make([]byte, max(size, 1)), done, nil
 }
 
 // writer records whether the reply has begun.

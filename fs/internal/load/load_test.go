@@ -130,3 +130,30 @@ func TestGate_BoundsOnlyTheRequestsOfALimitedAccount(t *testing.T) {
 	last.End(http.StatusOK)
 	must.Get(g.Begin(t.Context(), slow))
 }
+
+func TestGate_BoundsAllLimitedAccountsTogether(t *testing.T) {
+	var g Gate
+	var limits []fs.RateLimit
+	for _, name := range "abcdefghijklmnop" {
+		limits = append(limits, fs.RateLimit{RateLimitOf: fs.RateLimitOf{Account: string(name)}, Bytes: fs.RateBytesMin})
+	}
+	g.SetLimits(limits)
+	var ends []func()
+	for _, l := range limits {
+		for range limitedOpenMax {
+			if r, err := g.Begin(t.Context(), fs.Consumer{Account: l.Account}); err == nil {
+				ends = append(ends, r.KeepOpen()) // as a download from S3 does
+				r.End(http.StatusOK)
+			}
+		}
+	}
+	if want := allLimitedOpenMax + 12*limitedOpenMin; len(ends) != want {
+		t.Errorf("%d requests are open, want %d", len(ends), want)
+	}
+	for _, end := range ends {
+		end()
+	}
+	if len(g.open) > 0 {
+		t.Errorf("still open: %v", g.open)
+	}
+}

@@ -57,6 +57,12 @@ func (t *Throttle) Limits() []fs.RateLimit {
 	return nil
 }
 
+// isLimited reports whether an account has a limit of its own.
+func (t *Throttle) isLimited(account string) bool {
+	r := t.rules.Load()
+	return r != nil && account != "" && r.limiters[account] != limiters{}
+}
+
 // Wait returns when the limits of an account, and those of the session, allow a use. account may be
 // empty. The only error is that of ctx.
 func (t *Throttle) Wait(ctx context.Context, account string, u Use) error {
