@@ -170,6 +170,9 @@ func (f *files) GetBucketAcl(ctx context.Context, in *s3.GetBucketAclInput) ([]b
 	if _, _, err := f.bucket(ctx, *in.Bucket); err != nil {
 		return nil, err
 	}
+	if err := replyUnset(ctx); err != nil {
+		return nil, err
+	}
 	if c := extrasOf(ctx).deletion; c != nil {
 		convertTimes(c)
 	}

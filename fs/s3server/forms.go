@@ -10,10 +10,8 @@ import (
 	"mime"
 	"mime/multipart"
 	"strings"
-	"sync"
 
 	"github.com/gofiber/fiber/v3"
-	"github.com/valyala/fasthttp"
 	"github.com/versity/versitygw/auth"
 	"github.com/versity/versitygw/s3err"
 )
@@ -24,8 +22,8 @@ const unsignedFormMax = 1 << 20
 // formMax bounds an upload from an HTML form, bytes. A PUT has the same bound.
 const formMax int64 = 5 << 30
 
-// spoolForm receives an HTML form, with its file in a temporary file, and passes it on with the file at the
-// end. The library would read fields of any size, and take those after the file for content.
+// spoolForm receives an HTML form, with its file in a temporary file, and passes it on as a
+// plainForm. The library would read fields of any size, and take those after the file for content.
 func spoolForm(c fiber.Ctx, length int, accounts *iam) error {
 	if int64(length) > formMax {
 		return s3err.GetEntityTooLargeErr(int64(length), formMax)
@@ -48,16 +46,15 @@ func spoolForm(c fiber.Ctx, length int, accounts *iam) error {
 		return s3err.GetAPIError(s3err.ErrMalformedPOSTRequest)
 	}
 	_, _ = io.Copy(io.Discard, body) // what follows the form must not be taken for a request
-	r, w := io.Pipe()
-	var writer sync.WaitGroup
-	writer.Go(func() { w.CloseWithError(fasthttp.WriteMultipartForm(w, form, boundary)) })
-	c.Request().SetBodyStream(r, length)
 	amend(c.RequestCtx(), func(c fiber.Ctx) {
-		c.Request().ResetBody() // closes r
-		writer.Wait()
-		_ = form.RemoveAll() // the reply does not depend on it
+		c.Request().ResetBody() // closes the file
+		_ = form.RemoveAll()    // the reply does not depend on it
 	})
-	return nil
+	plain, size, err := plainForm(form, boundary)
+	if err == nil {
+		c.Request().SetBodyStream(plain, size)
+	}
+	return err
 }
 
 // fieldsBeforeFile returns the fields by their names in lower case, as far as it can read them.
