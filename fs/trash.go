@@ -80,8 +80,9 @@ type Remover struct {
 }
 
 // RemoveTree takes the name of a directory away, whatever it contains. The directory becomes an
-// orphan, and the leader removes its entries in the background. It must be the last operation of its
-// transaction, and only Checks may come before it. It needs feature level 10.
+// orphan, and the leader removes its entries in the background. Only Checks may come before it in its
+// transaction, and after it only one Rename to the same name, which leaders up to 0.3.0 refuse with
+// ErrInvalid. It needs feature level 10.
 //
 // The leader first checks that By could remove every name in the tree, and refuses with ErrAccess
 // or ErrPermission otherwise. ErrBusy: the tree kept changing during that check, or the check took

@@ -150,7 +150,8 @@ func (t *Tree) copyFile(ctx context.Context, src *fs.Attr, to Path, o *Transfer)
 	if err != nil {
 		return false, err
 	}
-	h, err := t.NewFileWith(ctx, dir, src.Mode&fs.ModePerm)
+	put := Put{If: o.Destination}
+	h, err := t.NewUpload(ctx, dir, src.Mode&fs.ModePerm, to, &put)
 	if err != nil {
 		return false, err
 	}
@@ -163,7 +164,8 @@ func (t *Tree) copyFile(ctx context.Context, src *fs.Attr, to Path, o *Transfer)
 		if err != nil {
 			return false, err
 		}
-		done, err := t.PublishWith(ctx, h, to, Put{If: o.Destination, Xattrs: func(_, _ fs.Time) []vfs.Xattr { return xattrs }})
+		put.Xattrs = func(_, _ fs.Time) []vfs.Xattr { return xattrs }
+		done, err := t.PublishWith(ctx, h, to, put)
 		return done.Made, err
 	}
 	return false, errChanging

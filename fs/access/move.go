@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"dfs/fs"
 	"dfs/fs/vfs"
@@ -60,7 +61,7 @@ func (t *Tree) Move(ctx context.Context, from, to Path, o Transfer) (made bool, 
 		return tryAgainOn(err, fs.ErrExist)
 	})
 	if err == nil && aside != "" {
-		err = t.removeAside(ctx, &dst.Dir, aside)
+		err = t.removeAside(ctx, &dst, aside)
 	}
 	return !dst.Exists(), err
 }
@@ -76,10 +77,15 @@ func (t *Tree) resolveDestination(ctx context.Context, to Path, pre Condition) (
 	return dst, pre.check(&dst.Attr)
 }
 
-// rename commits a move. If rename(2) cannot replace the destination, that gets the name aside.
+// rename commits a move. If the leader does not remove a directory at the destination, that gets the name
+// aside.
 func (t *Tree) rename(ctx context.Context, g vfs.Guards, x, dst *Target, o *Transfer) (aside string, err error) {
 	op := fs.Rename{Parent: x.Dir.Ino, Name: x.Name, NewParent: dst.Dir.Ino, NewName: dst.Name}
 	if o.ReplaceAll && dst.Exists() && (x.Attr.IsDir() || dst.Attr.IsDir()) {
+		err := t.FS.RenameOverAll(ctx, g, fs.Name{Dir: x.Dir.Ino, Name: x.Name}, dst.entry(), t.remover())
+		if !dst.Attr.IsDir() || !slices.Contains(removeOneByOne, fs.CodeOf(err)) {
+			return "", tryAgainOn(tryAgainOn(err, fs.ErrNotExist), fs.ErrNotDir)
+		}
 		if err := t.MayRemoveAll(ctx, dst); err != nil {
 			return "", tryAgainOn(err, fs.ErrNotExist)
 		}

@@ -39,6 +39,8 @@ type Put struct {
 	// Base is how many names at the beginning of the path must exist. Missing directories behind
 	// them are created together with the file. 0: all directories must exist.
 	Base int
+	// Length is what the client has announced, bytes, for NewUpload. 0 or less: unknown.
+	Length int64
 	// Mtime is the file's modification time; zero: the present. As on a mount, only the owner of an
 	// existing file may choose it.
 	Mtime time.Time
@@ -138,29 +140,46 @@ func (t *Tree) NewFileWith(ctx context.Context, dir fs.Ino, mode uint32) (*vfs.H
 
 // NewUpload is NewFileWith for content that will be published under p. If it will replace that of a
 // file, it gets the file's owner and group, so that their quotas limit it as it arrives. The caller
-// must pass o to PublishWith, which undoes that if the file is gone by then.
+// must pass o to PublishWith, which undoes that if the file is gone by then. NewUpload reserves
+// o.Length in the quotas, less the content that is replaced.
 func (t *Tree) NewUpload(ctx context.Context, dir fs.Ino, mode uint32, p Path, o *Put) (*vfs.Handle, error) {
-	h, err := t.NewFileWith(ctx, dir, mode)
+	d, err := t.destination(ctx, p, o)
 	if err != nil {
 		return nil, err
 	}
-	if err := t.chargeReplaced(ctx, h, p, o); err != nil {
+	h, err := t.FS.TmpfileFor(ctx, t.Maker(), dir, mode, d.Attr.Ino)
+	if err != nil {
+		return nil, err
+	}
+	if d.Exists() {
+		err = t.chargeReplaced(ctx, h, &d.Attr, o)
+	}
+	if err == nil {
+		err = h.Announce(ctx, vfs.Upload{Length: o.Length, Replaces: d.Attr})
+	}
+	if err != nil {
 		h.Release()
 		return nil, err
 	}
 	return h, nil
 }
 
-func (t *Tree) chargeReplaced(ctx context.Context, h *vfs.Handle, p Path, o *Put) error {
-	d, err := t.destination(ctx, p, o)
-	if err != nil || !d.Exists() {
+// AnnouncePart reserves the length of an empty file, which is one of several parts of the next content
+// of p; see fs.Announce.
+func (t *Tree) AnnouncePart(ctx context.Context, h *vfs.Handle, p Path, o Put) error {
+	d, err := t.destination(ctx, p, &o)
+	if err != nil {
 		return err
 	}
+	return h.Announce(ctx, vfs.Upload{Length: o.Length, Replaces: d.Attr, Part: true})
+}
+
+func (t *Tree) chargeReplaced(ctx context.Context, h *vfs.Handle, old *fs.Attr, o *Put) error {
 	own, err := t.FS.Getattr(ctx, h.Ino())
-	if err != nil || own.UID == d.Attr.UID && own.GID == d.Attr.GID {
+	if err != nil || own.UID == old.UID && own.GID == old.GID {
 		return err
 	}
-	_, err = t.FS.Setattr(ctx, h.Ino(), chownLike(&d.Attr))
+	_, err = t.FS.Setattr(ctx, h.Ino(), chownLike(old))
 	if errors.Is(err, fs.ErrPermission) { // a squashed certificate cannot give files away, so the user pays
 		return nil
 	}
@@ -285,8 +304,8 @@ func (t *Tree) PublishFrom(ctx context.Context, dir *fs.Attr, from fs.Dirent, p 
 	})
 }
 
-func (d *destination) entry() vfs.Entry {
-	return vfs.Entry{Parent: d.Dir.Ino, Name: d.Name, Attr: d.Attr}
+func (x *Target) entry() vfs.Entry {
+	return vfs.Entry{Parent: x.Dir.Ino, Name: x.Name, Attr: x.Attr}
 }
 
 func (t *Tree) newName(d *destination) vfs.NewName {
@@ -341,13 +360,17 @@ func (t *Tree) metadata(old *fs.Attr, o *Put) (m vfs.Metadata) {
 
 func (t *Tree) owns(a *fs.Attr) bool { return t.User.Root || t.User.UID == a.UID }
 
-// SetMtime changes the modification time of a file. ErrPermission: the user does not own it.
+// SetMtime changes the modification time of a file. ErrPermission: the user does not own it, or it is
+// immutable or append-only.
 func (t *Tree) SetMtime(ctx context.Context, a *fs.Attr, mtime time.Time) (fs.Attr, error) {
 	if t.ReadOnly || IsPast(a.Ino) {
 		return fs.Attr{}, fs.ErrReadOnly
 	}
 	if !t.owns(a) {
 		return fs.Attr{}, fmt.Errorf("user %d does not own the file: %w", t.User.UID, fs.ErrPermission)
+	}
+	if err := t.isNotFixed(ctx, a.Ino); err != nil {
+		return fs.Attr{}, err
 	}
 	return t.FS.Setattr(ctx, a.Ino, fs.Setattr{Set: fs.SetMtime, Mtime: fs.TimeOf(mtime)})
 }

@@ -33,7 +33,8 @@ func (t *Tree) remover() fs.Remover {
 // does not do that, Delete checks that the user may remove everything, takes the name away in one
 // transaction, and only then removes the entries. See ErrLeftover.
 func (t *Tree) Delete(ctx context.Context, p Path, pre Condition) error {
-	var aside Target
+	var deleted Target
+	var aside string
 	err := t.retry(ctx, p, pre, func(x Target, g vfs.Guards) error {
 		if !x.Attr.IsDir() {
 			return tryAgainOn(t.FS.UnlinkIf(ctx, g, x.Dir.Ino, x.Name), fs.ErrIsDir)
@@ -54,14 +55,14 @@ func (t *Tree) Delete(ctx context.Context, p Path, pre Condition) error {
 			return t.removeTree(ctx, &x)
 		}
 		if err == nil {
-			aside = Target{Dir: x.Dir, Name: name}
+			deleted, aside = x, name
 		}
 		return err
 	})
-	if err != nil || aside.Name == "" {
+	if err != nil || aside == "" {
 		return err
 	}
-	return t.removeAside(ctx, &aside.Dir, aside.Name)
+	return t.removeAside(ctx, &deleted, aside)
 }
 
 // RemoveTree removes a file, or a directory with everything in it, in one transaction; see
@@ -75,18 +76,32 @@ func (t *Tree) RemoveTree(ctx context.Context, p Path, pre Condition) error {
 	})
 }
 
-// removeAside removes what has got an asideName, even if the client disconnects. All errors are
-// ErrLeftover.
-func (t *Tree) removeAside(ctx context.Context, dir *fs.Attr, name string) (err error) {
+// removeAside removes the directory that was at old and has got an asideName, even if the client
+// disconnects. All errors are ErrLeftover.
+func (t *Tree) removeAside(ctx context.Context, old *Target, name string) (err error) {
 	ctx = context.WithoutCancel(ctx)
-	x := Target{Dir: *dir, Name: name}
-	if x.Attr, err = t.FS.Lookup(ctx, dir.Ino, name); err == nil {
-		err = t.removeTree(ctx, &x)
+	x := Target{Dir: old.Dir, Name: name}
+	if x.Attr, err = t.FS.Lookup(ctx, x.Dir.Ino, name); err == nil && x.Attr.IsDir() {
+		err = t.empty(ctx, &x.Attr)
+	}
+	if err == nil && t.rmdirAs(ctx, x, old.Name) != nil { // the file that has that name now may be immutable
+		err = t.removeEntry(ctx, &x)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %s in directory %d: %v", ErrLeftover, name, dir.Ino, err)
+		return fmt.Errorf("%w: %s in directory %d: %v", ErrLeftover, name, x.Dir.Ino, err)
 	}
 	return nil
+}
+
+// rmdirAs removes an emptied directory, which the trash then has under the given name.
+func (t *Tree) rmdirAs(ctx context.Context, x Target, name string) (err error) {
+	if x.Attr, err = t.FS.Lookup(ctx, x.Dir.Ino, x.Name); err == nil {
+		err = t.mayRemove(ctx, &x)
+	}
+	if err != nil {
+		return err
+	}
+	return t.FS.RmdirAs(ctx, x.entry(), name)
 }
 
 func (t *Tree) removeTree(ctx context.Context, x *Target) error {

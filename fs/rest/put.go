@@ -40,7 +40,7 @@ func (c *call) put() error {
 			return err
 		}
 	}
-	put := access.Put{If: c.pre.Condition()}
+	put := access.Put{If: c.pre.Condition(), Length: c.r.ContentLength}
 	// Checked again later, but an error should come before the client has sent the body.
 	dir, err := c.tree.CheckPutWith(c.ctx, c.path, put)
 	if err != nil {
@@ -110,9 +110,6 @@ func (c *call) receive(parent fs.Ino, mode uint32, in *idleReader, put *access.P
 }
 
 func (c *call) fill(h *vfs.Handle, in *idleReader, buf []byte) error {
-	if err := h.CheckRoom(c.ctx, c.r.ContentLength); err != nil {
-		return err
-	}
 	for off := uint64(0); ; {
 		n, end, err := in.fill(buf)
 		if err != nil {

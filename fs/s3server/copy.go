@@ -57,9 +57,10 @@ func (f *files) CopyObject(ctx context.Context, in s3response.CopyObjectInput) (
 		return out, s3err.GetAPIError(s3err.ErrInvalidCopyDest) // it would change nothing
 	}
 	pre := t.condition(x.ifMatch, x.ifNoneMatch)
+	put := access.Put{If: pre, Base: 1}
 	var h *vfs.Handle
 	if !p.Dir { // first, so that the original has little time to change while it is copied
-		if h, err = t.newObject(p, pre); err != nil {
+		if h, err = t.newContent(p, &put); err != nil {
 			return out, f.failed(err)
 		}
 		defer h.Release()
@@ -100,7 +101,7 @@ func (f *files) CopyObject(ctx context.Context, in s3response.CopyObjectInput) (
 		m.ETag, m.Parts = fmt.Sprintf("%x", md5.Sum(m.Content)), nil
 		a, err = t.putDirectory(p, m, pre)
 	} else {
-		a, err = t.publish(h, p, m, access.Put{If: pre, Base: 1})
+		a, err = t.publish(h, p, m, put)
 	}
 	result := &s3response.CopyObjectResult{ETag: quoted(m.ETag), LastModified: new(a.Ctime.Std()),
 		ChecksumType: m.Checksum.kind()}

@@ -36,6 +36,13 @@ func (t *tree) newObject(p access.Path, pre access.Condition) (*vfs.Handle, erro
 	return t.newObjectBy(p, pre, func(dir fs.Ino) (*vfs.Handle, error) { return t.NewFile(t.life, dir) })
 }
 
+// newContent is newObject for the whole content of an object; see access.Tree.NewUpload.
+func (t *tree) newContent(p access.Path, put *access.Put) (*vfs.Handle, error) {
+	return t.newObjectBy(p, put.If, func(dir fs.Ino) (*vfs.Handle, error) {
+		return t.NewUpload(t.life, dir, access.FileMode, p, put)
+	})
+}
+
 func (t *tree) newObjectBy(p access.Path, pre access.Condition,
 	create func(dir fs.Ino) (*vfs.Handle, error)) (*vfs.Handle, error) {
 	for try := 1; ; try++ {
@@ -91,13 +98,8 @@ func (t *tree) counted(store func(io.Reader) (uint64, error)) func(io.Reader) (u
 }
 
 // into returns a store for receive that writes to a new file.
-func (f *files) into(h *vfs.Handle, length *int64) func(io.Reader) (uint64, error) {
-	return func(body io.Reader) (uint64, error) {
-		if err := h.CheckRoom(f.life, aws.ToInt64(length)); err != nil {
-			return 0, err
-		}
-		return access.Receive(f.life, h, body)
-	}
+func (f *files) into(h *vfs.Handle) func(io.Reader) (uint64, error) {
+	return func(body io.Reader) (uint64, error) { return access.Receive(f.life, h, body) }
 }
 
 // condition returns the precondition in If-Match and If-None-Match, or nil.
@@ -139,8 +141,7 @@ func (t *tree) publish(h *vfs.Handle, p access.Path, m metadata, put access.Put)
 
 func (f *files) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3response.PutObjectOutput, error) {
 	none := s3response.PutObjectOutput{}
-	isForm, err := checkForm(ctx)
-	if err != nil {
+	if err := checkForm(ctx); err != nil {
 		return none, err
 	}
 	t, p, err := f.object(ctx, *in.Bucket, *in.Key)
@@ -148,19 +149,15 @@ func (f *files) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3
 		return none, err
 	}
 	pre, length := t.condition(in.IfMatch, in.IfNoneMatch), in.ContentLength
-	if isForm { // the length is an estimate, and the library notices if the end of a form is missing
-		length = nil
-	}
 	var h *vfs.Handle
 	var marker markerContent
-	store, put := marker.receive, access.Put{If: pre, Base: 1}
+	store, put := marker.receive, access.Put{If: pre, Base: 1, Length: aws.ToInt64(length)}
 	if !p.Dir {
-		create := func(dir fs.Ino) (*vfs.Handle, error) { return t.NewUpload(t.life, dir, access.FileMode, p, &put) }
-		if h, err = t.newObjectBy(p, pre, create); err != nil { // an error should come before the client has sent the body
+		if h, err = t.newContent(p, &put); err != nil { // an error should come before the client has sent the body
 			return none, f.failed(err)
 		}
 		defer h.Release()
-		store = f.into(h, length)
+		store = f.into(h)
 	}
 	m, err := receive(in.Body, length, checksumsIn(&in), "", t.counted(store))
 	if err != nil {
@@ -231,7 +228,7 @@ func (f *files) GetObject(ctx context.Context, in *s3.GetObjectInput) (out *s3.G
 			s.Release()
 			return err
 		}
-		out.Body = body
+		out.Body, body.end = body, t.load.KeepOpen()
 		return nil
 	})
 	return out, err
@@ -323,6 +320,7 @@ type content struct {
 	load     *load.Request
 	file     *vfs.FileReader
 	from, to uint64
+	end      func() // of load
 }
 
 func (c *content) Read(p []byte) (int, error) {
@@ -340,6 +338,7 @@ func (c *content) Read(p []byte) (int, error) {
 }
 
 func (c *content) Close() error {
+	c.end()
 	c.file.Release()
 	return nil
 }

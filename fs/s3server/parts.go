@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/versity/versitygw/backend"
@@ -110,6 +111,15 @@ func (u *upload) newPart(bucket string) (*vfs.Handle, error) {
 	return u.newObject(p, nil)
 }
 
+// announcePart reserves the length of a new part in the quotas.
+func (u *upload) announcePart(h *vfs.Handle, bucket string, length int64) error {
+	p, err := pathOf(bucket, u.object.Key)
+	if err != nil {
+		return err
+	}
+	return u.AnnouncePart(u.life, h, p, access.Put{Base: 1, Length: length})
+}
+
 func (u *upload) publishPart(h *vfs.Handle, number int32, m metadata) (fs.Attr, error) {
 	done, err := u.inside.PublishWith(u.life, h, pathTo(partName(number, m.ETag)), m.put())
 	return done.Attr, err
@@ -125,7 +135,10 @@ func (f *files) UploadPart(ctx context.Context, in *s3.UploadPartInput) (*s3.Upl
 		return nil, f.failed(u.failed(err))
 	}
 	defer h.Release()
-	store := u.tree.counted(f.into(h, in.ContentLength))
+	if err := u.announcePart(h, *in.Bucket, aws.ToInt64(in.ContentLength)); err != nil {
+		return nil, f.failed(u.failed(err))
+	}
+	store := u.tree.counted(f.into(h))
 	m, err := receive(in.Body, in.ContentLength, checksumsIn(in), u.object.Checksum.Algorithm, store)
 	if err == nil {
 		_, err = u.publishPart(h, *in.PartNumber, m)
@@ -153,6 +166,9 @@ func (f *files) UploadPartCopy(ctx context.Context, in *s3.UploadPartCopyInput) 
 		IfModSince: in.CopySourceIfModifiedSince, IfUnmodeSince: in.CopySourceIfUnmodifiedSince,
 	}, func(src *fs.Attr, old metadata) error {
 		from, n, err := copiedRange(int64(old.Size), value(in.CopySourceRange))
+		if err == nil {
+			err = u.announcePart(h, *in.Bucket, int64(min(n, src.Used)))
+		}
 		if err != nil {
 			return err
 		}

@@ -153,17 +153,17 @@ func checkFeature(name, value string) error {
 }
 
 // checkForm is checkFeature for an upload from an HTML form, which the library parses after screen.
-func checkForm(ctx context.Context) (isForm bool, err error) {
-	form, isForm := ctx.Value(string(utils.ContextKeyObjectPostResult)).(middlewares.PostObjectResult)
+func checkForm(ctx context.Context) error {
+	form, _ := ctx.Value(string(utils.ContextKeyObjectPostResult)).(middlewares.PostObjectResult)
 	for name, value := range form.Fields {
 		if name == "acl" || name == "tagging" {
 			name = "x-amz-" + name
 		}
 		if err := checkFeature(name, value); err != nil {
-			return true, err
+			return err
 		}
 	}
-	return isForm, nil
+	return nil
 }
 
 func notImplemented(what, why string) error {

@@ -96,6 +96,23 @@ func TestMultipartUpload_NeedsItsSizeInQuotaOnce(t *testing.T) {
 	}
 }
 
+func TestUpload_ReplacesAnObjectThatFillsItsQuota(t *testing.T) {
+	b := newBucket(t)
+	b.put("small/f", fullPart+"old")
+	b.put("source", fullPart+"cpy")
+	of := fs.QuotaOf{Path: "/" + *b.name + "/small"}
+	limitBytes(t, of, uint64(len(fullPart)+3))
+	defer removeQuota(t, of)
+	b.put("small/f", fullPart+"put")
+	b.expect(200, b.signed("PUT", "/small/f", "", "X-Amz-Copy-Source: "+*b.name+"/source"))
+	u := b.start("small/f")
+	u.add(b, fullPart)
+	u.add(b, "new")
+	b.expect(403, b.signed("PUT", "/small/f?partNumber=3&uploadId="+*u.UploadId, "x"))
+	u.complete(b)
+	b.holds("small/f", fullPart+"new")
+}
+
 func TestParts_CountForTheDirectoryOfTheirKey(t *testing.T) {
 	b := newBucket(t)
 	b.put("small/", "")
@@ -373,7 +390,7 @@ func TestListOfParts_HasTheNewestOfEachInPages(t *testing.T) {
 	}
 }
 
-func TestUploads_LeaveNothingInTheTrash(t *testing.T) {
+func TestUploads_LeaveNoPartsInTheTrash(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -407,11 +424,11 @@ func TestUploads_LeaveNothingInTheTrash(t *testing.T) {
 				MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: one, ETag: p.ETag}}}})
 		}
 		check(err)
-		kept(end, 0)
+		kept(end, map[string]uint64{"a replaced object": 1}[end])
 	}
 	_, err = f.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: name, Key: key})
 	check(err)
-	kept("the deletion of the object", 1)
+	kept("the deletion of the object", 2)
 }
 
 // A client repeats a slow request. The first one moves the last parts while the second lists them.

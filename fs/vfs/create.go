@@ -39,7 +39,7 @@ func (f *FS) Symlink(ctx context.Context, who Caller, parent fs.Ino, name, targe
 func (f *FS) Create(ctx context.Context, who Caller, parent fs.Ino, name string, mode, flags uint32) (fs.Attr, *Handle, error) {
 	ctx = f.client.Begin(ctx)
 	for range createTries {
-		a, h, err := f.createOpen(ctx, who, fs.Create{Parent: parent, Name: name, Mode: mode}, flags)
+		a, h, err := f.createOpen(ctx, who, fs.Create{Parent: parent, Name: name, Mode: mode}, flags, 0)
 		if !errors.Is(err, fs.ErrExist) || flags&syscall.O_EXCL != 0 {
 			return a, h, err
 		}
@@ -62,7 +62,7 @@ const createTries = 8
 // Tmpfile creates and opens a regular file without a name, as O_TMPFILE does in the directory near.
 // Link may give it a name.
 func (f *FS) Tmpfile(ctx context.Context, who Caller, near fs.Ino, mode, flags uint32) (fs.Attr, *Handle, error) {
-	return f.createOpen(ctx, who, fs.Create{Near: near, Mode: mode}, flags)
+	return f.createOpen(ctx, who, fs.Create{Near: near, Mode: mode}, flags, 0)
 }
 
 func (f *FS) create(ctx context.Context, who Caller, op fs.Create) (fs.Attr, error) {
@@ -88,8 +88,8 @@ func (e *engine) fillCreate(ctx context.Context, who Caller, op *fs.Create) erro
 }
 
 // createOpen makes a regular file and opens it. If the leader decides that, the same transaction
-// pins the file.
-func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uint32) (fs.Attr, *Handle, error) {
+// pins the file. replaces is for TmpfileFor, and otherwise 0.
+func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uint32, replaces fs.Ino) (fs.Attr, *Handle, error) {
 	ctx, lockLosses, err := f.beginOpen(ctx)
 	if err != nil {
 		return fs.Attr{}, nil, err
@@ -114,7 +114,7 @@ func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uin
 	var a fs.Attr
 	if here {
 		a = results[0].Attr
-	} else if a, err = f.createPinned(ctx, op); err != nil {
+	} else if a, err = f.createPinned(ctx, op, replaces); err != nil {
 		return fs.Attr{}, nil, err
 	}
 	if !here && !f.cache.IsAlone(ino) { // the leader has not granted the lease
@@ -128,10 +128,14 @@ func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uin
 
 // createPinned has the leader create a file and pin it for the session. The caller has counted the
 // file as open; after an error createPinned takes that back.
-func (f *FS) createPinned(ctx context.Context, op fs.Create) (fs.Attr, error) {
+func (f *FS) createPinned(ctx context.Context, op fs.Create, replaces fs.Ino) (fs.Attr, error) {
 	op.Pin = true
 	under := f.client.Session()
-	r, err := writeback.Last(f.writer.Do(ctx, &op))
+	do, ops := f.writer.Do, []fs.Op{&op}
+	if replaces != 0 { // Do would ask for a lease on the new inode
+		do, ops = f.writer.DoAcquired, append(ops, &fs.Announce{Ino: op.Ino, Replaces: replaces})
+	}
+	r, err := writeback.Last(do(ctx, ops...))
 	if err != nil {
 		f.client.Pins.Release(op.Ino)
 		return fs.Attr{}, err

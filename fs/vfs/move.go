@@ -31,8 +31,8 @@ type Move struct {
 }
 
 // MoveRange moves data to another file, leaves a hole, and records that, all in one transaction.
-// It returns the attributes of Dst. Unlike a copy, it needs little room in a quota: 1/512 of the
-// length. ErrConflict: one of the three files has another Version.
+// It returns the attributes of Dst. Unlike a copy, it needs no room in a quota; below feature level 16,
+// 1/512 of the length. ErrConflict: one of the three files has another Version.
 //
 // Data with too many extents for one operation is cloned in steps instead, and stays in Src, too. After an
 // error, Dst may have a part of it.
@@ -87,7 +87,7 @@ var (
 func (d dividing) after(err error) bool { return slices.Contains(d, fs.CodeOf(err)) }
 
 // moveOps returns the operations that clone a range and punch it out of its source, in so many
-// steps. Quotas are checked after each operation, so only one step is ever charged twice.
+// steps. Below feature level 16, one step at a time is charged twice.
 func moveOps(all fs.Clone, steps uint64) (ops []fs.Op) {
 	step := (all.Len + steps - 1) / steps
 	for off := uint64(0); off < all.Len; off += step {
@@ -144,7 +144,7 @@ func (f *FS) commitMove(ctx context.Context, g Guards, dst fs.Ino, divides divid
 		return fs.Attr{}, err
 	}
 	for i, r := range results {
-		if i >= len(g) {
+		if i >= len(g) && r.Attr.Ino != 0 {
 			f.writer.ObserveChange(r.Attr)
 		}
 		if r.Replaced.Ino != 0 {

@@ -354,6 +354,13 @@ func TestExchangeAndRenameAside_DoNotNameAFileWhoseDataIsLost(t *testing.T) {
 			op := fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: fs.RootIno, NewName: "f"}
 			return m.RenameAside(ctx, Guards{m.now("f")}, op, "aside")
 		},
+		"aside without guards": func(ctx context.Context, m *mount) error {
+			return m.RenameAside(ctx, nil, fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: fs.RootIno, NewName: "f"}, "aside")
+		},
+		"over all": func(ctx context.Context, m *mount) error {
+			dst := Entry{Parent: fs.RootIno, Name: "f", Attr: must.Get(m.Lookup(ctx, fs.RootIno, "f"))}
+			return m.RenameOverAll(ctx, nil, fs.Name{Dir: fs.RootIno, Name: "new"}, dst, fs.Remover{})
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {

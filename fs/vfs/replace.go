@@ -22,16 +22,17 @@ func (h *Handle) Replace(ctx context.Context, g Guard) (fs.Attr, error) {
 
 // ReplaceWith is Replace that also sets metadata, in the same transaction.
 func (h *Handle) ReplaceWith(ctx context.Context, g Guard, m Metadata) (fs.Attr, error) {
-	return h.replaceContent(ctx, g, m, false, forExtents)
+	return h.replaceContent(ctx, g, nil, m, false, forExtents)
 }
 
 // MoveInto is ReplaceWith for a caller that needs h's file no more. If a quota has no room for the
 // content twice, and that file has no name, it is left with a hole.
 func (h *Handle) MoveInto(ctx context.Context, g Guard, m Metadata) (fs.Attr, error) {
-	return h.replaceContent(ctx, g, m, true, forExtents)
+	return h.replaceContent(ctx, g, nil, m, true, forExtents)
 }
 
-func (h *Handle) replaceContent(ctx context.Context, g Guard, m Metadata, mayMove bool, divides dividing) (fs.Attr, error) {
+func (h *Handle) replaceContent(ctx context.Context, g Guard, keep *fs.KeepContent, m Metadata, mayMove bool,
+	divides dividing) (fs.Attr, error) {
 	if g.Ino == h.Ino() {
 		return fs.Attr{}, fmt.Errorf("replace inode %d by itself: %w", g.Ino, fs.ErrInvalid)
 	}
@@ -67,7 +68,7 @@ func (h *Handle) replaceContent(ctx context.Context, g Guard, m Metadata, mayMov
 	if err != nil {
 		return fs.Attr{}, err
 	}
-	r, err := withBestCut(func(cut cutter) (fs.Result, error) {
+	r, err := withBestCut(keep, func(cut cutter) (fs.Result, error) {
 		r, err := h.f.replace(ctx, g, &src, m, false, divides, cut)
 		if mayMove && errors.Is(err, fs.ErrQuota) && src.Nlink == 0 {
 			return h.f.replace(ctx, g, &src, m, true, divides, cut)
@@ -125,8 +126,34 @@ func (f *FS) replace(ctx context.Context, g Guard, src *fs.Attr, m Metadata, mov
 // size bytes.
 type cutter func(dst fs.Ino, old, size, steps uint64, now fs.Time) []fs.Op
 
-// withBestCut calls replace with cutWithTail, and again with cutAll if the feature level is too low.
-func withBestCut[T fs.Result | fs.Attr](replace func(cutter) (T, error)) (T, error) {
+// keepOp returns the operation that puts the content of a file into the trash. It returns nil for an
+// empty file: many clients upload one before the new content, and it would hide the old content.
+func (f *FS) keepOp(ctx context.Context, file *Entry) (*fs.KeepContent, error) {
+	if file.Attr.Size == 0 {
+		return nil, nil
+	}
+	ino, err := f.client.NewIno(ctx)
+	return &fs.KeepContent{Ino: file.Attr.Ino, Parent: file.Parent, Name: file.Name, Copy: ino}, err
+}
+
+// keepAndCut returns cutWithTail with keep as its first operation.
+func keepAndCut(keep *fs.KeepContent) cutter {
+	return func(dst fs.Ino, old, size, steps uint64, now fs.Time) []fs.Op {
+		op := *keep
+		op.Time, op.Large = now, steps > 1
+		return append([]fs.Op{&op}, cutWithTail(dst, old, size, steps, now)...)
+	}
+}
+
+// withBestCut calls replace with the first cutter that the feature level allows: keepAndCut unless keep
+// is nil, cutWithTail, or cutAll.
+func withBestCut[T fs.Result | fs.Attr](keep *fs.KeepContent, replace func(cutter) (T, error)) (T, error) {
+	if keep != nil {
+		result, err := replace(keepAndCut(keep))
+		if !errors.Is(err, fs.ErrNotSupported) && !errors.Is(err, fs.ErrInvalid) {
+			return result, err
+		}
+	}
 	result, err := replace(cutWithTail)
 	if errors.Is(err, fs.ErrInvalid) {
 		return replace(cutAll)
@@ -164,16 +191,16 @@ func cloneOps(dst, src fs.Ino, size, steps uint64, now fs.Time) (ops []fs.Op) {
 // MoveRange, and the emptied file gets the name aside, in its directory. dst is the Version of the
 // file whose content is replaced.
 func (f *FS) ReplaceFrom(ctx context.Context, dst *fs.Attr, from Entry, aside string, m Metadata) (fs.Attr, error) {
-	return f.replaceFrom(ctx, dst, from, aside, m, forExtents)
+	return f.replaceFrom(ctx, dst, nil, from, aside, m, forExtents)
 }
 
-func (f *FS) replaceFrom(ctx context.Context, dst *fs.Attr, from Entry, aside string, m Metadata,
+func (f *FS) replaceFrom(ctx context.Context, dst *fs.Attr, keep *fs.KeepContent, from Entry, aside string, m Metadata,
 	divides dividing) (fs.Attr, error) {
 	if dst.Ino == from.Attr.Ino {
 		return fs.Attr{}, fmt.Errorf("replace inode %d by itself: %w", dst.Ino, fs.ErrInvalid)
 	}
 	g := Guards{{Ino: dst.Ino, Version: dst.Version}, from.guard()}
-	return withBestCut(func(cut cutter) (fs.Attr, error) {
+	return withBestCut(keep, func(cut cutter) (fs.Attr, error) {
 		return f.commitMove(ctx, g, dst.Ino, divides, func(steps uint64, now fs.Time) []fs.Op {
 			return slices.Concat(
 				cut(dst.Ino, dst.Size, from.Attr.Size, steps, now),
@@ -185,10 +212,15 @@ func (f *FS) replaceFrom(ctx context.Context, dst *fs.Attr, from Entry, aside st
 }
 
 // MoveOver is MoveInto for files of any size, if h's file has no name. A huge file gets a new inode; see
-// DESIGN.md, "Huge files". temp is a name that is free in the directory of dst.
+// DESIGN.md, "Huge files". temp is a name that is free in the directory of dst. The old content goes to
+// the trash, from feature level 16 on.
 func (h *Handle) MoveOver(ctx context.Context, dst Entry, temp string, m Metadata) (fs.Attr, error) {
 	ctx = h.f.client.Begin(ctx)
-	a, err := h.replaceContent(ctx, dst.guard(), m, true, forQuota)
+	keep, err := h.f.keepOp(ctx, &dst)
+	if err != nil {
+		return fs.Attr{}, err
+	}
+	a, err := h.replaceContent(ctx, dst.guard(), keep, m, true, forQuota)
 	if !errors.Is(err, fs.ErrTooManyExtents) {
 		return a, err
 	}
@@ -200,7 +232,7 @@ func (h *Handle) MoveOver(ctx context.Context, dst Entry, temp string, m Metadat
 		a, err = h.f.renameOver(ctx, from, dst, m)
 	}
 	if slices.Contains(keepsInode, fs.CodeOf(err)) {
-		return h.MoveInto(ctx, dst.guard(), m)
+		return h.replaceContent(ctx, dst.guard(), keep, m, true, forExtents)
 	}
 	return a, h.orLost(ctx, err)
 }
@@ -208,13 +240,17 @@ func (h *Handle) MoveOver(ctx context.Context, dst Entry, temp string, m Metadat
 // MoveOverFrom is ReplaceFrom for files of any size, as MoveOver is. It may leave no emptied file.
 func (f *FS) MoveOverFrom(ctx context.Context, dst, from Entry, aside string, m Metadata) (fs.Attr, error) {
 	ctx = f.client.Begin(ctx)
-	a, err := f.replaceFrom(ctx, &dst.Attr, from, aside, m, forQuota)
+	keep, err := f.keepOp(ctx, &dst)
+	if err != nil {
+		return fs.Attr{}, err
+	}
+	a, err := f.replaceFrom(ctx, &dst.Attr, keep, from, aside, m, forQuota)
 	if !errors.Is(err, fs.ErrTooManyExtents) {
 		return a, err
 	}
 	a, err = f.renameOver(ctx, from, dst, m)
 	if slices.Contains(keepsInode, fs.CodeOf(err)) {
-		return f.ReplaceFrom(ctx, &dst.Attr, from, aside, m)
+		return f.replaceFrom(ctx, &dst.Attr, keep, from, aside, m, forExtents)
 	}
 	return a, err
 }

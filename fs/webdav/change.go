@@ -50,14 +50,12 @@ func (q *request) write(p access.Path, content io.Reader, length int64, put acce
 	if err != nil {
 		return fs.Attr{}, noParent(err)
 	}
+	put.Length = length
 	h, err := q.tree.NewUpload(ctx, dir, access.FileMode, p, &put)
 	if err != nil {
 		return fs.Attr{}, noParent(err)
 	}
 	defer h.Release()
-	if err := h.CheckRoom(ctx, length); err != nil {
-		return fs.Attr{}, err
-	}
 	if _, err := access.Receive(ctx, h, q.response.load.Upload(ctx, content)); err != nil {
 		return fs.Attr{}, err
 	}

@@ -42,7 +42,12 @@ func secretOf(account string) string { return account + "-has-a-secret" }
 
 func newWorld(t *testing.T, faults fs.Faults) *world {
 	t.Helper()
-	meta, err := memleader.New(memleader.Config{})
+	return newWorldWith(t, memleader.Config{}, faults, func(line fs.Meta) fs.Meta { return line })
+}
+
+func newWorldWith(t *testing.T, cfg memleader.Config, faults fs.Faults, wrap func(fs.Meta) fs.Meta) *world {
+	t.Helper()
+	meta, err := memleader.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +56,7 @@ func newWorld(t *testing.T, faults fs.Faults) *world {
 	store := memstore.New(memstore.Config{Node: "n1"})
 	engine := func(faults fs.Faults, through bool) *vfs.FS {
 		f, err := vfs.New(t.Context(), vfs.Config{FlushAge: time.Hour, OpTimeout: 10 * time.Second,
-			WriteThrough: through}, meta.Mount(faults), store)
+			WriteThrough: through}, wrap(meta.Mount(faults)), store)
 		if err != nil {
 			t.Fatal(err)
 		}

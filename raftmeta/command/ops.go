@@ -30,6 +30,8 @@ var opTypes = []reflect.Type{
 	14: reflect.TypeFor[fs.Remap](),
 	15: reflect.TypeFor[fs.RemoveTree](),
 	16: reflect.TypeFor[fs.HoldSnapshot](),
+	17: reflect.TypeFor[fs.Announce](),
+	18: reflect.TypeFor[fs.KeepContent](),
 }
 
 // OpTypes returns the struct types of all operations, for tests that must cover each of them.
@@ -135,6 +137,17 @@ func wireOp(c *wire.Coder, p *fs.Op) {
 	case *fs.HoldSnapshot:
 		wire.Uint(c, &o.Ino)
 		wire.Int(c, &o.Time)
+	case *fs.Announce:
+		wire.Uint(c, &o.Ino)
+		c.Uint64(&o.Length)
+		wire.Uint(c, &o.Replaces)
+		c.Bool(&o.Part)
+	case *fs.KeepContent:
+		wire.Uint(c, &o.Ino)
+		wireName(c, &o.Parent, &o.Name)
+		wire.Uint(c, &o.Copy)
+		wire.Int(c, &o.Time)
+		c.Bool(&o.Large)
 	case *fs.Remap:
 		wire.Uint(c, &o.Ino)
 		wire.Slice(c, &o.From, WireExtent)

@@ -31,6 +31,8 @@ func ops() []fs.Op {
 			{Off: 1, Len: 2, Blob: fs.BlobID{Session: 3, Counter: 4}, BlobOff: 5}, {Off: 6, Len: 2, Data: []byte("xy")}}},
 		&fs.RemoveTree{Parent: 1, Name: "a", By: fs.Remover{Root: true, UID: 2, Groups: []uint32{3}}, Time: 4},
 		&fs.HoldSnapshot{Ino: 1, Time: 2},
+		&fs.Announce{Ino: 1, Length: 2, Replaces: 3, Part: true},
+		&fs.KeepContent{Ino: 1, Parent: 2, Name: "n", Copy: 3, Time: 4, Large: true},
 	}
 }
 

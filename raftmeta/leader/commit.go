@@ -123,6 +123,15 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded encodedTx) (*f
 		}
 		defer resume()
 	}
+	release, err := m.l.claimAnnounced(ctx, e.Session, tx)
+	defer release()
+	if errors.Is(err, fs.ErrBusy) {
+		result, err := m.refuse(ctx, tx, fs.CodeBusy, 0)
+		return result, nil, err
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("commit: %w", err)
+	}
 	fresh, err := m.pinCreated(ctx, e.Session, createdPinned(tx))
 	if err == nil { // these stay pinned, whatever the outcome is
 		_, err = m.pinCreated(ctx, e.Session, m.opts.Open)

@@ -9,8 +9,9 @@ import (
 // payingTree is the quota tree that an addition belongs to.
 type payingTree struct {
 	tree      fs.Ino
-	counting  bool // the quota scan may change it
-	elsewhere bool // a link or rename may change it
+	counting  bool   // the quota scan may change it
+	elsewhere bool   // a link or rename may change it
+	prepaid   uint64 // bytes that only this file may add; see fs.Announce
 }
 
 // payers returns the tree of an addition. ErrAccess: the session may not see the inode.
@@ -30,6 +31,9 @@ func (l *Leader) payers(ctx context.Context, s fs.Session, add *fs.Addition) (p 
 		}
 		if err == nil {
 			p.elsewhere, err = snap.HasNameElsewhere(add.Ino)
+		}
+		if err == nil {
+			p.prepaid, _, err = snap.Prepaid(add.Ino)
 		}
 		return err
 	})

@@ -62,7 +62,7 @@ func (l *Leader) decideReservation(ctx context.Context, s fs.Session, add *fs.Ad
 		l.reservations.Drop(s.ID)
 		return fs.Reservation{}, gone
 	}
-	r.Tree, r.Counting = p.tree, counting || p.elsewhere
+	r.Tree, r.Counting = p.tree, counting || p.elsewhere || p.prepaid > 0
 	if err == nil && (r.Bytes < want.Bytes || r.Inodes < want.Inodes) {
 		err = l.takeFromAway(s.ID, list, want, r.Wait)
 	}
@@ -110,10 +110,19 @@ func (l *Leader) grantReservation(s fs.SessionID, add *fs.Addition, want fs.Usag
 	return r, list, err
 }
 
-// quotasOf returns the quotas that pay for an addition.
+// quotasOf returns the quotas that pay for an addition, with limits that include what an upload has prepaid.
 func (l *Leader) quotasOf(add *fs.Addition) (quotas []state.Payer, err error) {
 	err = l.local(func(s *readView) (err error) {
+		prepaid, whole, err := s.Prepaid(add.Ino)
+		if whole || err != nil {
+			return err
+		}
 		_, quotas, err = s.PayersOfAddition(add)
+		for i := range quotas {
+			if q := &quotas[i]; prepaid > 0 && q.Limits.Bytes > 0 {
+				q.Limits.Bytes = max(q.Limits.Bytes, q.Used.Bytes+q.Left()+prepaid)
+			}
+		}
 		return err
 	})
 	return quotas, err

@@ -125,11 +125,10 @@ func (m committer) propose(ctx context.Context, tx *fs.Tx, encoded []byte, settl
 		l.removals.Pass(tx, func() { o = l.log.Propose(ctx, encoded, settled) })
 		return o, nil
 	}
-	changes := func(op fs.Op) bool { _, is := op.(*fs.Check); return !is }
-	if at != len(tx.Ops)-1 || slices.ContainsFunc(tx.Ops[:at], changes) {
-		return o, fmt.Errorf("the removal of a tree needs a transaction of its own: %w", fs.ErrInvalid)
+	r, refusal := trash.NewRemoval(tx.Ops, at, l.log.Local)
+	if refusal != nil {
+		return o, refusal
 	}
-	r := &trash.Removal{Op: tx.Ops[at].(*fs.RemoveTree), Local: l.log.Local}
 	r.Settle = func(ctx context.Context, dirs []fs.Ino) error {
 		_, err := l.sessions.leases.Read(ctx, tx.ID.Session, fs.LeaseNone, dirs...)
 		return err

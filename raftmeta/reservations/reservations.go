@@ -34,6 +34,7 @@ const Unlimited = math.MaxUint64
 type Table struct {
 	mu     sync.Mutex
 	grants index
+	claims map[fs.QuotaID]uint64 // bytes; see Claim
 
 	// inherited has the sessions that may have reservations by earlier leaders, and until when these
 	// last at least.
@@ -49,7 +50,7 @@ type Account struct {
 
 // NewTable returns a Table without reservations.
 func NewTable() *Table {
-	return &Table{grants: newIndex(), inherited: make(map[fs.SessionID]time.Time)}
+	return &Table{grants: newIndex(), claims: make(map[fs.QuotaID]uint64), inherited: make(map[fs.SessionID]time.Time)}
 }
 
 // Inherit tells the table which sessions may have reservations by earlier leaders.
@@ -132,6 +133,7 @@ func (t *Table) grant(id fs.SessionID, accounts []Account, want fs.Usage, back f
 			t.giveBack(a.ID, id, least(back.Held, a.Left), now) // more would be refused in any case
 		}
 		all, own := t.granted(a.ID, id, now)
+		all.Bytes += t.claims[a.ID]
 		left = least(left, a.Left)
 		full = full || a.Left.Bytes == 0 && a.ID != fs.QuotaID{}
 		free = least(free, fs.Usage{Bytes: a.Left.Bytes - min(a.Left.Bytes, all.Bytes),

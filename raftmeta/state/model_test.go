@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -127,7 +128,8 @@ func TestApply_AgreesWithTheModelOverLongRuns(t *testing.T) {
 	wanted := []string{"MakeStripe", "DissolveStripe", "end of a stripe", "changed policies of blobs"}
 	for _, op := range command.OpTypes() {
 		// Check changes nothing. RemoveTree has TestTrash_AgreesWithItsModel, and HoldSnapshot stage_test.go.
-		if op != reflect.TypeFor[fs.Check]() && op != reflect.TypeFor[fs.RemoveTree]() && op != reflect.TypeFor[fs.HoldSnapshot]() {
+		// The model has no quotas and no trash, so Announce and KeepContent have uploads_test.go.
+		if !slices.Contains([]string{"Check", "RemoveTree", "HoldSnapshot", "Announce", "KeepContent"}, op.Name()) {
 			wanted = append(wanted, op.Name())
 		}
 	}

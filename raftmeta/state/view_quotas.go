@@ -224,6 +224,19 @@ func (v View) PayersOfAddition(of *fs.Addition) (tree fs.Ino, list []Payer, err 
 	return i.Tree, list, err
 }
 
+// Prepaid returns by how many bytes an upload can grow before its quotas count more; see fs.Announce.
+// whole says that this is all that the upload still lacks.
+func (v View) Prepaid(ino fs.Ino) (bytes uint64, whole bool, _ error) {
+	i, err := v.inode(ino)
+	if err != nil {
+		return 0, false, err
+	}
+	if i.Size < i.Upload.Length {
+		return i.Upload.Length - i.Size, true, nil
+	}
+	return i.Upload.Credit - min(i.Upload.Credit, i.Used), false, nil
+}
+
 // treesAround returns a tree and all trees that enclose it.
 func (v View) treesAround(tree fs.Ino) (list []fs.Ino, _ error) {
 	for tree != 0 {

@@ -287,6 +287,8 @@ func newestCopyIn(ctx context.Context, dir, within string, snapshots []string, e
 		return oldCopy{}, &iofs.PathError{Op: "read", Path: trashed, Err: err}
 	case err == nil && (found.path == "" || deleted.Ctim.Nano() >= then.Ctim.Nano()):
 		return oldCopy{path: trashed, inTrash: true}, nil
+	case err == nil && paths.Exists(filepath.Join(dir, within)): // the user may want what that file has replaced
+		_ = output.Printf(errs, "note: the newest copy is in a snapshot; the trash has an earlier one, %s\n", trashed)
 	}
 	return found, nil
 }

@@ -75,10 +75,26 @@ func mayForbidRemoval(op fs.Op, root bool) bool {
 // Removal is a transaction that removes a tree.
 type Removal struct {
 	Op    *fs.RemoveTree
+	Then  []fs.Op // the later operations of the transaction
 	Local Local
 	// Settle has the other mounts commit what they have changed in some directories.
 	Settle  func(context.Context, []fs.Ino) error
 	Propose func()
+}
+
+// NewRemoval returns the Removal for operations of which one, at an index, is an fs.RemoveTree.
+// ErrInvalid: the others could change what is checked.
+func NewRemoval(ops []fs.Op, at int, local Local) (*Removal, error) {
+	r := &Removal{Op: ops[at].(*fs.RemoveTree), Then: ops[at+1:], Local: local}
+	changes := func(op fs.Op) bool { _, is := op.(*fs.Check); return !is }
+	takesName := func(op fs.Op) bool {
+		o, is := op.(*fs.Rename)
+		return is && o.NewParent == r.Op.Parent && o.NewName == r.Op.Name
+	}
+	if slices.ContainsFunc(ops[:at], changes) || len(r.Then) > 1 || len(r.Then) == 1 && !takesName(r.Then[0]) {
+		return nil, fmt.Errorf("the removal of a tree needs a transaction of its own: %w", fs.ErrInvalid)
+	}
+	return r, nil
 }
 
 // Remove calls r.Propose if the user may remove the whole tree at that moment. Otherwise it returns
@@ -134,6 +150,7 @@ func (g *Gate) tryRemove(ctx context.Context, r *Removal, settled *[]fs.Ino) (do
 	if changed || err != nil {
 		return false, err
 	}
+	g.note(&fs.Tx{Ops: r.Then})
 	r.Propose()
 	return true, nil
 }

@@ -36,6 +36,8 @@ type change struct {
 	history     history
 	trash       trash
 
+	replacing bool // the transaction has had an fs.KeepContent
+
 	past   record.Reader // the snapshot that was opened last
 	pastID fs.SnapshotID
 	search searchMeter // past reads through it

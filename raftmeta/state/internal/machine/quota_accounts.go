@@ -1,6 +1,8 @@
 package machine
 
 import (
+	"math"
+
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/record"
 )
@@ -17,7 +19,8 @@ type quotaAccounts struct {
 	order  []*record.Account // the same accounts, in the order of loading
 	moved  []*record.Account // accounts that the current operation changed
 
-	mayOverdraw bool // see command.Tx.Acknowledged
+	mayOverdraw   bool   // see command.Tx.Acknowledged
+	replacedBytes uint64 // by which the current operation may exceed a limit; see fs.Announce.Part
 }
 
 // Changes that a mount has acknowledged may exceed a limit by what one mount holds in memory. The
@@ -197,12 +200,14 @@ func (c *quotaAccounts) chargeTouched() error {
 func (c *quotaAccounts) checkLimits() error {
 	var err error
 	for _, a := range c.moved {
-		if a.Limits.Exceeds(a.Before, a.Used) && !(c.mayOverdraw && isWithinOverdraft(a)) {
+		limits := a.Limits
+		limits.Bytes += min(c.replacedBytes, limits.Bytes, math.MaxUint64-limits.Bytes)
+		if limits.Exceeds(a.Before, a.Used) && !(c.mayOverdraw && isWithinOverdraft(a)) {
 			err = record.Refuse(fs.ErrQuota)
 		}
 		a.Moved = false
 	}
-	c.moved = c.moved[:0]
+	c.moved, c.replacedBytes = c.moved[:0], 0
 	return err
 }
 

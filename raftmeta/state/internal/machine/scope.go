@@ -50,6 +50,8 @@ func ownsIDs(r *record.SessionRecord, op fs.Op) bool {
 	switch o := op.(type) {
 	case *fs.Create:
 		return r.Allocated(o.Ino)
+	case *fs.KeepContent:
+		return r.Allocated(o.Copy)
 	case *fs.Write:
 		return !slices.ContainsFunc(o.Extents, func(e fs.Extent) bool { return !e.Inline() && e.Blob.Session != r.ID })
 	case *fs.Remap: // it could put other bytes into a file that keeps its Version

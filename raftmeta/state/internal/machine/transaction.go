@@ -87,7 +87,7 @@ func (c *change) applyOps(s *record.SessionRecord, tx *fs.Tx) ([]fs.Result, int,
 		if err == nil {
 			err = c.quotas.chargeTouched()
 		}
-		if err == nil {
+		if err == nil && !c.isCheckedWithNext(tx.Ops[n:]) {
 			err = c.quotas.checkLimits()
 		}
 		if err != nil {
@@ -110,6 +110,10 @@ func (c *change) applyOp(s *record.SessionRecord, op fs.Op) (posix.OpResult, err
 		if o.Version == fs.VersionWithoutQuota && c.n.Level >= record.LevelQuotaChecks {
 			return posix.OpResult{}, c.quotas.checkNoTree(o.Ino)
 		}
+	case *fs.Announce:
+		return c.announce(o)
+	case *fs.KeepContent:
+		return posix.OpResult{}, c.keepContent(s, o)
 	case *fs.HoldSnapshot:
 		return c.holdSnapshot(o)
 	case *fs.Create:

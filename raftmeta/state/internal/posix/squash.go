@@ -113,6 +113,10 @@ func (s Squashed) Permit(op fs.Op) error {
 		return s.with(o.Ino, func(a *fs.Attr) error { return s.setattr(a, o) })
 	case *fs.Write, *fs.Allocate:
 		return s.with(fs.Changed(op), s.write)
+	case *fs.Announce:
+		return cmp.Or(s.with(o.Ino, s.write), s.with(o.Replaces, s.write))
+	case *fs.KeepContent:
+		return s.with(o.Ino, s.write)
 	case *fs.Clone:
 		read := func(a *fs.Attr) error { return refuseUnless(s.MayUse(a, PermRead)) }
 		return cmp.Or(s.with(o.Src, read), s.with(o.Dst, s.write))

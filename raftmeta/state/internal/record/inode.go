@@ -33,6 +33,7 @@ type Inode struct {
 	// ChangedAfter is the number of the latest suspension of any session when the inode last changed.
 	// It is not sent to mounts.
 	ChangedAfter Suspension
+	Upload       Upload // only while the inode is Nameless; mounts do not get it
 
 	// What the accounts contain for this inode. If it is not counted yet: what they will contain
 	// first.
@@ -40,6 +41,19 @@ type Inode struct {
 	Dirty   bool // has to be stored
 	Touched bool // changed by the current operation
 	Gone    bool // reaped
+}
+
+// Upload is what an fs.Announce has said about a file.
+type Upload struct {
+	Length   uint64 // the size that it will have; 0: unknown
+	Replaces bool   // it will replace a file, and so adds no inode
+	Credit   uint64 // the bytes of that file
+}
+
+func wireUpload(c *wire.Coder, u *Upload) {
+	c.Uint64(&u.Length)
+	c.Bool(&u.Replaces)
+	c.Uint64(&u.Credit)
 }
 
 // Tail describes the extents that a truncation has left beyond the size of a file; see posix/tail.go.
@@ -73,6 +87,7 @@ func (r *Inode) wire(c *wire.Coder) {
 	wire.Skippable(c, 3, &r.NameCookie, wire.Uint)
 	wire.Required(c, 4, &r.Tail, wireTail)
 	wire.Required(c, 5, &r.ChangedAfter, wire.Uint)
+	wire.Required(c, 6, &r.Upload, wireUpload)
 }
 
 func wireTail(c *wire.Coder, t *Tail) {
@@ -113,7 +128,11 @@ func (i *Inode) CurrentCharge() Charge {
 	if i.Gone {
 		return Charge{}
 	}
-	return Charge{Ino: i.Ino, UID: i.UID, GID: i.GID, Tree: i.Tree, Usage: fs.Usage{Bytes: i.Used, Inodes: 1}}
+	u := fs.Usage{Bytes: i.Used + i.Upload.Length - min(i.Upload.Length, i.Size), Inodes: 1}
+	if i.Upload.Replaces {
+		u = fs.Usage{Bytes: u.Bytes - min(u.Bytes, i.Upload.Credit)}
+	}
+	return Charge{Ino: i.Ino, UID: i.UID, GID: i.GID, Tree: i.Tree, Usage: u}
 }
 
 // inodeCopier is a Reader that keeps its inodes decoded.

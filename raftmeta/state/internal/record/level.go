@@ -123,6 +123,8 @@ const (
 	// LevelDowngrades changes no rule of the state machine. At this level, every node can serve
 	// fs.LockDowngrade.
 	LevelDowngrades = 16
+	// LevelUploads adds fs.Announce and fs.KeepContent. Data that moves between files needs no room in a quota.
+	LevelUploads = 16
 	// LevelHistory adds command.NoteHistory. From it on, all nodes count a removal without further nodes.
 	LevelHistory = 16
 	// LevelEmptyings lets each request to empty the trash use up a cookie.
@@ -237,6 +239,8 @@ func levelOf(op fs.Op) uint64 {
 		return 0
 	case *fs.RemoveTree, *fs.HoldSnapshot:
 		return LevelTrash
+	case *fs.Announce, *fs.KeepContent:
+		return LevelUploads
 	case *fs.Remap: // the state machine checks LevelPlacement
 		return 0
 	default:

@@ -118,7 +118,8 @@ func (c *caller) replace() {
 func (c *caller) replaceFrom() {
 	n := c.pickUsedName()
 	src, _ := c.lookupAt(n)
-	dst, _ := c.lookupAt(c.pickName())
+	to := c.pickName()
+	dst, _ := c.lookupAt(to)
 	if src.Type != fs.TypeRegular || dst.Type != fs.TypeRegular || src.Ino == dst.Ino || src.Size == 0 {
 		return
 	}
@@ -128,7 +129,8 @@ func (c *caller) replaceFrom() {
 	}
 	k := c.begin(0, "move the content of %d to %d", src.Ino, dst.Ino).changing().reporting()
 	k.guards = guardsOf(src, dst)
-	_, err := c.proc.ReplaceFrom(k.ctx, &dst, vfs.Entry{Parent: n.Dir, Name: n.Name, Attr: src}, n.Name, vfs.Metadata{})
+	_, err := c.proc.MoveOverFrom(k.ctx, vfs.Entry{Parent: to.Dir, Name: to.Name, Attr: dst},
+		vfs.Entry{Parent: n.Dir, Name: n.Name, Attr: src}, n.Name, vfs.Metadata{})
 	c.end(k, err)
 	c.noteNaming(k, src.Ino)
 	c.history.Change(&k.Call, model.Ino(src.Ino), func(f *model.File) {

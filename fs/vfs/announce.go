@@ -1,0 +1,60 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"syscall"
+
+	"dfs/fs"
+)
+
+// Upload describes what a file from Tmpfile is going to be; see fs.Announce.
+type Upload struct {
+	Length   int64   // bytes; 0 or less: unknown
+	Replaces fs.Attr // zero: nothing
+	Part     bool
+}
+
+// unannounced has the refusals after which an upload goes on like any other file: those of older nodes,
+// and that for a replaced file which has left the session's reach.
+var unannounced = []fs.Code{fs.CodeNotSupported, fs.CodeInvalid, fs.CodeAccess}
+
+// TmpfileFor is Tmpfile for the next content of a file, or of none if replaces is 0. The former needs no
+// free inode in a quota.
+func (f *FS) TmpfileFor(ctx context.Context, who Caller, near fs.Ino, mode uint32, replaces fs.Ino) (*Handle, error) {
+	if replaces != 0 && f.client.Nodes.Limited() {
+		_, h, err := f.createOpen(ctx, who, fs.Create{Near: near, Mode: mode}, syscall.O_RDWR, replaces)
+		if !slices.Contains(unannounced, fs.CodeOf(err)) {
+			return h, err
+		}
+	}
+	_, h, err := f.Tmpfile(ctx, who, near, mode, syscall.O_RDWR)
+	return h, err
+}
+
+// Announce is CheckRoom that also reserves the room in quotas, and counts what is replaced. The file must
+// be empty. The reservation ends when it is published or released.
+func (h *Handle) Announce(ctx context.Context, u Upload) error {
+	credit := int64(u.Replaces.Used)
+	if !h.f.client.Nodes.Limited() || u.Length <= 0 && credit == 0 {
+		return h.CheckRoom(ctx, u.Length)
+	}
+	if err := h.CheckRoom(ctx, u.Length-credit); err != nil { // without waiting for the reservations of mounts
+		return err
+	}
+	r, err := h.f.writer.DoFlushed(ctx, h.Ino(),
+		&fs.Announce{Ino: h.Ino(), Length: uint64(max(u.Length, 0)), Replaces: u.Replaces.Ino, Part: u.Part})
+	if errors.Is(err, fs.ErrBusy) { // so each write competes with those of the mounts
+		r, err = h.f.writer.DoFlushed(ctx, h.Ino(), &fs.Announce{Ino: h.Ino(), Replaces: u.Replaces.Ino, Part: u.Part})
+	}
+	if err == nil {
+		h.f.writer.ObserveChange(r.Attr)
+	} else if !slices.Contains(unannounced, fs.CodeOf(err)) {
+		return h.orLost(ctx, err)
+	}
+	if credit == 0 {
+		return nil
+	}
+	return h.CheckRoom(ctx, u.Length) // the disks hold both files
+}

@@ -1,0 +1,101 @@
+package vfs
+
+import (
+	"bytes"
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"dfs/fs"
+	"dfs/raftmeta/memleader"
+	"dfs/test/must"
+)
+
+func TestAnnouncedUpload_KeepsItsRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 1 << 20
+		w, ctx := limited(t, size), ctxT(t)
+		a, b := w.mount(t, Config{}).knows(), w.mount(t, Config{}).knows()
+		first := must.Get(a.TmpfileFor(ctx, Caller{}, fs.RootIno, 0o600, 0))
+		second := must.Get(b.TmpfileFor(ctx, Caller{}, fs.RootIno, 0o600, 0))
+		defer second.Release()
+		must.Succeed(t, first.Announce(ctx, Upload{Length: size}))
+		mustBeErr(t, second.Announce(ctx, Upload{Length: 1}), fs.ErrQuota)
+		first.mustWrite(t, pattern(1, size/2), 0)
+		mustBeErr(t, errOf(a.create("beside").Write(ctx, []byte("x"), 0)), fs.ErrQuota)
+		must.Succeed(t, first.Fsync(ctx, false))
+		first.Release()
+		must.Succeed(t, second.Announce(ctx, Upload{Length: size}))
+	})
+}
+
+func TestAnnouncedUpload_TakesNoRoomThatAMountHasReserved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 1 << 20
+		w, ctx := limited(t, size), ctxT(t)
+		gateway, m := w.mount(t, Config{}).knows(), w.mount(t, Config{}).knows()
+		upload := must.Get(gateway.TmpfileFor(ctx, Caller{}, fs.RootIno, 0o600, 0))
+		defer upload.Release()
+		m.create("f").mustWrite(t, pattern(1, size/4), 0)
+		if err := upload.Announce(ctx, Upload{Length: size}); err != nil {
+			mustBeErr(t, err, fs.ErrQuota)
+		}
+		must.Succeed(t, m.Sync(ctx))
+		mustBeErr(t, upload.CheckRoom(ctx, size), fs.ErrQuota)
+	})
+}
+
+// beforeUploads is a leader that refuses the operations of uploads with an error.
+type beforeUploads struct {
+	fs.Meta
+	err error
+}
+
+func (l beforeUploads) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
+	for _, op := range tx.Ops {
+		// partial: older leaders know the others
+		switch op.(type) {
+		case *fs.Announce, *fs.KeepContent:
+			return nil, l.err
+		}
+	}
+	return l.Meta.Commit(ctx, tx)
+}
+
+// upload replaces a file in the root as a gateway does.
+func (m *mount) upload(name string, content []byte) {
+	m.t.Helper()
+	ctx := ctxT(m.t)
+	old := must.Get(m.Lookup(ctx, fs.RootIno, name))
+	h := must.Get(m.TmpfileFor(ctx, Caller{}, fs.RootIno, 0o600, old.Ino))
+	defer h.Release()
+	must.Succeed(m.t, h.Announce(ctx, Upload{Length: int64(len(content)), Replaces: old}), errOf(h.Write(ctx, content, 0)),
+		errOf(h.MoveOver(ctx, Entry{Parent: fs.RootIno, Name: name, Attr: old}, "temp", Metadata{})))
+}
+
+func TestUpload_WorksWithOlderNodes(t *testing.T) {
+	for _, refusal := range []error{fs.ErrInvalid, fs.ErrNotSupported} {
+		synctest.Test(t, func(t *testing.T) {
+			w := limited(t, 1<<20)
+			w.wrap = func(line fs.Meta) fs.Meta { return beforeUploads{line, refusal} }
+			m := w.mount(t, Config{}).knows()
+			m.stored("f", []byte("old"))
+			m.upload("f", []byte("new"))
+			m.open("f", 0).mustBe(t, []byte("new"))
+		})
+	}
+}
+
+func TestMoveOver_LeavesTheOldContentInTheTrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, old := newWorld(t, memleader.Config{Trash: true, TimeoutMillis: 600_000}), pattern(1, 100_000)
+		m := w.leased(t, Config{})
+		m.stored("f", old)
+		m.upload("f", nil) // as the Finder does
+		m.upload("f", []byte("new"))
+		if !bytes.Equal(m.readDeleted(fs.RootIno, "f"), old) {
+			t.Error("the trash has another content")
+		}
+		must.Succeed(t, w.meta.Check())
+	})
+}

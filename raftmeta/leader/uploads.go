@@ -1,0 +1,79 @@
+package leader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/retry"
+	"dfs/raftmeta/reservations"
+	"dfs/raftmeta/state"
+)
+
+const (
+	// claimWait is how long an upload waits for the reservations of mounts, which last half as long.
+	claimWait  = 4 * fs.ReservationUse
+	claimPause = 50 * time.Millisecond
+)
+
+// claimAnnounced waits until an fs.Announce takes no room that mounts have reserved: they would lose
+// writes that have succeeded. The room is not reserved again until the caller calls release, which it
+// must do after an error, too. ErrBusy: the reservations have not ended.
+func (l *Leader) claimAnnounced(ctx context.Context, s fs.Session, tx *fs.Tx) (release func(), _ error) {
+	release = func() {}
+	if len(tx.Ops) != 1 {
+		return release, nil
+	}
+	op, is := tx.Ops[0].(*fs.Announce)
+	if !is {
+		return release, nil
+	}
+	read := func() ([]reservations.Account, error) {
+		quotas, err := l.quotasOf(&fs.Addition{Ino: op.Ino})
+		return accountsOf(quotas), unlessGone(err)
+	}
+	accounts, err := read()
+	if len(accounts) == 0 || err != nil {
+		return release, err
+	}
+	if s.HidesFiles() {
+		if _, err := l.payers(ctx, s, &fs.Addition{Ino: op.Ino}); err != nil {
+			return release, unlessGone(err)
+		}
+	}
+	bytes, err := l.announcedGrowth(op)
+	if bytes == 0 || err != nil {
+		return release, err
+	}
+	release = l.reservations.Claim(accounts, bytes)
+	defer l.sessions.extendUntil(s.ID)()
+	ctx, cancel := context.WithTimeout(ctx, min(claimWait, l.cfg.Operation/2))
+	defer cancel()
+	for {
+		if over, err := l.reservations.IsOverbooked(read); !over || err != nil {
+			return release, err
+		}
+		if retry.Sleep(ctx, claimPause) != nil {
+			return release, fmt.Errorf("mounts have reserved the rest of a quota: %w", fs.ErrBusy)
+		}
+	}
+}
+
+// announcedGrowth returns how many bytes an operation adds to the quotas of an empty file.
+func (l *Leader) announcedGrowth(op *fs.Announce) (uint64, error) {
+	if op.Part || op.Replaces == 0 {
+		return op.Length, nil
+	}
+	old, err := localValue(l, func(v state.View) (fs.Attr, error) { return v.Getattr(op.Replaces) })
+	return op.Length - min(op.Length, old.Used), unlessGone(err)
+}
+
+// unlessGone leaves an inode that does not exist for the session to the state machine.
+func unlessGone(err error) error {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) {
+		return nil
+	}
+	return err
+}
