@@ -17,8 +17,8 @@ const (
 
 var errDateInDoubt = errors.New("the rules go by the calendar, and the date is in doubt")
 
-// date returns when the backup was made, by the clocks of that time.
-func (b *Backup) date() time.Time {
+// Date returns when the backup was made, by the clocks of that time.
+func (b *Backup) Date() time.Time {
 	t, _ := time.Parse(nameFormat, cmp.Or(b.Made, b.Name)) // Backups has checked both
 	return t
 }
@@ -32,7 +32,7 @@ func nextBackup(all []Backup, now time.Time, clusterAhead time.Duration) Backup 
 	}
 	if clusterAhead.Abs() > clockSkewMax {
 		// The earlier clock does less harm if it is wrong: later names need not continue from it.
-		if now = now.Add(min(clusterAhead, 0)); now.Before(newest.date().Add(-clockSkewMax)) {
+		if now = now.Add(min(clusterAhead, 0)); now.Before(newest.Date().Add(-clockSkewMax)) {
 			now = now.Add(clusterAhead.Abs())
 		}
 	}
@@ -55,10 +55,10 @@ func (c *creation) doubtDate() error {
 	if len(c.earlier) == 0 {
 		return nil
 	}
-	before := c.earlier[len(c.earlier)-1].date()
-	if pause := c.next.date().Sub(before); pause < -clockSkewMax || pause > pauseMax {
+	before := c.earlier[len(c.earlier)-1].Date()
+	if pause := c.next.Date().Sub(before); pause < -clockSkewMax || pause > pauseMax {
 		return fmt.Errorf("the clock says %s, but the backup before this one is dated %s (UTC); check the clock",
-			c.next.date().Format(time.DateTime), before.Format(time.DateTime))
+			c.next.Date().Format(time.DateTime), before.Format(time.DateTime))
 	}
 	return nil
 }
@@ -68,10 +68,10 @@ func (c *creation) doubtDate() error {
 func splitByDates(all []Backup) (inOrder, ahead []Backup) {
 	bound := time.Now().Add(clockSkewMax)
 	for _, b := range slices.Backward(all) {
-		if b.date().After(bound) {
+		if b.Date().After(bound) {
 			ahead = append(ahead, b)
 		} else {
-			inOrder, bound = append(inOrder, b), b.date()
+			inOrder, bound = append(inOrder, b), b.Date()
 		}
 	}
 	slices.Reverse(inOrder)

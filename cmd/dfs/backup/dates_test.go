@@ -30,7 +30,7 @@ func TestWrongDate_NeitherCostsHistoryNorEndsPruning(t *testing.T) {
 				right, _ = keep.split(append(right, nextBackup(right, time.Now(), 0)))
 				left, _ = keep.split(append(left, nextBackup(left, time.Now(), 0)))
 				for _, want := range right {
-					if !slices.ContainsFunc(left, func(b Backup) bool { return b.date().Sub(want.date()).Abs() < time.Second }) {
+					if !slices.ContainsFunc(left, func(b Backup) bool { return b.Date().Sub(want.Date()).Abs() < time.Second }) {
 						t.Fatalf("wrong by %v, day %d: %v lacks %v", wrongBy, day, left, want)
 					}
 				}

@@ -14,7 +14,8 @@ import (
 
 // Errors of a storage.
 var (
-	errFull     = errors.New(`the place is full; enlarge it, or see what "dfs backup prune --dry-run" with a lower --keep would delete`)
+	errFull = errors.New(`the place is full; enlarge it, or see what ` +
+		`"dfs backup prune --dry-run" with a lower --keep would delete`)
 	errRefused  = fmt.Errorf("%w", os.ErrPermission) // by a bucket's policy or retention
 	errDenied   = fmt.Errorf("%w", errRefused)       // by its policy
 	errArchived = errors.New("a lifecycle rule has archived the object")

@@ -97,7 +97,7 @@ func (c *creation) dropExpired(ctx context.Context) error {
 		return err
 	}
 	c.earlier = slices.DeleteFunc(c.earlier, func(b Backup) bool {
-		return time.Since(b.date()) > c.RenewAfter && !slices.Contains(left, b)
+		return time.Since(b.Date()) > c.RenewAfter && !slices.Contains(left, b)
 	})
 	return nil
 }

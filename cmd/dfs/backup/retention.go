@@ -81,7 +81,7 @@ func (k Retention) split(all []Backup) (kept, old []Backup) {
 func (r keepRule) choose(all []Backup) []Backup {
 	var candidates []Backup
 	for i, b := range all {
-		if i == 0 || i == len(all)-1 || r.period(b.date()) != r.period(all[i+1].date()) {
+		if i == 0 || i == len(all)-1 || r.period(b.Date()) != r.period(all[i+1].Date()) {
 			candidates = append(candidates, b)
 		}
 	}

@@ -40,7 +40,7 @@ func Schedule(ctx context.Context, period time.Duration, open func(context.Conte
 			newest, seen, made = all[n-1], r.storedAt(ctx, all[n-1]), tried
 		}
 		// If the clock was wrong, the backup may seem to be from the future.
-		due := min(time.Until(newest.date().Add(period)), time.Until(seen.Add(period)))
+		due := min(time.Until(newest.Date().Add(period)), time.Until(seen.Add(period)))
 		due = max(due, period-elapsed(made)) // or from the past, if it has the date of the cluster
 		if err == nil && due > 0 {
 			pause.Reset()
@@ -64,7 +64,7 @@ func Schedule(ctx context.Context, period time.Duration, open func(context.Conte
 // the next backup by a whole period.
 func (r *Repository) storedAt(ctx context.Context, b Backup) time.Time {
 	now := time.Now()
-	if !b.date().After(now) {
+	if !b.Date().After(now) {
 		return now
 	}
 	for o, err := range r.list(ctx, dumpsDir) {

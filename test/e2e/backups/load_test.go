@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"os"
 	"testing"
 	"time"
 
@@ -20,6 +21,9 @@ func TestBackupAndMirror_ShowInTopAndKeepTheirRate(t *testing.T) {
 			must.Eventually(t, time.Minute, func() error {
 				return rig.Dfs(c, c.Addrs(), 0, []string{"  dfs  "}, "top", "--once", "--interval", "500ms")
 			})
+		}
+		if args[0] == "backup" {
+			rig.Operate(t, c, 0, "limit", "set", must.Get(os.Hostname())+":dfs backup", "--bytes", "1GiB")
 		}
 		must.Succeed(t, <-ended)
 		if took := time.Since(began); took < 14*time.Second {

@@ -97,7 +97,10 @@ func (p *Process) Round(ctx context.Context, to *Cluster, from Source) (Result, 
 		if err := r.finish(ctx); err != nil {
 			return err
 		}
-		return r.follow(ctx, from)
+		if err := r.follow(ctx, from); err != nil {
+			return err
+		}
+		return r.noteBackupTime(ctx, from)
 	})
 }
 

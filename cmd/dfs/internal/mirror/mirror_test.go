@@ -366,3 +366,17 @@ func TestDrill_FindsEachChange(t *testing.T) {
 		}
 	})
 }
+
+func TestBackupWithANameInTheFuture_CausesNoLag(t *testing.T) {
+	withSites(t, func(t *testing.T, a, b *site) {
+		place := t.TempDir()
+		first := a.backUp(place, nil).(Backups).Backups[0].Name
+		must.Do(os.Rename(place+"/metadata/"+first, place+"/metadata/2030-01-01T00-00-00.000Z"))
+		for range 2 {
+			must.Get(b.process("/").Round(t.Context(), b.link, a.backUp(place, nil)))
+			if m := b.state(); m.Lag(now()) > time.Minute {
+				t.Errorf("%+v", m)
+			}
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,7 +34,7 @@ func (r *round) hasLongRecord() bool { return r.own.Of.Level >= state.LevelMirro
 
 func (r *round) save(ctx context.Context) error {
 	m := &r.state
-	m.Version, m.Checked = m.Version+1, max(m.Checked, m.Moment)
+	m.Version, m.Checked = m.Version+1, cmp.Or(m.Checked, m.Moment)
 	if !r.hasLongRecord() {
 		m.Checked, m.BackupMark = 0, 0
 	}
@@ -69,6 +70,21 @@ func (r *round) follow(ctx context.Context, from Source) error {
 		return err
 	}
 	return r.prune(ctx, from, r.Keep)
+}
+
+// noteBackupTime lets the lag count from the time of a backup whose name is in the future.
+func (r *round) noteBackupTime(ctx context.Context, from Source) error {
+	source, ok := from.(Backups)
+	if !ok || !r.hasLongRecord() {
+		return nil
+	}
+	for _, b := range source.Backups {
+		if made := fs.TimeOf(b.Date()); fs.TimeOf(b.Time()) == r.state.Moment && made < r.state.Checked {
+			r.state.Checked = made
+			return r.save(ctx)
+		}
+	}
+	return nil
 }
 
 // isDamage reports whether a cluster or a backup has lost something.

@@ -123,8 +123,8 @@ func limitOfMount(s *fs.Status, arg string) (fs.RateLimit, error) {
 			return l, nil
 		}
 	}
-	if err == nil && !strings.HasPrefix(of.Path, "/") && !found[0].Mount.IsGateway() {
-		err = fmt.Errorf("%q is neither a mount nor a gateway, and takes no limit", of.Path)
+	if err == nil && !strings.HasPrefix(of.Path, "/") && !found[0].Mount.IsGateway() && of.Path != fs.BackupPath {
+		err = fmt.Errorf("%q is no mount, gateway or backup, and takes no limit; a mirror has --rate", of.Path)
 	}
 	return fs.RateLimit{RateLimitOf: of}, err
 }

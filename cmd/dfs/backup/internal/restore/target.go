@@ -43,7 +43,8 @@ func FindTarget(ctx context.Context, f *vfs.FS, from, to string) (t *Target, err
 		return t, requireEmpty(ctx, f)
 	}
 	if strings.HasPrefix(t.to+"/", "/"+fs.StatusDir+"/") {
-		return nil, fmt.Errorf("restore to %s: mounts show their status there; name another path with --to: %w", t.to, fs.ErrInvalid)
+		return nil, fmt.Errorf("restore to %s: mounts show their status there; name another path with --to: %w",
+			t.to, fs.ErrInvalid)
 	}
 	for t.missing = splitPath(t.to); len(t.missing) > 0; t.missing = t.missing[1:] {
 		if t.work, err = t.findWork(ctx); err != nil || t.work != nil {
