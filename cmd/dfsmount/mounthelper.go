@@ -72,6 +72,7 @@ func twoArgs(_ *cobra.Command, args []string) error {
 }
 
 func (h *mountHelper) run(cmd *cobra.Command, env []string, args []string) error {
+	h.options = append(withheldOptions(callingMount(), args[0], args[1]), h.options...) // the last one counts
 	translated, err := h.translate(args)
 	if err != nil {
 		return err
