@@ -50,15 +50,35 @@ func Warm(f *os.File, off, length uint64) error {
 
 func warm(r *protocol.Request, arg, reply []byte) error {
 	var m warmMessage
-	if _, err := binary.Decode(arg, binary.NativeEndian, &m); err != nil || m.Len > WarmMax {
+	if _, err := binary.Decode(arg, binary.NativeEndian, &m); err != nil || m.Len > WarmMax || m.Off > fs.SizeMax {
 		return fs.ErrInvalid
 	}
 	if m.Len > 0 {
-		if err := r.FS().Warm(r, r.Ino(), m.Off, m.Len); err != nil {
+		if err := warmInSteps(r, m.Off, m.Len); err != nil {
 			return protocol.StaleInode(err)
 		}
 	}
 	m.Capacity = r.FS().DiskCacheSize()
 	_, err := binary.Encode(reply, binary.NativeEndian, &m)
 	return err
+}
+
+// warmStepLimited is how many bytes are fetched at a time under a rate limit.
+const warmStepLimited = 1 << 20
+
+func warmInSteps(r *protocol.Request, off, length uint64) error {
+	for end := off + length; off < end; {
+		step := end - off
+		if r.IsLimited() {
+			step = min(step, warmStepLimited)
+		}
+		if err := r.BeforeFetch(step); err != nil {
+			return err
+		}
+		if err := r.FS().Warm(r, r.Ino(), off, step); err != nil {
+			return err
+		}
+		off += step
+	}
+	return nil
 }

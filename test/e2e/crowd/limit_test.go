@@ -80,3 +80,12 @@ func TestMountEnd_KeepsTheWorkAndFreesTheLocks(t *testing.T) {
 	must.Succeed(t, matches(out, `^session \d+ has ended\nunsynced$`))
 	victim.Sh(time.Minute, "until cat bucket/work; do sleep .1; done")
 }
+
+func TestLimit_SlowsWarm(t *testing.T) {
+	harness.Parallel(t)
+	s := newScene(t, harness.StartCluster(t, 1))
+	s.sh("head -c 3M /dev/urandom >f; sync f")
+	s.begin += fmt.Sprintf("cd %q\n", s.MountWith(nil, "--cache-dir", t.TempDir()).Dir)
+	s.sh("dfs limit set . --bytes 1MiB" + awaitLimit)
+	must.Succeed(t, s.takes(1800*time.Millisecond, "dfs warm f"))
+}

@@ -136,19 +136,42 @@ func (d *Delays) endHurried() {
 
 // awaitLimits delays a request as the mount's rate limit demands. It fails only if the request ends.
 func (c *Conn) awaitLimits(r *Request) error {
-	gate := c.FS.Gate()
-	if len(gate.Limits()) == 0 || c.isNeverDelayed(r) {
+	if !r.IsLimited() {
 		return nil
 	}
+	w := &delay{}
+	return r.await(w, c.useOf(r, w))
+}
+
+// IsLimited reports whether a rate limit applies to the request.
+func (r *Request) IsLimited() bool {
+	return len(r.FS().Gate().Limits()) > 0 && !r.conn.isNeverDelayed(r)
+}
+
+// BeforeFetch counts bytes that another request than READ is about to read, and waits as the rate limit
+// demands. The request must hold no lease.
+func (r *Request) BeforeFetch(bytes uint64) error {
+	use := load.Use{Read: bytes}
+	if r.IsLimited() {
+		if err := r.await(&delay{}, use); err != nil {
+			return err
+		}
+	}
+	now := time.Now()
+	r.FS().Gate().Count(now, r.conn.threads.consumerOf(r.In, now), use)
+	return nil
+}
+
+func (r *Request) await(w *delay, use load.Use) error {
+	start := time.Now()
 	ctx, cancel := context.WithCancel(r)
 	defer cancel()
-	w := &delay{end: cancel}
-	use := c.useOf(r, w)
-	remove := c.Delays.add(w)
-	_ = gate.Wait(ctx, "", use) // Hurry ends the wait, but not the request
+	w.end = cancel
+	remove := r.conn.Delays.add(w)
+	_ = r.FS().Gate().Wait(ctx, "", use) // Hurry ends the wait, but not the request
 	remove()
-	r.delayed = time.Since(r.Start)
-	r.Start = r.Start.Add(r.delayed)
+	waited := time.Since(start)
+	r.delayed, r.Start = r.delayed+waited, r.Start.Add(waited)
 	return r.Err()
 }
 
