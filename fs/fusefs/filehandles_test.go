@@ -9,8 +9,10 @@ import (
 	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 )
 
 // To open a file handle, the kernel asks for the parents up to the root of the mount, which may be
@@ -85,5 +87,40 @@ func TestDeviceUUID_StaysAndDiffersBetweenClustersAndSubtrees(t *testing.T) {
 	}
 	if id == deviceUUID("two", fs.RootIno) || id == deviceUUID("one", fs.RootIno+1) {
 		t.Error("different trees have the same UUID")
+	}
+}
+
+// boundMeta refuses one inode, as a node refuses each deleted one to the session of a subtree.
+type boundMeta struct {
+	fs.Meta
+	gone fs.Ino
+}
+
+func (m boundMeta) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
+	if ino == m.gone {
+		return fs.Attr{}, fs.ErrAccess
+	}
+	return m.Meta.Getattr(ctx, ino)
+}
+
+func TestFileHandle_OfADeletedFileIsStaleInASubtree(t *testing.T) {
+	t.Parallel()
+	const gone = 12345
+	cluster, store := must.Get(memleader.New(memleader.Config{})), memstore.New(memstore.Config{Node: "n"})
+	defer cluster.Close()
+	all := must.Get(vfs.New(t.Context(), vfs.Config{}, cluster.Mount(nil), store))
+	must.Get(all.Mkdir(t.Context(), vfs.Caller{}, fs.RootIno, "top", 0o755))
+	must.Succeed(t, all.Close(t.Context()))
+	part := must.Get(vfs.New(t.Context(), vfs.Config{Mount: fs.Mount{Subtree: "/top"}}, boundMeta{cluster.Mount(nil), gone}, store))
+	defer func() { must.Succeed(t, part.Close(t.Context())) }()
+	conn, in := protocol.NewConn(part, -1, nil), header(gone)
+	f := newHandler(&Config{FS: part}, conn, conn.Device)
+	for request, st := range map[string]fuse.Status{
+		"lookup":  f.Lookup(nil, &in, ".", &fuse.EntryOut{}),
+		"getattr": f.GetAttr(nil, &fuse.GetAttrIn{InHeader: in}, &fuse.AttrOut{}),
+	} {
+		if st != fuse.Status(unix.ESTALE) {
+			t.Errorf("%s: %v", request, st)
+		}
 	}
 }

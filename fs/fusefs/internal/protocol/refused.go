@@ -1,6 +1,11 @@
 package protocol
 
-import "syscall"
+import (
+	"syscall"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/procfs"
+)
 
 // Refused reports whether the cluster refuses the mount's certificate, or did so while the request
 // waited. Such a request does not wait for the cluster, not even on a hard mount.
@@ -17,10 +22,30 @@ func (r *Request) errno(err error) syscall.Errno {
 	if (errno == syscall.EINTR || errno == syscall.EHOSTUNREACH || errno == syscall.ETIMEDOUT) && r.Refused() {
 		return syscall.EACCES
 	}
+	if errno == syscall.EACCES && r.isOutOfReach() {
+		return syscall.ESTALE
+	}
 	// The mount itself has cancelled a step. After EINTR, programs would repeat a change that may have happened.
 	// Only waits for locks, and jobs such as a restore, can be stopped by their programs.
 	if errno == syscall.EINTR && r.op != OpSetlkw && r.op != OpIoctl && r.waiting.Err() == nil {
 		return syscall.EIO
 	}
 	return errno
+}
+
+// isOutOfReach reports whether EACCES means that the request's inode is gone. The cluster does not tell a
+// bound session whether an inode was deleted or is outside of its subtree.
+func (r *Request) isOutOfReach() bool {
+	if IsVirtual(r.In.NodeId) || r.Refused() {
+		return false
+	}
+	isHandle := r.op == OpLookup && r.Name == "."
+	if r.FS().Squash().On() { // the cluster checks permissions, too
+		return isHandle || r.op == OpGetattr && procfs.OpensByHandle("/proc", r.Pid)
+	}
+	switch r.op {
+	case OpGetattr, OpStatx, OpOpen, OpOpendir, OpReadlink, OpGetxattr:
+		return r.FS().Root() != fs.RootIno
+	}
+	return isHandle
 }
