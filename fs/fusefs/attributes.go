@@ -2,6 +2,7 @@ package fusefs
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"dfs/fs"
@@ -37,7 +38,8 @@ func (f *handler) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.
 
 // getattrPlaced is getattr for attributes that the kernel may cache. While the kernel has cached
 // the attributes of a directory, it follows ".." from there without a request. So the directory
-// must be at the right place in the kernel first; see package moved.
+// must be at the right place in the kernel first; see package moved. Its dropped names must
+// have expired, too.
 func (f *handler) getattrPlaced(r *protocol.Request) (fs.Attr, time.Duration, error) {
 	f.moves.BeforeGetattr(r)
 	a, valid, err := f.root.getattr(r)
@@ -50,6 +52,11 @@ func (f *handler) getattrPlaced(r *protocol.Request) (fs.Attr, time.Duration, er
 	// Possible for requests of the helper and of rename(2): the next use of ".." must ask again.
 	if f.moves.Misplaced(&a) {
 		valid = 0
+	}
+	if a.IsDir() {
+		if done, err := f.cache.Names.Expire(r); !done || err != nil {
+			return a, 0, err
+		}
 	}
 	return a, valid, nil
 }
@@ -79,6 +86,9 @@ func (f *handler) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.
 		if _, err := f.files.optional(in.GetFh()); err != nil {
 			return err
 		}
+		if err := checkTimes(r, in.Valid); err != nil {
+			return protocol.StaleInode(err)
+		}
 		a, err := f.cache.Setattr(r, setattrOf(in, time.Now()))
 		if err != nil {
 			return protocol.StaleInode(err)
@@ -86,6 +96,20 @@ func (f *handler) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.
 		f.FillAttrOut(out, &a, 0)
 		return nil
 	})
+}
+
+// checkTimes lets the times of an append-only inode be set only to the present, both at once; see
+// utimensat(2). The state machine cannot tell, because an operation has only the values.
+func checkTimes(r *protocol.Request, valid uint32) error {
+	const touch = fuse.FATTR_ATIME_NOW | fuse.FATTR_MTIME_NOW
+	if valid&(fuse.FATTR_ATIME|fuse.FATTR_MTIME) == 0 || valid&touch == touch || valid&fuse.FATTR_SIZE != 0 {
+		return nil
+	}
+	flags, err := r.FS().Flags(r, r.Ino())
+	if err == nil && flags&fs.AppendOnly != 0 {
+		err = fmt.Errorf("inode %d is append-only: %w", r.Ino(), fs.ErrPermission)
+	}
+	return err
 }
 
 // Access implements fuse.RawFileSystem. The kernel sends it only if it does not check permissions

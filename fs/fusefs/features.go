@@ -1,7 +1,9 @@
 package fusefs
 
 import (
+	"encoding/binary"
 	"strings"
+	"unsafe"
 
 	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
@@ -11,6 +13,10 @@ import (
 
 // capSyncfs is the INIT flag FUSE_HAS_SYNCFS. The kernel offers it only to root.
 const capSyncfs = 1 << 43
+
+// minorWithEpoch is the minor version of the protocol in Linux 6.16. Trying the epoch out would unmount the
+// filesystems inside a mount that is taken over.
+const minorWithEpoch = 44
 
 // LimitPrefix begins the lines of the status file that say what a mount lacks.
 const LimitPrefix = "limit: "
@@ -36,11 +42,15 @@ func (s *Server) detectFeatures() protocol.Features {
 	flags := s.fuse.Offered() &^ s.unusedCapabilities()
 	// No flag says that a fuseblk mount gets SYNCFS. That came with Linux 6.18, as did the notification.
 	blockSyncfs := s.point.Block && !s.cfg.OldKernel && s.handler.Device.KnowsPrune()
+	minor := binary.NativeEndian.Uint32(s.fuse.Agreed()[unsafe.Offsetof(fuse.InitIn{}.Minor):])
+	epoch := !s.cfg.OldKernel && minor >= minorWithEpoch
+	stacks := (epoch || s.cfg.Helper != nil) && procfs.StacksTellRenames("/proc")
 	return protocol.Features{
-		Epoch:     !s.cfg.OldKernel && s.handler.Device.IncEpoch() == nil,
+		Epoch:     epoch,
 		MapDirect: flags&fuse.CAP_DIRECT_IO_ALLOW_MMAP != 0,
 		Syncfs:    flags&capSyncfs != 0 || blockSyncfs,
-		Stacks:    s.cfg.Helper != nil && procfs.StacksTellRenames("/proc"),
+		Stacks:    s.cfg.Helper != nil && stacks,
+		Walks:     stacks,
 		ReadAhead: s.cfg.ReadAhead < 0 || s.point.SetReadAhead(s.cfg.ReadAhead),
 	}
 }
@@ -57,6 +67,10 @@ func (s *Server) limits() (list []string) {
 		{!s.point.Block, "without root and a loop device, umount waits for the commit only if the package's helper is " +
 			"installed, and fusermount3 -u never does; run dfs sync DIR before"},
 		{!can.Epoch, "the kernel caches no names, so work on many files is several times slower; Linux 6.16 caches them"},
+		{can.Epoch && !s.handler.ACL, "the kernel caches no names because it checks no permissions, so work on many " +
+			"files is slower"},
+		{s.handler.CachesNames() && !can.Walks, "the kernel caches names only briefly, because this process cannot read " +
+			"kernel stacks"},
 		{can.LateWriteBack(), "only one mount at a time may store to a shared mapping of a file (SQLite in WAL mode), " +
 			"and its locks fail while another mount has that file open; Linux 6.16 allows several"},
 		{!can.MapDirect, "mmap with MAP_SHARED fails with ENODEV on a file that was opened with O_RDWR and O_APPEND; " +

@@ -66,5 +66,7 @@ func (f *handler) close() {
 // fillCreated fills in the reply for a name that this request has created.
 func (f *handler) fillCreated(r *protocol.Request, name string, out *fuse.EntryOut, a *fs.Attr) {
 	f.moves.Created(r, name, a)
-	f.FillEntry(out, a, vfs.Validity{Entry: f.FS.NameValid(r.Ino(), name, a.Ino)})
+	since := f.cache.Names.Stamp()
+	valid := f.cache.Names.Admit(r, since, name, a, f.FS.NameValid(r.Ino(), name, a.Ino))
+	f.FillEntry(out, a, vfs.Validity{Entry: valid})
 }

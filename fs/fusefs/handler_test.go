@@ -188,6 +188,7 @@ func TestDeletedInode_IsStaleButMissingNameIsNot(t *testing.T) {
 	}
 	var entry fuse.EntryOut
 	h := header(1)
+	h.Pid = 1
 	if st := r.Lookup(nil, &h, "nothing", &entry); st != fuse.OK || entry.NodeId != 0 || entry.EntryTimeout() == 0 {
 		t.Errorf("lookup: %v, %+v", st, entry)
 	}

@@ -138,6 +138,18 @@ func (s *Server) takeOver(p *Predecessor) error {
 	return nil
 }
 
+// inheritNames drops the names that the kernel has got from earlier processes, if any.
+func (f *handler) inheritNames() {
+	l := f.FS.Ledger()
+	if f.Can.Epoch && l.DentriesFor.Load() != l.Process.Load() {
+		if err := f.Device.IncEpoch(); err != nil {
+			f.Logger.Error("cannot invalidate names in the kernel", "err", err)
+		}
+	}
+	l.DentriesFor.Store(l.Process.Load() + 1)
+	f.cache.Names.Inherit()
+}
+
 // inheritRecords takes in the names and the losses.
 func (f *handler) inheritRecords(p *vfs.Predecessor, places []*ledger.Place, losses *ledger.Losses) {
 	for _, h := range p.Handles {

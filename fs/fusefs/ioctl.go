@@ -47,13 +47,13 @@ func (f *handler) Ioctl(cancel <-chan struct{}, in *fuse.IoctlIn, arg []byte, _ 
 			binary.NativeEndian.PutUint32(reply, toXFlags(flags))
 			return protocol.StaleInode(err)
 		case in.Cmd == unix.FS_IOC_SETFLAGS && len(arg) >= 4:
-			return setFlags(r, fs.InodeFlags(binary.NativeEndian.Uint32(arg)))
+			return f.setFlags(r, fs.InodeFlags(binary.NativeEndian.Uint32(arg)))
 		case in.Cmd == setXFlags && len(arg) >= xattrSize:
 			flags, ok := fromXFlags(binary.NativeEndian.Uint32(arg))
 			if !ok {
 				return fmt.Errorf("flags %x: %w", arg, fs.ErrNotSupported)
 			}
-			return setFlags(r, flags)
+			return f.setFlags(r, flags)
 		case in.Cmd == removeTreeIoctl:
 			f.announced.add(r)
 			return nil
@@ -70,10 +70,11 @@ func (f *handler) Ioctl(cancel <-chan struct{}, in *fuse.IoctlIn, arg []byte, _ 
 	})
 }
 
-func setFlags(r *protocol.Request, flags fs.InodeFlags) error {
+func (f *handler) setFlags(r *protocol.Request, flags fs.InodeFlags) error {
 	if flags&^fs.InodeFlagsAll != 0 {
 		return fmt.Errorf("flags %#x: %w", flags, fs.ErrNotSupported)
 	}
+	defer f.cache.DropAttr(r.Ino()) // the kernel does not know that the ctime changes
 	return protocol.StaleInode(r.FS().SetFlags(r, r.Ino(), flags))
 }
 

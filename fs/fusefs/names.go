@@ -16,14 +16,15 @@ import (
 // Lookup implements fuse.RawFileSystem. If the kernel may cache names of the directory, it may also
 // cache that a name does not exist.
 func (f *handler) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
-	return f.Do(OpLookup, cancel, in, func(r *protocol.Request) error {
-		r.Name = name
+	return f.DoNamed(OpLookup, cancel, in, name, func(r *protocol.Request) error {
 		if err := f.moves.CheckRepeated(r, name); err != nil {
 			return err
 		}
+		since := f.cache.Names.Stamp()
 		a, valid, err := findName(r, name)
 		if errors.Is(err, fs.ErrNotExist) {
 			f.moves.NotFound(r, name)
+			valid.Entry = f.cache.Names.Admit(r, since, name, &fs.Attr{}, valid.Entry)
 			if keep := f.EntryTimeout(valid); keep > 0 {
 				out.SetEntryTimeout(keep)
 				r.IsMissing = true
@@ -43,6 +44,7 @@ func (f *handler) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string,
 			return nil
 		}
 		f.moves.Found(r, name, &a)
+		valid.Entry = f.cache.Names.Admit(r, since, name, &a, valid.Entry)
 		f.FillEntry(out, &a, valid)
 		return nil
 	})
@@ -157,7 +159,10 @@ func (f *handler) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newNam
 			return err
 		}
 		f.moves.Renamed(r, &done.Attr, in.NodeId, in.Newdir, newName)
+		from := fs.Name{Dir: r.Ino(), Name: name}
+		f.cache.Names.Moved(from, r.To, done.Attr.Ino)
 		if flags == fs.RenameExchange {
+			f.cache.Names.Moved(r.To, from, done.Replaced.Ino)
 			f.moves.Renamed(r, &done.Replaced, in.Newdir, in.NodeId, name)
 		}
 		return nil

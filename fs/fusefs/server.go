@@ -92,6 +92,7 @@ func (s *Server) mount() (err error) {
 // of inodes in snapshots, from earlier processes.
 func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFileSystem) (*dispatch.Server, error)) error {
 	conn := protocol.NewConn(s.cfg.FS, fd, s.cfg.Logger)
+	conn.DeviceNumber = s.point.Device()
 	s.handler = newHandler(&s.cfg, conn, conn.Device)
 	raw := virtual.Wrap(conn, s.handler, &virtual.Config{
 		StatusFiles: s.statusFiles(), Sync: s.syncAll, Copy: s.handler.copyRange, Places: past,
@@ -129,6 +130,7 @@ func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFil
 	for _, limit := range s.limits() {
 		s.cfg.Logger.Info("this mount has a limit: " + limit)
 	}
+	s.handler.inheritNames()
 	s.cfg.FS.SetKernel(s.handler.cache)
 	s.cfg.FS.OnLoss(s.handler.noteLoss)
 	s.cfg.FS.SetPaths(s.handler.pathOf)

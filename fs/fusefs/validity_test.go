@@ -16,6 +16,7 @@ func TestAttributes_AreValidOnlyInTheReplyToAGetattr(t *testing.T) {
 	var created fuse.CreateOut
 	r.ok("create", r.Create(nil, &fuse.CreateIn{InHeader: header(1), Flags: unix.O_RDWR, Mode: 0o644}, "f", &created))
 	root, file := header(1), header(created.NodeId)
+	root.Pid = 1
 	var made, linked, found, byHandle fuse.EntryOut
 	r.ok("mkdir", r.Mkdir(nil, &fuse.MkdirIn{InHeader: root, Mode: 0o755}, "d", &made))
 	r.ok("link", r.Link(nil, &fuse.LinkIn{InHeader: root, Oldnodeid: created.NodeId}, "g", &linked))

@@ -54,6 +54,7 @@ func TestChattr_ForbidsChangesThroughEveryMount(t *testing.T) {
 			{"write", open(d+"/f", os.O_WRONLY)},
 			{"truncating open", open(d+"/f", os.O_WRONLY|os.O_TRUNC|os.O_APPEND)},
 			{"truncate", func() error { return os.Truncate(d+"/f", 1) }},
+			{"utimes", func() error { return os.Chtimes(d+"/f", stamp, stamp) }},
 			{"chmod", func() error { return os.Chmod(d+"/f", 0o600) }},
 			{"chown", func() error { return os.Chown(d+"/f", 1, 1) }},
 			{"setxattr", func() error { return unix.Setxattr(d+"/f", "user.x", nil, 0) }},
@@ -70,7 +71,7 @@ func TestChattr_ForbidsChangesThroughEveryMount(t *testing.T) {
 	grow := func(d string) []attempt {
 		return []attempt{
 			{"append", open(d+"/f", os.O_WRONLY|os.O_APPEND)},
-			{"utimes", func() error { return os.Chtimes(d+"/f", stamp, stamp) }},
+			{"touch", func() error { return unix.UtimesNano(d+"/f", nil) }},
 			{"create in the directory", open(d+"/dir/new", os.O_CREATE|os.O_WRONLY)},
 			{"rename into the directory", func() error { return os.Rename(d+"/other", d+"/dir/other") }},
 		}
@@ -143,4 +144,23 @@ xfs_io -rc 'chattr +i' f
 ! chattr +c f 2> /dev/null
 chattr -i f
 rm f`)
+}
+
+func TestChattr_ChangesTheCtimeAndForbidsBackdating(t *testing.T) {
+	need(t, "chattr")
+	if os.Geteuid() != 0 {
+		t.Skip("only root may set these flags")
+	}
+	a, b := two(t)
+	must.Succeed(t, both(mkdir("d"), touch("f"))(a))
+	for _, name := range []string{"/f", "/d"} {
+		before := lstat(t, a+name).Ctim
+		if chattr(t, a, "+a", a+name); lstat(t, a+name).Ctim == before {
+			t.Errorf("%s has its old ctime", name)
+		}
+		for _, path := range []string{a + name, b + name} {
+			want(t, "backdate "+path, os.Chtimes(path, stamp, stamp), unix.EPERM)
+			want(t, "touch "+path, unix.UtimesNano(path, nil), 0)
+		}
+	}
 }

@@ -133,8 +133,8 @@ func TestOpen_RefusesOtherFormatsAndFiles(t *testing.T) {
 // raise the constant Format, and add code that still reads the previous layout.
 func TestFormat_HasTheseLayouts(t *testing.T) {
 	for typ, want := range map[reflect.Type]string{
-		reflect.TypeFor[header]():   "312: magic@0 format@8 tables@16 notes@144 counters@272",
-		reflect.TypeFor[Counters](): "40: Process@0 LockLosses@8 SyncError@16 Replayed@24 LockedUpto@32",
+		reflect.TypeFor[header]():   "320: magic@0 format@8 tables@16 notes@144 counters@272",
+		reflect.TypeFor[Counters](): "48: Process@0 LockLosses@8 SyncError@16 Replayed@24 LockedUpto@32 DentriesFor@40",
 		reflect.TypeFor[Request]():  "512: _@0 Bytes@0",
 		reflect.TypeFor[Handle](): "328: Ino@0 ID@8 Request@16 LockLosses@24 Until@32 Flags@40 IsDir@44 " +
 			"LostStores@45 LossesSeen@46 State@48 Name@56",
@@ -142,6 +142,7 @@ func TestFormat_HasTheseLayouts(t *testing.T) {
 		reflect.TypeFor[Lease]():       "8: Ino@0",
 		reflect.TypeFor[Change]():      "296: Ino@0 Error@8 Unreported@12 Unsynced@16 Created@20 Content@21 Losses@22 Name@24",
 		reflect.TypeFor[Place]():       "304: Node@0 Lookups@8 Parent@16 Unsure@24 Cycle@26 Name@32",
+		reflect.TypeFor[Dentry]():      "280: Dir@0 Name@8",
 		reflect.TypeFor[Helper]():      "16: PID@0 Start@8",
 		reflect.TypeFor[Job]():         "16: ID@0 Unsynced@8 Lost@12",
 		reflect.TypeFor[Name]():        "272: Dir@0 IsDir@8 len@9 bytes@10",

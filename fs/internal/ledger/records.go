@@ -16,6 +16,9 @@ type Counters struct {
 	Replayed atomic.Uint64
 	// LockedUpto is the number of the last request that programs made before a crash took their locks.
 	LockedUpto atomic.Uint64
+	// DentriesFor is the Process that finds all of the kernel's names in Dentries. Releases up to 0.3.0
+	// record none.
+	DentriesFor atomic.Uint64
 }
 
 // Request is the beginning of a request of the kernel that has no reply yet. read(2) copies it here,
@@ -88,6 +91,20 @@ func AddPlace(t Records[Place], node uint64) *Place {
 	p.Name.Set(0, "", false)
 	t.Publish(p, node)
 	return p
+}
+
+// Dentry is a name that the kernel may have cached, also as missing.
+type Dentry struct {
+	Dir  fs.Ino
+	Name Name
+}
+
+// AddDentry adds a Dentry.
+func AddDentry(t Records[Dentry], dir fs.Ino, name string) *Dentry {
+	d := t.Reserve()
+	d.Name.Set(dir, name, false)
+	t.Publish(d, uint64(dir))
+	return d
 }
 
 // Helper is a process whose system calls on the mount must change nothing.

@@ -21,6 +21,8 @@ const (
 // Kernel is a front end's cache of the mount's replies. It is told to drop them before a lease is
 // released. Its methods do not wait for a reply to any request of the front end, except for
 // DropAttr and DropPages, which return within a bounded time.
+//
+// If it has a method DropNamesIn(dir fs.Ino), the release of a lease calls that in place of DropNames.
 type Kernel interface {
 	// DropNames drops what all names mean.
 	DropNames()
@@ -105,13 +107,23 @@ func (kc *kernelCache) DropFromKernel(inos []fs.Ino) {
 	}
 }
 
+func dropNames(kernel Kernel, cached []kernelInode) {
+	if byDir, ok := kernel.(interface{ DropNamesIn(dir fs.Ino) }); ok {
+		for _, k := range cached {
+			if k.mayHaveNames() {
+				byDir.DropNamesIn(k.ino)
+			}
+		}
+	} else if slices.ContainsFunc(cached, kernelInode.mayHaveNames) {
+		kernel.DropNames()
+	}
+}
+
 // dropAttrs has the kernel drop the attributes of inodes, and the names in directories. mu is not
 // held.
 func (kc *kernelCache) dropAttrs(cached []kernelInode) {
 	kernel := kc.Kernel()
-	if slices.ContainsFunc(cached, kernelInode.mayHaveNames) {
-		kernel.DropNames()
-	}
+	dropNames(kernel, cached)
 	for _, k := range cached {
 		kernel.DropAttr(k.ino)
 	}
@@ -120,9 +132,7 @@ func (kc *kernelCache) dropAttrs(cached []kernelInode) {
 // dropWithPages is dropAttrs that also drops the pages of files, in the drop with a number.
 func (kc *kernelCache) dropWithPages(cached []kernelInode, drop uint64) {
 	kernel := kc.Kernel()
-	if slices.ContainsFunc(cached, kernelInode.mayHaveNames) {
-		kernel.DropNames()
-	}
+	dropNames(kernel, cached)
 	var dropping sync.WaitGroup
 	defer dropping.Wait()
 	slots := make(chan struct{}, dropsAtOnceMax)

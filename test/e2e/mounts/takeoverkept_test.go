@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -39,6 +40,7 @@ var holdings = []holding{
 	{"inotify watch", holdWatch},
 	{"snapshot", holdSnapshot},
 	{"status file", holdStatusFile},
+	{"inner mount", holdInnerMount},
 	{"kernel caches", holdCaches},
 }
 
@@ -423,5 +425,18 @@ func holdCaches(s *scene) func() {
 				}
 			}
 		}
+	}
+}
+
+func holdInnerMount(s *scene) func() {
+	s.b.must(agent.Request{Do: "mkdir", Path: "inner"})
+	s.b.sync()
+	dir := s.a.Dir + "/" + s.a.dir + "inner"
+	harness.Shell(s.t, time.Minute, "/", fmt.Sprintf("mount -t tmpfs none %q", dir))
+	s.a.write("inner/f", "local")
+	return func() {
+		defer unix.Unmount(dir, unix.MNT_DETACH)
+		s.b.write("beside", "")
+		s.a.has("inner/f", "local")
 	}
 }

@@ -175,6 +175,9 @@ func (p *Replayer) replay(ctx context.Context, c *fs.Change, arrived time.Time) 
 		return ctx.Err()
 	}
 	for _, x := range plan(c, p.watched, p.conn.NodeOf) {
+		if x.Kind <= mounthelper.CallRename && (p.wouldUnmount(ctx, x.Dir, x.Name) || p.wouldUnmount(ctx, x.ToDir, x.ToName)) {
+			continue
+		}
 		refused, err := p.call(ctx, &x)
 		if err != nil {
 			return fmt.Errorf("call the inotify helper: %w", err)
@@ -186,9 +189,19 @@ func (p *Replayer) replay(ctx context.Context, c *fs.Change, arrived time.Time) 
 	return nil
 }
 
+// wouldUnmount reports whether a name exists, and leads to a mount point. A replay would show the kernel
+// another inode there. dir is a node id, or 0.
+func (p *Replayer) wouldUnmount(ctx context.Context, dir uint64, name string) bool {
+	if dir == 0 || !p.conn.LeadsToMount(p.conn.InoOf(dir), name) {
+		return false
+	}
+	_, err := p.conn.FS.Lookup(ctx, p.conn.InoOf(dir), name)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
 // call lets the helper make one call. For the removal of a name, the kernel may have cached
 // (correctly) that the name no longer exists, and refuse the call itself. Then call invalidates the
-// cached names and tries again.
+// cached name and tries again.
 func (p *Replayer) call(ctx context.Context, x *mounthelper.Call) (refused string, err error) {
 	if p.helper == nil {
 		if p.helper, err = mounthelper.Start(ctx, p.command(), p.hello); err != nil {
@@ -203,8 +216,8 @@ func (p *Replayer) call(ctx context.Context, x *mounthelper.Call) (refused strin
 		if asked := p.handler.end(); err != nil || refused == "" || asked {
 			break
 		}
-		if err := p.conn.Device.IncEpoch(); err != nil {
-			break // without the epoch the kernel caches no names
+		if !p.conn.CachesNames() || p.conn.Device.ExpireEntry(x.Dir, x.Name) != nil {
+			break
 		}
 	}
 	return refused, err

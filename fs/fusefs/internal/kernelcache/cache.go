@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/dentries"
 	"dfs/fs/fusefs/internal/protocol"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -19,6 +20,7 @@ import (
 // Cache tracks and invalidates the kernel's caches of one mount. It implements vfs.Kernel.
 type Cache struct {
 	pages
+	Names    *dentries.Table
 	conn     *protocol.Conn
 	kernel   Notifier
 	growth   *growth
@@ -36,22 +38,24 @@ type Notifier interface {
 }
 
 func New(conn *protocol.Conn, kernel Notifier) *Cache {
-	return &Cache{conn: conn, kernel: kernel, growth: newGrowth()}
+	c := &Cache{conn: conn, kernel: kernel, growth: newGrowth()}
+	c.Names = dentries.New(conn, c)
+	return c
 }
 
 // Close ends the goroutines of the Cache, and waits for them.
 func (c *Cache) Close() { c.growth.close() }
 
-// DropNames implements vfs.Kernel. It invalidates all names in the kernel by incrementing the
-// epoch. That also covers replies on their way, because the kernel compares the epoch at which the
-// request began.
-func (c *Cache) DropNames() {
-	if !c.conn.Can.Epoch {
-		return
+// DropNames and DropNamesIn implement vfs.Kernel.
+func (c *Cache) DropNames()             { c.Names.DropNames() }
+func (c *Cache) DropNamesIn(dir fs.Ino) { c.Names.DropNamesIn(dir) }
+
+// ExpireName implements dentries.Kernel.
+func (c *Cache) ExpireName(dir fs.Ino, name string) error {
+	if err := c.conn.Device.ExpireEntry(c.conn.NodeOf(dir), name); err != nil && !c.conn.Device.Dead() {
+		return err
 	}
-	if err := c.conn.Device.IncEpoch(); err != nil && !c.conn.Device.Dead() {
-		c.conn.Logger.Error("cannot invalidate names in the kernel", "err", err)
-	}
+	return nil
 }
 
 // DropAttr implements vfs.Kernel. It also invalidates replies to GETATTR on their way.

@@ -144,7 +144,7 @@ func (t *Tracker) place(ctx context.Context, ino fs.Ino) error {
 			return nil
 		}
 		t.conn.Logger.Debug("the kernel did not move a directory; trying again", "ino", ino, "err", refused)
-		t.cache.DropNames() // the kernel may have cached an old inode for the name
+		t.cache.DropNamesIn(a.Parent) // the kernel may have cached an old inode for the name
 	}
 	return ctx.Err()
 }

@@ -3,6 +3,7 @@ package procfs
 import (
 	"bytes"
 	"os"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +25,39 @@ func MayHaveMappedIDs(tid uint32) bool {
 func MayHaveMountsBelow(tid uint32, name string) bool {
 	mounts, complete := mountsOf(tid)
 	return !complete || hasMountsBelow(mounts, name)
+}
+
+// InnerMounts returns the mount points on a filesystem, as paths from its root, in the mount namespaces of
+// all visible processes. device is MAJOR:MINOR.
+func InnerMounts(device string) (paths []string) {
+	processes, _ := os.ReadDir("/proc") // none after an error
+	seen := map[string]bool{}
+	for _, p := range processes {
+		pid, err := strconv.ParseUint(p.Name(), 10, 32)
+		if err != nil {
+			continue
+		}
+		if namespace, err := os.Readlink("/proc/" + p.Name() + "/ns/mnt"); err == nil && !seen[namespace] {
+			mounts, _ := mountsOf(uint32(pid))
+			paths, seen[namespace] = append(paths, innerMounts(mounts, device)...), len(mounts) > 0
+		}
+	}
+	return paths
+}
+
+func innerMounts(mounts []mounttable.Mount, device string) (paths []string) {
+	outer := map[int]mounttable.Mount{}
+	for _, m := range mounts {
+		if m.Device() == device {
+			outer[m.ID] = m
+		}
+	}
+	for _, m := range mounts {
+		if parent, ok := outer[m.Parent]; ok {
+			paths = append(paths, path.Join("/", parent.Root, strings.TrimPrefix(m.Mountpoint, parent.Mountpoint)))
+		}
+	}
+	return paths
 }
 
 func mountsOf(tid uint32) (mounts []mounttable.Mount, complete bool) {

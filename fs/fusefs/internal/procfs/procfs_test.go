@@ -106,10 +106,11 @@ func TestPendingKill_ParsesTheSignalMask(t *testing.T) {
 	}
 }
 
-func TestExitingFlag_IsFoundBehindAnyName(t *testing.T) {
-	for stat, want := range map[string]bool{"7 (a) b) D 1 7 7 0 -1 4195340 0": true, "7 (a) S 4 4 4 4 4 4194304 4": false, "": false} {
-		if hasExitingFlag([]byte(stat)) != want {
-			t.Errorf("%q: want %v", stat, want)
+func TestExiting_IsAThreadOfAProgramWithoutMemory(t *testing.T) {
+	for status, want := range map[string]bool{"PPid:\t7\n": true, "PPid:\t2\nKthread:\t0\n": true, "PPid:\t2\n": false,
+		"Kthread:\t1\n": false, "PPid:\t7\nVmSize:\t8 kB\n": false, "": false} {
+		if isExiting([]byte(status)) != want {
+			t.Errorf("%q: want %v", status, want)
 		}
 	}
 }

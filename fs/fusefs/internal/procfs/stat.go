@@ -45,14 +45,6 @@ func (s stat) program() string {
 // process.
 func StartOf(pid uint32) uint64 { return readStat(pid).number(startField) }
 
-// Exiting reports whether a thread is in exit(2) or was killed, and now closes its files.
-func Exiting(tid uint32) bool { return hasExitingFlag(readStat(tid)) }
-
-func hasExitingFlag(s stat) bool {
-	const exiting = 0x4 // PF_EXITING
-	return s.number(flagsField)&exiting != 0
-}
-
 // IsDetachedChild reports whether a process was forked without exec, runs the same program as its
 // parent, and leads its own process group.
 func IsDetachedChild(pid uint32) bool {

@@ -32,6 +32,22 @@ func KillPending(tid uint32) bool {
 	return err == nil && pendingKill(status)
 }
 
+// Exiting reports whether a thread is in exit(2) or was killed, and now closes its files.
+//
+// It reads only the file "status", as all code for a FLUSH must. execve(2) closes files while it holds
+// exec_update_lock, for which a read of "stat", "syscall" or "stack" waits.
+func Exiting(tid uint32) bool {
+	status, _ := os.ReadFile("/proc/" + strconv.FormatUint(uint64(tid), 10) + "/status") // empty after an error
+	return isExiting(status)
+}
+
+// isExiting relies on do_exit, which gives up a thread's memory before its files.
+func isExiting(status []byte) bool {
+	const kthreadd = "2" // Linux 6.1 has no field Kthread
+	isKernel := field(status, "Kthread") == "1" || field(status, "Kthread") == "" && field(status, "PPid") == kthreadd
+	return len(status) > 0 && field(status, "VmSize") == "" && !isKernel
+}
+
 // pendingKill reports whether SIGKILL is pending, from the content of /proc/TID/status.
 func pendingKill(status []byte) bool {
 	bits, err := strconv.ParseUint(field(status, "SigPnd"), 16, 64)
@@ -113,10 +129,16 @@ func Program(tid uint32) (name string, uid uint32, ok bool) {
 	return string(bytes.TrimPrefix(line, []byte("Name:\t"))), uid, ok
 }
 
-// EffectiveUser returns the effective user of a thread, which owns its directory. It is several times
-// faster than IDs.
-func EffectiveUser(tid uint32) (uid uint32, ok bool) {
-	var stat unix.Stat_t
-	err := unix.Stat("/proc/"+strconv.FormatUint(uint64(tid), 10), &stat)
-	return stat.Uid, err == nil
+// FilesystemUser returns the user with which a thread accesses files; see setfsuid(2). It is faster than
+// IDs, but needs Linux 6.13.
+func FilesystemUser(tid uint32) (uid uint32, ok bool) {
+	const thread = unix.O_EXCL // PIDFD_THREAD
+	fd, err := unix.PidfdOpen(int(tid), thread)
+	if err != nil {
+		return 0, false
+	}
+	defer unix.Close(fd)
+	var info unix.PidfdInfo
+	err = unix.IoctlPidfdInfo(fd, &info)
+	return info.Fsuid, err == nil
 }

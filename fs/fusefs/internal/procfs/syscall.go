@@ -107,6 +107,28 @@ func HoldsRenameLocks(proc string, thread uint32) bool {
 	return bytes.Contains(stack, []byte("rename")) && !bytes.Contains(stack, []byte(pathWalk))
 }
 
+// MayWalkPath returns false if a thread that waits for a reply certainly does not resolve a path. A thread
+// that does holds no lock on a directory. The result counts only if StacksTellRenames.
+func MayWalkPath(proc string, thread uint32) bool {
+	mayWalk := func() bool {
+		stack := string(readWaiting(proc, thread, "stack"))
+		return !strings.Contains(stack, "fuse_") || strings.Contains(stack, pathWalk) ||
+			strings.Contains(stack, "fh_verify") || strings.Contains(stack, "_unlocked") // nfsd; lookup_one_unlocked
+	}
+	// The stack of a running thread may be wrong. The file "syscall" tells when it sleeps.
+	return mayWalk() || len(readWaiting(proc, thread, "syscall")) == 0 || mayWalk()
+}
+
+// HasLeftFUSE returns true if a thread has ended, or certainly sleeps outside of any filesystem.
+func HasLeftFUSE(proc string, thread uint32) bool {
+	if _, err := unix.Getpgid(int(thread)); err == unix.ESRCH {
+		return true
+	}
+	function, _ := os.ReadFile(fmt.Sprintf("%s/%d/wchan", proc, thread)) // empty after an error
+	return slices.ContainsFunc([]string{"futex", "poll", "select", "nanosleep", "pipe", "do_wait"},
+		func(idle string) bool { return bytes.Contains(function, []byte(idle)) })
+}
+
 // StacksTellRenames reports whether this process may read kernel stacks, and the kernel has the
 // function that HoldsRenameLocks looks for.
 func StacksTellRenames(proc string) bool {

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"runtime/debug"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"dfs/fs"
@@ -32,15 +33,20 @@ type Conn struct {
 	IsHelper func(pid uint32) bool // reports whether a thread is a helper process of the mount
 	PathOf   func(fs.Ino) string   // returns the path by which programs have reached an inode
 
+	DeviceNumber string // of the filesystem: MAJOR:MINOR
 	Can          Features
 	ACL          bool          // the kernel checks permissions and ACLs
 	CacheTimeout time.Duration // minimum time for which the kernel caches names and attributes
 	Generation   uint32        // of all inodes in the present
 
+	RootReaders atomic.Int32 // LOOKUPs and READDIRs in flight, which may share the kernel's lock on the root
+
 	Stats     Counters
 	Delays    Delays
 	Trace     calltrace.Log
 	threads   threads
+	last      [1024]lastRequest // by the id of the thread
+	inner     innerMounts
 	errors    *errorLog
 	followUps followUps
 	idPrefix  string // of the request ids of this mount
@@ -54,7 +60,7 @@ func NewConn(engine *vfs.FS, fd int, logger *slog.Logger) *Conn {
 		Logger:     logger,
 		MayWait:    func(uint64) {},
 		IsHelper:   func(uint32) bool { return false },
-		Can:        Features{Epoch: true, MapDirect: true, Syncfs: true, Stacks: true, ReadAhead: true},
+		Can:        Features{Epoch: true, MapDirect: true, Syncfs: true, Stacks: true, Walks: true, ReadAhead: true},
 		Generation: generationOf(engine.Cluster()),
 		errors:     &errorLog{logger: logger, limit: rate.NewLimiter(rate.Every(time.Second), 10)},
 		idPrefix:   "m" + strconv.FormatUint(uint64(rand.Uint32()), 36) + "-",
@@ -68,13 +74,17 @@ func (c *Conn) Panicked(cause any) fuse.Status {
 	return fuse.EIO
 }
 
+// CachesNames reports whether the kernel may cache names; see package dentries.
+func (c *Conn) CachesNames() bool { return c.Can.Epoch && c.ACL }
+
 // Features says what the kernel can do for this mount. The mount takes them from the flags of INIT,
 // or tries them out. It never looks at the kernel's version, because distributions backport.
 type Features struct {
-	Epoch     bool // the kernel can invalidate all names at once (FUSE_NOTIFY_INC_EPOCH)
+	Epoch     bool // the kernel speaks protocol 7.44, which has FUSE_NOTIFY_INC_EPOCH
 	MapDirect bool // programs can map a handle that bypasses the page cache
 	Syncfs    bool // sync(2) and syncfs(2) reach the mount
 	Stacks    bool // procfs.HoldsRenameLocks works
+	Walks     bool // procfs.MayWalkPath works
 	ReadAhead bool // the kernel reads as far ahead as configured
 }
 

@@ -143,7 +143,7 @@ func (c *Conn) userOf(r *Request) fs.Actor {
 	if uid == NoID {
 		// A file server changes its user between requests, so a quick look must confirm the cached one.
 		uid = c.threads.consumerOf(r.In, r.Start).UID
-		if now, ok := procfs.EffectiveUser(r.Pid); !ok || now != uid {
+		if now, ok := procfs.FilesystemUser(r.Pid); !ok || now != uid {
 			uid, _ = IDs(r.In)
 		}
 	}

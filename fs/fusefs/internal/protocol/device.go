@@ -51,13 +51,26 @@ func (d *Device) Dead() bool {
 // Codes of notifications; see linux/fuse.h.
 const (
 	notifyInvalInode = 2
+	notifyInvalEntry = 3
 	notifyStore      = 4
 	notifyIncEpoch   = 8
 	notifyPrune      = 9
 )
 
-// IncEpoch invalidates all names of the mount in the kernel. Unlike EntryNotify, it never waits for
-// a request in flight. Kernels before Linux 6.16 return EINVAL.
+// ExpireEntry makes the kernel look a name up before its next use. If that finds the same inode, mounts
+// on the name stay. It waits for the directory's lock.
+func (d *Device) ExpireEntry(dir uint64, name string) error {
+	const expireOnly = 1 // FUSE_EXPIRE_ONLY; kernels before Linux 6.2 ignore it
+	// struct fuse_notify_inval_entry_out: parent, and 32 bits each for namelen and flags
+	msg := binary.NativeEndian.AppendUint32(notification(notifyInvalEntry, dir), uint32(len(name)))
+	msg = append(binary.NativeEndian.AppendUint32(msg, expireOnly), name...)
+	if err := d.send(append(msg, 0), 0); err != unix.ENOENT { // ENOENT: the name is not cached
+		return err
+	}
+	return nil
+}
+
+// IncEpoch invalidates all names in the kernel, which then unmounts every filesystem inside the mount.
 func (d *Device) IncEpoch() error {
 	if err := d.notify(notifyIncEpoch); err != nil {
 		return fmt.Errorf("FUSE_NOTIFY_INC_EPOCH: %w", err)

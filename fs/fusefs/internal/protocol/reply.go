@@ -22,8 +22,8 @@ func (c *Conn) FillEntry(out *fuse.EntryOut, a *fs.Attr, v vfs.Validity) {
 	FillAttr(&out.Attr, a)
 }
 
-// EntryTimeout returns how long the kernel may cache a name. Without the epoch it must not: the
-// other way to invalidate a name may wait for a request in flight.
+// EntryTimeout returns how long the kernel may cache a name. A name that can change needs a
+// record in package dentries.
 func (c *Conn) EntryTimeout(v vfs.Validity) time.Duration {
 	if !c.Can.Epoch {
 		return c.CacheTimeout

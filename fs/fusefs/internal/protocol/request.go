@@ -47,8 +47,18 @@ type Request struct {
 
 // Do executes fn for a request, counts it, and translates its error.
 func (c *Conn) Do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(r *Request) error) fuse.Status {
+	return c.DoNamed(op, interrupt, in, "", fn)
+}
+
+// DoNamed is Do that sets Details.Name, also if the request fails before fn.
+func (c *Conn) DoNamed(op Op, interrupt <-chan struct{}, in *fuse.InHeader, name string, fn func(r *Request) error) fuse.Status {
 	r := &Request{conn: c, op: op, In: in, Pid: in.Pid, unique: in.Unique, interrupt: interrupt, Start: time.Now()}
-	r.waiting.Make = r
+	r.waiting.Make, r.Name = r, name
+	r.noteArrival()
+	if in.NodeId == fuse.FUSE_ROOT_ID && (op == OpLookup || op == OpReaddir) {
+		c.RootReaders.Add(1)
+		defer c.RootReaders.Add(-1)
+	}
 	inherited := c.followUps.take(followUp{in.Pid, in.NodeId})
 	r.Origin = cmp.Or(inherited, c.FS.OriginOf(in.Unique))
 	if r.Origin.MayRead() != nil && onlyReads(op, in) {
@@ -149,7 +159,10 @@ func (c *Conn) status(r *Request, err error) fuse.Status {
 	if errno == syscall.EINTR {
 		c.Stats.interrupts.Add(1)
 	}
-	if hidesCause(errno) {
+	if r.wouldUnmount(errno) {
+		errno = syscall.ENOMEM // after EINTR, many programs would repeat the call for ever
+	}
+	if hidesCause(errno) || errno == syscall.ENOMEM {
 		c.errors.log(r, errno, err)
 	}
 	return fuse.Status(errno)
@@ -160,6 +173,8 @@ func (c *Conn) status(r *Request, err error) fuse.Status {
 func (r *Request) Caller(umask uint32) vfs.Caller {
 	return vfs.Caller{UID: r.In.Uid, GID: r.In.Gid, Umask: umask & fs.ModePerm}
 }
+
+func (r *Request) Op() Op { return r.op }
 
 func (r *Request) Ino() fs.Ino { return r.conn.InoOf(r.In.NodeId) }
 
@@ -207,6 +222,8 @@ func onlyReads(op Op, in *fuse.InHeader) bool {
 	switch op {
 	case OpRead, OpReaddir, OpLseek, OpStatfs:
 		return true
+	case OpFlush: // see procfs.Exiting
+		return false
 	case OpGetattr:
 		if (*fuse.GetAttrIn)(unsafe.Pointer(in)).Flags()&fuse.FUSE_GETATTR_FH != 0 {
 			return true

@@ -88,6 +88,7 @@ func (d *snapshotDirs) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name st
 		*out = fuse.EntryOut{}
 	}
 	return d.do(protocol.OpLookup, cancel, in, func(r *protocol.Request) error {
+		r.Name = name
 		if err := d.mayToday(r, state.PermExecute); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ package kernel
 import (
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"dfs/fs"
@@ -67,6 +68,13 @@ func (c *Cache) DropAttr(ino fs.Ino) { c.attrs.drop(ino) }
 func (c *Cache) DropPages(ino fs.Ino) bool {
 	c.attrs.drop(ino)
 	return true
+}
+
+// DropNamesIn drops the names of one directory, and the replies on their way.
+func (c *Cache) DropNamesIn(dir fs.Ino) {
+	c.names.count++
+	c.names.cleared = c.names.count
+	maps.DeleteFunc(c.names.entries, func(n fs.Name, _ entry[fs.Ino]) bool { return n.Dir == dir })
 }
 
 // DropName and DropAttrs are for the changes that pass through this kernel.

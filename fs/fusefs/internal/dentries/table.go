@@ -1,0 +1,260 @@
+// Package dentries invalidates the names that the kernel has cached, and leaves the filesystems that are
+// mounted on them. A [Table] records each name that the kernel may cache. A drop only marks a directory,
+// and invalidates its attributes. The kernel asks for these before it uses a name in the directory, and
+// that request waits until the names have expired (expire.go).
+//
+// Caveat: this needs a kernel that checks permissions. See DESIGN.md.
+package dentries
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/internal/ledger"
+)
+
+const (
+	// validMax is how long the kernel may cache a name. It also bounds the wait in Expire.
+	validMax = 10 * time.Second
+	// validMaxWithoutStacks applies if Expire cannot tell that a thread would wait for its own lock.
+	validMaxWithoutStacks = 250 * time.Millisecond
+	// uncachedFor is how long after its last drop a directory has no cached names, once Expire has had to
+	// wait for their time-out.
+	uncachedFor = time.Minute
+	// spareNames is how many more names than cached inodes the Table records. Names of directories, which
+	// many paths share, may exceed that by as much again.
+	spareNames = 64 << 10
+	// sweepEvery is how often the records of names that have timed out are removed.
+	sweepEvery = 5 * time.Second
+)
+
+// Kernel gets the notifications.
+type Kernel interface {
+	// DropAttr invalidates the attributes of an inode. It waits for no request.
+	DropAttr(ino fs.Ino)
+	// ExpireName makes the kernel look a name up before its next use. It waits for the directory's lock.
+	ExpireName(dir fs.Ino, name string) error
+}
+
+// Table has the names that the kernel may have cached. Order of locks: dropping or directory.expiring,
+// then mu.
+type Table struct {
+	conn    *protocol.Conn
+	kernel  Kernel
+	records ledger.Records[ledger.Dentry]
+	drops   atomic.Uint64
+
+	dropping sync.Mutex // held until the kernel has dropped the attributes of the marked directories
+
+	mu       sync.Mutex
+	dirs     map[fs.Ino]*directory
+	trusted  map[fs.Ino]*directory // those of dirs that are not dropped
+	uncached map[fs.Ino]time.Time  // until when; see uncachedFor
+	count    int                   // of names
+	swept    time.Time
+}
+
+type directory struct {
+	names   map[string]*dentry
+	until   time.Time // when all names have timed out
+	dropped time.Time // zero: a lease covers the names. Otherwise the kernel may not cache the attributes
+	replies []reply   // that the kernel may not have processed
+
+	expiring sync.Mutex
+}
+
+// dentry never changes: a later reply replaces it.
+type dentry struct {
+	record *ledger.Dentry
+	until  time.Time
+}
+
+// reply is the reply to a LOOKUP that has found an inode. If the kernel only checks a cached name, it
+// holds no lock. So it may set the new time-out after the name has expired.
+type reply struct {
+	protocol.Receipt
+	name string
+	ino  fs.Ino
+}
+
+func New(conn *protocol.Conn, kernel Kernel) *Table {
+	return &Table{conn: conn, kernel: kernel, records: conn.FS.Ledger().Dentries,
+		dirs: map[fs.Ino]*directory{}, trusted: map[fs.Ino]*directory{}, uncached: map[fs.Ino]time.Time{}}
+}
+
+// Stamp counts the drops. A handler takes it before it asks vfs for how long a name is valid.
+type Stamp uint64
+
+func (t *Table) Stamp() Stamp { return Stamp(t.drops.Load()) }
+
+// Admit is called before each reply that lets the kernel cache a name in the directory of a request. It
+// returns the validity for the reply. a.Ino is 0 if the name is missing.
+func (t *Table) Admit(r *protocol.Request, since Stamp, name string, a *fs.Attr, valid time.Duration) time.Duration {
+	ino, most := r.Ino(), t.conn.FS.CachedInodes()+spareNames
+	if valid <= 0 || !t.conn.CachesNames() || r.Pid == 0 || r.In.NodeId != t.conn.NodeOf(ino) {
+		return 0
+	}
+	if valid = min(valid, validMax); !t.conn.Can.Walks {
+		valid = min(valid, validMaxWithoutStacks)
+	}
+	if a.IsDir() {
+		most += spareNames
+	}
+	now := time.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.sweep(now)
+	if since != t.Stamp() || t.isDropped(ino) || now.Before(t.uncached[ino]) || t.count >= most {
+		return 0
+	}
+	name = strings.Clone(name)
+	d := t.add(ino, name, now.Add(valid+protocol.ReplyDelay))
+	if a.Ino != 0 && r.Op() == protocol.OpLookup {
+		d.replies = append(slices.DeleteFunc(d.replies, reply.Processed), reply{r.Receipt(), name, a.Ino})
+	}
+	return valid
+}
+
+// Moved is called before the reply to a RENAME. The kernel moves a cached name with its time-out.
+func (t *Table) Moved(from, to fs.Name, ino fs.Ino) {
+	t.mu.Lock()
+	old := t.dirs[from.Dir]
+	if old == nil || old.names[from.Name] == nil {
+		t.mu.Unlock()
+		return
+	}
+	name := strings.Clone(to.Name)
+	d := t.add(to.Dir, name, old.names[from.Name].until)
+	for _, late := range old.replies {
+		if late.name == from.Name && !late.Processed() {
+			d.replies = append(d.replies, reply{late.Receipt, name, late.ino})
+		}
+	}
+	mayBeStale := t.isDropped(from.Dir)
+	t.mu.Unlock()
+	if mayBeStale || t.conn.FS.NameValid(to.Dir, name, ino) == 0 {
+		t.DropNamesIn(to.Dir)
+	}
+}
+
+// DropNamesIn keeps system calls that begin later from using the cached names of a directory. It waits
+// for no request.
+func (t *Table) DropNamesIn(ino fs.Ino) {
+	t.drop(func() map[fs.Ino]*directory {
+		if _, is := t.uncached[ino]; is {
+			t.uncached[ino] = time.Now().Add(uncachedFor)
+		}
+		d := t.trusted[ino]
+		if d == nil {
+			return nil
+		}
+		delete(t.trusted, ino)
+		return map[fs.Ino]*directory{ino: d}
+	})
+}
+
+// DropNames is DropNamesIn for all directories.
+func (t *Table) DropNames() {
+	t.drop(func() (all map[fs.Ino]*directory) {
+		all, t.trusted = t.trusted, map[fs.Ino]*directory{}
+		return all
+	})
+}
+
+// drop drops the directories that take removes from t.trusted.
+func (t *Table) drop(take func() map[fs.Ino]*directory) {
+	t.dropping.Lock()
+	defer t.dropping.Unlock()
+	t.mu.Lock()
+	t.drops.Add(1)
+	dirs, now := take(), time.Now()
+	for _, d := range dirs {
+		d.dropped = now
+	}
+	t.mu.Unlock()
+	for ino := range dirs {
+		t.kernel.DropAttr(ino)
+	}
+}
+
+// Inherit is called before the first request. It drops the names that earlier processes have recorded.
+func (t *Table) Inherit() {
+	until := time.Now().Add(validMax)
+	if !t.conn.Can.Walks {
+		until = time.Now().Add(validMaxWithoutStacks)
+	}
+	t.mu.Lock()
+	for _, record := range t.records.Inherited() {
+		t.add(record.Dir, record.Name.String(), until.Add(protocol.ReplyDelay))
+		t.records.Remove(record)
+	}
+	t.mu.Unlock()
+	t.DropNames()
+}
+
+// The methods below are called with mu held.
+
+func (t *Table) isDropped(ino fs.Ino) bool {
+	d := t.dirs[ino]
+	return d != nil && !d.dropped.IsZero()
+}
+
+func (t *Table) add(ino fs.Ino, name string, until time.Time) *directory {
+	d := t.dirs[ino]
+	if d == nil {
+		d = &directory{names: map[string]*dentry{}}
+		t.dirs[ino], t.trusted[ino] = d, d
+	}
+	if old := d.names[name]; old == nil {
+		d.names[name] = &dentry{ledger.AddDentry(t.records, ino, name), until}
+		t.count++
+	} else {
+		d.names[name] = &dentry{old.record, later(old.until, until)}
+	}
+	d.until = later(d.until, until)
+	return d
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+func (t *Table) remove(ino fs.Ino, d *directory, name string) {
+	t.records.Remove(d.names[name].record)
+	t.count--
+	if delete(d.names, name); len(d.names) == 0 {
+		delete(t.dirs, ino)
+		delete(t.trusted, ino)
+	}
+}
+
+func (t *Table) removeTimedOut(ino fs.Ino, d *directory, now time.Time) {
+	for name, e := range d.names {
+		if !now.Before(e.until) {
+			t.remove(ino, d, name)
+		}
+	}
+}
+
+func (t *Table) sweep(now time.Time) {
+	if now.Sub(t.swept) < sweepEvery {
+		return
+	}
+	t.swept = now
+	maps.DeleteFunc(t.uncached, func(_ fs.Ino, until time.Time) bool { return now.After(until) })
+	for ino, d := range t.dirs {
+		// If this process was stopped before it sent a reply, the kernel counts from about the drop.
+		if now.Sub(d.dropped) > validMax {
+			t.removeTimedOut(ino, d, now)
+		}
+	}
+}
