@@ -82,23 +82,23 @@ func entriesOf(v state.View, n *nameCache, ino fs.Ino) ([]dirEntry, error) {
 	var list []dirEntry
 	parents = parents[:min(len(parents), entriesMax)]
 	for i, dir := range parents {
-		names, err := namesIn(v, n, dir, &attr)
+		room := entriesMax - len(list) - len(parents[i+1:]) // each directory gets at least one
+		names, err := namesIn(v, n, dir, &attr, room)
 		if err != nil {
 			return nil, err
 		}
-		room := entriesMax - len(list) - len(parents[i+1:]) // each directory gets at least one
-		for _, name := range names[:min(len(names), room)] {
+		for _, name := range names {
 			list = append(list, dirEntry{dir, name})
 		}
 	}
 	return list, nil
 }
 
-// namesIn returns one or more names of an inode in a directory.
-func namesIn(v state.View, n *nameCache, dir fs.Ino, a *fs.Attr) ([]string, error) {
-	if a.Nlink > 1 && !a.IsDir() {
+// namesIn returns from one to limit names of an inode in a directory. Only a single name is cached.
+func namesIn(v state.View, n *nameCache, dir fs.Ino, a *fs.Attr, limit int) ([]string, error) {
+	if limit > 1 && a.Nlink > 1 && !a.IsDir() {
 		if names, err := v.HintedNames(dir, a.Ino); err != nil || len(names) > 0 {
-			return names, err
+			return names[:min(len(names), limit)], err
 		}
 	}
 	name, err := n.lookup(v, dir, a.Ino)

@@ -39,8 +39,8 @@ type Observation struct {
 }
 
 // Observe makes the Recorder follow the log from the entry after applied on, and pass each change to fn,
-// which must not keep it. A change of a file with hard links names none of them, so fn gets it for each
-// known path. Observe is called before the first watch.
+// which must not keep it. An operation on a file does not say which hard link was used, so fn gets its
+// change once for each known path. Observe is called before the first watch.
 func (t *Recorder) Observe(applied uint64, fn func(*Observation)) {
 	t.observe = &fn
 	_, _ = t.feed.addWatcher(func() uint64 { return applied }) // the first one has room
