@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -20,24 +21,34 @@ const Journal = "journal"
 // drops the others, and does not tell the sender.
 const (
 	journalInterval = 30 * time.Second
-	journalBurst    = 9000       // leaves some for the node's own log
+	journalBurst    = 10_000
 	liftedBurst     = 10_000_000 // more than journald can take in that time
 )
 
-// journalSink sends lines to journald, and marks those that its rate limit may have dropped.
-type journalSink struct {
-	send      func(line []byte, priority journal.Priority) error
-	isLimited bool
-	sentAt    [journalBurst]time.Time // a ring with the times of the last lines
-	oldest    int                     // in sentAt
+const liftAdvice = "set LogRateLimitIntervalSec=1us in the node's unit"
+
+// rateLimit is how many lines journald takes in an interval. The zero value is no limit.
+type rateLimit struct {
+	lines    uint64
+	interval time.Duration
 }
 
-func openJournal() (sink, error) {
+// journalSink sends lines to journald, and marks those that its rate limit may have dropped.
+type journalSink struct {
+	send   func(line []byte, priority journal.Priority) error
+	limit  rateLimit
+	sentAt []time.Time // of the last lines within the interval; at most limit.lines
+}
+
+func openJournal(logger *slog.Logger) (sink, error) {
 	if !journal.Enabled() {
 		return nil, errors.New("this machine has no journal of systemd; give the path of a file")
 	}
 	cgroups, _ := os.ReadFile("/proc/self/cgroup") // without it, the limit counts as set
-	j := &journalSink{send: sendToJournal, isLimited: !liftsLimit("/run/systemd/units", string(cgroups))}
+	j := &journalSink{send: sendToJournal, limit: limitOf("/run/systemd/units", string(cgroups))}
+	if j.limit.lines > 0 {
+		logger.Warn("journald may drop lines of the audit log, and the node cannot notice a limit in journald.conf; " + liftAdvice)
+	}
 	return j.write, nil
 }
 
@@ -47,15 +58,20 @@ func sendToJournal(line []byte, priority journal.Priority) error {
 
 var serviceName = regexp.MustCompile(`[^/\n]+\.service`)
 
-// liftsLimit reports whether the unit of a process is known to have no rate limit. It reads the
-// symlinks in dir, through which systemd tells journald.
-func liftsLimit(dir, cgroups string) bool {
+// limitOf returns the rate limit of the unit of a process, or journald's default. It reads the symlinks
+// in dir, through which systemd tells journald.
+func limitOf(dir, cgroups string) rateLimit {
 	setting := func(name string) uint64 {
 		text, _ := os.Readlink(filepath.Join(dir, "log-rate-limit-"+name+":"+serviceName.FindString(cgroups)))
 		value, _ := strconv.ParseUint(text, 10, 64) // 0: not set
 		return value
 	}
-	return setting("interval") == 1 || setting("burst") >= liftedBurst
+	burst := cmp.Or(setting("burst"), journalBurst)
+	interval := cmp.Or(time.Duration(setting("interval"))*time.Microsecond, journalInterval)
+	if interval == time.Microsecond || burst >= liftedBurst {
+		return rateLimit{}
+	}
+	return rateLimit{burst - burst/10, interval} // the rest is for the node's own log
 }
 
 func (j *journalSink) write(text []byte) error {
@@ -65,7 +81,7 @@ func (j *journalSink) write(text []byte) error {
 		if err := j.send(line, journal.PriInfo); err != nil {
 			return err
 		}
-		if j.isLimited && j.countLine() {
+		if j.limit.lines > 0 && j.countLine() {
 			index := indexOf(line)
 			from, upTo, isExceeded = cmp.Or(from, index), max(upTo, index), true
 		}
@@ -73,7 +89,7 @@ func (j *journalSink) write(text []byte) error {
 	if !isExceeded {
 		return nil
 	}
-	gap, err := encode(gapLine(from, upTo, "journald limits their rate; set LogRateLimitIntervalSec=1us in the node's unit"))
+	gap, err := encode(gapLine(from, upTo, "journald limits their rate; "+liftAdvice))
 	if err != nil {
 		return err
 	}
@@ -82,7 +98,13 @@ func (j *journalSink) write(text []byte) error {
 
 // countLine notes that a line was sent, and reports whether it may exceed the limit.
 func (j *journalSink) countLine() bool {
-	exceeds := time.Since(j.sentAt[j.oldest]) <= journalInterval
-	j.sentAt[j.oldest], j.oldest = time.Now(), (j.oldest+1)%journalBurst
+	for len(j.sentAt) > 0 && time.Since(j.sentAt[0]) > j.limit.interval {
+		j.sentAt = j.sentAt[1:]
+	}
+	exceeds := uint64(len(j.sentAt)) == j.limit.lines
+	if exceeds {
+		j.sentAt = j.sentAt[1:]
+	}
+	j.sentAt = append(j.sentAt, time.Now())
 	return exceeds
 }

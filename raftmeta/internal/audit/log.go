@@ -68,7 +68,7 @@ type gap struct {
 
 // Open starts to write to a file, or to Journal. applied is the last entry that the node has applied.
 func Open(target, bookmark string, applied uint64, logger *slog.Logger) (*Log, error) {
-	to, err := openSink(target)
+	to, err := openSink(target, logger)
 	if err != nil {
 		return nil, fmt.Errorf("open the audit log: %w", err)
 	}

@@ -123,7 +123,7 @@ func TestLog_HoldsUpNobodyWhileItsFileHangs(t *testing.T) {
 func TestFile_EndsATornLineAndFollowsARotation(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	must.Succeed(t, os.WriteFile(path, []byte("torn"), 0o600))
-	write := must.Get(openSink(path))
+	write := must.Get(openSink(path, quiet))
 	must.Succeed(t, errors.Join(write([]byte("1\n")), write([]byte("2\n")), os.Rename(path, path+".1"), write([]byte("3\n"))))
 	if old, now := must.Get(os.ReadFile(path+".1")), must.Get(os.ReadFile(path)); string(old) != "torn\n1\n2\n" || string(now) != "3\n" {
 		t.Errorf("the files have %q and %q", old, now)
@@ -198,7 +198,7 @@ func TestEncode_EscapesControlCharacters(t *testing.T) {
 
 func TestFile_MarksATruncationByAnotherProgram(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
-	write, line := must.Get(openSink(path)), must.Get(encode(Line{Index: 7}))
+	write, line := must.Get(openSink(path, quiet)), must.Get(encode(Line{Index: 7}))
 	must.Succeed(t, errors.Join(write(line), os.Truncate(path, 0), write(line), write(line)))
 	if text := string(must.Get(os.ReadFile(path))); strings.Count(text, `"index":7,"event":"gap"`) != 1 {
 		t.Errorf("the file has %s", text)

@@ -3,6 +3,7 @@ package audit
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -19,9 +20,9 @@ const reserveMax = 1 << 30
 // sink writes whole lines.
 type sink func(text []byte) error
 
-func openSink(target string) (sink, error) {
+func openSink(target string, logger *slog.Logger) (sink, error) {
 	if target == Journal {
-		return openJournal()
+		return openJournal(logger)
 	}
 	f, err := openFile(target)
 	if err != nil {
