@@ -28,7 +28,7 @@ func (w *Writer) addBaselines(files []Unsynced, changes map[fs.Ino]journalChange
 		dir := w.directoryOf(u.Attr.Ino)
 		u.Dir = baseline.Directory{Ino: dir, IsNew: changes[dir].created, OwnCtimes: ctimes[dir],
 			Since: max(u.Dir.Since, w.client.LastCommit()), IsPartial: u.Dir.IsPartial || partial[dir]}
-		u.Dir.Permissions = w.permissionsFrom(dir, permissions)
+		u.Dir.Permissions = w.permissionsFrom(dir, changes, permissions)
 		if a, _, known := w.cache.LastKnown(dir); known && !u.Dir.IsNew {
 			u.Dir.Version = a.Version
 		}
@@ -36,15 +36,17 @@ func (w *Writer) addBaselines(files []Unsynced, changes map[fs.Ino]journalChange
 }
 
 // permissionsFrom returns baseline.Directory.Permissions. It keeps its results in seen.
-func (w *Writer) permissionsFrom(dir fs.Ino, seen map[fs.Ino][]baseline.Permissions) []baseline.Permissions {
+func (w *Writer) permissionsFrom(dir fs.Ino, changes map[fs.Ino]journalChange,
+	seen map[fs.Ino][]baseline.Permissions) []baseline.Permissions {
 	if list, ok := seen[dir]; ok {
 		return list
 	}
 	seen[dir] = nil // outdated names may form a loop
 	a, _, isKnown := w.cache.LastKnown(dir)
 	acl, knowsACL := w.cache.LastACL(dir)
-	own := baseline.Permissions{IsKnown: isKnown, UID: a.UID, GID: a.GID, Mode: a.Mode, KnowsACL: knowsACL, ACL: acl}
-	seen[dir] = append([]baseline.Permissions{own}, w.permissionsFrom(w.directoryOf(dir), seen)...)
+	own := baseline.Permissions{IsKnown: isKnown, UID: a.UID, GID: a.GID, Mode: a.Mode, KnowsACL: knowsACL, ACL: acl,
+		Ino: dir, IsNew: changes[dir].created}
+	seen[dir] = append([]baseline.Permissions{own}, w.permissionsFrom(w.directoryOf(dir), changes, seen)...)
 	return seen[dir]
 }
 

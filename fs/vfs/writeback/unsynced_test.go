@@ -107,7 +107,7 @@ func TestCopyOfAFile_HasTheOwnerAndTheGroupOfItsDirectory(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		r.createSynced("gets the lease on the root")
 		must.Get(r.Do(t.Context(), &fs.Setattr{Ino: fs.RootIno, Set: owners, UID: 7, GID: 8}))
-		if got := r.permissionsFrom(fs.RootIno, map[fs.Ino][]baseline.Permissions{0: nil}); got[0].UID != 7 || got[0].GID != 8 {
+		if got := r.permissionsFrom(fs.RootIno, nil, map[fs.Ino][]baseline.Permissions{0: nil}); got[0].UID != 7 || got[0].GID != 8 {
 			t.Errorf("the permissions are %+v", got)
 		}
 	})

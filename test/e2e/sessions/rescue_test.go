@@ -123,3 +123,20 @@ func TestRescue_RootCreatesTheDirectoriesThatTheirOwnerCannot(t *testing.T) {
 		rm -r home/a; if dfs rescue apply $saved; then exit 1; fi
 		test ! -e home/a; test -z "$(ls elsewhere)$(ls opened)"`)
 }
+
+func TestRescue_RootGivesBackNoDirectoryThatWasTakenAway(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root to give files away")
+	}
+	run := loseWork(t, `umask 022; mkdir www home shared other; install -d -o 4001 www/site; mkdir -m 700 half`,
+		`umask 022; import() { mkdir $1; echo new >$1/f; chown $2 $1/f $1; }
+		mkdir www/x; import www/site/new 4001; import shared/b 4002; import home/c 4003
+		import half/d 4004; chown 4004 half`,
+		`mv www/site www/closed; mv shared old; mv other shared`)
+	run(`said=$(dfs rescue apply $saved) && exit 1
+		test "$(cat home/c/f)" = new
+		rm -r home/c $saved/*/4003/APPLIED; dfs rescue apply $saved && exit 1
+		test "$(ls -d www/site shared/b home/c | xargs)" = ""
+		echo "$said" | grep '"half" had the owner 4004:0'
+		chown 4004 half; dfs rescue apply $saved/*/4004; test "$(cat half/d/f)" = new`)
+}

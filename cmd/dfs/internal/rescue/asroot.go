@@ -7,10 +7,15 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"syscall"
 
 	"dfs/fs/vfs"
 )
+
+// createdName is the file beside root's index that lists the directories which root has created. Each
+// path ends with a NUL. Root creates none twice, because it may have been removed to lock a user out.
+const createdName = ".created"
 
 // CreateDirsFor creates, as root, the lost directories that a user's files need and that the user
 // cannot create, such as an imported home directory. rescueDir is the directory above the user's. If
@@ -24,7 +29,10 @@ func CreateDirsFor(uid uint32, rescueDir, mountPoint, only string) (notes []stri
 	}
 	defer s.Close() // the sync of the files commits their directories
 	s.Files = slices.DeleteFunc(s.Files, func(f vfs.SavedFile) bool { return f.UID != uid })
-	c := &dirCreator{Set: s, uid: uid, created: map[string]bool{}}
+	c, err := newDirCreator(s, uid)
+	if err != nil {
+		return nil, err
+	}
 	for _, p := range s.Plans() {
 		if only != "" && p.Dir != path.Join(".", only) {
 			continue
@@ -37,7 +45,8 @@ func CreateDirsFor(uid uint32, rescueDir, mountPoint, only string) (notes []stri
 			failed = cmp.Or(failed, fmt.Errorf("create the lost directory %q as root: %w", p.Dir, err))
 		}
 	}
-	return c.notes, failed
+	slices.Sort(c.notes)
+	return slices.Compact(c.notes), errors.Join(failed, c.saveCreated())
 }
 
 // openAsRoot returns nil if a rescue has no index, or if a user could have replaced that.
@@ -61,23 +70,63 @@ func openAsRoot(rescueDir, mountPoint string) (*Set, error) {
 type dirCreator struct {
 	*Set
 	uid     uint32
-	created map[string]bool // by path
+	created map[string]bool // by path; true: in this run, false: in an earlier one
 	notes   []string
 }
 
-// descend creates the missing ones of dirs. The first is open as at. Users may have changed the path,
-// so it stops at a symlink, and at a directory that admits more users than the mount has seen.
-func (c *dirCreator) descend(at *os.Root, dirs []parent) error {
-	if len(dirs) < 2 {
-		return nil
+func newDirCreator(s *Set, uid uint32) (*dirCreator, error) {
+	list, err := s.saved.ReadFile(createdName)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
 	}
-	here, name := &Set{mount: at}, path.Base(dirs[1].path)
-	now, err := here.permissionsAt(".")
-	if err != nil || dirs[0].saved.IsKnown && now.admitsMore(&dirs[0].saved) {
+	c := &dirCreator{Set: s, uid: uid, created: map[string]bool{}}
+	for dir := range strings.SplitSeq(string(list), "\x00") {
+		c.created[dir] = false
+	}
+	return c, nil
+}
+
+func (c *dirCreator) saveCreated() error {
+	var list []byte
+	for dir, inThisRun := range c.created {
+		if inThisRun {
+			list = append(list, dir+"\x00"...)
+		}
+	}
+	f, err := c.saved.OpenFile(createdName, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
 		return err
 	}
+	_, err = f.Write(list)
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// isLost is false for a directory that was committed, and has been moved or removed since.
+func (c *dirCreator) isLost(dir *parent) bool {
+	_, wasCreated := c.created[dir.path]
+	return dir.saved.IsKnown && dir.saved.IsNew && !wasCreated
+}
+
+// descend creates the missing ones of dirs. The first is open as at. Users may have changed the path,
+// so it stops at a symlink, and at a directory that was replaced or admits more users than the
+// mount has seen.
+func (c *dirCreator) descend(at *os.Root, dirs []parent) error {
+	here, saved := &Set{mount: at}, &dirs[0].saved
+	found, err1 := here.inspect(".")
+	now, err2 := here.permissionsAt(".")
+	if err := cmp.Or(err1, err2); err != nil || !saved.IsNew && found.id.Ino != saved.Ino {
+		return err
+	}
+	if saved.UID == c.uid && now.uid != c.uid { // mv and tar give a directory away after its files
+		c.notes = append(c.notes, "The directory "+dirs[0].describe()+
+			". Unless its owner was changed on purpose, restore that, and run the command again.")
+	}
+	if len(dirs) == 1 || saved.IsKnown && now.admitsMore(saved) {
+		return nil
+	}
+	name := path.Base(dirs[1].path)
 	if _, err := at.Lstat(name); errors.Is(err, os.ErrNotExist) {
-		if !dirs[1].saved.IsKnown || !c.createsIn(&dirs[0], now) {
+		if !c.isLost(&dirs[1]) || !c.createsIn(&dirs[0], now) {
 			return nil
 		}
 		if err := c.create(here, &dirs[1]); err != nil {

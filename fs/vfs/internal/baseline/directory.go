@@ -29,6 +29,9 @@ type Permissions struct {
 	UID, GID, Mode uint32
 	KnowsACL       bool
 	ACL            []byte // the value of fs.XattrACLAccess; empty: none
+
+	Ino   fs.Ino // 0: not known
+	IsNew bool   // as in Directory
 }
 
 // Matches reports whether a directory in the cluster is as the mount has left it.

@@ -2,6 +2,7 @@
 //
 //	DIR/2026-01-31T08-15-00Z-k3x7qa2m/  one for each Job
 //	    .index                          the paths of other users' files; only root may read it
+//	    .created                        the directories that "dfs rescue" has created as root
 //	    1000/                           one for each owner of files; only this user may enter it
 //	        README.txt                  lists the files, and the real ranges of incomplete ones
 //	        .index                      the same for "dfs rescue"
