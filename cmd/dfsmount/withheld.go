@@ -51,7 +51,8 @@ func withheldOptions(mountArgs []string, source, dir string) []string {
 	if operands < 2 { // with both, mount(8) reads no fstab
 		lists = append(lists, fstabOptions(cmp.Or(*table, os.Getenv("LIBMOUNT_FSTAB"), "/etc/fstab"), source, dir))
 	}
-	return slices.DeleteFunc(strings.Split(strings.Join(lists, ","), ","), func(o string) bool { return o != "suid" && o != "dev" })
+	all := strings.Split(strings.Join(lists, ","), ",")
+	return slices.DeleteFunc(all, func(o string) bool { return o != "suid" && o != "dev" })
 }
 
 // fstabOptions returns the options of the first line for a mount. table is a file, or a directory of such.
@@ -61,7 +62,8 @@ func fstabOptions(table, source, dir string) string {
 	for _, file := range append(files, table) {
 		text, _ := os.ReadFile(file) // empty after an error
 		for line := range strings.Lines(string(text)) {
-			if fields := strings.Fields(line); len(fields) >= 4 && unescape(fields[0]) == source && leadsTo(unescape(fields[1]), dir) {
+			fields := strings.Fields(line)
+			if len(fields) >= 4 && unescape(fields[0]) == source && leadsTo(unescape(fields[1]), dir) {
 				return fields[3]
 			}
 		}

@@ -47,6 +47,7 @@ type Conn struct {
 	threads   threads
 	last      [1024]lastRequest // by the id of the thread
 	inner     innerMounts
+	fetchTurn chan struct{} // see BeforeFetch
 	errors    *errorLog
 	followUps followUps
 	idPrefix  string // of the request ids of this mount
@@ -63,6 +64,7 @@ func NewConn(engine *vfs.FS, fd int, logger *slog.Logger) *Conn {
 		Can:        Features{Epoch: true, MapDirect: true, Syncfs: true, Stacks: true, Walks: true, ReadAhead: true},
 		Generation: generationOf(engine.Cluster()),
 		errors:     &errorLog{logger: logger, limit: rate.NewLimiter(rate.Every(time.Second), 10)},
+		fetchTurn:  make(chan struct{}, 1),
 		idPrefix:   "m" + strconv.FormatUint(uint64(rand.Uint32()), 36) + "-",
 	}
 }

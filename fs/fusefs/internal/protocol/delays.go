@@ -140,7 +140,7 @@ func (c *Conn) awaitLimits(r *Request) error {
 		return nil
 	}
 	w := &delay{}
-	return r.await(w, c.useOf(r, w))
+	return r.await(w, c.useOf(r, w), r.Start)
 }
 
 // IsLimited reports whether a rate limit applies to the request.
@@ -151,9 +151,15 @@ func (r *Request) IsLimited() bool {
 // BeforeFetch counts bytes that another request than READ is about to read, and waits as the rate limit
 // demands. The request must hold no lease.
 func (r *Request) BeforeFetch(bytes uint64) error {
-	use := load.Use{Read: bytes}
+	use, start := load.Use{Read: bytes}, time.Now()
 	if r.IsLimited() {
-		if err := r.await(&delay{}, use); err != nil {
+		select { // parallel waits would all end together, in one burst
+		case r.conn.fetchTurn <- struct{}{}:
+			defer func() { <-r.conn.fetchTurn }()
+		case <-r.Done():
+			return r.Err()
+		}
+		if err := r.await(&delay{}, use, start); err != nil {
 			return err
 		}
 	}
@@ -162,8 +168,7 @@ func (r *Request) BeforeFetch(bytes uint64) error {
 	return nil
 }
 
-func (r *Request) await(w *delay, use load.Use) error {
-	start := time.Now()
+func (r *Request) await(w *delay, use load.Use, start time.Time) error {
 	ctx, cancel := context.WithCancel(r)
 	defer cancel()
 	w.end = cancel
