@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"syscall"
+	"time"
 
 	"dfs/fs"
 )
@@ -43,11 +44,7 @@ func (h *Handle) Announce(ctx context.Context, u Upload) error {
 	if err := h.CheckRoom(ctx, u.Length-credit); err != nil { // without waiting for the reservations of mounts
 		return err
 	}
-	r, err := h.f.writer.DoFlushed(ctx, h.Ino(),
-		&fs.Announce{Ino: h.Ino(), Length: uint64(max(u.Length, 0)), Replaces: u.Replaces.Ino, Part: u.Part})
-	if errors.Is(err, fs.ErrBusy) { // so each write competes with those of the mounts
-		r, err = h.f.writer.DoFlushed(ctx, h.Ino(), &fs.Announce{Ino: h.Ino(), Replaces: u.Replaces.Ino, Part: u.Part})
-	}
+	r, err := h.commitAnnounce(ctx, &u)
 	if err == nil {
 		h.f.writer.ObserveChange(r.Attr)
 	} else if !slices.Contains(unannounced, fs.CodeOf(err)) {
@@ -57,4 +54,22 @@ func (h *Handle) Announce(ctx context.Context, u Upload) error {
 		return nil
 	}
 	return h.CheckRoom(ctx, u.Length) // the disks hold both files
+}
+
+// announceWait is how long an upload waits for the reservations of mounts, which last half as long.
+const announceWait = 4 * fs.ReservationUse
+
+// commitAnnounce leaves the length out if mounts keep that room. Each write then competes with theirs.
+func (h *Handle) commitAnnounce(ctx context.Context, u *Upload) (fs.Result, error) {
+	try := func(length uint64) (fs.Result, error) {
+		return h.f.writer.DoFlushed(ctx, h.Ino(), &fs.Announce{Ino: h.Ino(), Length: length, Replaces: u.Replaces.Ino, Part: u.Part})
+	}
+	for end := time.Now().Add(announceWait); time.Now().Before(end); {
+		// The leader waits before it refuses. If that reply is lost, the repetition gets ErrAborted.
+		r, err := try(uint64(max(u.Length, 0)))
+		if !errors.Is(err, fs.ErrBusy) && !errors.Is(err, fs.ErrAborted) || ctx.Err() != nil {
+			return r, err
+		}
+	}
+	return try(0)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -42,6 +43,32 @@ func TestAnnouncedUpload_TakesNoRoomThatAMountHasReserved(t *testing.T) {
 		}
 		must.Succeed(t, m.Sync(ctx))
 		mustBeErr(t, upload.CheckRoom(ctx, size), fs.ErrQuota)
+	})
+}
+
+// shortAttempts gives up an attempt to commit, and ignores its reply, as package metarpc does.
+type shortAttempts struct{ fs.Meta }
+
+func (l shortAttempts) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2500*time.Millisecond)
+	defer cancel()
+	if result, err := l.Meta.Commit(ctx, tx); ctx.Err() == nil {
+		return result, err
+	}
+	return nil, fs.ErrTimeout
+}
+
+func TestAnnouncedUpload_GetsTheRoomThatAMountHasNotUsed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 1 << 20
+		w, ctx := limited(t, size), ctxT(t)
+		w.wrap = func(line fs.Meta) fs.Meta { return shortAttempts{line} }
+		gateway, m := w.mount(t, Config{}).knows(), w.mount(t, Config{}).knows()
+		upload := must.Get(gateway.TmpfileFor(ctx, Caller{}, fs.RootIno, 0o600, 0))
+		defer upload.Release()
+		m.stored("f", []byte("x"))
+		must.Succeed(t, upload.Announce(ctx, Upload{Length: size - 1}))
+		mustBeErr(t, m.open("f", rw).CheckRoom(ctx, 1), fs.ErrQuota)
 	})
 }
 

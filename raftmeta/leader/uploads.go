@@ -12,15 +12,12 @@ import (
 	"dfs/raftmeta/state"
 )
 
-const (
-	// claimWait is how long an upload waits for the reservations of mounts, which last half as long.
-	claimWait  = 4 * fs.ReservationUse
-	claimPause = 50 * time.Millisecond
-)
+const claimPause = 50 * time.Millisecond
 
 // claimAnnounced waits until an fs.Announce takes no room that mounts have reserved: they would lose
 // writes that have succeeded. The room is not reserved again until the caller calls release, which it
-// must do after an error, too. ErrBusy: the reservations have not ended.
+// must do after an error, too. ErrBusy: the reservations have not ended within shortWait, which is less
+// than one attempt of an RPC may take. The session asks again.
 func (l *Leader) claimAnnounced(ctx context.Context, s fs.Session, tx *fs.Tx) (release func(), _ error) {
 	release = func() {}
 	if len(tx.Ops) != 1 {
@@ -49,16 +46,15 @@ func (l *Leader) claimAnnounced(ctx context.Context, s fs.Session, tx *fs.Tx) (r
 	}
 	release = l.reservations.Claim(accounts, bytes)
 	defer l.sessions.extendUntil(s.ID)()
-	ctx, cancel := context.WithTimeout(ctx, min(claimWait, l.cfg.Operation/2))
-	defer cancel()
-	for {
+	for end := time.Now().Add(shortWait); time.Now().Before(end); {
 		if over, err := l.reservations.IsOverbooked(read); !over || err != nil {
 			return release, err
 		}
-		if retry.Sleep(ctx, claimPause) != nil {
-			return release, fmt.Errorf("mounts have reserved the rest of a quota: %w", fs.ErrBusy)
+		if retry.Sleep(ctx, claimPause) != nil { // the transaction stays undecided
+			return release, context.Cause(ctx)
 		}
 	}
+	return release, fmt.Errorf("mounts have reserved the rest of a quota: %w", fs.ErrBusy)
 }
 
 // announcedGrowth returns how many bytes an operation adds to the quotas of an empty file.
