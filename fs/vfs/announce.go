@@ -62,7 +62,8 @@ const announceWait = 4 * fs.ReservationUse
 // commitAnnounce leaves the length out if mounts keep that room. Each write then competes with theirs.
 func (h *Handle) commitAnnounce(ctx context.Context, u *Upload) (fs.Result, error) {
 	try := func(length uint64) (fs.Result, error) {
-		return h.f.writer.DoFlushed(ctx, h.Ino(), &fs.Announce{Ino: h.Ino(), Length: length, Replaces: u.Replaces.Ino, Part: u.Part})
+		op := &fs.Announce{Ino: h.Ino(), Length: length, Replaces: u.Replaces.Ino, Part: u.Part}
+		return h.f.writer.DoFlushed(ctx, h.Ino(), op)
 	}
 	for end := time.Now().Add(announceWait); time.Now().Before(end); {
 		// The leader waits before it refuses. If that reply is lost, the repetition gets ErrAborted.
