@@ -23,7 +23,10 @@ func (in *Inspector) verifyAndHeal(ctx context.Context, info *fs.BlobInfo) bool 
 	if errors.Is(err, fs.ErrNotExist) && !in.Damage.Has(info.ID) {
 		switch listed, err := in.isListedNow(ctx, info.ID); {
 		case err != nil:
-			in.Request() // the node's copies are in doubt until an inspection can tell
+			in.again.Store(true)
+			if wasWhole := in.doubt(); wasWhole { // further copies must not cut each rest short
+				in.wake()
+			}
 			return false
 		case !listed:
 			return true

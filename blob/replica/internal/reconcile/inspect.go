@@ -150,11 +150,11 @@ func (in *Inspector) Request() {
 }
 
 // doubt voids the inspections that have begun so far.
-func (in *Inspector) doubt() {
+func (in *Inspector) doubt() (wasWhole bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.losses++
-	in.Counters.Whole.Store(0)
+	return in.Counters.Whole.Swap(0) != 0
 }
 
 // wake is Request if nothing was lost, so that the last inspection still counts.

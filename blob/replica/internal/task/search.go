@@ -77,7 +77,7 @@ func (s *search) run(ctx context.Context, info *fs.BlobInfo, inStripe bool) (*bl
 		if r, err := again.readRange(ctx, info, inStripe, 0, info.Length); err == nil {
 			return &blob.Blob{ID: info.ID, Data: r.Data, Sums: r.Sums}, nil
 		}
-		s.unsure = again.unsure
+		s.unsure, s.isAway = again.unsure, s.isAway || again.isAway
 	}
 	if !s.unsure && ctx.Err() == nil && s.isCurrent(ctx, info) {
 		if s.Unreadable.Add(info.ID, epoch); s.isAway {
