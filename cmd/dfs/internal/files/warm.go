@@ -72,9 +72,17 @@ func warm(ctx context.Context, top string, parallel int, out, errs io.Writer) er
 	}
 	p := output.NewProgress(errs, printable.Plural(plan.files, "file"), plan.size)
 	defer p.Clear()
-	err = inParallel(ctx, parallel, plan.parts, func(_ context.Context, part *filePart) error {
+	err = inParallel(ctx, parallel, plan.parts, func(ctx context.Context, part *filePart) error {
 		defer p.Add(part.length)
-		return part.load(cache.onDisk)
+		// Under a rate limit a part can take minutes, and only the exit of this process ends its call.
+		loaded := make(chan error, 1)
+		go func() { loaded <- part.load(cache.onDisk) }()
+		select {
+		case err := <-loaded:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	})
 	if err != nil {
 		return err
