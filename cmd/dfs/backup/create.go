@@ -10,6 +10,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -61,10 +62,9 @@ type Result struct {
 	Deleted      []string // older backups
 	DeletedBlobs uint64
 	Postponed    error // as in Pruned
-	// Retention is what the backups were kept by. Unruled counts those that stay whatever it says, because
-	// the place has no rules yet, and an earlier version has kept them.
-	Retention Retention
-	Unruled   int
+
+	Retention Retention // the rules that were applied
+	Unruled   int       // backups of earlier versions, which stay because the place has no rules yet
 
 	Made        string // as in Backup
 	DateInDoubt error  // why a clock seems to be wrong, or nil
@@ -306,6 +306,9 @@ func (c *creation) finish(ctx context.Context) (err error) {
 		return err
 	}
 	name := path.Join(dumpsDir, c.result.Name)
+	if err := c.r.removeMarks(ctx, name); unlessRefused(err) != nil {
+		return err
+	}
 	if c.next.Made != "" {
 		if err := putText(ctx, c.r, name+madeInfix+c.next.Made, "the backup's name is not its time\n"); err != nil {
 			return err
@@ -324,4 +327,18 @@ func (c *creation) finish(ctx context.Context) (err error) {
 		return err
 	}
 	return c.r.sync()
+}
+
+// removeMarks removes the marks that an interrupted backup has left for a dump. After a name in the
+// future, the next attempt gets the same name.
+func (r *Repository) removeMarks(ctx context.Context, dump string) error {
+	for o, err := range r.list(ctx, dumpsDir) {
+		if err == nil && (o.name == dump+incompleteSuffix || strings.HasPrefix(o.name, dump+madeInfix)) {
+			err = r.remove(ctx, o.name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

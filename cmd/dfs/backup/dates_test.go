@@ -103,3 +103,38 @@ func TestPin_IsDeadOnlyIfTheStorageSaysSoToo(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyClockStaysYearsAhead_CostsNoHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var left []Backup
+		backUpAfter := func(pauses ...time.Duration) {
+			for _, pause := range pauses {
+				time.Sleep(pause)
+				left, _ = Retention{Monthly: 3}.split(append(left, nextBackup(left, time.Now(), 0)))
+			}
+		}
+		backUpAfter(0, 31*oneDay, 31*oneDay)
+		history := slices.Clone(left)
+		if backUpAfter(tenYears, oneDay); !slices.Equal(left[:3], history) {
+			t.Errorf("%v are left of %v", left, history)
+		}
+		if backUpAfter(31*oneDay, 31*oneDay); len(left) != 3 { // it was a pause after all
+			t.Errorf("%v are left in the end", left)
+		}
+	})
+}
+
+func TestMarksOfAnInterruptedBackup_DoNotPassToTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		d := w.oldPlace(1, -tenYears)
+		want := nextBackup(must.Get(d.Backups(t.Context())), time.Now(), 0)
+		for _, mark := range []string{incompleteSuffix, madeInfix + NameAt(time.Now().Add(oneDay))} {
+			must.Succeed(t, putText(t.Context(), d, path.Join(dumpsDir, want.Name+mark), ""))
+		}
+		_, err := tryCreate(t.Context(), d.Repository, w, 1)
+		if all := must.Get(d.Backups(t.Context())); err != nil || !slices.Equal(all, []Backup{want}) {
+			t.Errorf("%v, want %v: %v", all, want, err)
+		}
+	})
+}

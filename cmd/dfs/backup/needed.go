@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"iter"
 	"math"
@@ -127,19 +128,36 @@ func (r *Repository) compareNames(a, b neededBlob) int {
 	return cmp.Or(cmp.Compare(a.ID.Session, b.ID.Session), cmp.Compare(a.ID.Counter, b.ID.Counter))
 }
 
+// savedBlob is a record of the temporary file. A blob that damage has dropped from the file would be
+// deleted. So each record has a checksum, and one with a zero Blob marks the end.
+type savedBlob struct {
+	Blob neededBlob
+	Sum  uint32 // CRC-32 of all blobs up to this one
+}
+
+// next returns the record that follows s.
+func (s savedBlob) next(b neededBlob) savedBlob {
+	data, _ := binary.Append(nil, binary.BigEndian, b) // the type has a fixed size
+	return savedBlob{b, crc32.Update(s.Sum, crc32.IEEETable, data)}
+}
+
 func saveBlobs(list blobList, temp string) (*os.File, error) {
 	f, err := scratch.File(temp)
 	if err != nil {
 		return nil, temporaryFileError(err)
 	}
-	to := bufio.NewWriter(f)
+	to, last := bufio.NewWriter(f), savedBlob{}
+	write := func(b neededBlob) error {
+		last = last.next(b)
+		return temporaryFileError(binary.Write(to, binary.BigEndian, last))
+	}
 	for b, failed := range list {
-		if err = cmp.Or(failed, temporaryFileError(binary.Write(to, binary.BigEndian, b))); err != nil {
+		if err = cmp.Or(failed, write(b)); err != nil {
 			break
 		}
 	}
-	// Without the sync, a failed write-back could leave blobs out of the list, which would be deleted.
-	if err = cmp.Or(err, temporaryFileError(cmp.Or(to.Flush(), f.Sync()))); err != nil {
+	// Network filesystems may report only at the sync that they are full.
+	if err = cmp.Or(err, write(neededBlob{}), temporaryFileError(cmp.Or(to.Flush(), f.Sync()))); err != nil {
 		_ = f.Close() // the content is not needed
 		return nil, err
 	}
@@ -148,9 +166,13 @@ func saveBlobs(list blobList, temp string) (*os.File, error) {
 
 func savedBlobs(f *os.File) blobList {
 	return func(yield func(neededBlob, error) bool) {
-		for from := bufio.NewReader(io.NewSectionReader(f, 0, math.MaxInt64)); ; {
-			var b neededBlob
-			if err := binary.Read(from, binary.BigEndian, &b); errors.Is(err, io.EOF) || !yield(b, temporaryFileError(err)) {
+		var last, s savedBlob
+		for from := bufio.NewReader(io.NewSectionReader(f, 0, math.MaxInt64)); ; last = s {
+			err := binary.Read(from, binary.BigEndian, &s)
+			if err == nil && s != last.next(s.Blob) {
+				err = fs.ErrCorrupt
+			}
+			if err == nil && s.Blob == (neededBlob{}) || !yield(s.Blob, temporaryFileError(err)) {
 				return
 			}
 		}

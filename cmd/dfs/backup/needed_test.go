@@ -2,12 +2,14 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"io"
 	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"dfs/fs"
 	"dfs/test/must"
 )
 
@@ -65,4 +67,22 @@ func TestManyBackups_ArePrunedAndVerifiedWithFewOpenDumps(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestDamagedTemporaryFile_DropsNoNeededBlob(t *testing.T) {
+	want := neededBlob{fs.BlobID{Session: 1, Counter: 2}, 3, 4}
+	for name, damage := range map[string]func(*os.File){
+		"cut":     func(f *os.File) { must.Do(f.Truncate(0)) },
+		"changed": func(f *os.File) { must.Get(f.WriteAt([]byte{1}, 0)) },
+		"zeroed":  func(f *os.File) { must.Get(f.WriteAt(make([]byte, 100), 0)) },
+	} {
+		f := must.Get(saveBlobs(func(yield func(neededBlob, error) bool) { yield(want, nil) }, t.TempDir()))
+		defer f.Close()
+		damage(f)
+		var first error
+		savedBlobs(f)(func(_ neededBlob, err error) bool { first = err; return false })
+		if !errors.Is(first, errTemporaryFile) {
+			t.Errorf("%s: %v", name, first)
+		}
+	}
 }

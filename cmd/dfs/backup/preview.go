@@ -10,7 +10,7 @@ import (
 type Preview struct {
 	Stored  Retention // the rules of the place; zero if it has none that can be read
 	Old     []string  // the backups that would be deleted at most
-	Tighter bool      // the rules so far would keep some of these
+	Tighter bool      // the rules so far would keep some of these, or are replaced by lower counts
 }
 
 // Preview tells what Create (withNew) or Prune would delete. A zero keep stands for the stored rules.
@@ -37,7 +37,7 @@ func (r *Repository) Preview(ctx context.Context, keep Retention, withNew bool) 
 		all, next = append(all, b), next.with(b)
 	}
 	if p.Old = namesOf(next.old(all)); stored.areSet() {
-		p.Tighter = len(without(next.old(all), namesOf(stored.old(all)))) > 0
+		p.Tighter = len(without(next.old(all), namesOf(stored.old(all)))) > 0 || withNew && next.Keep.lowers(stored.Keep)
 	}
 	return p, nil
 }

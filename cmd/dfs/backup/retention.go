@@ -41,6 +41,13 @@ func (k Retention) calendarRules() []keepRule {
 
 func (k Retention) usesCalendar() bool { return k != Retention{Last: k.Last} }
 
+// lowers reports whether k has a lower count than before, and so may delete more in the long run.
+func (k Retention) lowers(before Retention) bool {
+	atLeast := func(a, b keepRule) bool { return a.count >= b.count }
+	return k.Last != Unlimited &&
+		(max(k.Last, 1) < before.Last || !slices.EqualFunc(k.calendarRules(), before.calendarRules(), atLeast))
+}
+
 // String returns the flags of "dfs backup" that ask for k.
 func (k Retention) String() string {
 	var flags []string
@@ -85,7 +92,13 @@ func (r keepRule) choose(all []Backup) []Backup {
 			candidates = append(candidates, b)
 		}
 	}
-	return newestOf(candidates, r.count)
+	chosen := newestOf(candidates, r.count)
+	for i := 1; i < len(chosen); i++ {
+		if chosen[i].Date().Sub(chosen[i-1].Date()) > pauseMax { // a jump of the clock may have cut one period in two
+			return newestOf(candidates, len(chosen)+1)
+		}
+	}
+	return chosen
 }
 
 func newestOf(all []Backup, n int) []Backup { return all[len(all)-min(max(n, 0), len(all)):] }

@@ -84,12 +84,14 @@ func (k rules) with(made ...Backup) rules {
 	return k
 }
 
-// looksNightly reports whether the backups are what a nightly job with the default leaves.
+// looksNightly reports whether the backups are what a nightly job with the default leaves. Names in
+// the future do not tell: they are a millisecond apart, however much time has passed.
 func looksNightly(all []Backup) bool {
-	for len(all) > 0 && all[len(all)-1].Incomplete { // these have deleted nothing
-		all = all[:len(all)-1]
+	if len(all) == 0 || len(all) > keepDefault {
+		return false
 	}
-	return len(all) == 0 || len(all) <= keepDefault && all[len(all)-1].Time().Sub(all[0].Time()) <= nightlySpanMax
+	newest := all[len(all)-1].Time()
+	return newest.Sub(all[0].Time()) <= nightlySpanMax && time.Until(newest) <= clockSkewMax
 }
 
 // listRules returns all objects with rules, and the finished ones with the greatest number.

@@ -100,3 +100,29 @@ func TestPreview_NamesWhatTheBackupDeletes(t *testing.T) {
 		}
 	})
 }
+
+func TestHistoryWithUnknownRules_StaysIfIncompleteOrNamedInTheFuture(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		incomplete, future := w.oldPlace(12, 31*oneDay), w.oldPlace(keepDefault, -oneDay)
+		for _, name := range backups(t, incomplete)[1:] {
+			must.Succeed(t, putText(t.Context(), incomplete, dumpsDir+"/"+name+incompleteSuffix, ""))
+		}
+		for _, d := range []repository{incomplete, future} {
+			if r := create(t, d, w, 0); r.Deleted != nil {
+				t.Errorf("deleted %v", r.Deleted)
+			}
+		}
+	})
+}
+
+func TestPreview_WarnsOfRulesThatDeleteOnlyLater(t *testing.T) {
+	w, d := newWorld(t), openDir(t)
+	w.backUp(d, CreateConfig{Retention: Retention{Last: 5, Monthly: 12}})
+	for keep, want := range map[Retention]bool{{Last: 30}: true, {Last: 4, Monthly: 12}: true,
+		{Last: 5, Monthly: 13}: false, {Last: Unlimited}: false, {}: false} {
+		if p := must.Get(d.Preview(t.Context(), keep, true)); p.Tighter != want || p.Old != nil {
+			t.Errorf("%v: %+v", keep, p)
+		}
+	}
+}

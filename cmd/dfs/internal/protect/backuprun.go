@@ -112,8 +112,8 @@ func warnOfPlainBackup(ctx context.Context, c *mount.Client, log *slog.Logger) {
 	}
 }
 
-// announceRules says what other rules than the stored ones will delete. A single backup at a terminal
-// then asks, if they keep less.
+// announceRules lists what the flags will delete, if they differ from the stored rules. If they keep
+// less, a single backup at a terminal then asks for consent.
 func (j *backupJob) announceRules(ctx context.Context, to *backup.Repository) error {
 	keep := j.cfg.Retention
 	if keep == (backup.Retention{}) {
@@ -123,7 +123,10 @@ func (j *backupJob) announceRules(ctx context.Context, to *backup.Repository) er
 	if changes := p.Stored != keep && p.Stored != (backup.Retention{}); err != nil || !changes && !p.Tighter {
 		return err
 	}
-	if err := printPreview(j.cmd.OutOrStdout(), p, keep); err != nil || !p.Tighter || j.period > 0 {
+	out := j.cmd.OutOrStdout()
+	err = errors.Join(printPreview(out, p, keep),
+		output.Printf(out, "these flags become the rules of the place, and later backups delete by them, too\n"))
+	if err != nil || !p.Tighter || j.period > 0 {
 		return err
 	}
 	return output.Confirm(j.cmd)
