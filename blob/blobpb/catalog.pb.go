@@ -782,6 +782,7 @@ type Caller struct {
 	SquashAll     bool                   `protobuf:"varint,5,opt,name=squash_all,json=squashAll,proto3" json:"squash_all,omitempty"` // these three are an fs.Squash
 	SquashUid     uint32                 `protobuf:"varint,6,opt,name=squash_uid,json=squashUid,proto3" json:"squash_uid,omitempty"`
 	SquashGid     uint32                 `protobuf:"varint,7,opt,name=squash_gid,json=squashGid,proto3" json:"squash_gid,omitempty"`
+	RawSubtree    []byte                 `protobuf:"bytes,8,opt,name=raw_subtree,json=rawSubtree,proto3" json:"raw_subtree,omitempty"` // replaces subtree if the path is not UTF-8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -863,6 +864,13 @@ func (x *Caller) GetSquashGid() uint32 {
 		return x.SquashGid
 	}
 	return 0
+}
+
+func (x *Caller) GetRawSubtree() []byte {
+	if x != nil {
+		return x.RawSubtree
+	}
+	return nil
 }
 
 type MayStageRequest struct {
@@ -1505,7 +1513,7 @@ const file_blob_blobpb_catalog_proto_rawDesc = "" +
 	"\x05blobs\x18\x02 \x03(\v2\x15.dfs.blob.v1.BlobInfoR\x05blobs\x12\x12\n" +
 	"\x04sums\x18\x03 \x03(\fR\x04sums\"&\n" +
 	"\x0eCommittedReply\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\"\xc4\x01\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"\xe5\x01\n" +
 	"\x06Caller\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x18\n" +
@@ -1516,7 +1524,9 @@ const file_blob_blobpb_catalog_proto_rawDesc = "" +
 	"\n" +
 	"squash_uid\x18\x06 \x01(\rR\tsquashUid\x12\x1d\n" +
 	"\n" +
-	"squash_gid\x18\a \x01(\rR\tsquashGid\"\x8a\x01\n" +
+	"squash_gid\x18\a \x01(\rR\tsquashGid\x12\x1f\n" +
+	"\vraw_subtree\x18\b \x01(\fR\n" +
+	"rawSubtree\"\x8a\x01\n" +
 	"\x0fMayStageRequest\x12)\n" +
 	"\x04seen\x18\x01 \x01(\v2\x15.dfs.blob.v1.PositionR\x04seen\x12+\n" +
 	"\x06caller\x18\x02 \x01(\v2\x13.dfs.blob.v1.CallerR\x06caller\x12\x1f\n" +

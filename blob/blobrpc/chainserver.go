@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -87,7 +88,7 @@ func (c *chainServer) stage(writer blobpb.Chain_StageServer, req *blobpb.ChainRe
 			return nil, fmt.Errorf("stage blob %s: %w", a.id, err)
 		}
 	} else if err := c.fetch(a, writer, fs.NodeID(req.Source)); err != nil {
-		return &blobpb.ChainReply{SourceError: err.Error()}, nil
+		return &blobpb.ChainReply{SourceError: strings.ToValidUTF8(err.Error(), "?")}, nil
 	}
 	if err := c.cfg.Faults.At("chain.store"); err != nil {
 		return nil, err

@@ -5,8 +5,10 @@
 package catalog
 
 import (
+	"cmp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"dfs/blob/blobpb"
 	"dfs/blob/blobrpc"
@@ -73,13 +75,18 @@ func callerToPB(c fs.Owner) *blobpb.Caller {
 	if s.On() {
 		c.Role += squashedSuffix
 	}
-	return &blobpb.Caller{Name: c.Name, Role: c.Role, Subtree: c.Scope.Subtree, ReadOnly: c.Scope.ReadOnly,
+	p := &blobpb.Caller{Name: c.Name, Role: c.Role, Subtree: c.Scope.Subtree, ReadOnly: c.Scope.ReadOnly,
 		SquashAll: s.All, SquashUid: s.UID, SquashGid: s.GID}
+	if !utf8.ValidString(p.Subtree) { // no path has a NUL, so an older node refuses this caller
+		p.Subtree, p.RawSubtree = "/\x00", []byte(p.Subtree)
+	}
+	return p
 }
 
 func callerFromPB(c *blobpb.Caller) fs.Owner {
 	role := strings.TrimSuffix(c.GetRole(), squashedSuffix)
-	return fs.Owner{Name: c.GetName(), Role: role, Scope: fs.Scope{Subtree: c.GetSubtree(), ReadOnly: c.GetReadOnly(),
+	subtree := cmp.Or(string(c.GetRawSubtree()), c.GetSubtree())
+	return fs.Owner{Name: c.GetName(), Role: role, Scope: fs.Scope{Subtree: subtree, ReadOnly: c.GetReadOnly(),
 		Squash: fs.Squash{All: c.GetSquashAll(), UID: c.GetSquashUid(), GID: c.GetSquashGid()}}}
 }
 

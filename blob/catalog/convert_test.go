@@ -3,6 +3,8 @@ package catalog
 import (
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"dfs/blob/blobpb"
 	"dfs/fs"
 )
@@ -36,5 +38,13 @@ func TestCaller_ArrivesWithItsWholeScope(t *testing.T) {
 		if got := callerFromPB(callerToPB(caller)); got != caller {
 			t.Errorf("%+v arrives as %+v", caller, got)
 		}
+	}
+}
+
+func TestCaller_KeepsASubtreeInLatin1(t *testing.T) {
+	caller := fs.Owner{Name: "m", Role: "mount", Scope: fs.Scope{Subtree: "/donn\xe9es"}}
+	sent := callerToPB(caller)
+	if _, err := proto.Marshal(sent); err != nil || callerFromPB(sent) != caller || sent.Subtree == "" {
+		t.Errorf("it is sent as %v: %v", sent, err)
 	}
 }

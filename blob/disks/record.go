@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	iofs "io/fs"
 	"os"
+	"unicode/utf8"
 
 	"dfs/fs"
 	"dfs/fs/durable"
@@ -26,6 +27,7 @@ type record struct {
 type listedDisk struct {
 	Path     string
 	Draining bool
+	RawPath  []byte `json:",omitempty"` // replaces a Path that is not UTF-8, which JSON would change
 }
 
 // readRecord returns no disks if the file does not exist, and ErrCorrupt if it is damaged.
@@ -46,6 +48,11 @@ func readRecord(path string) ([]listedDisk, error) {
 		return nil, fmt.Errorf("%s has version %d, and this program knows version %d: start a newer program: %w",
 			path, r.Version, recordVersion, fs.ErrNotSupported)
 	}
+	for i, d := range r.Disks {
+		if d.RawPath != nil {
+			r.Disks[i].Path = string(d.RawPath)
+		}
+	}
 	return r.Disks, nil
 }
 
@@ -58,7 +65,11 @@ func (s *Set) writeRecord() error {
 	r := record{Version: recordVersion}
 	for _, d := range s.disks {
 		if d.listed {
-			r.Disks = append(r.Disks, listedDisk{d.path, d.draining})
+			one := listedDisk{Path: d.path, Draining: d.draining}
+			if !utf8.ValidString(d.path) {
+				one.RawPath = []byte(d.path)
+			}
+			r.Disks = append(r.Disks, one)
 		}
 	}
 	line, err := json.Marshal(&r)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
+	"reflect"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -76,8 +76,8 @@ func TestRecord_KeepsEachUsedDiskWithItsOwnStateAcrossARestart(t *testing.T) {
 		m.disk("/mnt/3").failed <- errors.New("killed")
 		expectState(t, s, "/mnt/3", fs.DiskOpening)
 		must.Succeed(t, s.Change("/mnt/2", fs.DiskDrain))
-		want := []listedDisk{{"/mnt/1", false}, {"/mnt/2", true}, {"/mnt/3", false}}
-		if got := must.Get(readRecord(m.record)); !slices.Equal(got, want) {
+		want := []listedDisk{{Path: "/mnt/1"}, {Path: "/mnt/2", Draining: true}, {Path: "/mnt/3"}}
+		if got := must.Get(readRecord(m.record)); !reflect.DeepEqual(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 		close(m.slow)

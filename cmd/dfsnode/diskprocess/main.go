@@ -56,9 +56,12 @@ func (s *server) report(r *report) {
 }
 
 func (s *server) run() (err error) {
-	if err := s.in.Decode(&s.cfg); err != nil {
+	var sent sentConfig
+	if err := s.in.Decode(&sent); err != nil {
 		return fmt.Errorf("this process was not started by a node: %w", err)
 	}
+	s.cfg = sent.Config
+	s.cfg.Path, s.cfg.Apart = string(sent.RawPath), string(sent.RawApart)
 	if s.cfg.MemoryBytes > 0 {
 		debug.SetMemoryLimit(int64(s.cfg.MemoryBytes))
 	}

@@ -110,7 +110,13 @@ func (p *Process) start() error {
 		_ = cmd.Wait()     // the reason is known
 		close(p.gone)
 	}()
-	return p.send(&p.cfg)
+	return p.send(&sentConfig{p.cfg, []byte(p.cfg.Path), []byte(p.cfg.Apart)})
+}
+
+// sentConfig is a Config on its way to the process. A JSON string cannot hold a path that is not UTF-8.
+type sentConfig struct {
+	Config
+	RawPath, RawApart []byte
 }
 
 func (p *Process) send(message any) error {

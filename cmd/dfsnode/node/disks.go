@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/dfsnode/diskprocess"
 	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 )
 
@@ -81,7 +82,16 @@ func (n *Node) diskOpener() func(context.Context, string, bool) (disks.Store, er
 	}
 }
 
+// diskStatus describes the disks for the status, the metrics and the console, which all need UTF-8.
 func (n *Node) diskStatus(ctx context.Context) []fs.DiskStatus {
+	list := n.listDisks(ctx)
+	for i, d := range list {
+		list[i].Path, list[i].Error = printable.UTF8(d.Path), printable.UTF8(d.Error)
+	}
+	return list
+}
+
+func (n *Node) listDisks(ctx context.Context) []fs.DiskStatus {
 	if n.disks != nil {
 		return n.disks.Disks(ctx)
 	}
@@ -92,10 +102,16 @@ func (n *Node) diskStatus(ctx context.Context) []fs.DiskStatus {
 	return []fs.DiskStatus{d}
 }
 
+// changeDisk takes a path as diskStatus shows it.
 func (n *Node) changeDisk(path string, change fs.DiskChange) error {
 	if n.disks == nil {
 		return fmt.Errorf("this node has only the disk of its data directory; start it with --store for each "+
 			"further disk: %w", fs.ErrInvalid)
+	}
+	for _, d := range n.disks.Disks(context.Background()) {
+		if printable.UTF8(d.Path) == path {
+			return n.disks.Change(d.Path, change)
+		}
 	}
 	return n.disks.Change(path, change)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -27,5 +28,5 @@ func ChangeDisk(ctx context.Context, c *metarpc.Client, node, path string, chang
 	if addr, err = AddrOf(s, fs.NodeID(node)); err != nil {
 		return "", err
 	}
-	return addr, c.ChangeDisk(ctx, addr, path, change)
+	return addr, c.ChangeDisk(ctx, addr, printable.UTF8(path), change)
 }

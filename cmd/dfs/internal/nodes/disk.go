@@ -165,7 +165,7 @@ func diskAt(ctx context.Context, c *metarpc.Client, addr, path string) (*fs.Disk
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(s.Disks, func(d fs.DiskStatus) bool { return d.Path == path })
+	i := slices.IndexFunc(s.Disks, func(d fs.DiskStatus) bool { return d.Path == printable.UTF8(path) })
 	if i < 0 {
 		return nil, fmt.Errorf("node %s has no disk %s any more", s.Node, path)
 	}
