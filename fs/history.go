@@ -15,6 +15,7 @@ const (
 	HistoryAccepted   HistoryKind = "accepted"   // an operator has accepted a finding, or announced maintenance
 	HistoryUnaccepted HistoryKind = "unaccepted" // an operator has taken that back
 	HistoryChange     HistoryKind = "change"     // of the leader, or of a node
+	HistoryRemoved    HistoryKind = "removed"    // the cluster has removed a snapshot or deleted files before their time
 	HistoryAct        HistoryKind = "act"        // any other act of an operator
 )
 

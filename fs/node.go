@@ -100,4 +100,7 @@ type Load struct {
 	// DiskFreeingBytes is the space of deleted blobs that the node has yet to free. Older versions
 	// do not report it.
 	DiskFreeingBytes uint64 `json:",omitempty"`
+	// Degraded says that one of the node's disks does not work, or that the node is restoring its own
+	// copies. These copies take any space that is freed. Older versions do not report it.
+	Degraded bool `json:",omitempty"`
 }

@@ -20,6 +20,8 @@ type Snapshot struct {
 	Bytes  uint64
 	Origin SnapshotOrigin // empty from nodes of older versions
 	By     string         // the name in the certificate of the caller that made it; empty: unknown
+	// Held says that an operator has put a hold on it. Nothing removes it until the hold is released.
+	Held bool `json:",omitempty"`
 }
 
 type withoutSnapshotSizes struct{}
@@ -67,6 +69,7 @@ func OriginByName(name string, made Time) SnapshotOrigin {
 // SnapshotsStatus describes the snapshots in Status.
 type SnapshotsStatus struct {
 	Manual, Automatic int
+	Held              int    `json:",omitempty"` // of both kinds
 	Bytes             uint64 // of BlobsStatus.LiveBytes, mapped only by snapshots
 	// Expired lists the last automatic snapshots that the cluster has removed, in that order: up to
 	// ExpiredMax that were removed early, and as many others.
@@ -128,7 +131,7 @@ type Snapshots interface {
 	// call with the same name and time may be repeated.
 	CreateSnapshot(ctx context.Context, name string, now Time) error
 	// RemoveSnapshot removes a snapshot. The space is freed in the background. ErrNotExist: there is none
-	// of this name.
+	// of this name. ErrBusy: it is held.
 	RemoveSnapshot(ctx context.Context, name string) error
 	// Snapshots lists the snapshots, oldest first, and returns the schedule.
 	Snapshots(ctx context.Context) ([]Snapshot, SnapshotSchedule, error)

@@ -84,6 +84,8 @@ type Config struct {
 	// RepairStuck reports whether blobs lack a copy that no node can take. It may be nil, and must not
 	// block.
 	RepairStuck func() bool
+	// Relocation returns what the repair has yet to copy. It may be nil, and must not block.
+	Relocation func() fs.Relocation
 
 	Observer Observer
 	Faults   fs.Faults

@@ -102,7 +102,8 @@ func (r *leaderTerm) beginLeader() (err error) {
 	r.leader, err = leader.New(r.ctx, r.term, r, leader.Config{Operation: t.Operation, Retry: t.Heartbeat, Expiry: t.Expiry,
 		NodesInterval: t.NodesInterval, Reap: t.Reap, Steps: t.Steps, Trash: r.n.cfg.Trash, Backlog: r.n.cfg.Backlog,
 		LeaseBytes: r.n.cfg.LeaseBytes,
-		Compacts:   r.n.cfg.Compacts, RepairStuck: r.n.cfg.RepairStuck, Faults: r.n.cfg.Faults, Logger: r.n.logger})
+		Compacts:   r.n.cfg.Compacts, RepairStuck: r.n.cfg.RepairStuck, Relocation: r.n.cfg.Relocation,
+		Faults: r.n.cfg.Faults, Logger: r.n.logger})
 	return err
 }
 

@@ -304,6 +304,9 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		c.String(&m.By)
 	case *ExpireSnapshot:
 		WireExpiredSnapshot(c, &m.ExpiredSnapshot)
+	case *SetSnapshotHold:
+		c.String(&m.Name)
+		c.Bool(&m.Held)
 	case *RemoveSnapshot:
 		c.String(&m.Name)
 	case *FreeTail:

@@ -79,6 +79,8 @@ func filled(t *testing.T, v reflect.Value, path string) {
 		"*command.PutNode.Node.Level":     true, "*command.PutNode.Node.Term": true, "*command.PutNode.Node.Metadata": true,
 		"*command.PutNode.Node.Draining":       true,
 		"*command.OpenSession.Mount.Courteous": true,
+		// TestReasonOfAPurge_IsOnlyInTheTaggedForm has these.
+		"*command.TendTrash.Reason": true, "*command.TendTrash.Time": true,
 		// TestCommand_OptionalFieldsOnlyExtendTheEncoding has these.
 		"*command.SetMirror.Mirror.Checked":       true,
 		"*command.SetMirror.Mirror.BackupMark":    true,
@@ -198,6 +200,7 @@ var goldenCommands = []string{
 	"2f02",
 	"3001610168022f700102",
 	"31010205626567616e016e0173017404",
+	"32016e01",
 }
 
 const zeros31 = "00000000000000000000000000000000000000000000000000000000000000"

@@ -180,7 +180,15 @@ type CreateSnapshot struct {
 }
 
 // RemoveSnapshot removes a snapshot. ForgetHistory then deletes what only that snapshot had.
+// ErrBusy: it is held.
 type RemoveSnapshot struct{ Name string }
+
+// SetSnapshotHold puts a hold on a snapshot, or releases it. No command removes a held snapshot. It may
+// be repeated, and needs feature level 16.
+type SetSnapshotHold struct {
+	Name string
+	Held bool
+}
 
 // ForgetHistory continues to delete the records that only removed snapshots had. It looks at Records
 // records.
@@ -367,6 +375,7 @@ var commandTypes = []reflect.Type{
 	47: reflect.TypeFor[FreeTail](),
 	48: reflect.TypeFor[SetRateLimit](),
 	49: reflect.TypeFor[NoteHistory](),
+	50: reflect.TypeFor[SetSnapshotHold](),
 }
 
 func (*Tx) isCommand()                 {}
@@ -411,6 +420,7 @@ func (*VoidVotes) isCommand()          {}
 func (*SetMirror) isCommand()          {}
 func (*FreeTail) isCommand()           {}
 func (*SetRateLimit) isCommand()       {}
+func (*SetSnapshotHold) isCommand()    {}
 func (*NoteHistory) isCommand()        {}
 func (*NoteBackup) isCommand()         {}
 func (*SetRepair) isCommand()          {}

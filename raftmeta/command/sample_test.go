@@ -100,6 +100,7 @@ func commands() []Command {
 		&FreeTail{Extents: 1},
 		&SetRateLimit{fs.RateLimit{RateLimitOf: fs.RateLimitOf{Account: "a", Host: "h", Path: "/p"}, Bytes: 1, Calls: 2}},
 		&NoteHistory{[]fs.HistoryEntry{{Time: 1, Kind: fs.HistoryBegan, Name: "n", Subject: "s", Text: "t", Until: 2}}},
+		&SetSnapshotHold{Name: "n", Held: true},
 	}
 }
 

@@ -86,3 +86,13 @@ func TestResult_CanGetATaggedField(t *testing.T) {
 		t.Errorf("with a required field: %v", err)
 	}
 }
+
+func TestReasonOfAPurge_IsOnlyInTheTaggedForm(t *testing.T) {
+	want := &TendTrash{Early: true, Reason: "r", Time: 1}
+	if got, err := Decode(EncodeTagged(want)); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v becomes %+v, %v", want, got, err)
+	}
+	if data := Encode(want); !bytes.Equal(data, Encode(&TendTrash{Early: true})) {
+		t.Errorf("older nodes get %x", data)
+	}
+}

@@ -16,6 +16,10 @@ type TendTrash struct {
 	Early bool // the names of Purge have not expired
 	// Emptied ends a request to empty the trash, unless it has been repeated since. Zero: none.
 	Emptied Emptying
+	// Reason and Time describe an early purge for the history of the cluster. Reason is a clause that can
+	// follow "because". Below feature level 16 they are left out.
+	Reason string
+	Time   fs.Time
 }
 
 // TrashedName identifies a name in the trash. Cookies count the deletions of the whole cluster.
@@ -50,6 +54,8 @@ func (m *TendTrash) wire(c *wire.Coder) {
 	c.Bool(&m.Early)
 	wire.Uint(c, &m.Emptied.Dir)
 	wire.Uint(c, &m.Emptied.End)
+	wire.Required(c, 1, &m.Reason, (*wire.Coder).String)
+	wire.Required(c, 2, &m.Time, wire.Int)
 }
 
 func (m *PruneTree) wire(c *wire.Coder) {

@@ -15,6 +15,7 @@ import (
 // or gets ErrNoSpace, or else writes synchronously. A mount asks twice before it does that; last says
 // that this is the second time.
 func (l *Leader) admitAddition(ctx context.Context, s fs.SessionID, add *fs.Addition, last bool) (wait bool, _ error) {
+	l.noteTightWrite()
 	nodes, err := l.disks()
 	if err != nil {
 		return false, err

@@ -73,7 +73,7 @@ func (f *filled) collect() {
 // keeps lets the trash give way, and checks which files are left in it.
 func (f *filled) keeps(names ...string) {
 	f.t.Helper()
-	k := trash.Keeper{Local: f.Local, Logger: f.l.logger, NamesMax: trash.NamesMax, Shortage: f.l.trashShortage,
+	k := trash.Keeper{Local: f.Local, Logger: f.l.logger, NamesMax: trash.NamesMax, Shortage: f.l.trashShortage, Spent: f.l.noteTrashSpent,
 		Change: func(_ context.Context, m command.Command) error { f.do(m); return nil }}
 	for did := true; did; {
 		did = must.Get(k.Step(f.t.Context()))
@@ -207,21 +207,6 @@ func TestSnapshots_AreNotGivenUpForDeadBytesUntilWritersNeedThem(t *testing.T) {
 	})
 }
 
-func TestTrash_GivesWayToARepair(t *testing.T) {
-	testFilled(t, func(t *testing.T, f *filled) {
-		f.remove(2)
-		f.report(diskBytes/2, 0)
-		f.nodes = append(f.nodes, fs.NodeInfo{ID: "d", State: fs.NodeDead})
-		stuck := true
-		f.l.cfg.RepairStuck = func() bool { return stuck }
-		f.keeps("2") // not for lack of space
-		stuck, f.nodes[0].Load.DiskFreeBytes = false, 0
-		f.keeps("2")
-		stuck = true
-		f.keeps()
-	})
-}
-
 func TestSnapshots_GiveWayAtOnceAndNoFurtherThanWritersNeed(t *testing.T) {
 	testFilled(t, func(t *testing.T, f *filled) {
 		for ino := fs.Ino(2); ino <= 4; ino++ {
@@ -349,7 +334,7 @@ func TestSnapshots_GiveWayToMetadataOnlyIfALiveNodeReportsAFullDisk(t *testing.T
 		for _, nodeState := range []fs.NodeState{fs.NodeAlive, fs.NodeDead} {
 			for _, full := range []bool{false, true} {
 				f.nodes[0].State, f.nodes[0].Load.MetaFull = nodeState, full
-				if short := f.findShortage(must.Get(f.l.disks())); short.metadata != (full && nodeState == fs.NodeAlive) {
+				if short := must.Get(f.findShortage(must.Get(f.l.disks()))); short.metadata != (full && nodeState == fs.NodeAlive) {
 					t.Errorf("state %v, full is %v: %+v", nodeState, full, short)
 				}
 			}

@@ -2,8 +2,10 @@ package leader
 
 import (
 	"cmp"
+	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/leader/internal/freeing"
 	"dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
@@ -16,6 +18,27 @@ func (l *Leader) disks() (space.Cluster, error) {
 func (l *Leader) sampleSpace(s *readView) error { return l.space.Observe(s.View) }
 
 func (l *Leader) isRepairStuck() bool { return l.cfg.RepairStuck != nil && l.cfg.RepairStuck() }
+
+// writingFor is how long after a write the leader makes room for further ones.
+const writingFor = 10 * time.Second
+
+func (l *Leader) noteTightWrite() {
+	now := time.Now()
+	l.tightWrite.Store(&now)
+}
+
+// relief gathers the facts that decide whether deleted data gives way.
+func (l *Leader) relief(v state.View) (freeing.Relief, freeing.Capacity, error) {
+	c, err1 := l.space.Measure(v) // an earlier estimate would lack the garbage of the last removal
+	freeable, err2 := state.Freeable(v, c.Unused)
+	wrote := l.tightWrite.Load()
+	r := freeing.Relief{Cluster: c.Cluster, Repair: fs.Relocation{Counted: true}, RepairStuck: l.isRepairStuck(),
+		Freeable: freeable + c.Garbage + c.Dead, Writing: wrote != nil && time.Since(*wrote) < writingFor}
+	if l.cfg.Relocation != nil {
+		r.Repair = l.cfg.Relocation()
+	}
+	return r, c, cmp.Or(err1, err2)
+}
 
 // CompactionNeed reports whether writers need the dead bytes in blobs, and whether the nodes have room
 // for another blob of compacted data now.

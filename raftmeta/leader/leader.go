@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -40,6 +41,8 @@ type Config struct {
 	// RepairStuck reports whether blobs lack a copy that no node can take. It may be nil, and must not
 	// block.
 	RepairStuck func() bool
+	// Relocation returns what the repair has yet to copy. It may be nil, and must not block.
+	Relocation func() fs.Relocation
 
 	Faults fs.Faults
 	Logger *slog.Logger
@@ -72,6 +75,8 @@ type Leader struct {
 	barrier      barrier
 	tidying      tidying
 	space        *freeing.Estimator
+	tightWrite   atomic.Pointer[time.Time] // when a write last found the disks too full for a reservation
+	trashSpent   atomic.Uint64             // the last cookie of trash.Keeper.Spent
 	recent       recentBlobs
 	flushes      *flushes.Table
 	removals     trash.Gate

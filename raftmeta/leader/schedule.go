@@ -75,7 +75,10 @@ func (s *scheduler) step(now time.Time) error {
 	if err != nil {
 		return err
 	}
-	short := s.findShortage(nodes)
+	short, err := s.findShortage(nodes)
+	if err != nil {
+		return err
+	}
 	s.setPaused(short)
 	var failed error
 	if !s.paused && !p.mirror.Applying { // they stay due until the round has ended
@@ -161,12 +164,12 @@ func (s *scheduler) toFreeSpace(short shortage) (old []fs.ExpiredSnapshot, err e
 // isSpaceComing reports whether the next removal should wait for space that is being freed.
 func (s *scheduler) isSpaceComing(v *readView, short shortage) (bool, error) {
 	if !short.metadata {
-		c, err := s.l.space.Measure(v.View)
+		r, c, err := s.l.relief(v.View)
 		coming, urgent := c.Coming()+c.Deleted, s.isUrgent()
 		if !urgent { // the removal of a snapshot of small files yields only dead bytes
 			coming += c.Dead
 		}
-		if enough := coming >= s.findShortage(c.Cluster).bytes; err != nil || enough || urgent {
+		if enough := coming >= r.Shortage(space.LeftBySnapshots).Bytes; err != nil || enough || urgent {
 			return enough, err
 		}
 	}
@@ -186,6 +189,9 @@ func (s *scheduler) isTrashFirst(v *readView, short shortage) (bool, error) {
 	if s.trashEnd == 0 {
 		s.trashEnd = t.NextCookie
 	}
+	if !short.metadata && fs.Cookie(s.l.trashSpent.Load()) >= s.trashEnd {
+		return false, nil
+	}
 	next, err := v.TrashedNames(state.TrashedName{}, 1)
 	return len(next) > 0 && next[0].Cookie < s.trashEnd, err
 }
@@ -193,22 +199,27 @@ func (s *scheduler) isTrashFirst(v *readView, short shortage) (bool, error) {
 // shortage describes why the cluster is nearly full. It is zero if there is enough space.
 type shortage struct {
 	reason   string
-	metadata bool   // space for metadata is short; otherwise that for file data
-	bytes    uint64 // of file data that should go
+	metadata bool // space for metadata is short; otherwise that for file data
 }
 
 // findShortage needs measured evidence: a node that takes no blobs may also be drained, or have a
 // disk that hangs or has failed.
-func (s *scheduler) findShortage(nodes space.Cluster) shortage {
+func (s *scheduler) findShortage(nodes space.Cluster) (shortage, error) {
 	metaFull := s.l.logSpace.full.Load()
 	for _, n := range nodes.Nodes {
 		if metaFull != nil && *metaFull == n.ID && n.State == fs.NodeAlive && n.Load.MetaFull {
-			return shortage{reason: fmt.Sprintf("node %s has no space for metadata", n.ID), metadata: true}
+			return shortage{reason: fmt.Sprintf("node %s has no space for metadata", n.ID), metadata: true}, nil
 		}
 	}
-	lack := nodes.Shortage(space.LeftBySnapshots, s.l.isRepairStuck())
-	if lack.Bytes == 0 {
-		return shortage{}
+	if nodes.Shortage(space.LeftBySnapshots, s.l.isRepairStuck()).Bytes == 0 {
+		return shortage{}, nil
+	}
+	lack, err := localValue(s.l, func(v state.View) (space.Shortage, error) {
+		r, _, err := s.l.relief(v)
+		return r.Shortage(space.LeftBySnapshots), err
+	})
+	if err != nil || lack.Bytes == 0 {
+		return shortage{}, err
 	}
 	var full []string
 	for _, id := range lack.Nodes {
@@ -218,5 +229,5 @@ func (s *scheduler) findShortage(nodes space.Cluster) shortage {
 	if more := len(full) - named; more > 0 {
 		full = append(full[:named], fmt.Sprintf("and %d more nodes", more))
 	}
-	return shortage{reason: "the disks are nearly full on " + strings.Join(full, ", "), bytes: lack.Bytes}
+	return shortage{reason: "the disks are nearly full on " + strings.Join(full, ", ")}, nil
 }

@@ -75,10 +75,13 @@ func (p *plan) due(now time.Time) (due []fs.SnapshotOrigin) {
 	return due
 }
 
-// surplus returns the snapshots that are older than those which the schedule keeps.
+// surplus returns the snapshots that are older than those which the schedule keeps, unless they are held.
 func (p *plan) surplus() (old []fs.ExpiredSnapshot) {
 	for _, s := range p.series() {
 		for _, one := range s.surplus() {
+			if one.Held {
+				continue
+			}
 			old = append(old, fs.ExpiredSnapshot{Name: one.Name,
 				Reason: fmt.Sprintf("the schedule keeps the last %d %s snapshots", s.keep, s.origin)})
 		}

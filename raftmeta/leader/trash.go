@@ -17,7 +17,7 @@ import (
 // keepTrash purges the trash until the term ends.
 func (l *Leader) keepTrash() {
 	k := trash.Keeper{Local: l.log.Local, Logger: l.logger, NamesMax: trash.NamesMax, Shortage: l.trashShortage,
-		Start: l.cfg.Trash && l.cfg.Faults.At("trash.start") == nil}
+		Spent: l.noteTrashSpent, Start: l.cfg.Trash && l.cfg.Faults.At("trash.start") == nil}
 	k.Change = func(ctx context.Context, m command.Command) error {
 		_, err := l.change(ctx, m)
 		return err
@@ -32,6 +32,8 @@ func (l *Leader) keepTrash() {
 		}
 	}
 }
+
+func (l *Leader) noteTrashSpent(end fs.Cookie) { l.trashSpent.Store(uint64(end)) }
 
 // metadataLow is the space for log entries below which the trash gives way, in bytes. A member refuses
 // new files only when it has a third of that.
@@ -64,8 +66,8 @@ func (l *Leader) trashShortage() (short trash.Shortage, _ error) {
 		short.Reason = "a repair needs the space"
 	}
 	err = l.local(func(s *readView) error {
-		c, err := l.space.Measure(s.View) // an earlier estimate would lack the garbage of the last purge
-		lack := c.Shortage(space.LeftByTrash, stuck).Bytes
+		r, c, err := l.relief(s.View)
+		lack := r.Shortage(space.LeftByTrash).Bytes
 		short.Bytes = lack - min(lack, c.Coming())
 		return err
 	})

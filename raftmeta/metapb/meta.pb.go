@@ -4435,6 +4435,7 @@ type Load struct {
 	MetaRoomBytes    uint64                 `protobuf:"varint,7,opt,name=meta_room_bytes,json=metaRoomBytes,proto3" json:"meta_room_bytes,omitempty"`
 	MetaFull         bool                   `protobuf:"varint,8,opt,name=meta_full,json=metaFull,proto3" json:"meta_full,omitempty"`
 	DiskFreeingBytes uint64                 `protobuf:"varint,9,opt,name=disk_freeing_bytes,json=diskFreeingBytes,proto3" json:"disk_freeing_bytes,omitempty"`
+	Degraded         bool                   `protobuf:"varint,10,opt,name=degraded,proto3" json:"degraded,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4530,6 +4531,13 @@ func (x *Load) GetDiskFreeingBytes() uint64 {
 		return x.DiskFreeingBytes
 	}
 	return 0
+}
+
+func (x *Load) GetDegraded() bool {
+	if x != nil {
+		return x.Degraded
+	}
+	return false
 }
 
 // JoinRequest is what a node sends to become a member. If its metadata directory has an identity,
@@ -5554,6 +5562,7 @@ type SnapshotsStatus struct {
 	Automatic     uint32                 `protobuf:"varint,2,opt,name=automatic,proto3" json:"automatic,omitempty"`
 	Bytes         uint64                 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Expired       []*ExpiredSnapshot     `protobuf:"bytes,4,rep,name=expired,proto3" json:"expired,omitempty"`
+	Held          uint32                 `protobuf:"varint,5,opt,name=held,proto3" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5614,6 +5623,13 @@ func (x *SnapshotsStatus) GetExpired() []*ExpiredSnapshot {
 		return x.Expired
 	}
 	return nil
+}
+
+func (x *SnapshotsStatus) GetHeld() uint32 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
 }
 
 type ExpiredSnapshot struct {
@@ -5892,6 +5908,7 @@ type Relocation struct {
 	Obstacles      string                 `protobuf:"bytes,10,opt,name=obstacles,proto3" json:"obstacles,omitempty"`
 	Counted        bool                   `protobuf:"varint,11,opt,name=counted,proto3" json:"counted,omitempty"`
 	Unmovable      uint64                 `protobuf:"varint,12,opt,name=unmovable,proto3" json:"unmovable,omitempty"`
+	NoSpaceBytes   uint64                 `protobuf:"varint,13,opt,name=no_space_bytes,json=noSpaceBytes,proto3" json:"no_space_bytes,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -6006,6 +6023,13 @@ func (x *Relocation) GetCounted() bool {
 func (x *Relocation) GetUnmovable() uint64 {
 	if x != nil {
 		return x.Unmovable
+	}
+	return 0
+}
+
+func (x *Relocation) GetNoSpaceBytes() uint64 {
+	if x != nil {
+		return x.NoSpaceBytes
 	}
 	return 0
 }
@@ -8662,6 +8686,7 @@ type Snapshot struct {
 	Bytes         uint64                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Origin        string                 `protobuf:"bytes,5,opt,name=origin,proto3" json:"origin,omitempty"`
 	By            string                 `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"` // name in the certificate of the caller that made it
+	Held          bool                   `protobuf:"varint,7,opt,name=held,proto3" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8736,6 +8761,13 @@ func (x *Snapshot) GetBy() string {
 		return x.By
 	}
 	return ""
+}
+
+func (x *Snapshot) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
 }
 
 type SnapshotSchedule struct {
@@ -10208,7 +10240,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\bdraining\x18\b \x01(\bR\bdraining\x12\x12\n" +
 	"\x04term\x18\t \x01(\x04R\x04term\x12\x1a\n" +
 	"\bmetadata\x18\n" +
-	" \x01(\rR\bmetadata\"\xaf\x02\n" +
+	" \x01(\rR\bmetadata\"\xcb\x02\n" +
 	"\x04Load\x12(\n" +
 	"\x10disk_total_bytes\x18\x01 \x01(\x04R\x0ediskTotalBytes\x12&\n" +
 	"\x0fdisk_free_bytes\x18\x02 \x01(\x04R\rdiskFreeBytes\x12\x10\n" +
@@ -10218,7 +10250,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tread_only\x18\x06 \x01(\bR\breadOnly\x12&\n" +
 	"\x0fmeta_room_bytes\x18\a \x01(\x04R\rmetaRoomBytes\x12\x1b\n" +
 	"\tmeta_full\x18\b \x01(\bR\bmetaFull\x12,\n" +
-	"\x12disk_freeing_bytes\x18\t \x01(\x04R\x10diskFreeingBytes\"f\n" +
+	"\x12disk_freeing_bytes\x18\t \x01(\x04R\x10diskFreeingBytes\x12\x1a\n" +
+	"\bdegraded\x18\n" +
+	" \x01(\bR\bdegraded\"f\n" +
 	"\vJoinRequest\x12)\n" +
 	"\x04node\x18\x01 \x01(\v2\x15.dfs.meta.v1.NodeInfoR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -10314,12 +10348,13 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
 	"\x04addr\x18\x03 \x01(\tR\x04addr\x12\x12\n" +
-	"\x04time\x18\x04 \x01(\x10R\x04time\"\x95\x01\n" +
+	"\x04time\x18\x04 \x01(\x10R\x04time\"\xa9\x01\n" +
 	"\x0fSnapshotsStatus\x12\x16\n" +
 	"\x06manual\x18\x01 \x01(\rR\x06manual\x12\x1c\n" +
 	"\tautomatic\x18\x02 \x01(\rR\tautomatic\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\x126\n" +
-	"\aexpired\x18\x04 \x03(\v2\x1c.dfs.meta.v1.ExpiredSnapshotR\aexpired\"g\n" +
+	"\aexpired\x18\x04 \x03(\v2\x1c.dfs.meta.v1.ExpiredSnapshotR\aexpired\x12\x12\n" +
+	"\x04held\x18\x05 \x01(\rR\x04held\"g\n" +
 	"\x0fExpiredSnapshot\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x10R\x04time\x12\x16\n" +
@@ -10346,7 +10381,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\fworked_nanos\x18\r \x01(\x03R\vworkedNanos\"?\n" +
 	"\x11ChangeDiskRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
-	"\x06change\x18\x02 \x01(\tR\x06change\"\xe4\x02\n" +
+	"\x06change\x18\x02 \x01(\tR\x06change\"\x8a\x03\n" +
 	"\n" +
 	"Relocation\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\bR\arunning\x12\x12\n" +
@@ -10362,7 +10397,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tobstacles\x18\n" +
 	" \x01(\tR\tobstacles\x12\x18\n" +
 	"\acounted\x18\v \x01(\bR\acounted\x12\x1c\n" +
-	"\tunmovable\x18\f \x01(\x04R\tunmovable\"]\n" +
+	"\tunmovable\x18\f \x01(\x04R\tunmovable\x12$\n" +
+	"\x0eno_space_bytes\x18\r \x01(\x04R\fnoSpaceBytes\"]\n" +
 	"\x0eRepairSettings\x12(\n" +
 	"\x10bytes_per_second\x18\x01 \x01(\x04R\x0ebytesPerSecond\x12!\n" +
 	"\fpaused_until\x18\x02 \x01(\x10R\vpausedUntil\"\xfb\x02\n" +
@@ -10594,14 +10630,15 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"6\n" +
 	"\fSnapshotName\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04time\x18\x02 \x01(\x10R\x04time\"\x80\x01\n" +
+	"\x04time\x18\x02 \x01(\x10R\x04time\"\x94\x01\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04time\x18\x03 \x01(\x10R\x04time\x12\x14\n" +
 	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x16\n" +
 	"\x06origin\x18\x05 \x01(\tR\x06origin\x12\x0e\n" +
-	"\x02by\x18\x06 \x01(\tR\x02by\"@\n" +
+	"\x02by\x18\x06 \x01(\tR\x02by\x12\x12\n" +
+	"\x04held\x18\a \x01(\bR\x04held\"@\n" +
 	"\x10SnapshotSchedule\x12\x16\n" +
 	"\x06hourly\x18\x01 \x01(\rR\x06hourly\x12\x14\n" +
 	"\x05daily\x18\x02 \x01(\rR\x05daily\"\x80\x01\n" +
@@ -10749,7 +10786,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x06Mounts\x12/\n" +
 	"\x05Flush\x12\x12.dfs.meta.v1.Empty\x1a\x12.dfs.meta.v1.Empty2@\n" +
 	"\x06Repair\x126\n" +
-	"\x03Set\x12\x1b.dfs.meta.v1.RepairSettings\x1a\x12.dfs.meta.v1.Empty2\xa6\x01\n" +
+	"\x03Set\x12\x1b.dfs.meta.v1.RepairSettings\x1a\x12.dfs.meta.v1.Empty29\n" +
+	"\x05Holds\x120\n" +
+	"\x03Set\x12\x15.dfs.meta.v1.Snapshot\x1a\x12.dfs.meta.v1.Empty2\xa6\x01\n" +
 	"\aMirrors\x12.\n" +
 	"\x03Get\x12\x12.dfs.meta.v1.Empty\x1a\x13.dfs.meta.v1.Mirror\x12.\n" +
 	"\x03Set\x12\x13.dfs.meta.v1.Mirror\x1a\x12.dfs.meta.v1.Empty\x12;\n" +
@@ -11081,84 +11120,86 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	0,   // 169: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
 	0,   // 170: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
 	75,  // 171: dfs.meta.v1.Repair.Set:input_type -> dfs.meta.v1.RepairSettings
-	0,   // 172: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
-	117, // 173: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
-	119, // 174: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
-	121, // 175: dfs.meta.v1.History.Note:input_type -> dfs.meta.v1.HistoryEntries
-	120, // 176: dfs.meta.v1.History.Read:input_type -> dfs.meta.v1.HistoryEntry
-	122, // 177: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
-	122, // 178: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
-	123, // 179: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
-	38,  // 180: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
-	16,  // 181: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
-	16,  // 182: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
-	22,  // 183: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
-	22,  // 184: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
-	27,  // 185: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
-	28,  // 186: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
-	32,  // 187: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
-	34,  // 188: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
-	35,  // 189: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
-	36,  // 190: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
-	38,  // 191: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
-	0,   // 192: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
-	49,  // 193: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
-	22,  // 194: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
-	44,  // 195: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
-	52,  // 196: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
-	43,  // 197: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
-	60,  // 198: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
-	62,  // 199: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
-	0,   // 200: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
-	0,   // 201: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
-	0,   // 202: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
-	0,   // 203: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
-	3,   // 204: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
-	0,   // 205: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
-	0,   // 206: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
-	0,   // 207: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 208: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 209: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
-	9,   // 210: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
-	9,   // 211: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
-	0,   // 212: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
-	0,   // 213: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
-	12,  // 214: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
-	66,  // 215: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
-	0,   // 216: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
-	0,   // 217: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
-	0,   // 218: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
-	82,  // 219: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
-	83,  // 220: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
-	84,  // 221: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
-	88,  // 222: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
-	55,  // 223: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
-	0,   // 224: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
-	0,   // 225: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
-	98,  // 226: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
-	0,   // 227: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
-	0,   // 228: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
-	0,   // 229: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
-	112, // 230: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
-	0,   // 231: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
-	116, // 232: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
-	101, // 233: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
-	104, // 234: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
-	106, // 235: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
-	108, // 236: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
-	0,   // 237: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
-	0,   // 238: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
-	117, // 239: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
-	0,   // 240: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
-	108, // 241: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
-	0,   // 242: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
-	121, // 243: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
-	0,   // 244: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
-	0,   // 245: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
-	0,   // 246: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
-	0,   // 247: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
-	181, // [181:248] is the sub-list for method output_type
-	114, // [114:181] is the sub-list for method input_type
+	110, // 172: dfs.meta.v1.Holds.Set:input_type -> dfs.meta.v1.Snapshot
+	0,   // 173: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
+	117, // 174: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
+	119, // 175: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
+	121, // 176: dfs.meta.v1.History.Note:input_type -> dfs.meta.v1.HistoryEntries
+	120, // 177: dfs.meta.v1.History.Read:input_type -> dfs.meta.v1.HistoryEntry
+	122, // 178: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
+	122, // 179: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
+	123, // 180: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
+	38,  // 181: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
+	16,  // 182: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
+	16,  // 183: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
+	22,  // 184: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
+	22,  // 185: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
+	27,  // 186: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
+	28,  // 187: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
+	32,  // 188: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
+	34,  // 189: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
+	35,  // 190: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
+	36,  // 191: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
+	38,  // 192: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
+	0,   // 193: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
+	49,  // 194: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
+	22,  // 195: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
+	44,  // 196: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
+	52,  // 197: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
+	43,  // 198: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
+	60,  // 199: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
+	62,  // 200: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
+	0,   // 201: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
+	0,   // 202: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
+	0,   // 203: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
+	0,   // 204: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
+	3,   // 205: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
+	0,   // 206: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
+	0,   // 207: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
+	0,   // 208: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 209: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 210: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
+	9,   // 211: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
+	9,   // 212: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
+	0,   // 213: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
+	0,   // 214: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
+	12,  // 215: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
+	66,  // 216: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
+	0,   // 217: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
+	0,   // 218: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
+	0,   // 219: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
+	82,  // 220: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
+	83,  // 221: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
+	84,  // 222: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
+	88,  // 223: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
+	55,  // 224: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
+	0,   // 225: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
+	0,   // 226: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
+	98,  // 227: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
+	0,   // 228: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
+	0,   // 229: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
+	0,   // 230: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
+	112, // 231: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
+	0,   // 232: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
+	116, // 233: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
+	101, // 234: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
+	104, // 235: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
+	106, // 236: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
+	108, // 237: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
+	0,   // 238: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
+	0,   // 239: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
+	0,   // 240: dfs.meta.v1.Holds.Set:output_type -> dfs.meta.v1.Empty
+	117, // 241: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
+	0,   // 242: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
+	108, // 243: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
+	0,   // 244: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
+	121, // 245: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
+	0,   // 246: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
+	0,   // 247: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
+	0,   // 248: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
+	0,   // 249: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
+	182, // [182:250] is the sub-list for method output_type
+	114, // [114:182] is the sub-list for method input_type
 	114, // [114:114] is the sub-list for extension type_name
 	114, // [114:114] is the sub-list for extension extendee
 	0,   // [0:114] is the sub-list for field type_name
@@ -11183,7 +11224,7 @@ func file_raftmeta_metapb_meta_proto_init() {
 			NumEnums:      0,
 			NumMessages:   127,
 			NumExtensions: 0,
-			NumServices:   8,
+			NumServices:   9,
 		},
 		GoTypes:           file_raftmeta_metapb_meta_proto_goTypes,
 		DependencyIndexes: file_raftmeta_metapb_meta_proto_depIdxs,

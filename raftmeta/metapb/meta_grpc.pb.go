@@ -2496,6 +2496,112 @@ var Repair_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	Holds_Set_FullMethodName = "/dfs.meta.v1.Holds/Set"
+)
+
+// HoldsClient is the client API for Holds service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Holds protects snapshots from removal.
+type HoldsClient interface {
+	Set(ctx context.Context, in *Snapshot, opts ...grpc.CallOption) (*Empty, error)
+}
+
+type holdsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewHoldsClient(cc grpc.ClientConnInterface) HoldsClient {
+	return &holdsClient{cc}
+}
+
+func (c *holdsClient) Set(ctx context.Context, in *Snapshot, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Holds_Set_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// HoldsServer is the server API for Holds service.
+// All implementations must embed UnimplementedHoldsServer
+// for forward compatibility.
+//
+// Holds protects snapshots from removal.
+type HoldsServer interface {
+	Set(context.Context, *Snapshot) (*Empty, error)
+	mustEmbedUnimplementedHoldsServer()
+}
+
+// UnimplementedHoldsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedHoldsServer struct{}
+
+func (UnimplementedHoldsServer) Set(context.Context, *Snapshot) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method Set not implemented")
+}
+func (UnimplementedHoldsServer) mustEmbedUnimplementedHoldsServer() {}
+func (UnimplementedHoldsServer) testEmbeddedByValue()               {}
+
+// UnsafeHoldsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to HoldsServer will
+// result in compilation errors.
+type UnsafeHoldsServer interface {
+	mustEmbedUnimplementedHoldsServer()
+}
+
+func RegisterHoldsServer(s grpc.ServiceRegistrar, srv HoldsServer) {
+	// If the following call panics, it indicates UnimplementedHoldsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Holds_ServiceDesc, srv)
+}
+
+func _Holds_Set_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(Snapshot)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HoldsServer).Set(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Holds_Set_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HoldsServer).Set(ctx, req.(*Snapshot))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Holds_ServiceDesc is the grpc.ServiceDesc for Holds service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Holds_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "dfs.meta.v1.Holds",
+	HandlerType: (*HoldsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Set",
+			Handler:    _Holds_Set_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "raftmeta/metapb/meta.proto",
+}
+
+const (
 	Mirrors_Get_FullMethodName   = "/dfs.meta.v1.Mirrors/Get"
 	Mirrors_Set_FullMethodName   = "/dfs.meta.v1.Mirrors/Set"
 	Mirrors_Delta_FullMethodName = "/dfs.meta.v1.Mirrors/Delta"

@@ -102,13 +102,15 @@ func fromDiskStatus(d *metapb.DiskStatus) fs.DiskStatus {
 func toRelocation(r fs.Relocation) *metapb.Relocation {
 	return &metapb.Relocation{Running: r.Running, Done: r.Done, Began: int64(r.Began), Copied: r.Copied,
 		CopiedBytes: r.CopiedBytes, Stuck: r.Stuck, AtRiskBytes: r.AtRiskBytes[:], LeftBytes: r.LeftBytes,
-		BytesPerSecond: r.BytesPerSecond, Obstacles: r.Obstacles, Counted: r.Counted, Unmovable: r.Unmovable}
+		BytesPerSecond: r.BytesPerSecond, Obstacles: r.Obstacles, Counted: r.Counted, Unmovable: r.Unmovable,
+		NoSpaceBytes: r.NoSpaceBytes}
 }
 
 func fromRelocation(r *metapb.Relocation) fs.Relocation {
 	out := fs.Relocation{Running: r.GetRunning(), Done: r.GetDone(), Began: fs.Time(r.GetBegan()), Copied: r.GetCopied(),
 		CopiedBytes: r.GetCopiedBytes(), Stuck: r.GetStuck(), LeftBytes: r.GetLeftBytes(),
-		BytesPerSecond: r.GetBytesPerSecond(), Obstacles: r.GetObstacles(), Counted: r.GetCounted(), Unmovable: r.GetUnmovable()}
+		BytesPerSecond: r.GetBytesPerSecond(), Obstacles: r.GetObstacles(), Counted: r.GetCounted(), Unmovable: r.GetUnmovable(),
+		NoSpaceBytes: r.GetNoSpaceBytes()}
 	copy(out.AtRiskBytes[:], r.GetAtRiskBytes())
 	return out
 }

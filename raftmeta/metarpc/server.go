@@ -49,6 +49,8 @@ type Services struct {
 	History      func(ctx context.Context, since fs.Time) ([]fs.HistoryEntry, error) // see Client.History
 	// RemovalWithout serves Client.RemovalWithout.
 	RemovalWithout func(ctx context.Context, node fs.NodeID, without []fs.NodeID) (*fs.Removal, error)
+	// SetSnapshotHold serves Client.SetSnapshotHold.
+	SetSnapshotHold func(ctx context.Context, name string, held bool) error
 	// NoteAct is told of each act of an operator that passes through no log entry. It may be nil.
 	NoteAct func(ctx context.Context, event, name string)
 	// NoteBackup serves Client.NoteBackup and Client.UnwatchBackups.
@@ -70,6 +72,7 @@ func Register(r grpc.ServiceRegistrar, s Services) *Server {
 		metapb.RegisterMirrorsServer(r, mirrorsServer{cluster: cluster})
 		metapb.RegisterBackupsServer(r, backupsServer{cluster: cluster})
 		metapb.RegisterHistoryServer(r, historyServer{cluster: cluster})
+		metapb.RegisterHoldsServer(r, holdsServer{cluster: cluster})
 		metapb.RegisterRestraintsServer(r, restraintsServer{cluster: cluster})
 		metapb.RegisterMountsServer(r, mountsServer{cluster: cluster})
 	}

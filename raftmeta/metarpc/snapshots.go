@@ -130,16 +130,16 @@ func fromDiffPosition(at *metapb.DiffPosition) fs.DiffPosition {
 
 func toSnapshot(s fs.Snapshot) *metapb.Snapshot {
 	return &metapb.Snapshot{Id: uint32(s.ID), Name: s.Name, Time: int64(s.Time), Bytes: s.Bytes, Origin: string(s.Origin),
-		By: s.By}
+		By: s.By, Held: s.Held}
 }
 
 func fromSnapshot(s *metapb.Snapshot) fs.Snapshot {
 	return fs.Snapshot{ID: fs.SnapshotID(s.GetId()), Name: s.GetName(), Time: fs.Time(s.GetTime()), Bytes: s.GetBytes(),
-		Origin: fs.SnapshotOrigin(s.GetOrigin()), By: s.GetBy()}
+		Origin: fs.SnapshotOrigin(s.GetOrigin()), By: s.GetBy(), Held: s.GetHeld()}
 }
 
 func toSnapshotsStatus(s *fs.SnapshotsStatus) *metapb.SnapshotsStatus {
-	return &metapb.SnapshotsStatus{Manual: count(s.Manual), Automatic: count(s.Automatic), Bytes: s.Bytes,
+	return &metapb.SnapshotsStatus{Manual: count(s.Manual), Automatic: count(s.Automatic), Bytes: s.Bytes, Held: count(s.Held),
 		Expired: each(s.Expired, func(e fs.ExpiredSnapshot) *metapb.ExpiredSnapshot {
 			return &metapb.ExpiredSnapshot{Name: e.Name, Time: int64(e.Time), Reason: e.Reason, Early: e.Early}
 		})}
@@ -147,6 +147,7 @@ func toSnapshotsStatus(s *fs.SnapshotsStatus) *metapb.SnapshotsStatus {
 
 func fromSnapshotsStatus(s *metapb.SnapshotsStatus) fs.SnapshotsStatus {
 	return fs.SnapshotsStatus{Manual: int(s.GetManual()), Automatic: int(s.GetAutomatic()), Bytes: s.GetBytes(),
+		Held: int(s.GetHeld()),
 		Expired: each(s.GetExpired(), func(e *metapb.ExpiredSnapshot) fs.ExpiredSnapshot {
 			return fs.ExpiredSnapshot{Name: e.GetName(), Time: fs.Time(e.GetTime()), Reason: e.GetReason(), Early: e.GetEarly()}
 		})}

@@ -88,7 +88,7 @@ func (v clusterView) Snapshots(sizes bool) ([]fs.Snapshot, error) {
 			older = s.ID
 			continue
 		}
-		one := fs.Snapshot{ID: s.ID, Name: s.Name, Time: s.Time, Origin: s.MadeBy(), By: s.By}
+		one := fs.Snapshot{ID: s.ID, Name: s.Name, Time: s.Time, Origin: s.MadeBy(), By: s.By, Held: s.Held}
 		if sizes {
 			if one.Bytes, err = v.ownBytes(s.ID, older); err != nil {
 				return nil, err
@@ -133,6 +133,9 @@ func (v clusterView) SnapshotsStatus() (status fs.SnapshotsStatus, err error) {
 		return status, err
 	}
 	for _, s := range list {
+		if s.Held {
+			status.Held++
+		}
 		if s.Origin.Automatic() {
 			status.Automatic++
 		} else {
@@ -150,7 +153,7 @@ func (v clusterView) SnapshotsStatus() (status fs.SnapshotsStatus, err error) {
 }
 
 // OldestToFreeSpace returns the name of the oldest automatic snapshot that keeps something which
-// neither the present tree nor a manual snapshot has: bytes in blobs, or, with metadata, any
+// neither the present tree nor a manual or held snapshot has: bytes in blobs, or, with metadata, any
 // record. It returns "" if the removal of all automatic snapshots would free nothing. It may read the
 // whole history.
 func (v clusterView) OldestToFreeSpace(metadata bool) (string, error) {
@@ -165,7 +168,7 @@ func (v clusterView) OldestToFreeSpace(metadata bool) (string, error) {
 	}
 	oldest, manual, first := len(list), fs.SnapshotID(0), 0 // first is the index of the snapshot after manual
 	for n, s := range list {
-		if !s.IsAutomatic() {
+		if !s.GivesWay() {
 			manual, first = s.ID, n+1
 			continue
 		}

@@ -35,15 +35,15 @@ func (v View) Reclaimable(isOpen func(fs.Ino) bool) (bytes uint64, err error) {
 	return u.Sum(), err
 }
 
-// Unused counts only the garbage while a manual snapshot exists. That may have the other data, too,
-// and never gives way.
+// Unused counts only the garbage while a manual or held snapshot exists. That may have the other data,
+// too, and never gives way.
 func (v View) Unused(isOpen func(fs.Ino) bool) (u Unused, err error) {
 	var n record.Counters
 	_, err1 := record.ReadCounters(v.r, &n)
 	snapshots, err2 := v.Snapshots(false)
 	u.Garbage, err = v.garbageBytes(n.Stats.Garbage)
-	isManual := func(s fs.Snapshot) bool { return s.Origin == fs.OriginManual }
-	if err := cmp.Or(err1, err2, err); err != nil || slices.ContainsFunc(snapshots, isManual) {
+	lasts := func(s fs.Snapshot) bool { return s.Origin == fs.OriginManual || s.Held }
+	if err := cmp.Or(err1, err2, err); err != nil || slices.ContainsFunc(snapshots, lasts) {
 		return u, err
 	}
 	orphans, err1 := v.closedOrphans(isOpen)
@@ -127,8 +127,9 @@ func (v View) closedUsage(isOpen func(fs.Ino) bool) (map[fs.Ino]fs.Usage, error)
 				return nil, err
 			}
 		}
+		charged := i.CurrentCharge().Usage
 		for _, tree := range around[i.Tree] {
-			usage[tree] = fs.Usage{Bytes: usage[tree].Bytes + i.Used, Inodes: usage[tree].Inodes + 1}
+			usage[tree] = fs.Usage{Bytes: usage[tree].Bytes + charged.Bytes, Inodes: usage[tree].Inodes + charged.Inodes}
 		}
 	}
 	return usage, nil

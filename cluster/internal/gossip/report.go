@@ -109,7 +109,7 @@ func (r *report) wire(c *wire.Coder) {
 const recoveredMax = 1<<35 - 1
 
 func (r *report) wireRecovered(c *wire.Coder) {
-	if c.Decoding() && c.Left() == 0 || !c.Decoding() && r.recovered == 0 && r.load.DiskFreeingBytes == 0 {
+	if c.Decoding() && c.Left() == 0 || !c.Decoding() && r.recovered == 0 && r.load.DiskFreeingBytes == 0 && !r.load.Degraded {
 		return
 	}
 	n := min(r.recovered, recoveredMax)
@@ -117,13 +117,27 @@ func (r *report) wireRecovered(c *wire.Coder) {
 	r.recovered = n
 }
 
-// wireFreeing encodes or decodes the space that is being freed. The field is missing if that is 0, and
-// if the strings of the report are so long that memberlist's limit leaves no room.
+// wireFreeing encodes or decodes the space that is being freed, and the tagged fields. They are missing
+// if all are zero, and if the strings of the report are so long that memberlist's limit leaves no room.
 func wireFreeing(c *wire.Coder, l *fs.Load) {
-	fits := len(c.Bytes())+binary.MaxVarintLen64 <= memberlist.MetaMaxSize
-	if c.Decoding() && c.Left() > 0 || !c.Decoding() && l.DiskFreeingBytes > 0 && fits {
+	fits := len(c.Bytes())+binary.MaxVarintLen64+taggedMax <= memberlist.MetaMaxSize
+	if c.Decoding() && c.Left() > 0 || !c.Decoding() && (l.DiskFreeingBytes > 0 || l.Degraded) && fits {
 		c.Uint64(&l.DiskFreeingBytes)
+		wireTagged(c, l)
 	}
+}
+
+// taggedMax is the most bytes that wireTagged encodes.
+const taggedMax = 4
+
+// wireTagged encodes or decodes the end of a report, to which new fields are added.
+func wireTagged(c *wire.Coder, l *fs.Load) {
+	if c.Decoding() {
+		c = new(*c) // the report of an older version ends here, so an error must not reach the caller
+	}
+	c.UseTags()
+	wire.Skippable(c, 1, &l.Degraded, (*wire.Coder).Bool)
+	c.EndTags()
 }
 
 // metaFreeMaxMiB is the largest free space for metadata that is reported. Together with MetaFull it

@@ -25,7 +25,7 @@ func largestReport() report {
 
 func TestReport_LargestFitsMemberlistsLimit(t *testing.T) {
 	r := largestReport()
-	r.load.DiskFreeingBytes = 1 << 44
+	r.load.DiskFreeingBytes, r.load.Degraded = 1<<44, true
 	if n := len(r.encode()); n > memberlist.MetaMaxSize {
 		t.Errorf("%d bytes, the limit is %d", n, memberlist.MetaMaxSize)
 	}
@@ -34,9 +34,19 @@ func TestReport_LargestFitsMemberlistsLimit(t *testing.T) {
 func TestReport_IsDecodedAndNewFieldsAreIgnored(t *testing.T) {
 	r := largestReport()
 	r.load.CPU, r.load.Memory = 0.123, 0.999
-	r.zone, r.load.DiskFreeingBytes = "short", 1<<44
+	r.zone, r.load.DiskFreeingBytes, r.load.Degraded = "short", 1<<44, true
 	got, err := decodeReport(append(r.encode(), "fields of a later version"...))
 	if err != nil || got != r {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func TestReport_OfAnOlderNodeLacksTheTaggedFields(t *testing.T) {
+	r := largestReport()
+	r.zone, r.load.DiskFreeingBytes, r.load.Degraded = "short", 1, true
+	data := r.encode()
+	r.load.Degraded = false
+	if got, err := decodeReport(data[:len(data)-taggedMax]); err != nil || got != r {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }

@@ -60,6 +60,7 @@ var (
 		"dfs.meta.v1.Backups":    {"Note": forClients, "Unwatch": forAdmins},
 		"dfs.meta.v1.History":    {"Note": forOperators, "Read": forOperators},
 		"dfs.meta.v1.Restraints": {"SetRateLimit": forAdmins, "EndSession": forAdmins},
+		"dfs.meta.v1.Holds":      {"Set": forAdmins},
 		"dfs.meta.v1.Repair":     {"Set": forAdmins},
 		"dfs.meta.v1.Mirrors":    {"Get": forAdmins, "Set": forAdmins, "Delta": forClients},
 		"dfs.blob.v1.Work":       {"Do": forNodes},

@@ -49,14 +49,14 @@ func (c *creation) makeSnapshot(ctx context.Context) error {
 	return c.Snapshots.CreateSnapshot(ctx, c.r.snapshotName(b.Name), fs.TimeOf(b.Time()))
 }
 
-// keepOnlySnapshot removes the snapshots for this place, apart from that of one backup.
+// keepOnlySnapshot removes the snapshots for this place, apart from that of one backup and held ones.
 func (c *creation) keepOnlySnapshot(ctx context.Context, backup string) error {
 	if c.Snapshots == nil {
 		return nil
 	}
 	all, _, err := c.Snapshots.Snapshots(fs.WithoutSnapshotSizes(ctx))
 	for _, s := range all {
-		if of := NameAt(s.Time.Std()); err == nil && of != backup && s.Name == c.r.snapshotName(of) {
+		if of := NameAt(s.Time.Std()); err == nil && of != backup && !s.Held && s.Name == c.r.snapshotName(of) {
 			err = c.Snapshots.RemoveSnapshot(ctx, s.Name)
 		}
 	}

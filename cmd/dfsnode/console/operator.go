@@ -27,6 +27,8 @@ func (c *Console) operatorRoutes() map[string]http.Handler {
 		"POST /console/account/reset":     change(log, c.resetAccount),
 		"POST /console/account/remove":    change(log, c.removeAccount),
 		"POST /console/snapshot/create":   change(log, c.createSnapshot),
+		"POST /console/snapshot/hold":     change(log, c.holdSnapshot),
+		"POST /console/snapshot/release":  change(log, c.releaseSnapshot),
 		"POST /console/snapshot/remove":   change(log, c.removeSnapshot),
 		"POST /console/snapshot/schedule": change(log, c.scheduleSnapshots),
 		"POST /console/node/drain":        change(log, c.drainNode),

@@ -35,6 +35,14 @@ func (c *Console) removeSnapshot(ctx context.Context, r *named) (outcome, error)
 	return c.snapshotsChanged(ctx, c.cfg.Cluster.RemoveSnapshot(ctx, r.Name))
 }
 
+func (c *Console) holdSnapshot(ctx context.Context, r *named) (outcome, error) {
+	return c.snapshotsChanged(ctx, c.cfg.Cluster.SetSnapshotHold(ctx, r.Name, true))
+}
+
+func (c *Console) releaseSnapshot(ctx context.Context, r *named) (outcome, error) {
+	return c.snapshotsChanged(ctx, c.cfg.Cluster.SetSnapshotHold(ctx, r.Name, false))
+}
+
 // scheduleChange has both numbers, because a missing one would remove snapshots.
 type scheduleChange struct{ Hourly, Daily *int }
 

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	"dfs/cmd/dfsnode/node/internal/nodemetrics"
 	"dfs/cmd/internal/diagnosis"
@@ -31,14 +32,27 @@ func (n *Node) load() fs.Load {
 		return l
 	}
 	l.DiskTotalBytes, l.DiskFreeBytes, l.ReadOnly = usage.TotalBytes, usage.FreeBytes, usage.ReadOnly
-	l.DiskFreeingBytes = usage.FreeingBytes
+	l.DiskFreeingBytes, l.Degraded = usage.FreeingBytes, n.isDegraded()
 	return l
 }
 
-// isRepairStuck implements raftmeta.Config.RepairStuck.
-func (n *Node) isRepairStuck() bool {
-	keeper := n.keeper.running.Load()
-	return keeper != nil && keeper.Relocation().Stuck > 0
+// isDegraded returns fs.Load.Degraded. Copies that are lost for good take no space, so they do not count.
+func (n *Node) isDegraded() bool {
+	hasFailed := func(d fs.DiskStatus) bool { return d.State != fs.DiskWorks }
+	copies := n.keeper.counts()
+	return copies.Missing > copies.Damaged ||
+		n.disks != nil && slices.ContainsFunc(n.disks.Disks(context.Background()), hasFailed)
+}
+
+// isRepairStuck implements raftmeta.Config.RepairStuck. Other causes than full disks do not count.
+func (n *Node) isRepairStuck() bool { return n.relocation().NoSpaceBytes > 0 }
+
+// relocation implements raftmeta.Config.Relocation.
+func (n *Node) relocation() fs.Relocation {
+	if keeper := n.keeper.running.Load(); keeper != nil {
+		return keeper.Relocation()
+	}
+	return fs.Relocation{}
 }
 
 func (n *Node) applied() uint64 {

@@ -86,7 +86,8 @@ func (n *Node) openMeta(ctx context.Context) (err error) {
 	n.meta, err = raftmeta.Open(raftmeta.Config{
 		ID: n.dir.ID, Dir: n.dir.Sub(datadir.Meta), Addr: n.transport.Addr(), Zone: n.cfg.Zone, Version: n.deps.Version,
 		Transport: n.raft, Trash: true, Backlog: n.backlog, Compacts: n.cfg.CompactEvery > 0, RepairStuck: n.isRepairStuck,
-		Gossip: n.peers.Members, Details: n.details, Staged: n.staged,
+		Relocation: n.relocation,
+		Gossip:     n.peers.Members, Details: n.details, Staged: n.staged,
 		Observer: raftmeta.Observer{
 			Synced:    func(d time.Duration) { n.metrics.Sync.Observe(d.Seconds()) },
 			Decided:   func() { n.keeper.served(0, false) }, // users wait for the log of a follower, too
@@ -136,8 +137,8 @@ func (n *Node) serve(context.Context) error {
 		Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta, SetRepair: n.meta.SetRepair,
 		VoidVotes: n.meta.VoidVotes, NoteBackup: n.meta.NoteBackup, SetRateLimit: n.meta.SetRateLimit,
 		EndSession: n.meta.EndSession, NoteHistory: n.meta.NoteHistory, History: n.meta.History,
-		RemovalWithout: n.meta.RemovalWithout,
-		Admin:          n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
+		RemovalWithout: n.meta.RemovalWithout, SetSnapshotHold: n.meta.SetSnapshotHold,
+		Admin: n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
 		Scrub: n.keeper.scrub, ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
 		Mirrors: nodeAuditor{keeperMeta{n.meta, n}}, NoteAct: n.meta.NoteAct,
 	})

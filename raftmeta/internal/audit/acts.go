@@ -100,6 +100,11 @@ func describe(cmd command.Command, hasOperator bool) (event, name, detail string
 		}
 	case *command.RemoveSnapshot:
 		return "snapshot-remove", m.Name, ""
+	case *command.SetSnapshotHold:
+		if m.Held {
+			return "snapshot-hold", m.Name, ""
+		}
+		return "snapshot-release", m.Name, ""
 	case *command.ScheduleSnapshots:
 		return "snapshot-schedule", "", fmt.Sprintf("hourly %d, daily %d", m.Hourly, m.Daily)
 	case *command.EndSession:

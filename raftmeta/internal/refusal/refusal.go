@@ -32,6 +32,10 @@ func Of(cmd command.Command, code fs.Code) error {
 		}
 		return atLimit(fs.ErrTooLarge, fs.SnapshotsMax,
 			fmt.Sprintf("snapshots at a time, and %d ever below feature level 15", fs.Trash-1), "remove one first")
+	case *command.RemoveSnapshot, *command.ExpireSnapshot:
+		if code == fs.CodeBusy {
+			return fmt.Errorf(`it is held; "dfs snapshot release" allows its removal: %w`, err)
+		}
 	case *command.ScheduleSnapshots:
 		return atLimit(fs.ErrInvalid, fs.SnapshotsMax/2, "hourly and daily snapshots together", "give numbers from 0 up to that")
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"dfs/fs"
+	diskspace "dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
@@ -30,6 +31,7 @@ type need struct {
 	atRisk     bool      // it has fewer copies on working nodes than it wants
 	copiesLeft int       // see fs.Relocation.AtRiskBytes
 	stuck      bool      // it lacks a replica, and no node can take one
+	noSpace    int       // how many of the replicas that it is stuck without could go to full nodes
 	postponed  bool      // its last step has failed
 	damaged    bool      // its step cannot succeed, because no working node has it intact
 	draining   bool      // it has a replica on a draining node
@@ -69,10 +71,24 @@ func (t Topology) assess(v state.View, b *state.BlobRecord) (n need, err error) 
 		}
 	default:
 		n.stuck = n.missing && !ending && !t.hasSuspectTarget(b, avoid)
+		if n.stuck {
+			n.noSpace = min(t.fullTargets(b, avoid), max(b.Wanted-n.good, 1))
+		}
 	}
 	n.draining = slices.ContainsFunc(b.Replicas, func(id fs.NodeID) bool { return t[id] != nil && t[id].Draining })
 	n.urgency = n.rank()
 	return n, nil
+}
+
+// fullTargets counts the nodes that could take a replica if they had space.
+func (t Topology) fullTargets(b *state.BlobRecord, avoid []fs.NodeID) (count int) {
+	for id, n := range t {
+		if n.State.Works() && !n.Draining && diskspace.IsFull(&n.Load) &&
+			!slices.Contains(b.Replicas, id) && !slices.Contains(avoid, id) {
+			count++
+		}
+	}
+	return count
 }
 
 func (n *need) rank() urgency {

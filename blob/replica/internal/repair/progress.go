@@ -21,6 +21,7 @@ const (
 type tally struct {
 	atRiskBytes      [4]int64
 	copyBytes        int64 // without balancing
+	noSpaceBytes     int64 // see fs.Relocation
 	ready            int64 // blobs whose step is possible, without balancing
 	stuck, postponed int64 // blobs
 	damaged          int64 // blobs, without balancing
@@ -39,6 +40,7 @@ func (t *tally) add(n *need, sign int64) {
 	switch {
 	case n.stuck:
 		t.stuck += sign
+		t.noSpaceBytes += bytes * int64(n.noSpace)
 	case n.damaged && n.balances: // other blobs move instead
 	case n.damaged:
 		t.damaged += sign
@@ -103,6 +105,7 @@ func (r *Repairer) publish() {
 		}
 		s.LeftBytes += uint64(max(t.copyBytes, 0))
 		s.Stuck += uint64(max(t.stuck, 0))
+		s.NoSpaceBytes += uint64(max(t.noSpaceBytes, 0))
 		postponed += max(t.postponed, 0)
 		damaged += max(t.damaged, 0)
 		s.Unmovable += uint64(max(t.unmovable, 0))
@@ -118,7 +121,7 @@ func (r *Repairer) publish() {
 	if s.LeftBytes > 0 {
 		s.Done = float64(s.CopiedBytes) / float64(s.CopiedBytes+s.LeftBytes)
 	}
-	s.Obstacles = strings.Join(r.obstacles(s, postponed, damaged), "\n")
+	s.Obstacles = strings.ToValidUTF8(strings.Join(r.obstacles(s, postponed, damaged), "\n"), "?") // errors have paths
 	r.shown.Store(s)
 }
 

@@ -18,7 +18,8 @@ import (
 )
 
 const eventsLong = `Shows what has happened, the oldest first: findings that began and ended, starts of nodes, changes of
-the leader, and the acts of operators. A finding is shown if it lasts for about ten seconds.
+the leader, the acts of operators, and snapshots and deleted files that were removed before their time.
+A finding is shown if it lasts for about ten seconds.
 
 The cluster keeps the last 8000 events in its metadata. The command works without a quorum, too. The
 nodes add what they have seen meanwhile when the quorum is back.`

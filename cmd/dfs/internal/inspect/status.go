@@ -214,6 +214,9 @@ func writeSnapshotsStatus(out *strings.Builder, s *fs.Status) {
 	if n := &s.Snapshots; n.Manual+n.Automatic > 0 {
 		output.Printf(out, "%d manual and %d automatic snapshots keep %s of changed and deleted files\n",
 			n.Manual, n.Automatic, humanize.IBytes(n.Bytes))
+		if n.Held > 0 {
+			output.Printf(out, "held until \"dfs snapshot release\": %d of them\n", n.Held)
+		}
 	}
 	for _, early := range []bool{false, true} {
 		list := slices.DeleteFunc(slices.Clone(s.Snapshots.Expired), func(e fs.ExpiredSnapshot) bool { return e.Early != early })

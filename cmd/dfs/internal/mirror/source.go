@@ -88,8 +88,9 @@ func (s Snapshots) hold(ctx context.Context, t fs.Time) error {
 	return s.Of.CreateSnapshot(ctx, s.name(t), t)
 }
 
+// release leaves a snapshot that an operator holds. A round after the end of that hold removes it.
 func (s Snapshots) release(ctx context.Context, t fs.Time) error {
-	if err := s.Of.RemoveSnapshot(ctx, s.name(t)); !errors.Is(err, fs.ErrNotExist) {
+	if err := s.Of.RemoveSnapshot(ctx, s.name(t)); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrBusy) {
 		return err
 	}
 	return nil

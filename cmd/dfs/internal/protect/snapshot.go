@@ -39,7 +39,7 @@ func SnapshotCommand(a *admin.Options) *cobra.Command {
 		Short: "Make, list and remove snapshots of all files",
 		Long:  snapshotLong,
 	}, snapshotCreateCommand(a), snapshotLsCommand(a), snapshotRmCommand(a),
-		snapshotDiffCommand(a), snapshotScheduleCommand(a))
+		snapshotHoldCommand(a), snapshotReleaseCommand(a), snapshotDiffCommand(a), snapshotScheduleCommand(a))
 }
 
 func snapshotCreateCommand(a *admin.Options) *cobra.Command {
@@ -68,14 +68,20 @@ func snapshotRmCommand(a *admin.Options) *cobra.Command {
 		Short: "Remove snapshots; their space is freed in the background",
 		Args:  cli.Args(cobra.MinimumNArgs(1)),
 		RunE: a.Run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
-			for _, name := range args {
-				if err := c.RemoveSnapshot(ctx, name); err != nil {
-					return err
-				}
-			}
-			return nil
+			return eachSnapshot(args, func(name string) error { return c.RemoveSnapshot(ctx, name) })
 		}),
 	}
+}
+
+// eachSnapshot calls change for each name. A snapshot that is held or missing does not stop the others.
+func eachSnapshot(names []string, change func(name string) error) (failed error) {
+	for _, name := range names {
+		err := change(name)
+		if failed = errors.Join(failed, err); err != nil && !errors.Is(err, fs.ErrBusy) && !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	return failed
 }
 
 func snapshotLsCommand(a *admin.Options) *cobra.Command {
@@ -97,8 +103,12 @@ func snapshotLsCommand(a *admin.Options) *cobra.Command {
 func writeSnapshots(w io.Writer, list []fs.Snapshot, schedule fs.SnapshotSchedule) error {
 	t := output.NewTable(w, "NAME\tMADE\t\tONLY HERE\tORIGIN")
 	for _, s := range list {
+		origin := snapshotOrigin(&s)
+		if s.Held {
+			origin += ", held"
+		}
 		output.Printf(t, "%s\t%s\t%s\t%s\t%s\n", s.Name, s.Time.Std().Format(time.DateTime), humanize.Time(s.Time.Std()),
-			humanize.IBytes(s.Bytes), snapshotOrigin(&s))
+			humanize.IBytes(s.Bytes), origin)
 	}
 	fmt.Fprintln(t)
 	return errors.Join(t.Flush(), writeSchedule(w, schedule))
@@ -189,8 +199,8 @@ func snapshotScheduleCommand(a *admin.Options) *cobra.Command {
 const snapshotScheduleLong = `Show or set how many automatic snapshots are kept.
 
 The cluster makes a snapshot every hour and every day, and removes the oldest ones. It never
-removes a snapshot that somebody else has made, whatever its name is.
+removes a snapshot that somebody else has made, whatever its name is, nor one that is held.
 
 Snapshots keep the space of deleted files. So while too few nodes have free space for all replicas, or
 a node has none for metadata, the cluster makes no snapshots, and removes automatic ones early if that
-frees space. The leader logs each removal, and "dfs status" shows the last ones.`
+helps. "dfs events" shows each of these removals.`

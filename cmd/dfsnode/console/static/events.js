@@ -4,7 +4,7 @@ import { empty, head, html, moment, std } from './ui.js'
 
 export const eventList = remote('/console/events.json')
 
-const looks = { began: 'warn', ended: 'good' }
+const looks = { began: 'warn', removed: 'warn', ended: 'good' }
 
 export function events() {
   const list = [...(eventList.value ?? [])].reverse()

@@ -44,9 +44,9 @@ export function snapshots(cluster, { Operator, Files }) {
             ${list.map((s) => html`
               <tr key=${s.ID}>
                 <th scope="row">${Files ? html`<a href=${`#/files/.snapshots/${encodeURIComponent(s.Name)}`}>${icon('past')}${s.Name}</a>` : html`<span>${icon('past')}${s.Name}</span>`}</th>
-                <td data-label="Made" title=${moment(std(s.Time))}>${ago(std(s.Time))}${s.By && `, by ${s.By}`}</td>
+                <td data-label="Made" title=${moment(std(s.Time))}>${ago(std(s.Time))}${s.By && `, by ${s.By}`}${s.Held && ', held'}</td>
                 <td data-label="Frees" class="number">${bytes(s.Bytes)}</td>
-                ${Operator && html`<td class="actions"><button class="danger" aria-label=${`Remove ${s.Name}`} onClick=${() => remove(s)}>Remove</button></td>`}
+                ${Operator && html`<td class="actions">${actions(s)}</td>`}
               </tr>`)}
           </tbody>
         </table>`}
@@ -54,6 +54,25 @@ export function snapshots(cluster, { Operator, Files }) {
         ${schedule.Daily ? ` the last ${plural(schedule.Daily, 'daily one')}` : ' no daily ones'}. ${Operator && html`<button class="link inline" onClick=${() => reschedule(schedule)}>Change that</button>`}</p>`}
     </section>`
 }
+
+const actions = (s) => s.Held
+  ? html`<button aria-label=${`Release ${s.Name}`} onClick=${() => release(s)}>Release</button>`
+  : html`<button aria-label=${`Hold ${s.Name}`} onClick=${() => hold(s)}>Hold</button>
+    <button class="danger" aria-label=${`Remove ${s.Name}`} onClick=${() => remove(s)}>Remove</button>`
+
+const hold = ({ Name }) => openForm({
+  title: `Hold the snapshot ${Name}?`,
+  body: html`<p>Nothing removes it until you release it. It keeps its space even if the disks are full.</p>`,
+  actions: [{ label: 'Hold', run: () => post('snapshot/hold', { Name }), done: `The snapshot ${Name} is held.` }],
+  after: openSnapshots,
+})
+
+const release = ({ Name }) => openForm({
+  title: `Release the snapshot ${Name}?`,
+  body: html`<p>If it is an old automatic snapshot, the cluster may then remove it at once.</p>`,
+  actions: [{ label: 'Release', danger: true, run: () => post('snapshot/release', { Name }), done: `The snapshot ${Name} is released.` }],
+  after: openSnapshots,
+})
 
 const create = () => openForm({
   title: 'Make a snapshot',
@@ -75,7 +94,7 @@ function reschedule(schedule) {
   openForm({
     title: 'Automatic snapshots',
     body: html`<div class="pair">${number('Hourly ones to keep', 'Hourly')}${number('Daily ones to keep', 'Daily')}</div>
-      <p class="muted">With 0 the cluster makes none. It removes the oldest ones beyond these numbers.</p>`,
+      <p class="muted">With 0 the cluster makes none. It removes the oldest ones beyond these numbers, unless they are held.</p>`,
     actions: [{ label: 'Save', run: (v) => post('snapshot/schedule', { Hourly: Number(v.Hourly), Daily: Number(v.Daily) }), done: 'The schedule is set.' }],
     after: openSnapshots,
   })

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"time"
 
+	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 )
@@ -32,6 +33,8 @@ type Keeper struct {
 	Change func(context.Context, command.Command) error
 	// Shortage returns what must give way, beyond the space that is being freed already.
 	Shortage func() (Shortage, error)
+	// Spent is told when no name with a cookie below end can free file data. It may be nil.
+	Spent    func(end fs.Cookie)
 	Logger   *slog.Logger
 	Start    bool   // start the trash if the cluster has none
 	NamesMax uint64 // see the constant
@@ -144,7 +147,11 @@ func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
 	case short.Metadata:
 		return k.planEarly(v, short.Reason, byNames, func(*round) bool { return true })
 	case short.Bytes > 0 && t.Bytes > 0:
-		return k.planEarly(v, short.Reason, byBytes, func(r *round) bool { return r.bytes < short.Bytes })
+		r, err := k.planEarly(v, short.Reason, byBytes, func(r *round) bool { return r.bytes < short.Bytes })
+		if r == nil && err == nil && k.Spent != nil {
+			k.Spent(t.NextCookie)
+		}
+		return r, err
 	}
 	if time.Now().After(k.shares.until) {
 		k.shares = shares{}
@@ -162,15 +169,17 @@ func planExpired(v state.View, t *state.Trash) (*round, error) {
 }
 
 // planEarly chooses files to purge before they expire, until needsMore returns false. Each file
-// comes from the user who has the largest share of the trash.
-func (k *Keeper) planEarly(v state.View, reason string, compare func(a, b *share) int, needsMore func(*round) bool) (*round,
-	error) {
-	r := &round{TendTrash: command.TendTrash{Early: true}}
-	if complete, err := k.shares.update(v); !complete {
+// comes from the user who has the largest share of the trash. It returns nil if no purge would help.
+func (k *Keeper) planEarly(v state.View, reason string, by measure, needsMore func(*round) bool) (*round, error) {
+	r := &round{TendTrash: command.TendTrash{Early: true, Reason: reason, Time: fs.TimeOf(time.Now())}}
+	if complete, err := k.shares.update(v, by); !complete {
 		return r, err
 	}
+	if len(k.shares.owners) == 0 {
+		return nil, nil
+	}
 	for len(r.Purge) < batch && needsMore(r) {
-		name, ok := k.shares.take(compare)
+		name, ok := k.shares.take()
 		if !ok {
 			break
 		}

@@ -19,11 +19,20 @@ const (
 // shares is a count of what each owner has in the trash. The leader makes it in steps, and only
 // when it must purge early. It then takes from the owner who has the most.
 type shares struct {
+	by      measure
 	owners  map[uint32]*share
 	scanned state.TrashedName
 	began   time.Time
 	until   time.Time // zero while the count is incomplete
 }
+
+// measure says what a purge has to free.
+type measure int
+
+const (
+	byNames measure = iota
+	byBytes         // names whose purge frees no data stay
+)
 
 type share struct {
 	names, bytes uint64
@@ -36,13 +45,17 @@ type keptName struct {
 }
 
 // update counts the next names, and reports whether the count is complete.
-func (s *shares) update(v state.View) (complete bool, err error) {
-	if s.owners == nil || !s.until.IsZero() && time.Now().After(s.until) {
-		*s = shares{owners: map[uint32]*share{}, began: time.Now()}
+func (s *shares) update(v state.View, by measure) (complete bool, err error) {
+	if s.owners == nil || s.by != by || !s.until.IsZero() && time.Now().After(s.until) {
+		*s = shares{by: by, owners: map[uint32]*share{}, began: time.Now()}
+	}
+	frees, err := state.PurgeTest(v)
+	if err != nil {
+		return false, err
 	}
 	names, err := v.TrashedNames(s.scanned, queueMax)
 	for i := 0; err == nil && i < len(names); i++ {
-		err = s.add(v, names[i])
+		err = s.add(v, names[i], frees)
 	}
 	if err != nil || len(names) == queueMax {
 		return false, err
@@ -53,36 +66,54 @@ func (s *shares) update(v state.View) (complete bool, err error) {
 	return true, nil
 }
 
-func (s *shares) add(v state.View, n state.TrashedName) error {
+func (s *shares) add(v state.View, n state.TrashedName, frees func(command.TrashedName) (bool, error)) error {
 	uid, bytes, err := v.KeptFile(n.TrashedName)
 	if err != nil {
 		return err
 	}
+	helps := s.by == byNames
+	if !helps && bytes > 0 {
+		if helps, err = frees(n.TrashedName); err != nil {
+			return err
+		}
+	}
+	if s.scanned = n; !helps {
+		return nil
+	}
 	o := cmp.Or(s.owners[uid], new(share))
-	s.owners[uid], s.scanned = o, n
+	s.owners[uid] = o
 	if o.names, o.bytes = o.names+1, o.bytes+bytes; len(o.queue) < queueMax {
 		o.queue = append(o.queue, keptName{n.TrashedName, bytes})
 	}
 	return nil
 }
 
-func byNames(a, b *share) int { return cmp.Compare(a.names, b.names) }
-func byBytes(a, b *share) int { return cmp.Compare(a.bytes, b.bytes) }
+func (s *shares) isLarger(a, b *share) bool {
+	if s.by == byBytes && a.bytes != b.bytes {
+		return a.bytes > b.bytes
+	}
+	return a.names > b.names
+}
 
 // take removes the next name of the largest share. If the count has no more names of it, it is made
 // anew.
-func (s *shares) take(compare func(a, b *share) int) (_ command.TrashedName, ok bool) {
-	most := new(share)
-	for _, o := range s.owners {
-		if cmp.Or(compare(o, most), byNames(o, most)) > 0 {
-			most = o
+func (s *shares) take() (_ command.TrashedName, ok bool) {
+	most, owner := new(share), uint32(0)
+	for uid, o := range s.owners {
+		if s.isLarger(o, most) {
+			most, owner = o, uid
 		}
 	}
 	if len(most.queue) == 0 {
-		*s = shares{}
+		if most.names > 0 {
+			*s = shares{}
+		}
 		return command.TrashedName{}, false
 	}
 	n := most.queue[0]
 	most.names, most.bytes, most.queue = most.names-1, most.bytes-n.bytes, most.queue[1:]
+	if most.names == 0 {
+		delete(s.owners, owner)
+	}
 	return n.TrashedName, true
 }

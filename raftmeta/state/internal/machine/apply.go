@@ -130,6 +130,8 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		err = c.history.expireSnapshot(m)
 	case *command.RemoveSnapshot:
 		err = c.history.removeSnapshot(m)
+	case *command.SetSnapshotHold:
+		err = c.history.setHold(m)
 	case *command.ForgetHistory:
 		err = c.history.forgetHistory(m)
 	case *command.ScheduleSnapshots:

@@ -142,6 +142,8 @@ func (c *history) removeSnapshot(m *command.RemoveSnapshot) error {
 		case s.Removed:
 		case s.Name != m.Name:
 			c.n.Newest = s.ID
+		case s.Held:
+			return record.Refuse(fs.ErrBusy)
 		default:
 			found, s.Removed = true, true
 			if err := c.Put(record.SnapshotKey(s.ID), &s.Snapshot); err != nil {
@@ -153,6 +155,24 @@ func (c *history) removeSnapshot(m *command.RemoveSnapshot) error {
 		return record.Refuse(fs.ErrNotExist)
 	}
 	return nil
+}
+
+// setHold refuses a temporary snapshot, which must end with its stage.
+func (c *history) setHold(m *command.SetSnapshotHold) error {
+	if c.n.Level < record.LevelHolds {
+		return record.Refuse(fs.ErrNotSupported)
+	}
+	list, err := record.Snapshots(c.KV, 0)
+	if err != nil {
+		return err
+	}
+	for _, s := range list {
+		if s.Name == m.Name && !s.Removed && s.Origin != fs.OriginTemporary {
+			s.Held = m.Held
+			return c.Put(record.SnapshotKey(s.ID), &s.Snapshot)
+		}
+	}
+	return record.Refuse(fs.ErrNotExist)
 }
 
 // forgetHistory goes through the history of the oldest removed snapshot. What an older snapshot has,
@@ -249,5 +269,5 @@ func (c *history) expireSnapshot(m *command.ExpireSnapshot) error {
 		return err
 	}
 	r.Add(m.ExpiredSnapshot)
-	return c.Put([]byte(record.KeyExpiries), &r)
+	return cmp.Or(c.Put([]byte(record.KeyExpiries), &r), c.noteExpiry(&m.ExpiredSnapshot))
 }

@@ -157,11 +157,14 @@ func (c *trash) tendTrash(m *command.TendTrash) error {
 		c.state = &record.Trash{NextCookie: fs.FirstCookie}
 	}
 	c.state.Clock = max(c.state.Clock, m.Clock)
-	left := purgeExtents
+	left, before := purgeExtents, *c.state
 	for n := 0; n < len(m.Purge) && left > 0; n++ {
 		if err := c.purge(m.Purge[n], m.Early, &left); err != nil {
 			return err
 		}
+	}
+	if err := c.notePurge(m, before.Names-c.state.Names, before.Bytes-c.state.Bytes); err != nil {
+		return err
 	}
 	for _, tree := range c.purgedTrees {
 		if err := c.history.blobs.noteUnmapped(tree); err != nil {

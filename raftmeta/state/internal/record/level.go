@@ -131,6 +131,8 @@ const (
 	LevelEmptyings = 16
 	// LevelSteadySnapshots hides the changes of a command from its own reads of snapshots.
 	LevelSteadySnapshots = 16
+	// LevelHolds adds command.SetSnapshotHold.
+	LevelHolds = 16
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelTags
@@ -205,6 +207,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelRateLimits
 	case *command.NoteHistory:
 		needs = LevelHistory
+	case *command.SetSnapshotHold:
+		needs = LevelHolds
 	case *command.NoteBackup:
 		needs = LevelBackups
 	case *command.Suspend:

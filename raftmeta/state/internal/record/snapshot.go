@@ -54,6 +54,7 @@ type Snapshot struct {
 	Removed bool
 	Origin  fs.SnapshotOrigin // empty: it was not recorded
 	By      string
+	Held    bool // never together with Removed
 }
 
 func (r *Snapshot) wire(c *wire.Coder) {
@@ -62,6 +63,7 @@ func (r *Snapshot) wire(c *wire.Coder) {
 	c.Bool(&r.Removed)
 	wire.Required(c, 1, (*string)(&r.Origin), (*wire.Coder).String)
 	wire.Required(c, 2, &r.By, (*wire.Coder).String)
+	wire.Required(c, 3, &r.Held, (*wire.Coder).Bool)
 }
 
 // MadeBy returns the origin of the snapshot, whether it was recorded or not.
@@ -73,6 +75,9 @@ func (r *Snapshot) MadeBy() fs.SnapshotOrigin {
 }
 
 func (r *Snapshot) IsAutomatic() bool { return r.MadeBy().Automatic() }
+
+// GivesWay reports whether the cluster may remove the snapshot to free space.
+func (r *Snapshot) GivesWay() bool { return r.IsAutomatic() && !r.Held }
 
 type NumberedSnapshot struct {
 	ID fs.SnapshotID

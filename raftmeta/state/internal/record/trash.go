@@ -72,6 +72,9 @@ type Trash struct {
 	// SortedFrom is the cookie of the first trash entry that the sorted index covers, or 0 for none.
 	// Such an entry gets an OlderKey when another file of the same name is deleted.
 	SortedFrom fs.Cookie
+	// PurgeEvent is the number of the newest Event about early purges, or 0. That event reports
+	// PurgedNames and PurgedBytes.
+	PurgeEvent, PurgedNames, PurgedBytes uint64
 }
 
 func (r *Trash) wire(c *wire.Coder) {
@@ -81,6 +84,9 @@ func (r *Trash) wire(c *wire.Coder) {
 	c.Uint64(&r.Bytes)
 	wire.Int(c, &r.LostUpTo)
 	wire.Required(c, 1, &r.SortedFrom, wire.Uint)
+	wire.Required(c, 2, &r.PurgeEvent, wire.Uint)
+	wire.Required(c, 3, &r.PurgedNames, wire.Uint)
+	wire.Required(c, 4, &r.PurgedBytes, wire.Uint)
 }
 
 // IsSorted reports whether a sorted listing finds the deletion with a cookie, and all later ones.

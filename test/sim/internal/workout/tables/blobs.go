@@ -62,6 +62,7 @@ func (f *file) write(off int, data []byte) {
 type snapshot struct {
 	name  string
 	files []file
+	held  bool
 }
 
 var nodes = []fs.NodeID{"n1", "n2", "n3", "n4", "n5"}
@@ -224,11 +225,19 @@ func (b *blobs) compact() {
 
 func (b *blobs) changeSnapshots() {
 	if i := b.IntN(4); i < len(b.snapshots) {
-		b.demand(&command.RemoveSnapshot{Name: b.snapshots[i].name})
-		b.snapshots = slices.Delete(b.snapshots, i, i+1)
+		s := &b.snapshots[i]
+		if b.index%3 == 0 && b.apply(&command.SetSnapshotHold{Name: s.name, Held: !s.held}).Err == fs.CodeOK {
+			s.held = !s.held
+		}
+		if !s.held {
+			b.demand(&command.RemoveSnapshot{Name: s.name})
+			b.snapshots = slices.Delete(b.snapshots, i, i+1)
+		} else if code := b.apply(&command.RemoveSnapshot{Name: s.name}).Err; code != fs.CodeBusy {
+			b.Failf("snapshot: the removal of %s, which is held, has returned %v", s.name, code)
+		}
 		return
 	}
-	s := snapshot{fmt.Sprint("s", b.index), slices.Clone(b.files)}
+	s := snapshot{fmt.Sprint("s", b.index), slices.Clone(b.files), false}
 	b.demand(&command.CreateSnapshot{Name: s.name})
 	b.snapshots, b.made = append(b.snapshots, s), b.made+1
 }
@@ -329,6 +338,9 @@ func (b *blobs) checkBlob(id fs.BlobID, of file) {
 // checkAtRest lets all tasks end. Then each blob must have just what its files need.
 func (b *blobs) checkAtRest() {
 	for _, s := range b.snapshots {
+		if s.held {
+			b.demand(&command.SetSnapshotHold{Name: s.name})
+		}
 		b.demand(&command.RemoveSnapshot{Name: s.name})
 	}
 	for range b.made + 2*len(b.files) { // a command ends with its snapshot or tail

@@ -1,0 +1,16 @@
+package calls
+
+import (
+	"context"
+	"fmt"
+
+	"dfs/raftmeta/command"
+)
+
+// SetSnapshotHold puts a hold on a snapshot, or releases it; see command.SetSnapshotHold.
+func (a *Admin) SetSnapshotHold(ctx context.Context, name string, held bool) error {
+	if _, err := a.node.Change(ctx, &command.SetSnapshotHold{Name: name, Held: held}); err != nil {
+		return fmt.Errorf("snapshot %q: %w", name, err)
+	}
+	return nil
+}
