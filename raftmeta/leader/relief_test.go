@@ -35,6 +35,7 @@ func TestDeletedData_GivesWayOnlyWhereThatHelps(t *testing.T) {
 	fourth := func(f *filled) { f.nodes = append(f.nodes, fs.NodeInfo{ID: "d", State: fs.NodeDead}) }
 	allFull := func(f *filled) { f.report(0, 0) }
 	writer := func(f *filled) { _, _ = f.admit(1, mib) }
+	failed := func(f *filled) { f.nodes[0].Load.Degraded = true }
 	type steps = []func(*filled)
 	for name, c := range map[string]struct {
 		repair fs.Relocation
@@ -48,7 +49,9 @@ func TestDeletedData_GivesWayOnlyWhereThatHelps(t *testing.T) {
 		"the repair cannot finish":             {large, steps{writer}, false},
 		"a running repair cannot finish":       {fs.Relocation{Counted: true, LeftBytes: 300 * mib}, nil, false},
 		"the repair is not counted yet":        {fs.Relocation{}, nil, false},
-		"a disk has failed":                    {small, steps{writer, func(f *filled) { f.nodes[0].Load.Degraded = true }}, false},
+		"a disk has failed":                    {small, steps{writer, failed}, false},
+		"a node restarts beside a failed disk": {none, steps{writer, failed, func(f *filled) { f.nodes[1].State = fs.NodeDead }}, false},
+		"a disk hangs beside a failed one":     {none, steps{writer, failed, func(f *filled) { f.nodes[1].Load.ReadOnly = true }}, false},
 		"the node stays full":                  {none, steps{func(f *filled) { f.nodes[0].Load.DiskTotalBytes = 1 << 40 }}, false},
 		"a second node restarts":               {large, steps{writer, func(f *filled) { f.nodes[1].State = fs.NodeDead }}, false},
 		"a lost node has filled the others":    {large, steps{allFull, fourth, writer}, false},
@@ -113,11 +116,16 @@ func TestEarlyPurges_AddUpInFewEvents(t *testing.T) {
 	testFilled(t, func(t *testing.T, f *filled) {
 		f.report(space.Tight.Bytes(diskBytes), 0)
 		for ino := fs.Ino(2); ino <= 4; ino++ {
-			f.remove(ino)
+			if ino == 3 { // it is purged before it is reaped
+				f.commit(nil, &fs.Unlink{Parent: fs.RootIno, Name: "3"})
+				f.remove(10)
+			} else {
+				f.remove(ino)
+			}
 			f.keeps()
 			time.Sleep(4 * time.Hour)
 		}
-		f.wantEvents("2, with 8 MiB, within 241 min; the last because the disks are filling up", "1, with 4 MiB")
+		f.wantEvents("3, with 12 MiB, within 241 min; the last because the disks are filling up", "1, with 4 MiB")
 	})
 }
 

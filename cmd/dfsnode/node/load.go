@@ -8,6 +8,7 @@ import (
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/raftmeta"
+	"dfs/raftmeta/space"
 )
 
 // details returns the facts about a node that only gossip knows.
@@ -32,15 +33,16 @@ func (n *Node) load() fs.Load {
 		return l
 	}
 	l.DiskTotalBytes, l.DiskFreeBytes, l.ReadOnly = usage.TotalBytes, usage.FreeBytes, usage.ReadOnly
-	l.DiskFreeingBytes, l.Degraded = usage.FreeingBytes, n.isDegraded()
+	l.DiskFreeingBytes, l.Degraded = usage.FreeingBytes, n.isDegraded(usage.TotalBytes)
 	return l
 }
 
 // isDegraded returns fs.Load.Degraded. Copies that are lost for good take no space, so they do not count.
-func (n *Node) isDegraded() bool {
+// Neither do a few that would fit into the headroom.
+func (n *Node) isDegraded(totalBytes uint64) bool {
 	hasFailed := func(d fs.DiskStatus) bool { return d.State != fs.DiskWorks }
 	copies := n.keeper.counts()
-	return copies.Missing > copies.Damaged ||
+	return copies.Missing > copies.Damaged+space.Headroom(totalBytes)/fs.BlobMax ||
 		n.disks != nil && slices.ContainsFunc(n.disks.Disks(context.Background()), hasFailed)
 }
 

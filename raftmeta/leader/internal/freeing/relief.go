@@ -52,10 +52,16 @@ func (r Relief) Shortage(wanted func(totalBytes uint64) uint64) (s space.Shortag
 }
 
 // lackOfWriters returns the least that must go so that writes do not fail. That is 0 while a node is down
-// and a repair would take the space: the node's return helps, and a restart must delete nothing.
+// and a repair or a refill would take the space: the node's return helps, and a restart
+// must delete nothing.
 func (r Relief) lackOfWriters() uint64 {
-	isDown := func(n fs.NodeInfo) bool { return n.State != fs.NodeAlive }
-	repairs := !r.Repair.Counted || r.Repair.LeftBytes+r.Repair.NoSpaceBytes > 0
+	isDown := func(n fs.NodeInfo) bool {
+		return n.State != fs.NodeAlive || n.Load.ReadOnly && !n.Draining && !space.IsFull(&n.Load)
+	}
+	refills := func(n fs.NodeInfo) bool {
+		return n.State.Works() && n.Load.Degraded && lack(&n.Load, space.Tight.Bytes) > 0
+	}
+	repairs := !r.Repair.Counted || r.Repair.LeftBytes+r.Repair.NoSpaceBytes > 0 || slices.ContainsFunc(r.Nodes, refills)
 	if !r.Writing || !r.IsKnown() || repairs && slices.ContainsFunc(r.Nodes, isDown) {
 		return 0
 	}

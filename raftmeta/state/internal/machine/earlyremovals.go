@@ -54,3 +54,16 @@ func (c *trash) notePurge(m *command.TendTrash, names, bytes uint64) error {
 		t.PurgedNames, (t.PurgedBytes+1<<20-1)>>20, (m.Time-e.Time)/minute+1, m.Reason)
 	return c.Put(record.EventKey(t.PurgeEvent), &e)
 }
+
+// countOrphan adds to orphanBytes if a purged name was the last one of a file that is not reaped yet.
+func (c *trash) countOrphan(ino fs.Ino, name fs.Cookie) error {
+	var o record.Orphan
+	if ok, err := record.Get(c.KV, record.OrphanKey(ino), &o); !ok || o.Cookie != name {
+		return err
+	}
+	i, err := record.ReadInode(c.KV, ino)
+	if i != nil {
+		c.orphanBytes += i.Used
+	}
+	return err
+}

@@ -23,6 +23,7 @@ type trash struct {
 	deleter fs.Deleter // of the names that go now
 	dropped bool       // a name was not kept, because of fs.XattrTrash
 
+	orphanBytes uint64   // of files that were purged early, before they were reaped
 	purgedTrees []fs.Ino // Inode.Tree of the files whose extents were purged
 }
 
@@ -163,7 +164,7 @@ func (c *trash) tendTrash(m *command.TendTrash) error {
 			return err
 		}
 	}
-	if err := c.notePurge(m, before.Names-c.state.Names, before.Bytes-c.state.Bytes); err != nil {
+	if err := c.notePurge(m, before.Names-c.state.Names, before.Bytes-c.state.Bytes+c.orphanBytes); err != nil {
 		return err
 	}
 	for _, tree := range c.purgedTrees {
@@ -205,6 +206,8 @@ func (c *trash) purge(at command.TrashedName, early bool, left *int) error {
 		if err = c.purgeInode(k, left); k.Inode.Used > 0 {
 			return err
 		}
+	} else if early && err == nil {
+		err = c.countOrphan(d.Ino, at.Cookie)
 	}
 	if err != nil {
 		return err
