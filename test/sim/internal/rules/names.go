@@ -160,9 +160,13 @@ func (s *step) removeTree() {
 		}
 	}
 	err := s.vfs.RemoveTree(s.ctx, nil, top.parent.ino, top.name(), fs.Remover{Root: by.uid == 0, UID: by.uid, Groups: []uint32{by.gid}})
-	if !s.judge(err, "remove the tree %d for %v", top.ino, by) {
-		return
+	if s.judge(err, "remove the tree %d for %v", top.ino, by) {
+		s.noteRemovedTree(top)
 	}
+}
+
+// noteRemovedTree also waits until the leader has removed the entries.
+func (s *step) noteRemovedTree(top *node) {
 	for _, n := range top.all() {
 		s.noteDeleted(n, n.name()).isLast = isFile(n)
 	}

@@ -201,6 +201,7 @@ var kinds = []kind{
 	{"set-trash", 2, (*step).setTrash}, {"empty-trash", 1, (*step).emptyTrash}, {"look-in-trash", 4, (*step).lookInTrash},
 	{"wait", 1, (*step).wait}, {"locks", 3, (*step).locks}, {"slow-mount", 1, (*step).slowMount},
 	{"ask-past", 2, (*step).askPast}, {"sessions", 1, (*step).sessions}, {"guarded", 2, (*step).guarded},
+	{"upload", 3, (*step).upload}, {"replace-tree", 1, (*step).replaceTree},
 }
 
 // IsKind reports whether Take knows a kind of step.
