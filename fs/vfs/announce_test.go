@@ -3,6 +3,7 @@ package vfs
 import (
 	"bytes"
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -124,5 +125,39 @@ func TestMoveOver_LeavesTheOldContentInTheTrash(t *testing.T) {
 			t.Error("the trash has another content")
 		}
 		must.Succeed(t, w.meta.Check())
+	})
+}
+
+func TestMoveOver_KeepsTheContentOfAHugeFile(t *testing.T) {
+	for _, linked := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			const extents = fs.ExtentsMax + 1
+			m := newWorld(t, memleader.Config{Trash: true, TimeoutMillis: 600_000}).mount(t, Config{WriteThrough: true})
+			old := m.create("f")
+			fragment(t, m, old, extents, 2)
+			if linked {
+				must.Get(m.Link(ctxT(t), old.Ino(), fs.RootIno, "link"))
+			}
+			m.upload("f", []byte("new"))
+			m.open("f", 0).mustBe(t, []byte("new"))
+			if got := bytes.Count(m.readDeleted(fs.RootIno, "f"), []byte{1}); got != extents {
+				t.Errorf("linked %v: the trash has %d of %d extents", linked, got, extents)
+			}
+		})
+	}
+}
+
+func TestMoveOver_RefusesWithAdviceIfTheOldContentCannotBeKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, ctx := newWorld(t, memleader.Config{Trash: true}), ctxT(t)
+		w.wrap = func(line fs.Meta) fs.Meta { return beforeUploads{line, fs.ErrTooManyExtents} }
+		m := w.mount(t, Config{WriteThrough: true})
+		old := m.createWith("f", []byte("old"))
+		must.Get(m.Link(ctx, old.Ino(), fs.RootIno, "link"))
+		_, err := m.nameless([]byte("new")).MoveOver(ctx, m.entryOf("f"), "temp", Metadata{})
+		if mustBeErr(t, err, fs.ErrTooManyExtents); !strings.Contains(err.Error(), "delete it") {
+			t.Errorf("no advice in %q", err)
+		}
+		old.mustBe(t, []byte("old"))
 	})
 }

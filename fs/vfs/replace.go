@@ -232,7 +232,7 @@ func (h *Handle) MoveOver(ctx context.Context, dst Entry, temp string, m Metadat
 		a, err = h.f.renameOver(ctx, from, dst, m)
 	}
 	if slices.Contains(keepsInode, fs.CodeOf(err)) {
-		return h.replaceContent(ctx, dst.guard(), keep, m, true, forExtents)
+		return explainTooLarge(h.replaceContent(ctx, dst.guard(), keep, m, true, forExtents))
 	}
 	return a, h.orLost(ctx, err)
 }
@@ -250,7 +250,15 @@ func (f *FS) MoveOverFrom(ctx context.Context, dst, from Entry, aside string, m 
 	}
 	a, err = f.renameOver(ctx, from, dst, m)
 	if slices.Contains(keepsInode, fs.CodeOf(err)) {
-		return f.replaceFrom(ctx, &dst.Attr, keep, from, aside, m, forExtents)
+		return explainTooLarge(f.replaceFrom(ctx, &dst.Attr, keep, from, aside, m, forExtents))
+	}
+	return a, err
+}
+
+// explainTooLarge adds advice to the error of the last way to replace a file.
+func explainTooLarge(a fs.Attr, err error) (fs.Attr, error) {
+	if errors.Is(err, fs.ErrTooManyExtents) {
+		err = fmt.Errorf("the file is too large to be replaced in place; delete it, and upload again: %w", err)
 	}
 	return a, err
 }
