@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"dfs/fs"
@@ -13,6 +14,7 @@ import (
 // cannot if a snapshot that never gives way has all of that. The function is valid as long as v.
 func PurgeTest(v View) (func(command.TrashedName) (bool, error), error) {
 	lasting, err := v.lastingSnapshots()
+	opened := make([]Reader, len(lasting))
 	return func(at command.TrashedName) (bool, error) {
 		if len(lasting) == 0 {
 			return true, nil
@@ -29,7 +31,17 @@ func PurgeTest(v View) (func(command.TrashedName) (bool, error), error) {
 		if err != nil || older == 0 {
 			return true, err
 		}
-		return v.hasExtentAfter(d.Ino, lasting[older-1])
+		s, then := lasting[older-1], &opened[older-1]
+		if newer, err := v.hasExtentAfter(d.Ino, s); !newer || err != nil {
+			return false, err
+		}
+		if *then == nil {
+			if *then, err = record.OpenSnapshot(v.r, s); err != nil {
+				return false, err
+			}
+		}
+		shared, err := v.isCopyOf(d.Ino, View{clusterView{*then}, s.Slot()}, fs.Name{Dir: at.Dir, Name: d.Name})
+		return !shared, err
 	}, err
 }
 
@@ -55,6 +67,28 @@ func (v View) hasExtentAfter(ino fs.Ino, s fs.SnapshotID) (found bool, _ error) 
 		return !found, nil
 	})
 	return found, err
+}
+
+// isCopyOf reports whether a file shares all of its data in blobs with the file that has a name in a
+// snapshot. Such copies come from fs.KeepContent, and their extents are newer than their data. It reads at
+// most unusedSample extents.
+func (v View) isCopyOf(ino fs.Ino, then View, name fs.Name) (bool, error) {
+	original, err := then.Child(name.Dir, name.Name)
+	if original == 0 {
+		return false, err
+	}
+	var extents []fs.Extent
+	err = record.ScanExtents(v.r, ino, 0, math.MaxUint64, func(e fs.Extent) (bool, error) {
+		extents = append(extents, e)
+		return len(extents) < unusedSample, nil
+	})
+	shared := len(extents) < unusedSample
+	for n := 0; n < len(extents) && shared && err == nil; n++ {
+		if e := &extents[n]; !e.Inline() {
+			shared, err = then.Maps(original, e.Off, e.Blob, uint32(e.BlobOff), uint32(e.Len))
+		}
+	}
+	return shared, err
 }
 
 // Freeable estimates the bytes that are freed if the whole trash and all automatic snapshots give way.
