@@ -47,7 +47,8 @@ func openJournal(logger *slog.Logger) (sink, error) {
 	cgroups, _ := os.ReadFile("/proc/self/cgroup") // without it, the limit counts as set
 	j := &journalSink{send: sendToJournal, limit: limitOf("/run/systemd/units", string(cgroups))}
 	if j.limit.lines > 0 {
-		logger.Warn("journald may drop lines of the audit log, and the node cannot notice a limit in journald.conf; " + liftAdvice)
+		logger.Warn("journald may drop lines of the audit log, and the node cannot notice a limit in journald.conf; " +
+			liftAdvice)
 	}
 	return j.write, nil
 }
