@@ -261,3 +261,24 @@ func TestCollect_WaitsATenthOfTheGraceIfSpaceIsTight(t *testing.T) {
 		}
 	})
 }
+
+func TestCollect_KeepsGarbageForABackupBesideAFailedDisk(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	list := written(w, w.newWriter(), 1, w.ids...)
+	w.decide(&command.OpenSession{Mount: fs.Mount{Path: fs.BackupPath, ReadOnly: true}})
+	discard(w, list)
+	w.catchUp()
+	for _, n := range w.nodes {
+		n.load = fs.Load{DiskTotalBytes: 1 << 40, DiskFreeBytes: 1 << 39}
+	}
+	refilled := fs.Load{DiskTotalBytes: 1 << 39, Degraded: true}
+	w.nodes["b"].load = refilled
+	if w.nodes["a"].keeper.collector.Round(t.Context()); w.garbage() != 1 {
+		t.Error("the blob was deleted, although writes have room")
+	}
+	w.nodes["a"].load, w.nodes["c"].load = refilled, refilled
+	if w.nodes["a"].keeper.collector.Round(t.Context()); w.garbage() != 0 {
+		t.Error("the garbage stays, although writes fail")
+	}
+}

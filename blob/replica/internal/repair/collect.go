@@ -135,7 +135,7 @@ func (c *Collector) heldAfter(v state.View, config *state.Config) (index uint64,
 	index = math.MaxUint64
 	nodes := diskspace.Cluster{Nodes: c.Pool.Members(), Replicas: config.Replicas, MinReplicas: config.MinReplicas}
 	isMetaFull := func(n fs.NodeInfo) bool { return n.State == fs.NodeAlive && n.Load.MetaFull }
-	if nodes.Shortage(diskspace.LeftBySnapshots, true).Bytes > 0 || slices.ContainsFunc(nodes.Nodes, isMetaFull) {
+	if needsSpace(nodes) || slices.ContainsFunc(nodes.Nodes, isMetaFull) {
 		return index, nil
 	}
 	sessions, err := v.Sessions()
@@ -146,6 +146,15 @@ func (c *Collector) heldAfter(v state.View, config *state.Config) (index uint64,
 		}
 	}
 	return index, err
+}
+
+// needsSpace reports whether automatic snapshots may have to give way. A degraded node counts only if
+// writes are about to fail, because its own copies would take the space.
+func needsSpace(c diskspace.Cluster) bool {
+	low, tight := c.Shortage(diskspace.LeftBySnapshots, true).Nodes, c.Free(diskspace.Tight) < 0
+	return slices.ContainsFunc(c.Nodes, func(n fs.NodeInfo) bool {
+		return slices.Contains(low, n.ID) && (tight || !n.Load.Degraded)
+	})
 }
 
 func (c *Collector) isSpaceTight(minReplicas int) bool {
