@@ -29,7 +29,6 @@ func callingMount() []string {
 func withheldOptions(mountArgs []string, source, dir string) []string {
 	f := pflag.NewFlagSet("mount", pflag.ContinueOnError)
 	f.SetOutput(io.Discard)
-	f.ParseErrorsAllowlist.UnknownFlags = true
 	typed, table := f.StringArrayP("options", "o", nil, ""), f.StringP("fstab", "T", "", "")
 	for name, short := range map[string]string{"types": "t", "test-opts": "O", "namespace": "N", "source": "", "target": ""} {
 		f.StringP(name, short, "", "")
@@ -39,6 +38,8 @@ func withheldOptions(mountArgs []string, source, dir string) []string {
 		f.StringP(name, short, "", "")
 		f.Lookup(name).NoOptDefVal = "true" // an unknown flag would take the next argument
 	}
+	understood := f.Parse(mountArgs) == nil // an unknown flag may hide an operand, or turn fstab off
+	*typed, f.ParseErrorsAllowlist.UnknownFlags = nil, true
 	if len(mountArgs) == 0 || f.Parse(mountArgs) != nil {
 		return nil
 	}
@@ -48,15 +49,16 @@ func withheldOptions(mountArgs []string, source, dir string) []string {
 			operands++
 		}
 	}
-	if operands < 2 { // with both, mount(8) reads no fstab
-		lists = append(lists, fstabOptions(cmp.Or(*table, os.Getenv("LIBMOUNT_FSTAB"), "/etc/fstab"), source, dir))
+	if understood && operands < 2 { // with both, mount(8) reads no fstab
+		lists = append(lists, fstabOptions(cmp.Or(*table, os.Getenv("LIBMOUNT_FSTAB"), "/etc/fstab"), source, dir)...)
 	}
 	all := strings.Split(strings.Join(lists, ","), ",")
 	return slices.DeleteFunc(all, func(o string) bool { return o != "suid" && o != "dev" })
 }
 
-// fstabOptions returns the options of the first line for a mount. table is a file, or a directory of such.
-func fstabOptions(table, source, dir string) string {
+// fstabOptions returns the options that all lines for a mount have, because mount(8) may have chosen any.
+// table is a file, or a directory of such.
+func fstabOptions(table, source, dir string) (common []string) {
 	files, _ := filepath.Glob(filepath.Join(table, "*.fstab")) // none after an error
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
 	for _, file := range append(files, table) {
@@ -64,11 +66,15 @@ func fstabOptions(table, source, dir string) string {
 		for line := range strings.Lines(string(text)) {
 			fields := strings.Fields(line)
 			if len(fields) >= 4 && unescape(fields[0]) == source && leadsTo(unescape(fields[1]), dir) {
-				return fields[3]
+				options := strings.Split(fields[3], ",")
+				if common != nil {
+					options = slices.DeleteFunc(options, func(o string) bool { return !slices.Contains(common, o) })
+				}
+				common = options
 			}
 		}
 	}
-	return ""
+	return common
 }
 
 func leadsTo(path, dir string) bool {
