@@ -2,12 +2,16 @@ package fusefs
 
 import (
 	"os"
+	"os/exec"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/dentries"
+	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/vfs"
 	"dfs/test/must"
 )
@@ -26,8 +30,10 @@ func TestDroppedNames_ExpireOnceBeforeTheirDirectoryIsSearched(t *testing.T) {
 	r, expired := newRig(t, nil), nameKernel{}
 	r.Can.Walks, r.cache.Names = false, dentries.New(r.Conn, expired)
 	dir := must.Get(r.FS.Mkdir(t.Context(), vfs.Caller{}, fs.RootIno, "d", 0o755)).Ino
+	var unique uint64
 	in := func(ino fs.Ino) *fuse.InHeader {
-		return &fuse.InHeader{NodeId: uint64(ino), Caller: fuse.Caller{Pid: uint32(os.Getpid())}}
+		unique++
+		return &fuse.InHeader{Unique: unique, NodeId: uint64(ino), Caller: fuse.Caller{Pid: uint32(os.Getpid())}}
 	}
 	isCached := func(ino fs.Ino, name string) bool {
 		var out fuse.EntryOut
@@ -44,5 +50,57 @@ func TestDroppedNames_ExpireOnceBeforeTheirDirectoryIsSearched(t *testing.T) {
 	}
 	if len(expired) != 1 || expired["dropped"] != 1 || !isCached(dir, "later") {
 		t.Errorf("expired: %v; or names are not cached again", expired)
+	}
+}
+
+// idleCaller returns a request about the root from a process that sleeps in read(2).
+func idleCaller(t *testing.T) *fuse.InHeader {
+	cat := exec.Command("cat")
+	in, out := must.Get(cat.StdinPipe()), must.Get(cat.StdoutPipe())
+	must.Succeed(t, cat.Start())
+	t.Cleanup(func() { _, _ = in.Close(), cat.Wait() })
+	must.Get(in.Write([]byte{0}))
+	must.Get(out.Read([]byte{0}))
+	return &fuse.InHeader{Unique: 2, NodeId: uint64(fs.RootIno), Caller: fuse.Caller{Pid: uint32(cat.Process.Pid)}}
+}
+
+func TestOutdatedReply_HoldsBackPathsUntilItIsProcessed(t *testing.T) {
+	t.Parallel()
+	r, expired := newRig(t, nil), nameKernel{}
+	r.Can.Walks, r.cache.Names = false, dentries.New(r.Conn, expired)
+	var written atomic.Bool
+	r.IsServing = func(uint64) bool { return !written.Load() }
+	r.ok("lookup", r.Lookup(nil, idleCaller(t), "d", &fuse.EntryOut{}))
+	must.Get(r.FS.Mkdir(t.Context(), vfs.Caller{}, fs.RootIno, "d", 0o755))
+	r.cache.DropNamesIn(fs.RootIno)
+	time.AfterFunc(1500*time.Millisecond, func() { written.Store(true) }) // long after the name's time-out
+	r.ok("getattr", r.GetAttr(nil, &fuse.GetAttrIn{InHeader: *idleCaller(t)}, &fuse.AttrOut{}))
+	if !written.Load() || expired["d"] != 1 {
+		t.Errorf("waited for the reply: %v; expired: %v", written.Load(), expired)
+	}
+}
+
+func TestLookupDuringRename_IsNotCached(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, nil)
+	r.Do(OpLookup, nil, idleCaller(t), func(lookup *protocol.Request) error {
+		since := r.cache.Names.Stamp()
+		r.cache.Names.Moved(fs.Name{Dir: fs.RootIno, Name: "a"}, fs.Name{Dir: fs.RootIno, Name: "b"}, 7)
+		if valid := r.cache.Names.Admit(lookup, since, "a", &fs.Attr{Ino: 7}, time.Second); valid > 0 {
+			t.Errorf("the kernel may keep b for %v, and b has no record", valid)
+		}
+		return nil
+	})
+}
+
+func TestDroppedNames_ExpireBeforeAReaderGetsTheAttributes(t *testing.T) {
+	t.Parallel()
+	r, expired, in := newRig(t, nil), nameKernel{}, idleCaller(t)
+	r.cache.Names = dentries.New(r.Conn, expired)
+	dir := must.Get(r.FS.Mkdir(t.Context(), vfs.Caller{}, fs.RootIno, "d", 0o755)).Ino
+	r.ok("lookup", r.Lookup(nil, &fuse.InHeader{NodeId: uint64(dir), Caller: in.Caller}, "f", &fuse.EntryOut{}))
+	r.cache.DropNamesIn(dir)
+	if r.ok("lookup", r.Lookup(nil, in, "d", &fuse.EntryOut{})); expired["f"] != 1 {
+		t.Errorf("expired: %v", expired)
 	}
 }

@@ -31,6 +31,9 @@ func (f *handler) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string,
 				return nil // node id 0 means "no such name"
 			}
 		}
+		if err == nil && a.IsDir() {
+			err = f.cache.Names.FoundDirectory(r, name, a.Ino)
+		}
 		if err != nil {
 			return err
 		}

@@ -108,6 +108,7 @@ func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFil
 	if err != nil {
 		return errors.Join(fmt.Errorf("start serving %s: %w", s.point.Dir, err), s.closeDevice())
 	}
+	conn.IsServing = s.fuse.IsServing
 	conn.MayWait, conn.PathOf, conn.Delays.Crowd = s.fuse.MayWait, s.handler.pathOf, s.cfg.MaxBackground/2
 	s.cfg.FS.SetQueue(hurriedQueue{s.fuse, &conn.Delays})
 	if s.cfg.Helper != nil {

@@ -107,6 +107,9 @@ const interruptPeriod = 10 * time.Millisecond
 // for it. Any goroutine may call it, also repeatedly, and after the request was served.
 func (s *Server) MayWait(unique uint64) { s.token.release(unique) }
 
+// IsServing is true from before a request's handler begins until after its reply is written.
+func (s *Server) IsServing(unique uint64) bool { return s.token.isInFlight(unique) }
+
 // standBy waits for the token, starts the next standby, and works until it has lost the token. Then it
 // may become a standby again.
 func (s *Server) standBy() {

@@ -180,3 +180,10 @@ func (t *token) slowRequests() []uint64 {
 	defer t.mu.Unlock()
 	return slices.Collect(maps.Keys(t.slow))
 }
+
+func (t *token) isInFlight(unique uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, isSlow := t.slow[unique]
+	return isSlow || t.state == unique
+}

@@ -97,12 +97,20 @@ func AddPlace(t Records[Place], node uint64) *Place {
 type Dentry struct {
 	Dir  fs.Ino
 	Name Name
+	Reply
+}
+
+// Reply is a reply that its thread may not have processed yet. Thread is 0 if there is none.
+type Reply struct {
+	Unique uint64
+	Thread uint32
 }
 
 // AddDentry adds a Dentry.
-func AddDentry(t Records[Dentry], dir fs.Ino, name string) *Dentry {
+func AddDentry(t Records[Dentry], dir fs.Ino, name string, pending Reply) *Dentry {
 	d := t.Reserve()
 	d.Name.Set(dir, name, false)
+	d.Reply = pending
 	t.Publish(d, uint64(dir))
 	return d
 }

@@ -1,6 +1,7 @@
 package dentries
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,44 +13,63 @@ import (
 	"dfs/fs/retry"
 )
 
-const (
-	// replyPoll is how often Expire checks whether the kernel has processed a reply.
-	replyPoll = time.Millisecond
-	// lockWaitMin is how long Expire waits for the directory's lock although the names have timed out.
-	lockWaitMin = 100 * time.Millisecond
-)
+// lockWaitMin is how long Expire waits for the directory's lock although the names have timed out.
+const lockWaitMin = 100 * time.Millisecond
 
 // Expire is called before each reply that may let the kernel cache the attributes of a directory. It
 // returns when the thread can use no dropped name. If done is false, such names remain, and the kernel
 // may not cache the attributes.
 func (t *Table) Expire(r *protocol.Request) (done bool, err error) {
-	ino := r.Ino()
+	t.mu.Lock()
+	dropped := t.isDropped(r.Ino())
+	t.mu.Unlock()
+	if !dropped {
+		return true, nil
+	}
+	r.MayWait()
+	if t.conn.Can.Walks && !procfs.MayWalkPath("/proc", r.Pid) && !t.mayExpireEarly(r) {
+		return false, nil
+	}
+	return t.expire(r, r.Ino())
+}
+
+// mayExpireEarly reports whether a thread that uses none of the dropped names can wait for them anyway.
+// The holder of the directory's lock may wait for a helper.
+func (t *Table) mayExpireEarly(r *protocol.Request) bool {
+	if _, gone := t.conn.FS.SinceContact(); gone || r.Pid == 0 || t.conn.IsHelper(r.Pid) {
+		return false
+	}
+	r.MayWait()
+	return procfs.OnlyReads("/proc", r.Pid)
+}
+
+func (t *Table) expire(r *protocol.Request, ino fs.Ino) (done bool, err error) {
 	t.mu.Lock()
 	if !t.isDropped(ino) {
 		t.mu.Unlock()
 		return true, nil
 	}
 	d := t.dirs[ino]
-	until, replies := d.until, slices.Clone(d.replies)
+	replies := slices.Clone(d.replies)
+	t.mu.Unlock()
+	if err := t.awaitOutdated(r, replies); err != nil {
+		return false, err
+	}
+	t.mu.Lock()
+	until := d.until
 	t.mu.Unlock()
 
-	r.MayWait()
-	if t.conn.Can.Walks && !procfs.MayWalkPath("/proc", r.Pid) {
-		return false, nil
-	}
 	for t.wouldBlockStatus(ino) {
-		if time.Until(until) < protocol.ReplyDelay {
+		if time.Now().After(until) {
 			return false, nil
 		}
 		if err := retry.Sleep(r, lockWaitMin); err != nil {
 			return false, err
 		}
 	}
-	if err := awaitOutdated(r, replies); err != nil {
-		return false, err
-	}
+	waiting, stop := context.WithCancel(context.Background())
 	expired := make(chan error, 1)
-	go func() { expired <- t.expireNames(ino, d) }() // it returns when the connection ends, at the latest
+	go func() { expired <- t.expireNames(waiting, ino, d) }() // it returns when the connection ends, at the latest
 	select {
 	case err = <-expired:
 	case <-r.Done():
@@ -64,6 +84,7 @@ func (t *Table) Expire(r *protocol.Request) (done bool, err error) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	stop()
 	return !t.isDropped(ino), err
 }
 
@@ -74,38 +95,20 @@ func (t *Table) wouldBlockStatus(ino fs.Ino) bool {
 	return gone && ino == t.conn.FS.Root() && t.conn.RootReaders.Load() > 0
 }
 
-// awaitOutdated waits until the kernel has processed the replies that are no longer true.
-func awaitOutdated(r *protocol.Request, replies []reply) error {
-	for _, late := range slices.DeleteFunc(replies, reply.isOver) {
-		if a, err := r.FS().Lookup(r, r.Ino(), late.name); err == nil && a.Ino == late.ino {
-			continue
-		}
-		for !late.isOver() {
-			if err := retry.Sleep(r, replyPoll); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// isOver is Processed that also asks /proc.
-func (p reply) isOver() bool { return p.Processed() || procfs.HasLeftFUSE("/proc", p.Thread) }
-
-// expireNames keeps the records of names that a reply may make valid again.
-func (t *Table) expireNames(ino fs.Ino, d *directory) error {
+// expireNames keeps the records of names that a reply may make valid again. It removes none after ctx has
+// ended, because without a request in flight, the ledger may belong to the next process.
+func (t *Table) expireNames(ctx context.Context, ino fs.Ino, d *directory) error {
 	d.expiring.Lock()
 	defer d.expiring.Unlock()
 	t.mu.Lock()
-	names, replies := maps.Clone(d.names), slices.Clone(d.replies)
+	names := maps.Clone(d.names)
 	t.mu.Unlock()
-	replies = slices.DeleteFunc(replies, reply.isOver)
 	for name, e := range names {
 		if err := t.kernel.ExpireName(ino, name); err != nil {
 			return fmt.Errorf("invalidate the name %q in the kernel: %w", name, err)
 		}
 		t.mu.Lock()
-		if d.names[name] == e && !slices.ContainsFunc(replies, func(p reply) bool { return p.name == name }) {
+		if ctx.Err() == nil && d.names[name] == e && !d.isPending(name) {
 			t.remove(ino, d, name)
 		}
 		t.mu.Unlock()

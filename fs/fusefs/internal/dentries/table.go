@@ -8,13 +8,13 @@ package dentries
 
 import (
 	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/internal/ledger"
 )
@@ -58,37 +58,33 @@ type Table struct {
 	uncached map[fs.Ino]time.Time  // until when; see uncachedFor
 	count    int                   // of names
 	swept    time.Time
+
+	pending    map[uint32][]*reply // by thread: its last reply, once for each name that it may renew
+	spent      []*ledger.Dentry    // of processed replies; the next Admit removes them
+	confirming bool                // confirmAll will run
 }
 
 type directory struct {
 	names   map[string]*dentry
-	until   time.Time // when all names have timed out
+	until   time.Time // when all processed replies have timed out
 	dropped time.Time // zero: a lease covers the names. Otherwise the kernel may not cache the attributes
-	replies []reply   // that the kernel may not have processed
+	replies []*reply  // the pending ones; their names keep their records
 
 	expiring sync.Mutex
 }
 
-// dentry never changes: a later reply replaces it.
+// dentry never changes: a later reply replaces it, and so does its confirmation.
 type dentry struct {
 	record *ledger.Dentry
 	until  time.Time
 }
 
-// reply is the reply to a LOOKUP that has found an inode. If the kernel only checks a cached name, it
-// holds no lock. So it may set the new time-out after the name has expired.
-type reply struct {
-	protocol.Receipt
-	name string
-	ino  fs.Ino
-}
-
 func New(conn *protocol.Conn, kernel Kernel) *Table {
-	return &Table{conn: conn, kernel: kernel, records: conn.FS.Ledger().Dentries,
+	return &Table{conn: conn, kernel: kernel, records: conn.FS.Ledger().Dentries, pending: map[uint32][]*reply{},
 		dirs: map[fs.Ino]*directory{}, trusted: map[fs.Ino]*directory{}, uncached: map[fs.Ino]time.Time{}}
 }
 
-// Stamp counts the drops. A handler takes it before it asks vfs for how long a name is valid.
+// Stamp counts the drops and renames. A handler takes it before it asks vfs for how long a name is valid.
 type Stamp uint64
 
 func (t *Table) Stamp() Stamp { return Stamp(t.drops.Load()) }
@@ -101,6 +97,9 @@ func (t *Table) Admit(r *protocol.Request, since Stamp, name string, a *fs.Attr,
 		return 0
 	}
 	if valid = min(valid, validMax); !t.conn.Can.Walks {
+		if !procfs.ShowsProgress(r.Pid) {
+			return 0
+		}
 		valid = min(valid, validMaxWithoutStacks)
 	}
 	if a.IsDir() {
@@ -109,33 +108,48 @@ func (t *Table) Admit(r *protocol.Request, since Stamp, name string, a *fs.Attr,
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.processed(r.Pid, now)
 	t.sweep(now)
 	if since != t.Stamp() || t.isDropped(ino) || now.Before(t.uncached[ino]) || t.count >= most {
 		return 0
 	}
-	name = strings.Clone(name)
-	d := t.add(ino, name, now.Add(valid+protocol.ReplyDelay))
-	if a.Ino != 0 && r.Op() == protocol.OpLookup {
-		d.replies = append(slices.DeleteFunc(d.replies, reply.Processed), reply{r.Receipt(), name, a.Ino})
-	}
+	t.addPending(&reply{Reply: ledger.Reply{Unique: r.In.Unique, Thread: r.Pid},
+		Name: fs.Name{Dir: ino, Name: strings.Clone(name)}, ino: a.Ino, valid: valid})
 	return valid
+}
+
+// FoundDirectory is called before the reply to a LOOKUP that has found a directory. If the kernel has
+// that under another name, it moves the name. It also stores the attributes, and for an instant takes them
+// for valid; see DESIGN.md.
+func (t *Table) FoundDirectory(r *protocol.Request, name string, ino fs.Ino) error {
+	t.mu.Lock()
+	t.processed(r.Pid, time.Now())
+	moved := name != "." && name != ".." && t.follow(ino, fs.Name{Dir: r.Ino(), Name: strings.Clone(name)})
+	dropped := t.isDropped(ino)
+	t.mu.Unlock()
+	if moved {
+		t.DropNamesIn(r.Ino())
+	}
+	if !dropped || !t.mayExpireEarly(r) {
+		return nil
+	}
+	_, err := t.expire(r, ino)
+	return err
 }
 
 // Moved is called before the reply to a RENAME. The kernel moves a cached name with its time-out.
 func (t *Table) Moved(from, to fs.Name, ino fs.Ino) {
 	t.mu.Lock()
+	t.drops.Add(1) // a LOOKUP of the old name that is still in flight would renew the new one
 	old := t.dirs[from.Dir]
 	if old == nil || old.names[from.Name] == nil {
 		t.mu.Unlock()
 		return
 	}
 	name := strings.Clone(to.Name)
-	d := t.add(to.Dir, name, old.names[from.Name].until)
-	for _, late := range old.replies {
-		if late.name == from.Name && !late.Processed() {
-			d.replies = append(d.replies, reply{late.Receipt, name, late.ino})
-		}
-	}
+	t.add(to.Dir, name, old.names[from.Name].until)
+	t.follow(ino, fs.Name{Dir: to.Dir, Name: name})
+	t.follow(unknownIno, fs.Name{Dir: to.Dir, Name: name})
 	mayBeStale := t.isDropped(from.Dir)
 	t.mu.Unlock()
 	if mayBeStale || t.conn.FS.NameValid(to.Dir, name, ino) == 0 {
@@ -185,13 +199,22 @@ func (t *Table) drop(take func() map[fs.Ino]*directory) {
 
 // Inherit is called before the first request. It drops the names that earlier processes have recorded.
 func (t *Table) Inherit() {
-	until := time.Now().Add(validMax)
+	valid := validMax
 	if !t.conn.Can.Walks {
-		until = time.Now().Add(validMaxWithoutStacks)
+		valid = validMaxWithoutStacks
 	}
 	t.mu.Lock()
-	for _, record := range t.records.Inherited() {
-		t.add(record.Dir, record.Name.String(), until.Add(protocol.ReplyDelay))
+	records := t.records.Inherited()
+	last := map[uint32]uint64{} // by thread
+	for _, record := range records {
+		last[record.Thread] = max(last[record.Thread], record.Unique)
+	}
+	for _, record := range records {
+		name := fs.Name{Dir: record.Dir, Name: record.Name.String()}
+		t.add(name.Dir, name.Name, time.Now().Add(valid+tickSlack))
+		if record.Thread != 0 && record.Unique == last[record.Thread] {
+			t.addPending(&reply{Reply: record.Reply, Name: name, ino: unknownIno, valid: valid})
+		}
 		t.records.Remove(record)
 	}
 	t.mu.Unlock()
@@ -212,7 +235,7 @@ func (t *Table) add(ino fs.Ino, name string, until time.Time) *directory {
 		t.dirs[ino], t.trusted[ino] = d, d
 	}
 	if old := d.names[name]; old == nil {
-		d.names[name] = &dentry{ledger.AddDentry(t.records, ino, name), until}
+		d.names[name] = &dentry{ledger.AddDentry(t.records, ino, name, ledger.Reply{}), until}
 		t.count++
 	} else {
 		d.names[name] = &dentry{old.record, later(old.until, until)}
@@ -239,22 +262,23 @@ func (t *Table) remove(ino fs.Ino, d *directory, name string) {
 
 func (t *Table) removeTimedOut(ino fs.Ino, d *directory, now time.Time) {
 	for name, e := range d.names {
-		if !now.Before(e.until) {
+		if !now.Before(e.until) && !d.isPending(name) {
 			t.remove(ino, d, name)
 		}
 	}
 }
 
 func (t *Table) sweep(now time.Time) {
+	for _, record := range t.spent {
+		t.records.Remove(record)
+	}
+	t.spent = t.spent[:0]
 	if now.Sub(t.swept) < sweepEvery {
 		return
 	}
 	t.swept = now
 	maps.DeleteFunc(t.uncached, func(_ fs.Ino, until time.Time) bool { return now.After(until) })
 	for ino, d := range t.dirs {
-		// If this process was stopped before it sent a reply, the kernel counts from about the drop.
-		if now.Sub(d.dropped) > validMax {
-			t.removeTimedOut(ino, d, now)
-		}
+		t.removeTimedOut(ino, d, now)
 	}
 }

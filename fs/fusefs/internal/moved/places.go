@@ -6,13 +6,12 @@ import (
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/internal/ledger"
 )
 
 // replyDelay is how long the kernel may take to process a reply. A reply that names an old parent
 // may still move the directory back after a later one has moved it to the new parent.
-const replyDelay = protocol.ReplyDelay
+const replyDelay = time.Second
 
 // places records the parent that each directory has in the kernel's cache, according to the replies
 // that the kernel has got. There ".." leads to this parent, because the kernel follows ".." without

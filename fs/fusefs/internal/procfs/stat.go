@@ -16,6 +16,7 @@ const (
 	parentField = 4
 	groupField  = 5
 	flagsField  = 9
+	utimeField  = 14
 	startField  = 22
 )
 

@@ -119,16 +119,6 @@ func MayWalkPath(proc string, thread uint32) bool {
 	return mayWalk() || len(readWaiting(proc, thread, "syscall")) == 0 || mayWalk()
 }
 
-// HasLeftFUSE returns true if a thread has ended, or certainly sleeps outside of any filesystem.
-func HasLeftFUSE(proc string, thread uint32) bool {
-	if _, err := unix.Getpgid(int(thread)); err == unix.ESRCH {
-		return true
-	}
-	function, _ := os.ReadFile(fmt.Sprintf("%s/%d/wchan", proc, thread)) // empty after an error
-	return slices.ContainsFunc([]string{"futex", "poll", "select", "nanosleep", "pipe", "do_wait"},
-		func(idle string) bool { return bytes.Contains(function, []byte(idle)) })
-}
-
 // StacksTellRenames reports whether this process may read kernel stacks, and the kernel has the
 // function that HoldsRenameLocks looks for.
 func StacksTellRenames(proc string) bool {

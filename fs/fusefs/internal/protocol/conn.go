@@ -33,6 +33,8 @@ type Conn struct {
 	IsHelper func(pid uint32) bool // reports whether a thread is a helper process of the mount
 	PathOf   func(fs.Ino) string   // returns the path by which programs have reached an inode
 
+	IsServing func(unique uint64) bool // see dispatch.Server.IsServing
+
 	DeviceNumber string // of the filesystem: MAJOR:MINOR
 	Can          Features
 	ACL          bool          // the kernel checks permissions and ACLs
@@ -60,6 +62,7 @@ func NewConn(engine *vfs.FS, fd int, logger *slog.Logger) *Conn {
 		Device:     &Device{fd: fd},
 		Logger:     logger,
 		MayWait:    func(uint64) {},
+		IsServing:  func(uint64) bool { return false },
 		IsHelper:   func(uint32) bool { return false },
 		Can:        Features{Epoch: true, MapDirect: true, Syncfs: true, Stacks: true, Walks: true, ReadAhead: true},
 		Generation: generationOf(engine.Cluster()),
