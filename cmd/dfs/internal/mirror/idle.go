@@ -66,7 +66,7 @@ func (r *round) endIdle(ctx context.Context, from Source, at fs.Time) error {
 	if err := r.save(ctx); err != nil {
 		return err
 	}
-	if time.Duration(at-m.Moment)/m.Every >= time.Duration(keep) {
+	if !r.inherited && time.Duration(at-m.Moment)/m.Every >= time.Duration(keep) {
 		keep = 1
 	}
 	return r.prune(ctx, from, keep)

@@ -30,14 +30,15 @@ func refuse(format string, args ...any) error {
 type Process struct {
 	Path     string        // the directory of the source
 	Every    time.Duration // see fs.Mirror; a round may raise it; 0: as before
-	Keep     int           // how many moments stay as snapshots
+	Keep     int           // how many moments stay as snapshots; 0: see chooseKeep
 	Temp     string        // local directory for the list of changes; empty: the system's
 	Rate     uint64        // bytes of file data that it copies in a second; 0: no limit
 	Logger   *slog.Logger
 	Progress func(doneBytes, allBytes uint64)
 
-	id      string
-	claimed bool // the cluster has accepted it as its writer
+	id        string
+	claimed   bool // the cluster has accepted it as its writer
+	inherited bool // Keep is the length of a longer history, which must not shrink
 }
 
 // Result says where a mirror is, and what the last round has done.
@@ -56,7 +57,7 @@ func (p *Process) Finish(ctx context.Context, to *Cluster) error {
 	if err = cmp.Or(err, mayFollow(&m)); err != nil || !m.Applying && m.Role != fs.MirrorRewinding {
 		return err
 	}
-	_, err = p.write(ctx, to, m, func(r *round) error { return r.finish(ctx) })
+	_, err = p.write(ctx, to, m, func(r *round) error { return r.resume(ctx) })
 	return err
 }
 
@@ -94,7 +95,7 @@ func (p *Process) Round(ctx context.Context, to *Cluster, from Source) (Result, 
 		}
 	}
 	return p.write(ctx, to, m, func(r *round) error {
-		if err := r.finish(ctx); err != nil {
+		if err := r.resume(ctx); err != nil {
 			return err
 		}
 		if err := r.follow(ctx, from); err != nil {

@@ -241,11 +241,7 @@ func (r *round) apply(ctx context.Context) error {
 // prune removes the snapshots of old moments in both clusters, and keeps so many. The mirror also keeps
 // its last moment before the damage of each file.
 func (r *round) prune(ctx context.Context, from Source, keep int) error {
-	var needed []fs.Time
-	for _, f := range r.state.DamagedFiles() {
-		needed = append(needed, f.Before)
-	}
-	return errors.Join(r.pruneIn(ctx, r.own, keep, needed), r.pruneIn(ctx, from, keep, nil))
+	return errors.Join(r.pruneIn(ctx, r.own, keep, r.beforeDamage()), r.pruneIn(ctx, from, keep, nil))
 }
 
 // pruneIn never removes a moment that is newer than the mirror's: a process that has taken over may need it.

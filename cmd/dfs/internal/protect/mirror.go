@@ -73,7 +73,8 @@ func followCommand(a *admin.Options) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&f.path, "path", "/", "the directory of the source that becomes the mirror's root")
 	cmd.Flags().DurationVar(&f.every, "every", mirror.DefaultInterval, "time between two rounds; for backups, their interval")
-	cmd.Flags().IntVar(&f.keep, "keep", 4, "how many moments to keep as snapshots, in both clusters")
+	cmd.Flags().IntVar(&f.keep, "keep", mirror.DefaultKeep,
+		"how many moments to keep as snapshots, in both clusters; if not given, a longer history keeps its length")
 	cmd.Flags().Var(&f.rate, "rate", rateHelp)
 	cmd.Flags().BoolVar(&f.once, "once", false, "bring the mirror up to date, and exit")
 	cmd.Flags().String("key-file", "", keyFileHelp)

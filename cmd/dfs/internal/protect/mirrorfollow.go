@@ -42,8 +42,8 @@ func (f *follower) run(cmd *cobra.Command, source string) error {
 	switch {
 	case f.every < time.Second:
 		return admin.UsageError("--every %v: want at least 1s", f.every)
-	case f.keep < 1 || f.keep > fs.SnapshotsMax/4:
-		return admin.UsageError("--keep %d: want 1 to %d", f.keep, fs.SnapshotsMax/4)
+	case f.keep < 1 || f.keep > mirror.KeepMax:
+		return admin.UsageError("--keep %d: want 1 to %d", f.keep, mirror.KeepMax)
 	case f.path == "":
 		return admin.UsageError("--path is empty; the root is /")
 	}
@@ -54,6 +54,9 @@ func (f *follower) run(cmd *cobra.Command, source string) error {
 	f.process = newProcess(cmd, f.source.temp)
 	f.process.Path, f.process.Every, f.process.Keep = path.Join("/", strings.TrimPrefix(f.path, remote.Prefix)), f.every, f.keep
 	f.process.Rate = uint64(f.rate)
+	if !cmd.Flags().Changed("keep") {
+		f.process.Keep = 0
+	}
 	if !f.once {
 		defer f.options.KeepRenewed(cmd.Context())()
 		if other != nil && other.TLS != f.options.TLS {
