@@ -262,23 +262,32 @@ func TestCollect_WaitsATenthOfTheGraceIfSpaceIsTight(t *testing.T) {
 	})
 }
 
-func TestCollect_KeepsGarbageForABackupBesideAFailedDisk(t *testing.T) {
-	w := newWorld(t, "a", "b", "c")
-	defer w.close()
-	list := written(w, w.newWriter(), 1, w.ids...)
-	w.decide(&command.OpenSession{Mount: fs.Mount{Path: fs.BackupPath, ReadOnly: true}})
-	discard(w, list)
-	w.catchUp()
-	for _, n := range w.nodes {
-		n.load = fs.Load{DiskTotalBytes: 1 << 40, DiskFreeBytes: 1 << 39}
-	}
-	refilled := fs.Load{DiskTotalBytes: 1 << 39, Degraded: true}
-	w.nodes["b"].load = refilled
-	if w.nodes["a"].keeper.collector.Round(t.Context()); w.garbage() != 1 {
-		t.Error("the blob was deleted, although writes have room")
-	}
-	w.nodes["a"].load, w.nodes["c"].load = refilled, refilled
-	if w.nodes["a"].keeper.collector.Round(t.Context()); w.garbage() != 0 {
-		t.Error("the garbage stays, although writes fail")
+func TestCollect_TakesGarbageFromABackupOnlyWhereThatHelps(t *testing.T) {
+	free := func(bytes uint64) fs.Load { return fs.Load{DiskTotalBytes: 1 << 40, DiskFreeBytes: bytes} }
+	roomy, refilled := free(1<<39), fs.Load{DiskTotalBytes: 1 << 39, Degraded: true}
+	for name, c := range map[string]struct {
+		b, c  fs.Load
+		owed  uint64
+		helps bool
+	}{
+		"a disk has failed":                 {refilled, roomy, 0, false},
+		"two disks have failed":             {refilled, refilled, 0, false},
+		"the repair cannot finish":          {free(0), roomy, 1 << 38, false},
+		"the repair has filled two nodes":   {free(0), free(0), 1 << 38, false},
+		"the repair can finish":             {free(1 << 31), roomy, 1 << 30, true},
+		"writers have filled a second node": {refilled, free(1 << 29), 1 << 38, true},
+	} {
+		w := newWorld(t, "a", "b", "c")
+		list := written(w, w.newWriter(), 1, w.ids...)
+		w.decide(&command.OpenSession{Mount: fs.Mount{Path: fs.BackupPath, ReadOnly: true}})
+		discard(w, list)
+		w.catchUp()
+		w.nodes["a"].load, w.nodes["b"].load, w.nodes["c"].load = roomy, c.b, c.c
+		collector := w.nodes["a"].keeper.collector
+		collector.Repair = func() fs.Relocation { return fs.Relocation{Counted: true, NoSpaceBytes: c.owed} }
+		if collector.Round(t.Context()); w.garbage() == 0 != c.helps {
+			t.Errorf("%s: %d garbage blobs are left", name, w.garbage())
+		}
+		w.close()
 	}
 }

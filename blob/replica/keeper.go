@@ -76,9 +76,11 @@ func newKeeper(cfg KeeperConfig) (*Keeper, error) {
 	settler := reconcile.NewSettler(env, compressor)
 	inspector := reconcile.NewInspector(settler)
 	copier := &repair.Copier{Env: env}
+	repairer := repair.NewRepairer(copier)
 	return &Keeper{env: env, stop: func() {},
 		settler: settler, inspector: inspector, scrubber: reconcile.NewScrubber(inspector), compressor: compressor,
-		collector: &repair.Collector{Env: env}, repairer: repair.NewRepairer(copier), encoder: repair.NewEncoder(copier),
+		collector: &repair.Collector{Env: env, Repair: repairer.Relocation},
+		repairer:  repairer, encoder: repair.NewEncoder(copier),
 	}, nil
 }
 

@@ -17,7 +17,13 @@ func (l *Leader) disks() (space.Cluster, error) {
 
 func (l *Leader) sampleSpace(s *readView) error { return l.space.Observe(s.View) }
 
-func (l *Leader) isRepairStuck() bool { return l.cfg.RepairStuck != nil && l.cfg.RepairStuck() }
+func (l *Leader) isRepairStuck() bool {
+	stuck := l.cfg.RepairStuck != nil && l.cfg.RepairStuck()
+	if stuck {
+		l.lastStuck.Store(new(time.Now()))
+	}
+	return stuck
+}
 
 // writingFor is how long after a write the leader makes room for further ones.
 const writingFor = 10 * time.Second
@@ -28,12 +34,13 @@ func (l *Leader) noteTightWrite() {
 }
 
 // relief gathers the facts that decide whether deleted data gives way.
-func (l *Leader) relief(v state.View) (freeing.Relief, freeing.Capacity, error) {
+func (l *Leader) relief(v state.View) (space.Relief, freeing.Capacity, error) {
 	c, err1 := l.space.Measure(v) // an earlier estimate would lack the garbage of the last removal
 	freeable, err2 := state.Freeable(v, c.Unused)
 	wrote := l.tightWrite.Load()
-	r := freeing.Relief{Cluster: c.Cluster, Repair: fs.Relocation{Counted: true}, RepairStuck: l.isRepairStuck(),
+	r := space.Relief{Cluster: c.Cluster, Repair: fs.Relocation{Counted: true}, RepairStuck: l.isRepairStuck(),
 		Freeable: freeable + c.Garbage + c.Dead, Writing: wrote != nil && time.Since(*wrote) < writingFor}
+	r.LastStuck = *cmp.Or(l.lastStuck.Load(), new(time.Time))
 	if l.cfg.Relocation != nil {
 		r.Repair = l.cfg.Relocation()
 	}

@@ -75,6 +75,7 @@ type Leader struct {
 	barrier      barrier
 	tidying      tidying
 	space        *freeing.Estimator
+	lastStuck    atomic.Pointer[time.Time] // when isRepairStuck last was true
 	tightWrite   atomic.Pointer[time.Time] // when a write last found the disks too full for a reservation
 	trashSpent   atomic.Uint64             // the last cookie of trash.Keeper.Spent
 	recent       recentBlobs

@@ -36,6 +36,15 @@ func TestDeletedData_GivesWayOnlyWhereThatHelps(t *testing.T) {
 	allFull := func(f *filled) { f.report(0, 0) }
 	writer := func(f *filled) { _, _ = f.admit(1, mib) }
 	failed := func(f *filled) { f.nodes[0].Load.Degraded = true }
+	secondFull := func(f *filled) { f.nodes[1].Load = f.nodes[0].Load }
+	secondTight := func(f *filled) { f.nodes[1].Load.DiskFreeBytes = fs.BlobMax }
+	wasStuck := func(f *filled) {
+		now := f.l.cfg.RepairStuck
+		f.l.cfg.RepairStuck = func() bool { return true }
+		must.Get(f.l.trashShortage())
+		f.l.cfg.RepairStuck = now
+	}
+	running := fs.Relocation{Counted: true, LeftBytes: 300 * mib}
 	type steps = []func(*filled)
 	for name, c := range map[string]struct {
 		repair fs.Relocation
@@ -47,7 +56,7 @@ func TestDeletedData_GivesWayOnlyWhereThatHelps(t *testing.T) {
 		"no repair needs the node":             {none, steps{fourth}, false},
 		"the node is not full":                 {small, steps{fourth, func(f *filled) { f.report(diskBytes/2, 0) }}, false},
 		"the repair cannot finish":             {large, steps{writer}, false},
-		"a running repair cannot finish":       {fs.Relocation{Counted: true, LeftBytes: 300 * mib}, nil, false},
+		"a running repair cannot finish":       {running, nil, false},
 		"the repair is not counted yet":        {fs.Relocation{}, nil, false},
 		"a disk has failed":                    {small, steps{writer, failed}, false},
 		"a node restarts beside a failed disk": {none, steps{writer, failed, func(f *filled) { f.nodes[1].State = fs.NodeDead }}, false},
@@ -56,7 +65,12 @@ func TestDeletedData_GivesWayOnlyWhereThatHelps(t *testing.T) {
 		"a second node restarts":               {large, steps{writer, func(f *filled) { f.nodes[1].State = fs.NodeDead }}, false},
 		"a lost node has filled the others":    {large, steps{allFull, fourth, writer}, false},
 		"all are full, and nobody writes":      {large, steps{allFull}, false},
-		"all are full, and a write would fail": {large, steps{allFull, writer}, true},
+		"the repair would take the space":      {large, steps{allFull, writer}, false},
+		"two refills would take the space":     {none, steps{failed, secondFull, writer}, false},
+		"a stuck repair has got some space":    {running, steps{secondFull, wasStuck, writer}, false},
+		"the copies go to a node with room":    {running, steps{secondFull, writer}, true},
+		"all are full, and the repair fits":    {small, steps{allFull, writer}, true},
+		"writers have filled a second node":    {large, steps{failed, secondTight, writer}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testFilled(t, func(t *testing.T, f *filled) {

@@ -15,16 +15,12 @@ type Shortage struct {
 // that a restart deletes nothing, unless writes would fail without the full ones. If a repair is
 // stuck because no node can take a copy, the nodes that are full lack space in any case.
 func (c Cluster) Shortage(wanted func(totalBytes uint64) uint64, repairStuck bool) (s Shortage) {
-	lack := func(l *fs.Load) uint64 {
-		want := wanted(l.DiskTotalBytes)
-		return want - min(want, l.DiskFreeBytes+l.DiskFreeingBytes)
-	}
 	var low []fs.NodeInfo
 	others, writable := 0, 0
 	for _, n := range c.Nodes {
 		switch alive := n.State == fs.NodeAlive; {
 		case n.Draining:
-		case alive && lack(&n.Load) > 0:
+		case alive && lack(&n.Load, wanted) > 0:
 			low = append(low, n)
 		case alive && !n.Load.ReadOnly:
 			others, writable = others+1, writable+1
@@ -35,8 +31,8 @@ func (c Cluster) Shortage(wanted func(totalBytes uint64) uint64, repairStuck boo
 	var sum uint64
 	for _, n := range low {
 		if others < c.Replicas || writable < c.MinReplicas || repairStuck && IsFull(&n.Load) {
-			sum += lack(&n.Load)
-			s.Nodes, s.Bytes = append(s.Nodes, n.ID), max(s.Bytes, lack(&n.Load), sum/uint64(max(c.Replicas, 1)))
+			sum += lack(&n.Load, wanted)
+			s.Nodes, s.Bytes = append(s.Nodes, n.ID), max(s.Bytes, lack(&n.Load, wanted), sum/uint64(max(c.Replicas, 1)))
 		}
 	}
 	return s

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"slices"
 
 	"dfs/cmd/dfsnode/node/internal/nodemetrics"
 	"dfs/cmd/internal/diagnosis"
@@ -40,10 +39,9 @@ func (n *Node) load() fs.Load {
 // isDegraded returns fs.Load.Degraded. Copies that are lost for good take no space, so they do not count.
 // Neither do a few that would fit into the headroom.
 func (n *Node) isDegraded(totalBytes uint64) bool {
-	hasFailed := func(d fs.DiskStatus) bool { return d.State != fs.DiskWorks }
 	copies := n.keeper.counts()
-	return copies.Missing > copies.Damaged+space.Headroom(totalBytes)/fs.BlobMax ||
-		n.disks != nil && slices.ContainsFunc(n.disks.Disks(context.Background()), hasFailed)
+	refills := n.disks != nil && n.refill.isPending(n.disks.Disks(context.Background()), copies.Whole > 0 && copies.Missing == 0)
+	return refills || copies.Missing > copies.Damaged+space.Headroom(totalBytes)/fs.BlobMax
 }
 
 // isRepairStuck implements raftmeta.Config.RepairStuck. Other causes than full disks do not count.

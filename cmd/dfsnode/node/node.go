@@ -73,7 +73,8 @@ type Node struct {
 	space     *space.Disk        // of the disk with the metadata, which the blobs share
 	home      *badgerstore.Store // the blobs on the disk with the metadata; nil: there are none
 	disks     *disks.Set         // nil without --store
-	store     localStore         // disks or home
+	refill    refillWatch
+	store     localStore // disks or home
 	meta      *raftmeta.Node
 	catalog   *catalog.Switch // queries the metadata, of this node or others
 	ring      *cluster.Ring

@@ -29,11 +29,13 @@ const (
 // Collector deletes garbage blobs on all nodes, and then in the metadata.
 type Collector struct {
 	*task.Env
-	After fs.BlobID // the next round continues after this blob
+	Repair func() fs.Relocation
+	After  fs.BlobID // the next round continues after this blob
 
 	term    uint64
 	ages    ages
-	holding bool // the last page has garbage that stays for a backup
+	holding bool      // the last page has garbage that stays for a backup
+	stuck   time.Time // see diskspace.Relief.LastStuck
 	logged  deletionsLogged
 }
 
@@ -55,11 +57,14 @@ func (c *Collector) Round(ctx context.Context) Result {
 	c.logDeletions()
 	term, leads := c.Meta.Leader()
 	if !leads || c.IsDisputed() {
-		*c = Collector{Env: c.Env, logged: c.logged}
+		*c = Collector{Env: c.Env, Repair: c.Repair, logged: c.logged}
 		return Idle
 	}
 	if c.term != term {
-		*c = Collector{Env: c.Env, logged: c.logged, term: term}
+		*c = Collector{Env: c.Env, Repair: c.Repair, logged: c.logged, term: term}
+	}
+	if c.Repair().NoSpaceBytes > 0 {
+		c.stuck = time.Now()
 	}
 	did, err := c.collectRound(ctx, term)
 	if err != nil && ctx.Err() == nil {
@@ -135,7 +140,7 @@ func (c *Collector) heldAfter(v state.View, config *state.Config) (index uint64,
 	index = math.MaxUint64
 	nodes := diskspace.Cluster{Nodes: c.Pool.Members(), Replicas: config.Replicas, MinReplicas: config.MinReplicas}
 	isMetaFull := func(n fs.NodeInfo) bool { return n.State == fs.NodeAlive && n.Load.MetaFull }
-	if needsSpace(nodes) || slices.ContainsFunc(nodes.Nodes, isMetaFull) {
+	if slices.ContainsFunc(nodes.Nodes, isMetaFull) {
 		return index, nil
 	}
 	sessions, err := v.Sessions()
@@ -145,16 +150,28 @@ func (c *Collector) heldAfter(v state.View, config *state.Config) (index uint64,
 			index = min(index, uint64(s.Epoch))
 		}
 	}
+	if err != nil || index == math.MaxUint64 {
+		return index, err
+	}
+	needed, err := c.needsSpace(v, nodes)
+	if needed {
+		index = math.MaxUint64
+	}
 	return index, err
 }
 
-// needsSpace reports whether automatic snapshots may have to give way. A degraded node counts only if
-// writes are about to fail, because its own copies would take the space.
-func needsSpace(c diskspace.Cluster) bool {
-	low, tight := c.Shortage(diskspace.LeftBySnapshots, true).Nodes, c.Free(diskspace.Tight) < 0
-	return slices.ContainsFunc(c.Nodes, func(n fs.NodeInfo) bool {
-		return slices.Contains(low, n.ID) && (tight || !n.Load.Degraded)
-	})
+// needsSpace reports whether automatic snapshots would give way if a program were writing.
+func (c *Collector) needsSpace(v state.View, nodes diskspace.Cluster) (bool, error) {
+	r := diskspace.Relief{Cluster: nodes, Repair: c.Repair(), LastStuck: c.stuck, Writing: true}
+	r.RepairStuck = r.Repair.NoSpaceBytes > 0
+	if nodes.Shortage(diskspace.LeftBySnapshots, r.RepairStuck).Bytes == 0 {
+		return false, nil
+	}
+	// This estimate is at least the leader's, so the leader does not wait for garbage that stays.
+	unused, err1 := v.Unused(func(fs.Ino) bool { return false })
+	deleted, err2 := state.Freeable(v, unused)
+	r.Freeable = deleted + unused.Garbage + unused.Dead
+	return r.Shortage(diskspace.LeftBySnapshots).Bytes > 0, cmp.Or(err1, err2)
 }
 
 func (c *Collector) isSpaceTight(minReplicas int) bool {
