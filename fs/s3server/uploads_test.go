@@ -473,3 +473,26 @@ func TestEmptyLastPart_CompletesAnUpload(t *testing.T) {
 		b.holds("f", parts[0])
 	}
 }
+
+func TestMultipartUpload_NeedsQuotaBesideARenamedObject(t *testing.T) {
+	b := newBucket(t)
+	b.put("f", fullPart)
+	b.put("e/other", "")
+	of := fs.QuotaOf{Path: "/" + *b.name}
+	limitBytes(t, of, uint64(len(fullPart)+3))
+	defer removeQuota(t, of)
+	u := b.start("f")
+	u.add(b, fullPart)
+	u.add(b, "new")
+	b.rename("f", "e", "f")
+	for range 2 { // the key is missing, and then empty
+		_, err := b.CompleteMultipartUpload(t.Context(), u.CompleteMultipartUploadInput)
+		if err == nil || !strings.Contains(err.Error(), "Quota") {
+			t.Fatalf("got %v, want a refusal by the quota", err)
+		}
+		b.put("f", "")
+	}
+	b.expect(204, b.signed("DELETE", "/e/f", ""))
+	u.complete(b)
+	b.holds("f", fullPart+"new")
+}

@@ -44,6 +44,10 @@ func (h *Handle) Announce(ctx context.Context, u Upload) error {
 	if err := h.CheckRoom(ctx, u.Length-credit); err != nil { // without waiting for the reservations of mounts
 		return err
 	}
+	if credit > 0 && !u.Part {
+		// An upload that was given up may still have the credit. The leader reaps it if room is short.
+		_ = h.CheckRoom(ctx, max(u.Length, credit))
+	}
 	r, err := h.commitAnnounce(ctx, &u)
 	if err == nil {
 		h.f.writer.ObserveChange(r.Attr)

@@ -3,7 +3,6 @@ package vfs
 import (
 	"bytes"
 	"context"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -147,17 +146,51 @@ func TestMoveOver_KeepsTheContentOfAHugeFile(t *testing.T) {
 	}
 }
 
-func TestMoveOver_RefusesWithAdviceIfTheOldContentCannotBeKept(t *testing.T) {
+func TestMoveOver_ReplacesALinkedFileThatIsTooLargeForTheTrash(t *testing.T) {
+	for _, named := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w, ctx := newWorld(t, memleader.Config{Trash: true}), ctxT(t)
+			w.wrap = func(line fs.Meta) fs.Meta { return beforeUploads{line, fs.ErrTooManyExtents} }
+			m := w.mount(t, Config{WriteThrough: true})
+			must.Get(m.Link(ctx, m.createWith("f", []byte("old")).Ino(), fs.RootIno, "link"))
+			var err error
+			if named {
+				m.createWith("upload", []byte("new"))
+				_, err = m.MoveOverFrom(ctx, m.entryOf("f"), m.entryOf("upload"), "aside", Metadata{})
+			} else {
+				_, err = m.nameless([]byte("new")).MoveOver(ctx, m.entryOf("f"), "temp", Metadata{})
+			}
+			must.Succeed(t, err)
+			m.open("link", 0).mustBe(t, []byte("new"))
+		})
+	}
+}
+
+func TestMoveOver_ReplacesAHugeFileThatFillsItsQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, ctx := newWorld(t, memleader.Config{Trash: true}), ctxT(t)
-		w.wrap = func(line fs.Meta) fs.Meta { return beforeUploads{line, fs.ErrTooManyExtents} }
-		m := w.mount(t, Config{WriteThrough: true})
-		old := m.createWith("f", []byte("old"))
-		must.Get(m.Link(ctx, old.Ino(), fs.RootIno, "link"))
-		_, err := m.nameless([]byte("new")).MoveOver(ctx, m.entryOf("f"), "temp", Metadata{})
-		if mustBeErr(t, err, fs.ErrTooManyExtents); !strings.Contains(err.Error(), "delete it") {
-			t.Errorf("no advice in %q", err)
-		}
-		old.mustBe(t, []byte("old"))
+		const size = 1 << 20
+		w := limited(t, size)
+		w.wrap = func(line fs.Meta) fs.Meta { return &narrow{Meta: line, span: 100} }
+		m := w.mount(t, Config{WriteThrough: true}).knows()
+		m.stored("f", pattern(1, size)).Release()
+		m.upload("f", pattern(2, size))
+		time.Sleep(time.Minute) // the first content is reaped
+		m.upload("f", pattern(3, size))
+		m.open("f", 0).mustBe(t, pattern(3, size))
+		must.Succeed(t, w.meta.Check())
+	})
+}
+
+func TestUpload_GetsTheCreditOfOneThatHasEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 1 << 20
+		w, ctx := limited(t, size), ctxT(t)
+		m := w.mount(t, Config{WriteThrough: true}).knows()
+		m.stored("f", pattern(1, size))
+		must.Get(m.TmpfileFor(ctx, Caller{}, fs.RootIno, 0o600, m.entryOf("f").Attr.Ino)).Release()
+		m.upload("f", pattern(2, size))
+		m.upload("f", nil)
+		m.upload("f", pattern(3, size))
+		m.upload("f", pattern(4, size))
 	})
 }

@@ -62,8 +62,8 @@ func (l *Leader) announcedGrowth(op *fs.Announce) (uint64, error) {
 	if op.Part || op.Replaces == 0 {
 		return op.Length, nil
 	}
-	old, err := localValue(l, func(v state.View) (fs.Attr, error) { return v.Getattr(op.Replaces) })
-	return op.Length - min(op.Length, old.Used), unlessGone(err)
+	credit, err := localValue(l, func(v state.View) (uint64, error) { return v.Credit(op.Ino, op.Replaces) })
+	return op.Length - min(op.Length, credit), unlessGone(err)
 }
 
 // unlessGone leaves an inode that does not exist for the session to the state machine.

@@ -88,3 +88,37 @@ func TestKeepContent_StaysInTheSubtreeOfItsSession(t *testing.T) {
 		c.ok(&fs.KeepContent{Ino: 3, Parent: 2, Name: "f", Copy: free})
 	})
 }
+
+func TestAnnounce_GivesTheCreditToOneUploadAtATime(t *testing.T) {
+	c := withUploads(t)
+	c.ok(&fs.Announce{Ino: 4, Length: 40, Replaces: 3})
+	c.refused(fs.CodeQuota, &fs.Announce{Ino: 5, Length: 11, Replaces: 3})
+	c.ok(&fs.Announce{Ino: 5, Length: 10, Replaces: 3})
+	c.reapAll(4)
+	c.ok(&fs.Announce{Ino: 6, Length: 40, Replaces: 3})
+}
+
+func TestParts_BecomeNoLastingFileBeyondTheQuota(t *testing.T) {
+	for _, deletes := range []bool{false, true} {
+		c := withUploads(t)
+		c.make(fs.TypeDir, 2, 7, "upload")
+		c.make(fs.TypeRegular, 7, 8, "assembly")
+		c.make(fs.TypeRegular, 2, 9, "empty")
+		c.ok(&fs.Setxattr{Ino: 7, Name: fs.XattrUploadParts})
+		c.ok(&fs.Announce{Ino: 4, Length: 50, Replaces: 3, Part: true}, writeZeros(4, 50))
+		c.refused(fs.CodeQuota, &fs.Link{Ino: 4, Parent: 2, Name: "beside"})
+		c.ok(&fs.Link{Ino: 4, Parent: 7, Name: "part"})
+		c.ok(&fs.Clone{Src: 4, Dst: 8, Len: 50}, &fs.Allocate{Ino: 4, Len: 50, Mode: fs.AllocatePunch})
+		c.refused(fs.CodeQuota, &fs.Clone{Src: 8, Dst: 9, Len: 50}, &fs.Allocate{Ino: 8, Len: 50, Mode: fs.AllocatePunch})
+		c.refused(fs.CodeQuota, &fs.Rename{Parent: 2, Name: "f", NewParent: 7, NewName: "assembly", Flags: fs.RenameExchange})
+		publish := []fs.Op{&fs.Check{Ino: 8, Version: c.attr(8).Version},
+			&fs.Rename{Parent: 7, Name: "assembly", NewParent: 2, NewName: "f"}}
+		c.ok(&fs.Link{Ino: 3, Parent: 2, Name: "link"})
+		c.refused(fs.CodeQuota, publish...)
+		c.ok(&fs.Unlink{Parent: 2, Name: "link"})
+		if deletes {
+			c.ok(&fs.Unlink{Parent: 2, Name: "f"})
+		}
+		c.ok(publish...)
+	}
+}

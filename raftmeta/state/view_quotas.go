@@ -237,6 +237,15 @@ func (v View) Prepaid(ino fs.Ino) (bytes uint64, whole bool, _ error) {
 	return i.Upload.Credit - min(i.Upload.Credit, i.Used), false, nil
 }
 
+// Credit returns the bytes that an upload need not pay if it replaces a file; see fs.Announce.
+func (v View) Credit(upload, replaces fs.Ino) (uint64, error) {
+	old, err := v.inode(replaces)
+	if err != nil || old.Nlink == 0 {
+		return 0, err
+	}
+	return old.CreditFor(upload, func(ino fs.Ino) (*record.Inode, error) { return record.ReadInode(v.r, ino) })
+}
+
 // treesAround returns a tree and all trees that enclose it.
 func (v View) treesAround(tree fs.Ino) (list []fs.Ino, _ error) {
 	for tree != 0 {

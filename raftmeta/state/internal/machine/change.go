@@ -36,7 +36,8 @@ type change struct {
 	history     history
 	trash       trash
 
-	replacing bool // the transaction has had an fs.KeepContent
+	replacing   bool // the transaction has had an fs.KeepContent
+	publication publication
 
 	past   record.Reader // the snapshot that was opened last
 	pastID fs.SnapshotID

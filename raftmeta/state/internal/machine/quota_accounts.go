@@ -21,6 +21,8 @@ type quotaAccounts struct {
 
 	mayOverdraw   bool   // see command.Tx.Acknowledged
 	replacedBytes uint64 // by which the current operation may exceed a limit; see fs.Announce.Part
+
+	leaving map[*record.Account]fs.Usage // of deleted files whose place an upload takes
 }
 
 // Changes that a mount has acknowledged may exceed a limit by what one mount holds in memory. The
@@ -87,6 +89,34 @@ func (c *quotaAccounts) eachOuterTree(root fs.Ino, fn func(*record.Account) erro
 		root = a.Outer
 	}
 	return nil
+}
+
+// eachPayer calls fn for the accounts that addCharge changes.
+func (c *quotaAccounts) eachPayer(b record.Charge, fn func(*record.Account) error) error {
+	keys := [][]byte{record.UserKey(b.UID)}
+	if c.ChargesGroup(b.Ino) {
+		keys = append(keys, record.GroupKey(b.GID))
+	}
+	for _, key := range keys {
+		a, err := c.account(key)
+		if err == nil {
+			err = fn(a)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return c.eachOuterTree(b.Tree, fn)
+}
+
+// staying returns the usage without what is leaving. Beyond twice the limit all bytes count, because
+// programs may keep any number of replaced files open.
+func (c *quotaAccounts) staying(a *record.Account) fs.Usage {
+	leaving := c.leaving[a]
+	if a.Used.Bytes/2 > a.Limits.Bytes {
+		leaving.Bytes = 0
+	}
+	return chargeMode{refund: true}.apply(a.Used, leaving)
 }
 
 type chargeMode struct {
@@ -202,7 +232,7 @@ func (c *quotaAccounts) checkLimits() error {
 	for _, a := range c.moved {
 		limits := a.Limits
 		limits.Bytes += min(c.replacedBytes, limits.Bytes, math.MaxUint64-limits.Bytes)
-		if limits.Exceeds(a.Before, a.Used) && !(c.mayOverdraw && isWithinOverdraft(a)) {
+		if limits.Exceeds(a.Before, c.staying(a)) && !(c.mayOverdraw && isWithinOverdraft(a)) {
 			err = record.Refuse(fs.ErrQuota)
 		}
 		a.Moved = false

@@ -72,6 +72,9 @@ func (c *change) applyOps(s *record.SessionRecord, tx *fs.Tx) ([]fs.Result, int,
 	if c.n.Level >= record.LevelBoundedDepth {
 		c.AncestorsLeft = &c.ancestorsLeft
 	}
+	if err := c.beginPublication(tx.Ops); err != nil {
+		return nil, none, err
+	}
 	results := make([]fs.Result, 0, none)
 	for n, op := range tx.Ops {
 		if err := c.checkScope(s, op); err != nil {
@@ -87,8 +90,11 @@ func (c *change) applyOps(s *record.SessionRecord, tx *fs.Tx) ([]fs.Result, int,
 		if err == nil {
 			err = c.quotas.chargeTouched()
 		}
+		if err == nil {
+			err = c.followUpload(op, touched.Inode, touched.Result().Replaced.Ino)
+		}
 		if err == nil && !c.isCheckedWithNext(tx.Ops[n:]) {
-			err = c.quotas.checkLimits()
+			err = c.checkQuotas()
 		}
 		if err != nil {
 			return nil, n, err

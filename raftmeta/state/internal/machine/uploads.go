@@ -30,8 +30,14 @@ func (c *change) announce(o *fs.Announce) (posix.OpResult, error) {
 	case old == nil || old.Nlink == 0:
 	case o.Part:
 		c.quotas.replacedBytes = old.Used
+		if old.Used > i.Loan.Bytes {
+			i.Loan = record.Loan{From: old.Ino, Bytes: old.Used}
+		}
 	default:
-		i.Upload.Replaces, i.Upload.Credit = true, old.Used
+		i.Upload.Replaces = true
+		if i.Upload.Credit, err = old.CreditFor(i.Ino, c.Inode); i.Upload.Credit > 0 {
+			old.LentTo, old.Dirty = i.Ino, true
+		}
 	}
 	return posix.OpResult{Inode: i}, err
 }
@@ -70,6 +76,9 @@ func (c *change) keepContent(s *record.SessionRecord, o *fs.KeepContent) error {
 func (c *change) isCheckedWithNext(ops []fs.Op) bool {
 	if len(ops) < 2 || c.n.Level < record.LevelUploads {
 		return false
+	}
+	if c.publication.whole {
+		return true
 	}
 	if next, announces := ops[1].(*fs.Announce); announces {
 		return ops[0].Effects().Creates == next.Ino

@@ -34,6 +34,10 @@ type Inode struct {
 	// It is not sent to mounts.
 	ChangedAfter Suspension
 	Upload       Upload // only while the inode is Nameless; mounts do not get it
+	Loan         Loan   // mounts do not get it
+	// LentTo is the last upload that got the file's bytes as its Credit. It may have ended. It changes without
+	// a new Version, and mounts do not get it.
+	LentTo fs.Ino
 
 	// What the accounts contain for this inode. If it is not counted yet: what they will contain
 	// first.
@@ -54,6 +58,27 @@ func wireUpload(c *wire.Coder, u *Upload) {
 	c.Uint64(&u.Length)
 	c.Bool(&u.Replaces)
 	c.Uint64(&u.Credit)
+}
+
+// CreditFor returns the bytes that an upload need not pay because it replaces i: none while another has them.
+func (i *Inode) CreditFor(upload fs.Ino, read func(fs.Ino) (*Inode, error)) (uint64, error) {
+	if i.LentTo != 0 && i.LentTo != upload {
+		if other, err := read(i.LentTo); err != nil || other != nil && other.Upload.Credit > 0 {
+			return 0, err
+		}
+	}
+	return i.Used, nil
+}
+
+// Loan says that a file has parts of an upload, which could exceed quotas by the bytes of the replaced file.
+type Loan struct {
+	From  fs.Ino
+	Bytes uint64
+}
+
+func wireLoan(c *wire.Coder, l *Loan) {
+	wire.Uint(c, &l.From)
+	c.Uint64(&l.Bytes)
 }
 
 // Tail describes the extents that a truncation has left beyond the size of a file; see posix/tail.go.
@@ -88,6 +113,8 @@ func (r *Inode) wire(c *wire.Coder) {
 	wire.Required(c, 4, &r.Tail, wireTail)
 	wire.Required(c, 5, &r.ChangedAfter, wire.Uint)
 	wire.Required(c, 6, &r.Upload, wireUpload)
+	wire.Required(c, 7, &r.Loan, wireLoan)
+	wire.Required(c, 8, &r.LentTo, wire.Uint)
 }
 
 func wireTail(c *wire.Coder, t *Tail) {
