@@ -42,7 +42,8 @@ type reply struct {
 
 // confirm reports whether a reply is processed, and records that. mu is not held.
 func (t *Table) confirm(p *reply) bool {
-	if !t.conn.HasLaterRequest(p.Thread, p.Unique) && (t.conn.IsServing(p.Unique) || !p.progress.HasProcessed("/proc", p.Thread)) {
+	if !t.conn.HasLaterRequest(p.Thread, p.Unique) &&
+		(t.conn.IsServing(p.Unique) || !p.progress.HasProcessed("/proc", p.Thread)) {
 		return false
 	}
 	t.mu.Lock()
