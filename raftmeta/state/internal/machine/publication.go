@@ -41,7 +41,7 @@ func (c *change) beginPublication(ops []fs.Op) error {
 		if err != nil {
 			return err
 		}
-		p.whole = p.whole || i != nil && (i.Upload.Replaces || i.Loan.Bytes > 0)
+		p.whole = p.whole || i != nil && (i.Replaces || i.Loan.Bytes > 0)
 	}
 	return nil
 }

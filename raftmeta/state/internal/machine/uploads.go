@@ -23,7 +23,7 @@ func (c *change) announce(o *fs.Announce) (posix.OpResult, error) {
 	if !i.Nameless || i.Type != fs.TypeRegular {
 		return posix.OpResult{}, record.Refuse(fs.ErrInvalid)
 	}
-	i.Upload = record.Upload{Length: min(o.Length, announcedMax)}
+	i.Upload, i.Replaces = record.Upload{Length: min(o.Length, announcedMax)}, false
 	c.Touch(i)
 	old, err := c.Inode(o.Replaces)
 	switch {
@@ -34,7 +34,7 @@ func (c *change) announce(o *fs.Announce) (posix.OpResult, error) {
 			i.Loan = record.Loan{From: old.Ino, Bytes: old.Used}
 		}
 	default:
-		i.Upload.Replaces = true
+		i.Replaces = true
 		if i.Upload.Credit, err = old.CreditFor(i.Ino, c.Inode); i.Upload.Credit > 0 {
 			old.LentTo, old.Dirty = i.Ino, true
 		}

@@ -128,7 +128,7 @@ func (ns *inodeCache) touchWritten(i *record.Inode, t fs.Time, killPriv bool) {
 
 // RemoveOrphan is called when an orphan gets its first name, or is being reaped.
 func (ns *inodeCache) RemoveOrphan(i *record.Inode) error {
-	i.Nameless, i.Upload = false, record.Upload{}
+	i.Nameless, i.Replaces, i.Upload = false, false, record.Upload{}
 	if err := ns.detachOrphan(i); err != nil {
 		return err
 	}

@@ -14,15 +14,12 @@ type Inode struct {
 	Entries    uint64    // of a directory
 	NextCookie fs.Cookie // of a directory; never falls
 	Target     string    // of a symlink
-	// Created without a name (O_TMPFILE) and never linked since. Only such an orphan can be linked.
-	Nameless   bool
-	XattrBytes uint64 // total size of names and values
+	XattrBytes uint64    // total size of names and values
 	// The directory that holds the only name of a file, or that held the last name of an orphan;
 	// see posix/parents.go.
 	ParentDir fs.Ino
 	// Of a directory: orphans that have it as their ParentDir.
 	OrphanCount uint64
-	Counted     bool // charged to its user and tree; see machine/quota_accounts.go
 	// The innermost quota tree that the inode is charged to; 0: none. The trees that enclose it are
 	// charged too.
 	Tree fs.Ino
@@ -42,21 +39,26 @@ type Inode struct {
 	// What the accounts contain for this inode. If it is not counted yet: what they will contain
 	// first.
 	Charged Charge
-	Dirty   bool // has to be stored
-	Touched bool // changed by the current operation
-	Gone    bool // reaped
+
+	// The flags stand together, because padding would put each inode into a larger size class.
+
+	// Created without a name (O_TMPFILE) and never linked since. Only such an orphan can be linked.
+	Nameless bool
+	Replaces bool // the Upload will replace a file, and so adds no inode
+	Counted  bool // charged to its user and tree; see machine/quota_accounts.go
+	Dirty    bool // has to be stored
+	Touched  bool // changed by the current operation
+	Gone     bool // reaped
 }
 
 // Upload is what an fs.Announce has said about a file.
 type Upload struct {
-	Length   uint64 // the size that it will have; 0: unknown
-	Replaces bool   // it will replace a file, and so adds no inode
-	Credit   uint64 // the bytes of that file
+	Length uint64 // the size that it will have; 0: unknown
+	Credit uint64 // the bytes of the file that it replaces
 }
 
 func wireUpload(c *wire.Coder, u *Upload) {
 	c.Uint64(&u.Length)
-	c.Bool(&u.Replaces)
 	c.Uint64(&u.Credit)
 }
 
@@ -115,6 +117,7 @@ func (r *Inode) wire(c *wire.Coder) {
 	wire.Required(c, 6, &r.Upload, wireUpload)
 	wire.Required(c, 7, &r.Loan, wireLoan)
 	wire.Required(c, 8, &r.LentTo, wire.Uint)
+	wire.Required(c, 9, &r.Replaces, (*wire.Coder).Bool)
 }
 
 func wireTail(c *wire.Coder, t *Tail) {
@@ -156,7 +159,7 @@ func (i *Inode) CurrentCharge() Charge {
 		return Charge{}
 	}
 	u := fs.Usage{Bytes: i.Used + i.Upload.Length - min(i.Upload.Length, i.Size), Inodes: 1}
-	if i.Upload.Replaces {
+	if i.Replaces {
 		u = fs.Usage{Bytes: u.Bytes - min(u.Bytes, i.Upload.Credit)}
 	}
 	return Charge{Ino: i.Ino, UID: i.UID, GID: i.GID, Tree: i.Tree, Usage: u}

@@ -13,7 +13,7 @@ func ForMount(r Value) []byte {
 	switch r := r.(type) {
 	case *Inode:
 		r.NameCookie, r.Tail, r.ChangedAfter = 0, Tail{}, 0
-		r.Upload, r.Loan, r.LentTo = Upload{}, Loan{}, 0
+		r.Upload, r.Replaces, r.Loan, r.LentTo = Upload{}, false, Loan{}, 0
 	case *ParentCount:
 		r.Cookies = nil
 	case *BlobRecord:
