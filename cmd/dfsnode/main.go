@@ -29,6 +29,7 @@ import (
 
 func main() {
 	if diskprocess.Requested() {
+		cli.ResetStandardLogger()
 		os.Exit(diskprocess.Main())
 	}
 	cli.TuneRuntime()

@@ -27,6 +27,7 @@ const (
 // Main runs cmd and returns the exit code. SIGTERM and SIGINT cancel the command's context; a
 // second signal kills the process.
 func Main(cmd *cobra.Command, args []string, stdout, stderr io.Writer) int {
+	ResetStandardLogger()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	go func() {

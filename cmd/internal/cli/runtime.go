@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"log"
 	"os"
 	"runtime"
 	"syscall"
@@ -13,6 +14,14 @@ import (
 func TuneRuntime() {
 	raiseProcs()
 	relaxTimers()
+}
+
+// ResetStandardLogger gives Go's standard logger its defaults. raft-wal links capnslog, which
+// redirects that logger at start: to the journal instead of standard error, if the parent process
+// is init. Libraries such as net/http log through it.
+func ResetStandardLogger() {
+	log.SetOutput(os.Stderr)
+	log.SetFlags(log.LstdFlags)
 }
 
 const procsMin = 8
