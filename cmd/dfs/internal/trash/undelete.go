@@ -239,21 +239,42 @@ func publish(copied, to string) error {
 
 // oldCopy is a file in a snapshot or in the trash.
 type oldCopy struct {
-	path    string // empty: there is none
-	inTrash bool
-	earlier []deletion // are left out
+	path      string // empty: there is none
+	inTrash   bool
+	unchanged bool       // it is in a snapshot, and the present file has not changed since
+	earlier   []deletion // are left out
 }
 
 // newestCopy finds the newest copy of a file. Each directory knows its own snapshots and trash only. If
-// it was deleted, too, and perhaps made again, those above it know.
+// it was deleted, too, and perhaps made again, those above it know. A copy that equals the present
+// file is the last choice: the user wants what an upload has replaced.
 func newestCopy(ctx context.Context, path string, errs io.Writer) (oldCopy, error) {
+	var unchanged oldCopy
+	found, err := searchUpwards(path, func(dir, within string, snapshots []string) (oldCopy, error) {
+		found, err := newestCopyIn(ctx, dir, within, snapshots, errs)
+		if found.unchanged && unchanged.path == "" {
+			unchanged = found
+		}
+		if unchanged.path != "" && !found.inTrash {
+			return oldCopy{}, err
+		}
+		return found, err
+	})
+	if err != nil && unchanged.path != "" {
+		return unchanged, ctx.Err()
+	}
+	return found, err
+}
+
+// searchUpwards calls search for the directories above a path that have snapshots, until it finds a copy.
+func searchUpwards(path string, search func(dir, within string, snapshots []string) (oldCopy, error)) (oldCopy, error) {
 	mounted := false
 	dir, within := filepath.Dir(path), filepath.Base(path)
 	for ; ; dir, within = filepath.Dir(dir), filepath.Join(filepath.Base(dir), within) {
 		names, err := snapshotNames(filepath.Join(dir, fs.SnapshotDir))
 		if err == nil {
 			mounted = true
-			if found, err := newestCopyIn(ctx, dir, within, names, errs); err != nil || found.path != "" {
+			if found, err := search(dir, within, names); err != nil || found.path != "" {
 				return found, err
 			}
 		} else if !isMissing(err) {
@@ -275,7 +296,7 @@ func newestCopyIn(ctx context.Context, dir, within string, snapshots []string, e
 	for _, name := range slices.Backward(snapshots) {
 		copied := filepath.Join(dir, fs.SnapshotDir, name, within)
 		if err := unix.Lstat(copied, &then); err == nil {
-			found.path = copied
+			found.path, found.unchanged = copied, isUnchanged(filepath.Join(dir, within), &then)
 			break
 		} else if !isMissing(err) { // an older snapshot would have an older content
 			return oldCopy{}, &iofs.PathError{Op: "lstat", Path: copied, Err: err}
@@ -285,12 +306,19 @@ func newestCopyIn(ctx context.Context, dir, within string, snapshots []string, e
 	switch deleted, _, err := findInTrash(ctx, trashed, errs); {
 	case err != nil && !isMissing(err):
 		return oldCopy{}, &iofs.PathError{Op: "read", Path: trashed, Err: err}
-	case err == nil && (found.path == "" || deleted.Ctim.Nano() >= then.Ctim.Nano()):
+	case err == nil && (found.path == "" || found.unchanged || deleted.Ctim.Nano() >= then.Ctim.Nano()):
 		return oldCopy{path: trashed, inTrash: true}, nil
 	case err == nil && paths.Exists(filepath.Join(dir, within)): // the user may want what that file has replaced
 		_ = output.Printf(errs, "note: the newest copy is in a snapshot; the trash has an earlier one, %s\n", trashed)
 	}
 	return found, nil
+}
+
+// isUnchanged reports whether a file is still as it was then. The times of a directory do not show that.
+func isUnchanged(path string, then *unix.Stat_t) bool {
+	var now unix.Stat_t
+	return unix.Lstat(path, &now) == nil && now.Mode&unix.S_IFMT != unix.S_IFDIR &&
+		now.Ctim == then.Ctim && now.Mtim == then.Mtim && now.Size == then.Size
 }
 
 // deletedBelow returns where a path is below a directory in the trash. Each directory on the way
