@@ -42,6 +42,9 @@ const StatusDir = ".dfs"
 // each snapshot: the same directory as it was then. Listings do not show it.
 const SnapshotDir = ".snapshots"
 
+// SnapshotNameValid is how long a mount may cache a name in SnapshotDir, from the start of its lookup.
+const SnapshotNameValid = time.Second
+
 // Time is a point in time, in nanoseconds since the Unix epoch. The sender of a change chooses its
 // time: the state machine has no clock.
 type Time int64

@@ -81,6 +81,7 @@ type Leader struct {
 	recent       recentBlobs
 	flushes      *flushes.Table
 	removals     trash.Gate
+	removedNames removedNames
 	votes        votewatch.Table
 	longWaits    *semaphore.Weighted // see limitWait
 	levelHolds   *semaphore.Weighted // see RaiseLevel
@@ -101,6 +102,9 @@ func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error)
 		return nil, err
 	}
 	l.reservations.Inherit(l.sessions.ids(), time.Now())
+	if len(l.sessions.ids()) > 0 {
+		l.removedNames.inherited = time.Now().Add(fs.SnapshotNameValid)
+	}
 	l.announcer.l, l.logSpace.l, l.tidying.reaping = l, l, make(chan struct{}, 1)
 	l.logSpace.update()
 	return l, nil

@@ -52,6 +52,9 @@ func (l *Leader) pauseWriters(ctx context.Context) (paused context.Context, resu
 
 // CreateSnapshot implements fs.Snapshots.
 func (l *Leader) CreateSnapshot(ctx context.Context, name string, now fs.Time) error {
+	if err := l.removedNames.await(ctx, name); err != nil {
+		return fmt.Errorf("create snapshot %q: %w", name, err)
+	}
 	if err := l.FlushMounts(ctx); err != nil {
 		return fmt.Errorf("create snapshot %q: %w", name, err)
 	}
@@ -87,6 +90,7 @@ func (l *Leader) makeSnapshot(ctx context.Context, m *command.MakeSnapshot) erro
 
 // RemoveSnapshot implements fs.Snapshots.
 func (l *Leader) RemoveSnapshot(ctx context.Context, name string) error {
+	defer l.removedNames.add(name) // also after an error, which may leave the outcome unknown
 	if _, err := l.change(ctx, &command.RemoveSnapshot{Name: name}); err != nil {
 		return fmt.Errorf("remove snapshot %q: %w", name, err)
 	}

@@ -39,8 +39,8 @@ const (
 	// pastValid is how long the kernel caches attributes in a snapshot. It ends at some time
 	// because the snapshot may be removed.
 	pastValid = time.Minute
-	// listValid is how long it caches which snapshots there are. Another one may get the same name.
-	listValid = time.Second
+	// listValid is how long it caches which snapshots there are.
+	listValid = fs.SnapshotNameValid
 )
 
 // isList reports whether an inode is a directory that lists snapshots.
@@ -106,7 +106,7 @@ func (d *snapshotDirs) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name st
 		}
 		valid := vfs.Validity{Attr: validity(&a)}
 		if s, _ := r.Ino().Snapshot(); s == 0 || s == fs.SnapshotList { // the kernel has checked the present directory
-			valid.Entry = listValid
+			valid.Entry = max(listValid-time.Since(r.Start), 0)
 		}
 		d.conn.FillEntry(out, &a, valid)
 		out.Generation = uint64(d.conn.Generation + uint32(cycle))
