@@ -131,8 +131,8 @@ func (m committer) propose(ctx context.Context, tx *fs.Tx, encoded []byte, settl
 	if refusal != nil {
 		return o, refusal
 	}
-	r.Settle = func(ctx context.Context, dirs []fs.Ino) error {
-		_, err := l.sessions.leases.Read(ctx, tx.ID.Session, fs.LeaseNone, dirs...)
+	r.Settle = func(ctx context.Context, inos []fs.Ino) error {
+		_, err := l.sessions.leases.Read(ctx, tx.ID.Session, fs.LeaseNone, inos...)
 		return err
 	}
 	r.Propose = func() { o = l.log.Propose(ctx, encoded, func(o Outcome) { settled(o); l.wakePruner() }) }

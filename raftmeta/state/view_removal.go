@@ -26,12 +26,12 @@ func (v View) PruneDepth() (int, error) {
 const flagScanMax = 16 << 10
 
 // MayRemoveTree returns ErrAccess or ErrPermission unless "rm -r" could remove all that o would. It
-// also returns the directory, and the directories in it whose permissions it has relied on. It ends
+// also returns the directory, and the inodes in it whose permissions or owners it has relied on. It ends
 // early if stop returns an error.
 //
 // It reads no inode of a file unless the file is in a sticky directory of another user. In a cluster
 // with few extended attributes, it lists no directory without subdirectories, and none for root.
-func (v View) MayRemoveTree(o *fs.RemoveTree, stop func() error) (top fs.Ino, dirs []fs.Ino, err error) {
+func (v View) MayRemoveTree(o *fs.RemoveTree, stop func() error) (top fs.Ino, relied []fs.Ino, err error) {
 	a, err := v.Lookup(o.Parent, o.Name)
 	if err != nil {
 		return 0, nil, err
@@ -47,11 +47,11 @@ func (v View) MayRemoveTree(o *fs.RemoveTree, stop func() error) (top fs.Ino, di
 	if err != nil || c.root && c.flagsChecked {
 		return a.Ino, nil, err
 	}
-	dirs = []fs.Ino{a.Ino}
+	dirs := []fs.Ino{a.Ino}
 	for n := 0; n < len(dirs) && err == nil; n++ {
 		dirs, err = c.checkDir(dirs[n], dirs)
 	}
-	return a.Ino, dirs, err
+	return a.Ino, append(dirs, c.stuck...), err
 }
 
 type treeCheck struct {
@@ -59,7 +59,8 @@ type treeCheck struct {
 	stop         func() error
 	root         bool
 	user         User
-	flagsChecked bool // no inode of the tree is immutable or append-only
+	flagsChecked bool     // no inode of the tree is immutable or append-only
+	stuck        []fs.Ino // the files in sticky directories whose owners were read
 }
 
 // checkAllFlags looks at the flags of all inodes of the cluster, unless that takes too long.
@@ -118,6 +119,8 @@ func (c *treeCheck) checkDir(ino fs.Ino, dirs []fs.Ino) ([]fs.Ino, error) {
 		}
 		if e.Type == fs.TypeDir {
 			dirs, subdirs = append(dirs, e.Ino), subdirs-1
+		} else if c.isSticky(d) {
+			c.stuck = append(c.stuck, e.Ino)
 		}
 		return subdirs > 0 || everyEntry, err
 	})

@@ -77,7 +77,7 @@ type Removal struct {
 	Op    *fs.RemoveTree
 	Then  []fs.Op // the later operations of the transaction
 	Local Local
-	// Settle has the other mounts commit what they have changed in some directories.
+	// Settle has the other mounts commit what they have changed in some inodes.
 	Settle  func(context.Context, []fs.Ino) error
 	Propose func()
 }
@@ -113,22 +113,22 @@ func (g *Gate) Remove(ctx context.Context, r *Removal) error {
 	return fmt.Errorf("the tree keeps changing: %w", fs.ErrBusy)
 }
 
-// tryRemove checks the tree once. settled has the directories that the last attempt has settled. A
-// refusal counts only if it rests on these, because another mount may have emptied or opened one.
+// tryRemove checks the tree once. settled has the inodes that the last attempt has settled. A refusal
+// counts only if it rests on these, because another mount may have changed one in its journal.
 func (g *Gate) tryRemove(ctx context.Context, r *Removal, settled *[]fs.Ino) (done bool, err error) {
 	c := g.begin(r.Op.By.Root)
 	defer g.end(c)
 	var top fs.Ino
-	var dirs []fs.Ino
+	var relied []fs.Ino
 	err = r.Local(func(v state.View, _ uint64) (err error) {
-		top, dirs, err = v.MayRemoveTree(r.Op, ctx.Err)
+		top, relied, err = v.MayRemoveTree(r.Op, ctx.Err)
 		return err
 	})
-	inDoubt := (errors.Is(err, fs.ErrAccess) || errors.Is(err, fs.ErrPermission)) && !slices.Equal(dirs, *settled)
-	if *settled = dirs; inDoubt {
+	inDoubt := (errors.Is(err, fs.ErrAccess) || errors.Is(err, fs.ErrPermission)) && !slices.Equal(relied, *settled)
+	if *settled = relied; inDoubt {
 		err = nil
 	}
-	for part := range slices.Chunk(dirs, fs.TxOpsMax) {
+	for part := range slices.Chunk(relied, fs.TxOpsMax) {
 		if err == nil {
 			err = r.Settle(ctx, part)
 		}

@@ -357,6 +357,32 @@ func TestTrash_CountsAsReclaimableUnlessAManualSnapshotMayHaveIt(t *testing.T) {
 	want(0)
 }
 
+func TestGate_SeesAnotherMountsChownInAStickyDirectory(t *testing.T) {
+	for _, c := range []struct {
+		from, to uint32
+		want     error
+	}{{8, 7, nil}, {7, 8, fs.ErrPermission}} {
+		w, g, proposed := newWorld(t), &Gate{}, false
+		w.commit(&fs.Setattr{Ino: fs.RootIno, Set: fs.SetMode, Mode: 0o777})
+		file := w.make(w.make(fs.RootIno, "top", fs.TypeDir, fs.ModeSticky|0o777, 8), "file", fs.TypeRegular, 0o644, c.from)
+		journal := []fs.Op{&fs.Setattr{Ino: file, Set: fs.SetUID, UID: c.to}}
+		err := g.Remove(t.Context(), &Removal{
+			Op:    &fs.RemoveTree{Parent: fs.RootIno, Name: "top", By: fs.Remover{UID: 7}},
+			Local: w.Local,
+			Settle: func(_ context.Context, inos []fs.Ino) error {
+				if journal != nil && slices.Contains(inos, file) {
+					g.Pass(w.tx(journal...), func() { w.commit(journal...) })
+					journal = nil
+				}
+				return nil
+			},
+			Propose: func() { proposed = true }})
+		if !errors.Is(err, c.want) || proposed != (c.want == nil) {
+			t.Errorf("from user %d to %d: %v, proposed %v", c.from, c.to, err, proposed)
+		}
+	}
+}
+
 func TestGate_RefusesOnlyAfterOtherMountsHaveCommitted(t *testing.T) {
 	w, g, proposed := newWorld(t), &Gate{}, false
 	w.commit(&fs.Setattr{Ino: fs.RootIno, Set: fs.SetMode, Mode: 0o777})
