@@ -39,9 +39,7 @@ func (f *handler) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fus
 	if !status.Ok() {
 		return nil, status
 	}
-	result := fuse.ReadResultVector(data)
-	f.Stats.Read.Add(uint64(result.Size()))
-	return result, fuse.OK
+	return fuse.ReadResultVector(data), fuse.OK
 }
 
 // Write implements fuse.RawFileSystem. For an append, vfs ignores the offset from the kernel and
@@ -60,7 +58,6 @@ func (f *handler) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (
 			n, err = f.cache.Write(r, h, file.flags, in, data)
 		}
 		written, r.Bytes = uint32(n), n
-		f.Stats.Written.Add(uint64(n))
 		if err != nil {
 			return err
 		}

@@ -27,7 +27,7 @@ var (
 	failed  = desc("dfs_fuse_request_errors_total",
 		"FUSE requests answered with an error, including \"no such file\", by operation.", "operation")
 	inFlight  = desc("dfs_fuse_requests_in_flight", "FUSE requests in progress, by operation.", "operation")
-	read      = desc("dfs_fuse_read_bytes_total", "File data that the kernel has read.")
+	read      = desc("dfs_fuse_read_bytes_total", "File data that the kernel or dfs warm has read.")
 	written   = desc("dfs_fuse_written_bytes_total", "File data that the kernel has written.")
 	files     = desc("dfs_fuse_open_files", "Open file handles.")
 	dirs      = desc("dfs_fuse_open_directories", "Open directory handles.")

@@ -1,6 +1,7 @@
 package crowd
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -58,4 +59,13 @@ func TestTrace_ShowsRootAllCallsAndUsersTheirOwn(t *testing.T) {
 	if strings.Contains(own, "private") || strings.Contains(own, "rmdir") {
 		t.Errorf("a user sees the calls of others:\n%s", own)
 	}
+}
+
+func TestActivity_CountsWarmAndReadsFromSnapshots(t *testing.T) {
+	harness.Parallel(t)
+	s := newScene(t, harness.StartCluster(t, 1))
+	s.sh("head -c 64K /dev/urandom >f; head -c 128K /dev/urandom >g; dfs snapshot create s")
+	s.begin += fmt.Sprintf("cd %q\n", s.MountWith(nil, "--cache-dir", t.TempDir()).Dir)
+	s.sh(`dfs warm f; cat .snapshots/s/g >/dev/null
+		reported() { dfs mount ls --json >$T/list; grep -q '"ReadBytes": 196608' $T/list; }; await reported`)
 }

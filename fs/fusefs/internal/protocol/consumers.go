@@ -95,10 +95,17 @@ func (c *Conn) account(r *Request, status fuse.Status) {
 		use.Written = uint64(r.Bytes)
 	}
 	who := c.threads.consumerOf(r.In, now)
-	c.FS.Gate().Count(now, who, use)
+	c.count(now, who, use)
 	if c.Trace.Wants(who.UID) {
 		c.Trace.Add(c.describe(r, status, took))
 	}
+}
+
+// count adds load to the totals of the mount, and to those of its consumer.
+func (c *Conn) count(now time.Time, who fs.Consumer, use load.Use) {
+	c.Stats.Read.Add(use.Read)
+	c.Stats.Written.Add(use.Written)
+	c.FS.Gate().Count(now, who, use)
 }
 
 func (c *Conn) describe(r *Request, status fuse.Status, took time.Duration) calltrace.Call {

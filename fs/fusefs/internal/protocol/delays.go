@@ -164,7 +164,7 @@ func (r *Request) BeforeFetch(bytes uint64) error {
 		}
 	}
 	now := time.Now()
-	r.FS().Gate().Count(now, r.conn.threads.consumerOf(r.In, now), use)
+	r.conn.count(now, r.conn.threads.consumerOf(r.In, now), use)
 	return nil
 }
 
