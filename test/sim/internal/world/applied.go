@@ -117,6 +117,9 @@ func (w *world) committed(op fs.Op, r *fs.Result) {
 			k.created = create.Ino
 		}
 	}
+	if link, ok := op.(*fs.Link); ok {
+		w.linked = append(w.linked, link.Ino)
+	}
 	if k == nil {
 		return
 	}

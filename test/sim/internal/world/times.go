@@ -62,11 +62,8 @@ func (w *world) noteTouched(k *call, op fs.Op, r *fs.Result) {
 // notePruned looks for files that have lost one of several names to the removal of a tree. They get its
 // time as their ctime, perhaps after that call has returned.
 func (w *world) notePruned() {
-	for _, link := range w.calls {
-		if link.linked == 0 {
-			continue
-		}
-		a, _ := w.View().Getattr(link.linked) // a deleted file has no ctime
+	for _, ino := range w.linked {
+		a, _ := w.View().Getattr(ino) // a deleted file has no ctime
 		if k := w.stamps[a.Ctime]; k != nil && k.step == "remove-tree" {
 			maySet := model.Touch{model.Changed: model.May}
 			w.touch(k, maySet, a.Ino)

@@ -57,6 +57,7 @@ type world struct {
 	orphaned   map[fs.Ino]model.Moment // when each file lost its last name
 	elected    model.Moment            // when the leader last changed
 	deletions  []deletion
+	linked     []fs.Ino // the files to which the log has added a name, also in the clone of a tree
 
 	largest      uint64  // the most bytes that a file has used
 	exiles       []exile // one for each inode
