@@ -12,6 +12,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/broadcast"
 	"dfs/fs/metacall"
+	"dfs/fs/vfs/internal/oplock"
 	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/session"
 )
@@ -77,6 +78,9 @@ func (c *Client) CommitOrAbort(ctx context.Context, s *session.Session, tx *fs.T
 	if o.isUnknown() {
 		o = c.abort(s, tx, o)
 	}
+	if o.isUnknown() && oplock.IsInterrupted(ctx) {
+		o = c.abortUntilCallEnds(ctx, s, tx, o)
+	}
 	if o.isUnknown() {
 		c.unresolved.add(unresolvedTx{s, tx.ID, tx.Ops})
 		c.cache.InvalidateChanged(tx.Ops)
@@ -110,6 +114,25 @@ func (c *Client) leasesFor(ops []fs.Op) (leases metacall.CommitOptions) {
 		}
 	}
 	return leases
+}
+
+// abortUntilCallEnds repeats abort for a call that only this mount has interrupted. Its program still
+// waits. It must not get EINTR, because it would repeat an append that may have taken effect.
+func (c *Client) abortUntilCallEnds(ctx context.Context, s *session.Session, tx *fs.Tx, o Outcome) Outcome {
+	ctx, cancel := oplock.Uninterrupted(ctx)
+	defer cancel()
+	for wait := Backoff(); o.isUnknown(); o = c.abort(s, tx, o) {
+		_ = wait.SleepOr(ctx, s.Over())
+		switch {
+		case s.Ended():
+			return Outcome{Err: fmt.Errorf("abort %s: %w", tx.ID, fs.ErrFenced), InDoubt: true}
+		case ctx.Err() != nil:
+			return Outcome{Err: fmt.Errorf("abort %s: %w", tx.ID, fs.Unavailable(ctx.Err())), InDoubt: true}
+		case c.cfg.Tasks.Context().Err() != nil:
+			return o
+		}
+	}
+	return o
 }
 
 // abort aborts a transaction whose outcome is unknown. If it was committed before that, abort

@@ -80,6 +80,29 @@ func TestDirectWrite_ThatIsInterruptedInDoubtIsNotDeclined(t *testing.T) {
 	})
 }
 
+// After EINTR, the program would repeat an append that has taken effect.
+func TestDirectWrite_ThatIsInterruptedInAnOutageWaitsForItsOutcome(t *testing.T) {
+	for name, want := range map[string]error{"short outage": nil, "long outage": fs.ErrUnavailable} {
+		runRig(t, name, func(t *testing.T, r *rig) {
+			n, began := r.createSynced("f"), time.Now()
+			r.on("op.decide.after", func() error { return fs.ErrUnavailable })
+			r.on("abort", func() error {
+				if want != nil || time.Since(began) < 5*time.Second {
+					return fs.ErrUnavailable
+				}
+				return nil
+			})
+			ctx, cancel := n.op.Interruptible(t.Context())
+			defer cancel()
+			time.AfterFunc(time.Second, func() { must.Do(n.op.LockUrgently(t.Context())) })
+			_, err := (&write{n: n}).writeDirect(ctx, []byte("x"), 0)
+			if !errors.Is(err, want) || errors.Is(err, context.Canceled) {
+				t.Errorf("the error is %v after %v", err, time.Since(began))
+			}
+		})
+	}
+}
+
 // contendedData is large enough for a direct write.
 var contendedData = make([]byte, 256<<10)
 

@@ -59,7 +59,7 @@ func (l *Lock) LockUrgently(ctx context.Context) error {
 
 // Interruptible returns a context for the holder, which also ends when a call of LockUrgently waits.
 func (l *Lock) Interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, callKey{}, ctx))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.interrupt = cancel; l.urgent > 0 {
@@ -70,3 +70,15 @@ func (l *Lock) Interruptible(ctx context.Context) (context.Context, context.Canc
 
 // IsInterrupted reports whether LockUrgently has ended a context.
 func IsInterrupted(ctx context.Context) bool { return errors.Is(context.Cause(ctx), errInterrupted) }
+
+type callKey struct{}
+
+// Uninterrupted returns the context that was passed to Interruptible, with the deadline of ctx. It is
+// for a holder that cannot give way yet. IsInterrupted(ctx) must be true.
+func Uninterrupted(ctx context.Context) (context.Context, context.CancelFunc) {
+	call := ctx.Value(callKey{}).(context.Context)
+	if deadline, ok := ctx.Deadline(); ok {
+		return context.WithDeadline(call, deadline)
+	}
+	return context.WithCancel(call)
+}
