@@ -221,7 +221,7 @@ var rareFaults = []fault{
 	}},
 	{"a tree's removal is refused before other mounts have committed",
 		test{"./raftmeta/leader/internal/trash", "TestGate_RefusesOnlyAfter"}, []edit{
-			{"raftmeta/leader/internal/trash/gate.go", "!slices.Equal(dirs, *settled)", "false"},
+			{"raftmeta/leader/internal/trash/gate.go", "!slices.Equal(relied, *settled)", "false"},
 		}},
 	{"a copy that only old metadata lists counts as healed", test{"./blob/replica", "TestCopyThatHasMovedAway"}, []edit{
 		{"blob/replica/internal/reconcile/current.go", "at.Index >= committed", "at.Index > 0"},
