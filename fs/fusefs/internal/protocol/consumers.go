@@ -89,10 +89,10 @@ func (c *Conn) account(r *Request, status fuse.Status) {
 		return
 	}
 	now, use := r.Start.Add(took), load.Use{Calls: 1}
-	if r.op == OpRead {
-		use.Read = uint64(r.Bytes)
-	} else {
+	if r.op != OpRead {
 		use.Written = uint64(r.Bytes)
+	} else if status.Ok() {
+		use.Read = uint64(r.Bytes)
 	}
 	who := c.threads.consumerOf(r.In, now)
 	c.count(now, who, use)
