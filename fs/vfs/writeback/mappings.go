@@ -41,7 +41,7 @@ func (n *Inode) WriteStores(ctx context.Context, off uint64, changed func(alone 
 }
 
 func (n *Inode) writeChanged(ctx context.Context, off uint64, alone bool, changed func(bool) ([]byte, []fs.Range, error)) error {
-	if err := n.op.LockUrgently(n.w.life); err != nil { // the holder of the lock has a time-out
+	if err := n.op.LockUrgently(n.w.life); err != nil { // the holder waits no longer than a program does
 		return fmt.Errorf("write back a mapping of inode %d: %w", n.ino, err)
 	}
 	defer n.Unlock()
