@@ -126,7 +126,7 @@ func (s *scheduler) expire(e fs.ExpiredSnapshot, level uint64) error {
 	if level < state.LevelSnapshotOrigins {
 		cmd = &command.RemoveSnapshot{Name: e.Name}
 	}
-	if _, err := s.l.change(s.l.ctx, cmd); err != nil {
+	if err := s.l.removeSnapshot(s.l.ctx, e.Name, cmd); err != nil {
 		return fmt.Errorf("remove snapshot %q because %s: %w", e.Name, e.Reason, err)
 	}
 	if e.Early {

@@ -11,7 +11,7 @@ import (
 )
 
 // removedNames has the names of removed snapshots that a mount may still have cached. These names have no
-// leases, so a new snapshot gets such a name only after fs.SnapshotNameValid.
+// leases, so a new snapshot with such a name is acknowledged only after fs.SnapshotNameValid.
 type removedNames struct {
 	inherited time.Time // until then any name counts, because an earlier leader may have removed it
 

@@ -52,9 +52,6 @@ func (l *Leader) pauseWriters(ctx context.Context) (paused context.Context, resu
 
 // CreateSnapshot implements fs.Snapshots.
 func (l *Leader) CreateSnapshot(ctx context.Context, name string, now fs.Time) error {
-	if err := l.removedNames.await(ctx, name); err != nil {
-		return fmt.Errorf("create snapshot %q: %w", name, err)
-	}
 	if err := l.FlushMounts(ctx); err != nil {
 		return fmt.Errorf("create snapshot %q: %w", name, err)
 	}
@@ -70,8 +67,11 @@ func (l *Leader) CreateSnapshot(ctx context.Context, name string, now fs.Time) e
 			return readErr
 		}
 		if slices.ContainsFunc(list, func(s fs.Snapshot) bool { return s.Name == name && s.Time == now }) {
-			return nil // an earlier attempt has made it
+			err = nil // an earlier attempt has made it
 		}
+	}
+	if err == nil {
+		err = l.removedNames.await(ctx, name)
 	}
 	if err != nil {
 		return fmt.Errorf("create snapshot %q: %w", name, err)
@@ -90,11 +90,19 @@ func (l *Leader) makeSnapshot(ctx context.Context, m *command.MakeSnapshot) erro
 
 // RemoveSnapshot implements fs.Snapshots.
 func (l *Leader) RemoveSnapshot(ctx context.Context, name string) error {
-	defer l.removedNames.add(name) // also after an error, which may leave the outcome unknown
-	if _, err := l.change(ctx, &command.RemoveSnapshot{Name: name}); err != nil {
+	if err := l.removeSnapshot(ctx, name, &command.RemoveSnapshot{Name: name}); err != nil {
 		return fmt.Errorf("remove snapshot %q: %w", name, err)
 	}
 	return nil
+}
+
+// removeSnapshot proposes a command that removes a snapshot. It notes the name before that, too, because a
+// creation may follow in the log before this call has the result.
+func (l *Leader) removeSnapshot(ctx context.Context, name string, cmd command.Command) error {
+	l.removedNames.add(name)
+	defer l.removedNames.add(name)
+	_, err := l.change(ctx, cmd)
+	return err
 }
 
 // Snapshots implements fs.Snapshots.
