@@ -30,13 +30,12 @@ func (r *removedNames) add(name string) {
 	r.until[name] = now.Add(fs.SnapshotNameValid)
 }
 
-// await returns when no mount takes the name for a removed snapshot any more.
-func (r *removedNames) await(ctx context.Context, name string) error {
+// await returns when no mount takes the name for a removed snapshot any more, or when ctx ends.
+func (r *removedNames) await(ctx context.Context, name string) {
 	r.mu.Lock()
 	left := max(time.Until(r.until[name]), time.Until(r.inherited))
 	r.mu.Unlock()
-	if left <= 0 {
-		return nil
+	if left > 0 {
+		_ = retry.Sleep(ctx, left) // the snapshot exists, also if its caller has gone
 	}
-	return retry.Sleep(ctx, left)
 }

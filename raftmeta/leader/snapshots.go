@@ -70,12 +70,10 @@ func (l *Leader) CreateSnapshot(ctx context.Context, name string, now fs.Time) e
 			err = nil // an earlier attempt has made it
 		}
 	}
-	if err == nil {
-		err = l.removedNames.await(ctx, name)
-	}
 	if err != nil {
 		return fmt.Errorf("create snapshot %q: %w", name, err)
 	}
+	l.removedNames.await(ctx, name)
 	return nil
 }
 
