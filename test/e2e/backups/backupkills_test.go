@@ -171,8 +171,8 @@ func restoreWithKills(t *testing.T, c *harness.Cluster, place, pins string, kill
 	return kills
 }
 
+// The test is not parallel, because deriving its keys takes about 15 s of processor time.
 func TestRestore_GoesOnWithANewKeyAndANewLeader(t *testing.T) {
-	harness.Parallel(t)
 	old, c, dir := harness.StartCluster(t, 1), harness.StartClusterNamed(t, "m", 3), t.TempDir()
 	want := old.Mount().Sh(time.Minute, "cp -r /usr/include/linux d; setfattr -n user.a d; head -c 40M /dev/urandom > large\n"+manifest)
 	harness.Shell(t, time.Minute, dir, "dfs="+harness.Program(t, "dfs")+`
