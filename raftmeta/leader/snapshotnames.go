@@ -13,7 +13,7 @@ import (
 // removedNames has the names of removed snapshots that a mount may still have cached. These names have no
 // leases, so a new snapshot with such a name is acknowledged only after fs.SnapshotNameValid.
 type removedNames struct {
-	inherited time.Time // until then any name counts, because an earlier leader may have removed it
+	inherited time.Time // until then every name waits, because an earlier leader may have removed it
 
 	mu    sync.Mutex
 	until map[string]time.Time

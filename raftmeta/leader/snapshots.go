@@ -94,8 +94,8 @@ func (l *Leader) RemoveSnapshot(ctx context.Context, name string) error {
 	return nil
 }
 
-// removeSnapshot proposes a command that removes a snapshot. It notes the name before that, too, because a
-// creation may follow in the log before this call has the result.
+// removeSnapshot proposes a command that removes a snapshot. It records the name before and after the
+// proposal, because a new snapshot with that name may be committed before this call returns.
 func (l *Leader) removeSnapshot(ctx context.Context, name string, cmd command.Command) error {
 	l.removedNames.add(name)
 	defer l.removedNames.add(name)

@@ -39,7 +39,7 @@ const (
 	// pastValid is how long the kernel caches attributes in a snapshot. It ends at some time
 	// because the snapshot may be removed.
 	pastValid = time.Minute
-	// listValid is how long it caches which snapshots there are.
+	// listValid is how long the kernel caches the names of snapshots.
 	listValid = fs.SnapshotNameValid
 )
 

@@ -113,8 +113,8 @@ func (g *Gate) Remove(ctx context.Context, r *Removal) error {
 	return fmt.Errorf("the tree keeps changing: %w", fs.ErrBusy)
 }
 
-// tryRemove checks the tree once. settled has the inodes that the last attempt has settled. A refusal
-// counts only if it rests on these, because another mount may have changed one in its journal.
+// tryRemove checks the tree once. settled lists the inodes whose buffered changes the last attempt made
+// other mounts commit. A refusal is final only if the check has read exactly these inodes.
 func (g *Gate) tryRemove(ctx context.Context, r *Removal, settled *[]fs.Ino) (done bool, err error) {
 	c := g.begin(r.Op.By.Root)
 	defer g.end(c)
