@@ -302,7 +302,7 @@ func (c *creation) finish(ctx context.Context) (err error) {
 	if c.result.DoubtfulKeys, err = c.r.renewKeys(ctx); err != nil {
 		return err
 	}
-	if err := c.r.writeRules(ctx, c.rules.with(c.next)); err != nil {
+	if err := c.r.writeRules(ctx, c.rules.after(c.earlier, c.next)); err != nil {
 		return err
 	}
 	name := path.Join(dumpsDir, c.result.Name)

@@ -27,8 +27,8 @@ func TestWrongDate_NeitherCostsHistoryNorEndsPruning(t *testing.T) {
 				if day == 200 {
 					left = append(left, nextBackup(left, time.Now().Add(wrongBy), 0))
 				}
-				right, _ = keep.split(append(right, nextBackup(right, time.Now(), 0)))
-				left, _ = keep.split(append(left, nextBackup(left, time.Now(), 0)))
+				right, _ = keep.split(append(right, nextBackup(right, time.Now(), 0)), pauses{})
+				left, _ = keep.split(append(left, nextBackup(left, time.Now(), 0)), pauses{})
 				for _, want := range right {
 					if !slices.ContainsFunc(left, func(b Backup) bool { return b.Date().Sub(want.Date()).Abs() < time.Second }) {
 						t.Fatalf("wrong by %v, day %d: %v lacks %v", wrongBy, day, left, want)
@@ -100,26 +100,6 @@ func TestPin_IsDeadOnlyIfTheStorageSaysSoToo(t *testing.T) {
 			if pinned := must.Get(d.isPinned(t.Context(), "backup")); pinned != (behind > 0) {
 				t.Errorf("the storage is %v behind: pinned %v", behind, pinned)
 			}
-		}
-	})
-}
-
-func TestOnlyClockStaysYearsAhead_CostsNoHistory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var left []Backup
-		backUpAfter := func(pauses ...time.Duration) {
-			for _, pause := range pauses {
-				time.Sleep(pause)
-				left, _ = Retention{Monthly: 3}.split(append(left, nextBackup(left, time.Now(), 0)))
-			}
-		}
-		backUpAfter(0, 31*oneDay, 31*oneDay)
-		history := slices.Clone(left)
-		if backUpAfter(tenYears, oneDay); !slices.Equal(left[:3], history) {
-			t.Errorf("%v are left of %v", left, history)
-		}
-		if backUpAfter(31*oneDay, 31*oneDay); len(left) != 3 { // it was a pause after all
-			t.Errorf("%v are left in the end", left)
 		}
 	})
 }

@@ -34,7 +34,8 @@ func (r *Repository) Preview(ctx context.Context, keep Retention, withNew bool) 
 	p := Preview{Stored: stored.Keep, Tighter: len(next.old(all)) > 0} // unknown rules have kept all that is there
 	if withNew {
 		b := nextBackup(all, time.Now(), 0)
-		all, next = append(all, b), next.with(b)
+		all, next = append(all, b), next.after(all, b)
+		stored.pauses = next.pauses
 	}
 	if p.Old = namesOf(next.old(all)); stored.areSet() {
 		p.Tighter = len(without(next.old(all), namesOf(stored.old(all)))) > 0 || withNew && next.Keep.lowers(stored.Keep)

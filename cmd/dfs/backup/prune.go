@@ -37,8 +37,12 @@ func (r *Repository) Prune(ctx context.Context, keep Retention) (Pruned, error) 
 	if err != nil {
 		return Pruned{}, err
 	}
+	stored, err := r.readRules(ctx)
+	if err != nil {
+		return Pruned{}, err
+	}
 	keep.Last = max(keep.Last, 1)
-	p := &pruning{r: r, rules: rules{Keep: keep}}
+	p := &pruning{r: r, rules: stored.forRun(keep, all)}
 	if err = p.withLock(ctx); errors.Is(err, errFull) {
 		p.r = r.withoutLock(all)
 		err = p.withoutNewBackup(ctx, all)
@@ -65,7 +69,7 @@ func (c *creation) prune(ctx context.Context) error {
 	if err := c.r.verifyDump(ctx, c.result.Name); err != nil {
 		return err
 	}
-	p := c.newPruning(c.rules.with(c.next))
+	p := c.newPruning(c.rules.after(c.earlier, c.next))
 	err := p.run(ctx, all, c.result.Name)
 	c.result.Deleted, c.result.DeletedBlobs, c.result.Postponed = p.Deleted, p.DeletedBlobs, p.Postponed
 	// A retention ends by itself. Without the permission, the place would grow for ever.

@@ -62,14 +62,14 @@ func (k Retention) String() string {
 }
 
 // split divides backups into those that stay and those to delete. All lists begin with the oldest.
-func (k Retention) split(all []Backup) (kept, old []Backup) {
+func (k Retention) split(all []Backup, p pauses) (kept, old []Backup) {
 	complete := slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return b.Incomplete })
 	inOrder, ahead := splitByDates(complete)
 	chosen := slices.Concat(newestOf(all, max(1, k.Last)), newestOf(complete, 1))
 	for _, r := range k.calendarRules() {
 		// Neither group displaces the other. Earlier versions did not store Made, so many backups may be
 		// dated in one hour of the future. Their periods are unknown, so they also count one by one.
-		chosen = slices.Concat(chosen, r.choose(inOrder), r.choose(ahead), newestOf(ahead, r.count))
+		chosen = slices.Concat(chosen, r.choose(inOrder, p), r.choose(ahead, p), newestOf(ahead, r.count))
 	}
 	stays := map[Backup]bool{}
 	for _, b := range chosen {
@@ -85,20 +85,20 @@ func (k Retention) split(all []Backup) (kept, old []Backup) {
 	return kept, old
 }
 
-func (r keepRule) choose(all []Backup) []Backup {
+func (r keepRule) choose(all []Backup, p pauses) []Backup {
 	var candidates []Backup
 	for i, b := range all {
 		if i == 0 || i == len(all)-1 || r.period(b.Date()) != r.period(all[i+1].Date()) {
 			candidates = append(candidates, b)
 		}
 	}
-	chosen := newestOf(candidates, r.count)
-	for i := 1; i < len(chosen); i++ {
-		if chosen[i].Date().Sub(chosen[i-1].Date()) > pauseMax { // a jump of the clock may have cut one period in two
-			return newestOf(candidates, len(chosen)+1)
+	first := len(candidates)
+	for left := r.count; left > 0 && first > 0; {
+		if first--; !p.follow(candidates[first]) {
+			left--
 		}
 	}
-	return chosen
+	return candidates[first:]
 }
 
 func newestOf(all []Backup, n int) []Backup { return all[len(all)-min(max(n, 0), len(all)):] }

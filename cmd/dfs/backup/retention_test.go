@@ -38,7 +38,7 @@ func TestRetention_KeepsTheNewestBackupOfEachPeriod(t *testing.T) {
 			{"no backups", Retention{Last: 1, Yearly: 1}, "", ""},
 		} {
 			all := backupsAt(c.all)
-			if kept, old := c.keep.split(all); !slices.Equal(kept, backupsAt(c.want)) || len(kept)+len(old) != len(all) {
+			if kept, old := c.keep.split(all, pauses{}); !slices.Equal(kept, backupsAt(c.want)) || len(kept)+len(old) != len(all) {
 				t.Errorf("%s: %v keeps %v and deletes %v, want %s", c.why, c.keep, kept, old, c.want)
 			}
 		}
@@ -53,9 +53,9 @@ func TestRetention_GivesTheSameWhetherItIsAppliedDailyOrOnce(t *testing.T) {
 			time.Sleep(24 * time.Hour)
 			b := Backup{Name: NameAt(time.Now())}
 			all = append(all, b)
-			left, _ = keep.split(append(left, b))
+			left, _ = keep.split(append(left, b), pauses{})
 		}
-		if once, _ := keep.split(all); !slices.Equal(left, once) {
+		if once, _ := keep.split(all, pauses{}); !slices.Equal(left, once) {
 			t.Errorf("daily: %v\nonce: %v", left, once)
 		}
 	})
@@ -66,7 +66,7 @@ func TestRetention_KeepsSeveralBackupsAfterTheClockWasWrong(t *testing.T) {
 	for _, ms := range []string{"0", "1", "2", "3"} {
 		all = append(all, Backup{Name: "2999-01-01T00-00-00.00" + ms + "Z"})
 	}
-	if _, old := (Retention{Daily: 2}).split(all); !slices.Equal(old, all[3:4]) {
+	if _, old := (Retention{Daily: 2}).split(all, pauses{}); !slices.Equal(old, all[3:4]) {
 		t.Errorf("deletes %v", old)
 	}
 }
@@ -77,7 +77,7 @@ func TestRetention_KeepsOldMonthsWhileTheClockIsBehind(t *testing.T) {
 		for _, day := range []string{"01-31", "02-28", "03-01", "03-02", "03-03", "03-04"} {
 			all = append(all, Backup{Name: "2026-" + day + "T00-00-00.000Z"})
 		}
-		if _, old := (Retention{Monthly: 3}).split(all); !slices.Equal(old, all[2:3]) {
+		if _, old := (Retention{Monthly: 3}).split(all, pauses{}); !slices.Equal(old, all[2:3]) {
 			t.Errorf("deletes %v", old)
 		}
 	})

@@ -37,6 +37,7 @@ type rules struct {
 	// ByDefault names the backups to which keepDefault applies while Keep is zero, in their order. All
 	// others stay: earlier versions have kept them by rules that they did not store.
 	ByDefault []string `json:",omitempty"`
+	pauses
 
 	unreadable bool // nothing may be deleted, and the stored copies stay
 }
@@ -60,20 +61,26 @@ func (k *rules) governed(all []Backup) []Backup {
 
 // old returns the backups to delete.
 func (k *rules) old(all []Backup) []Backup {
-	_, old := k.retention().split(k.governed(all))
+	_, old := k.retention().split(k.governed(all), k.pauses)
 	return old
 }
 
 // forRun returns the rules for a command that was given some, or none, at a place with these backups.
 func (k rules) forRun(given Retention, all []Backup) rules {
 	if given != (Retention{}) {
-		return rules{Keep: given}
+		return rules{Keep: given, pauses: k.pauses}
 	}
 	if !looksNightly(all) {
 		all = k.governed(all)
 	}
 	k.ByDefault = nil
 	return k.with(all...)
+}
+
+// after returns the rules once the next backup has joined the earlier ones.
+func (k rules) after(earlier []Backup, next Backup) rules {
+	k.pauses = k.pauses.after(earlier, next)
+	return k.with(next)
 }
 
 // with returns the rules after further backups were made under them.
