@@ -68,25 +68,25 @@ type Leader struct {
 	term   uint64
 	ctx    context.Context // ends with the term
 
-	sessions     *sessionTable
-	reservations *reservations.Table
-	announcer    announcer
-	logSpace     logSpace
-	barrier      barrier
-	tidying      tidying
-	space        *freeing.Estimator
-	lastStuck    atomic.Pointer[time.Time] // when isRepairStuck last was true
-	tightWrite   atomic.Pointer[time.Time] // when a write last found the disks too full for a reservation
-	trashSpent   atomic.Uint64             // the last cookie of trash.Keeper.Spent
-	recent       recentBlobs
-	flushes      *flushes.Table
-	removals     trash.Gate
-	removedNames removedNames
-	votes        votewatch.Table
-	longWaits    *semaphore.Weighted // see limitWait
-	levelHolds   *semaphore.Weighted // see RaiseLevel
-	treeRemoved  chan struct{}       // wakes pruneTrees
-	loops        sync.WaitGroup
+	sessions      *sessionTable
+	reservations  *reservations.Table
+	announcer     announcer
+	logSpace      logSpace
+	barrier       barrier
+	tidying       tidying
+	space         *freeing.Estimator
+	lastStuck     atomic.Pointer[time.Time] // when isRepairStuck last was true
+	tightWrite    atomic.Pointer[time.Time] // when a write last found the disks too full for a reservation
+	trashSpent    atomic.Uint64             // the last cookie of trash.Keeper.Spent
+	recent        recentBlobs
+	flushes       *flushes.Table
+	removals      trash.Gate
+	snapshotNames *snapshotNames
+	votes         votewatch.Table
+	longWaits     *semaphore.Weighted // see limitWait
+	levelHolds    *semaphore.Weighted // see RaiseLevel
+	treeRemoved   chan struct{}       // wakes pruneTrees
+	loops         sync.WaitGroup
 }
 
 // New begins a term, which ends with ctx. The node must have applied everything that earlier
@@ -102,8 +102,8 @@ func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error)
 		return nil, err
 	}
 	l.reservations.Inherit(l.sessions.ids(), time.Now())
-	if len(l.sessions.ids()) > 0 {
-		l.removedNames.inherited = time.Now().Add(fs.SnapshotNameValid)
+	if l.snapshotNames = newSnapshotNames(); len(l.sessions.ids()) > 0 {
+		l.snapshotNames.inherited = time.Now().Add(nameLeaseTerm)
 	}
 	l.announcer.l, l.logSpace.l, l.tidying.reaping = l, l, make(chan struct{}, 1)
 	l.logSpace.update()

@@ -3,39 +3,62 @@ package leader
 import (
 	"context"
 	"maps"
+	"math"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"dfs/fs"
 	"dfs/fs/retry"
 )
 
-// removedNames has the names of removed snapshots that a mount may still have cached. These names have no
-// leases, so a new snapshot with such a name is acknowledged only after fs.SnapshotNameValid.
-type removedNames struct {
-	inherited time.Time // until then every name waits, because an earlier leader may have removed it
+// nameLeaseTerm allows for the reply's way to the kernel, and for the rounding of its timers.
+const nameLeaseTerm = fs.SnapshotNameValid + fs.SnapshotNameValid/10
+
+// snapshotNames has the leases on the names of snapshots. Each lookup grants one, because the kernel caches
+// the name for fs.SnapshotNameValid. Nobody revokes these leases: a removal waits until they have run out.
+type snapshotNames struct {
+	inherited time.Time           // until then an earlier leader's leases last, on any name
+	turn      *semaphore.Weighted // lookups share it, and a removal has all of it
 
 	mu    sync.Mutex
 	until map[string]time.Time
 }
 
-func (r *removedNames) add(name string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	now := time.Now()
-	if r.until == nil {
-		r.until = map[string]time.Time{}
-	}
-	maps.DeleteFunc(r.until, func(_ string, until time.Time) bool { return now.After(until) })
-	r.until[name] = now.Add(fs.SnapshotNameValid)
+const wholeTurn = math.MaxInt32
+
+func newSnapshotNames() *snapshotNames {
+	return &snapshotNames{turn: semaphore.NewWeighted(wholeTurn), until: map[string]time.Time{}}
 }
 
-// await returns when no mount takes the name for a removed snapshot any more, or when ctx ends.
-func (r *removedNames) await(ctx context.Context, name string) {
-	r.mu.Lock()
-	left := max(time.Until(r.until[name]), time.Until(r.inherited))
-	r.mu.Unlock()
-	if left > 0 {
-		_ = retry.Sleep(ctx, left) // the snapshot exists, also if its caller has gone
+// lease calls lookup, and grants a lease on the name if that succeeds.
+func (n *snapshotNames) lease(ctx context.Context, name string, lookup func() (fs.Attr, error)) (fs.Attr, error) {
+	if n.turn.Acquire(ctx, 1) != nil {
+		return fs.Attr{}, context.Cause(ctx)
 	}
+	defer n.turn.Release(1)
+	a, err := lookup()
+	if err == nil {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.until[name] = time.Now().Add(nameLeaseTerm)
+	}
+	return a, err
+}
+
+// withdraw calls remove when the leases on a name have run out. Lookups wait until it returns.
+func (n *snapshotNames) withdraw(ctx context.Context, name string, remove func() error) error {
+	if n.turn.Acquire(ctx, wholeTurn) != nil {
+		return context.Cause(ctx)
+	}
+	defer n.turn.Release(wholeTurn)
+	n.mu.Lock()
+	maps.DeleteFunc(n.until, func(_ string, until time.Time) bool { return time.Until(until) <= 0 })
+	left := max(time.Until(n.until[name]), time.Until(n.inherited))
+	n.mu.Unlock()
+	if left > 0 && retry.Sleep(ctx, left) != nil {
+		return context.Cause(ctx)
+	}
+	return remove()
 }

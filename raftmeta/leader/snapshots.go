@@ -73,7 +73,6 @@ func (l *Leader) CreateSnapshot(ctx context.Context, name string, now fs.Time) e
 	if err != nil {
 		return fmt.Errorf("create snapshot %q: %w", name, err)
 	}
-	l.removedNames.await(ctx, name)
 	return nil
 }
 
@@ -94,13 +93,12 @@ func (l *Leader) RemoveSnapshot(ctx context.Context, name string) error {
 	return nil
 }
 
-// removeSnapshot proposes a command that removes a snapshot. It records the name before and after the
-// proposal, because a new snapshot with that name may be committed before this call returns.
+// removeSnapshot proposes a command that removes a snapshot, when no kernel has its name cached.
 func (l *Leader) removeSnapshot(ctx context.Context, name string, cmd command.Command) error {
-	l.removedNames.add(name)
-	defer l.removedNames.add(name)
-	_, err := l.change(ctx, cmd)
-	return err
+	return l.snapshotNames.withdraw(ctx, name, func() error {
+		_, err := l.change(context.WithoutCancel(ctx), cmd) // Raft cannot withdraw a proposal
+		return err
+	})
 }
 
 // Snapshots implements fs.Snapshots.

@@ -2,6 +2,7 @@ package virtual
 
 import (
 	"log/slog"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,7 +17,7 @@ import (
 	"dfs/test/must"
 )
 
-func TestNameOfARemovedSnapshot_IsGivenAgainOnlyAfterTheKernelHasDroppedIt(t *testing.T) {
+func TestSnapshot_IsRemovedOnlyAfterTheKernelHasDroppedItsName(t *testing.T) {
 	for name, failover := range map[string]bool{"one leader": false, "a new leader": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -28,24 +29,34 @@ func TestNameOfARemovedSnapshot_IsGivenAgainOnlyAfterTheKernelHasDroppedIt(t *te
 				conn := protocol.NewConn(engine, -1, slog.New(slog.DiscardHandler))
 				d := Wrap(conn, fuse.NewDefaultRawFileSystem(), &Config{})
 
-				var entry fuse.EntryOut
-				st := d.Lookup(nil, &fuse.InHeader{NodeId: conn.NodeOf(fs.RootIno.In(fs.SnapshotList))}, "nightly", &entry)
-				if !st.Ok() || entry.EntryTimeout() == 0 {
-					t.Fatalf("lookup: %v, cached for %v", st, entry.EntryTimeout())
+				lookup := func() (dropped time.Time, found bool) {
+					var entry fuse.EntryOut
+					st := d.Lookup(nil, &fuse.InHeader{NodeId: conn.NodeOf(fs.RootIno.In(fs.SnapshotList))}, "nightly", &entry)
+					return time.Now().Add(entry.EntryTimeout()), st.Ok()
 				}
-				dropped := time.Now().Add(entry.EntryTimeout())
-				must.Succeed(t, cluster.RemoveSnapshot(ctx, "nightly"))
 				must.Succeed(t, cluster.CreateSnapshot(ctx, "other", 2))
-				if time.Until(dropped) <= 0 {
-					t.Fatal("a snapshot with another name has waited")
+				time.Sleep(time.Minute)
+				dropped, found := lookup()
+				must.Succeed(t, cluster.RemoveSnapshot(ctx, "other"))
+				if !found || time.Until(dropped) <= 0 {
+					t.Fatalf("found: %v; the name is not cached, or the removal of another snapshot has waited", found)
 				}
 				if failover {
 					must.Succeed(t, cluster.Failover())
 				}
-				must.Succeed(t, cluster.CreateSnapshot(ctx, "nightly", 3))
+
+				var reader sync.WaitGroup
+				reader.Go(func() {
+					time.Sleep(fs.SnapshotNameValid / 2)
+					if _, found := lookup(); found {
+						t.Error("a lookup during the removal has found the name")
+					}
+				})
+				must.Succeed(t, cluster.RemoveSnapshot(ctx, "nightly"))
 				if left := time.Until(dropped); left > 0 {
 					t.Errorf("the name leads to the removed snapshot for another %v", left)
 				}
+				reader.Wait()
 			})
 		})
 	}
