@@ -2,21 +2,20 @@ package backup
 
 import (
 	"cmp"
-	"slices"
 	"time"
 )
 
 // weekendMax is the longest time between two backups that is never unusual.
 const weekendMax = 4 * 24 * time.Hour
 
-// pauses remembers the unusually long times between the backups of a place. If one machine runs the
-// cluster and the backups, nothing tells such a pause from a jump of its clock. A jump cuts a period
-// of the calendar in two, so the rules do not count the backup before a pause.
+// pauses remembers the last unusually long time between the backups of a place. If one machine runs the
+// cluster and the backups, nothing tells such a pause from a jump of its clock. A jump ends a period of
+// the calendar early, so a rule whose periods have a pause keeps one more backup.
 type pauses struct {
 	// Interval is the time between the two newest backups. Their list does not show it after pruning.
 	Interval time.Duration `json:",omitempty"`
-	// BeforePause names the backups that a pause follows, in their order.
-	BeforePause []string `json:",omitempty"`
+	// BeforePause names the backup that the last pause has followed. It may have been deleted.
+	BeforePause string `json:",omitempty"`
 }
 
 // after returns the pauses of a place with the earlier backups and the next one.
@@ -26,18 +25,19 @@ func (p pauses) after(earlier []Backup, next Backup) pauses {
 	}
 	last := earlier[len(earlier)-1]
 	usual := cmp.Or(p.Interval, last.Date().Sub(newestOf(earlier, 2)[0].Date()))
-	now := pauses{Interval: next.Date().Sub(last.Date())}
-	isPause := now.Interval > weekendMax && now.Interval/2 > min(usual, pauseMax/2)
-	for _, b := range earlier {
-		if p.follow(b) || b == last && isPause {
-			now.BeforePause = append(now.BeforePause, b.Name)
-		}
+	if p.Interval = next.Date().Sub(last.Date()); p.Interval > weekendMax && p.Interval/2 > usual {
+		p.BeforePause = last.Name
 	}
-	return now
+	return p
 }
 
-// follow reports whether a pause follows a backup.
-func (p pauses) follow(b Backup) bool {
-	_, found := slices.BinarySearch(p.BeforePause, b.Name)
-	return found
+// follow takes the last backups of several periods, and reports whether a pause began after the first of
+// these periods. The dates show a very long pause, also if the stored rules are lost.
+func (p pauses) follow(backups []Backup) bool {
+	for i := 2; i < len(backups); i++ {
+		if backups[i].Date().Sub(backups[i-1].Date()) > pauseMax {
+			return true
+		}
+	}
+	return p.BeforePause > backups[0].Name
 }

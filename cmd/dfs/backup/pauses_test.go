@@ -28,39 +28,58 @@ func TestOnlyClockJumpsAheadAndStays_DeletesNoBackupEarlier(t *testing.T) {
 		for _, jump := range []time.Duration{5 * oneDay, 20 * oneDay, 300 * oneDay, tenYears} {
 			synctest.Test(t, func(t *testing.T) {
 				h := history{rules: rules{Keep: keep}}
-				nights := func(n int) {
-					for range n {
-						time.Sleep(oneDay)
-						h.backUp(time.Now())
+				for range 820 {
+					time.Sleep(oneDay)
+					h.backUp(time.Now())
+				}
+				// With a right clock, the oldest backup goes when the next period begins.
+				oldest, kept, nights := h.left[0], len(h.left), time.Duration(1)
+				rule := slices.MaxFunc(keep.calendarRules(), func(a, b keepRule) int { return a.count - b.count })
+				for now := time.Now().UTC(); rule.period(now.Add(nights*oneDay)) == rule.period(now); {
+					nights++
+				}
+				time.Sleep(jump)
+				for night := range time.Duration(1200) {
+					time.Sleep(oneDay)
+					if h.backUp(time.Now()); night+1 < max(nights, 2) && h.left[0] != oldest {
+						t.Fatalf("%v, a jump of %v: %v is deleted in night %d of %d", keep, jump, oldest, night+1, nights)
 					}
 				}
-				nights(820)
-				before := slices.Clone(h.left)
-				time.Sleep(jump)
-				if nights(1); !slices.Equal(h.left[:len(before)-1], before[:len(before)-1]) { // the newest may be replaced
-					t.Errorf("%v, a jump of %v: %v are left of %v", keep, jump, h.left, before)
-				}
-				if nights(1200); len(h.left) != len(before) || len(h.BeforePause) > 0 {
-					t.Errorf("%v, a jump of %v: %v are left in the end, with %+v", keep, jump, h.left, h.pauses)
+				if len(h.left) != kept {
+					t.Errorf("%v, a jump of %v: %v are left in the end", keep, jump, h.left)
 				}
 			})
 		}
 	}
 }
 
-func TestRegularBackups_HaveNoPauses(t *testing.T) {
-	for name, days := range map[string][]time.Duration{"weekdays": {1, 1, 1, 1, 3}, "weekly": {7}, "monthly": {31, 28, 31, 30}} {
+func TestRegularBackups_KeepAtMostOneMore(t *testing.T) {
+	for name, c := range map[string]struct {
+		days []time.Duration
+		want int
+	}{"weekdays": {[]time.Duration{1, 1, 1, 1, 3}, 3}, "weekly": {[]time.Duration{7}, 3},
+		"monthly": {[]time.Duration{31, 28, 31, 30}, 3}, "weekends": {[]time.Duration{1, 6}, 4}} {
 		synctest.Test(t, func(t *testing.T) {
-			h := history{rules: rules{Keep: Retention{Daily: 3}}}
-			for _, d := range slices.Repeat(days, 10) {
+			h := history{rules: rules{Keep: Retention{Weekly: 3}}}
+			for _, d := range slices.Repeat(c.days, 10) {
 				time.Sleep(d * oneDay)
 				h.backUp(time.Now())
 			}
-			if len(h.left) != 3 {
+			if len(h.left) != c.want {
 				t.Errorf("%s: %v are left", name, h.left)
 			}
 		})
 	}
+}
+
+func TestPauseOfYears_CountsWithoutStoredRules(t *testing.T) {
+	all := append(backupsAt("01-31T01 02-28T01 03-02T01"), Backup{Name: "2036-03-03T00-00-00.000Z"})
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(4 * tenYears)
+		if _, old := (Retention{Monthly: 3}).split(all, pauses{}); len(old) > 0 {
+			t.Errorf("deletes %v", old)
+		}
+	})
 }
 
 func TestPause_IsRememberedByLaterBackupsAndByPrune(t *testing.T) {

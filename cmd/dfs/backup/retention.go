@@ -92,13 +92,10 @@ func (r keepRule) choose(all []Backup, p pauses) []Backup {
 			candidates = append(candidates, b)
 		}
 	}
-	first := len(candidates)
-	for left := r.count; left > 0 && first > 0; {
-		if first--; !p.follow(candidates[first]) {
-			left--
-		}
+	if r.count > 0 && r.count < len(candidates) && p.follow(newestOf(candidates, r.count+1)) {
+		return newestOf(candidates, r.count+1)
 	}
-	return candidates[first:]
+	return newestOf(candidates, r.count)
 }
 
 func newestOf(all []Backup, n int) []Backup { return all[len(all)-min(max(n, 0), len(all)):] }
