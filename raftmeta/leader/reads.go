@@ -143,14 +143,15 @@ func (r leasedRead) awaitAndUpgrade(q metacall.Getattr) (leases, upgraded []fs.L
 // Lookup implements fs.Reader. It waits for the leases on the directory and then for those on the
 // inode that the name means. If the name means another inode afterwards, it starts again.
 func (l *Leader) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, error) {
-	if s, _ := dir.Snapshot(); s == fs.SnapshotList {
-		return l.snapshotNames.lease(ctx, name, func() (fs.Attr, error) { return l.lookup(ctx, dir, name) })
+	want := metacall.WantOf(ctx)
+	if s, _ := dir.Snapshot(); s == fs.SnapshotList && name != fs.TrashName {
+		return l.snapshotNames.lease(ctx, name, func() (fs.Attr, error) { return l.lookup(ctx, want, dir, name) })
 	}
-	return l.lookup(ctx, dir, name)
+	return l.lookup(ctx, want, dir, name)
 }
 
-func (l *Leader) lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, error) {
-	return leased(ctx, l, metacall.WantOf(ctx), func(r leasedRead) (fs.Attr, metacall.Grant, error) {
+func (l *Leader) lookup(ctx context.Context, want fs.LeaseMode, dir fs.Ino, name string) (fs.Attr, error) {
+	return leased(ctx, l, want, func(r leasedRead) (fs.Attr, metacall.Grant, error) {
 		for {
 			child, leases, err := r.lookup(dir, name)
 			if err != nil {

@@ -34,6 +34,8 @@ type scheduler struct {
 	trashEnd fs.Cookie
 	paused   bool // no snapshots are made, because of a shortage
 	hurried  bool // for tests: since the cluster was formed, each hour has taken five seconds
+	// waited is how long this step has waited for removals. That took no processor time.
+	waited time.Duration
 }
 
 func (l *Leader) followSchedule() {
@@ -45,9 +47,9 @@ func (l *Leader) followSchedule() {
 		if due := s.hurried || pause >= scheduleEvery || pause >= schedulePause*took && s.isUrgent(); !due {
 			return
 		}
-		last = time.Now()
+		last, s.waited = time.Now(), 0
 		err := s.step(last)
-		took = time.Since(last)
+		took = time.Since(last) - s.waited
 		if err != nil && l.ctx.Err() == nil {
 			l.logger.Warn("cannot make or remove an automatic snapshot; trying again", "err", err)
 			took = scheduleEvery // so the next attempt is a regular one
@@ -126,7 +128,9 @@ func (s *scheduler) expire(e fs.ExpiredSnapshot, level uint64) error {
 	if level < state.LevelSnapshotOrigins {
 		cmd = &command.RemoveSnapshot{Name: e.Name}
 	}
-	if err := s.l.removeSnapshot(s.l.ctx, e.Name, cmd); err != nil {
+	began := time.Now()
+	err := s.l.removeSnapshot(s.l.ctx, e.Name, cmd)
+	if s.waited += time.Since(began); err != nil {
 		return fmt.Errorf("remove snapshot %q because %s: %w", e.Name, e.Reason, err)
 	}
 	if e.Early {

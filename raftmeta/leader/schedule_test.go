@@ -40,7 +40,7 @@ func newScheduled(t *testing.T, level uint64, schedule fs.SnapshotSchedule) *sch
 	for _, id := range []fs.NodeID{"a", "b", "c"} {
 		s.nodes = append(s.nodes, fs.NodeInfo{ID: id, State: fs.NodeAlive, Load: roomy})
 	}
-	s.l = &Leader{log: s, ctx: t.Context(), cfg: Config{Operation: time.Minute},
+	s.l = &Leader{log: s, ctx: t.Context(), cfg: Config{Operation: time.Minute}, snapshotNames: newSnapshotNames(),
 		logger: slog.New(slog.NewTextHandler(&s.logged, nil))}
 	s.l.space = &freeing.Estimator{Nodes: s.Nodes, IsOpen: func(fs.Ino) bool { return false }}
 	s.do(&command.Init{Cluster: "c", Time: fs.TimeOf(s.now), Replicas: 3, MinReplicas: 1, SessionTimeout: 1, Founders: s.nodes})
@@ -57,13 +57,16 @@ func (s *scheduled) Local(fn func(state.View, uint64) error) error {
 
 func (s *scheduled) Nodes() fs.Event { return fs.Event{Nodes: s.nodes} }
 
-func (s *scheduled) Propose(_ context.Context, encoded []byte, _ func(Outcome)) (o Outcome) {
+func (s *scheduled) Propose(_ context.Context, encoded []byte, decided func(Outcome)) (o Outcome) {
 	cmd, err := command.Decode(encoded)
 	if err == nil {
 		s.index++
 		o.Answer, err = state.Apply(s.kv, s.index, cmd)
 	}
 	must.Succeed(s.t, err)
+	if decided != nil {
+		decided(o)
+	}
 	return o
 }
 

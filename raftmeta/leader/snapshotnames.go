@@ -47,18 +47,19 @@ func (n *snapshotNames) lease(ctx context.Context, name string, lookup func() (f
 	return a, err
 }
 
-// withdraw calls remove when the leases on a name have run out. Lookups wait until it returns.
-func (n *snapshotNames) withdraw(ctx context.Context, name string, remove func() error) error {
+// withdraw returns when the leases on a name have run out. Lookups wait until the caller calls resume.
+func (n *snapshotNames) withdraw(ctx context.Context, name string) (resume func(), err error) {
 	if n.turn.Acquire(ctx, wholeTurn) != nil {
-		return context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
-	defer n.turn.Release(wholeTurn)
+	resume = func() { n.turn.Release(wholeTurn) }
 	n.mu.Lock()
 	maps.DeleteFunc(n.until, func(_ string, until time.Time) bool { return time.Until(until) <= 0 })
 	left := max(time.Until(n.until[name]), time.Until(n.inherited))
 	n.mu.Unlock()
 	if left > 0 && retry.Sleep(ctx, left) != nil {
-		return context.Cause(ctx)
+		resume()
+		return nil, context.Cause(ctx)
 	}
-	return remove()
+	return resume, nil
 }

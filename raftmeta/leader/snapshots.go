@@ -9,6 +9,8 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/internal/refusal"
+	"dfs/raftmeta/state"
 )
 
 var _ fs.Snapshots = (*Leader)(nil)
@@ -95,10 +97,20 @@ func (l *Leader) RemoveSnapshot(ctx context.Context, name string) error {
 
 // removeSnapshot proposes a command that removes a snapshot, when no kernel has its name cached.
 func (l *Leader) removeSnapshot(ctx context.Context, name string, cmd command.Command) error {
-	return l.snapshotNames.withdraw(ctx, name, func() error {
-		_, err := l.change(context.WithoutCancel(ctx), cmd) // Raft cannot withdraw a proposal
+	if err := state.CheckKnown(cmd, l.level); err != nil {
 		return err
-	})
+	}
+	resume, err := l.snapshotNames.withdraw(ctx, name)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := l.withDeadline(ctx)
+	defer cancel()
+	o := l.propose(ctx, cmd, func(Outcome) { resume() }) // it may still be applied after a time-out
+	if o.Err != nil {
+		return o.Err
+	}
+	return refusal.Of(cmd, o.Answer.Err)
 }
 
 // Snapshots implements fs.Snapshots.
