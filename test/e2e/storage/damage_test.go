@@ -2,22 +2,28 @@ package storage
 
 import (
 	"bytes"
+	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
+	"dfs/fs"
 	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
 	"dfs/test/must"
 )
 
 // rot changes a byte of the data that begins with mark, and reports whether the node has that data.
+// A write that was repeated may have left it twice.
 func rot(t *testing.T, n *harness.Node, mark []byte) (found bool) {
 	for _, path := range must.Get(filepath.Glob(filepath.Join(n.Data, "blobs/badger/*.vlog"))) {
 		f, head := must.Get(os.OpenFile(path, os.O_RDWR, 0)), make([]byte, 8<<20)
-		if at := bytes.Index(head[:must.Get(f.Read(head))], mark); at >= 0 {
-			must.Get(f.WriteAt([]byte{^mark[0]}, int64(at)))
+		head = head[:must.Get(f.Read(head))]
+		for at := bytes.Index(head, mark); at >= 0; at = bytes.Index(head, mark) {
+			head[at] = ^mark[0]
+			must.Get(f.WriteAt(head[at:at+1], int64(at)))
 			found = true
 		}
 		must.Succeed(t, f.Close())
@@ -32,10 +38,12 @@ func TestLostData_IsToldByAllCommandsAlsoAfterARestart(t *testing.T) {
 	m.Sh(time.Minute, "dd if=/dev/urandom of=precious bs=1M count=1 conv=fsync")
 	mark := must.Get(os.ReadFile(filepath.Join(m.Dir, "precious")))[100_000:][:24]
 	rig.Operate(t, c, 0, "fsck") // waits for all copies
-	var holder *harness.Node
+	var e fs.Explanation
+	must.Succeed(t, json.Unmarshal([]byte(c.Dfs(c.Addrs(), "explain", "/precious", "--json").Out), &e))
+	holder := c.Node(string(slices.Max(e.Blobs[0].Replicas))) // the fourth node may have a copy of an aborted write
 	for _, n := range c.Nodes {
-		if found := rot(t, n, mark); found {
-			holder = n
+		if found := rot(t, n, mark); !found && n == holder {
+			t.Fatalf("node %s does not have the data", n.Name)
 		}
 	}
 	says := func(code int, want string, args ...string) error {
