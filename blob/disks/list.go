@@ -11,8 +11,19 @@ import (
 // listPageMin is the smallest page that List reads from a disk.
 const listPageMin = 16
 
-// List implements blob.Store. It merges the lists of all disks.
+// List implements blob.Store. It merges the lists of all disks. If several disks have a blob, it has
+// all but one copy removed.
 func (s *Set) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error) {
+	return s.list(ctx, after, limit, func(id fs.BlobID) {
+		select {
+		case s.twice <- id:
+		default: // the uniter notices that the queue is full
+		}
+	})
+}
+
+// list calls twice for each blob that several disks have.
+func (s *Set) list(ctx context.Context, after fs.BlobID, limit int, twice func(fs.BlobID)) ([]blob.Entry, error) {
 	if err := blob.CheckLimit(limit); err != nil {
 		return nil, err
 	}
@@ -31,7 +42,7 @@ func (s *Set) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entr
 	}
 	var list []blob.Entry
 	for len(list) < limit {
-		e, ok, err := s.next(ctx, cursors)
+		e, ok, err := next(ctx, cursors, twice)
 		if err != nil {
 			return nil, err
 		}
@@ -52,9 +63,8 @@ type cursor struct {
 	ended bool
 }
 
-// next returns the entry with the lowest id, and removes it from the cursors. If several disks have
-// the blob, it has all but one copy removed.
-func (s *Set) next(ctx context.Context, cursors []*cursor) (e blob.Entry, ok bool, err error) {
+// next returns the entry with the lowest id, and removes it from the cursors.
+func next(ctx context.Context, cursors []*cursor, twice func(fs.BlobID)) (e blob.Entry, ok bool, err error) {
 	for _, c := range cursors {
 		if err := c.fill(ctx); err != nil {
 			return e, false, err
@@ -72,10 +82,7 @@ func (s *Set) next(ctx context.Context, cursors []*cursor) (e blob.Entry, ok boo
 		}
 	}
 	if copies > 1 {
-		select {
-		case s.twice <- e.ID:
-		default: // a later List finds it again
-		}
+		twice(e.ID)
 	}
 	return e, ok, nil
 }

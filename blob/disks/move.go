@@ -30,13 +30,13 @@ func moveTx() blob.Tx { return blob.Tx{ID: fs.TxID{Session: blob.HealSession, Se
 func (s *Set) moveLoop(ctx context.Context) {
 	tick := time.NewTicker(drainPause)
 	defer tick.Stop()
-	for ctx.Err() == nil {
+	for u := (uniter{Set: s}); ctx.Err() == nil; {
 		select {
 		case <-ctx.Done():
 		case id := <-s.twice:
-			if err := s.unite(ctx, id); err != nil && ctx.Err() == nil {
-				s.log.Warn("a blob is on two disks, and one copy cannot be removed now", "blob", id.String(), "err", err)
-			}
+			u.uniteQueued(ctx, id)
+		case <-u.ready():
+			u.step(ctx)
 		case <-s.wake:
 			s.drainDisks(ctx)
 		case <-tick.C:
@@ -131,12 +131,12 @@ func (s *Set) unite(ctx context.Context, id fs.BlobID) error {
 		case first == nil:
 			first = &open[i]
 		case first.draining:
-			if err := s.moveTo(ctx, *first, open[i], id); err != nil {
+			if err := s.dropSecond(ctx, *first, open[i], id); err != nil {
 				return err
 			}
 			first = &open[i]
 		default:
-			if err := s.moveTo(ctx, open[i], *first, id); err != nil {
+			if err := s.dropSecond(ctx, open[i], *first, id); err != nil {
 				return err
 			}
 		}
@@ -188,10 +188,15 @@ func (s *Set) moveTo(ctx context.Context, from, to member, id fs.BlobID) error {
 		}
 		s.cfg.Moved()
 	}
+	return s.dropMoved(ctx, from, e)
+}
+
+// dropMoved drops a copy that another disk has taken over. The caller holds the lock of the blob.
+func (s *Set) dropMoved(ctx context.Context, from member, e *blob.Entry) error {
 	s.lists.Lock() // waits for the lists that may have read the other disk before the blob was there
 	s.moved.Add(1)
 	s.lists.Unlock()
-	return s.step("move.drop", func() error { return from.store.Drop(ctx, []blob.Staged{{ID: id, Tx: e.Tx.ID}}) })
+	return s.step("move.drop", func() error { return from.store.Drop(ctx, []blob.Staged{{ID: e.ID, Tx: e.Tx.ID}}) })
 }
 
 // commitMoved makes a copy live, unless a repair has staged it. The leader may count on such a copy

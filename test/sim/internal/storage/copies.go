@@ -27,6 +27,8 @@ type diskCopy struct {
 	label    blob.Tx // zero: the copy is live
 	sound    chunks
 	stagedAt time.Time
+	// verifiedAt is when the set of disks last read the whole copy, and it was sound.
+	verifiedAt time.Time
 }
 
 func (c *diskCopy) isLive() bool { return c.label == blob.Tx{} }

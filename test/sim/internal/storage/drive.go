@@ -213,6 +213,9 @@ func (o *openDrive) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (
 		if isUpkeep && o.p.isSound(info) {
 			o.p.noteVerified(info.ID)
 		}
+		if c := o.d.copies[info.ID]; c != nil && callerOf(ctx) == mover && c.sound&chunksOf(off, n) == allChunks(info) {
+			c.verifiedAt = time.Now()
+		}
 	}
 	return r, err
 }

@@ -15,7 +15,8 @@ func (p *process) checkMove(id fs.BlobID, old *diskCopy) {
 	p.s.Reached[shifted]++
 	isAsSafe := func(d *drive) bool {
 		c := d.copies[id]
-		return c != nil && time.Since(c.stagedAt) < actMax && c.label == labelAfter(c.label, old.label) &&
+		return c != nil && min(time.Since(c.stagedAt), time.Since(c.verifiedAt)) < actMax &&
+			c.label == labelAfter(c.label, old.label) &&
 			(!old.isLive() || c.isLive() || c.label.ID.Session == blob.RepairSession)
 	}
 	if !slices.ContainsFunc(p.drives, isAsSafe) && time.Since(p.erasedAt) > actMax {
