@@ -65,9 +65,7 @@ func TestNode_IsWholeOnlyAfterAnInspectionHasSeenAllItsCopies(t *testing.T) {
 		"a disk fails meanwhile": func(n *node, _ fs.BlobID) {
 			n.onDisk("list", func() error { n.keeper.Inspect(); return nil })
 		},
-		"the second list fails": func(n *node, _ fs.BlobID) {
-			n.onDisk("list", func() error { n.failOnDisk("list", errLost); return nil })
-		},
+		"the list fails": func(n *node, _ fs.BlobID) { n.failOnDisk("list", errLost) },
 		"the repair is paused": func(n *node, id fs.BlobID) {
 			lose(n, id)
 			n.keeper.SetRepair(fs.RepairSettings{PausedUntil: fs.TimeOf(time.Now().Add(time.Hour))})

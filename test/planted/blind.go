@@ -173,8 +173,8 @@ var blindFaults = []fault{
 		}},
 	{"an inspection counts only its last page",
 		test{"./blob/replica", "TestNodeThatLacksACopy"}, []edit{
-			{"blob/replica/internal/reconcile/inspect.go",
-				"missing += left", "missing = left"},
+			{"blob/replica/internal/reconcile/refill.go",
+				"r.missing += left", "r.missing = left"},
 		}},
 	{"a mount decides locks while its unpin ends the delegation",
 		test{"./fs/vfs/locktable", "TestDelegation_DoesNotCountOnceItsUnpin"}, []edit{

@@ -13,8 +13,14 @@ var storageHoles = []fault{
 		{"raftmeta/state/internal/machine/blobs.go", "kept = b.Replicas", "kept = nil"},
 	}},
 	{"a node drops its former replica although it has just failed to read a listed one", fixedSeeds, []edit{
-		{"blob/replica/internal/reconcile/settle.go", "s.MayDropUnlisted(ctx, &b.BlobInfo)",
+		{"blob/replica/internal/reconcile/surplus.go", "s.MayDropUnlisted(ctx, &b.BlobInfo)",
 			"s.MayDropUnlisted(ctx, &b.BlobInfo) || !e.Staged && s.ReachesAll(&b.BlobInfo)"},
+	}},
+	{"a node that was away drops its former replica on old evidence", test{"./blob/replica", "TestDrainedNode_Keeps"}, []edit{
+		{"blob/replica/internal/task/proofs.go", "ok && IsRecent(found.asked)", "ok"},
+	}},
+	{"a node drops its former replica although a verified copy is gone", fixedSeeds, []edit{
+		{"blob/replica/internal/task/surplus.go", " && e.stillHas(ctx, id, info)", ""},
 	}},
 	{"a node with old metadata gives up a blob whose stripe has moved", test{"./blob/replica", "TestSearch_ByOldMetadata"}, []edit{
 		{"blob/replica/internal/task/search.go", "at.Index < committed", "at.Index < min(committed, 0)"},

@@ -3,13 +3,12 @@ package reconcile
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
 	"dfs/blob"
@@ -55,6 +54,7 @@ type Inspector struct {
 }
 
 func NewInspector(s *Settler) *Inspector {
+	s.healsFirst.Store(true)
 	return &Inspector{Env: s.Env, settler: s, requested: make(chan struct{}, 1), suspects: make(chan fs.BlobID, suspectsMax),
 		rechecks: rate.NewLimiter(1, 8), healsLogged: newLogLimit(), failuresLogged: newLogLimit(), CatchUpMax: catchUpMax}
 }
@@ -121,11 +121,10 @@ func (in *Inspector) hasChanged(ctx context.Context, last *catalog.Pass) bool {
 	return err == nil && (last.IsDue(o.At) || in.again.Load())
 }
 
-// Inspect compares the store with the metadata, in both directions.
+// Inspect compares the store with the metadata, in both directions. It heals first: a node that was away
+// may need days to verify and drop the copies that have moved elsewhere.
 func (in *Inspector) Inspect(ctx context.Context) (p catalog.Pass, err error) {
-	in.mu.Lock()
-	losses := in.losses
-	in.mu.Unlock()
+	losses := in.lossCount()
 	o, err := in.Catalog.Overview(ctx, in.Node)
 	if err != nil {
 		return catalog.Pass{Unfinished: true}, fmt.Errorf("read the metadata: %w", err)
@@ -135,8 +134,11 @@ func (in *Inspector) Inspect(ctx context.Context) (p catalog.Pass, err error) {
 	in.again.Store(false)
 	in.unhealed.Store(nil)
 	in.Unreadable.Refresh()
-	if err = in.InspectStore(ctx); err == nil {
-		p.Records, err = in.inspectExpected(ctx, losses)
+	if p.Records, err = in.inspectExpected(ctx, losses); err == nil {
+		err = in.tidy(ctx, losses)
+	}
+	if errors.Is(err, errOvertaken) {
+		return p, nil
 	}
 	p.Unfinished = err != nil || in.Counters.Unknown.Load() > 0 || in.Counters.Healed.Load() > healed
 	return p, err
@@ -154,7 +156,14 @@ func (in *Inspector) doubt() (wasWhole bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.losses++
+	in.settler.healsFirst.Store(true)
 	return in.Counters.Whole.Swap(0) != 0
+}
+
+func (in *Inspector) lossCount() uint64 {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.losses
 }
 
 // wake is Request if nothing was lost, so that the last inspection still counts.
@@ -163,7 +172,7 @@ func (in *Inspector) wake() { broadcast.Notify(in.requested) }
 // inspectExpected checks that the store has all blobs that the metadata lists on this node, and
 // heals missing ones. It returns how many records of the blob table were examined.
 func (in *Inspector) inspectExpected(ctx context.Context, losses uint64) (examined uint64, err error) {
-	missing, began := uint64(0), uint64(0)
+	r, began := &refill{Inspector: in, losses: losses}, uint64(0)
 	unneeded := in.Damage.Snapshot()
 	for page := (&catalog.Page{}); !page.End; {
 		var held heldCopies
@@ -175,16 +184,15 @@ func (in *Inspector) inspectExpected(ctx context.Context, losses uint64) (examin
 		for i := range page.Blobs {
 			unneeded.Remove(page.Blobs[i].ID)
 		}
-		left, err := in.inspectPage(ctx, page.Blobs, held)
-		if err != nil {
+		if err := r.healPage(ctx, page, held); err != nil {
 			return examined, err
 		}
-		missing += left
 	}
 	in.removeUnneeded(ctx, unneeded, began)
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.Counters.Missing.Store(missing); missing == 0 && losses == in.losses {
+	in.settler.healsFirst.Store(losses != in.losses)
+	if in.Counters.Missing.Store(r.missing); r.missing == 0 && losses == in.losses {
 		in.Counters.Whole.Store(began)
 	}
 	return examined, nil
@@ -224,32 +232,6 @@ func (in *Inspector) readPage(ctx context.Context, after fs.BlobID) (page *catal
 	return page, held, err
 }
 
-// inspectPage checks that the store has the given blobs, which are sorted by id. It heals those that
-// are missing or in the damage list, and returns how many it could not heal. It reads no others.
-func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, held heldCopies) (left uint64, err error) {
-	found := slices.DeleteFunc(slices.Clone(mine), func(b fs.BlobInfo) bool {
-		return held[b.ID].Length == b.Length && held[b.ID].Sum == b.Sum && !in.Damage.Has(b.ID)
-	})
-	// Refilling a disk may take hours. The end of the pass corrects the number.
-	in.Counters.Missing.CompareAndSwap(0, uint64(len(found)))
-	// Heal concurrently, so that the store can share syncs: after the loss of a disk there are
-	// millions.
-	var failed atomic.Uint64
-	var heals errgroup.Group
-	heals.SetLimit(in.RepairParallel)
-	for _, info := range found {
-		heals.Go(func() error {
-			_, exists := held[info.ID]
-			if healed := in.inspectCopy(ctx, &info, exists); !healed {
-				failed.Add(1)
-			}
-			return ctx.Err()
-		})
-	}
-	err = heals.Wait()
-	return failed.Load(), err
-}
-
 func (in *Inspector) inspectCopy(ctx context.Context, info *fs.BlobInfo, exists bool) (healed bool) {
 	switch {
 	case ctx.Err() != nil || in.isBeyondRepair(info.ID):
@@ -284,10 +266,18 @@ func (in *Inspector) listRange(ctx context.Context, from, to fs.BlobID) (heldCop
 }
 
 // InspectStore settles all copies in the store, and counts the unlisted ones that it must keep.
-func (in *Inspector) InspectStore(ctx context.Context) error {
+func (in *Inspector) InspectStore(ctx context.Context) error { return in.tidy(ctx, in.lossCount()) }
+
+// tidy is InspectStore. Between two pages it gives way to heals, with errOvertaken: at once after a loss,
+// and otherwise after InspectEvery.
+func (in *Inspector) tidy(ctx context.Context, losses uint64) error {
 	in.settler.learnCommitted(ctx)
-	unknown := 0
+	unknown, began, dropped := 0, time.Now(), in.Counters.Dropped.Load()
 	err := eachPage(ctx, in.Store, func(page []blob.Entry) error {
+		healsWait := in.lossCount() != losses || time.Since(began) > in.InspectEvery && (in.again.Load() || len(in.requested) > 0)
+		if healsWait && in.Counters.Dropped.Load() > dropped { // without progress, the next one would stop here, too
+			return errOvertaken
+		}
 		n, err := in.settler.settle(ctx, page, false)
 		unknown += n
 		return err

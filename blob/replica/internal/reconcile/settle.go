@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/blob"
@@ -34,6 +35,9 @@ type Settler struct {
 	compressor *Compressor
 	decided    chan Decision // if it is full, a sweep is requested instead
 	sweep      chan struct{}
+	// healsFirst says that the node may lack copies, and that an inspection will settle all copies after
+	// it has healed those. Until then, no decision makes the node verify copies on other nodes.
+	healsFirst atomic.Bool
 
 	// settling is held from Catalog.Judge until the verdicts are carried out, so that no copy
 	// becomes live between the verdict to drop it and the drop. It guards the fields below.
@@ -124,7 +128,7 @@ func (d Decision) entries(list []blob.Entry) []blob.Entry {
 	return list
 }
 
-// Sweep settles all staged copies in the store.
+// Sweep settles all staged copies in the store, and the live ones that have just moved to other nodes.
 func (s *Settler) Sweep(ctx context.Context) error {
 	s.learnCommitted(ctx)
 	if _, err := s.settle(ctx, nil, false); err != nil { // a node without blobs must notice a recovery, too
@@ -139,7 +143,7 @@ func (s *Settler) Sweep(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return s.settleMoved(ctx)
 }
 
 type settlePlan struct {
@@ -161,24 +165,8 @@ func (s *Settler) settle(ctx context.Context, entries []blob.Entry, unconfirmed 
 	if err != nil || len(plan.surplus) == 0 {
 		return plan.unknown, err
 	}
-	// The listed nodes may have lost these blobs, so each of them must confirm its copy first.
-	elsewhere := map[fs.BlobID]bool{}
-	var again []blob.Entry
-	for _, e := range plan.surplus {
-		if _, asked := elsewhere[e.ID]; !asked { // several decisions may name one blob
-			b, _, err := s.Catalog.Blob(ctx, e.ID)
-			if err != nil {
-				return 0, fmt.Errorf("read the metadata: %w", err)
-			}
-			elsewhere[e.ID] = b == nil || s.MayDropUnlisted(ctx, &b.BlobInfo) // nil: it is garbage
-		}
-		if elsewhere[e.ID] {
-			again = append(again, e)
-		}
-	}
-	kept := len(plan.surplus) - len(again)
-	rest, err := s.settleOnce(ctx, again, unconfirmed, elsewhere)
-	return plan.unknown + kept + rest.unknown, err
+	kept, err := s.dropSurplus(ctx, plan.surplus, unconfirmed)
+	return plan.unknown + kept, err
 }
 
 // settleOnce makes one call of Judge. It drops a surplus copy only if elsewhere confirms
@@ -280,6 +268,9 @@ func (s *Settler) execute(ctx context.Context, p *settlePlan) error {
 	if len(p.drop) > 0 {
 		if err := s.Step("settle.drop", func() error { return s.Store.Drop(ctx, p.drop) }); err != nil {
 			return fmt.Errorf("drop %d blobs: %w", len(p.drop), err)
+		}
+		for _, d := range p.drop {
+			s.Proofs.Remove(d.ID)
 		}
 		s.Counters.Dropped.Add(uint64(len(p.drop)))
 		s.Log.Debug("deleted copies that the metadata does not need on this node", "count", len(p.drop),

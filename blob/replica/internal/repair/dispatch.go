@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"dfs/blob"
@@ -33,6 +34,7 @@ func (r *Repairer) dispatch() (orders []*order, err error) {
 			seen = at
 			return r.reassess(v, j)
 		})
+		j.preferStayingSources()
 		if err != nil || !j.canGo() || j.unit() != id || !a.mayFit(j) {
 			r.release(id)
 			return !j.canGo()
@@ -46,6 +48,15 @@ func (r *Repairer) dispatch() (orders []*order, err error) {
 		orders = append(orders, newOrder(b, r.term, r.labels.Next(blob.RepairSession, seen, r.term)))
 	}
 	return orders, err
+}
+
+// preferStayingSources leaves out the sources that the job removes, if another one works. A copy that
+// stays must be read anyway, to verify it.
+func (j *job) preferStayingSources() {
+	isSecondChoice := func(n *member) bool { return n.failing || slices.Contains(j.remove, n.ID) }
+	if staying := slices.DeleteFunc(slices.Clone(j.sources), isSecondChoice); j.remove != nil && len(staying) > 0 {
+		j.sources = staying
+	}
 }
 
 // diagnose finds the jobs of an order that have failed because their blobs are unreadable. The passes

@@ -22,6 +22,7 @@ type Env struct {
 	Counters Counters
 	// Unreadable has the blobs that no task should ask for.
 	Unreadable damage.Unreadable
+	Proofs     Proofs
 
 	// Semaphores for computations. Repairs have their own, so that they do not delay readers.
 	computing, computingWhole chan struct{}

@@ -60,6 +60,15 @@ func (e *Env) ReadWhole(ctx context.Context, step string, info *fs.BlobInfo, inS
 	return s.step(ctx, step, info, inStripe)
 }
 
+// ReadToMove is ReadWhole for a repair. It also returns the node whose whole copy it has verified, or ""
+// if the bytes have several sources.
+func (e *Env) ReadToMove(ctx context.Context, m *blob.Move, first fs.NodeID) (_ *blob.Blob, source fs.NodeID, _ error) {
+	s := e.newSearch()
+	s.first = first
+	b, err := s.step(ctx, "repair.read", &m.Blob, m.InStripe)
+	return b, s.source, err
+}
+
 // ReadToHeal is ReadWhole for a blob whose copy on this node has a fault.
 func (e *Env) ReadToHeal(ctx context.Context, b *catalog.Blob, fault error) (*blob.Blob, error) {
 	s := e.newSearch()

@@ -23,6 +23,7 @@ type search struct {
 	first       fs.NodeID       // the replica to try first, or empty
 	onlyWorking bool            // dead and failed nodes are not asked, even if they are listed
 	stripe      *catalog.Stripe // of the blob, once it was needed
+	source      fs.NodeID       // has sent the whole blob from its own copy; empty: no node has
 
 	mu     sync.Mutex // the blobs of a stripe are read concurrently
 	faults map[copyID]error
@@ -133,6 +134,9 @@ func (s *search) readAnyCopy(ctx context.Context, info *fs.BlobInfo, off, n uint
 	var failed error
 	for _, node := range nodes {
 		r, err := s.read(ctx, node, info, off, n)
+		if err == nil && n == info.Length {
+			s.source = node.ID
+		}
 		if err == nil || ctx.Err() != nil {
 			return r, err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,14 +23,14 @@ func moveAll(ctx context.Context, env *task.Env, label blob.Tx, moves []blob.Mov
 		return nil, err
 	}
 	results, blobs := make([]blob.MoveResult, len(moves)), make([]*blob.Blob, len(moves))
-	sources := sourcesOf(ctx, env, moves)
+	sources, began := sourcesOf(ctx, env, moves), time.Now()
 	var err error // of the last read
 	for i, m := range moves {
 		if m.Target == "" {
 			continue
 		}
 		if !errors.Is(err, context.DeadlineExceeded) { // or a hung source would cost a time-out for each blob
-			blobs[i], err = env.ReadWhole(ctx, "repair.read", &m.Blob, m.InStripe, sources[i])
+			blobs[i], sources[i], err = env.ReadToMove(ctx, &m, sources[i])
 		}
 		results[i].ReadError = errorText(err)
 	}
@@ -44,7 +45,11 @@ func moveAll(ctx context.Context, env *task.Env, label blob.Tx, moves []blob.Mov
 	}
 	staging.Wait()
 	for i, m := range moves {
-		results[i].Confirmed = confirm(ctx, env, m, results[i].Staged)
+		verified := fs.NodeID("")
+		if blobs[i] != nil && task.IsRecent(began) {
+			verified = sources[i]
+		}
+		results[i].Confirmed = m.Wanted > 0 && (m.Target == "" || results[i].Staged) && confirm(ctx, env, m, verified)
 	}
 	return &blob.TaskResult{Moves: results}, ctx.Err()
 }
@@ -81,15 +86,22 @@ func checkMoves(moves []blob.Move) error {
 	return nil
 }
 
-// confirm reports whether the blob has the wanted copies without those that are to be removed.
-func confirm(ctx context.Context, env *task.Env, m blob.Move, staged bool) bool {
-	switch {
-	case m.Wanted == 0:
-		return false
-	case m.Target == "":
-		return env.IsConfirmed(ctx, &m.Blob, m.Remove, m.Wanted)
+// confirm reports whether enough old copies are sound, without those that are to be removed. The move has
+// just read the whole copy of the node verified, which may be empty.
+func confirm(ctx context.Context, env *task.Env, m blob.Move, verified fs.NodeID) bool {
+	except, want := m.Remove, oldCopiesWanted(m)
+	if slices.Contains(m.Blob.Replicas, verified) && !slices.Contains(except, verified) {
+		except, want = append(slices.Clone(except), verified), want-1
 	}
-	return staged && env.IsConfirmed(ctx, &m.Blob, m.Remove, m.Wanted-1)
+	return env.IsConfirmed(ctx, &m.Blob, except, want)
+}
+
+// oldCopiesWanted returns how many replicas a move must verify. A new copy counts by its vote.
+func oldCopiesWanted(m blob.Move) int {
+	if m.Target == "" {
+		return m.Wanted
+	}
+	return m.Wanted - 1
 }
 
 // errorText returns one line of bounded length, or "" for nil.

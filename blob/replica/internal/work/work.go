@@ -28,15 +28,15 @@ func Send(ctx context.Context, env *task.Env, to fs.NodeID, t *blob.Task) (resul
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err = env.Step("task.send", func() error {
+		if result = sendThroughLoser(ctx, env, t); result != nil {
+			return nil
+		}
 		result, err = sendTo(ctx, env, to, t)
 		if errors.Is(err, fs.ErrNotSupported) || errors.Is(err, fs.ErrPermission) {
 			result, err = run(ctx, env, t)
 		}
 		return err
 	})
-	if err == nil && (len(result.Moves) != len(t.Moves) || len(result.Sums)+len(result.Parity) != len(t.Encoding)) {
-		err = fmt.Errorf("the result of node %s does not match its task: %w", to, fs.ErrInternal)
-	}
 	return result, err
 }
 
@@ -64,6 +64,9 @@ func sendTo(ctx context.Context, env *task.Env, to fs.NodeID, t *blob.Task) (*bl
 		err = fmt.Errorf("node %s has stopped responding: %w: %w", to, fs.ErrUnavailable, context.Cause(running))
 		env.Pool.RecordFailure(to, err)
 	}
+	if err == nil && (len(result.Moves) != len(t.Moves) || len(result.Sums)+len(result.Parity) != len(t.Encoding)) {
+		err = fmt.Errorf("the result of node %s does not match its task: %w", to, fs.ErrInternal)
+	}
 	return result, err
 }
 
@@ -88,6 +91,9 @@ func Do(ctx context.Context, env *task.Env, t *blob.Task) (*blob.TaskResult, err
 	}
 	if t.Term < o.At.Term {
 		return nil, fmt.Errorf("the task is from term %d, but term %d has begun: %w", t.Term, o.At.Term, fs.ErrNotLeader)
+	}
+	if isRelayedBy(env.Node, t) {
+		return relay(ctx, env, t)
 	}
 	return run(ctx, env, t)
 }

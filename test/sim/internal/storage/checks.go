@@ -24,6 +24,7 @@ const (
 	balanced  = "route replica moved from a working node"
 	reduced   = "route replica removed"
 	dropped   = "route surplus copy dropped"
+	trusted   = "route copy dropped on a worker's evidence"
 	shifted   = "route copy moved to another disk"
 	coded     = "route stripe made"
 	dissolved = "route stripe dissolved"
@@ -40,7 +41,7 @@ const (
 
 // Expected lists what a long search must reach.
 var Expected = []string{added, moved, balanced, reduced, dropped, shifted, coded, dissolved, compacted, collected, behind,
-	mayDepart, emptied, rotted, ambushed, takenAway, destroyed}
+	trusted, mayDepart, emptied, rotted, ambushed, takenAway, destroyed}
 
 // checkEntry checks the last entry of the log.
 func (s *Nodes) checkEntry() {

@@ -241,7 +241,11 @@ func (s *Nodes) garbled(info *fs.BlobInfo, off, n uint32) *blob.Range {
 type seenKey struct{}
 
 func (r *remote) Do(ctx context.Context, t *blob.Task) (*blob.TaskResult, error) {
+	asked := r.c.s.now()
 	return call(ctx, r, "Do", t, func(ctx context.Context, p *process) (*blob.TaskResult, error) {
+		if r.c.own != nil {
+			r.c.own.noteTask(t, demand{since: asked, by: p})
+		}
 		return p.do(ctx, t)
 	})
 }

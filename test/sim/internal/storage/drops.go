@@ -49,7 +49,11 @@ func (p *process) checkDrop(id fs.BlobID, old *diskCopy, by caller) {
 			evidence = demand{since: permit.first, by: p}
 		}
 	}
-	if proven := s.provenOn(&r.BlobInfo, evidence, p.id); !s.areEnough(proven, r, known) {
+	proven := s.provenOn(&r.BlobInfo, evidence, p.id)
+	if evidence.by != nil {
+		proven = p.withDelegated(proven, &r.BlobInfo, permit.first)
+	}
+	if !s.areEnough(proven, r, known) {
 		s.cfg.Failf("drop: node %s has dropped blob %v, which wants %d copies and lists %v, but only %v were verified",
 			p.id, id, r.Wanted, r.Replicas, proven)
 	}

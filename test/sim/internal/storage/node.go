@@ -53,6 +53,7 @@ type node struct {
 	staged   blobTimes // written
 	gained   blobTimes // put on a disk that lacked it, except by a move
 	verified blobTimes // written or read whole for the upkeep
+	listed   blobTimes // the first entry of a List
 	spoilt   blobTimes // hit by a fault
 	missed   blobTimes // absent because of a fault
 	// unreported has the copies that the node has lost since the log last voided its votes.
@@ -66,7 +67,7 @@ func newNode(s *Nodes, id fs.NodeID, zone string) *node {
 		heard:   fs.NodeInfo{ID: id, Addr: string(id), Zone: zone},
 		borrows: s.Dice("borrower").IntN(3) == 0, votes: map[fs.BlobID][]vote{}, readings: map[fs.BlobID][]reading{},
 		staged: blobTimes{}, gained: blobTimes{}, verified: blobTimes{}, spoilt: blobTimes{}, missed: blobTimes{},
-		unreported: map[fs.BlobID]bool{}}
+		listed: blobTimes{}, unreported: map[fs.BlobID]bool{}}
 	for i := range s.cfg.Disks {
 		n.drives = append(n.drives, &drive{node: n, path: fmt.Sprint(id, "/", i)})
 	}
@@ -99,6 +100,7 @@ type process struct {
 	whole     uint64 // the last replica.Counts.Whole that was checked
 	mayCommit map[fs.BlobID]bool
 	mayDrop   map[blob.Staged]*permit
+	delegated map[fs.BlobID][]demand // the evidence that it has asked workers for
 }
 
 // start starts a process. Its metadata may be older than that of the one before, as after a power cut.
@@ -106,7 +108,7 @@ func (n *node) start() {
 	s, log := n.s, n.s.Logger(string(n.id))
 	must.Do(os.MkdirAll(n.dir, 0o700))
 	p := &process{node: n, applied: s.index(), began: s.index(), ended: make(chan struct{}),
-		mayCommit: map[fs.BlobID]bool{}, mayDrop: map[blob.Staged]*permit{}}
+		mayCommit: map[fs.BlobID]bool{}, mayDrop: map[blob.Staged]*permit{}, delegated: map[fs.BlobID][]demand{}}
 	if n.proc != nil {
 		dice := s.Dice("restart")
 		p.applied = n.proc.applied - dice.Uint64N(min(n.proc.applied, []uint64{20, 1000}[dice.IntN(2)]))

@@ -85,6 +85,9 @@ func (w watchedStore) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32)
 func (w watchedStore) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error) {
 	began := time.Now()
 	list, err := w.Set.List(w.mark(ctx), after, limit)
+	if len(list) > 0 {
+		w.p.listed[list[0].ID] = time.Now()
+	}
 	if err != nil || w.p.wasAway(began) {
 		return list, err
 	}
