@@ -193,16 +193,7 @@ type TrashedName struct {
 
 // TrashedNames lists at most limit names after past, which may be zero, in the order of their expiry.
 func (v clusterView) TrashedNames(past TrashedName, limit int) (list []TrashedName, err error) {
-	from, end := record.After(record.DueKey(past.Due, past.Cookie)), record.PrefixEnd(record.TrashKey(record.TrashDue))
-	err = record.Scan(v.r, from, end, func(key, value []byte) (bool, error) {
-		var in record.TrashDir
-		due, err1 := record.KeyNumber(key, 2)
-		cookie, err2 := record.KeyNumber(key, 10)
-		err := cmp.Or(err1, err2, record.Decode(value, &in))
-		list = append(list, TrashedName{command.TrashedName{Dir: in.Dir, Cookie: fs.Cookie(cookie)}, due})
-		return len(list) < limit, err
-	})
-	return list, err
+	return v.namesByExpiry(record.TrashKey(record.TrashDue), past, limit)
 }
 
 // KeptBytes returns how many bytes of data a name keeps in the trash, or will when its orphan is reaped.

@@ -47,6 +47,7 @@ type Keeper struct {
 	budget   uint64
 	budgetAt time.Time
 
+	owners   owners
 	shares   shares
 	emptying command.Emptying
 	scanned  state.TrashedName // the names up to this one are not covered by emptying, or purged
@@ -142,12 +143,12 @@ func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
 	case first[0].Due <= t.Clock:
 		return planExpired(v, t)
 	case t.Names > most:
-		return k.planEarly(v, "the trash has too many files", byNames,
+		return k.planEarly(v, t, "the trash has too many files", byNames,
 			func(r *round) bool { return t.Names-uint64(len(r.Purge)) > most })
 	case short.Metadata:
-		return k.planEarly(v, short.Reason, byNames, func(*round) bool { return true })
+		return k.planEarly(v, t, short.Reason, byNames, func(*round) bool { return true })
 	case short.Bytes > 0 && t.Bytes > 0:
-		r, err := k.planEarly(v, short.Reason, byBytes, func(r *round) bool { return r.bytes < short.Bytes })
+		r, err := k.planEarly(v, t, short.Reason, byBytes, func(r *round) bool { return r.bytes < short.Bytes })
 		if r == nil && err == nil && k.Spent != nil {
 			k.Spent(t.NextCookie)
 		}
@@ -170,24 +171,27 @@ func planExpired(v state.View, t *state.Trash) (*round, error) {
 
 // planEarly chooses files to purge before they expire, until needsMore returns false. Each file
 // comes from the user who has the largest share of the trash. It returns nil if no purge would help.
-func (k *Keeper) planEarly(v state.View, reason string, by measure, needsMore func(*round) bool) (*round, error) {
+func (k *Keeper) planEarly(v state.View, t *state.Trash, reason string, by measure,
+	needsMore func(*round) bool) (*round, error) {
 	r := &round{TendTrash: command.TendTrash{Early: true, Reason: reason, Time: fs.TimeOf(time.Now())}}
-	if complete, err := k.shares.update(v, by); !complete {
-		return r, err
+	list, err := state.TrashShares(v)
+	if err != nil {
+		return nil, err
 	}
-	if len(k.shares.owners) == 0 {
-		return nil, nil
+	inShares, mayHelp := uint64(0), false
+	for _, s := range list {
+		inShares += s.Names
 	}
-	for len(r.Purge) < batch && needsMore(r) {
-		name, ok := k.shares.take()
-		if !ok {
-			break
-		}
-		bytes, err := v.KeptBytes(name)
-		if err != nil {
-			return nil, err
-		}
-		r.Purge, r.bytes, r.reason = append(r.Purge, name), r.bytes+bytes, reason
+	if inShares == t.Names {
+		mayHelp, err = k.owners.choose(v, list, by, r, needsMore)
+	} else {
+		mayHelp, err = k.shares.choose(v, by, r, needsMore)
+	}
+	if err != nil || !mayHelp {
+		return nil, err
+	}
+	if len(r.Purge) > 0 {
+		r.reason = reason
 	}
 	return r, nil
 }

@@ -16,8 +16,8 @@ const (
 	sharesAgeMin    = time.Second
 )
 
-// shares is a count of what each owner has in the trash. The leader makes it in steps, and only
-// when it must purge early. It then takes from the owner who has the most.
+// shares is a count of what each owner has in the trash. It takes the place of owners while the trash
+// has names from below feature level 16. The leader makes it in steps, and only when it must purge early.
 type shares struct {
 	by      measure
 	owners  map[uint32]*share
@@ -33,6 +33,14 @@ const (
 	byNames measure = iota
 	byBytes         // names whose purge frees no data stay
 )
+
+// helps reports whether the purge of a name that keeps so many bytes frees anything.
+func (by measure) helps(n command.TrashedName, bytes uint64, frees func(command.TrashedName) (bool, error)) (bool, error) {
+	if by == byNames || bytes == 0 {
+		return by == byNames, nil
+	}
+	return frees(n)
+}
 
 type share struct {
 	names, bytes uint64
@@ -71,11 +79,9 @@ func (s *shares) add(v state.View, n state.TrashedName, frees func(command.Trash
 	if err != nil {
 		return err
 	}
-	helps := s.by == byNames
-	if !helps && bytes > 0 {
-		if helps, err = frees(n.TrashedName); err != nil {
-			return err
-		}
+	helps, err := s.by.helps(n.TrashedName, bytes, frees)
+	if err != nil {
+		return err
 	}
 	if s.scanned = n; !helps {
 		return nil
@@ -86,6 +92,26 @@ func (s *shares) add(v state.View, n state.TrashedName, frees func(command.Trash
 		o.queue = append(o.queue, keptName{n.TrashedName, bytes})
 	}
 	return nil
+}
+
+// choose adds names to r until needsMore returns false. It returns false if no purge would help.
+func (s *shares) choose(v state.View, by measure, r *round, needsMore func(*round) bool) (bool, error) {
+	if complete, err := s.update(v, by); !complete {
+		return true, err
+	}
+	mayHelp := len(s.owners) > 0
+	for len(r.Purge) < batch && needsMore(r) {
+		name, ok := s.take()
+		if !ok {
+			break
+		}
+		bytes, err := v.KeptBytes(name)
+		if err != nil {
+			return false, err
+		}
+		r.Purge, r.bytes = append(r.Purge, name), r.bytes+bytes
+	}
+	return mayHelp, nil
 }
 
 func (s *shares) isLarger(a, b *share) bool {

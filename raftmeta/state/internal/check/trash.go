@@ -12,11 +12,12 @@ type trashCount struct {
 	stored      *record.Trash
 	names, dues uint64
 	bytes       uint64
+	shares      shareCount
 }
 
 // checkTrash examines the records of the trash, and the extents and attributes of its inodes.
 func (a *audit) checkTrash() (err error) {
-	var n trashCount
+	n := trashCount{shares: newShareCount()}
 	if n.stored, err = record.ReadTrash(a.r); err != nil {
 		return err
 	}
@@ -35,7 +36,7 @@ func (a *audit) checkTrash() (err error) {
 			return from == nil, err
 		})
 		for k := 0; k < len(kept) && err == nil; k++ {
-			err = a.checkKept(kept[k])
+			err = a.checkKept(&n, kept[k])
 		}
 		if err != nil {
 			return err
@@ -48,6 +49,7 @@ func (a *audit) checkTrash() (err error) {
 	if stored.Names != n.names || n.dues != n.names || stored.Bytes != n.bytes {
 		a.fault("the trash has %d names, %d times of expiry and %d bytes, but says %+v", n.names, n.dues, n.bytes, stored)
 	}
+	a.compareShares(&n.shares)
 	return nil
 }
 
@@ -74,6 +76,13 @@ func (a *audit) trashRecord(n *trashCount, key, value []byte) (*record.Kept, err
 	case record.TrashDue:
 		n.dues++
 		return nil, record.Decode(value, &record.TrashDir{})
+	case record.TrashOwned:
+		n.shares.indexed++
+		return nil, record.Decode(value, &record.TrashDir{})
+	case record.TrashOwner:
+		id, share, err := record.DecodeShare(key, value)
+		n.shares.stored[id] = share
+		return nil, err
 	case record.TrashNewest, record.TrashOlder:
 		return nil, a.listedName(ino, key, value)
 	case record.TrashEmptying:
@@ -106,7 +115,7 @@ func (a *audit) deletedName(n *trashCount, key, value []byte) error {
 		fs.Cookie(cookie) >= n.stored.NextCookie || record.CheckName(d.Name) != nil {
 		a.fault("the name with key %x in the trash is invalid, or never expires: %+v", key, d)
 	}
-	return err
+	return cmp.Or(err, a.ownedName(&n.shares, due.Dir, fs.Cookie(cookie), &d))
 }
 
 func (a *audit) listedName(dir fs.Ino, key, value []byte) error {
@@ -132,7 +141,7 @@ func (a *audit) removal(dir fs.Ino, value []byte) error {
 	return cmp.Or(err, record.Decode(value, &record.Removal{}))
 }
 
-func (a *audit) checkKept(k *record.Kept) error {
+func (a *audit) checkKept(n *trashCount, k *record.Kept) error {
 	ino, i := k.Inode.Ino, &inodeCount{Inode: k.Inode}
 	for kind, read := range map[byte]func(*inodeCount, fs.Ino, []byte, []byte) error{
 		record.KeyXattr: a.xattr, record.KeyExtent: a.extent,
@@ -146,6 +155,9 @@ func (a *audit) checkKept(k *record.Kept) error {
 	d, err := record.ReadDeleted(a.r, i.ParentDir, k.Cookie)
 	if err != nil {
 		return err
+	}
+	if d != nil {
+		n.shares.add(d.Share, 0, i.Used)
 	}
 	present, err := record.Has(a.r, record.InodeKey(ino))
 	if present || d == nil || d.Ino != ino || i.Used != i.used || i.XattrBytes != i.xattrs || i.Entries > 0 {

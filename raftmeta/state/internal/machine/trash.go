@@ -68,7 +68,10 @@ func (c *trash) KeepName(i, dir *record.Inode, name string, t fs.Time) error {
 	if i.IsDir() {
 		d.From = c.removal
 	}
-	if err = c.storeName(dir.Ino, cookie, d); err == nil {
+	if c.n.Level >= record.LevelTrashShares {
+		d.Share = record.ShareOf(i.UID)
+	}
+	if err = cmp.Or(c.storeName(dir.Ino, cookie, d), c.changeShare(d.Share, 1, 0)); err == nil {
 		err = c.addDeletion(dir.Ino, name, cookie)
 	}
 	if err == nil && i.Nlink == 0 {
@@ -78,8 +81,36 @@ func (c *trash) KeepName(i, dir *record.Inode, name string, t fs.Time) error {
 }
 
 func (c *trash) storeName(dir fs.Ino, cookie fs.Cookie, d *record.Deleted) error {
-	return cmp.Or(c.Put(record.DeletedKey(dir, cookie), d),
-		c.Put(record.DueKey(d.Due, cookie), &record.TrashDir{Dir: dir}))
+	in := &record.TrashDir{Dir: dir}
+	err := cmp.Or(c.Put(record.DeletedKey(dir, cookie), d), c.Put(record.DueKey(d.Due, cookie), in))
+	if err != nil || d.Share == 0 {
+		return err
+	}
+	return c.Put(record.OwnedKey(d.Share, d.Due, cookie), in)
+}
+
+// deleteExpiry removes a name from the indexes that sort by expiry.
+func (c *trash) deleteExpiry(cookie fs.Cookie, d *record.Deleted) error {
+	if err := c.KV.Delete(record.DueKey(d.Due, cookie)); err != nil || d.Share == 0 {
+		return err
+	}
+	return c.KV.Delete(record.OwnedKey(d.Share, d.Due, cookie))
+}
+
+// changeShare adds to what an owner has in the trash.
+func (c *trash) changeShare(id record.ShareID, names, bytes int64) error {
+	if id == 0 || names == 0 && bytes == 0 {
+		return nil
+	}
+	var s record.Share
+	key := record.ShareKey(id)
+	if _, err := record.Get(c.KV, key, &s); err != nil {
+		return err
+	}
+	if s.Names, s.Bytes = s.Names+uint64(names), s.Bytes+uint64(bytes); s.Names == 0 {
+		return c.KV.Delete(key)
+	}
+	return c.Put(key, &s)
 }
 
 // addDeletion notes the newest deletion of a name. If the name has too many, the oldest one expires at
@@ -109,7 +140,7 @@ func (c *trash) expireSoon(dir fs.Ino, cookie fs.Cookie) error {
 	if d == nil {
 		return err
 	}
-	if err := c.KV.Delete(record.DueKey(d.Due, cookie)); err != nil {
+	if err := c.deleteExpiry(cookie, d); err != nil {
 		return err
 	}
 	d.Due = min(d.Due, c.state.Clock+record.TrashTick)
@@ -121,14 +152,16 @@ func (c *trash) keepInode(i *record.Inode, o record.Orphan) (kept bool, err erro
 	if o.Cookie == 0 {
 		return false, nil
 	}
-	if kept, err = record.Has(c.KV, record.DeletedKey(i.ParentDir, o.Cookie)); !kept {
+	d, err := record.ReadDeleted(c.KV, i.ParentDir, o.Cookie)
+	if d == nil {
 		return false, err
 	}
 	if on, err := c.isOn(); !on {
 		return false, cmp.Or(err, record.Corrupt("orphan %d has a name in the trash, but there is no trash", i.Ino))
 	}
 	c.state.Bytes += i.Used
-	return true, c.Put(record.KeptKey(i.Ino), &record.Kept{Cookie: o.Cookie, Era: c.n.LastSnapshot, Inode: *i})
+	return true, cmp.Or(c.changeShare(d.Share, 0, int64(i.Used)),
+		c.Put(record.KeptKey(i.Ino), &record.Kept{Cookie: o.Cookie, Era: c.n.LastSnapshot, Inode: *i}))
 }
 
 // startEmptying handles the setting of fs.XattrEmptyTrash.
@@ -203,7 +236,7 @@ func (c *trash) purge(at command.TrashedName, early bool, left *int) error {
 	}
 	k, err := record.ReadKept(c.KV, d.Ino)
 	if k != nil && k.Cookie == at.Cookie {
-		if err = c.purgeInode(k, left); k.Inode.Used > 0 {
+		if err = c.purgeInode(k, d.Share, left); k.Inode.Used > 0 {
 			return err
 		}
 	} else if early && err == nil {
@@ -213,14 +246,17 @@ func (c *trash) purge(at command.TrashedName, early bool, left *int) error {
 		return err
 	}
 	c.state.Names--
-	return cmp.Or(c.KV.Delete(record.DueKey(d.Due, at.Cookie)), c.KV.Delete(record.DeletedKey(at.Dir, at.Cookie)))
+	return cmp.Or(c.changeShare(d.Share, -1, 0), c.deleteExpiry(at.Cookie, d), c.KV.Delete(record.DeletedKey(at.Dir, at.Cookie)))
 }
 
-func (c *trash) purgeInode(k *record.Kept, left *int) error {
+func (c *trash) purgeInode(k *record.Kept, share record.ShareID, left *int) error {
 	i, before := &k.Inode, k.Inode.Used
 	err := c.history.onlyUpTo(i.Ino, k.Era)
 	if err == nil {
 		err = c.freeExtents(i, left)
+	}
+	if err == nil {
+		err = c.changeShare(share, 0, -int64(before-i.Used))
 	}
 	if err != nil {
 		return err

@@ -21,6 +21,8 @@ const (
 	TrashRemoval  = 'r' // jr<dir>: Removal
 	TrashGlobal   = 's' // js: Trash
 	TrashStage    = 't' // jt<dir>: Empty, for a stage
+	TrashOwned    = 'u' // ju<share><due><cookie>: TrashDir
+	TrashOwner    = 'w' // jw<share>: Share
 )
 
 // TrashKey returns a key of the trash, or the beginning of such keys.
@@ -104,6 +106,7 @@ type Deleted struct {
 	// Of a directory: a name that went with it, at any depth, has been purged or was not kept.
 	Incomplete bool
 	By         fs.Deleter
+	Share      ShareID // of the owner of the inode at the deletion
 }
 
 func (r *Deleted) wire(c *wire.Coder) {
@@ -114,6 +117,7 @@ func (r *Deleted) wire(c *wire.Coder) {
 	wire.Uint(c, &r.From)
 	c.Bool(&r.Incomplete)
 	wire.Required(c, 1, &r.By, wireDeleter)
+	wire.Required(c, 2, &r.Share, wire.Uint)
 }
 
 func wireDeleter(c *wire.Coder, d *fs.Deleter) {
