@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"dfs/fs"
+	"dfs/raftmeta/space"
 )
 
 // Policies returns the directories that have a storage policy, the outer ones first.
@@ -73,10 +74,13 @@ func PolicyAt(trees []fs.Quota, dir string) (p AppliedPolicy) {
 func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 	p := PolicyAt(trees, dir)
 	zones, nodes := p.Zones(), 0
+	var allowed []fs.NodeInfo // without their loads, because other findings tell of full disks
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if n.Member && !n.Draining && n.State.Works() && (zones == nil || slices.Contains(zones, n.Zone)) {
-			nodes++
+		if n.Member && !n.Draining && (zones == nil || slices.Contains(zones, n.Zone)) {
+			if allowed = append(allowed, fs.NodeInfo{Zone: n.Zone, State: n.State}); n.State.Works() {
+				nodes++
+			}
 		}
 	}
 	where := "the cluster"
@@ -106,6 +110,11 @@ func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 		list = append(list, NewFinding("policy-code", dir,
 			fmt.Sprintf("THE POLICY OF %s wants the code %s, and %s has %d nodes that work", dir, p.Code, where, nodes),
 			"start or add nodes, or change the policy: until then files stay replicated"))
+	case !space.Cluster{Nodes: allowed, Replicas: replicas}.CanCode(data, parity):
+		list = append(list, NewFinding("policy-code", dir,
+			fmt.Sprintf("THE POLICY OF %s wants the code %s, which would not survive the loss of a zone, as %d replicas do: "+
+				"on the nodes that work, one zone would get more than %d of its %d blobs", dir, p.Code, replicas, parity, data+parity),
+			"start or add nodes in other zones, or set a code with more parity: until then files stay replicated"))
 	}
 	return list
 }

@@ -30,19 +30,22 @@ func TestUnmetPolicies_SaysWhatTheNodesCannotDo(t *testing.T) {
 		s.Nodes = append(s.Nodes, fs.NodeStatus{Member: true, NodeInfo: fs.NodeInfo{Zone: zone, State: fs.NodeAlive}})
 	}
 	for p, want := range map[fs.Policy][]string{
-		{}:                                nil,
-		{Replicas: 5}:                     nil,
-		{Placement: "b"}:                  nil,
-		{Placement: "a"}:                  {"policy-replicas"},
-		{Placement: "a", Replicas: 2}:     nil,
-		{Code: "3+2"}:                     nil,
-		{Code: "4+2"}:                     {"policy-code"},
-		{Code: "2+1"}:                     {"policy-code"},
-		{Code: "2+1", Replicas: 2}:        nil,
-		{Code: "3+2", Placement: "a"}:     {"policy-replicas", "policy-code"},
-		{Code: "off", Placement: "a,b"}:   nil,
-		{Replicas: 4, Placement: "b"}:     {"policy-replicas"},
-		{Replicas: 4, Placement: "other"}: {"policy-replicas"},
+		{}:                            nil,
+		{Replicas: 5}:                 nil,
+		{Placement: "b"}:              nil,
+		{Placement: "a"}:              {"policy-replicas"},
+		{Placement: "a", Replicas: 2}: nil,
+		{Code: "3+2"}:                 {"policy-code"}, // zone b would get three blobs
+		{Code: "2+2"}:                 nil,
+		{Code: "3+2", Replicas: 1}:    nil,
+		{Code: "4+2"}:                 {"policy-code"},
+		{Code: "2+1"}:                 {"policy-code"},
+		{Code: "2+1", Replicas: 2}:    {"policy-code"},
+		{Code: "2+1", Replicas: 2, Placement: "b"}: nil,
+		{Code: "3+2", Placement: "a"}:              {"policy-replicas", "policy-code"},
+		{Code: "off", Placement: "a,b"}:            nil,
+		{Replicas: 4, Placement: "b"}:              {"policy-replicas"},
+		{Replicas: 4, Placement: "other"}:          {"policy-replicas"},
 	} {
 		var got []string
 		for _, f := range UnmetPolicies(s, []fs.Quota{{Path: "/d", Policy: p}}, "/d") {
