@@ -155,7 +155,7 @@ var blindFaults = []fault{
 	{"a stripe keeps a weak code after its files have left the policy",
 		test{"./blob/replica", "TestEncode_DissolvesAWeakStripe"}, []edit{
 			{"blob/replica/internal/repair/dissolve.go",
-				"(decidesCode(b.Policy) || e.isTooWeak(code, &b)) && ",
+				"(decidesCode(b.Policy) || e.isTooWeak(s.code, &b)) && ",
 				"decidesCode(b.Policy) && "},
 		}},
 	{"the ledger notes unflushed data only in a new record", test{"./fs/vfs/writeback", "TestLedgerRecord_Says"}, []edit{

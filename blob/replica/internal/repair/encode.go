@@ -3,8 +3,10 @@ package repair
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -13,6 +15,7 @@ import (
 	"dfs/blob/catalog"
 	"dfs/blob/stripe"
 	"dfs/fs"
+	diskspace "dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
@@ -38,6 +41,9 @@ type Encoder struct {
 	*Copier
 	rate     *rate.Limiter
 	parities catalog.Labels
+	repacked chan uncoded // from Repack
+
+	zoneWarnings, weakWarnings rate.Sometimes
 	encoderTerm
 }
 
@@ -56,28 +62,40 @@ type encoderTerm struct {
 	afterStripe    fs.BlobID     // StripePass has examined the stripes up to here
 	nextStripePass time.Time     // no StripePass begins earlier
 	codedFor       time.Duration // in the last round; StripePass makes up for that time
+
+	members  []fs.NodeInfo // in this round
+	short    bool          // of space, in this round
+	outages  outages
+	inputs   string // summarizes these three for StripePass
+	underway underway
+	uncoded  map[fs.BlobID]uncoded
 }
 
 func NewEncoder(c *Copier) *Encoder {
-	return &Encoder{Copier: c, rate: rate.NewLimiter(rate.Limit(c.CodeBytesPerSecond), fs.BlobMax)}
+	e := &Encoder{Copier: c, rate: rate.NewLimiter(rate.Limit(c.CodeBytesPerSecond), fs.BlobMax),
+		repacked: make(chan uncoded, recodeMax)}
+	e.zoneWarnings.Interval, e.weakWarnings.Interval = time.Hour, time.Hour
+	e.begin(0)
+	return e
 }
 
-// Round makes stripes of blobs that want a code, and dissolves stripes that are
-// mostly unused.
+func (e *Encoder) begin(term uint64) {
+	e.encoderTerm = encoderTerm{term: term, underway: underway{copies: map[fs.BlobID]uint64{}}, uncoded: map[fs.BlobID]uncoded{}}
+}
+
+// Round makes stripes of blobs that want a code, and dissolves stripes that waste space, or
+// are weaker than replicas.
 func (e *Encoder) Round(ctx context.Context) Result {
 	term, leads := e.Meta.Leader()
 	if !leads || e.Pacer.IsPaused() {
 		return Idle
 	}
 	if e.term != term {
-		e.encoderTerm = encoderTerm{term: term}
+		e.begin(term)
 	}
-	dissolved, err := e.dissolveRound(ctx, term)
-	for ; e.codedFor >= time.Second && err == nil; e.codedFor -= time.Second {
-		_, err = e.dissolveRound(ctx, term)
-	}
+	dissolved, err := e.dissolveRounds(ctx, term)
 	if err != nil && ctx.Err() == nil {
-		e.Log.Warn("could not dissolve stripes of which little is used; the next round tries again", "err", err)
+		e.Log.Warn("could not dissolve stripes; the next round tries again", "err", err)
 	}
 	began := time.Now()
 	did, err := e.encodeRound(ctx, term)
@@ -87,6 +105,38 @@ func (e *Encoder) Round(ctx context.Context) Result {
 		return Blocked
 	}
 	return max(did, dissolved)
+}
+
+func (e *Encoder) dissolveRounds(ctx context.Context, term uint64) (Result, error) {
+	if err := e.Meta.View(e.readMembers); err != nil {
+		return Idle, fmt.Errorf("read the members: %w", err)
+	}
+	ended, failed := e.endUnderway(ctx, term)
+	did, err := e.dissolveRound(ctx, term)
+	for ; e.codedFor >= time.Second && err == nil; e.codedFor -= time.Second {
+		_, err = e.dissolveRound(ctx, term)
+	}
+	return max(ended, did), errors.Join(failed, err)
+}
+
+// readMembers makes another StripePass due if the nodes have changed, which needs no log entry.
+func (e *Encoder) readMembers(v state.View, _ catalog.Position) error {
+	standing, err := v.Standing()
+	if err != nil {
+		return err
+	}
+	e.members = e.Pool.Members()
+	e.short, e.outages = e.isShort(e.members), e.outages.updated(e.members, standing)
+	inputs := []string{fmt.Sprint(e.short)}
+	for _, n := range e.members {
+		takes := e.short && diskspace.Cluster{Nodes: []fs.NodeInfo{n}}.CanCode(1, 0)
+		inputs = append(inputs, fmt.Sprintln(n.ID, n.Zone, n.Draining, e.isOutForLong(n.ID), takes))
+	}
+	slices.Sort(inputs)
+	if key := strings.Join(inputs, ""); key != e.inputs {
+		e.inputs, e.StripePass.Unfinished = key, true
+	}
+	return nil
 }
 
 // encodePause returns how long to wait between two passes through the blob table.
@@ -104,7 +154,7 @@ func (e *Encoder) encodeRound(ctx context.Context, term uint64) (did Result, err
 	began := time.Now()
 	for time.Since(began) < encodeRoundMax {
 		more, err := e.findBlobs()
-		if err != nil {
+		if err = cmp.Or(err, e.offerUncoded()); err != nil {
 			return did, err
 		}
 		plans := e.takePlans(!more)

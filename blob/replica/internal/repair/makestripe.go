@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"dfs/blob"
 	"dfs/blob/catalog"
@@ -94,7 +95,7 @@ func (e *Encoder) encodingTask(p *stripePlan, at catalog.Position, term uint64) 
 
 // checkLive returns an error if one of the nodes still has its copy staged by a recent repair. If
 // that replica were removed now, the node would keep the copy until the next term; see DESIGN.md,
-// "Settle".
+// "Settle". That does not hold for a copy that this leader remembers, because it drops that itself.
 func (e *Encoder) checkLive(ctx context.Context, id fs.BlobID, nodes []fs.NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, e.Pool.GetTimeout)
 	defer cancel()
@@ -110,9 +111,20 @@ func (e *Encoder) checkLive(ctx context.Context, id fs.BlobID, nodes []fs.NodeID
 		if err != nil {
 			return fmt.Errorf("ask node %s for its copy of blob %s: %w", n.ID, id, err)
 		}
-		if len(list) > 0 && list[0].ID == id && list[0].Staged {
+		if len(list) > 0 && list[0].ID == id && list[0].Staged && !e.renewAdded(Copy{n.ID, blob.Staged{ID: id, Tx: list[0].Tx.ID}}) {
 			return fmt.Errorf("blob %s is not live yet on node %s: %w", id, n.ID, fs.ErrBusy)
 		}
 	}
 	return nil
+}
+
+// renewAdded reports whether noteAdded still has a copy, and then keeps it for another settleMax.
+func (c *Copier) renewAdded(added Copy) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	i := slices.IndexFunc(c.added, func(a addedCopy) bool { return a.Copy == added })
+	if i >= 0 {
+		c.added[i].at = time.Now()
+	}
+	return i >= 0
 }

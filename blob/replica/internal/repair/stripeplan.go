@@ -23,16 +23,18 @@ type stripePlan struct {
 	parity []fs.NodeInfo
 }
 
-// planStripe chooses waiting blobs and nodes for a stripe, or returns nil if there are too few. It
-// prefers blobs of similar length that can each stay on one of their nodes. If last is true, no
-// more blobs will be found now, so it also mixes lengths and copies blobs to other nodes.
+// planStripe chooses waiting blobs and nodes for a stripe, or returns nil if there are too few, or
+// if the stripe would not survive the loss of a zone that the replicas survive. It prefers blobs of
+// similar length that can each stay on one of their nodes. If last is true, no more blobs will be
+// found now, so it also mixes lengths and copies blobs to other nodes.
 func (e *Encoder) planStripe(last bool) *stripePlan {
 	if len(e.Waiting) == 0 {
 		return nil
 	}
 	var nodes []fs.NodeInfo // candidates for the stripe
 	works := map[fs.NodeID]bool{}
-	for _, n := range nodeset.Sorted(e.Pool.WriteOrder, e.Pool.Members()) {
+	members := e.Pool.Members()
+	for _, n := range nodeset.Sorted(e.Pool.WriteOrder, members) {
 		works[n.ID] = n.State == fs.NodeAlive && e.Pool.IsHealthy(n.ID)
 		if works[n.ID] && !n.Draining && !n.Load.ReadOnly {
 			nodes = append(nodes, n)
@@ -51,15 +53,21 @@ func (e *Encoder) planStripe(last bool) *stripePlan {
 		byKind[kind] = append(byKind[kind], r)
 	}
 	for kind, list := range byKind {
-		code, nodes := kind.Code, nodes
-		if zones := (fs.Policy{Placement: kind.placement}).Zones(); zones != nil {
-			nodes = slices.DeleteFunc(slices.Clone(nodes), func(n fs.NodeInfo) bool { return !slices.Contains(zones, n.Zone) })
+		code, policy := kind.Code, fs.Policy{Placement: kind.placement}
+		chosen := spread(e.clusterFor(nodes, policy).Nodes, code.Blobs())
+		if len(chosen) < code.Blobs() {
+			continue
 		}
-		if code.Blobs() > len(nodes) {
+		most := mostInOneZone(chosen)
+		list = slices.DeleteFunc(list, func(r state.BlobRecord) bool {
+			policy.Replicas = r.Policy.Replicas
+			return most > code.Parity && most > e.clusterFor(members, policy).ZoneMax(code.Data, code.Parity)
+		})
+		if len(list) == 0 {
+			e.warnOfZones(code)
 			continue
 		}
 		slices.SortStableFunc(list, func(a, b state.BlobRecord) int { return cmp.Compare(b.Length, a.Length) })
-		chosen := spread(nodes, code.Blobs())
 		for from := 0; from < len(list); {
 			to := from + 1
 			for to < len(list) && list[to].Length >= list[from].Length/4*3 {
