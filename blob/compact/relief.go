@@ -135,7 +135,11 @@ func (r *relief) endPage() time.Duration {
 // deadShare returns the lowest power of two such that one part in so many of an extent's blob is
 // dead. It returns 0 if too little is.
 func deadShare(e *state.MappedExtent) uint64 {
-	for share := uint64(cheapShare); share <= state.DeadShareMin && !e.Inline(); share *= 2 {
+	last := uint64(state.DeadShareMin)
+	if !e.Inline() && e.Stored.InStripe() {
+		last = state.CodedDeadShareMin
+	}
+	for share := uint64(cheapShare); share <= last && !e.Inline(); share *= 2 {
 		if e.Stored.LiveBytes*share <= uint64(e.Stored.Length)*(share-1) {
 			return share
 		}

@@ -132,9 +132,9 @@ func TestCountRemoval_FindsALastReplicaBehindTheFirstPage(t *testing.T) {
 func TestUnused_CountsAStripeAsGarbageWithItsLastByte(t *testing.T) {
 	c, _, _ := striped(t)
 	c.do(&command.RaiseLevel{Level: state.NewestLevel})
-	for _, step := range []struct{ size, garbage uint64 }{{10, 0}, {1, 0}, {0, 28}} {
+	for _, step := range []struct{ size, garbage uint64 }{{10, 0}, {1, 0}, {0, 28 / 3}} { // each blob has one copy of three
 		c.ok(&fs.Setattr{Ino: 2, Set: fs.SetSize, Size: step.size})
-		if u, err := c.view().Unused(nil); err != nil || u.Garbage != step.garbage {
+		if u, err := c.view().Unused(nil); err != nil || u.WithoutRecoding().Garbage != step.garbage {
 			t.Errorf("with %d bytes left: %+v, %v", step.size, u, err)
 		}
 	}

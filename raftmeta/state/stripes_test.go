@@ -359,3 +359,18 @@ func TestCountRemoval_CountsTheBlobsOfAStripeThatNeedTheNode(t *testing.T) {
 		t.Errorf("with a replicated blob: %+v, %v", r, err)
 	}
 }
+
+// Check fails if the sum is ever too high.
+func TestCodedWaste_LacksWhatWasDeletedBeforeItsLevel(t *testing.T) {
+	c, _, _ := striped(t)
+	for i, step := range []struct{ size, dead uint64 }{{10, 0}, {4, 6 / 3}, {0, 0}} {
+		c.ok(&fs.Setattr{Ino: 2, Set: fs.SetSize, Size: step.size})
+		u := must.Get(c.view().Unused(nil))
+		if u.Dead != step.dead || u.Garbage != u.WithoutRecoding().Garbage {
+			t.Errorf("with %d bytes left: %+v", step.size, u)
+		}
+		if i == 0 {
+			c.do(&command.RaiseLevel{Level: state.NewestLevel})
+		}
+	}
+}

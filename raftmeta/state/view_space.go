@@ -16,12 +16,15 @@ const (
 	DeadShareMin = 128
 )
 
-// Unused estimates the bytes of blobs that no present file needs. The fields do not overlap.
+// Unused estimates the bytes of blobs that no present file needs. The fields do not overlap. Coded
+// bytes have one copy, so they count only as the replicated bytes that would fit into their space.
 type Unused struct {
-	Garbage uint64
+	Garbage uint64 // with the blobs that only their stripes need
 	Deleted uint64 // of the trash, and of orphans that are not open
 	History uint64 // of automatic snapshots
 	Dead    uint64 // in blobs that are still in use, as far as compaction is sure to free them
+
+	recoded struct{ garbage, deleted, history, dead uint64 } // the parts that WithoutRecoding leaves out
 }
 
 // Sum adds the fields.
@@ -41,9 +44,17 @@ func (v View) Unused(isOpen func(fs.Ino) bool) (u Unused, err error) {
 	var n record.Counters
 	_, err1 := record.ReadCounters(v.r, &n)
 	snapshots, err2 := v.Snapshots(false)
-	u.Garbage, err = v.garbageBytes(n.Stats.Garbage)
+	replicas, err3 := v.rootReplicas()
+	var waste record.CodedWaste
+	_, err4 := record.Get(v.r, []byte(record.KeyCodedWaste), &waste)
+	if err := cmp.Or(err1, err2, err3, err4); err != nil {
+		return u, err
+	}
+	replicated, single, err := v.garbageBytes(n.Stats.Garbage)
+	u.recoded.garbage = waste.Unused / replicas
+	u.Garbage = replicated + single/replicas + u.recoded.garbage
 	lasts := func(s fs.Snapshot) bool { return s.Origin == fs.OriginManual || s.Held }
-	if err := cmp.Or(err1, err2, err); err != nil || slices.ContainsFunc(snapshots, lasts) {
+	if err != nil || slices.ContainsFunc(snapshots, lasts) {
 		return u, err
 	}
 	orphans, err1 := v.closedOrphans(isOpen)
@@ -59,10 +70,18 @@ func (v View) Unused(isOpen func(fs.Ino) bool) (u Unused, err error) {
 		deleted += trash.Bytes
 	}
 	past := deleted + n.HistoryBytes
+	if n.Stats.CodedBytes > 0 { // parity would look dead in the counters, so only a sample tells
+		plain, recoded, err := v.unsharedPart(orphans, replicas)
+		part := func(share float64, bytes uint64) uint64 { return uint64(share * float64(bytes)) }
+		r := &u.recoded
+		r.deleted, r.history, r.dead = part(recoded, deleted), part(recoded, n.HistoryBytes), waste.Dead/replicas
+		u.Deleted, u.History, u.Dead = part(plain, deleted)+r.deleted, part(plain, n.HistoryBytes)+r.history, r.dead
+		return u, err
+	}
 	inUse := subtract(n.Stats.LiveBytes, past)
-	left := subtract(n.Stats.BlobBytes, u.Garbage+inUse)
+	left := subtract(n.Stats.BlobBytes, replicated+single+inUse)
 	if left < past { // inUse counts the bytes of clones more than once
-		share, err := v.unsharedPart(orphans)
+		share, _, err := v.unsharedPart(orphans, replicas)
 		if err != nil {
 			return u, err
 		}
@@ -70,9 +89,7 @@ func (v View) Unused(isOpen func(fs.Ino) bool) (u Unused, err error) {
 	}
 	u.Deleted = min(deleted, left)
 	u.History = min(n.HistoryBytes, left-u.Deleted)
-	if n.Stats.CodedBytes == 0 { // parity would look dead
-		u.Dead = subtract(left, past+inUse/(DeadShareMin-1))
-	}
+	u.Dead = subtract(left, past+inUse/(DeadShareMin-1))
 	return u, nil
 }
 
@@ -86,12 +103,17 @@ func extrapolate(bytes, count uint64) uint64 {
 	return bytes / unusedSample * count
 }
 
-func (v View) garbageBytes(count uint64) (bytes uint64, err error) {
-	garbage, err := v.Garbage(fs.BlobID{}, unusedSample)
-	for _, g := range garbage {
-		bytes += uint64(g.Length)
-	}
-	return extrapolate(bytes, count), err
+// garbageBytes returns the bytes of the garbage with several copies, and of that with one.
+func (v View) garbageBytes(count uint64) (replicated, single uint64, err error) {
+	err = v.listedBlobs(record.KeyGarbage, fs.BlobID{}, unusedSample, func(b BlobRecord, _ []byte) error {
+		if b.Wanted == 1 { // as after the end of its stripe
+			single += uint64(b.Length)
+		} else {
+			replicated += uint64(b.Length)
+		}
+		return nil
+	})
+	return extrapolate(replicated, count), extrapolate(single, count), err
 }
 
 // GarbageMax returns the most bytes that the garbage can have. Garbage is extrapolated from the first
@@ -100,7 +122,8 @@ func (u Unused) GarbageMax(s Stats) uint64 {
 	if s.Garbage <= unusedSample {
 		return u.Garbage
 	}
-	return min(u.Garbage/s.Garbage*unusedSample+(s.Garbage-unusedSample)*fs.BlobMax, s.BlobBytes)
+	sampled := (u.Garbage - u.recoded.garbage) / s.Garbage * unusedSample
+	return min(sampled+(s.Garbage-unusedSample)*fs.BlobMax+u.recoded.garbage, s.BlobBytes)
 }
 
 // closedOrphans returns those of the first unusedSample orphans that are not open.
@@ -136,21 +159,34 @@ func (v View) closedUsage(isOpen func(fs.Ino) bool) (map[fs.Ino]fs.Usage, error)
 }
 
 // unsharedPart estimates which part of the data of orphans, the trash and the history no present
-// file shares, 0 … 1.
-func (v View) unsharedPart(orphans []*record.Inode) (float64, error) {
-	s := extentSample{r: v.r, mapped: map[fs.BlobID]uint64{}}
+// file shares, 0 … 1. The second part is freed only if the rest of its stripes is coded again.
+func (v View) unsharedPart(orphans []*record.Inode, replicas uint64) (plain, recoded float64, _ error) {
+	s := extentSample{r: v.r, mapped: map[fs.BlobID]uint64{}, ending: map[fs.BlobID]float64{}}
 	if err := cmp.Or(s.addDeleted(orphans), s.addHistory()); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	var freed uint64
 	for _, id := range s.blobs {
 		b, _, err := v.BlobRecord(id)
 		if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
-		freed += subtract(min(uint64(b.Length), b.LiveBytes), subtract(b.LiveBytes, s.mapped[id]))
+		left := subtract(b.LiveBytes, s.mapped[id])
+		freed := float64(subtract(min(uint64(b.Length), b.LiveBytes), left))
+		if !b.InStripe() {
+			plain += freed
+			continue
+		}
+		factor, err := v.endingFactor(&s, b.Stripe)
+		if err != nil {
+			return 0, 0, err
+		}
+		plain += freed * factor / float64(replicas)
+		if b.LiveBytes = left; factor == 0 && record.WasteOf(&b) != (record.CodedWaste{}) {
+			recoded += freed / float64(replicas)
+		}
 	}
-	return float64(freed) / float64(max(s.bytes, 1)), nil
+	all := float64(max(s.bytes, 1))
+	return plain / all, recoded / all, nil
 }
 
 // extentSample adds up what some extents map of each blob.
@@ -159,7 +195,8 @@ type extentSample struct {
 	left   int // records that may still be read
 	bytes  uint64
 	mapped map[fs.BlobID]uint64
-	blobs  []fs.BlobID // the keys of mapped
+	blobs  []fs.BlobID           // the keys of mapped
+	ending map[fs.BlobID]float64 // results of endingFactor
 }
 
 func (s *extentSample) add(e fs.Extent) (more bool, _ error) {

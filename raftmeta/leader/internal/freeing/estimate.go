@@ -2,6 +2,7 @@ package freeing
 
 import (
 	"cmp"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +17,9 @@ const (
 	estimateCheap = 2 * time.Millisecond
 	estimateReuse = 10
 )
+
+// garbageSample is how many blobs of the garbage a Sample reads.
+const garbageSample = 64
 
 // Capacity is the space of the nodes, and what the cluster can free. All copies of a blob count as
 // one.
@@ -86,17 +90,40 @@ func (e *Estimator) Measure(v state.View) (Capacity, error) {
 	if err := cmp.Or(err1, err2, err3); err != nil {
 		return Capacity{}, err
 	}
+	recodes, err := canRecode(v, nodes)
+	if err != nil {
+		return Capacity{}, err
+	}
+	if !recodes {
+		unused = unused.WithoutRecoding()
+	}
 	if !e.Compacts || !nodes.CanCompact() {
 		unused.Dead = 0
 	}
 	c := Capacity{Cluster: nodes, Unused: unused, garbageMax: unused.GarbageMax(stats), unreported: e.history.Pending(now)}
-	c.overdue = e.Full.Overdue(c.Owed())
+	if c.overdue = e.Full.Overdue(c.Owed()); c.overdue > 0 { // the trash must not wait for stripes that stay
+		c.garbageMax = unused.WithoutRecoding().GarbageMax(stats)
+	}
 	until := began
 	if took := time.Since(began); took > estimateCheap {
 		until = began.Add(min(estimateReuse*took, time.Second))
 	}
 	e.last.Store(&estimate{c, until, stats.Orphans})
 	return c, nil
+}
+
+// canRecode reports whether the nodes can take new stripes. The oldest stripe stands for all.
+func canRecode(v state.View, nodes space.Cluster) (bool, error) {
+	first, err := v.Stripes(fs.BlobID{}, 1)
+	if len(first) == 0 {
+		return false, err
+	}
+	s := &first[0]
+	b, _, err := v.BlobRecord(s.ID())
+	if zones := b.Policy.Zones(); zones != nil {
+		nodes.Nodes = slices.DeleteFunc(slices.Clone(nodes.Nodes), func(n fs.NodeInfo) bool { return !slices.Contains(zones, n.Zone) })
+	}
+	return nodes.CanCode(s.Data, len(s.Blobs)-s.Data), err
 }
 
 // Observe must be called every few seconds, so that later estimates can see what was deleted since.
@@ -116,7 +143,21 @@ func (e *Estimator) Observe(v state.View) error {
 func (e *Estimator) sample(v state.View) (space.Cluster, Sample, error) {
 	nodes, err1 := e.Disks(v, fs.RootIno)
 	stats, err2 := v.Stats()
-	return nodes, Sample{At: time.Now(), Blobs: int64(stats.BlobBytes), Free: nodes.FreeSoon(space.Empty)}, cmp.Or(err1, err2)
+	garbage, err3 := v.Garbage(fs.BlobID{}, garbageSample)
+	s := Sample{At: time.Now(), Blobs: int64(stats.BlobBytes), Free: nodes.FreeSoon(space.Empty)}
+	s.Overcount = overcount(garbage, min(nodes.Replicas, len(nodes.Nodes)))
+	return nodes, s, cmp.Or(err1, err2, err3)
+}
+
+// overcount returns Sample.Overcount.
+func overcount(garbage []state.GarbageRecord, replicas int) float64 {
+	var all, single float64
+	for _, g := range garbage {
+		if all += float64(g.Length); len(g.Replicas) == 1 {
+			single += float64(g.Length)
+		}
+	}
+	return single / max(all, 1) * (1 - 1/float64(max(replicas, 1)))
 }
 
 // reportLag returns how long it may take until the nodes report a deletion. Gossip is slower in a large

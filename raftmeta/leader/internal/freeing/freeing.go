@@ -15,6 +15,9 @@ type Sample struct {
 	At    time.Time
 	Blobs int64 // in the metadata
 	Free  int64 // or being freed, as the nodes report it
+	// Overcount is the part of the garbage's bytes that will not become free space, 0 … 1: a blob of a stripe
+	// has only one copy.
+	Overcount float64
 }
 
 // History has the recent samples. Its methods may be called from any goroutine.
@@ -36,11 +39,12 @@ func (h *History) Add(s Sample, lag time.Duration) {
 func (h *History) Pending(now Sample) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	var pending, deleted int64
+	var pending, deleted, over int64
 	next := now
 	for _, s := range slices.Backward(h.samples) {
 		deleted += max(0, s.Blobs-next.Blobs)
-		pending, next = max(pending, min(deleted, s.Blobs+s.Free-now.Blobs-now.Free)), s
+		over += int64(s.Overcount * float64(max(0, s.Blobs-next.Blobs)))
+		pending, next = max(pending, min(deleted, s.Blobs+s.Free-now.Blobs-now.Free)-over), s
 	}
 	return uint64(pending)
 }

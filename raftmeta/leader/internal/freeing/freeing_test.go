@@ -24,9 +24,19 @@ func TestPending_IsWhatWasDeletedAndIsNotFreeYet(t *testing.T) {
 		{"the rest is never freed", lag, 250, 550, 0},
 	} {
 		at = at.Add(step.after)
-		s := Sample{at, step.blobs, step.free}
+		s := Sample{At: at, Blobs: step.blobs, Free: step.free}
 		if h.Add(s, lag); h.Pending(s) != step.want {
 			t.Errorf("%s: %d bytes are pending, want %d", step.what, h.Pending(s), step.want)
+		}
+	}
+}
+
+func TestPending_CountsABlobOfAStripeAsOneCopy(t *testing.T) {
+	var h History
+	h.Add(Sample{Blobs: 500, Free: 100, Overcount: 0.75}, time.Minute)
+	for free, want := range map[int64]uint64{100: 100, 160: 40, 200: 0} {
+		if got := h.Pending(Sample{Blobs: 100, Free: free}); got != want {
+			t.Errorf("with %d bytes free, %d are pending, want %d", free, got, want)
 		}
 	}
 }

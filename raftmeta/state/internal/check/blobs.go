@@ -179,6 +179,7 @@ func (a *audit) checkBlob(b *blobCount) error {
 	a.found.BlobBytes += uint64(b.Length)
 	a.found.LiveBytes += b.live
 	a.found.CodedBytes += b.CodedBytes()
+	a.foundWaste.Add(record.WasteOf(&b.BlobRecord))
 	if b.LiveBytes != b.live || b.garbage == b.Needed() {
 		a.fault("blob %v: extents map %d bytes, garbage key %v: %+v", b.ID, b.live, b.garbage, b.BlobRecord)
 	}

@@ -64,8 +64,10 @@ type audit struct {
 	ino        fs.Ino // the file whose extents are being read
 	filePolicy fs.Policy
 
-	orphansIn    map[fs.Ino]uint64 // by the directory of their last name
-	historyBytes uint64            // the recount of n.HistoryBytes
+	orphansIn         map[fs.Ino]uint64 // by the directory of their last name
+	waste, foundWaste record.CodedWaste // as stored, and its recount
+
+	historyBytes uint64 // the recount of n.HistoryBytes
 }
 
 func (a *audit) fault(format string, args ...any) {
@@ -148,6 +150,8 @@ func (a *audit) global(key, value []byte) error {
 		return record.Decode(value, &a.config)
 	case record.KeyCounters:
 		return record.Decode(value, &a.n)
+	case record.KeyCodedWaste:
+		return record.Decode(value, &a.waste)
 	case record.KeyAccounting:
 		a.accounting = &record.Accounting{}
 		return record.Decode(value, a.accounting)
@@ -248,6 +252,9 @@ func (a *audit) checkCounters() error {
 	}
 	if a.n.HistoryBytes != a.historyBytes {
 		a.fault("the counters say that %d bytes belong only to snapshots, the records %d", a.n.HistoryBytes, a.historyBytes)
+	}
+	if a.waste.Unused > a.foundWaste.Unused || a.waste.Dead > a.foundWaste.Dead {
+		a.fault("stripes are said to waste %+v, but the records have only %+v", a.waste, a.foundWaste)
 	}
 	if a.n.Stats != a.found {
 		a.fault("the counters say %+v, the records %+v", a.n.Stats, a.found)

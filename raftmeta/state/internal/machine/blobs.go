@@ -25,12 +25,13 @@ type blobTable struct {
 // once, at the end of the command, whether the blob is live or garbage.
 type blob struct {
 	record.BlobRecord
-	isNew      bool        // this command registered it
-	wasDead    bool        // it had no live bytes before this command, so no extent can map it
-	wasGarbage bool        // it was garbage before this command
-	wasCoded   uint64      // its CodedBytes before this command
-	wasOn      []fs.NodeID // its Replicas before this command
-	covered    bool        // it is new, and has the policy of a file
+	isNew      bool              // this command registered it
+	wasDead    bool              // it had no live bytes before this command, so no extent can map it
+	wasGarbage bool              // it was garbage before this command
+	wasCoded   uint64            // its CodedBytes before this command
+	wasWaste   record.CodedWaste // its waste before this command
+	wasOn      []fs.NodeID       // its Replicas before this command
+	covered    bool              // it is new, and has the policy of a file
 	dirty      bool
 	forgotten  bool
 }
@@ -46,7 +47,7 @@ func (c *blobTable) blob(id fs.BlobID) (*blob, error) {
 		return nil, err
 	}
 	b.wasDead, b.wasGarbage, b.wasCoded = b.LiveBytes == 0, !b.Needed(), b.CodedBytes()
-	b.wasOn = slices.Clone(b.Replicas)
+	b.wasOn, b.wasWaste = slices.Clone(b.Replicas), record.WasteOf(&b.BlobRecord)
 	c.byID[id] = b
 	c.order = append(c.order, b)
 	return b, nil
@@ -193,7 +194,7 @@ func (c *blobTable) storeBlobs() error {
 			return err
 		}
 	}
-	return nil
+	return c.countWaste()
 }
 
 func (c *blobTable) storeBlob(b *blob) error {

@@ -151,6 +151,29 @@ func (c *blobTable) isStripeUsed(of *blob) (bool, error) {
 	return false, nil
 }
 
+// countWaste adds the changes of this command to record.CodedWaste.
+func (c *blobTable) countWaste() error {
+	var before, after, sum record.CodedWaste
+	for _, b := range c.order {
+		before.Add(b.wasWaste)
+		after.Add(record.WasteOf(&b.BlobRecord))
+	}
+	if before == after || c.n.Level < record.LevelCodedWaste {
+		return nil
+	}
+	key := []byte(record.KeyCodedWaste)
+	if _, err := record.Get(c.KV, key, &sum); err != nil {
+		return err
+	}
+	sum.Add(after)
+	sum.Unused -= min(sum.Unused, before.Unused) // waste from before the level was never added
+	sum.Dead -= min(sum.Dead, before.Dead)
+	if sum == (record.CodedWaste{}) {
+		return c.KV.Delete(key)
+	}
+	return c.Put(key, &sum)
+}
+
 // striped returns a blob that a stripe refers to.
 func (c *blobTable) striped(id fs.BlobID) (*blob, error) {
 	b, err := c.blob(id)

@@ -21,6 +21,7 @@ var golden = map[string]struct {
 		"01016306048040a09c0101"},
 	"counters": {&Counters{LastVersion: 1, NextIno: 300, NextSession: 3, Storing: 2, Stats: Stats{Inodes: 4, Orphans: 5, Blobs: 6,
 		BlobBytes: 7, LiveBytes: 8, UnderReplicated: 9, Garbage: 10}}, "0101ac0203020405060708090a"},
+	"coded waste": {&CodedWaste{Unused: 300, Dead: 2}, "01ac0202"},
 	"counters with a level": {&Counters{LastVersion: 1, NextIno: 300, NextSession: 3, Storing: 2, Level: 1},
 		"0201ac02030200000000000000" + "01"},
 	"inode": {&Inode{Attr: fs.Attr{Ino: 2, Type: fs.TypeSymlink, Mode: 0o777, Nlink: 1, UID: 3, GID: 4, Rdev: 5, Size: 6,

@@ -48,6 +48,7 @@ const (
 
 	KeyAccounting   = "!accounting"
 	KeyBackupMarks  = "!marks"
+	KeyCodedWaste   = "!codedwaste"
 	KeyEvent        = "!event" // !event<number>
 	KeyStanding     = "!standing"
 	KeyExpiries     = "!expiries"

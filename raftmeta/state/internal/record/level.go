@@ -133,6 +133,8 @@ const (
 	LevelSteadySnapshots = 16
 	// LevelHolds adds command.SetSnapshotHold.
 	LevelHolds = 16
+	// LevelCodedWaste adds the record CodedWaste.
+	LevelCodedWaste = 16
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelTags
