@@ -12,6 +12,9 @@ type NodeInfo struct {
 	// Draining says that the node's replicas are being moved to other nodes, and that it gets no new
 	// ones.
 	Draining bool
+	// Witness says that the node is there for its vote. It is always Draining, so it stores file data
+	// only while too few other members can. These other members are called servers.
+	Witness bool `json:",omitempty"`
 	// Directory is a random number that identifies the node's metadata directory. A node whose disk
 	// was replaced keeps its ID but has another Directory. Empty if unknown, and for directories
 	// that versions without this feature created.
@@ -29,7 +32,7 @@ type MetadataWish uint8
 
 // The wishes.
 const (
-	MetadataAlways MetadataWish = iota // the node's version of dfs cannot do without
+	MetadataAlways MetadataWish = iota // it is a witness, or its version of dfs cannot do without
 	MetadataAuto                       // the cluster decides
 	MetadataYes                        // rather this node than others
 	MetadataNo                         // only while there are not three others

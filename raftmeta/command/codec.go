@@ -240,6 +240,7 @@ func wireCommand(c *wire.Coder, cmd Command) {
 	case *PutNode:
 		wireNode(c, &m.Node)
 		c.Bool(&m.Storing)
+		wire.Required(c, 1, &m.Node.Witness, (*wire.Coder).Bool)
 	case *RemoveNode:
 		WireNodeID(c, &m.Node)
 	case *VoidVotes:

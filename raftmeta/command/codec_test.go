@@ -79,6 +79,8 @@ func filled(t *testing.T, v reflect.Value, path string) {
 		"*command.PutNode.Node.Level":     true, "*command.PutNode.Node.Term": true, "*command.PutNode.Node.Metadata": true,
 		"*command.PutNode.Node.Draining":       true,
 		"*command.OpenSession.Mount.Courteous": true,
+		// TestWitness_IsOnlyInTheTaggedForm has this.
+		"*command.PutNode.Node.Witness": true,
 		// TestReasonOfAPurge_IsOnlyInTheTaggedForm has these.
 		"*command.TendTrash.Reason": true, "*command.TendTrash.Time": true,
 		// TestCommand_OptionalFieldsOnlyExtendTheEncoding has these.

@@ -134,9 +134,11 @@ type DissolveStripe struct {
 	CheckedAfter uint64 // see SetReplicas
 }
 
-// PutNode adds a node, or updates its address and zone. A removed node cannot be added again.
+// PutNode adds a node, or updates its address, zone and role. A removed node cannot be added again.
 type PutNode struct {
-	Node fs.NodeInfo // only ID, Addr and Zone are kept
+	// Only ID, Addr, Zone and Witness are kept. Witness needs feature level 16. A node begins to drain when
+	// it becomes a witness, and stops when it ceases to be one.
+	Node fs.NodeInfo
 	// Storing means that the node has been seen to accept blobs. From then on it counts for
 	// MinReplicas until it is removed; a later PutNode without Storing does not change that.
 	Storing bool
@@ -155,6 +157,7 @@ type ForgetReplicas struct{ Blobs int }
 type SkipIDs struct{}
 
 // DrainNode says whether a node's replicas are to be moved to other nodes. It needs feature level 2.
+// ErrInvalid: it would end the drain of a witness.
 type DrainNode struct {
 	Node  fs.NodeID
 	Drain bool

@@ -4320,6 +4320,7 @@ type NodeInfo struct {
 	Draining      bool                   `protobuf:"varint,8,opt,name=draining,proto3" json:"draining,omitempty"`
 	Term          uint64                 `protobuf:"varint,9,opt,name=term,proto3" json:"term,omitempty"`          // Raft term of the node's metadata, 0 if it has none; only in JoinRequest
 	Metadata      uint32                 `protobuf:"varint,10,opt,name=metadata,proto3" json:"metadata,omitempty"` // fs.MetadataWish; only in JoinRequest
+	Witness       bool                   `protobuf:"varint,11,opt,name=witness,proto3" json:"witness,omitempty"`   // in JoinRequest: the node wants to be one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4422,6 +4423,13 @@ func (x *NodeInfo) GetMetadata() uint32 {
 		return x.Metadata
 	}
 	return 0
+}
+
+func (x *NodeInfo) GetWitness() bool {
+	if x != nil {
+		return x.Witness
+	}
+	return false
 }
 
 type Load struct {
@@ -10228,7 +10236,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\asession\x18\x04 \x01(\x04R\asession\x12\x12\n" +
 	"\x04host\x18\x05 \x01(\fR\x04host\x12\x12\n" +
 	"\x04path\x18\x06 \x01(\fR\x04path\x12\x12\n" +
-	"\x04file\x18\a \x01(\fR\x04file\"\xff\x01\n" +
+	"\x04file\x18\a \x01(\fR\x04file\"\x99\x02\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x12\n" +
@@ -10240,7 +10248,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\bdraining\x18\b \x01(\bR\bdraining\x12\x12\n" +
 	"\x04term\x18\t \x01(\x04R\x04term\x12\x1a\n" +
 	"\bmetadata\x18\n" +
-	" \x01(\rR\bmetadata\"\xcb\x02\n" +
+	" \x01(\rR\bmetadata\x12\x18\n" +
+	"\awitness\x18\v \x01(\bR\awitness\"\xcb\x02\n" +
 	"\x04Load\x12(\n" +
 	"\x10disk_total_bytes\x18\x01 \x01(\x04R\x0ediskTotalBytes\x12&\n" +
 	"\x0fdisk_free_bytes\x18\x02 \x01(\x04R\rdiskFreeBytes\x12\x10\n" +

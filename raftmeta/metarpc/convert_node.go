@@ -13,7 +13,8 @@ func toNodeInfo(n fs.NodeInfo) *metapb.NodeInfo {
 		DiskFreeingBytes: n.Load.DiskFreeingBytes, Degraded: n.Load.Degraded,
 		InFlight: n.Load.InFlight, ReadOnly: n.Load.ReadOnly,
 		MetaRoomBytes: n.Load.MetaFreeBytes, MetaFull: n.Load.MetaFull,
-	}, Directory: n.Directory, Level: n.Level, Draining: n.Draining, Term: n.Term, Metadata: uint32(n.Metadata)}
+	}, Directory: n.Directory, Level: n.Level, Draining: n.Draining, Term: n.Term, Metadata: uint32(n.Metadata),
+		Witness: n.Witness}
 }
 
 func fromNodeInfo(n *metapb.NodeInfo) fs.NodeInfo {
@@ -24,7 +25,7 @@ func fromNodeInfo(n *metapb.NodeInfo) fs.NodeInfo {
 			Memory: l.GetMemory(), InFlight: l.GetInFlight(), ReadOnly: l.GetReadOnly(),
 			MetaFreeBytes: l.GetMetaRoomBytes(), MetaFull: l.GetMetaFull()}, Directory: n.GetDirectory(),
 		Level: n.GetLevel(), Draining: n.GetDraining(), Term: n.GetTerm(),
-		Metadata: fs.MetadataWish(n.GetMetadata())}
+		Metadata: fs.MetadataWish(n.GetMetadata()), Witness: n.GetWitness()}
 }
 
 func toJoin(n fs.NodeInfo, cluster string) *metapb.JoinRequest {

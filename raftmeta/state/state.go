@@ -123,6 +123,7 @@ const (
 	LevelExtraCharges      = record.LevelExtraCharges
 	LevelFreeingReports    = record.LevelFreeingReports
 	LevelHistory           = record.LevelHistory
+	LevelWitnesses         = record.LevelWitnesses
 	LevelDowngrades        = record.LevelDowngrades
 	LevelManyLeases        = record.LevelManyLeases
 	LevelSnapshotSlots     = record.LevelSnapshotSlots

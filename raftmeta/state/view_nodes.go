@@ -5,7 +5,7 @@ import (
 	"dfs/raftmeta/state/internal/record"
 )
 
-// NodeRecord is a member of the cluster. Its NodeInfo has only ID, Addr, Zone and Draining.
+// NodeRecord is a member of the cluster. Its NodeInfo has only ID, Addr, Zone, Draining and Witness.
 type NodeRecord struct {
 	fs.NodeInfo
 	Storing bool // it counts for MinReplicas
@@ -15,7 +15,7 @@ type NodeRecord struct {
 func (v clusterView) NodeRecords() (list []NodeRecord, err error) {
 	err = record.List(v.r, record.KeyNode, nil, func(key []byte, n *record.Node) bool {
 		if !n.Removed {
-			info := fs.NodeInfo{ID: fs.NodeID(key[1:]), Addr: n.Addr, Zone: n.Zone, Draining: n.Draining}
+			info := fs.NodeInfo{ID: fs.NodeID(key[1:]), Addr: n.Addr, Zone: n.Zone, Draining: n.Draining, Witness: n.Witness}
 			list = append(list, NodeRecord{info, n.Storing})
 		}
 		return true
@@ -23,7 +23,7 @@ func (v clusterView) NodeRecords() (list []NodeRecord, err error) {
 	return list, err
 }
 
-// Nodes returns the nodes by id. They have only ID, Addr, Zone and Draining.
+// Nodes returns the nodes by id. They have only ID, Addr, Zone, Draining and Witness.
 func (v clusterView) Nodes() ([]fs.NodeInfo, error) {
 	records, err := v.NodeRecords()
 	var list []fs.NodeInfo

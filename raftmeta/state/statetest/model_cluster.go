@@ -156,10 +156,14 @@ func (m *Model) putNode(n fs.NodeInfo, storing bool) fs.Code {
 	switch {
 	case n.ID == "":
 		return fs.CodeInvalid
+	case n.Witness && m.level < 16:
+		return fs.CodeNotSupported
 	case m.removed[n.ID]:
 		return fs.CodeRemoved
 	}
-	m.nodes[n.ID] = fs.NodeInfo{ID: n.ID, Addr: n.Addr, Zone: n.Zone, Draining: m.nodes[n.ID].Draining}
+	old := m.nodes[n.ID]
+	m.nodes[n.ID] = fs.NodeInfo{ID: n.ID, Addr: n.Addr, Zone: n.Zone, Witness: n.Witness,
+		Draining: n.Witness || old.Draining && !old.Witness}
 	if storing {
 		m.storing[n.ID] = true
 	}
@@ -175,6 +179,8 @@ func (m *Model) drainNode(c *command.DrainNode) fs.Code {
 		return fs.CodeRemoved
 	case !exists:
 		return fs.CodeNotExist
+	case n.Witness && !c.Drain:
+		return fs.CodeInvalid
 	}
 	n.Draining = c.Drain
 	m.nodes[c.Node] = n

@@ -22,6 +22,9 @@ func (c *nodeTable) putNode(m *command.PutNode) error {
 	if id == "" || len(id) > record.NodeIDMax {
 		return record.Refuse(fs.ErrInvalid)
 	}
+	if m.Node.Witness && c.n.Level < record.LevelWitnesses {
+		return record.Refuse(fs.ErrNotSupported)
+	}
 	var n record.Node
 	if _, err := record.Get(c.KV, record.NodeKey(id), &n); err != nil {
 		return err
@@ -32,6 +35,10 @@ func (c *nodeTable) putNode(m *command.PutNode) error {
 	if m.Storing && !n.Storing {
 		n.Storing = true
 		c.n.Storing++
+	}
+	if n.Witness != m.Node.Witness {
+		n.Witness = m.Node.Witness
+		c.setDraining(&n, n.Witness)
 	}
 	n.Addr, n.Zone = m.Node.Addr, m.Node.Zone
 	return c.Put(record.NodeKey(id), &n)
@@ -49,11 +56,18 @@ func (c *nodeTable) drainNode(m *command.DrainNode) error {
 	if n.Removed {
 		return record.Refuse(fs.ErrRemoved)
 	}
-	if m.Drain && c.n.Level >= record.LevelVoidVotes { // the drain moves only the blobs that the metadata lists
+	if n.Witness && !m.Drain {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	c.setDraining(&n, m.Drain)
+	return c.Put(record.NodeKey(m.Node), &n)
+}
+
+func (c *nodeTable) setDraining(n *record.Node, drain bool) {
+	if drain && c.n.Level >= record.LevelVoidVotes { // the drain moves only the blobs that the metadata lists
 		n.VoidedAt = c.index
 	}
-	n.Draining = m.Drain
-	return c.Put(record.NodeKey(m.Node), &n)
+	n.Draining = drain
 }
 
 func (c *nodeTable) isRemoved(id fs.NodeID) (bool, error) {

@@ -87,6 +87,7 @@ type Node struct {
 	Storing    bool // it has stored blobs and counts for MinReplicas
 	Removed    bool
 	Draining   bool // its replicas are to be moved to other nodes
+	Witness    bool // implies Draining
 	// VoidedAt is the index of the last entry that has voided its votes; see fs.Tx.StagedAfter.
 	VoidedAt uint64
 
@@ -105,6 +106,7 @@ func (r *Node) wire(c *wire.Coder) {
 	wire.Required(c, 1, &r.Draining, (*wire.Coder).Bool)
 	wire.Required(c, 2, &r.Past, command.WireBlobID)
 	wire.Required(c, 3, &r.VoidedAt, wire.Uint)
+	wire.Required(c, 4, &r.Witness, (*wire.Coder).Bool)
 }
 
 // ListedNode returns a removed node that blobs may still list as a replica, or "" if there is none.

@@ -135,6 +135,8 @@ const (
 	LevelHolds = 16
 	// LevelCodedWaste adds the record CodedWaste.
 	LevelCodedWaste = 16
+	// LevelWitnesses adds Node.Witness.
+	LevelWitnesses = 16
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelTags
@@ -171,6 +173,10 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		}
 		for _, op := range m.Ops {
 			needs = max(needs, levelOf(op))
+		}
+	case *command.PutNode:
+		if m.Node.Witness {
+			needs = LevelWitnesses
 		}
 	case *command.DrainNode:
 		needs = LevelPlacement
