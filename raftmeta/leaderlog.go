@@ -58,5 +58,8 @@ func (r *leaderTerm) WatchVotes(id fs.NodeID) *votewatch.Watch { return r.leader
 // TransferLeadership implements membership.Log.
 func (r *leaderTerm) TransferLeadership() { r.n.transferLeadership() }
 
+// HandOverTo implements membership.Log.
+func (r *leaderTerm) HandOverTo(next fs.NodeID) { r.n.HandOverTo(next) }
+
 // RaftError implements membership.Log.
 func (r *leaderTerm) RaftError(err error) error { return r.n.raftError(err) }

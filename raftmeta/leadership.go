@@ -126,9 +126,12 @@ func (l *leadership) unset(r *leaderTerm) {
 
 // transferLeadership transfers the leadership to another voter, if this node leads, within a
 // limited time. It first gives up the read lease for the rest of the term and tells the other
-// nodes, because otherwise they would refuse to vote for the successor.
+// nodes, because otherwise they would refuse to vote for the successor. Raft's own choice
+// could be a witness.
 func (n *Node) transferLeadership() {
-	n.handOver(func(rf *consensus.Raft) raft.Future { return rf.LeadershipTransfer() })
+	if r, _ := n.leader.get(); r != nil {
+		n.handOver(r.members.ServerToLead())
+	}
 }
 
 // HandOverTo tries for a few seconds to make another voter the leader, if this node leads. After a
@@ -139,16 +142,21 @@ func (n *Node) HandOverTo(next fs.NodeID) {
 		return
 	}
 	defer r.isLeaving.Store(true)
-	for _, s := range n.adapter.Servers() {
-		if consensus.NodeOf(s.ID) == next {
-			n.handOver(func(rf *consensus.Raft) raft.Future { return rf.LeadershipTransferToServer(s.ID, s.Address) })
-			return
-		}
-	}
+	n.handOver(next)
 }
 
-// handOver is transferLeadership with a function that starts Raft's transfer.
-func (n *Node) handOver(transfer func(*consensus.Raft) raft.Future) {
+// startTransfer lets Raft choose the successor if next is not in its configuration.
+func (n *Node) startTransfer(rf *consensus.Raft, next fs.NodeID) raft.Future {
+	for _, s := range n.adapter.Servers() {
+		if consensus.NodeOf(s.ID) == next {
+			return rf.LeadershipTransferToServer(s.ID, s.Address)
+		}
+	}
+	return rf.LeadershipTransfer()
+}
+
+// handOver is transferLeadership with a successor, or "" for any.
+func (n *Node) handOver(next fs.NodeID) {
 	r, _ := n.leader.get()
 	rf := n.raft.Load()
 	if r == nil || rf.State() != raft.Leader || len(n.adapter.Voters()) < 2 {
@@ -159,7 +167,7 @@ func (n *Node) handOver(transfer func(*consensus.Raft) raft.Future) {
 	n.adapter.HandOver(r.term)
 	err := r.proveFollowed(ctx, time.Now(), true)
 	for err == nil {
-		if err = consensus.Await(ctx, transfer(rf)); err == nil || rf.State() != raft.Leader {
+		if err = consensus.Await(ctx, n.startTransfer(rf, next)); err == nil || rf.State() != raft.Leader {
 			break
 		}
 		// A majority knows that this node hands over, but Raft may have chosen a successor that does not

@@ -9,6 +9,8 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/machine"
+	"dfs/raftmeta/state"
 )
 
 // Join makes a node a member, or updates its record. It reports whether the node holds the metadata.
@@ -61,7 +63,7 @@ func (r *Manager) clearAddress(ctx context.Context, node fs.NodeInfo) error {
 	}
 	for _, m := range r.Members() {
 		if m.Addr == node.Addr && m.ID != node.ID {
-			if err := r.putNode(ctx, fs.NodeInfo{ID: m.ID, Addr: goneAddr(m.ID), Zone: m.Zone}); err != nil {
+			if err := r.putNode(ctx, fs.NodeInfo{ID: m.ID, Addr: goneAddr(m.ID), Zone: m.Zone, Witness: m.Witness}); err != nil {
 				return err
 			}
 		}
@@ -78,14 +80,20 @@ const goneSuffix = ".invalid:0"
 // IsGoneAddr reports whether addr is the address of a member whose own one another member has taken.
 func IsGoneAddr(addr string) bool { return strings.HasSuffix(addr, goneSuffix) }
 
-// putNode records a node in the state, unless the same record exists.
+// putNode records a node in the state, unless the same record exists. While the feature level is too low,
+// a witness joins as a server, because the level may be waiting for this very node. It asks again later.
 func (r *Manager) putNode(ctx context.Context, node fs.NodeInfo) error {
+	level, err := machine.Level(r.State)
+	if err != nil {
+		return err
+	}
+	node.Witness = node.Witness && level >= state.LevelWitnesses
 	for _, m := range r.Members() {
-		if m.ID == node.ID && m.Addr == node.Addr && (m.Zone == node.Zone || node.Zone == "") {
+		if m.ID == node.ID && m.Addr == node.Addr && (m.Zone == node.Zone || node.Zone == "") && m.Witness == node.Witness {
 			return nil
 		}
 	}
-	_, err := r.log.Change(ctx, &command.PutNode{Node: node})
+	_, err = r.log.Change(ctx, &command.PutNode{Node: node})
 	return err
 }
 

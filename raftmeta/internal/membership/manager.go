@@ -32,6 +32,8 @@ type Log interface {
 	ProveLeader(ctx context.Context, since time.Time) error
 	// TransferLeadership makes another voter the leader, if that works within a limited time.
 	TransferLeadership()
+	// HandOverTo is TransferLeadership to a certain voter.
+	HandOverTo(fs.NodeID)
 	// NotLeader returns an error that names the leader.
 	NotLeader() error
 	// RaftError converts an error of Raft to one of package fs.
@@ -47,6 +49,8 @@ type Manager struct {
 	ctx     context.Context // ends with the term
 	callers callers
 	voided  map[fs.NodeID]bool // see voidGone; only Run uses it
+	// leadsUntil is the earliest time at which a witness hands over. Only Run uses it.
+	leadsUntil time.Time
 
 	mu       longlock.RWMutex // held during a whole change of members, also while Raft commits it
 	proposed uint64           // the highest feature level that was proposed in this term
@@ -59,7 +63,7 @@ func NewManager(ctx context.Context, roster *Roster, log Log, term uint64, began
 }
 
 // Run chooses the voters, records which members store blobs, completes removals, chooses who holds
-// the metadata, and raises the feature level. It returns when the term has ended.
+// the metadata, raises the feature level, and makes a witness hand over. It returns when the term has ended.
 func (r *Manager) Run() {
 	ap := r.newAutopilot()
 	ap.Start(r.ctx)
@@ -77,6 +81,7 @@ func (r *Manager) Run() {
 		try(r.finishRemovals, "cannot finish the removal of a member")
 		try(r.keepHolders, "cannot change who holds the metadata")
 		try(r.RaiseLevel, "cannot raise the feature level")
+		r.handOverAsWitness()
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/machine"
+	"dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
@@ -57,11 +58,11 @@ func (r *Roster) News() fs.Event {
 			continue
 		}
 		members[i].State, members[i].Load, members[i].Directory = g.State, g.Load, g.Directory
-		members[i].Load.ReadOnly = g.Load.ReadOnly || members[i].Draining // so that mounts use other nodes
 		if members[i].Zone == "" {
 			members[i].Zone = g.Zone
 		}
 	}
+	space.Cluster{Nodes: members, MinReplicas: least}.SteerWriters()
 	return fs.Event{Nodes: members, MinReplicas: least}
 }
 
