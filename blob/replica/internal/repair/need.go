@@ -73,11 +73,27 @@ func (t Topology) assess(v state.View, b *state.BlobRecord) (n need, err error) 
 		n.stuck = n.missing && !ending && !t.hasSuspectTarget(b, avoid)
 		if n.stuck {
 			n.noSpace = min(t.fullTargets(b, avoid), max(b.Wanted-n.good, 1))
+			n.stuck = n.noSpace > 0 || !t.restsOnWitness(b)
 		}
 	}
 	n.draining = slices.ContainsFunc(b.Replicas, func(id fs.NodeID) bool { return t[id] != nil && t[id].Draining })
 	n.urgency = n.rank()
 	return n, nil
+}
+
+// restsOnWitness reports whether a blob has all its copies with the help of a witness, which keeps it for a
+// server that is away. The blob then survives as many failures as it should.
+func (t Topology) restsOnWitness(b *state.BlobRecord) bool {
+	holders := t.working(b.Replicas)
+	if len(holders) < b.Wanted || !slices.ContainsFunc(holders, func(n *member) bool { return n.Witness }) {
+		return false
+	}
+	for id, n := range t {
+		if !n.Draining && !slices.Contains(b.Replicas, id) {
+			return true
+		}
+	}
+	return false
 }
 
 // fullTargets counts the nodes that could take a replica if they had space.
