@@ -181,11 +181,11 @@ func redundancyAlarms(s *fs.Status, about func(subject string) alarm) {
 		add("redundancy", "add nodes",
 			"REDUNDANCY BELOW what is wanted: fsync returns with %d of %d copies, because no more nodes store blobs",
 			s.MinReplicas, s.MinReplicasWanted)
-	case storing < s.Replicas:
+	case storing < s.Replicas && !hasWitness(s): // see diagnoseServers
 		add("redundancy", "start or add nodes", "REDUNDANCY BELOW what is wanted: %d nodes are alive for %d replicas",
 			storing, s.Replicas)
 	}
-	if 0 < s.Replicas && s.Replicas < replicasSafe {
+	if 0 < s.Replicas && s.Replicas < replicasSafe && !isWitnessedPair(s) {
 		about("replicas")("redundancy", `for more copies, run "dfs policy set / --replicas 3"; `+
 			`the default and this finding stay, until "dfs accept redundancy replicas"`,
 			"REDUNDANCY BELOW THREE: the cluster keeps %d replicas of each blob", s.Replicas)
@@ -243,6 +243,8 @@ func nodeAlarms(s *fs.Status, about func(subject string) alarm) {
 		case l.ReadOnly && l.DiskTotalBytes == 0:
 			add("no-disk", "mount or replace its disks; dfs node disk ls shows what is wrong with them",
 				"NO DISK FOR FILE DATA works on node %s", n.ID)
+		case n.Witness:
+			witnessDiskAlarms(n, add)
 		case n.Draining: // it gets no new blobs in any case
 		case l.ReadOnly:
 			add("disk-full", "free space on its disk or add nodes", "DISK FULL on node %s: it accepts no new blobs", n.ID)
@@ -286,6 +288,9 @@ func downRemedy(s *fs.Status, n *fs.NodeStatus) string {
 // out if there are too few others.
 func writable(s *fs.Status) int {
 	return count(s.Nodes, func(n *fs.NodeStatus) bool {
+		if n.Witness {
+			return n.State.Works() && witnessHasRoom(n)
+		}
 		return n.Member && n.State.Works() && (!n.Load.ReadOnly || n.Draining && n.Load.DiskFreeBytes > 0)
 	})
 }

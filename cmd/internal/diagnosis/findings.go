@@ -51,6 +51,7 @@ func (x *Examination) all() []Finding {
 			"start the other nodes, or check --join and --bootstrap-expect (dfsnode --help)")
 	default:
 		list = append(list, Alarms(x.mergedStatus())...)
+		x.diagnoseServers(add)
 		x.diagnoseData(about)
 		list = append(list, lossFindings(x.Status)...)
 		if x.quotasErr != nil {

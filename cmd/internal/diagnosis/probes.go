@@ -70,11 +70,12 @@ func hasSlowLink(s *fs.Status) bool { return took(s, fs.PartLink) > roundTripMax
 func isSlow(s *fs.Status) bool { return hasSlowLink(s) || took(s, fs.PartMetadataDisk) > syncTimeMax }
 
 // Successor returns a voter that should replace a slow leader, which delays all calls. It returns ""
-// if the leader is not slow, or no other voter is known to be better.
+// if the leader is not slow, or no other voter is known to be better. A witness would only hand back.
 func (x *Examination) Successor() fs.NodeID {
 	if s := x.Status; s.Leader == s.Node && isSlow(s) {
 		for _, id := range votersOf(s) {
-			if id != s.Node && x.canVote(id) && !x.member(id).Load.MetaFull && isKnownAsFast(x.answer(id).Status) {
+			n := x.member(id)
+			if id != s.Node && x.canVote(id) && !n.Load.MetaFull && !n.Witness && isKnownAsFast(x.answer(id).Status) {
 				return id
 			}
 		}
