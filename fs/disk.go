@@ -31,6 +31,8 @@ type DiskStatus struct {
 	// Opened is when it last began to work, and WorkedFor is how long it had worked before its last failure.
 	Opened    Time          `json:",omitempty"`
 	WorkedFor time.Duration `json:",omitempty"`
+	// Class is empty until the disk has been opened.
+	Class string `json:",omitempty"`
 }
 
 // DiskChange is what an operator wants to change about a disk.

@@ -25,6 +25,10 @@ type BlobOrigin struct {
 	Stripe    BlobID // the stripe of an erasure-coded blob; zero: it is replicated
 	// SnapshotBytes is the part of LiveBytes that only snapshots map. Only Admin.Explain counts it.
 	SnapshotBytes uint64 `json:",omitempty"`
+	// Class is the class of disks that its policy wants for it now. Old says that it has reached Policy.OldAfter,
+	// or has left a full class early.
+	Class string `json:",omitempty"`
+	Old   bool   `json:",omitempty"`
 }
 
 // Needed reports whether the blob must be kept, for files or for other blobs of its stripe.

@@ -106,4 +106,6 @@ type Load struct {
 	// Degraded says that one of the node's disks does not work, or that the node is restoring its own
 	// copies. These copies take any space that is freed. Older versions do not report it.
 	Degraded bool `json:",omitempty"`
+	// Classes is zero while a disk is being opened. Older versions do not report it.
+	Classes NodeClasses `json:",omitzero"`
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Policy says how the data of all files below a directory is stored. A setting that is empty is
@@ -14,12 +15,18 @@ type Policy struct {
 	Code      string // of old data: an erasure code such as "4+2", or PolicyOff
 	Placement string // the zones that may have the copies, see ParsePlacement, or PolicyAny
 	Compress  string // whether the nodes compress it on their disks: PolicyOn or PolicyOff
+	// Class is the class of the disks for the data, or PolicyAny. It is a wish: replicas and zones come first.
+	Class string `json:",omitempty"`
+	// OldAfter is the age at which data is old. Old data has OldClass, if that is set, and only old data is
+	// coded. 0: data does not get old, and the nodes decide when it is coded.
+	OldAfter time.Duration `json:",omitempty"`
+	OldClass string        `json:",omitempty"`
 }
 
 const (
 	PolicyOn  = "on"
 	PolicyOff = "off" // Policy.Code: no erasure code
-	PolicyAny = "any" // Policy.Placement: all zones
+	PolicyAny = "any" // all zones, or all classes of disks
 
 	PolicyReplicasMax = 5
 	placementMax      = 255 // bytes
@@ -31,7 +38,8 @@ func (p Policy) IsZero() bool { return p == Policy{} }
 // Over returns p with the settings of outer in place of those that p does not have.
 func (p Policy) Over(outer Policy) Policy {
 	return Policy{cmp.Or(p.Replicas, outer.Replicas), cmp.Or(p.Code, outer.Code),
-		cmp.Or(p.Placement, outer.Placement), cmp.Or(p.Compress, outer.Compress)}
+		cmp.Or(p.Placement, outer.Placement), cmp.Or(p.Compress, outer.Compress),
+		cmp.Or(p.Class, outer.Class), cmp.Or(p.OldAfter, outer.OldAfter), cmp.Or(p.OldClass, outer.OldClass)}
 }
 
 // Zones returns the zones that may have the copies; nil: all of them.
@@ -83,8 +91,8 @@ func (p Policy) Validate() error {
 	if p.Compress != "" && p.Compress != PolicyOn && p.Compress != PolicyOff {
 		return fmt.Errorf("compression %q: want %s or %s: %w", p.Compress, PolicyOn, PolicyOff, ErrInvalid)
 	}
-	if p.Placement == "" {
-		return nil
+	if err := p.validateClasses(); err != nil || p.Placement == "" {
+		return err
 	}
 	normal, err := ParsePlacement(p.Placement)
 	if err == nil && normal != p.Placement {
@@ -95,8 +103,8 @@ func (p Policy) Validate() error {
 
 // Join returns the policy for a blob with data of files that have the policies p and q: as many
 // replicas as either of them wants, no erasure code unless both want the same, only zones that one of
-// them names, and compression if one of them wants it and none forbids it. replicas is the number that
-// the cluster wants without a policy.
+// them names, compression if one of them wants it and none forbids it, and the faster class for the
+// longer time. replicas is the number that the cluster wants without a policy.
 //
 // The order does not matter, and joining the same policy again changes nothing.
 func (p Policy) Join(q Policy, replicas int) Policy {
@@ -120,5 +128,6 @@ func (p Policy) Join(q Policy, replicas int) Policy {
 	zones := slices.Concat(p.Zones(), q.Zones())
 	slices.Sort(zones)
 	j.Placement = strings.Join(slices.Compact(zones), ",")
-	return j
+	j.OldAfter = max(p.OldAfter, q.OldAfter)
+	return j.withClasses(fasterClass(p.ClassOf(false), q.ClassOf(false)), fasterClass(p.ClassOf(true), q.ClassOf(true)))
 }

@@ -348,8 +348,9 @@ type Verdict struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Action        Verdict_Action         `protobuf:"varint,1,opt,name=action,proto3,enum=dfs.blob.v1.Verdict_Action" json:"action,omitempty"`
 	Registered    bool                   `protobuf:"varint,2,opt,name=registered,proto3" json:"registered,omitempty"` // the metadata has the blob
-	Blob          *BlobInfo              `protobuf:"bytes,3,opt,name=blob,proto3" json:"blob,omitempty"`              // only for SURPLUS
+	Blob          *BlobInfo              `protobuf:"bytes,3,opt,name=blob,proto3" json:"blob,omitempty"`              // only for SURPLUS, and with a class
 	Compress      string                 `protobuf:"bytes,4,opt,name=compress,proto3" json:"compress,omitempty"`      // by the policy of the blob: on, off, or nothing
+	Class         string                 `protobuf:"bytes,5,opt,name=class,proto3" json:"class,omitempty"`            // of the disks that should have the copy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -408,6 +409,13 @@ func (x *Verdict) GetBlob() *BlobInfo {
 func (x *Verdict) GetCompress() string {
 	if x != nil {
 		return x.Compress
+	}
+	return ""
+}
+
+func (x *Verdict) GetClass() string {
+	if x != nil {
+		return x.Class
 	}
 	return ""
 }
@@ -1475,14 +1483,15 @@ const file_blob_blobpb_catalog_proto_rawDesc = "" +
 	"\x02at\x18\x01 \x01(\v2\x15.dfs.blob.v1.PositionR\x02at\x120\n" +
 	"\bverdicts\x18\x02 \x03(\v2\x14.dfs.blob.v1.VerdictR\bverdicts\x127\n" +
 	"\frecompressed\x18\x03 \x03(\v2\x13.dfs.blob.v1.BlobIDR\frecompressed\x12-\n" +
-	"\x12recompressed_until\x18\x04 \x01(\x04R\x11recompressedUntil\"\xe9\x01\n" +
+	"\x12recompressed_until\x18\x04 \x01(\x04R\x11recompressedUntil\"\xff\x01\n" +
 	"\aVerdict\x123\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1b.dfs.blob.v1.Verdict.ActionR\x06action\x12\x1e\n" +
 	"\n" +
 	"registered\x18\x02 \x01(\bR\n" +
 	"registered\x12)\n" +
 	"\x04blob\x18\x03 \x01(\v2\x15.dfs.blob.v1.BlobInfoR\x04blob\x12\x1a\n" +
-	"\bcompress\x18\x04 \x01(\tR\bcompress\"B\n" +
+	"\bcompress\x18\x04 \x01(\tR\bcompress\x12\x14\n" +
+	"\x05class\x18\x05 \x01(\tR\x05class\"B\n" +
 	"\x06Action\x12\b\n" +
 	"\x04KEEP\x10\x00\x12\n" +
 	"\n" +

@@ -60,9 +60,9 @@ type Judgment struct {
 type Verdict struct {
 	Action     Action
 	Registered bool        // the metadata has the blob
-	Blob       fs.BlobInfo // only for Surplus
-	// Compress is the setting of the blob's policy, for copies that the node should have.
-	Compress string
+	Blob       fs.BlobInfo // only for Surplus, and with a Class
+	// Compress and Class say how the blob's policy wants the copy stored, if the node should have it.
+	Compress, Class string
 }
 
 // Page is a part of the blobs that a node should have.

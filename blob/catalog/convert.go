@@ -38,8 +38,8 @@ var actions = []blobpb.Verdict_Action{
 }
 
 func verdictToPB(v Verdict) *blobpb.Verdict {
-	p := &blobpb.Verdict{Action: actions[v.Action], Registered: v.Registered, Compress: v.Compress}
-	if v.Action == Surplus {
+	p := &blobpb.Verdict{Action: actions[v.Action], Registered: v.Registered, Compress: v.Compress, Class: v.Class}
+	if v.Action == Surplus || v.Class != "" {
 		p.Blob = blobrpc.InfoToPB(v.Blob)
 	}
 	return p
@@ -48,8 +48,8 @@ func verdictToPB(v Verdict) *blobpb.Verdict {
 // verdictFromPB converts a verdict. An action that only a newer version knows becomes Keep.
 func verdictFromPB(p *blobpb.Verdict) Verdict {
 	action := max(Action(slices.Index(actions, p.GetAction())), Keep)
-	v := Verdict{Action: action, Registered: p.GetRegistered(), Compress: p.GetCompress()}
-	if v.Action == Surplus {
+	v := Verdict{Action: action, Registered: p.GetRegistered(), Compress: p.GetCompress(), Class: p.GetClass()}
+	if v.Action == Surplus || v.Class != "" {
 		v.Blob = blobrpc.InfoFromPB(p.GetBlob())
 	}
 	return v

@@ -93,7 +93,9 @@ func (l *Local) Judge(ctx context.Context, c *Copies) (*Judgment, error) {
 				if err != nil {
 					return err
 				}
-				verdict.Compress = r.Policy.Compress
+				if verdict.Compress, verdict.Class = r.Policy.Compress, r.Class(); verdict.Class != "" {
+					verdict.Blob = r.BlobInfo
+				}
 			}
 			if verdict.Action != Drop && verdict.Action != Surplus {
 				continue

@@ -25,6 +25,7 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 	}
 	open, complete := s.working()
 	order(open, b.ID)
+	preferClass(open, s.guesses.of(tx.ID.Session))
 	places := s.holders(ctx, open, b)
 	// A mount drops its data after ErrNoSpace, so that is the result only if each disk is known to be full.
 	refusal := fmt.Errorf("stage blob %s: no disk of this node takes new blobs: %w", b.ID, fs.ErrNoSpace)
@@ -115,6 +116,7 @@ func (s *Set) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.
 func (s *Set) get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
 	open, complete, failedSince := s.workingAndFailed()
 	order(open, info.ID)
+	preferClass(open, fs.ClassSSD)
 	var fault error
 	for _, m := range open {
 		r, err := m.store.Get(ctx, info, off, n)

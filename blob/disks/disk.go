@@ -30,9 +30,10 @@ type disk struct {
 	state    state
 	store    Store // nil unless the disk is working
 	size     uint64
-	err      error // why the disk has failed
-	failures int   // since the Set was opened
-	listed   bool  // in Config.Record
+	class    string // when it last worked
+	err      error  // why the disk has failed
+	failures int    // since the Set was opened
+	listed   bool   // in Config.Record
 	draining bool
 	left     leftover // of the last attempt to drain it
 	// failedSince is when the state became failed. If the disk has failed again and again, it is the
@@ -53,7 +54,8 @@ func newDisk(path string, used []listedDisk) *disk {
 }
 
 func (d *disk) status() fs.DiskStatus {
-	st := fs.DiskStatus{Path: d.path, Draining: d.draining, Failures: d.failures, Opened: d.opened, WorkedFor: d.workedFor}
+	st := fs.DiskStatus{Path: d.path, Draining: d.draining, Failures: d.failures, Opened: d.opened, WorkedFor: d.workedFor,
+		Class: d.class}
 	switch d.state {
 	case opening:
 		st.State = fs.DiskOpening
@@ -100,6 +102,7 @@ func (s *Set) opened(d *disk, store Store) error {
 		}
 	}
 	d.state, d.store, d.size, d.err, d.opened = working, store, u.TotalBytes, nil, fs.TimeOf(time.Now())
+	d.class = classOf(store)
 	select {
 	case <-d.requests: // it came during this attempt
 	default:
@@ -175,6 +178,7 @@ type member struct {
 	*disk
 	store Store
 	size  uint64
+	class string
 	// draining is the value when the member was made.
 	draining bool
 }
@@ -195,7 +199,7 @@ func (s *Set) workingAndFailed() (list []member, complete bool, failedSince time
 	for _, d := range s.disks {
 		switch d.state {
 		case working:
-			list = append(list, member{d, d.store, d.size, d.draining})
+			list = append(list, member{d, d.store, d.size, d.class, d.draining})
 		case opening:
 			complete = false
 		case failed:

@@ -1,6 +1,7 @@
 package disks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +35,10 @@ type testDisk struct {
 	closeErr   error
 	clusterErr error
 	device     uint64
+	class      string
 }
+
+func (d *testDisk) Class() string { return cmp.Or(d.class, fs.ClassOther) }
 
 func (d *testDisk) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error) {
 	if f := d.onList.Load(); f != nil {

@@ -148,6 +148,7 @@ func (s *Set) unite(ctx context.Context, id fs.BlobID) error {
 func (s *Set) move(ctx context.Context, from member, id fs.BlobID) error {
 	open, _ := s.working()
 	order(open, id)
+	preferClass(open, from.class)
 	err := fmt.Errorf("no other disk of this node takes new blobs: %w", fs.ErrNoSpace)
 	for _, to := range open {
 		if to.disk == from.disk || to.admit(ctx) != nil {
@@ -162,6 +163,11 @@ func (s *Set) move(ctx context.Context, from member, id fs.BlobID) error {
 
 // moveTo moves a blob from one disk to another. DESIGN.md says why no step can lose it.
 func (s *Set) moveTo(ctx context.Context, from, to member, id fs.BlobID) error {
+	return s.transfer(ctx, from, to, id, s.cfg.Moved)
+}
+
+// transfer is moveTo, and calls moved instead of Config.Moved.
+func (s *Set) transfer(ctx context.Context, from, to member, id fs.BlobID, moved func()) error {
 	defer s.locks.hold(id)()
 	e, err := entryOf(ctx, from, id)
 	if err != nil || e == nil {
@@ -186,7 +192,7 @@ func (s *Set) moveTo(ctx context.Context, from, to member, id fs.BlobID) error {
 		if err := s.step("move.commit", func() error { return commitMoved(ctx, to, id) }); err != nil {
 			return fmt.Errorf("move blob %s to disk %s: %w", id, to.path, err)
 		}
-		s.cfg.Moved()
+		moved()
 	}
 	return s.dropMoved(ctx, from, e)
 }

@@ -15,7 +15,8 @@ import (
 )
 
 // Store is the store on one disk. It may have a method Device() uint64 that identifies its filesystem,
-// so that stores which share one count its space once, and SyncTime() time.Duration for its status.
+// so that stores which share one count its space once, SyncTime() time.Duration for its status, and
+// Class() string for the class of its disk.
 type Store interface {
 	blob.Store
 	// Staged returns all staged blobs, without a look at the others.
@@ -91,6 +92,8 @@ type Set struct {
 	moved atomic.Uint64 // counts moves
 	drops atomic.Uint64
 
+	guesses guesses
+
 	twice chan fs.BlobID // blobs that List has found on two disks; limited
 	wake  chan struct{}  // a disk is to be drained
 
@@ -130,7 +133,7 @@ func Open(ctx context.Context, cfg Config) (*Set, error) {
 	}
 	if cfg.Home != nil {
 		d := newDisk(cfg.HomePath, used)
-		d.home, d.state, d.store = true, working, cfg.Home
+		d.home, d.state, d.store, d.class = true, working, cfg.Home, classOf(cfg.Home)
 		s.disks = append(s.disks, d)
 		s.loops.Go(func() { s.watchHome(d) })
 	}

@@ -20,6 +20,8 @@ type (
 	KeeperConfig = task.KeeperConfig
 	// LocalStore is the store of a node, for its Keeper.
 	LocalStore = task.LocalStore
+	// ClassedDisks are the disks of a node that has several.
+	ClassedDisks = task.ClassedDisks
 	// Metadata is the node's own replica of the metadata, and the way to change the metadata.
 	Metadata = task.Metadata
 	// DamageList has the copies of a node that are missing or damaged, and could not be healed.
@@ -40,6 +42,7 @@ type Keeper struct {
 	collector *repair.Collector
 	repairer  *repair.Repairer
 	encoder   *repair.Encoder
+	ager      *repair.Ager
 
 	stop  context.CancelFunc
 	loops sync.WaitGroup
@@ -63,6 +66,7 @@ func StartKeeper(cfg KeeperConfig) (*Keeper, error) {
 	k.loops.Go(func() { repair.Loop(ctx, k.env.LeadEvery, k.collector.Round) })
 	k.loops.Go(func() { repair.Loop(ctx, k.env.LeadEvery, k.repairer.Round) })
 	k.loops.Go(func() { repair.Loop(ctx, k.env.LeadEvery, k.encoder.Round) })
+	k.loops.Go(func() { repair.Loop(ctx, k.env.LeadEvery, k.ager.Round) })
 	return k, nil
 }
 
@@ -80,7 +84,7 @@ func newKeeper(cfg KeeperConfig) (*Keeper, error) {
 	return &Keeper{env: env, stop: func() {},
 		settler: settler, inspector: inspector, scrubber: reconcile.NewScrubber(inspector), compressor: compressor,
 		collector: &repair.Collector{Env: env, Repair: repairer.Relocation},
-		repairer:  repairer, encoder: repair.NewEncoder(copier),
+		repairer:  repairer, encoder: repair.NewEncoder(copier), ager: &repair.Ager{Env: env},
 	}, nil
 }
 
@@ -162,6 +166,7 @@ type Counts struct {
 	Lost      uint64 // failed attempts to replace a missing or damaged copy of this node
 	Coded     uint64 // blobs that were put into stripes, as the leader
 	Computed  uint64 // ranges that were reconstructed from a stripe for readers
+	Placed    uint64 // copies that were moved to a disk of their class
 
 	Damaged uint64 // copies in KeeperConfig.Damage now, except those that only wait for a failed disk
 
@@ -187,7 +192,7 @@ func (k *Keeper) Counts() Counts {
 		Repaired: c.Repaired.Load(), Healed: c.Healed.Load(), Lost: c.Lost.Load(), Coded: c.Coded.Load(),
 		Computed: c.Computed.Load(), Unknown: c.Unknown.Load(), Missing: c.Missing.Load(), Whole: c.Whole.Load()}
 	all.LastHealed, all.LastDamaged = fs.Time(c.LastHealed.Load()), fs.Time(c.LastDamaged.Load())
-	all.Damaged = uint64(k.env.Damage.Lost())
+	all.Placed, all.Damaged = c.Placed.Load(), uint64(k.env.Damage.Lost())
 	all.Missing = max(all.Missing, uint64(k.env.Damage.Len()))
 	all.ScrubBegan, all.ScrubDone = k.scrubber.Progress()
 	all.ScrubOverdue = k.scrubber.IsOverdue()

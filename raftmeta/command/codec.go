@@ -337,6 +337,13 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		c.String(&m.Path)
 		WirePolicy(c, &m.Policy)
 		c.Bool(&m.Remove)
+	case *MarkAge:
+		wire.Int(c, &m.Time)
+	case *AgeBlobs:
+		wire.Slice(c, &m.Blobs, WireBlobID)
+	case *SetClasses:
+		c.String((*string)(&m.Node))
+		wire.Slice(c, &m.Classes, (*wire.Coder).String)
 	case *SetBlobPolicies:
 		c.Uint64(&m.Began)
 		wire.Slice(c, &m.Blobs, func(c *wire.Coder, b *BlobPolicy) {

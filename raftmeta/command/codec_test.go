@@ -203,6 +203,9 @@ var goldenCommands = []string{
 	"3001610168022f700102",
 	"31010205626567616e016e0173017404",
 	"32016e01",
+	"3302",
+	"34010102",
+	"35016e010163",
 }
 
 const zeros31 = "00000000000000000000000000000000000000000000000000000000000000"
@@ -349,7 +352,7 @@ func FuzzDecodeResult(f *testing.F) {
 func TestOperator_ComesOnlyBeforeCommandsOfTheLog(t *testing.T) {
 	by := fs.Operator{Certificate: "ops", Peer: "10.0.0.1:5", User: "alice"}
 	for _, cmd := range commands() {
-		data := WithOperator(by, Encode(cmd))
+		data := WithOperator(by, EncodeTagged(cmd))
 		if got, who, err := DecodeWithOperator(data); err != nil || who != by || !reflect.DeepEqual(got, cmd) {
 			t.Errorf("%+v becomes %+v by %+v, %v", cmd, got, who, err)
 		}

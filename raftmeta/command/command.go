@@ -379,6 +379,9 @@ var commandTypes = []reflect.Type{
 	48: reflect.TypeFor[SetRateLimit](),
 	49: reflect.TypeFor[NoteHistory](),
 	50: reflect.TypeFor[SetSnapshotHold](),
+	51: reflect.TypeFor[MarkAge](),
+	52: reflect.TypeFor[AgeBlobs](),
+	53: reflect.TypeFor[SetClasses](),
 }
 
 func (*Tx) isCommand()                 {}

@@ -81,9 +81,11 @@ func commands() []Command {
 			Remove: []fs.NodeID{"b"}}},
 			Sums: [][]byte{{1, 2}}, Parity: []fs.BlobInfo{info()}},
 		&DissolveStripe{Stripe: fs.BlobID{Session: 1, Counter: 2}, End: true},
-		&SetPolicy{Path: "/p", Policy: fs.Policy{Replicas: 1, Code: "2+1", Placement: "z", Compress: "on"}, Remove: true},
+		&SetPolicy{Path: "/p", Policy: fs.Policy{Replicas: 1, Code: "2+1", Placement: "z", Compress: "on",
+			Class: "c", OldAfter: 2, OldClass: "d"}, Remove: true},
 		&SetBlobPolicies{Began: 1, Blobs: []BlobPolicy{{Blob: fs.BlobID{Session: 2, Counter: 3},
-			Policy: fs.Policy{Replicas: 4, Code: "off", Placement: "z", Compress: "off"}}}, Done: true},
+			Policy: fs.Policy{Replicas: 4, Code: "off", Placement: "z", Compress: "off",
+				Class: "c", OldAfter: 5, OldClass: "d"}}}, Done: true},
 		&MakeSnapshot{Name: "n", Time: 1, Origin: fs.OriginDaily, By: "b"},
 		&ExpireSnapshot{fs.ExpiredSnapshot{Name: "n", Time: 1, Reason: "r", Early: true}},
 		&RemoveAccountAt{Name: "n", Now: 1},
@@ -101,6 +103,9 @@ func commands() []Command {
 		&SetRateLimit{fs.RateLimit{RateLimitOf: fs.RateLimitOf{Account: "a", Host: "h", Path: "/p"}, Bytes: 1, Calls: 2}},
 		&NoteHistory{[]fs.HistoryEntry{{Time: 1, Kind: fs.HistoryBegan, Name: "n", Subject: "s", Text: "t", Until: 2}}},
 		&SetSnapshotHold{Name: "n", Held: true},
+		&MarkAge{Time: 1},
+		&AgeBlobs{Blobs: []fs.BlobID{{Session: 1, Counter: 2}}},
+		&SetClasses{Node: "n", Classes: []string{"c"}},
 	}
 }
 

@@ -119,6 +119,9 @@ func WirePolicy(c *wire.Coder, p *fs.Policy) {
 	c.String(&p.Code)
 	c.String(&p.Placement)
 	c.String(&p.Compress)
+	wire.Required(c, 1, &p.Class, (*wire.Coder).String)
+	wire.Required(c, 2, &p.OldAfter, wire.Int)
+	wire.Required(c, 3, &p.OldClass, (*wire.Coder).String)
 	c.EndTags()
 }
 

@@ -4444,6 +4444,7 @@ type Load struct {
 	MetaFull         bool                   `protobuf:"varint,8,opt,name=meta_full,json=metaFull,proto3" json:"meta_full,omitempty"`
 	DiskFreeingBytes uint64                 `protobuf:"varint,9,opt,name=disk_freeing_bytes,json=diskFreeingBytes,proto3" json:"disk_freeing_bytes,omitempty"`
 	Degraded         bool                   `protobuf:"varint,10,opt,name=degraded,proto3" json:"degraded,omitempty"`
+	Classes          []*ClassSpace          `protobuf:"bytes,11,rep,name=classes,proto3" json:"classes,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4548,6 +4549,73 @@ func (x *Load) GetDegraded() bool {
 	return false
 }
 
+func (x *Load) GetClasses() []*ClassSpace {
+	if x != nil {
+		return x.Classes
+	}
+	return nil
+}
+
+type ClassSpace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Class         string                 `protobuf:"bytes,1,opt,name=class,proto3" json:"class,omitempty"`
+	TotalBytes    uint64                 `protobuf:"varint,2,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	FreeBytes     uint64                 `protobuf:"varint,3,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClassSpace) Reset() {
+	*x = ClassSpace{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClassSpace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClassSpace) ProtoMessage() {}
+
+func (x *ClassSpace) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClassSpace.ProtoReflect.Descriptor instead.
+func (*ClassSpace) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *ClassSpace) GetClass() string {
+	if x != nil {
+		return x.Class
+	}
+	return ""
+}
+
+func (x *ClassSpace) GetTotalBytes() uint64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
+func (x *ClassSpace) GetFreeBytes() uint64 {
+	if x != nil {
+		return x.FreeBytes
+	}
+	return 0
+}
+
 // JoinRequest is what a node sends to become a member. If its metadata directory has an identity,
 // its name is in the field name, and node.id is empty. Leaders from before these identities refuse
 // that. Otherwise they would take the new directory for a lost one, and give it the vote of the
@@ -4563,7 +4631,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[59]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4575,7 +4643,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[59]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4588,7 +4656,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{59}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *JoinRequest) GetNode() *NodeInfo {
@@ -4623,7 +4691,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[60]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4635,7 +4703,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[60]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4648,7 +4716,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{60}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *JoinReply) GetCluster() string {
@@ -4682,7 +4750,7 @@ type RemovalRequest struct {
 
 func (x *RemovalRequest) Reset() {
 	*x = RemovalRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[61]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4694,7 +4762,7 @@ func (x *RemovalRequest) String() string {
 func (*RemovalRequest) ProtoMessage() {}
 
 func (x *RemovalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[61]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4707,7 +4775,7 @@ func (x *RemovalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovalRequest.ProtoReflect.Descriptor instead.
 func (*RemovalRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{61}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RemovalRequest) GetNode() string {
@@ -4743,7 +4811,7 @@ type RemovalReply struct {
 
 func (x *RemovalReply) Reset() {
 	*x = RemovalReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[62]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4755,7 +4823,7 @@ func (x *RemovalReply) String() string {
 func (*RemovalReply) ProtoMessage() {}
 
 func (x *RemovalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[62]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4768,7 +4836,7 @@ func (x *RemovalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovalReply.ProtoReflect.Descriptor instead.
 func (*RemovalReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{62}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RemovalReply) GetNode() string {
@@ -4858,7 +4926,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[63]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4870,7 +4938,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[63]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4883,7 +4951,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{63}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -4910,7 +4978,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[64]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4922,7 +4990,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[64]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4935,7 +5003,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{64}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -4963,7 +5031,7 @@ type GiveUpReplicasRequest struct {
 
 func (x *GiveUpReplicasRequest) Reset() {
 	*x = GiveUpReplicasRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[65]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4975,7 +5043,7 @@ func (x *GiveUpReplicasRequest) String() string {
 func (*GiveUpReplicasRequest) ProtoMessage() {}
 
 func (x *GiveUpReplicasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[65]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4988,7 +5056,7 @@ func (x *GiveUpReplicasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpReplicasRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpReplicasRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{65}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *GiveUpReplicasRequest) GetNode() string {
@@ -5060,7 +5128,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[66]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5072,7 +5140,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[66]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5085,7 +5153,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{66}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *StatusReply) GetCluster() string {
@@ -5379,7 +5447,7 @@ type EndingCertificate struct {
 
 func (x *EndingCertificate) Reset() {
 	*x = EndingCertificate{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[67]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5391,7 +5459,7 @@ func (x *EndingCertificate) String() string {
 func (*EndingCertificate) ProtoMessage() {}
 
 func (x *EndingCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[67]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5404,7 +5472,7 @@ func (x *EndingCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndingCertificate.ProtoReflect.Descriptor instead.
 func (*EndingCertificate) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{67}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *EndingCertificate) GetName() string {
@@ -5440,7 +5508,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[68]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5452,7 +5520,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[68]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5465,7 +5533,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{68}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Probe) GetPart() string {
@@ -5508,7 +5576,7 @@ type Incident struct {
 
 func (x *Incident) Reset() {
 	*x = Incident{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[69]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5520,7 +5588,7 @@ func (x *Incident) String() string {
 func (*Incident) ProtoMessage() {}
 
 func (x *Incident) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[69]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5533,7 +5601,7 @@ func (x *Incident) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Incident.ProtoReflect.Descriptor instead.
 func (*Incident) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{69}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Incident) GetKind() string {
@@ -5577,7 +5645,7 @@ type SnapshotsStatus struct {
 
 func (x *SnapshotsStatus) Reset() {
 	*x = SnapshotsStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[70]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5589,7 +5657,7 @@ func (x *SnapshotsStatus) String() string {
 func (*SnapshotsStatus) ProtoMessage() {}
 
 func (x *SnapshotsStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[70]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5602,7 +5670,7 @@ func (x *SnapshotsStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotsStatus.ProtoReflect.Descriptor instead.
 func (*SnapshotsStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{70}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SnapshotsStatus) GetManual() uint32 {
@@ -5652,7 +5720,7 @@ type ExpiredSnapshot struct {
 
 func (x *ExpiredSnapshot) Reset() {
 	*x = ExpiredSnapshot{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[71]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5664,7 +5732,7 @@ func (x *ExpiredSnapshot) String() string {
 func (*ExpiredSnapshot) ProtoMessage() {}
 
 func (x *ExpiredSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[71]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5677,7 +5745,7 @@ func (x *ExpiredSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpiredSnapshot.ProtoReflect.Descriptor instead.
 func (*ExpiredSnapshot) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{71}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ExpiredSnapshot) GetName() string {
@@ -5724,13 +5792,14 @@ type DiskStatus struct {
 	SyncNanos     int64                  `protobuf:"varint,11,opt,name=sync_nanos,json=syncNanos,proto3" json:"sync_nanos,omitempty"`
 	Opened        int64                  `protobuf:"fixed64,12,opt,name=opened,proto3" json:"opened,omitempty"`
 	WorkedNanos   int64                  `protobuf:"varint,13,opt,name=worked_nanos,json=workedNanos,proto3" json:"worked_nanos,omitempty"`
+	Class         string                 `protobuf:"bytes,14,opt,name=class,proto3" json:"class,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DiskStatus) Reset() {
 	*x = DiskStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[72]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5742,7 +5811,7 @@ func (x *DiskStatus) String() string {
 func (*DiskStatus) ProtoMessage() {}
 
 func (x *DiskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[72]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5755,7 +5824,7 @@ func (x *DiskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskStatus.ProtoReflect.Descriptor instead.
 func (*DiskStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{72}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DiskStatus) GetPath() string {
@@ -5849,6 +5918,13 @@ func (x *DiskStatus) GetWorkedNanos() int64 {
 	return 0
 }
 
+func (x *DiskStatus) GetClass() string {
+	if x != nil {
+		return x.Class
+	}
+	return ""
+}
+
 type ChangeDiskRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -5859,7 +5935,7 @@ type ChangeDiskRequest struct {
 
 func (x *ChangeDiskRequest) Reset() {
 	*x = ChangeDiskRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[73]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5871,7 +5947,7 @@ func (x *ChangeDiskRequest) String() string {
 func (*ChangeDiskRequest) ProtoMessage() {}
 
 func (x *ChangeDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[73]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5884,7 +5960,7 @@ func (x *ChangeDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDiskRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDiskRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{73}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ChangeDiskRequest) GetPath() string {
@@ -5923,7 +5999,7 @@ type Relocation struct {
 
 func (x *Relocation) Reset() {
 	*x = Relocation{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[74]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5935,7 +6011,7 @@ func (x *Relocation) String() string {
 func (*Relocation) ProtoMessage() {}
 
 func (x *Relocation) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[74]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5948,7 +6024,7 @@ func (x *Relocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relocation.ProtoReflect.Descriptor instead.
 func (*Relocation) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{74}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Relocation) GetRunning() bool {
@@ -6052,7 +6128,7 @@ type RepairSettings struct {
 
 func (x *RepairSettings) Reset() {
 	*x = RepairSettings{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[75]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6064,7 +6140,7 @@ func (x *RepairSettings) String() string {
 func (*RepairSettings) ProtoMessage() {}
 
 func (x *RepairSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[75]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6077,7 +6153,7 @@ func (x *RepairSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairSettings.ProtoReflect.Descriptor instead.
 func (*RepairSettings) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{75}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RepairSettings) GetBytesPerSecond() uint64 {
@@ -6115,7 +6191,7 @@ type Upkeep struct {
 
 func (x *Upkeep) Reset() {
 	*x = Upkeep{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[76]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6127,7 +6203,7 @@ func (x *Upkeep) String() string {
 func (*Upkeep) ProtoMessage() {}
 
 func (x *Upkeep) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[76]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6140,7 +6216,7 @@ func (x *Upkeep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upkeep.ProtoReflect.Descriptor instead.
 func (*Upkeep) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{76}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Upkeep) GetRepaired() uint64 {
@@ -6249,7 +6325,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[77]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6261,7 +6337,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[77]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6274,7 +6350,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{77}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Activity) GetOps() uint64 {
@@ -6342,7 +6418,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[78]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6354,7 +6430,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[78]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6367,7 +6443,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{78}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *NodeStatus) GetInfo() *NodeInfo {
@@ -6444,7 +6520,7 @@ type SessionStatus struct {
 
 func (x *SessionStatus) Reset() {
 	*x = SessionStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[79]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6456,7 +6532,7 @@ func (x *SessionStatus) String() string {
 func (*SessionStatus) ProtoMessage() {}
 
 func (x *SessionStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[79]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6469,7 +6545,7 @@ func (x *SessionStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionStatus.ProtoReflect.Descriptor instead.
 func (*SessionStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{79}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *SessionStatus) GetSession() *Session {
@@ -6556,7 +6632,7 @@ type BlobsStatus struct {
 
 func (x *BlobsStatus) Reset() {
 	*x = BlobsStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[80]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6568,7 +6644,7 @@ func (x *BlobsStatus) String() string {
 func (*BlobsStatus) ProtoMessage() {}
 
 func (x *BlobsStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[80]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6581,7 +6657,7 @@ func (x *BlobsStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobsStatus.ProtoReflect.Descriptor instead.
 func (*BlobsStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{80}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *BlobsStatus) GetCount() uint64 {
@@ -6635,7 +6711,7 @@ type TransactionsRequest struct {
 
 func (x *TransactionsRequest) Reset() {
 	*x = TransactionsRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[81]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6647,7 +6723,7 @@ func (x *TransactionsRequest) String() string {
 func (*TransactionsRequest) ProtoMessage() {}
 
 func (x *TransactionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[81]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6660,7 +6736,7 @@ func (x *TransactionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactionsRequest.ProtoReflect.Descriptor instead.
 func (*TransactionsRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{81}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *TransactionsRequest) GetLimit() uint32 {
@@ -6679,7 +6755,7 @@ type TransactionsReply struct {
 
 func (x *TransactionsReply) Reset() {
 	*x = TransactionsReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[82]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6691,7 +6767,7 @@ func (x *TransactionsReply) String() string {
 func (*TransactionsReply) ProtoMessage() {}
 
 func (x *TransactionsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[82]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6704,7 +6780,7 @@ func (x *TransactionsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactionsReply.ProtoReflect.Descriptor instead.
 func (*TransactionsReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{82}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *TransactionsReply) GetTransactions() []*TxStatus {
@@ -6731,7 +6807,7 @@ type TxStatus struct {
 
 func (x *TxStatus) Reset() {
 	*x = TxStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[83]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6743,7 +6819,7 @@ func (x *TxStatus) String() string {
 func (*TxStatus) ProtoMessage() {}
 
 func (x *TxStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[83]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6756,7 +6832,7 @@ func (x *TxStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxStatus.ProtoReflect.Descriptor instead.
 func (*TxStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{83}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *TxStatus) GetId() *TxID {
@@ -6846,7 +6922,7 @@ type RaftReply struct {
 
 func (x *RaftReply) Reset() {
 	*x = RaftReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[84]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6858,7 +6934,7 @@ func (x *RaftReply) String() string {
 func (*RaftReply) ProtoMessage() {}
 
 func (x *RaftReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[84]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6871,7 +6947,7 @@ func (x *RaftReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftReply.ProtoReflect.Descriptor instead.
 func (*RaftReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{84}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RaftReply) GetCluster() string {
@@ -6998,7 +7074,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[85]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7010,7 +7086,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[85]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7023,7 +7099,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{85}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RecoverRequest) GetLast() uint64 {
@@ -7054,7 +7130,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[86]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7066,7 +7142,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[86]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7079,7 +7155,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{86}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RaftServer) GetId() string {
@@ -7133,7 +7209,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[87]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7145,7 +7221,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[87]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7158,7 +7234,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{87}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ExplainRequest) GetPath() []byte {
@@ -7186,7 +7262,7 @@ type ExplainReply struct {
 
 func (x *ExplainReply) Reset() {
 	*x = ExplainReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[88]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7198,7 +7274,7 @@ func (x *ExplainReply) String() string {
 func (*ExplainReply) ProtoMessage() {}
 
 func (x *ExplainReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[88]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7211,7 +7287,7 @@ func (x *ExplainReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainReply.ProtoReflect.Descriptor instead.
 func (*ExplainReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{88}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ExplainReply) GetPath() []byte {
@@ -7293,13 +7369,15 @@ type BlobOrigin struct {
 	Index         uint64                 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
 	Stripe        *BlobID                `protobuf:"bytes,6,opt,name=stripe,proto3" json:"stripe,omitempty"`                                     // absent: the blob is in none
 	SnapshotBytes uint64                 `protobuf:"varint,7,opt,name=snapshot_bytes,json=snapshotBytes,proto3" json:"snapshot_bytes,omitempty"` // only in ExplainReply
+	Class         string                 `protobuf:"bytes,8,opt,name=class,proto3" json:"class,omitempty"`
+	Old           bool                   `protobuf:"varint,9,opt,name=old,proto3" json:"old,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BlobOrigin) Reset() {
 	*x = BlobOrigin{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[89]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7311,7 +7389,7 @@ func (x *BlobOrigin) String() string {
 func (*BlobOrigin) ProtoMessage() {}
 
 func (x *BlobOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[89]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7324,7 +7402,7 @@ func (x *BlobOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobOrigin.ProtoReflect.Descriptor instead.
 func (*BlobOrigin) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{89}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *BlobOrigin) GetInfo() *BlobInfo {
@@ -7376,6 +7454,20 @@ func (x *BlobOrigin) GetSnapshotBytes() uint64 {
 	return 0
 }
 
+func (x *BlobOrigin) GetClass() string {
+	if x != nil {
+		return x.Class
+	}
+	return ""
+}
+
+func (x *BlobOrigin) GetOld() bool {
+	if x != nil {
+		return x.Old
+	}
+	return false
+}
+
 // QuotaOf is a user, or else a directory tree, by its path. Paths may contain any bytes except NUL.
 type QuotaOf struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -7391,7 +7483,7 @@ type QuotaOf struct {
 
 func (x *QuotaOf) Reset() {
 	*x = QuotaOf{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[90]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7403,7 +7495,7 @@ func (x *QuotaOf) String() string {
 func (*QuotaOf) ProtoMessage() {}
 
 func (x *QuotaOf) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[90]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7416,7 +7508,7 @@ func (x *QuotaOf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaOf.ProtoReflect.Descriptor instead.
 func (*QuotaOf) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{90}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *QuotaOf) GetUser() bool {
@@ -7457,7 +7549,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[91]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7469,7 +7561,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[91]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7482,7 +7574,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{91}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Limits) GetBytes() uint64 {
@@ -7511,7 +7603,7 @@ type SetQuotaRequest struct {
 
 func (x *SetQuotaRequest) Reset() {
 	*x = SetQuotaRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[92]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7523,7 +7615,7 @@ func (x *SetQuotaRequest) String() string {
 func (*SetQuotaRequest) ProtoMessage() {}
 
 func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[92]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7536,7 +7628,7 @@ func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{92}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SetQuotaRequest) GetOf() *QuotaOf {
@@ -7578,7 +7670,7 @@ type QuotaID struct {
 
 func (x *QuotaID) Reset() {
 	*x = QuotaID{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[93]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7590,7 +7682,7 @@ func (x *QuotaID) String() string {
 func (*QuotaID) ProtoMessage() {}
 
 func (x *QuotaID) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[93]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7603,7 +7695,7 @@ func (x *QuotaID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaID.ProtoReflect.Descriptor instead.
 func (*QuotaID) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{93}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *QuotaID) GetUser() bool {
@@ -7639,7 +7731,7 @@ type QuotasRequest struct {
 
 func (x *QuotasRequest) Reset() {
 	*x = QuotasRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[94]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7651,7 +7743,7 @@ func (x *QuotasRequest) String() string {
 func (*QuotasRequest) ProtoMessage() {}
 
 func (x *QuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[94]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7664,7 +7756,7 @@ func (x *QuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotasRequest.ProtoReflect.Descriptor instead.
 func (*QuotasRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{94}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *QuotasRequest) GetAfter() *QuotaID {
@@ -7711,7 +7803,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[95]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7723,7 +7815,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[95]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7736,7 +7828,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{95}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Quota) GetId() *QuotaID {
@@ -7802,13 +7894,16 @@ type Policy struct {
 	Code          string                 `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
 	Placement     string                 `protobuf:"bytes,3,opt,name=placement,proto3" json:"placement,omitempty"`
 	Compress      string                 `protobuf:"bytes,4,opt,name=compress,proto3" json:"compress,omitempty"` // on or off
+	Class         string                 `protobuf:"bytes,5,opt,name=class,proto3" json:"class,omitempty"`
+	OldAfterNanos int64                  `protobuf:"varint,6,opt,name=old_after_nanos,json=oldAfterNanos,proto3" json:"old_after_nanos,omitempty"`
+	OldClass      string                 `protobuf:"bytes,7,opt,name=old_class,json=oldClass,proto3" json:"old_class,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[96]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7820,7 +7915,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[96]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7833,7 +7928,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{96}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Policy) GetReplicas() uint32 {
@@ -7864,6 +7959,27 @@ func (x *Policy) GetCompress() string {
 	return ""
 }
 
+func (x *Policy) GetClass() string {
+	if x != nil {
+		return x.Class
+	}
+	return ""
+}
+
+func (x *Policy) GetOldAfterNanos() int64 {
+	if x != nil {
+		return x.OldAfterNanos
+	}
+	return 0
+}
+
+func (x *Policy) GetOldClass() string {
+	if x != nil {
+		return x.OldClass
+	}
+	return ""
+}
+
 type SetPolicyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          []byte                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`     // any bytes except NUL
@@ -7874,7 +7990,7 @@ type SetPolicyRequest struct {
 
 func (x *SetPolicyRequest) Reset() {
 	*x = SetPolicyRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[97]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7886,7 +8002,7 @@ func (x *SetPolicyRequest) String() string {
 func (*SetPolicyRequest) ProtoMessage() {}
 
 func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[97]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7899,7 +8015,7 @@ func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{97}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SetPolicyRequest) GetPath() []byte {
@@ -7925,7 +8041,7 @@ type QuotasReply struct {
 
 func (x *QuotasReply) Reset() {
 	*x = QuotasReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[98]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7937,7 +8053,7 @@ func (x *QuotasReply) String() string {
 func (*QuotasReply) ProtoMessage() {}
 
 func (x *QuotasReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[98]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7950,7 +8066,7 @@ func (x *QuotasReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotasReply.ProtoReflect.Descriptor instead.
 func (*QuotasReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{98}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *QuotasReply) GetQuotas() []*Quota {
@@ -7971,7 +8087,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[99]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7983,7 +8099,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[99]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7996,7 +8112,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{99}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *WatchRequest) GetPath() []byte {
@@ -8030,7 +8146,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[100]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8042,7 +8158,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[100]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8055,7 +8171,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{100}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Position) GetIndex() uint64 {
@@ -8085,7 +8201,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[101]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8097,7 +8213,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[101]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8110,7 +8226,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{101}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Changes) GetWatched() uint64 {
@@ -8172,7 +8288,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[102]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8184,7 +8300,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[102]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8197,7 +8313,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{102}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Change) GetAt() *Position {
@@ -8322,7 +8438,7 @@ type BlobsRequest struct {
 
 func (x *BlobsRequest) Reset() {
 	*x = BlobsRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[103]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8334,7 +8450,7 @@ func (x *BlobsRequest) String() string {
 func (*BlobsRequest) ProtoMessage() {}
 
 func (x *BlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[103]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8347,7 +8463,7 @@ func (x *BlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobsRequest.ProtoReflect.Descriptor instead.
 func (*BlobsRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{103}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *BlobsRequest) GetAfter() *BlobID {
@@ -8373,7 +8489,7 @@ type BlobsReply struct {
 
 func (x *BlobsReply) Reset() {
 	*x = BlobsReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[104]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8385,7 +8501,7 @@ func (x *BlobsReply) String() string {
 func (*BlobsReply) ProtoMessage() {}
 
 func (x *BlobsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[104]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8398,7 +8514,7 @@ func (x *BlobsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobsReply.ProtoReflect.Descriptor instead.
 func (*BlobsReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{104}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *BlobsReply) GetBlobs() []*BlobOrigin {
@@ -8417,7 +8533,7 @@ type CheckRequest struct {
 
 func (x *CheckRequest) Reset() {
 	*x = CheckRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[105]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8429,7 +8545,7 @@ func (x *CheckRequest) String() string {
 func (*CheckRequest) ProtoMessage() {}
 
 func (x *CheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[105]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8442,7 +8558,7 @@ func (x *CheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
 func (*CheckRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{105}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *CheckRequest) GetLost() []*BlobID {
@@ -8464,7 +8580,7 @@ type CheckReply struct {
 
 func (x *CheckReply) Reset() {
 	*x = CheckReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[106]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8476,7 +8592,7 @@ func (x *CheckReply) String() string {
 func (*CheckReply) ProtoMessage() {}
 
 func (x *CheckReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[106]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8489,7 +8605,7 @@ func (x *CheckReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckReply.ProtoReflect.Descriptor instead.
 func (*CheckReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{106}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *CheckReply) GetShare() float64 {
@@ -8520,7 +8636,7 @@ type MetadataReport struct {
 
 func (x *MetadataReport) Reset() {
 	*x = MetadataReport{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[107]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8532,7 +8648,7 @@ func (x *MetadataReport) String() string {
 func (*MetadataReport) ProtoMessage() {}
 
 func (x *MetadataReport) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[107]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8545,7 +8661,7 @@ func (x *MetadataReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetadataReport.ProtoReflect.Descriptor instead.
 func (*MetadataReport) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{107}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *MetadataReport) GetNode() string {
@@ -8599,7 +8715,7 @@ type DumpPart struct {
 
 func (x *DumpPart) Reset() {
 	*x = DumpPart{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[108]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8611,7 +8727,7 @@ func (x *DumpPart) String() string {
 func (*DumpPart) ProtoMessage() {}
 
 func (x *DumpPart) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[108]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8624,7 +8740,7 @@ func (x *DumpPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpPart.ProtoReflect.Descriptor instead.
 func (*DumpPart) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{108}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *DumpPart) GetData() []byte {
@@ -8644,7 +8760,7 @@ type SnapshotName struct {
 
 func (x *SnapshotName) Reset() {
 	*x = SnapshotName{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[109]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8656,7 +8772,7 @@ func (x *SnapshotName) String() string {
 func (*SnapshotName) ProtoMessage() {}
 
 func (x *SnapshotName) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[109]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8669,7 +8785,7 @@ func (x *SnapshotName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotName.ProtoReflect.Descriptor instead.
 func (*SnapshotName) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{109}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SnapshotName) GetName() string {
@@ -8701,7 +8817,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[110]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8713,7 +8829,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[110]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8726,7 +8842,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{110}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Snapshot) GetId() uint32 {
@@ -8788,7 +8904,7 @@ type SnapshotSchedule struct {
 
 func (x *SnapshotSchedule) Reset() {
 	*x = SnapshotSchedule{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[111]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8800,7 +8916,7 @@ func (x *SnapshotSchedule) String() string {
 func (*SnapshotSchedule) ProtoMessage() {}
 
 func (x *SnapshotSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[111]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8813,7 +8929,7 @@ func (x *SnapshotSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSchedule.ProtoReflect.Descriptor instead.
 func (*SnapshotSchedule) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{111}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SnapshotSchedule) GetHourly() uint32 {
@@ -8840,7 +8956,7 @@ type SnapshotsReply struct {
 
 func (x *SnapshotsReply) Reset() {
 	*x = SnapshotsReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[112]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8852,7 +8968,7 @@ func (x *SnapshotsReply) String() string {
 func (*SnapshotsReply) ProtoMessage() {}
 
 func (x *SnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[112]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8865,7 +8981,7 @@ func (x *SnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotsReply.ProtoReflect.Descriptor instead.
 func (*SnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{112}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SnapshotsReply) GetSnapshots() []*Snapshot {
@@ -8892,7 +9008,7 @@ type DiffPosition struct {
 
 func (x *DiffPosition) Reset() {
 	*x = DiffPosition{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[113]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8904,7 +9020,7 @@ func (x *DiffPosition) String() string {
 func (*DiffPosition) ProtoMessage() {}
 
 func (x *DiffPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[113]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8917,7 +9033,7 @@ func (x *DiffPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffPosition.ProtoReflect.Descriptor instead.
 func (*DiffPosition) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{113}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *DiffPosition) GetDir() uint64 {
@@ -8945,7 +9061,7 @@ type SnapshotDiffRequest struct {
 
 func (x *SnapshotDiffRequest) Reset() {
 	*x = SnapshotDiffRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[114]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8957,7 +9073,7 @@ func (x *SnapshotDiffRequest) String() string {
 func (*SnapshotDiffRequest) ProtoMessage() {}
 
 func (x *SnapshotDiffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[114]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8970,7 +9086,7 @@ func (x *SnapshotDiffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDiffRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotDiffRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{114}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *SnapshotDiffRequest) GetFrom() string {
@@ -9005,7 +9121,7 @@ type SnapshotChange struct {
 
 func (x *SnapshotChange) Reset() {
 	*x = SnapshotChange{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[115]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9017,7 +9133,7 @@ func (x *SnapshotChange) String() string {
 func (*SnapshotChange) ProtoMessage() {}
 
 func (x *SnapshotChange) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[115]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9030,7 +9146,7 @@ func (x *SnapshotChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChange.ProtoReflect.Descriptor instead.
 func (*SnapshotChange) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{115}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SnapshotChange) GetKind() uint32 {
@@ -9064,7 +9180,7 @@ type SnapshotDiffReply struct {
 
 func (x *SnapshotDiffReply) Reset() {
 	*x = SnapshotDiffReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[116]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9076,7 +9192,7 @@ func (x *SnapshotDiffReply) String() string {
 func (*SnapshotDiffReply) ProtoMessage() {}
 
 func (x *SnapshotDiffReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[116]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9089,7 +9205,7 @@ func (x *SnapshotDiffReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDiffReply.ProtoReflect.Descriptor instead.
 func (*SnapshotDiffReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{116}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *SnapshotDiffReply) GetChanges() []*SnapshotChange {
@@ -9127,7 +9243,7 @@ type Mirror struct {
 
 func (x *Mirror) Reset() {
 	*x = Mirror{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[117]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9139,7 +9255,7 @@ func (x *Mirror) String() string {
 func (*Mirror) ProtoMessage() {}
 
 func (x *Mirror) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[117]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9152,7 +9268,7 @@ func (x *Mirror) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mirror.ProtoReflect.Descriptor instead.
 func (*Mirror) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{117}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Mirror) GetVersion() uint64 {
@@ -9259,7 +9375,7 @@ type UncopiedFile struct {
 
 func (x *UncopiedFile) Reset() {
 	*x = UncopiedFile{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[118]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9271,7 +9387,7 @@ func (x *UncopiedFile) String() string {
 func (*UncopiedFile) ProtoMessage() {}
 
 func (x *UncopiedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[118]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9284,7 +9400,7 @@ func (x *UncopiedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncopiedFile.ProtoReflect.Descriptor instead.
 func (*UncopiedFile) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{118}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *UncopiedFile) GetPath() []byte {
@@ -9334,7 +9450,7 @@ type DeltaRequest struct {
 
 func (x *DeltaRequest) Reset() {
 	*x = DeltaRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9346,7 +9462,7 @@ func (x *DeltaRequest) String() string {
 func (*DeltaRequest) ProtoMessage() {}
 
 func (x *DeltaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9359,7 +9475,7 @@ func (x *DeltaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeltaRequest.ProtoReflect.Descriptor instead.
 func (*DeltaRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{119}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *DeltaRequest) GetFrom() string {
@@ -9405,7 +9521,7 @@ type HistoryEntry struct {
 
 func (x *HistoryEntry) Reset() {
 	*x = HistoryEntry{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9417,7 +9533,7 @@ func (x *HistoryEntry) String() string {
 func (*HistoryEntry) ProtoMessage() {}
 
 func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9430,7 +9546,7 @@ func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
 func (*HistoryEntry) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{120}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *HistoryEntry) GetTime() int64 {
@@ -9484,7 +9600,7 @@ type HistoryEntries struct {
 
 func (x *HistoryEntries) Reset() {
 	*x = HistoryEntries{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9496,7 +9612,7 @@ func (x *HistoryEntries) String() string {
 func (*HistoryEntries) ProtoMessage() {}
 
 func (x *HistoryEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9509,7 +9625,7 @@ func (x *HistoryEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntries.ProtoReflect.Descriptor instead.
 func (*HistoryEntries) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{121}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *HistoryEntries) GetEntries() []*HistoryEntry {
@@ -9532,7 +9648,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9544,7 +9660,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9557,7 +9673,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{122}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *BackupStatus) GetPlace() []byte {
@@ -9601,7 +9717,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[123]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9613,7 +9729,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[123]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9626,7 +9742,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{123}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *RateLimit) GetAccount() []byte {
@@ -9679,7 +9795,7 @@ type ConsumerLoad struct {
 
 func (x *ConsumerLoad) Reset() {
 	*x = ConsumerLoad{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9691,7 +9807,7 @@ func (x *ConsumerLoad) String() string {
 func (*ConsumerLoad) ProtoMessage() {}
 
 func (x *ConsumerLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9704,7 +9820,7 @@ func (x *ConsumerLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumerLoad.ProtoReflect.Descriptor instead.
 func (*ConsumerLoad) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{124}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ConsumerLoad) GetUid() uint32 {
@@ -9765,7 +9881,7 @@ type LoadReport struct {
 
 func (x *LoadReport) Reset() {
 	*x = LoadReport{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[125]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9777,7 +9893,7 @@ func (x *LoadReport) String() string {
 func (*LoadReport) ProtoMessage() {}
 
 func (x *LoadReport) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[125]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9790,7 +9906,7 @@ func (x *LoadReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReport.ProtoReflect.Descriptor instead.
 func (*LoadReport) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{125}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *LoadReport) GetConsumers() []*ConsumerLoad {
@@ -9812,7 +9928,7 @@ type ActorRun struct {
 
 func (x *ActorRun) Reset() {
 	*x = ActorRun{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[126]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9824,7 +9940,7 @@ func (x *ActorRun) String() string {
 func (*ActorRun) ProtoMessage() {}
 
 func (x *ActorRun) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[126]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9837,7 +9953,7 @@ func (x *ActorRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActorRun.ProtoReflect.Descriptor instead.
 func (*ActorRun) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{126}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ActorRun) GetFrom() uint32 {
@@ -10249,7 +10365,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04term\x18\t \x01(\x04R\x04term\x12\x1a\n" +
 	"\bmetadata\x18\n" +
 	" \x01(\rR\bmetadata\x12\x18\n" +
-	"\awitness\x18\v \x01(\bR\awitness\"\xcb\x02\n" +
+	"\awitness\x18\v \x01(\bR\awitness\"\xfe\x02\n" +
 	"\x04Load\x12(\n" +
 	"\x10disk_total_bytes\x18\x01 \x01(\x04R\x0ediskTotalBytes\x12&\n" +
 	"\x0fdisk_free_bytes\x18\x02 \x01(\x04R\rdiskFreeBytes\x12\x10\n" +
@@ -10261,7 +10377,15 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tmeta_full\x18\b \x01(\bR\bmetaFull\x12,\n" +
 	"\x12disk_freeing_bytes\x18\t \x01(\x04R\x10diskFreeingBytes\x12\x1a\n" +
 	"\bdegraded\x18\n" +
-	" \x01(\bR\bdegraded\"f\n" +
+	" \x01(\bR\bdegraded\x121\n" +
+	"\aclasses\x18\v \x03(\v2\x17.dfs.meta.v1.ClassSpaceR\aclasses\"b\n" +
+	"\n" +
+	"ClassSpace\x12\x14\n" +
+	"\x05class\x18\x01 \x01(\tR\x05class\x12\x1f\n" +
+	"\vtotal_bytes\x18\x02 \x01(\x04R\n" +
+	"totalBytes\x12\x1d\n" +
+	"\n" +
+	"free_bytes\x18\x03 \x01(\x04R\tfreeBytes\"f\n" +
 	"\vJoinRequest\x12)\n" +
 	"\x04node\x18\x01 \x01(\v2\x15.dfs.meta.v1.NodeInfoR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -10368,7 +10492,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x10R\x04time\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x14\n" +
-	"\x05early\x18\x04 \x01(\bR\x05early\"\xef\x02\n" +
+	"\x05early\x18\x04 \x01(\bR\x05early\"\x85\x03\n" +
 	"\n" +
 	"DiskStatus\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
@@ -10387,7 +10511,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"sync_nanos\x18\v \x01(\x03R\tsyncNanos\x12\x16\n" +
 	"\x06opened\x18\f \x01(\x10R\x06opened\x12!\n" +
-	"\fworked_nanos\x18\r \x01(\x03R\vworkedNanos\"?\n" +
+	"\fworked_nanos\x18\r \x01(\x03R\vworkedNanos\x12\x14\n" +
+	"\x05class\x18\x0e \x01(\tR\x05class\"?\n" +
 	"\x11ChangeDiskRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06change\x18\x02 \x01(\tR\x06change\"\x8a\x03\n" +
@@ -10529,7 +10654,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05blobs\x18\b \x03(\v2\x17.dfs.meta.v1.BlobOriginR\x05blobs\x12\x12\n" +
 	"\x04more\x18\t \x01(\x04R\x04more\x12+\n" +
 	"\x05nodes\x18\n" +
-	" \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\"\xfb\x01\n" +
+	" \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\"\xa3\x02\n" +
 	"\n" +
 	"BlobOrigin\x12)\n" +
 	"\x04info\x18\x01 \x01(\v2\x15.dfs.meta.v1.BlobInfoR\x04info\x12\x16\n" +
@@ -10539,7 +10664,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x02tx\x18\x04 \x01(\v2\x11.dfs.meta.v1.TxIDR\x02tx\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12+\n" +
 	"\x06stripe\x18\x06 \x01(\v2\x13.dfs.meta.v1.BlobIDR\x06stripe\x12%\n" +
-	"\x0esnapshot_bytes\x18\a \x01(\x04R\rsnapshotBytes\"b\n" +
+	"\x0esnapshot_bytes\x18\a \x01(\x04R\rsnapshotBytes\x12\x14\n" +
+	"\x05class\x18\b \x01(\tR\x05class\x12\x10\n" +
+	"\x03old\x18\t \x01(\bR\x03old\"b\n" +
 	"\aQuotaOf\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\bR\x04user\x12\x10\n" +
 	"\x03uid\x18\x02 \x01(\rR\x03uid\x12\x12\n" +
@@ -10574,12 +10701,15 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"usedInodes\x12\x14\n" +
 	"\x05state\x18\x06 \x01(\tR\x05state\x12+\n" +
 	"\x06policy\x18\a \x01(\v2\x13.dfs.meta.v1.PolicyR\x06policy\x12%\n" +
-	"\x0epolicy_pending\x18\b \x01(\bR\rpolicyPending\"r\n" +
+	"\x0epolicy_pending\x18\b \x01(\bR\rpolicyPending\"\xcd\x01\n" +
 	"\x06Policy\x12\x1a\n" +
 	"\breplicas\x18\x01 \x01(\rR\breplicas\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x1c\n" +
 	"\tplacement\x18\x03 \x01(\tR\tplacement\x12\x1a\n" +
-	"\bcompress\x18\x04 \x01(\tR\bcompress\"S\n" +
+	"\bcompress\x18\x04 \x01(\tR\bcompress\x12\x14\n" +
+	"\x05class\x18\x05 \x01(\tR\x05class\x12&\n" +
+	"\x0fold_after_nanos\x18\x06 \x01(\x03R\roldAfterNanos\x12\x1b\n" +
+	"\told_class\x18\a \x01(\tR\boldClass\"S\n" +
 	"\x10SetPolicyRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12+\n" +
 	"\x06policy\x18\x02 \x01(\v2\x13.dfs.meta.v1.PolicyR\x06policy\"9\n" +
@@ -10826,7 +10956,7 @@ func file_raftmeta_metapb_meta_proto_rawDescGZIP() []byte {
 	return file_raftmeta_metapb_meta_proto_rawDescData
 }
 
-var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 127)
+var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 128)
 var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*Empty)(nil),                    // 0: dfs.meta.v1.Empty
 	(*JoinToken)(nil),                // 1: dfs.meta.v1.JoinToken
@@ -10887,74 +11017,75 @@ var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*LockStatus)(nil),               // 56: dfs.meta.v1.LockStatus
 	(*NodeInfo)(nil),                 // 57: dfs.meta.v1.NodeInfo
 	(*Load)(nil),                     // 58: dfs.meta.v1.Load
-	(*JoinRequest)(nil),              // 59: dfs.meta.v1.JoinRequest
-	(*JoinReply)(nil),                // 60: dfs.meta.v1.JoinReply
-	(*RemovalRequest)(nil),           // 61: dfs.meta.v1.RemovalRequest
-	(*RemovalReply)(nil),             // 62: dfs.meta.v1.RemovalReply
-	(*RemoveNodeRequest)(nil),        // 63: dfs.meta.v1.RemoveNodeRequest
-	(*DrainNodeRequest)(nil),         // 64: dfs.meta.v1.DrainNodeRequest
-	(*GiveUpReplicasRequest)(nil),    // 65: dfs.meta.v1.GiveUpReplicasRequest
-	(*StatusReply)(nil),              // 66: dfs.meta.v1.StatusReply
-	(*EndingCertificate)(nil),        // 67: dfs.meta.v1.EndingCertificate
-	(*Probe)(nil),                    // 68: dfs.meta.v1.Probe
-	(*Incident)(nil),                 // 69: dfs.meta.v1.Incident
-	(*SnapshotsStatus)(nil),          // 70: dfs.meta.v1.SnapshotsStatus
-	(*ExpiredSnapshot)(nil),          // 71: dfs.meta.v1.ExpiredSnapshot
-	(*DiskStatus)(nil),               // 72: dfs.meta.v1.DiskStatus
-	(*ChangeDiskRequest)(nil),        // 73: dfs.meta.v1.ChangeDiskRequest
-	(*Relocation)(nil),               // 74: dfs.meta.v1.Relocation
-	(*RepairSettings)(nil),           // 75: dfs.meta.v1.RepairSettings
-	(*Upkeep)(nil),                   // 76: dfs.meta.v1.Upkeep
-	(*Activity)(nil),                 // 77: dfs.meta.v1.Activity
-	(*NodeStatus)(nil),               // 78: dfs.meta.v1.NodeStatus
-	(*SessionStatus)(nil),            // 79: dfs.meta.v1.SessionStatus
-	(*BlobsStatus)(nil),              // 80: dfs.meta.v1.BlobsStatus
-	(*TransactionsRequest)(nil),      // 81: dfs.meta.v1.TransactionsRequest
-	(*TransactionsReply)(nil),        // 82: dfs.meta.v1.TransactionsReply
-	(*TxStatus)(nil),                 // 83: dfs.meta.v1.TxStatus
-	(*RaftReply)(nil),                // 84: dfs.meta.v1.RaftReply
-	(*RecoverRequest)(nil),           // 85: dfs.meta.v1.RecoverRequest
-	(*RaftServer)(nil),               // 86: dfs.meta.v1.RaftServer
-	(*ExplainRequest)(nil),           // 87: dfs.meta.v1.ExplainRequest
-	(*ExplainReply)(nil),             // 88: dfs.meta.v1.ExplainReply
-	(*BlobOrigin)(nil),               // 89: dfs.meta.v1.BlobOrigin
-	(*QuotaOf)(nil),                  // 90: dfs.meta.v1.QuotaOf
-	(*Limits)(nil),                   // 91: dfs.meta.v1.Limits
-	(*SetQuotaRequest)(nil),          // 92: dfs.meta.v1.SetQuotaRequest
-	(*QuotaID)(nil),                  // 93: dfs.meta.v1.QuotaID
-	(*QuotasRequest)(nil),            // 94: dfs.meta.v1.QuotasRequest
-	(*Quota)(nil),                    // 95: dfs.meta.v1.Quota
-	(*Policy)(nil),                   // 96: dfs.meta.v1.Policy
-	(*SetPolicyRequest)(nil),         // 97: dfs.meta.v1.SetPolicyRequest
-	(*QuotasReply)(nil),              // 98: dfs.meta.v1.QuotasReply
-	(*WatchRequest)(nil),             // 99: dfs.meta.v1.WatchRequest
-	(*Position)(nil),                 // 100: dfs.meta.v1.Position
-	(*Changes)(nil),                  // 101: dfs.meta.v1.Changes
-	(*Change)(nil),                   // 102: dfs.meta.v1.Change
-	(*BlobsRequest)(nil),             // 103: dfs.meta.v1.BlobsRequest
-	(*BlobsReply)(nil),               // 104: dfs.meta.v1.BlobsReply
-	(*CheckRequest)(nil),             // 105: dfs.meta.v1.CheckRequest
-	(*CheckReply)(nil),               // 106: dfs.meta.v1.CheckReply
-	(*MetadataReport)(nil),           // 107: dfs.meta.v1.MetadataReport
-	(*DumpPart)(nil),                 // 108: dfs.meta.v1.DumpPart
-	(*SnapshotName)(nil),             // 109: dfs.meta.v1.SnapshotName
-	(*Snapshot)(nil),                 // 110: dfs.meta.v1.Snapshot
-	(*SnapshotSchedule)(nil),         // 111: dfs.meta.v1.SnapshotSchedule
-	(*SnapshotsReply)(nil),           // 112: dfs.meta.v1.SnapshotsReply
-	(*DiffPosition)(nil),             // 113: dfs.meta.v1.DiffPosition
-	(*SnapshotDiffRequest)(nil),      // 114: dfs.meta.v1.SnapshotDiffRequest
-	(*SnapshotChange)(nil),           // 115: dfs.meta.v1.SnapshotChange
-	(*SnapshotDiffReply)(nil),        // 116: dfs.meta.v1.SnapshotDiffReply
-	(*Mirror)(nil),                   // 117: dfs.meta.v1.Mirror
-	(*UncopiedFile)(nil),             // 118: dfs.meta.v1.UncopiedFile
-	(*DeltaRequest)(nil),             // 119: dfs.meta.v1.DeltaRequest
-	(*HistoryEntry)(nil),             // 120: dfs.meta.v1.HistoryEntry
-	(*HistoryEntries)(nil),           // 121: dfs.meta.v1.HistoryEntries
-	(*BackupStatus)(nil),             // 122: dfs.meta.v1.BackupStatus
-	(*RateLimit)(nil),                // 123: dfs.meta.v1.RateLimit
-	(*ConsumerLoad)(nil),             // 124: dfs.meta.v1.ConsumerLoad
-	(*LoadReport)(nil),               // 125: dfs.meta.v1.LoadReport
-	(*ActorRun)(nil),                 // 126: dfs.meta.v1.ActorRun
+	(*ClassSpace)(nil),               // 59: dfs.meta.v1.ClassSpace
+	(*JoinRequest)(nil),              // 60: dfs.meta.v1.JoinRequest
+	(*JoinReply)(nil),                // 61: dfs.meta.v1.JoinReply
+	(*RemovalRequest)(nil),           // 62: dfs.meta.v1.RemovalRequest
+	(*RemovalReply)(nil),             // 63: dfs.meta.v1.RemovalReply
+	(*RemoveNodeRequest)(nil),        // 64: dfs.meta.v1.RemoveNodeRequest
+	(*DrainNodeRequest)(nil),         // 65: dfs.meta.v1.DrainNodeRequest
+	(*GiveUpReplicasRequest)(nil),    // 66: dfs.meta.v1.GiveUpReplicasRequest
+	(*StatusReply)(nil),              // 67: dfs.meta.v1.StatusReply
+	(*EndingCertificate)(nil),        // 68: dfs.meta.v1.EndingCertificate
+	(*Probe)(nil),                    // 69: dfs.meta.v1.Probe
+	(*Incident)(nil),                 // 70: dfs.meta.v1.Incident
+	(*SnapshotsStatus)(nil),          // 71: dfs.meta.v1.SnapshotsStatus
+	(*ExpiredSnapshot)(nil),          // 72: dfs.meta.v1.ExpiredSnapshot
+	(*DiskStatus)(nil),               // 73: dfs.meta.v1.DiskStatus
+	(*ChangeDiskRequest)(nil),        // 74: dfs.meta.v1.ChangeDiskRequest
+	(*Relocation)(nil),               // 75: dfs.meta.v1.Relocation
+	(*RepairSettings)(nil),           // 76: dfs.meta.v1.RepairSettings
+	(*Upkeep)(nil),                   // 77: dfs.meta.v1.Upkeep
+	(*Activity)(nil),                 // 78: dfs.meta.v1.Activity
+	(*NodeStatus)(nil),               // 79: dfs.meta.v1.NodeStatus
+	(*SessionStatus)(nil),            // 80: dfs.meta.v1.SessionStatus
+	(*BlobsStatus)(nil),              // 81: dfs.meta.v1.BlobsStatus
+	(*TransactionsRequest)(nil),      // 82: dfs.meta.v1.TransactionsRequest
+	(*TransactionsReply)(nil),        // 83: dfs.meta.v1.TransactionsReply
+	(*TxStatus)(nil),                 // 84: dfs.meta.v1.TxStatus
+	(*RaftReply)(nil),                // 85: dfs.meta.v1.RaftReply
+	(*RecoverRequest)(nil),           // 86: dfs.meta.v1.RecoverRequest
+	(*RaftServer)(nil),               // 87: dfs.meta.v1.RaftServer
+	(*ExplainRequest)(nil),           // 88: dfs.meta.v1.ExplainRequest
+	(*ExplainReply)(nil),             // 89: dfs.meta.v1.ExplainReply
+	(*BlobOrigin)(nil),               // 90: dfs.meta.v1.BlobOrigin
+	(*QuotaOf)(nil),                  // 91: dfs.meta.v1.QuotaOf
+	(*Limits)(nil),                   // 92: dfs.meta.v1.Limits
+	(*SetQuotaRequest)(nil),          // 93: dfs.meta.v1.SetQuotaRequest
+	(*QuotaID)(nil),                  // 94: dfs.meta.v1.QuotaID
+	(*QuotasRequest)(nil),            // 95: dfs.meta.v1.QuotasRequest
+	(*Quota)(nil),                    // 96: dfs.meta.v1.Quota
+	(*Policy)(nil),                   // 97: dfs.meta.v1.Policy
+	(*SetPolicyRequest)(nil),         // 98: dfs.meta.v1.SetPolicyRequest
+	(*QuotasReply)(nil),              // 99: dfs.meta.v1.QuotasReply
+	(*WatchRequest)(nil),             // 100: dfs.meta.v1.WatchRequest
+	(*Position)(nil),                 // 101: dfs.meta.v1.Position
+	(*Changes)(nil),                  // 102: dfs.meta.v1.Changes
+	(*Change)(nil),                   // 103: dfs.meta.v1.Change
+	(*BlobsRequest)(nil),             // 104: dfs.meta.v1.BlobsRequest
+	(*BlobsReply)(nil),               // 105: dfs.meta.v1.BlobsReply
+	(*CheckRequest)(nil),             // 106: dfs.meta.v1.CheckRequest
+	(*CheckReply)(nil),               // 107: dfs.meta.v1.CheckReply
+	(*MetadataReport)(nil),           // 108: dfs.meta.v1.MetadataReport
+	(*DumpPart)(nil),                 // 109: dfs.meta.v1.DumpPart
+	(*SnapshotName)(nil),             // 110: dfs.meta.v1.SnapshotName
+	(*Snapshot)(nil),                 // 111: dfs.meta.v1.Snapshot
+	(*SnapshotSchedule)(nil),         // 112: dfs.meta.v1.SnapshotSchedule
+	(*SnapshotsReply)(nil),           // 113: dfs.meta.v1.SnapshotsReply
+	(*DiffPosition)(nil),             // 114: dfs.meta.v1.DiffPosition
+	(*SnapshotDiffRequest)(nil),      // 115: dfs.meta.v1.SnapshotDiffRequest
+	(*SnapshotChange)(nil),           // 116: dfs.meta.v1.SnapshotChange
+	(*SnapshotDiffReply)(nil),        // 117: dfs.meta.v1.SnapshotDiffReply
+	(*Mirror)(nil),                   // 118: dfs.meta.v1.Mirror
+	(*UncopiedFile)(nil),             // 119: dfs.meta.v1.UncopiedFile
+	(*DeltaRequest)(nil),             // 120: dfs.meta.v1.DeltaRequest
+	(*HistoryEntry)(nil),             // 121: dfs.meta.v1.HistoryEntry
+	(*HistoryEntries)(nil),           // 122: dfs.meta.v1.HistoryEntries
+	(*BackupStatus)(nil),             // 123: dfs.meta.v1.BackupStatus
+	(*RateLimit)(nil),                // 124: dfs.meta.v1.RateLimit
+	(*ConsumerLoad)(nil),             // 125: dfs.meta.v1.ConsumerLoad
+	(*LoadReport)(nil),               // 126: dfs.meta.v1.LoadReport
+	(*ActorRun)(nil),                 // 127: dfs.meta.v1.ActorRun
 }
 var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	1,   // 0: dfs.meta.v1.PutTokenRequest.token:type_name -> dfs.meta.v1.JoinToken
@@ -10962,7 +11093,7 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	6,   // 2: dfs.meta.v1.AccountsReply.accounts:type_name -> dfs.meta.v1.Account
 	11,  // 3: dfs.meta.v1.RevokedCertificatesReply.certificates:type_name -> dfs.meta.v1.RevokedCertificate
 	17,  // 4: dfs.meta.v1.CommitRequest.wish:type_name -> dfs.meta.v1.Wish
-	126, // 5: dfs.meta.v1.CommitRequest.actors:type_name -> dfs.meta.v1.ActorRun
+	127, // 5: dfs.meta.v1.CommitRequest.actors:type_name -> dfs.meta.v1.ActorRun
 	18,  // 6: dfs.meta.v1.CommitReply.leases:type_name -> dfs.meta.v1.Leases
 	19,  // 7: dfs.meta.v1.Leases.listings:type_name -> dfs.meta.v1.DirListing
 	26,  // 8: dfs.meta.v1.DirListing.entries:type_name -> dfs.meta.v1.Dirent
@@ -10995,14 +11126,14 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	38,  // 35: dfs.meta.v1.Hello.session:type_name -> dfs.meta.v1.Session
 	18,  // 36: dfs.meta.v1.Hello.leases:type_name -> dfs.meta.v1.Leases
 	47,  // 37: dfs.meta.v1.Hello.bases:type_name -> dfs.meta.v1.Base
-	77,  // 38: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
+	78,  // 38: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
 	18,  // 39: dfs.meta.v1.Beat.acks:type_name -> dfs.meta.v1.Leases
 	53,  // 40: dfs.meta.v1.Beat.locks:type_name -> dfs.meta.v1.LockClaim
-	125, // 41: dfs.meta.v1.Beat.load:type_name -> dfs.meta.v1.LoadReport
+	126, // 41: dfs.meta.v1.Beat.load:type_name -> dfs.meta.v1.LoadReport
 	57,  // 42: dfs.meta.v1.Notice.nodes:type_name -> dfs.meta.v1.NodeInfo
 	18,  // 43: dfs.meta.v1.Notice.recalls:type_name -> dfs.meta.v1.Leases
 	18,  // 44: dfs.meta.v1.Notice.optional_recalls:type_name -> dfs.meta.v1.Leases
-	123, // 45: dfs.meta.v1.Notice.rate_limits:type_name -> dfs.meta.v1.RateLimit
+	124, // 45: dfs.meta.v1.Notice.rate_limits:type_name -> dfs.meta.v1.RateLimit
 	38,  // 46: dfs.meta.v1.LockRequest.session:type_name -> dfs.meta.v1.Session
 	50,  // 47: dfs.meta.v1.LockRequest.lock:type_name -> dfs.meta.v1.Lock
 	50,  // 48: dfs.meta.v1.LockRequest.held:type_name -> dfs.meta.v1.Lock
@@ -11011,207 +11142,208 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	56,  // 51: dfs.meta.v1.LocksReply.locks:type_name -> dfs.meta.v1.LockStatus
 	50,  // 52: dfs.meta.v1.LockStatus.lock:type_name -> dfs.meta.v1.Lock
 	58,  // 53: dfs.meta.v1.NodeInfo.load:type_name -> dfs.meta.v1.Load
-	57,  // 54: dfs.meta.v1.JoinRequest.node:type_name -> dfs.meta.v1.NodeInfo
-	14,  // 55: dfs.meta.v1.GiveUpReplicasRequest.blobs:type_name -> dfs.meta.v1.BlobID
-	78,  // 56: dfs.meta.v1.StatusReply.nodes:type_name -> dfs.meta.v1.NodeStatus
-	79,  // 57: dfs.meta.v1.StatusReply.sessions:type_name -> dfs.meta.v1.SessionStatus
-	80,  // 58: dfs.meta.v1.StatusReply.blobs:type_name -> dfs.meta.v1.BlobsStatus
-	77,  // 59: dfs.meta.v1.StatusReply.activity:type_name -> dfs.meta.v1.Activity
-	76,  // 60: dfs.meta.v1.StatusReply.upkeep:type_name -> dfs.meta.v1.Upkeep
-	74,  // 61: dfs.meta.v1.StatusReply.relocation:type_name -> dfs.meta.v1.Relocation
-	72,  // 62: dfs.meta.v1.StatusReply.disks:type_name -> dfs.meta.v1.DiskStatus
-	69,  // 63: dfs.meta.v1.StatusReply.incidents:type_name -> dfs.meta.v1.Incident
-	70,  // 64: dfs.meta.v1.StatusReply.snapshots:type_name -> dfs.meta.v1.SnapshotsStatus
-	75,  // 65: dfs.meta.v1.StatusReply.repair:type_name -> dfs.meta.v1.RepairSettings
-	117, // 66: dfs.meta.v1.StatusReply.mirror:type_name -> dfs.meta.v1.Mirror
-	122, // 67: dfs.meta.v1.StatusReply.backups:type_name -> dfs.meta.v1.BackupStatus
-	124, // 68: dfs.meta.v1.StatusReply.consumers:type_name -> dfs.meta.v1.ConsumerLoad
-	123, // 69: dfs.meta.v1.StatusReply.rate_limits:type_name -> dfs.meta.v1.RateLimit
-	120, // 70: dfs.meta.v1.StatusReply.standing:type_name -> dfs.meta.v1.HistoryEntry
-	67,  // 71: dfs.meta.v1.StatusReply.ending_certificates:type_name -> dfs.meta.v1.EndingCertificate
-	68,  // 72: dfs.meta.v1.StatusReply.probes:type_name -> dfs.meta.v1.Probe
-	71,  // 73: dfs.meta.v1.SnapshotsStatus.expired:type_name -> dfs.meta.v1.ExpiredSnapshot
-	57,  // 74: dfs.meta.v1.NodeStatus.info:type_name -> dfs.meta.v1.NodeInfo
-	38,  // 75: dfs.meta.v1.SessionStatus.session:type_name -> dfs.meta.v1.Session
-	37,  // 76: dfs.meta.v1.SessionStatus.mount:type_name -> dfs.meta.v1.Mount
-	77,  // 77: dfs.meta.v1.SessionStatus.activity:type_name -> dfs.meta.v1.Activity
-	83,  // 78: dfs.meta.v1.TransactionsReply.transactions:type_name -> dfs.meta.v1.TxStatus
-	13,  // 79: dfs.meta.v1.TxStatus.id:type_name -> dfs.meta.v1.TxID
-	31,  // 80: dfs.meta.v1.TxStatus.blobs:type_name -> dfs.meta.v1.BlobInfo
-	86,  // 81: dfs.meta.v1.RaftReply.servers:type_name -> dfs.meta.v1.RaftServer
-	21,  // 82: dfs.meta.v1.ExplainReply.attr:type_name -> dfs.meta.v1.Attr
-	30,  // 83: dfs.meta.v1.ExplainReply.extents:type_name -> dfs.meta.v1.Extent
-	89,  // 84: dfs.meta.v1.ExplainReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
-	57,  // 85: dfs.meta.v1.ExplainReply.nodes:type_name -> dfs.meta.v1.NodeInfo
-	31,  // 86: dfs.meta.v1.BlobOrigin.info:type_name -> dfs.meta.v1.BlobInfo
-	13,  // 87: dfs.meta.v1.BlobOrigin.tx:type_name -> dfs.meta.v1.TxID
-	14,  // 88: dfs.meta.v1.BlobOrigin.stripe:type_name -> dfs.meta.v1.BlobID
-	90,  // 89: dfs.meta.v1.SetQuotaRequest.of:type_name -> dfs.meta.v1.QuotaOf
-	91,  // 90: dfs.meta.v1.SetQuotaRequest.limits:type_name -> dfs.meta.v1.Limits
-	93,  // 91: dfs.meta.v1.QuotasRequest.after:type_name -> dfs.meta.v1.QuotaID
-	93,  // 92: dfs.meta.v1.Quota.id:type_name -> dfs.meta.v1.QuotaID
-	91,  // 93: dfs.meta.v1.Quota.limits:type_name -> dfs.meta.v1.Limits
-	96,  // 94: dfs.meta.v1.Quota.policy:type_name -> dfs.meta.v1.Policy
-	96,  // 95: dfs.meta.v1.SetPolicyRequest.policy:type_name -> dfs.meta.v1.Policy
-	95,  // 96: dfs.meta.v1.QuotasReply.quotas:type_name -> dfs.meta.v1.Quota
-	100, // 97: dfs.meta.v1.WatchRequest.after:type_name -> dfs.meta.v1.Position
-	100, // 98: dfs.meta.v1.Changes.from:type_name -> dfs.meta.v1.Position
-	100, // 99: dfs.meta.v1.Changes.upto:type_name -> dfs.meta.v1.Position
-	102, // 100: dfs.meta.v1.Changes.list:type_name -> dfs.meta.v1.Change
-	100, // 101: dfs.meta.v1.Change.at:type_name -> dfs.meta.v1.Position
-	14,  // 102: dfs.meta.v1.BlobsRequest.after:type_name -> dfs.meta.v1.BlobID
-	89,  // 103: dfs.meta.v1.BlobsReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
-	14,  // 104: dfs.meta.v1.CheckRequest.lost:type_name -> dfs.meta.v1.BlobID
-	107, // 105: dfs.meta.v1.CheckReply.report:type_name -> dfs.meta.v1.MetadataReport
-	110, // 106: dfs.meta.v1.SnapshotsReply.snapshots:type_name -> dfs.meta.v1.Snapshot
-	111, // 107: dfs.meta.v1.SnapshotsReply.schedule:type_name -> dfs.meta.v1.SnapshotSchedule
-	113, // 108: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
-	115, // 109: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
-	113, // 110: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
-	118, // 111: dfs.meta.v1.Mirror.damaged:type_name -> dfs.meta.v1.UncopiedFile
-	120, // 112: dfs.meta.v1.HistoryEntries.entries:type_name -> dfs.meta.v1.HistoryEntry
-	124, // 113: dfs.meta.v1.LoadReport.consumers:type_name -> dfs.meta.v1.ConsumerLoad
-	15,  // 114: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
-	20,  // 115: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
-	23,  // 116: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
-	24,  // 117: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
-	25,  // 118: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
-	24,  // 119: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
-	29,  // 120: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
-	33,  // 121: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
-	24,  // 122: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
-	24,  // 123: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
-	37,  // 124: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
-	38,  // 125: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
-	45,  // 126: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
-	40,  // 127: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
-	41,  // 128: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
-	51,  // 129: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
-	42,  // 130: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
-	59,  // 131: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
-	61,  // 132: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
-	63,  // 133: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
-	64,  // 134: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
-	65,  // 135: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
-	2,   // 136: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
-	0,   // 137: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
-	4,   // 138: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
-	5,   // 139: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
-	6,   // 140: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
-	7,   // 141: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
-	8,   // 142: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
-	0,   // 143: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
-	0,   // 144: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
-	10,  // 145: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
-	10,  // 146: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
-	0,   // 147: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
-	0,   // 148: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
-	0,   // 149: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
-	73,  // 150: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
-	85,  // 151: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
-	81,  // 152: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
-	13,  // 153: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
-	0,   // 154: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
-	87,  // 155: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
-	54,  // 156: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
-	92,  // 157: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
-	90,  // 158: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
-	94,  // 159: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
-	97,  // 160: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
-	109, // 161: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	109, // 162: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	0,   // 163: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
-	111, // 164: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
-	114, // 165: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
-	99,  // 166: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
-	103, // 167: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
-	105, // 168: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
-	0,   // 169: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
-	0,   // 170: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
-	75,  // 171: dfs.meta.v1.Repair.Set:input_type -> dfs.meta.v1.RepairSettings
-	110, // 172: dfs.meta.v1.Holds.Set:input_type -> dfs.meta.v1.Snapshot
-	0,   // 173: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
-	117, // 174: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
-	119, // 175: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
-	121, // 176: dfs.meta.v1.History.Note:input_type -> dfs.meta.v1.HistoryEntries
-	120, // 177: dfs.meta.v1.History.Read:input_type -> dfs.meta.v1.HistoryEntry
-	122, // 178: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
-	122, // 179: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
-	123, // 180: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
-	38,  // 181: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
-	16,  // 182: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
-	16,  // 183: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
-	22,  // 184: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
-	22,  // 185: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
-	27,  // 186: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
-	28,  // 187: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
-	32,  // 188: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
-	34,  // 189: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
-	35,  // 190: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
-	36,  // 191: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
-	38,  // 192: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
-	0,   // 193: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
-	49,  // 194: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
-	22,  // 195: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
-	44,  // 196: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
-	52,  // 197: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
-	43,  // 198: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
-	60,  // 199: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
-	62,  // 200: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
-	0,   // 201: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
-	0,   // 202: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
-	0,   // 203: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
-	0,   // 204: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
-	3,   // 205: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
-	0,   // 206: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
-	0,   // 207: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
-	0,   // 208: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 209: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 210: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
-	9,   // 211: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
-	9,   // 212: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
-	0,   // 213: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
-	0,   // 214: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
-	12,  // 215: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
-	66,  // 216: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
-	0,   // 217: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
-	0,   // 218: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
-	0,   // 219: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
-	82,  // 220: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
-	83,  // 221: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
-	84,  // 222: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
-	88,  // 223: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
-	55,  // 224: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
-	0,   // 225: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
-	0,   // 226: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
-	98,  // 227: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
-	0,   // 228: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
-	0,   // 229: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
-	0,   // 230: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
-	112, // 231: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
-	0,   // 232: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
-	116, // 233: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
-	101, // 234: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
-	104, // 235: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
-	106, // 236: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
-	108, // 237: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
-	0,   // 238: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
-	0,   // 239: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
-	0,   // 240: dfs.meta.v1.Holds.Set:output_type -> dfs.meta.v1.Empty
-	117, // 241: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
-	0,   // 242: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
-	108, // 243: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
-	0,   // 244: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
-	121, // 245: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
-	0,   // 246: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
-	0,   // 247: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
-	0,   // 248: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
-	0,   // 249: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
-	182, // [182:250] is the sub-list for method output_type
-	114, // [114:182] is the sub-list for method input_type
-	114, // [114:114] is the sub-list for extension type_name
-	114, // [114:114] is the sub-list for extension extendee
-	0,   // [0:114] is the sub-list for field type_name
+	59,  // 54: dfs.meta.v1.Load.classes:type_name -> dfs.meta.v1.ClassSpace
+	57,  // 55: dfs.meta.v1.JoinRequest.node:type_name -> dfs.meta.v1.NodeInfo
+	14,  // 56: dfs.meta.v1.GiveUpReplicasRequest.blobs:type_name -> dfs.meta.v1.BlobID
+	79,  // 57: dfs.meta.v1.StatusReply.nodes:type_name -> dfs.meta.v1.NodeStatus
+	80,  // 58: dfs.meta.v1.StatusReply.sessions:type_name -> dfs.meta.v1.SessionStatus
+	81,  // 59: dfs.meta.v1.StatusReply.blobs:type_name -> dfs.meta.v1.BlobsStatus
+	78,  // 60: dfs.meta.v1.StatusReply.activity:type_name -> dfs.meta.v1.Activity
+	77,  // 61: dfs.meta.v1.StatusReply.upkeep:type_name -> dfs.meta.v1.Upkeep
+	75,  // 62: dfs.meta.v1.StatusReply.relocation:type_name -> dfs.meta.v1.Relocation
+	73,  // 63: dfs.meta.v1.StatusReply.disks:type_name -> dfs.meta.v1.DiskStatus
+	70,  // 64: dfs.meta.v1.StatusReply.incidents:type_name -> dfs.meta.v1.Incident
+	71,  // 65: dfs.meta.v1.StatusReply.snapshots:type_name -> dfs.meta.v1.SnapshotsStatus
+	76,  // 66: dfs.meta.v1.StatusReply.repair:type_name -> dfs.meta.v1.RepairSettings
+	118, // 67: dfs.meta.v1.StatusReply.mirror:type_name -> dfs.meta.v1.Mirror
+	123, // 68: dfs.meta.v1.StatusReply.backups:type_name -> dfs.meta.v1.BackupStatus
+	125, // 69: dfs.meta.v1.StatusReply.consumers:type_name -> dfs.meta.v1.ConsumerLoad
+	124, // 70: dfs.meta.v1.StatusReply.rate_limits:type_name -> dfs.meta.v1.RateLimit
+	121, // 71: dfs.meta.v1.StatusReply.standing:type_name -> dfs.meta.v1.HistoryEntry
+	68,  // 72: dfs.meta.v1.StatusReply.ending_certificates:type_name -> dfs.meta.v1.EndingCertificate
+	69,  // 73: dfs.meta.v1.StatusReply.probes:type_name -> dfs.meta.v1.Probe
+	72,  // 74: dfs.meta.v1.SnapshotsStatus.expired:type_name -> dfs.meta.v1.ExpiredSnapshot
+	57,  // 75: dfs.meta.v1.NodeStatus.info:type_name -> dfs.meta.v1.NodeInfo
+	38,  // 76: dfs.meta.v1.SessionStatus.session:type_name -> dfs.meta.v1.Session
+	37,  // 77: dfs.meta.v1.SessionStatus.mount:type_name -> dfs.meta.v1.Mount
+	78,  // 78: dfs.meta.v1.SessionStatus.activity:type_name -> dfs.meta.v1.Activity
+	84,  // 79: dfs.meta.v1.TransactionsReply.transactions:type_name -> dfs.meta.v1.TxStatus
+	13,  // 80: dfs.meta.v1.TxStatus.id:type_name -> dfs.meta.v1.TxID
+	31,  // 81: dfs.meta.v1.TxStatus.blobs:type_name -> dfs.meta.v1.BlobInfo
+	87,  // 82: dfs.meta.v1.RaftReply.servers:type_name -> dfs.meta.v1.RaftServer
+	21,  // 83: dfs.meta.v1.ExplainReply.attr:type_name -> dfs.meta.v1.Attr
+	30,  // 84: dfs.meta.v1.ExplainReply.extents:type_name -> dfs.meta.v1.Extent
+	90,  // 85: dfs.meta.v1.ExplainReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
+	57,  // 86: dfs.meta.v1.ExplainReply.nodes:type_name -> dfs.meta.v1.NodeInfo
+	31,  // 87: dfs.meta.v1.BlobOrigin.info:type_name -> dfs.meta.v1.BlobInfo
+	13,  // 88: dfs.meta.v1.BlobOrigin.tx:type_name -> dfs.meta.v1.TxID
+	14,  // 89: dfs.meta.v1.BlobOrigin.stripe:type_name -> dfs.meta.v1.BlobID
+	91,  // 90: dfs.meta.v1.SetQuotaRequest.of:type_name -> dfs.meta.v1.QuotaOf
+	92,  // 91: dfs.meta.v1.SetQuotaRequest.limits:type_name -> dfs.meta.v1.Limits
+	94,  // 92: dfs.meta.v1.QuotasRequest.after:type_name -> dfs.meta.v1.QuotaID
+	94,  // 93: dfs.meta.v1.Quota.id:type_name -> dfs.meta.v1.QuotaID
+	92,  // 94: dfs.meta.v1.Quota.limits:type_name -> dfs.meta.v1.Limits
+	97,  // 95: dfs.meta.v1.Quota.policy:type_name -> dfs.meta.v1.Policy
+	97,  // 96: dfs.meta.v1.SetPolicyRequest.policy:type_name -> dfs.meta.v1.Policy
+	96,  // 97: dfs.meta.v1.QuotasReply.quotas:type_name -> dfs.meta.v1.Quota
+	101, // 98: dfs.meta.v1.WatchRequest.after:type_name -> dfs.meta.v1.Position
+	101, // 99: dfs.meta.v1.Changes.from:type_name -> dfs.meta.v1.Position
+	101, // 100: dfs.meta.v1.Changes.upto:type_name -> dfs.meta.v1.Position
+	103, // 101: dfs.meta.v1.Changes.list:type_name -> dfs.meta.v1.Change
+	101, // 102: dfs.meta.v1.Change.at:type_name -> dfs.meta.v1.Position
+	14,  // 103: dfs.meta.v1.BlobsRequest.after:type_name -> dfs.meta.v1.BlobID
+	90,  // 104: dfs.meta.v1.BlobsReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
+	14,  // 105: dfs.meta.v1.CheckRequest.lost:type_name -> dfs.meta.v1.BlobID
+	108, // 106: dfs.meta.v1.CheckReply.report:type_name -> dfs.meta.v1.MetadataReport
+	111, // 107: dfs.meta.v1.SnapshotsReply.snapshots:type_name -> dfs.meta.v1.Snapshot
+	112, // 108: dfs.meta.v1.SnapshotsReply.schedule:type_name -> dfs.meta.v1.SnapshotSchedule
+	114, // 109: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
+	116, // 110: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
+	114, // 111: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
+	119, // 112: dfs.meta.v1.Mirror.damaged:type_name -> dfs.meta.v1.UncopiedFile
+	121, // 113: dfs.meta.v1.HistoryEntries.entries:type_name -> dfs.meta.v1.HistoryEntry
+	125, // 114: dfs.meta.v1.LoadReport.consumers:type_name -> dfs.meta.v1.ConsumerLoad
+	15,  // 115: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
+	20,  // 116: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
+	23,  // 117: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
+	24,  // 118: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
+	25,  // 119: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
+	24,  // 120: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
+	29,  // 121: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
+	33,  // 122: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
+	24,  // 123: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
+	24,  // 124: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
+	37,  // 125: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
+	38,  // 126: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
+	45,  // 127: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
+	40,  // 128: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
+	41,  // 129: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
+	51,  // 130: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
+	42,  // 131: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
+	60,  // 132: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
+	62,  // 133: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
+	64,  // 134: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
+	65,  // 135: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
+	66,  // 136: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
+	2,   // 137: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
+	0,   // 138: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
+	4,   // 139: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
+	5,   // 140: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
+	6,   // 141: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
+	7,   // 142: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
+	8,   // 143: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
+	0,   // 144: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
+	0,   // 145: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
+	10,  // 146: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
+	10,  // 147: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
+	0,   // 148: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
+	0,   // 149: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
+	0,   // 150: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
+	74,  // 151: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
+	86,  // 152: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
+	82,  // 153: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
+	13,  // 154: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
+	0,   // 155: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
+	88,  // 156: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
+	54,  // 157: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
+	93,  // 158: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
+	91,  // 159: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
+	95,  // 160: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
+	98,  // 161: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
+	110, // 162: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	110, // 163: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	0,   // 164: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
+	112, // 165: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
+	115, // 166: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
+	100, // 167: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
+	104, // 168: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
+	106, // 169: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
+	0,   // 170: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
+	0,   // 171: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
+	76,  // 172: dfs.meta.v1.Repair.Set:input_type -> dfs.meta.v1.RepairSettings
+	111, // 173: dfs.meta.v1.Holds.Set:input_type -> dfs.meta.v1.Snapshot
+	0,   // 174: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
+	118, // 175: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
+	120, // 176: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
+	122, // 177: dfs.meta.v1.History.Note:input_type -> dfs.meta.v1.HistoryEntries
+	121, // 178: dfs.meta.v1.History.Read:input_type -> dfs.meta.v1.HistoryEntry
+	123, // 179: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
+	123, // 180: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
+	124, // 181: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
+	38,  // 182: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
+	16,  // 183: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
+	16,  // 184: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
+	22,  // 185: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
+	22,  // 186: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
+	27,  // 187: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
+	28,  // 188: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
+	32,  // 189: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
+	34,  // 190: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
+	35,  // 191: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
+	36,  // 192: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
+	38,  // 193: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
+	0,   // 194: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
+	49,  // 195: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
+	22,  // 196: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
+	44,  // 197: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
+	52,  // 198: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
+	43,  // 199: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
+	61,  // 200: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
+	63,  // 201: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
+	0,   // 202: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
+	0,   // 203: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
+	0,   // 204: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
+	0,   // 205: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
+	3,   // 206: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
+	0,   // 207: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
+	0,   // 208: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
+	0,   // 209: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 210: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 211: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
+	9,   // 212: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
+	9,   // 213: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
+	0,   // 214: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
+	0,   // 215: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
+	12,  // 216: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
+	67,  // 217: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
+	0,   // 218: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
+	0,   // 219: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
+	0,   // 220: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
+	83,  // 221: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
+	84,  // 222: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
+	85,  // 223: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
+	89,  // 224: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
+	55,  // 225: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
+	0,   // 226: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
+	0,   // 227: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
+	99,  // 228: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
+	0,   // 229: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
+	0,   // 230: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
+	0,   // 231: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
+	113, // 232: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
+	0,   // 233: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
+	117, // 234: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
+	102, // 235: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
+	105, // 236: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
+	107, // 237: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
+	109, // 238: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
+	0,   // 239: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
+	0,   // 240: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
+	0,   // 241: dfs.meta.v1.Holds.Set:output_type -> dfs.meta.v1.Empty
+	118, // 242: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
+	0,   // 243: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
+	109, // 244: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
+	0,   // 245: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
+	122, // 246: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
+	0,   // 247: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
+	0,   // 248: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
+	0,   // 249: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
+	0,   // 250: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
+	183, // [183:251] is the sub-list for method output_type
+	115, // [115:183] is the sub-list for method input_type
+	115, // [115:115] is the sub-list for extension type_name
+	115, // [115:115] is the sub-list for extension extendee
+	0,   // [0:115] is the sub-list for field type_name
 }
 
 func init() { file_raftmeta_metapb_meta_proto_init() }
@@ -11224,14 +11356,14 @@ func file_raftmeta_metapb_meta_proto_init() {
 		(*FromMount_Hello)(nil),
 		(*FromMount_Beat)(nil),
 	}
-	file_raftmeta_metapb_meta_proto_msgTypes[90].OneofWrappers = []any{}
+	file_raftmeta_metapb_meta_proto_msgTypes[91].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftmeta_metapb_meta_proto_rawDesc), len(file_raftmeta_metapb_meta_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   127,
+			NumMessages:   128,
 			NumExtensions: 0,
 			NumServices:   9,
 		},

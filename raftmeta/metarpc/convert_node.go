@@ -10,7 +10,7 @@ import (
 func toNodeInfo(n fs.NodeInfo) *metapb.NodeInfo {
 	return &metapb.NodeInfo{Id: string(n.ID), Addr: n.Addr, Zone: n.Zone, State: uint32(n.State), Load: &metapb.Load{
 		DiskTotalBytes: n.Load.DiskTotalBytes, DiskFreeBytes: n.Load.DiskFreeBytes, Cpu: n.Load.CPU, Memory: n.Load.Memory,
-		DiskFreeingBytes: n.Load.DiskFreeingBytes, Degraded: n.Load.Degraded,
+		DiskFreeingBytes: n.Load.DiskFreeingBytes, Degraded: n.Load.Degraded, Classes: each(n.Load.Classes.List(), toClassSpace),
 		InFlight: n.Load.InFlight, ReadOnly: n.Load.ReadOnly,
 		MetaRoomBytes: n.Load.MetaFreeBytes, MetaFull: n.Load.MetaFull,
 	}, Directory: n.Directory, Level: n.Level, Draining: n.Draining, Term: n.Term, Metadata: uint32(n.Metadata),
@@ -21,11 +21,22 @@ func fromNodeInfo(n *metapb.NodeInfo) fs.NodeInfo {
 	l := n.GetLoad()
 	return fs.NodeInfo{ID: fs.NodeID(n.GetId()), Addr: n.GetAddr(), Zone: n.GetZone(), State: fs.NodeState(n.GetState()),
 		Load: fs.Load{DiskTotalBytes: l.GetDiskTotalBytes(), DiskFreeBytes: l.GetDiskFreeBytes(), CPU: l.GetCpu(),
-			DiskFreeingBytes: l.GetDiskFreeingBytes(), Degraded: l.GetDegraded(),
+			DiskFreeingBytes: l.GetDiskFreeingBytes(), Degraded: l.GetDegraded(), Classes: fromClasses(l.GetClasses()),
 			Memory: l.GetMemory(), InFlight: l.GetInFlight(), ReadOnly: l.GetReadOnly(),
 			MetaFreeBytes: l.GetMetaRoomBytes(), MetaFull: l.GetMetaFull()}, Directory: n.GetDirectory(),
 		Level: n.GetLevel(), Draining: n.GetDraining(), Term: n.GetTerm(),
 		Metadata: fs.MetadataWish(n.GetMetadata()), Witness: n.GetWitness()}
+}
+
+func toClassSpace(c fs.ClassSpace) *metapb.ClassSpace {
+	return &metapb.ClassSpace{Class: c.Class, TotalBytes: c.TotalBytes, FreeBytes: c.FreeBytes}
+}
+
+func fromClasses(list []*metapb.ClassSpace) (all fs.NodeClasses) {
+	for i, c := range list[:min(len(list), len(all))] {
+		all[i] = fs.ClassSpace{Class: c.GetClass(), TotalBytes: c.GetTotalBytes(), FreeBytes: c.GetFreeBytes()}
+	}
+	return all
 }
 
 func toJoin(n fs.NodeInfo, cluster string) *metapb.JoinRequest {

@@ -89,13 +89,13 @@ func toDiskStatus(d fs.DiskStatus) *metapb.DiskStatus {
 	return &metapb.DiskStatus{Path: d.Path, State: string(d.State), Draining: d.Draining, Error: d.Error,
 		Failures: uint32(d.Failures), TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes, Blobs: d.Blobs,
 		ReadOnly: d.ReadOnly, Unmovable: d.Unmovable, SyncNanos: int64(d.SyncTime), Opened: int64(d.Opened),
-		WorkedNanos: int64(d.WorkedFor)}
+		WorkedNanos: int64(d.WorkedFor), Class: d.Class}
 }
 
 func fromDiskStatus(d *metapb.DiskStatus) fs.DiskStatus {
 	return fs.DiskStatus{Path: d.GetPath(), State: fs.DiskState(d.GetState()), Draining: d.GetDraining(),
 		Error: d.GetError(), Failures: int(d.GetFailures()), TotalBytes: d.GetTotalBytes(), FreeBytes: d.GetFreeBytes(),
-		Blobs: d.GetBlobs(), ReadOnly: d.GetReadOnly(), Unmovable: d.GetUnmovable(),
+		Blobs: d.GetBlobs(), ReadOnly: d.GetReadOnly(), Unmovable: d.GetUnmovable(), Class: d.GetClass(),
 		SyncTime: time.Duration(d.GetSyncNanos()), Opened: fs.Time(d.GetOpened()), WorkedFor: time.Duration(d.GetWorkedNanos())}
 }
 
@@ -207,12 +207,13 @@ func fromExplanation(e *metapb.ExplainReply) *fs.Explanation {
 
 func toBlobOrigin(b fs.BlobOrigin) *metapb.BlobOrigin {
 	return &metapb.BlobOrigin{Info: toBlobInfo(b.BlobInfo), Wanted: uint32(b.Wanted), LiveBytes: b.LiveBytes, Tx: toTxID(b.Tx),
-		Index: b.Index, Stripe: toBlobID(b.Stripe), SnapshotBytes: b.SnapshotBytes}
+		Index: b.Index, Stripe: toBlobID(b.Stripe), SnapshotBytes: b.SnapshotBytes, Class: b.Class, Old: b.Old}
 }
 
 func fromBlobOrigin(b *metapb.BlobOrigin) fs.BlobOrigin {
 	return fs.BlobOrigin{BlobInfo: fromBlobInfo(b.GetInfo()), Wanted: int(b.GetWanted()), LiveBytes: b.GetLiveBytes(),
-		Tx: fromTxID(b.GetTx()), Index: b.GetIndex(), Stripe: fromBlobID(b.GetStripe()), SnapshotBytes: b.GetSnapshotBytes()}
+		Tx: fromTxID(b.GetTx()), Index: b.GetIndex(), Stripe: fromBlobID(b.GetStripe()), SnapshotBytes: b.GetSnapshotBytes(),
+		Class: b.GetClass(), Old: b.GetOld()}
 }
 
 func toMetadataReport(r *fs.MetadataReport) *metapb.MetadataReport {

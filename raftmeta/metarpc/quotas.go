@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/command"
 	"dfs/raftmeta/metapb"
+	"dfs/raftmeta/state"
 )
 
 // Quotas and space reservations: client, server and conversions.
@@ -44,6 +47,15 @@ func (c *Client) RemoveQuota(ctx context.Context, of fs.QuotaOf) error {
 
 // SetPolicy implements fs.Quotas.
 func (c *Client) SetPolicy(ctx context.Context, path string, p fs.Policy) error {
+	if p.HasClasses() { // an older leader would ignore them
+		s, err := c.Status(ctx)
+		if err == nil {
+			err = state.CheckKnown(&command.SetPolicy{Policy: p}, func() (uint64, error) { return s.Level, nil })
+		}
+		if err != nil {
+			return fmt.Errorf("set a policy with classes of disks: %w", err)
+		}
+	}
 	return longAtLeader(ctx, c, "set policy", &metapb.SetPolicyRequest{Path: []byte(path), Policy: toPolicy(p)},
 		checkSetPolicy, metapb.ClusterClient.SetPolicy, nil)
 }
@@ -160,11 +172,13 @@ func toPolicy(p fs.Policy) *metapb.Policy {
 	if p.IsZero() {
 		return nil
 	}
-	return &metapb.Policy{Replicas: count(p.Replicas), Code: p.Code, Placement: p.Placement, Compress: p.Compress}
+	return &metapb.Policy{Replicas: count(p.Replicas), Code: p.Code, Placement: p.Placement, Compress: p.Compress,
+		Class: p.Class, OldAfterNanos: int64(p.OldAfter), OldClass: p.OldClass}
 }
 
 func fromPolicy(p *metapb.Policy) fs.Policy {
-	return fs.Policy{Replicas: int(p.GetReplicas()), Code: p.GetCode(), Placement: p.GetPlacement(), Compress: p.GetCompress()}
+	return fs.Policy{Replicas: int(p.GetReplicas()), Code: p.GetCode(), Placement: p.GetPlacement(), Compress: p.GetCompress(),
+		Class: p.GetClass(), OldAfter: time.Duration(p.GetOldAfterNanos()), OldClass: p.GetOldClass()}
 }
 
 func toRoom(r fs.Reservation) *metapb.RoomReply {

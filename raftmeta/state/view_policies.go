@@ -44,8 +44,8 @@ func (v clusterView) Placed() (index uint64, settled bool, err error) {
 	return r.Placed, r.Settled(), err
 }
 
-// CompressChanged returns the Raft index at which policies have last changed whether nodes should
-// compress blobs that they had already; 0: no policy has ever said anything about that.
+// CompressChanged returns the Raft index at which policies have last changed the compression or the class
+// of blobs that nodes had already; 0: no policy has ever said anything about these.
 func (v clusterView) CompressChanged() (uint64, error) {
 	r, err := v.policies()
 	return r.Compressed, err

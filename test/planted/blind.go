@@ -204,7 +204,7 @@ var blindFaults = []fault{
 	{"all waiting blobs are coded in the zones of the first",
 		test{"./blob/replica", "TestEncode_KeepsAStripeInTheZone"}, []edit{
 			{"blob/replica/internal/repair/stripeplan.go",
-				"kind{e.codeOf(&r), r.Policy.Placement}", "kind{e.codeOf(&r), e.Waiting[0].Policy.Placement}"},
+				"kind{e.codeOf(&r), r.Policy.Placement,", "kind{e.codeOf(&r), e.Waiting[0].Policy.Placement,"},
 		}},
 	{"no scrub follows one that began while the clock was ahead",
 		test{"./blob/replica", "TestScrub_FollowsOneThatBegan"}, []edit{

@@ -109,7 +109,7 @@ func (r *report) wire(c *wire.Coder) {
 const recoveredMax = 1<<35 - 1
 
 func (r *report) wireRecovered(c *wire.Coder) {
-	if c.Decoding() && c.Left() == 0 || !c.Decoding() && r.recovered == 0 && r.load.DiskFreeingBytes == 0 && !r.load.Degraded {
+	if c.Decoding() && c.Left() == 0 || !c.Decoding() && r.recovered == 0 && !hasTail(&r.load) {
 		return
 	}
 	n := min(r.recovered, recoveredMax)
@@ -121,13 +121,18 @@ func (r *report) wireRecovered(c *wire.Coder) {
 // if all are zero, and if the strings of the report are so long that memberlist's limit leaves no room.
 func wireFreeing(c *wire.Coder, l *fs.Load) {
 	fits := len(c.Bytes())+binary.MaxVarintLen64+taggedMax <= memberlist.MetaMaxSize
-	if c.Decoding() && c.Left() > 0 || !c.Decoding() && (l.DiskFreeingBytes > 0 || l.Degraded) && fits {
+	if c.Decoding() && c.Left() > 0 || !c.Decoding() && hasTail(l) && fits {
 		c.Uint64(&l.DiskFreeingBytes)
 		wireTagged(c, l)
 	}
 }
 
-// taggedMax is the most bytes that wireTagged encodes.
+// hasTail reports whether a load has a field that wireFreeing encodes.
+func hasTail(l *fs.Load) bool {
+	return l.DiskFreeingBytes > 0 || l.Degraded || len(l.Classes.List()) > 0
+}
+
+// taggedMax is the most bytes that wireTagged encodes without the classes.
 const taggedMax = 4
 
 // wireTagged encodes or decodes the end of a report, to which new fields are added.
@@ -137,7 +142,30 @@ func wireTagged(c *wire.Coder, l *fs.Load) {
 	}
 	c.UseTags()
 	wire.Skippable(c, 1, &l.Degraded, (*wire.Coder).Bool)
+	if c.Decoding() || fitsClasses(len(c.Bytes()), &l.Classes) {
+		wire.Skippable(c, 2, &l.Classes, wireClasses)
+	}
 	c.EndTags()
+}
+
+// fitsClasses reports whether memberlist's limit leaves room for the classes, after so many bytes.
+func fitsClasses(used int, classes *fs.NodeClasses) bool {
+	const tagsBytes = 4 // their tag and length, and the end of the tags
+	c := wire.Encoder(nil)
+	wireClasses(c, classes)
+	return used+len(c.Bytes())+tagsBytes <= memberlist.MetaMaxSize
+}
+
+func wireClasses(c *wire.Coder, classes *fs.NodeClasses) {
+	list := classes.List()
+	wire.Slice(c, &list, func(c *wire.Coder, s *fs.ClassSpace) {
+		c.String(&s.Class)
+		c.Uint64(&s.TotalBytes)
+		c.Uint64(&s.FreeBytes)
+	})
+	if c.Decoding() {
+		copy(classes[:], list)
+	}
 }
 
 // metaFreeMaxMiB is the largest free space for metadata that is reported. Together with MetaFull it

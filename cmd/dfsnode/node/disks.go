@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -8,11 +9,13 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"dfs/blob"
 	"dfs/blob/badgerstore"
 	"dfs/blob/disks"
 	"dfs/blob/replica"
 	"dfs/cmd/dfsnode/diskprocess"
 	"dfs/cmd/dfsnode/node/internal/datadir"
+	"dfs/cmd/dfsnode/node/internal/diskclass"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
@@ -31,7 +34,10 @@ type localStore interface {
 type homeStore struct {
 	*badgerstore.Store
 	device uint64
+	class  string
 }
+
+func (h homeStore) Class() string { return h.class }
 
 func (h homeStore) Device() uint64 { return h.device }
 
@@ -40,8 +46,40 @@ func (homeStore) Hangs() bool { return false }
 // Close does nothing, because the node closes the store itself.
 func (homeStore) Close() error { return nil }
 
+// classedProcess is the store on a disk of --store.
+type classedProcess struct {
+	*diskprocess.Process
+	class string
+}
+
+func (p classedProcess) Class() string { return p.class }
+
+// classes returns fs.Load.Classes. all is the usage of the whole store.
+func (n *Node) classes(all *blob.Usage) fs.NodeClasses {
+	if n.disks != nil {
+		return n.disks.Classes(context.Background()) // from memory and statfs
+	}
+	return fs.NodeClasses{{Class: n.homeClass, TotalBytes: all.TotalBytes, FreeBytes: all.FreeBytes + all.FreeingBytes}}
+}
+
+// classedDisks returns nil if the node has only one disk.
+func (n *Node) classedDisks() replica.ClassedDisks {
+	if n.disks == nil {
+		return nil
+	}
+	return n.disks
+}
+
 // openDisks opens the disks of --store. Those that cannot be opened do not stop the node.
 func (n *Node) openDisks(ctx context.Context) (err error) {
+	var home homeStore
+	if path := n.dir.Sub(datadir.Blobs); n.home != nil {
+		if home.device, err = diskprocess.DeviceOf(path); err != nil {
+			return err
+		}
+		n.homeClass = cmp.Or(n.cfg.ClassOf(n.cfg.Dir), diskclass.Of(home.device, path))
+		home.Store, home.class = n.home, n.homeClass
+	}
 	if len(n.cfg.Stores) == 0 {
 		return nil
 	}
@@ -50,11 +88,7 @@ func (n *Node) openDisks(ctx context.Context) (err error) {
 		Lost: n.diskLost, Bad: n.keeper.suspect, IsDamaged: n.keeper.damage.Has,
 		Moved: n.keeper.tell((*replica.Keeper).Moved), MaxBytes: uint64(n.cfg.MaxBytes), Faults: n.deps.Faults, Logger: n.log}
 	if n.home != nil {
-		device, err := diskprocess.DeviceOf(cfg.HomePath)
-		if err != nil {
-			return err
-		}
-		cfg.Home = homeStore{n.home, device}
+		cfg.Home = home
 	}
 	if n.disks, err = disks.Open(ctx, cfg); err != nil {
 		return err
@@ -78,7 +112,7 @@ func (n *Node) diskOpener() func(context.Context, string, bool) (disks.Store, er
 		if err != nil {
 			return nil, err // not p, which is nil but would not be as a disks.Store
 		}
-		return p, nil
+		return classedProcess{p, cmp.Or(n.cfg.ClassOf(path), diskclass.Of(p.Device(), path))}, nil
 	}
 }
 
@@ -95,7 +129,7 @@ func (n *Node) listDisks(ctx context.Context) []fs.DiskStatus {
 	if n.disks != nil {
 		return n.disks.Disks(ctx)
 	}
-	d := fs.DiskStatus{Path: n.dir.Sub(datadir.Blobs), State: fs.DiskWorks}
+	d := fs.DiskStatus{Path: n.dir.Sub(datadir.Blobs), State: fs.DiskWorks, Class: n.homeClass}
 	if u, err := n.home.Usage(ctx); err == nil {
 		d.TotalBytes, d.FreeBytes, d.Blobs, d.ReadOnly = u.TotalBytes, u.FreeBytes, u.Blobs, u.ReadOnly
 	}

@@ -90,7 +90,7 @@ func (kh *keeperHost) run(ctx context.Context) (err error) {
 		return fmt.Errorf("look for old metadata: %w", err)
 	}
 	keeper, err := replica.StartKeeper(replica.KeeperConfig{
-		Node: n.dir.ID, Store: n.store, Set: set, Catalog: n.catalog, Meta: keeperMeta{n.meta, n},
+		Node: n.dir.ID, Store: n.store, Disks: n.classedDisks(), Set: set, Catalog: n.catalog, Meta: keeperMeta{n.meta, n},
 		ScrubFile: n.dir.Sub(datadir.Scrub), KeepUnlisted: aside, Term: term, Grace: n.cfg.GarbageGrace,
 		ReplaceAfter: n.cfg.ReplaceAfter, SweepEvery: n.cfg.SweepInterval, ScrubEvery: n.cfg.ScrubInterval,
 		Repack: compaction{n, backgroundBlobs{set}}.Repack, Damage: &kh.damage,

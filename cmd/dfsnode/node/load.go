@@ -33,6 +33,7 @@ func (n *Node) load() fs.Load {
 	}
 	l.DiskTotalBytes, l.DiskFreeBytes, l.ReadOnly = usage.TotalBytes, usage.FreeBytes, usage.ReadOnly
 	l.DiskFreeingBytes, l.Degraded = usage.FreeingBytes, n.isDegraded(usage.TotalBytes)
+	l.Classes = n.classes(&usage)
 	return l
 }
 

@@ -72,6 +72,7 @@ type Node struct {
 	sampler   *cluster.Sampler
 	space     *space.Disk        // of the disk with the metadata, which the blobs share
 	home      *badgerstore.Store // the blobs on the disk with the metadata; nil: there are none
+	homeClass string             // of that disk
 	disks     *disks.Set         // nil without --store
 	refill    refillWatch
 	store     localStore // disks or home

@@ -20,16 +20,17 @@ import (
 type Node struct {
 	File string // --config
 
-	Name      string
-	Dir       string
-	Stores    []string // further disks
-	Listen    string
-	Gossip    string
-	HTTP      string
-	Metrics   string
-	AuditLog  string
-	Advertise string
-	PIDFile   string
+	Name        string
+	Dir         string
+	Stores      []string // further disks
+	DiskClasses []string // CLASS or PATH=CLASS
+	Listen      string
+	Gossip      string
+	HTTP        string
+	Metrics     string
+	AuditLog    string
+	Advertise   string
+	PIDFile     string
 
 	Join            string
 	JoinToken       string // or @FILE
@@ -78,6 +79,8 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&n.Dir, "dir", DefaultDir(), "data directory, for metadata and file data")
 	flags.StringSliceVar(&n.Stores, "store", []string{}, "directory on a disk for file data; give one for each disk, "+
 		"and the node survives the loss of each (see SEVERAL DISKS above; default: in --dir)")
+	flags.StringSliceVar(&n.DiskClasses, "disk-class", []string{}, "class of all disks, or PATH=CLASS for one of --store or "+
+		"--dir; see \"dfs policy set --class\" (default: ssd or hdd, as the kernel says)")
 	flags.StringVar(&n.Listen, "listen", "",
 		"address for RPC and Raft (default: port 7400 on the interface that leads to --join, or on 127.0.0.1)")
 	flags.StringVar(&n.Gossip, "gossip", "", "address for gossip, TCP and UDP (default: port 7401 on the host of --listen)")
@@ -268,7 +271,8 @@ func (n *Node) Validate() error {
 		return usagef("--scrub-interval %s: must not be negative", n.ScrubInterval)
 	}
 	n.MinReplicas = cmp.Or(n.MinReplicas, n.Replicas/2+1)
-	return cmp.Or(checkZone(n.Zone), n.validateTLS(), policy("--placement", n.Placement), n.Trace.validate(), n.Log.Validate())
+	return cmp.Or(checkZone(n.Zone), n.validateClasses(), n.validateTLS(), policy("--placement", n.Placement),
+		n.Trace.validate(), n.Log.Validate())
 }
 
 // validateToken checks the options for join tokens, and chooses the directory for the certificate.

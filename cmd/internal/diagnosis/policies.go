@@ -39,6 +39,7 @@ func byPath(a, b fs.Quota) int { return cmp.Compare(a.Path, b.Path) }
 type AppliedPolicy struct {
 	fs.Policy
 	ReplicasFrom, CodeFrom, PlacementFrom, CompressFrom string
+	ClassFrom, OldAfterFrom, OldClassFrom               string
 }
 
 // PolicyAt returns the policy that applies to files in a directory. trees are the directories that
@@ -65,6 +66,15 @@ func PolicyAt(trees []fs.Quota, dir string) (p AppliedPolicy) {
 		if t.Policy.Compress != "" {
 			p.CompressFrom = t.Path
 		}
+		if t.Policy.Class != "" {
+			p.ClassFrom = t.Path
+		}
+		if t.Policy.OldAfter != 0 {
+			p.OldAfterFrom = t.Path
+		}
+		if t.Policy.OldClass != "" {
+			p.OldClassFrom = t.Path
+		}
 		p.Policy = t.Policy.Over(p.Policy)
 	}
 	return p
@@ -87,7 +97,7 @@ func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 	if zones != nil {
 		where = "zone " + strings.Join(zones, " and ")
 	}
-	var list []Finding
+	list := unmetClasses(s, p.Policy, dir)
 	replicas := cmp.Or(p.Replicas, s.Replicas)
 	if nodes < replicas && !p.IsZero() {
 		f := NewFinding("policy-replicas", dir,

@@ -33,6 +33,7 @@ func CheckPolicy(p *fs.Policy) (err error) {
 			return err
 		}
 	}
+	p.Class, p.OldClass = strings.ToLower(strings.TrimSpace(p.Class)), strings.ToLower(strings.TrimSpace(p.OldClass))
 	return p.Validate()
 }
 

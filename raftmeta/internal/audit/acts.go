@@ -76,8 +76,7 @@ func describe(cmd command.Command, hasOperator bool) (event, name, detail string
 		if m.Remove {
 			return "policy-remove", m.Path, ""
 		}
-		return "policy-set", m.Path, fmt.Sprintf("replicas %d, code %q, placement %q, compress %q",
-			m.Policy.Replicas, m.Policy.Code, m.Policy.Placement, m.Policy.Compress)
+		return "policy-set", m.Path, describePolicy(m.Policy)
 	case *command.SetRateLimit:
 		if name = m.Account; name == "" {
 			name = m.Host + ":" + m.Path
@@ -146,4 +145,12 @@ func describeQuota(m *command.SetQuota) (event, name, detail string) {
 	c := &m.Change
 	return "quota-set", m.Of.String(), "bytes " + limit(c.SetBytes, c.Limits.Bytes) + ", inodes " +
 		limit(c.SetInodes, c.Limits.Inodes)
+}
+
+func describePolicy(p fs.Policy) string {
+	text := fmt.Sprintf("replicas %d, code %q, placement %q, compress %q", p.Replicas, p.Code, p.Placement, p.Compress)
+	if p.HasClasses() {
+		text += fmt.Sprintf(", class %q, old after %v, old class %q", p.Class, p.OldAfter, p.OldClass)
+	}
+	return text
 }

@@ -33,7 +33,7 @@ func (in *Inspector) Blobs(ctx context.Context, after fs.BlobID, limit int) (lis
 }
 
 func originOf(r *state.BlobRecord) fs.BlobOrigin {
-	return fs.BlobOrigin{BlobInfo: r.BlobInfo, Wanted: r.Wanted, LiveBytes: r.LiveBytes,
+	return fs.BlobOrigin{BlobInfo: r.BlobInfo, Wanted: r.Wanted, LiveBytes: r.LiveBytes, Class: r.Class(), Old: r.Old,
 		Tx: fs.TxID{Session: r.ID.Session, Seq: r.Seq}, Index: r.Index, Stripe: r.Stripe}
 }
 

@@ -23,10 +23,19 @@ const (
 	compressRetry = 5 * time.Minute
 )
 
-type Recoding struct{ on, off []fs.BlobID }
+// Recoding lists live copies by what their policies want.
+type Recoding struct {
+	on, off []fs.BlobID
+	classed []classedCopy
+}
 
-func (r *Recoding) add(id fs.BlobID, compress string) {
-	switch compress {
+func (r *Recoding) isEmpty() bool { return len(r.on)+len(r.off)+len(r.classed) == 0 }
+
+func (r *Recoding) add(id fs.BlobID, v *catalog.Verdict) {
+	if v.Class != "" {
+		r.classed = append(r.classed, classedCopy{v.Blob, v.Class})
+	}
+	switch v.Compress {
 	case fs.PolicyOn:
 		r.on = append(r.on, id)
 	case fs.PolicyOff:
@@ -34,27 +43,31 @@ func (r *Recoding) add(id fs.BlobID, compress string) {
 	}
 }
 
-// Compressor makes the local store compress or decompress copies, as their policies say.
+// Compressor makes the local store compress or decompress copies, and move them between classes of
+// disks, as their policies say.
 type Compressor struct {
 	*task.Env
+	placer placer
 	Queue  chan Recoding // new live copies
 	missed chan struct{} // signalled if some new copies are not in Queue
 
 	// Only the goroutine of Run uses these.
-	NextPass time.Time     // no pass begins earlier
-	due      bool          // a pass is needed, because some copies were skipped
-	seen     uint64        // Raft index up to which changes of policies have been applied
-	hasSeen  bool          // seen is valid; after a start, any copy may have been skipped
-	took     time.Duration // for the metadata lookups of this pass, without the rewriting
+	NextPass  time.Time     // no pass begins earlier
+	due       bool          // a pass is needed, because some copies were skipped
+	misplaced bool          // a move has failed since the last pass ended
+	seen      uint64        // Raft index up to which changes of policies have been applied
+	hasSeen   bool          // seen is valid; after a start, any copy may have been skipped
+	took      time.Duration // for the metadata lookups of this pass, without the rewriting
 }
 
 func NewCompressor(env *task.Env) *Compressor {
-	return &Compressor{Env: env, Queue: make(chan Recoding, compressQueue), missed: make(chan struct{}, 1)}
+	return &Compressor{Env: env, Queue: make(chan Recoding, compressQueue), missed: make(chan struct{}, 1),
+		placer: placer{env: env, full: map[string]bool{}}}
 }
 
 // enqueue queues new live copies, or requests a pass if the queue is full. It never blocks.
 func (c *Compressor) enqueue(r Recoding) {
-	if len(r.on)+len(r.off) == 0 {
+	if r.isEmpty() {
 		return
 	}
 	select {
@@ -82,15 +95,21 @@ func (c *Compressor) Run(ctx context.Context) {
 			err = c.Pass(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
-			c.Log.Warn("this node cannot compress or decompress all blobs as their policies say; it tries again later",
+			c.Log.Warn("this node cannot store all blobs as their policies say; it tries again later",
 				"err", err)
 		}
 	}
 }
 
 func (c *Compressor) Apply(ctx context.Context, r Recoding) error {
-	if len(r.on)+len(r.off) == 0 {
+	if r.isEmpty() {
 		return nil
+	}
+	if err := c.placer.place(ctx, r.classed); err != nil && ctx.Err() == nil { // first, because a move undoes compression
+		if !c.due {
+			c.Log.Warn("this node cannot move all blobs to disks of their class; it tries again later", "err", err)
+		}
+		c.due, c.misplaced = true, true // the pass goes on, so that one copy does not stop all others
 	}
 	err := c.Step("compress", func() error {
 		return errors.Join(c.compressIDs(ctx, r.on, true), c.compressIDs(ctx, r.off, false))
@@ -116,6 +135,7 @@ func (c *Compressor) Pass(ctx context.Context) error {
 		c.due = true
 	default:
 	}
+	c.due = c.placer.hasRoomAgain(ctx) || c.due
 	o, err := c.Catalog.Overview(ctx, c.Node)
 	if err != nil {
 		c.Log.Debug("this node does not know now whether to compress blobs; it asks again soon", "err", err)
@@ -132,8 +152,8 @@ func (c *Compressor) Pass(ctx context.Context) error {
 	if err == nil && (c.due || !c.hasSeen) {
 		err = c.checkAll(ctx, o.CompressChanged)
 	}
-	if err != nil {
-		c.NextPass = time.Now().Add(compressRetry)
+	if err != nil || c.misplaced {
+		c.NextPass, c.misplaced = time.Now().Add(max(compressRetry, compressRest*c.took)), false
 		return err
 	}
 	c.NextPass = time.Now().Add(compressRest * c.took)
@@ -192,7 +212,7 @@ func (c *Compressor) compressPart(ctx context.Context, part []blob.Entry) error 
 	var r Recoding
 	for i := range part {
 		if !part[i].Staged { // settle queues a staged copy when it commits it
-			r.add(part[i].ID, j.Verdicts[i].Compress)
+			r.add(part[i].ID, &j.Verdicts[i])
 		}
 	}
 	err = c.Apply(ctx, r)

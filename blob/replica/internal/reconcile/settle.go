@@ -190,6 +190,9 @@ func (s *Settler) settleOnce(ctx context.Context, entries []blob.Entry, unconfir
 	keepUnlisted := s.KeepUnlisted || s.recovered || s.IsDisputed()
 	for i := range entries {
 		plan.add(&entries[i], &j.Verdicts[i], unconfirmed, keepUnlisted, elsewhere)
+		if j.Verdicts[i].Action == catalog.Commit {
+			s.compressor.placer.expect(&entries[i], &j.Verdicts[i])
+		}
 	}
 	return plan, s.execute(ctx, &plan)
 }
@@ -241,7 +244,7 @@ func (p *settlePlan) add(e *blob.Entry, v *catalog.Verdict, unconfirmed, keepUnl
 	switch v.Action {
 	case catalog.Commit:
 		p.commit = append(p.commit, e.ID)
-		p.recode.add(e.ID, v.Compress)
+		p.recode.add(e.ID, v)
 	case catalog.Drop, catalog.Surplus:
 		switch {
 		case unconfirmed && e.Staged && v.Registered:

@@ -49,6 +49,7 @@ type Encoder struct {
 
 type encoderTerm struct {
 	ages
+	marked   uint64 // the newest entry that is CodeAfter old by the marks, which outlast elections
 	term     uint64
 	restores restores
 
@@ -195,7 +196,7 @@ func (e *Encoder) takePlans(last bool) (plans []*stripePlan) {
 // beginPass begins a BlobPass and returns true if the table has changed enough, or more blobs have
 // become old enough.
 func (e *Encoder) beginPass(at catalog.Position, age time.Duration) bool {
-	aged, old := catalog.Position{Index: e.oldest(age), Term: at.Term}, e.BlobPass
+	aged, old := catalog.Position{Index: max(e.oldest(age), e.marked), Term: at.Term}, e.BlobPass
 	old.At = e.aged
 	if !e.BlobPass.IsDue(at) && !old.IsDue(aged) {
 		return false
@@ -219,6 +220,11 @@ func (e *Encoder) findBlobs() (more bool, err error) {
 			if err != nil || level < state.LevelStripes { // some member does not support stripes
 				return err
 			}
+			marks, err := v.Ages()
+			if err != nil {
+				return err
+			}
+			e.marked = marks.Older(e.CodeAfter, fs.TimeOf(time.Now()))
 			wanted := e.Code != nil
 			if !wanted {
 				wanted, err = v.HasPolicies()
@@ -253,8 +259,16 @@ func (e *Encoder) findBlobs() (more bool, err error) {
 // and at least three quarters of it are in use.
 func (e *Encoder) wantsCode(r *state.BlobRecord) bool {
 	return !r.InStripe() && int(r.Length) >= e.CodeBytesMin && r.LiveBytes >= uint64(r.Length)/4*3 &&
-		len(r.Replicas) >= r.Wanted && (e.isOlder(r.Index, e.CodeAfter) || e.restores.has(r.ID.Session)) &&
+		len(r.Replicas) >= r.Wanted && (e.isOld(r) || e.restores.has(r.ID.Session)) &&
 		!e.codeOf(r).IsZero() && !e.Unreadable.Has(r.ID)
+}
+
+// isOld reports whether a blob has the age of its policy, or else CodeAfter.
+func (e *Encoder) isOld(r *state.BlobRecord) bool {
+	if r.Policy.OldAfter > 0 {
+		return r.Old
+	}
+	return r.Index <= max(e.oldest(e.CodeAfter), e.marked)
 }
 
 // codeOf returns the erasure code that a blob should have, or the zero Code to keep it replicated.

@@ -62,16 +62,17 @@ func (t Topology) next(r *state.BlobRecord, avoid []fs.NodeID) relocation {
 		step.remove = t.surplus(r, good, outside, zones)
 	case len(outside) > 0:
 		if step.copyTo = leastUsedZones(inPlace, zones); step.copyTo != nil {
-			step.remove = []fs.NodeID{t.leastNeeded(r.ID, outside, zones)}
+			step.remove = []fs.NodeID{t.leastNeeded(r, outside, zones)}
 		}
 	default:
 		step.improve(t, r, inPlace, zones)
 	}
+	step.copyTo = t.preferClass(step.copyTo, r.Class())
 	return step
 }
 
-// improve looks for a move that spreads a blob over more zones, or else for one that evens out the
-// nodes. All replicas of the blob count.
+// improve looks for a move that spreads a blob over more zones, or else for one to a node with the
+// blob's class, or else for one that evens out the nodes. All replicas of the blob count.
 func (step *relocation) improve(t Topology, r *state.BlobRecord, free []*member, zones map[string]int) {
 	try := func(from *member, isBetter func(to *member) bool) bool {
 		for _, to := range free {
@@ -81,15 +82,22 @@ func (step *relocation) improve(t Topology, r *state.BlobRecord, free []*member,
 		}
 		return step.isStep()
 	}
-	crowded := t[t.leastNeeded(r.ID, r.Replicas, zones)]
+	crowded := t[t.leastNeeded(r, r.Replicas, zones)]
 	if others := zones[crowded.Zone] - 1; others > 0 && try(crowded, func(to *member) bool { return zones[to.Zone] < others }) {
 		return
+	}
+	keepsZones := func(from, to *member) bool { return to.Zone == from.Zone || zones[to.Zone] < zones[from.Zone] }
+	class := r.Class()
+	for _, id := range r.Replicas {
+		if from := t[id]; from.lacks(class) && try(from, func(to *member) bool { return to.offers(class) && keepsZones(from, to) }) {
+			return
+		}
 	}
 	fullest := func(a, b fs.NodeID) int { return cmp.Compare(t[b].excess, t[a].excess) }
 	for _, id := range slices.SortedFunc(slices.Values(r.Replicas), fullest) {
 		from := t[id]
 		step.balances = from.excess > 0 && try(from, func(to *member) bool {
-			return evensOut(from, to, r.Length) && (to.Zone == from.Zone || zones[to.Zone] < zones[from.Zone])
+			return evensOut(from, to, r.Length) && keepsZones(from, to) && (class == "" || from.lacks(class) || to.offers(class))
 		})
 		if step.balances {
 			return
@@ -97,17 +105,17 @@ func (step *relocation) improve(t Topology, r *state.BlobRecord, free []*member,
 	}
 }
 
-// leastNeeded returns the best replica of a blob to remove: in the zone with the most replicas, the one
-// on the fullest node. Among nodes that are about as full, the choice varies from blob to blob.
-func (t Topology) leastNeeded(id fs.BlobID, good []fs.NodeID, zones map[string]int) fs.NodeID {
+// leastNeeded returns the best replica of a blob to remove: in the zone with the most replicas, one on
+// a node without the blob's class, or else on the fullest node. Among nodes that are about as full, the choice varies from blob to blob.
+func (t Topology) leastNeeded(r *state.BlobRecord, good []fs.NodeID, zones map[string]int) fs.NodeID {
 	free := func(n *member) int { return int(n.freeShare() / balanceGap) }
 	compare := func(a, b fs.NodeID) int {
-		return cmp.Or(cmp.Compare(zones[t[a].Zone], zones[t[b].Zone]), cmp.Compare(t[a].excess, t[b].excess),
-			cmp.Compare(free(t[b]), free(t[a])))
+		return cmp.Or(cmp.Compare(zones[t[a].Zone], zones[t[b].Zone]), compareLack(t[a], t[b], r.Class()),
+			cmp.Compare(t[a].excess, t[b].excess), cmp.Compare(free(t[b]), free(t[a])))
 	}
 	best := slices.MaxFunc(good, compare)
 	ties := slices.DeleteFunc(slices.Clone(good), func(n fs.NodeID) bool { return compare(n, best) != 0 })
-	return ties[len(ties)-1-int((uint64(id.Session)+id.Counter)%uint64(len(ties)))]
+	return ties[len(ties)-1-int((uint64(r.ID.Session)+r.ID.Counter)%uint64(len(ties)))]
 }
 
 // surplus returns the replicas to remove so that Wanted are left. Replicas outside the policy's
@@ -118,7 +126,7 @@ func (t Topology) surplus(r *state.BlobRecord, good, outside []fs.NodeID, zones 
 		if len(outside) > 0 {
 			from = outside
 		}
-		id := t.leastNeeded(r.ID, from, zones)
+		id := t.leastNeeded(r, from, zones)
 		isIt := func(other fs.NodeID) bool { return other == id }
 		good, outside = slices.DeleteFunc(slices.Clone(good), isIt), slices.DeleteFunc(slices.Clone(outside), isIt)
 		zones[t[id].Zone]--

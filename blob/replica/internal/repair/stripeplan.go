@@ -42,14 +42,14 @@ func (e *Encoder) planStripe(last bool) *stripePlan {
 	}
 	type kind struct {
 		stripe.Code
-		placement string
+		placement, class string
 	}
 	byKind := map[kind][]state.BlobRecord{}
 	for _, r := range e.Waiting {
 		if slices.ContainsFunc(r.Replicas, func(id fs.NodeID) bool { return !works[id] }) {
 			continue // its node may return, or the blob is repaired first
 		}
-		kind := kind{e.codeOf(&r), r.Policy.Placement}
+		kind := kind{e.codeOf(&r), r.Policy.Placement, r.Policy.ClassOf(true)}
 		byKind[kind] = append(byKind[kind], r)
 	}
 	for kind, list := range byKind {

@@ -21,6 +21,8 @@ type survey struct {
 	rezoned []fs.BlobID // the blobs for that pass, sorted
 	placed  uint64      // Raft index up to which such changes are in rezoned, or dealt with
 
+	classes state.Classes // blobs from before a change of these may be missing in the list of misplaced ones
+
 	key   string // summarizes the inputs of the last survey
 	pause time.Duration
 	again bool // a step has failed, or a node is back, since the last survey began
@@ -76,7 +78,7 @@ func (r *Repairer) surveyRezoned() {
 
 // endStaleSurvey drops the last survey if its inputs have changed, so that a new one is due.
 func (r *Repairer) endStaleSurvey() {
-	if key := fmt.Sprint(r.nodes.key(), r.paused); key != r.survey.key {
+	if key := fmt.Sprint(r.nodes.key(), r.paused, r.survey.classes); key != r.survey.key {
 		r.survey.key = key
 		r.endPass(list{kind: allBlobs})
 	}

@@ -59,6 +59,9 @@ func (r *Repairer) readTopology() error {
 	err := r.Meta.View(func(v state.View, _ catalog.Position) error {
 		err := r.survey.readRezoned(v)
 		if err == nil {
+			r.survey.classes, err = v.Classes()
+		}
+		if err == nil {
 			members, err = v.Nodes()
 		}
 		if err == nil {

@@ -22,6 +22,8 @@ import (
 type KeeperConfig struct {
 	Node  fs.NodeID
 	Store LocalStore // the store of this node
+	// Disks is the same store, if it has several disks. It may be nil.
+	Disks ClassedDisks
 	// Set gives access to all nodes, including this one. The Keeper does not close it.
 	Set *nodeset.Set
 	// Catalog serves the tasks of every node, also of nodes without metadata. The tasks of the
@@ -112,6 +114,13 @@ type LocalStore interface {
 	// change. It is throttled, ends with ctx, and may be repeated. After ErrNoSpace only some blobs
 	// have changed.
 	Compress(ctx context.Context, ids []fs.BlobID, on bool) error
+}
+
+// ClassedDisks are the disks of a node, which have classes; see disks.Set.
+type ClassedDisks interface {
+	Classes(ctx context.Context) fs.NodeClasses
+	Place(ctx context.Context, info *fs.BlobInfo, class string) (moved bool, err error)
+	Expect(session fs.SessionID, class string)
 }
 
 // Metadata is the node's own replica of the cluster's metadata, and the way to change the metadata.

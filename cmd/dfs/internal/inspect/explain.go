@@ -115,6 +115,11 @@ func writeOrigin(out *strings.Builder, b *fs.BlobOrigin, nodes []fs.NodeInfo) {
 		output.Printf(out, "  snapshots keep %s of it for files that were changed or deleted; "+
 			"the policies of these files count, too\n", humanize.IBytes(b.SnapshotBytes))
 	}
+	if b.Class != "" && b.Old {
+		output.Printf(out, "  it is old, and its policy wants it on disks of class %s\n", b.Class)
+	} else if b.Class != "" {
+		output.Printf(out, "  its policy wants it on disks of class %s\n", b.Class)
+	}
 	zones := map[string]bool{}
 	for _, id := range b.Replicas {
 		n := fs.NodeInfo{ID: id}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -140,6 +141,26 @@ func writeNodes(out *strings.Builder, s *fs.Status) {
 			100*n.Load.CPU, 100*n.Load.Memory, n.Load.InFlight, output.Dash(n.Version))
 	}
 	_ = t.Flush() // a strings.Builder does not fail
+	writeClasses(out, s)
+}
+
+// writeClasses prints the space of each class of disks, if the working nodes have several.
+func writeClasses(out *strings.Builder, s *fs.Status) {
+	sums := map[string]fs.ClassSpace{}
+	for _, n := range s.Nodes {
+		for _, c := range n.Load.Classes.List() {
+			if sum := sums[c.Class]; n.Member && n.State.Works() && !n.Draining {
+				sums[c.Class] = fs.ClassSpace{TotalBytes: sum.TotalBytes + c.TotalBytes, FreeBytes: sum.FreeBytes + c.FreeBytes}
+			}
+		}
+	}
+	if len(sums) < 2 {
+		return
+	}
+	for _, class := range slices.Sorted(maps.Keys(sums)) {
+		output.Printf(out, "disks of class %s: %s free of %s\n", class, humanize.IBytes(sums[class].FreeBytes),
+			humanize.IBytes(sums[class].TotalBytes))
+	}
 }
 
 // mountsShown limits the mounts so that the status fits on one screen. "dfs mount ls" lists all of

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -26,9 +28,9 @@ import (
 )
 
 const policyLong = `A policy says how the data of all files below a directory is stored: how many replicas it has, whether
-it is erasure-coded when it is old, in which zones it is, and whether the nodes compress it on their
-disks. A directory inside can have a policy of its own. What that does not set is inherited, and in the
-end comes from the settings of the cluster.
+it is erasure-coded when it is old, in which zones and on which class of disks it is, and whether the
+nodes compress it. A directory inside can have a policy of its own. What that does not set is inherited,
+and in the end comes from the settings of the cluster.
 
 ` + paths.Help + `
 
@@ -44,10 +46,11 @@ directories into and out of it, and a file cannot have hard links both inside an
 func PolicyCommand(a *admin.Options) *cobra.Command {
 	return admin.ParentCommand(&cobra.Command{
 		Use:   "policy",
-		Short: "Set replicas, erasure coding, zones and compression for the files below a directory",
+		Short: "Set replicas, erasure coding, zones, disks and compression for the files below a directory",
 		Long:  policyLong,
 		Example: `  dfs policy set /scratch --replicas 1
   dfs policy set /archive --code 4+2 --placement cellar,attic
+  dfs policy set /projects --class ssd --old-after 30d --old-class hdd
   dfs policy set /logs --compress on
   dfs policy show /archive/2024
   dfs policy rm /scratch`,
@@ -86,7 +89,7 @@ func changePolicy(a *admin.Options, cmd *cobra.Command, arg string, edit func(ow
 	return a.ConnectLong(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error { return apply(ctx, c, dir) })
 }
 
-var policyFlags = []string{"replicas", "code", "placement", "compress"}
+var policyFlags = []string{"replicas", "code", "placement", "compress", "class", "old-after", "old-class"}
 
 func policySetCommand(a *admin.Options) *cobra.Command {
 	var p fs.Policy
@@ -113,7 +116,7 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 			}
 			err = manage.CheckPolicy(&p)
 			for _, name := range policyFlags {
-				if f := cmd.Flags().Lookup(name); err == nil && f.Changed && f.Value.String() == f.DefValue {
+				if f := cmd.Flags().Lookup(name); err == nil && f.Changed && slices.Contains([]string{"", "0", "0s"}, f.Value.String()) {
 					err = fmt.Errorf("--%s %q is no setting; to inherit it, remove the policy and set the others",
 						name, f.DefValue)
 				}
@@ -122,7 +125,7 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 			case err != nil:
 				return admin.UsageError("%v", err)
 			case p.IsZero():
-				return admin.UsageError("want --replicas, --code, --placement or --compress")
+				return admin.UsageError("want --replicas, --code, --placement, --compress, --class, --old-after or --old-class")
 			}
 			return changePolicy(a, cmd, args[0], p.Over, func(ctx context.Context, c *metarpc.Client, dir string) error {
 				if err := c.SetPolicy(ctx, dir, p); err != nil {
@@ -143,6 +146,9 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 	cmd.Flags().StringVar(&p.Placement, "placement", "", "zones for the data, separated by commas, or any (see dfsnode --zone)")
 	cmd.Flags().StringVar(&p.Compress, "compress", "",
 		"whether the nodes compress the data on their disks: on or off; otherwise dfsnode --compress decides for new data")
+	cmd.Flags().StringVar(&p.Class, "class", "", "class of the disks for the data: ssd, hdd, a name of dfsnode --disk-class, or any")
+	cmd.Flags().DurationVar(&p.OldAfter, "old-after", 0, "age at which data moves to --old-class and gets its --code, such as 30d")
+	cmd.Flags().StringVar(&p.OldClass, "old-class", "", "class of the disks for old data")
 	output.YesFlag(cmd)
 	config.AcceptOnOff(cmd.Flags(), "compress", "code")
 	config.NotFromEnvironment(cmd.Flags(), policyFlags...)
@@ -155,12 +161,25 @@ func describePolicy(p fs.Policy) string {
 	if p.Replicas > 0 {
 		parts = append(parts, printable.Plural(p.Replicas, "replica"))
 	}
-	for _, s := range [][2]string{{"code", p.Code}, {"placement", p.Placement}, {"compress", p.Compress}} {
+	for _, s := range [][2]string{{"code", p.Code}, {"placement", p.Placement}, {"compress", p.Compress},
+		{"class", p.Class}, {"old after", describeAge(p.OldAfter)}, {"old class", p.OldClass}} {
 		if s[1] != "" {
 			parts = append(parts, s[0]+" "+s[1])
 		}
 	}
 	return strings.Join(parts, ", ")
+}
+
+// describeAge returns an age as the flag takes it, or "" for none.
+func describeAge(age time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case age == 0:
+		return ""
+	case age%day == 0:
+		return fmt.Sprintf("%dd", age/day)
+	}
+	return age.String()
 }
 
 // writeUnmet prints what the nodes cannot do for the policy of a directory.
@@ -250,6 +269,11 @@ func writePolicy(w io.Writer, s *fs.Status, trees []fs.Quota, dir string) error 
 	output.Printf(t, "code\t%s\t%s\n", cmp.Or(p.Code, "as dfsnode --code says"), from(p.CodeFrom))
 	output.Printf(t, "placement\t%s\t%s\n", cmp.Or(p.Placement, fs.PolicyAny), from(p.PlacementFrom))
 	output.Printf(t, "compress\t%s\t%s\n", cmp.Or(p.Compress, "as dfsnode --compress says"), from(p.CompressFrom))
+	output.Printf(t, "class\t%s\t%s\n", cmp.Or(p.Class, fs.PolicyAny), from(p.ClassFrom))
+	if p.OldAfter != 0 || p.OldClass != "" {
+		output.Printf(t, "old after\t%s\t%s\n", cmp.Or(describeAge(p.OldAfter), "never"), from(p.OldAfterFrom))
+		output.Printf(t, "old class\t%s\t%s\n", cmp.Or(p.OldClass, p.Class, fs.PolicyAny), from(cmp.Or(p.OldClassFrom, p.ClassFrom)))
+	}
 	_ = t.Flush() // a strings.Builder does not fail
 	for _, f := range diagnosis.UnmetPolicies(s, trees, dir) {
 		out.WriteString(f.String())
@@ -258,7 +282,7 @@ func writePolicy(w io.Writer, s *fs.Status, trees []fs.Quota, dir string) error 
 }
 
 func writePolicies(w io.Writer, list []fs.Quota) error {
-	t := output.NewTable(w, "POLICY OF\tREPLICAS\tCODE\tPLACEMENT\tCOMPRESS\tSTATE")
+	t := output.NewTable(w, "POLICY OF\tREPLICAS\tCODE\tPLACEMENT\tCOMPRESS\tCLASS\tOLD AFTER\tOLD CLASS\tSTATE")
 	for i := range list {
 		q := &list[i]
 		replicas, state := "-", "applied"
@@ -268,9 +292,10 @@ func writePolicies(w io.Writer, list []fs.Quota) error {
 		if q.PolicyPending {
 			state = "being applied to older files"
 		}
-		output.Printf(t, "%s\t%s\t%s\t%s\t%s\t%s\n",
+		output.Printf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
 			diagnosis.QuotaOwner(q), replicas, output.Dash(q.Policy.Code),
-			output.Dash(q.Policy.Placement), output.Dash(q.Policy.Compress), state)
+			output.Dash(q.Policy.Placement), output.Dash(q.Policy.Compress), output.Dash(q.Policy.Class),
+			output.Dash(describeAge(q.Policy.OldAfter)), output.Dash(q.Policy.OldClass), state)
 	}
 	return t.Flush()
 }

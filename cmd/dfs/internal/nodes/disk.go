@@ -67,14 +67,15 @@ func diskLsCommand(a *admin.Options) *cobra.Command {
 }
 
 func writeDisks(w io.Writer, list []nodeDisks) error {
-	t := output.NewTable(w, "NODE\tDISK\tSTATE\tFREE\tSIZE\tBLOBS\tFAILURES\tERROR")
+	t := output.NewTable(w, "NODE\tDISK\tSTATE\tFREE\tSIZE\tBLOBS\tFAILURES\tCLASS\tERROR")
 	for _, n := range list {
 		if n.Error != "" {
-			output.Printf(t, "%s\t-\t-\t-\t-\t-\t-\tthe node does not answer: %s\n", n.Node, n.Error)
+			output.Printf(t, "%s\t-\t-\t-\t-\t-\t-\t-\tthe node does not answer: %s\n", n.Node, n.Error)
 		}
 		for _, d := range n.Disks {
-			output.Printf(t, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", n.Node, d.Path, diskState(&d),
-				humanize.IBytes(d.FreeBytes), humanize.IBytes(d.TotalBytes), d.Blobs, d.Failures, output.Dash(d.Error))
+			output.Printf(t, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\n", n.Node, d.Path, diskState(&d),
+				humanize.IBytes(d.FreeBytes), humanize.IBytes(d.TotalBytes), d.Blobs, d.Failures, output.Dash(d.Class),
+				output.Dash(d.Error))
 		}
 	}
 	return t.Flush()

@@ -43,7 +43,7 @@ function disk(n, d, changeable) {
   const [label, open] = d.State === 'failed' ? ['Open again', openDisk] : d.Draining ? ['Use again', undrainDisk] : ['Drain', drainDisk]
   return html`
     <tr key=${d.Path}>
-      <th scope="row"><span>${icon('disk')}${d.Path}</span>${d.Error && html`<small>${d.Error}</small>`}</th>
+      <th scope="row"><span>${icon('disk')}${d.Path}</span>${d.Class && html`<small>Class ${d.Class}</small>`}${d.Error && html`<small>${d.Error}</small>`}</th>
       <td data-label="State"><span class="state ${state === 'works' ? 'good' : state === 'failed' ? 'bad' : 'warn'}">${state}</span></td>
       <td data-label="Space" class="gauge">${d.TotalBytes > 0 ? html`${bar(used, `Disk ${d.Path}`, used > 0.9 ? 'warn' : '')}<small>${bytes(d.FreeBytes)} free of ${bytes(d.TotalBytes)}</small>` : '–'}</td>
       <td data-label="Blobs" class="number">${count(d.Blobs)}</td>

@@ -4,6 +4,14 @@ import { canonical, decoded, encoded, link } from './paths.js'
 import { limits } from './quotas.js'
 import { empty, head, html, icon } from './ui.js'
 
+const nanosPerDay = 86400e9
+
+// disks describes the classes of a policy.
+function disks({ Class, OldAfter, OldClass }) {
+  const old = `${OldClass ?? 'old'} ${OldAfter ? `after ${Number((OldAfter / nanosPerDay).toPrecision(4))} days` : 'when old'}`
+  return [Class, (OldAfter || OldClass) && old].filter(Boolean).join(', ')
+}
+
 export function policies(cluster, account) {
   const list = limits.value?.Policies ?? []
   const add = html`<button class="primary" onClick=${() => editPolicy(null)}>${icon('plus')}Add a policy</button>`
@@ -15,13 +23,13 @@ export function policies(cluster, account) {
       ${limits.value && !list.length && empty('policy', `No folder has a policy.${cluster ? ` All files are stored with ${cluster.Status.Replicas} copies.` : ''}`)}
       ${list.length > 0 && html`
         <table class="cards">
-          <thead><tr><th>Folder</th><th>Copies</th><th>Erasure code</th><th>Zones</th><th>Compression</th><th><span class="hidden">Actions</span></th></tr></thead>
+          <thead><tr><th>Folder</th><th>Copies</th><th>Erasure code</th><th>Zones</th><th>Compression</th><th>Disks</th><th><span class="hidden">Actions</span></th></tr></thead>
           <tbody>
             ${list.map((p) => html`
               <tr key=${p.Name}>
                 <th scope="row">${p.Directory && account.Files ? html`<a href=${link(p.Directory)}>${icon('folder')}${p.Name}</a>` : html`<span>${icon('folder')}${p.Name}</span>`}
                   ${p.Pending && html`<small>Being applied to older files…</small>`}</th>
-                ${setting('Copies', p.Policy.Replicas)}${setting('Code', p.Policy.Code)}${setting('Zones', p.Policy.Placement)}${setting('Compression', p.Policy.Compress)}
+                ${setting('Copies', p.Policy.Replicas)}${setting('Code', p.Policy.Code)}${setting('Zones', p.Policy.Placement)}${setting('Compression', p.Policy.Compress)}${setting('Disks', disks(p.Policy))}
                 <td class="actions">${p.Directory && html`<button aria-label=${`Change the policy of ${p.Name}`} onClick=${() => editPolicy(p.Directory, p.Policy)}>Change</button>`}</td>
               </tr>`)}
           </tbody>
@@ -42,7 +50,8 @@ function editPolicy(dir, own) {
   const text = (value) => ({ defaultValue: value ?? '', placeholder: 'inherited', required: Boolean(value) })
   const save = (v, Confirmed) => post('policy/set', {
     Directory: dir ?? encoded(v.Directory), Confirmed,
-    Policy: { Replicas: Number(v.Replicas), Code: v.Code.replaceAll(' ', ''), Placement: v.Placement, Compress: v.Compress },
+    Policy: { Replicas: Number(v.Replicas), Code: v.Code.replaceAll(' ', ''), Placement: v.Placement, Compress: v.Compress,
+      Class: v.Class, OldAfter: Math.round(Number(v.OldAfter) * 86400) * 1e9, OldClass: v.OldClass },
   })
   const remove = { label: 'Remove the policy', danger: true, run: (v, Confirmed) => post('policy/remove', { Directory: dir, Confirmed }), done: 'The policy is removed.' }
   openForm({
@@ -54,6 +63,9 @@ function editPolicy(dir, own) {
         ${field('Erasure code', 'Code', text(own?.Code), 'For large old files: such as 4+2, or off')}
         ${field('Zones', 'Placement', text(own?.Placement), 'Separated by commas, or any')}
         ${choice('Compression', 'Compress', [...inherit(own?.Compress), ['on', 'on'], ['off', 'off']], own?.Compress, 'Saves space, costs processor time')}
+        ${field('Class of disks', 'Class', text(own?.Class), 'Such as ssd or hdd, or any')}
+        ${field('Days until data is old', 'OldAfter', { ...text(own?.OldAfter && own.OldAfter / nanosPerDay), type: 'number', min: 0, step: 'any' }, 'It is then moved and coded')}
+        ${field('Class for old data', 'OldClass', text(own?.OldClass), 'Such as hdd')}
       </div>
       <p class="muted">Files that exist already are changed in the background.${own ? ' To inherit a setting again, remove the policy and set the others.' : ''}</p>`,
     actions: [{ label: dir ? 'Save' : 'Add', run: save, done: 'The policy is set.' }, ...(own ? [remove] : [])],

@@ -178,6 +178,9 @@ func (a *audit) checkBlob(b *blobCount) error {
 	a.found.Blobs++
 	a.found.BlobBytes += uint64(b.Length)
 	a.found.LiveBytes += b.live
+	if b.YoungKey() != nil {
+		a.young++
+	}
 	a.found.CodedBytes += b.CodedBytes()
 	a.foundWaste.Add(record.WasteOf(&b.BlobRecord))
 	if b.LiveBytes != b.live || b.garbage == b.Needed() {
@@ -283,12 +286,12 @@ func (a *audit) checkCovered(b *record.BlobRecord, key []byte) error {
 // misplaced. replicas is the number of those on members.
 func (a *audit) checkPlacement(b *blobCount, replicas int) {
 	if n := b.Policy.Replicas; n > 0 && b.Wanted != n && b.LiveBytes > 0 && !b.InStripe() || b.Policy.Validate() != nil ||
-		b.Policy.Placement == fs.PolicyAny {
+		b.Policy != b.Policy.Resolved() || b.Old && b.Policy.OldAfter == 0 {
 		a.fault("blob %v does not want what its policy says: %+v", b.ID, b.BlobRecord)
 	}
 	surplus := b.Needed() && !b.InStripe() && replicas > b.Wanted
 	if b.misplaced != b.BlobRecord.Misplaced || surplus && !b.misplaced && !b.Policy.IsZero() ||
-		b.misplaced && !surplus && b.Policy.Zones() == nil {
+		b.misplaced && !surplus && b.Policy.Zones() == nil && b.Class() == "" {
 		a.fault("blob %v: %d replicas on members, misplaced key %v: %+v", b.ID, replicas, b.misplaced, b.BlobRecord)
 	}
 }

@@ -25,8 +25,8 @@ const (
 func Run(r record.Reader, part int, progress func(share float64)) error {
 	a := &audit{r: r, part: part, progress: progress, accounts: map[string]*record.Account{}, used: map[string]fs.Usage{},
 		nodes: map[fs.NodeID]record.Node{}, sessions: map[fs.SessionID]*record.SessionRecord{}}
-	for _, step := range []func() error{a.checkSmallTables, a.checkInodes, a.checkBlobs, a.checkStripes, a.checkHistory,
-		a.checkTrash, a.checkUnknownKeys, a.checkCounters, a.checkAccounts} {
+	for _, step := range []func() error{a.checkSmallTables, a.checkInodes, a.checkBlobs, a.checkYoung, a.checkStripes,
+		a.checkHistory, a.checkTrash, a.checkUnknownKeys, a.checkCounters, a.checkAccounts} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -63,6 +63,7 @@ type audit struct {
 	policies   record.Policies
 	ino        fs.Ino // the file whose extents are being read
 	filePolicy fs.Policy
+	young      uint64 // blobs that need a record.YoungKey
 
 	orphansIn         map[fs.Ino]uint64 // by the directory of their last name
 	waste, foundWaste record.CodedWaste // as stored, and its recount
@@ -126,7 +127,7 @@ func (a *audit) checkSmallTables() error {
 }
 
 // knownKinds are the kinds of all keys, in order.
-const knownKinds = "!abcdefghijklmnopqrstuvwxyz"
+const knownKinds = "!Yabcdefghijklmnopqrstuvwxyz"
 
 func (a *audit) checkUnknownKeys() error {
 	from := []byte(record.KeysFrom)
@@ -157,6 +158,10 @@ func (a *audit) global(key, value []byte) error {
 		return record.Decode(value, a.accounting)
 	case record.KeyPolicies:
 		return record.Decode(value, &a.policies)
+	case record.KeyAges:
+		return record.Decode(value, &record.Ages{})
+	case record.KeyClasses:
+		return record.Decode(value, &record.Classes{})
 	case record.KeySuspensions:
 		return record.Decode(value, new(record.Suspension))
 	case record.KeyExpiries:

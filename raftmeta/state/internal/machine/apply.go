@@ -152,6 +152,12 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		err = c.trees.setPolicy(m)
 	case *command.SetBlobPolicies:
 		err = c.blobs.setBlobPolicies(m)
+	case *command.MarkAge:
+		err = c.markAge(m)
+	case *command.AgeBlobs:
+		err = c.blobs.ageBlobs(m)
+	case *command.SetClasses:
+		err = c.nodes.setClasses(m)
 	case *command.QuotaScan:
 		err = c.trees.quotaScan(m)
 	case *command.RaiseLevel:

@@ -17,8 +17,11 @@ type blobTable struct {
 	byID   map[fs.BlobID]*blob
 	order  []*blob // the same blobs, in the order of loading
 
-	// The blobs that have got other zones, and another compression.
+	// The blobs that have got other zones, and another compression or class.
 	rezoned, recompressed []fs.BlobID
+
+	ages    *record.Ages    // nil: not read yet
+	classes *record.Classes // the same
 }
 
 // blob is a blob record during a command. Operations change LiveBytes; storeBlobs then decides
@@ -31,6 +34,7 @@ type blob struct {
 	wasCoded   uint64            // its CodedBytes before this command
 	wasWaste   record.CodedWaste // its waste before this command
 	wasOn      []fs.NodeID       // its Replicas before this command
+	wasYoung   []byte            // its YoungKey before this command
 	covered    bool              // it is new, and has the policy of a file
 	dirty      bool
 	forgotten  bool
@@ -47,7 +51,7 @@ func (c *blobTable) blob(id fs.BlobID) (*blob, error) {
 		return nil, err
 	}
 	b.wasDead, b.wasGarbage, b.wasCoded = b.LiveBytes == 0, !b.Needed(), b.CodedBytes()
-	b.wasOn, b.wasWaste = slices.Clone(b.Replicas), record.WasteOf(&b.BlobRecord)
+	b.wasOn, b.wasWaste, b.wasYoung = slices.Clone(b.Replicas), record.WasteOf(&b.BlobRecord), b.YoungKey()
 	c.byID[id] = b
 	c.order = append(c.order, b)
 	return b, nil
@@ -228,6 +232,9 @@ func (c *blobTable) storeBlob(b *blob) error {
 		}
 	}
 	if err := c.updateUnderReplicated(b); err != nil {
+		return err
+	}
+	if err := c.updateYoung(b); err != nil {
 		return err
 	}
 	if err := c.updateIndex(b.ID, b.wasOn, b.Replicas); err != nil {

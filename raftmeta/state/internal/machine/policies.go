@@ -65,13 +65,18 @@ func (c *blobTable) noteUnmapped(tree fs.Ino) error {
 }
 
 // setBlobPolicy changes the policy of a blob, and how many replicas it wants.
-func (c *blobTable) setBlobPolicy(b *blob, p fs.Policy) error {
-	was := b.Policy
+func (c *blobTable) setBlobPolicy(b *blob, p fs.Policy) (err error) {
+	was, wasClass := b.Policy, b.Class()
 	if p == was {
 		return nil
 	}
 	b.Policy, b.dirty = p, true
-	if p.Compress != was.Compress && (!b.isNew || c.policies.Compressed == 0) {
+	if p.OldAfter != was.OldAfter {
+		if b.Old, err = c.hasReachedAge(b); err != nil {
+			return err
+		}
+	}
+	if (p.Compress != was.Compress || b.Class() != wasClass) && (!b.isNew || c.policies.Compressed == 0) {
 		c.recompressed = append(c.recompressed, b.ID)
 	}
 	if p.Replicas == was.Replicas {
@@ -148,7 +153,7 @@ func (c *quotaTrees) movePolicy(i *record.Inode, from, to fs.Ino) error {
 }
 
 func (c *quotaTrees) setPolicy(m *command.SetPolicy) error {
-	if c.n.Level < record.LevelPolicies || !c.quotas.on {
+	if c.n.Level < record.LevelPolicies || !c.quotas.on || m.Policy.HasClasses() && c.n.Level < record.LevelClasses {
 		return record.Refuse(fs.ErrNotSupported)
 	}
 	if !m.Remove && (m.Policy.IsZero() || m.Policy.Validate() != nil) {
@@ -213,12 +218,16 @@ func (c *blobTable) setBlobPolicies(m *command.SetBlobPolicies) error {
 }
 
 // updateMisplaced sets or deletes the blob's key in the list of blobs that have more replicas than
-// they want, or replicas in other zones than their policy names.
+// they want, or replicas in other zones than their policy names, or on nodes without their class.
 func (c *blobTable) updateMisplaced(b *blob, replicas int) error {
 	if c.n.Level < record.LevelPolicies {
 		return nil
 	}
-	misplaced := b.Needed() && !b.InStripe() && replicas > b.Wanted
+	misplaced, err := c.lacksClass(b)
+	if err != nil {
+		return err
+	}
+	misplaced = misplaced || b.Needed() && !b.InStripe() && replicas > b.Wanted
 	if zones := b.Policy.Zones(); zones != nil && b.Needed() && !b.InStripe() && !misplaced {
 		for _, id := range b.Replicas {
 			var n record.Node

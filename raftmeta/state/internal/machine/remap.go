@@ -37,6 +37,7 @@ func (c *change) remap(o *fs.Remap) (posix.OpResult, error) {
 			if err := c.ReplaceRange(i, to, b); err != nil {
 				return posix.OpResult{}, err
 			}
+			c.blobs.inheritAge(o.Blob, e.Blob)
 			n += e.Len
 		}
 		copied += from.Len

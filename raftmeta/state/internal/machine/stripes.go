@@ -40,7 +40,7 @@ func (c *blobTable) makeStripe(m *command.MakeStripe) error {
 		all, length = append(all, b), max(length, b.Length)
 	}
 	for i := range m.Parity {
-		b, err := c.newParity(&m.Parity[i], length, all[0].Policy.Placement)
+		b, err := c.newParity(&m.Parity[i], length, fs.Policy{Placement: all[0].Policy.Placement, Class: all[0].Policy.ClassOf(true)})
 		if err != nil {
 			return err
 		}
@@ -63,9 +63,9 @@ func (c *blobTable) makeStripe(m *command.MakeStripe) error {
 	return c.Put(record.BlobKey(record.KeyStripe, s.ID()), s)
 }
 
-// newParity registers a parity blob, which is as long as the longest data blob. placement is that of
-// the first data blob; the leader makes stripes of blobs that have the same one.
-func (c *blobTable) newParity(info *fs.BlobInfo, length uint32, placement string) (*blob, error) {
+// newParity registers a parity blob, which is as long as the longest data blob. It gets the zones
+// and the final class of the first data blob; the leader makes stripes of blobs that have the same ones.
+func (c *blobTable) newParity(info *fs.BlobInfo, length uint32, policy fs.Policy) (*blob, error) {
 	if info.ID.Session != fs.ParitySession || info.ID.Counter == 0 || info.Length != length {
 		return nil, record.Refuse(fs.ErrInvalid)
 	}
@@ -76,7 +76,7 @@ func (c *blobTable) newParity(info *fs.BlobInfo, length uint32, placement string
 	}
 	b := &blob{isNew: true, wasDead: true, dirty: true}
 	b.BlobInfo, b.Index = *info, c.index
-	b.Replicas, b.Policy.Placement = distinct(info.Replicas), placement
+	b.Replicas, b.Policy = distinct(info.Replicas), policy
 	c.addBlob(b)
 	return b, nil
 }

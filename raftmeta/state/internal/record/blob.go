@@ -28,7 +28,11 @@ type BlobRecord struct {
 	Policy    fs.Policy
 	Mapped    uint64 // Raft index at which a file last mapped the blob, after Index, while there were policies
 	Misplaced bool   // the blob has a misplaced key
+	Old       bool   // it has reached Policy.OldAfter, or has left a full class early
 }
+
+// Class returns the class of the disks that should have the blob now; "": any.
+func (r *BlobRecord) Class() string { return r.Policy.ClassOf(r.Old) }
 
 func (r *BlobRecord) InStripe() bool { return !r.Stripe.IsZero() }
 
@@ -59,6 +63,7 @@ func (r *BlobRecord) wire(c *wire.Coder) {
 		c.Uint64(&r.Mapped)
 		c.Bool(&r.Misplaced)
 	}
+	wire.Required(c, 1, &r.Old, (*wire.Coder).Bool)
 }
 
 // Garbage holds the Raft index since which a blob has been garbage.

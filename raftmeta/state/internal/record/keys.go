@@ -15,6 +15,7 @@ import (
 // its own outside that range, which Digest and Check ignore.
 const (
 	KeyGlobal          = '!' // !accounting, !config, !counters, and the others below
+	KeyYoung           = 'Y' // Y<age><index><session><counter>
 	KeyXattr           = 'a' // a<ino><name>
 	KeyBlob            = 'b' // b<session><counter>
 	KeyCookie          = 'c' // c<dir><cookie>
@@ -47,6 +48,8 @@ const (
 	KeyCounters        = "!counters"
 
 	KeyAccounting   = "!accounting"
+	KeyAges         = "!ages"
+	KeyClasses      = "!classes"
 	KeyBackupMarks  = "!marks"
 	KeyCodedWaste   = "!codedwaste"
 	KeyEvent        = "!event" // !event<number>

@@ -137,6 +137,8 @@ const (
 	LevelCodedWaste = 16
 	// LevelWitnesses adds Node.Witness.
 	LevelWitnesses = 16
+	// LevelClasses adds the classes and ages of fs.Policy, command.MarkAge, AgeBlobs and SetClasses.
+	LevelClasses = 16
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelTags
@@ -189,6 +191,11 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelStripes
 	case *command.SetPolicy:
 		needs = LevelPolicies
+		if m.Policy.HasClasses() {
+			needs = LevelClasses
+		}
+	case *command.MarkAge, *command.AgeBlobs, *command.SetClasses:
+		needs = LevelClasses
 	case *command.SetBlobPolicies:
 		needs = LevelPolicies
 		if m.Again {

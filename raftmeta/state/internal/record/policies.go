@@ -16,7 +16,7 @@ type Policies struct {
 	Lowered uint64
 	Scanned uint64 // where the last complete policy scan began
 	Placed  uint64 // the last entry with results of a scan that changed the zones of blobs
-	// The last entry that changed whether nodes should compress blobs that they had already.
+	// The last entry that changed the compression or the class of blobs that nodes had already.
 	Compressed uint64
 	// Moved is like Lowered, but only for the blobs of inodes that have an UnscannedKey.
 	Moved uint64
@@ -42,10 +42,7 @@ func ResultingPolicy(each func(func(*Account) error) error) (p fs.Policy, err er
 		p = p.Over(a.Policy)
 		return nil
 	})
-	if p.Placement == fs.PolicyAny {
-		p.Placement = ""
-	}
-	return p, err
+	return p.Resolved(), err
 }
 
 // PolicyOf returns the policy of a file, with everything that it inherits.

@@ -21,6 +21,7 @@ import (
 type drive struct {
 	node      *node
 	path      string
+	class     string
 	medium               // zero: the drive is broken or new
 	spare     medium     // takes its place when the drive is opened next
 	failed    chan error // of the process that has opened it

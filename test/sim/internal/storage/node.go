@@ -69,7 +69,7 @@ func newNode(s *Nodes, id fs.NodeID, zone string) *node {
 		staged: blobTimes{}, gained: blobTimes{}, verified: blobTimes{}, spoilt: blobTimes{}, missed: blobTimes{},
 		listed: blobTimes{}, unreported: map[fs.BlobID]bool{}}
 	for i := range s.cfg.Disks {
-		n.drives = append(n.drives, &drive{node: n, path: fmt.Sprint(id, "/", i)})
+		n.drives = append(n.drives, &drive{node: n, path: fmt.Sprint(id, "/", i), class: classOfDrive(len(s.joined), i)})
 	}
 	return n
 }
@@ -120,7 +120,7 @@ func (n *node) start() {
 	p.losses.Add()
 	cfg := disks.Config{Record: filepath.Join(n.dir, "disks"), Open: p.openDrive, Fence: p.isFenced, Logger: log,
 		Lost: p.noteLoss, Bad: func(id fs.BlobID) { p.keeper.Suspect(id) },
-		IsDamaged: n.damage.Has}
+		IsDamaged: n.damage.Has, Moved: func() { p.keeper.Moved() }}
 	for _, d := range n.drives {
 		cfg.Paths, d.hasRestarted, d.failedAt = append(cfg.Paths, d.path), false, time.Time{}
 	}
@@ -128,8 +128,8 @@ func (n *node) start() {
 	p.learnNodes()
 	p.catalog = &catalog.Local{Source: source{p}, Seen: &catalog.Seen{}, Wait: catalog.WaitMax}
 	p.keeper = must.Get(replica.StartKeeper(replica.KeeperConfig{Node: n.id, Store: p.storeFor(keeper), Set: p.peers.Set, Meta: p,
-		Catalog: watchedCatalog{p.catalog, p},
-		Term:    p.firstTerm, KeepUnlisted: n.hasAside, IsDisputed: s.isDisputed, Grace: grace, Repack: p.repack,
+		Catalog: watchedCatalog{p.catalog, p}, Disks: p.store,
+		Term: p.firstTerm, KeepUnlisted: n.hasAside, IsDisputed: s.isDisputed, Grace: grace, Repack: p.repack,
 		SweepEvery: 5 * time.Second, InspectEvery: inspectEvery, ScrubEvery: s.cfg.ScrubEvery, ReplaceAfter: replaceAfter,
 		Code: func(*state.BlobRecord) stripe.Code { return s.cfg.Code }, CodeAfter: 2 * time.Second, CodeBytesMin: 1,
 		ScrubFile: filepath.Join(n.dir, "scrub"), Damage: &n.damage, Logger: log}))
@@ -220,7 +220,8 @@ func (p *process) checkWhole() {
 func (p *process) reportLoad() {
 	if u, err := p.store.Usage(p.ctx); err == nil {
 		p.heard.State, p.heardAt = fs.NodeAlive, time.Now()
-		p.heard.Load = fs.Load{DiskTotalBytes: u.TotalBytes, DiskFreeBytes: u.FreeBytes, ReadOnly: u.ReadOnly}
+		p.heard.Load = fs.Load{DiskTotalBytes: u.TotalBytes, DiskFreeBytes: u.FreeBytes, ReadOnly: u.ReadOnly,
+			Classes: p.store.Classes(p.ctx)}
 	}
 }
 

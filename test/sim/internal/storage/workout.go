@@ -58,6 +58,7 @@ func Workout(r *workout.Run) {
 	r.Add("policy", 5, u.setPolicy)
 	r.Add("rot", 3, func() { u.fault(0).Run(Fault.Rot) })
 	r.Add("write", 1, u.write)
+	r.MayAdd("class", 3, u.setClass)
 	r.MayAdd("shorten", 3, u.shorten)
 	r.MayAdd("compact", 1, func() { u.nodes.Compact(u.mount.Repack) })
 	r.MayAdd("read", 2, u.read)
@@ -138,6 +139,10 @@ func (u *upkeep) setPolicy() {
 		fs.Policy{Replicas: 2 + u.IntN(3)}, fs.Policy{Code: fs.PolicyOff}, fs.Policy{Placement: workout.Pick(u.Run, "z0", "z0,z1")},
 		fs.Policy{Compress: workout.Pick(u.Run, fs.PolicyOn, fs.PolicyOff)}, fs.Policy{})
 	u.nodes.commit(&command.SetPolicy{Path: workout.Pick(u.Run, "", "/0", "/1"), Policy: p, Remove: p.IsZero()})
+}
+
+func (u *upkeep) setClass() {
+	u.nodes.commit(&command.SetPolicy{Path: workout.Pick(u.Run, "", "/0", "/1"), Policy: workout.Pick(u.Run, ClassPolicies...)})
 }
 
 // backup begins a backup, or ends one.

@@ -19,7 +19,7 @@ var nodeFaults = []kind{
 	{"disks-stall", 2, atNodes(storage.Fault.StallDisks)}, {"disks-fill", 1, atNodes(storage.Fault.FillDisks)},
 	{"disk-fails", 3, atNodes(storage.Fault.ReplaceDisk)}, {"node-cut", 2, atNodes(storage.Fault.CutNode)},
 	{"node-dies", 3, atNodes(storage.Fault.KillNode)}, {"node-drained", 3, atNodes(storage.Fault.DrainNode)},
-	{"rot", 4, (*caller).rot}, {"redundancy", 3, (*caller).redundancy},
+	{"rot", 4, (*caller).rot}, {"redundancy", 3, (*caller).redundancy}, {"classes", 3, (*caller).classes},
 	{"disks-flake", 2, atNodes(storage.Fault.FlakeDisks)}, {"disk-restarts", 2, atNodes(storage.Fault.RestartDisk)},
 	{"node-lags", 3, atNodes(storage.Fault.Lag)}, {"address-swapped", 1, atNodes(storage.Fault.SwapAddress)},
 	{"late-requests", 2, atNodes(storage.Fault.DelayRequests)}, {"recovery", 1, atNodes(storage.Fault.Recover)},
@@ -86,5 +86,15 @@ func (c *caller) redundancy() {
 	path := c.pickPath()
 	policy := []fs.Policy{{Replicas: 2}, {Replicas: 4}, {Replicas: 2, Code: "2+1"}, {Code: "2+2"}, {Code: fs.PolicyOff},
 		{Replicas: 2, Placement: "z0"}}[c.pick(6)]
+	c.operate("SetPolicy", func(ctx context.Context, l *leader.Leader) error { return l.SetPolicy(ctx, path, policy) })
+}
+
+// classes sets a policy that moves data between classes of disks.
+func (c *caller) classes() {
+	if c.nodes == nil {
+		return
+	}
+	c.awaitUpkeep()
+	path, policy := c.pickPath(), storage.ClassPolicies[c.pick(len(storage.ClassPolicies))]
 	c.operate("SetPolicy", func(ctx context.Context, l *leader.Leader) error { return l.SetPolicy(ctx, path, policy) })
 }

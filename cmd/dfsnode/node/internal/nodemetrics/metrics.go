@@ -210,14 +210,19 @@ func diskValues(d *fs.DiskStatus, gauge emitter) {
 	gauge("dfs_store_total_bytes", float64(d.TotalBytes), "Size of the disk.")
 }
 
+func classValues(c fs.ClassSpace, gauge emitter) {
+	gauge("dfs_class_free_bytes", float64(c.FreeBytes), "Space that blobs may still use on this node's disks of the class.")
+	gauge("dfs_class_total_bytes", float64(c.TotalBytes), "Size of this node's disks of the class.")
+}
+
 // stateCollector is a prometheus.Collector that reads a node's state at each scrape.
 type stateCollector func() *State
 
-// Describe implements prometheus.Collector. An empty state with one disk, finding and follower has
+// Describe implements prometheus.Collector. An empty state with one disk, class, finding and follower has
 // all metrics.
 func (stateCollector) Describe(ch chan<- *prometheus.Desc) {
 	s := &State{Status: &fs.Status{Disks: make([]fs.DiskStatus, 1)}, Raft: &fs.RaftStatus{},
-		Findings: make([]diagnosis.Finding, 1)}
+		Findings: make([]diagnosis.Finding, 1), Load: fs.Load{Classes: fs.NodeClasses{{Class: fs.ClassOther}}}}
 	collect(s, map[fs.NodeID]uint64{"": 0}, func(m prometheus.Metric) { ch <- m.Desc() })
 }
 
@@ -237,6 +242,9 @@ func collect(s *State, lags map[fs.NodeID]uint64, send func(prometheus.Metric)) 
 	for i := range s.Status.Disks {
 		d := &s.Status.Disks[i]
 		diskValues(d, emit(prometheus.GaugeValue, []string{"disk"}, d.Path))
+	}
+	for _, c := range s.Load.Classes.List() {
+		classValues(c, emit(prometheus.GaugeValue, []string{"class"}, c.Class))
 	}
 	sent := map[[2]string]bool{} // a second series with the same labels would fail the scrape
 	for _, f := range s.Findings {

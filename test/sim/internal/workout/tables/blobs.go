@@ -83,6 +83,7 @@ func Blobs(r *workout.Run) {
 	r.MayAdd("compact", 4, b.compact)
 	r.MayAdd("snapshot", 2, b.changeSnapshots)
 	r.MayAdd("stripe", 3, b.changeStripes)
+	r.MayAdd("age", 3, b.age)
 	r.MayAdd("upgrade", 1, func() { b.raiseLevel(min(b.level+1+r.Uint64N(3), state.NewestLevel)) })
 	r.Repeat(b.check)
 	b.checkAtRest()

@@ -38,7 +38,7 @@ func (m *machine) apply(cmd command.Command) state.Reply {
 }
 
 func asLogged(cmd command.Command) command.Command {
-	return must.Get(command.Decode(command.Encode(cmd)))
+	return must.Get(command.Decode(command.EncodeTagged(cmd)))
 }
 
 // Commands applies all kinds of commands, also invalid ones, to the state machine and to the model of

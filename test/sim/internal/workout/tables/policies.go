@@ -2,6 +2,7 @@ package tables
 
 import (
 	"errors"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -27,8 +28,20 @@ func (b *blobs) setPolicy() {
 	}
 	p := fs.Policy{Replicas: 1 + b.IntN(fs.PolicyReplicasMax), Placement: workout.Pick(b.Run, "", "", "z0", "z1"),
 		Code: workout.Pick(b.Run, "", "", "2+1", fs.PolicyOff), Compress: workout.Pick(b.Run, "", fs.PolicyOn, fs.PolicyOff)}
+	if b.level >= state.LevelClasses && b.OneIn(2) {
+		p.Class, p.OldClass = workout.Pick(b.Run, "", fs.ClassSSD, fs.PolicyAny), workout.Pick(b.Run, "", fs.ClassHDD, fs.PolicyAny)
+		p.OldAfter = time.Duration(b.IntN(3)) * time.Minute
+	}
 	if b.apply(&command.SetPolicy{Path: d.path, Policy: p}).Err != fs.CodeBusy { // the last one is still being removed
 		d.policy = p
+	}
+}
+
+// age lets a second pass for each log entry, and makes some of the blobs old that are due.
+func (b *blobs) age() {
+	if now := fs.Time(b.index) * fs.Time(time.Second); b.level >= state.LevelClasses {
+		b.demand(&command.MarkAge{Time: now})
+		b.demand(&command.AgeBlobs{Blobs: must.Get(b.view().DueBlobs(now, 1+b.IntN(4)))})
 	}
 }
 

@@ -1,0 +1,210 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"dfs/blob/catalog"
+	"dfs/blob/replica/internal/task"
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+)
+
+const (
+	agePage  = 1024 // blobs in one command
+	agePages = 16   // commands, or pages that are searched, in one round
+	// markEvery is the time between two marks while the log grows. Short ages of policies get ageShare
+	// marks.
+	markEvery = 10 * time.Minute
+	ageShare  = 32
+	// Blobs that leave a class early get two sweeps, or their time at earlyBytesPerSecond, to do so. If
+	// a class has gained no space by then, no more leave it for earlyWaitMax.
+	earlyWaitMax        = 10 * time.Minute
+	earlyBytesPerSecond = 32 << 20
+)
+
+// Ager makes blobs old when they reach the age that their policy names, or when their class fills up. It
+// also records the time, and the classes of the nodes, in the metadata. The nodes then move the copies.
+type Ager struct {
+	*task.Env
+	searched  state.BlobRecord // no young blob up to here frees space in a tight class
+	nextEarly time.Time
+	served    shortages // by the last blobs that were made old early
+	servedAt  time.Time
+}
+
+// Round proposes the commands that are due.
+func (a *Ager) Round(ctx context.Context) (did Result) {
+	term, leads := a.Meta.Leader()
+	for page := 0; leads && page < agePages; page++ {
+		var cmd command.Command
+		err := a.Meta.View(func(v state.View, at catalog.Position) (err error) {
+			cmd, err = a.plan(v, at, page == 0)
+			return err
+		})
+		if err == nil && cmd == nil {
+			break
+		}
+		if err == nil {
+			err = propose(ctx, a.Env, "age.propose", term, cmd)
+		}
+		if err != nil {
+			a.Log.Debug("could not record the ages of blobs; the next round tries again", "err", err)
+			return Blocked
+		}
+		did = Progressed
+	}
+	return did
+}
+
+// plan returns the next command, or nil.
+func (a *Ager) plan(v state.View, at catalog.Position, mayMark bool) (command.Command, error) {
+	if level, err := v.Level(); err != nil || level < state.LevelClasses {
+		return nil, err
+	}
+	now := fs.TimeOf(time.Now())
+	marks, err1 := v.Ages()
+	ages, err2 := v.YoungAges()
+	classes, err3 := a.changedClasses(v)
+	due, err4 := v.DueBlobs(now, agePage)
+	switch err := cmp.Or(err1, err2, err3, err4); {
+	case err != nil:
+		return nil, err
+	case mayMark && isMarkDue(&marks, ages, at.Index, now):
+		return &command.MarkAge{Time: now}, nil
+	case classes != nil:
+		return classes, nil
+	case len(due) > 0:
+		return &command.AgeBlobs{Blobs: due}, nil
+	}
+	return a.planEarly(v, ages)
+}
+
+// isMarkDue reports whether entries have waited long enough for a mark. An idle cluster needs marks only
+// to keep the clock of its young blobs going.
+func isMarkDue(marks *state.Ages, ages []time.Duration, index uint64, now fs.Time) bool {
+	if len(marks.Marks) == 0 {
+		return true
+	}
+	since, every := time.Duration(now-marks.Time).Abs(), markEvery
+	if len(ages) > 0 {
+		every = min(every, ages[0]/ageShare)
+	}
+	return index > marks.Marks[len(marks.Marks)-1].Index && since >= every || len(ages) > 0 && since >= state.AgeStepMax/2
+}
+
+// changedClasses returns the command for a node whose classes differ from the recorded ones, or nil. Only
+// policies need them.
+func (a *Ager) changedClasses(v state.View) (*command.SetClasses, error) {
+	matter, err1 := v.HasPolicies()
+	recorded, err2 := v.Classes()
+	if err := cmp.Or(err1, err2); err != nil || !matter {
+		return nil, err
+	}
+	members := a.Pool.Members()
+	for _, n := range members {
+		has := classNames(&n)
+		if n.Draining { // it takes no replicas
+			has = nil
+		}
+		if isKnown := n.Draining || has != nil && n.State.Works(); isKnown && !slices.Equal(has, recorded.Of(n.ID)) {
+			return &command.SetClasses{Node: n.ID, Classes: has}, nil
+		}
+	}
+	for _, n := range recorded.Nodes {
+		if removed, err := v.Removed(n.Node); err != nil || removed {
+			return &command.SetClasses{Node: n.Node}, err
+		}
+	}
+	return nil, nil
+}
+
+// classNames returns the classes that a node has reported, sorted.
+func classNames(n *fs.NodeInfo) (names []string) {
+	for _, c := range n.Load.Classes.List() {
+		names = append(names, c.Class)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// planEarly chooses the oldest young blobs whose move frees space in a tight class.
+func (a *Ager) planEarly(v state.View, ages []time.Duration) (command.Command, error) {
+	all := shortagesOf(a.Pool.Members())
+	if len(all) == 0 {
+		a.searched, a.served = state.BlobRecord{}, nil
+	}
+	short := slices.DeleteFunc(slices.Clone(all), func(s shortage) bool {
+		return time.Since(a.servedAt) < earlyWaitMax && slices.ContainsFunc(a.served, s.isNoLessThan)
+	})
+	if len(short) == 0 || len(ages) == 0 || a.Pacer.IsPaused() || time.Now().Before(a.nextEarly) {
+		return nil, nil
+	}
+	cmd, bytes := &command.AgeBlobs{}, uint64(0)
+	for page := 0; page < agePages && len(cmd.Blobs) == 0; page++ {
+		young, err := v.YoungBlobs(ages, &a.searched, agePage)
+		if err != nil {
+			return nil, err
+		}
+		for _, b := range young {
+			if short.relieve(&b) {
+				cmd.Blobs, bytes = append(cmd.Blobs, b.ID), bytes+uint64(b.Length)
+			} else if len(cmd.Blobs) == 0 {
+				a.searched = b
+			}
+		}
+		if len(young) < agePage && len(cmd.Blobs) == 0 { // a class may be full for good, so do not search all the time
+			a.searched, a.nextEarly = state.BlobRecord{}, time.Now().Add(earlyWaitMax)
+			break
+		}
+	}
+	if len(cmd.Blobs) == 0 {
+		return nil, nil
+	}
+	a.served, a.servedAt = all, time.Now()
+	a.nextEarly = time.Now().Add(max(2*a.SweepEvery, time.Duration(bytes/earlyBytesPerSecond)*time.Second))
+	a.Log.Info("the oldest data leaves a class of disks early, because it is nearly full", "blobs", len(cmd.Blobs), "bytes", bytes)
+	return cmd, nil
+}
+
+// shortage is how many bytes should leave a tight class of a node, so that a quarter of it is free.
+type shortage struct {
+	node  fs.NodeInfo
+	class string
+	bytes int64
+}
+
+func (s shortage) isNoLessThan(before shortage) bool {
+	return s.node.ID == before.node.ID && s.class == before.class && s.bytes >= before.bytes
+}
+
+type shortages []shortage
+
+func shortagesOf(nodes []fs.NodeInfo) (list shortages) {
+	for _, n := range nodes {
+		for _, c := range n.Load.Classes.List() {
+			if n.State.Works() && !n.Draining && c.IsTight() {
+				list = append(list, shortage{n, c.Class, int64(c.TotalBytes/4 - c.FreeBytes)})
+			}
+		}
+	}
+	return list
+}
+
+// relieve reports whether a young blob would leave a class that is short of space, and subtracts its length.
+func (list shortages) relieve(b *state.BlobRecord) (helps bool) {
+	from, to := b.Class(), b.Policy.ClassOf(true)
+	for i := range list {
+		s := &list[i]
+		if s.bytes <= 0 || s.class != from || to == from || to == "" || !slices.Contains(b.Replicas, s.node.ID) {
+			continue
+		}
+		if target, has := s.node.Load.Classes.Of(to); !has || !target.IsFull() { // without it, repair moves the replica
+			s.bytes, helps = s.bytes-int64(b.Length), true
+		}
+	}
+	return helps
+}

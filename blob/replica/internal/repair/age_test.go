@@ -1,0 +1,29 @@
+package repair
+
+import (
+	"testing"
+	"time"
+
+	"dfs/fs"
+	"dfs/raftmeta/state"
+)
+
+func TestBlobs_LeaveEarlyOnlyWhereAndAsFarAsThatHelps(t *testing.T) {
+	node := func(id fs.NodeID, fastFree, slowFree uint64) fs.NodeInfo {
+		return fs.NodeInfo{ID: id, State: fs.NodeAlive, Load: fs.Load{Classes: fs.NodeClasses{
+			{Class: fs.ClassSSD, TotalBytes: 100, FreeBytes: fastFree}, {Class: fs.ClassHDD, TotalBytes: 100, FreeBytes: slowFree}}}}
+	}
+	short := shortagesOf([]fs.NodeInfo{node("tight", 5, 90), node("roomy", 20, 90), node("full", 5, 5)})
+	ages := fs.Policy{Class: fs.ClassSSD, OldAfter: time.Hour, OldClass: fs.ClassHDD}
+	for i, c := range []struct {
+		on     fs.NodeID
+		policy fs.Policy
+		leaves bool
+	}{{"roomy", ages, false}, {"full", ages, false}, {"tight", fs.Policy{Class: fs.ClassSSD, OldAfter: time.Hour}, false},
+		{"tight", ages, true}, {"tight", ages, true}, {"tight", ages, false}} {
+		b := state.BlobRecord{BlobInfo: fs.BlobInfo{Length: 10, Replicas: []fs.NodeID{c.on}}, Policy: c.policy}
+		if short.relieve(&b) != c.leaves {
+			t.Errorf("blob %d: want %v", i, c.leaves)
+		}
+	}
+}

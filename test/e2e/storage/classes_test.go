@@ -1,0 +1,74 @@
+package storage
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"dfs/fs"
+	"dfs/test/e2e/internal/rig"
+	"dfs/test/harness"
+	"dfs/test/must"
+)
+
+// mixedCluster has three nodes, whose data directories count as spinning disks. Each has a fast disk, too.
+func mixedCluster(t *testing.T, fastBytes int64) (c *harness.Cluster, fast []*harness.Disk) {
+	for range 3 {
+		fast = append(fast, harness.NewDisk(t, fastBytes))
+	}
+	c = harness.StartCluster(t, 3, "--sweep-interval", "1s", "--disk-class", "hdd", "--reserve", "48MiB")
+	for i, n := range c.Nodes {
+		n.Flags = append(n.Flags, "--disk-class", fast[i].Dir+"=ssd")
+		addDisks(t, c, n, fast[i])
+	}
+	return c, fast
+}
+
+func TestData_MovesToSlowDisksWhenItIsOldAlsoAfterARestart(t *testing.T) {
+	harness.Parallel(t)
+	c, fast := mixedCluster(t, 1<<30)
+	awaitAllOn := func(class string) {
+		t.Helper()
+		for i, n := range c.Nodes {
+			for _, path := range []string{fast[i].Dir, filepath.Join(n.Data, "blobs")} {
+				rig.AwaitDisk(t, c, n, path, "has blobs only if it is "+class, func(d fs.DiskStatus) bool {
+					return (d.Class == class) == (d.Blobs > 0)
+				})
+			}
+		}
+	}
+	m := c.Mount()
+	m.Sh(time.Minute, "mkdir p; sync .")
+	rig.Operate(t, c, 0, "policy", "set", "/p", "--class", "SSD", "--old-after", "30d", "--old-class", "hdd")
+	m.Sh(time.Minute, "cd p; for i in $(seq 8); do head -c 3000000 /dev/urandom >f$i; sync f$i; done; sha256sum f* >../sums")
+	rig.Operate(t, c, 0, "snapshot", "create", "s")
+	awaitAllOn(fs.ClassSSD)
+	must.Succeed(t, rig.Want(rig.Operate(t, c, 0, "policy", "show", "/p"), "30d", "hdd"))
+	must.Succeed(t, rig.Want(rig.Operate(t, c, 0, "status"), "disks of class ssd"))
+
+	rig.Operate(t, c, 0, "policy", "set", "/p", "--old-after", "15s")
+	leader := c.Leader()
+	leader.Kill()
+	leader.Restart()
+	c.WaitFormed(3)
+	awaitAllOn(fs.ClassHDD)
+	must.Succeed(t, rig.Want(rig.Operate(t, c, 0, "explain", "/p/f1"), "it is old", "class hdd"))
+	c.Mount().Sh(time.Minute, "cd p; sha256sum -c ../sums; cd .snapshots/s; sha256sum -c ../../../sums")
+
+	must.Succeed(t, rig.Want(rig.Operate(t, c, 0, "policy", "set", "/p", "--old-class", "tape"), "class tape"))
+	rig.Operate(t, c, 0, "policy", "set", "/p", "--old-after", "1d")
+	awaitAllOn(fs.ClassSSD)
+}
+
+func TestFullFastClass_FailsNoWriteAndLosesItsOldestDataFirst(t *testing.T) {
+	harness.Parallel(t)
+	c, _ := mixedCluster(t, 256<<20)
+	m := c.Mount()
+	rig.Operate(t, c, 0, "policy", "set", "/", "--class", "ssd", "--old-after", "30d", "--old-class", "hdd")
+	m.Sh(3*time.Minute, "for i in $(seq 28); do head -c 8M /dev/urandom >f$i; sync f$i; done; sha256sum f* >sums")
+	must.Eventually(t, time.Minute, func() error { return rig.Want(rig.Operate(t, c, 0, "explain", "/f1"), "it is old") })
+	if out := rig.Operate(t, c, 0, "explain", "/f28"); rig.Want(out, "class ssd") != nil {
+		t.Errorf("the newest file has left, too:\n%s", out)
+	}
+	c.Mount().Sh(time.Minute, "sha256sum -c sums")
+}
