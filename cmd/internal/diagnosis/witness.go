@@ -46,8 +46,8 @@ func (x *Examination) diagnoseServers(add adder) {
 		if servers >= max(s.MinReplicas, 2) {
 			remedy = fmt.Sprintf(`run "dfs policy set / --replicas %d", or add a server`, servers)
 		}
-		add("redundancy", fmt.Sprintf("REDUNDANCY BELOW what is wanted: the cluster has %s for %d replicas, and a witness keeps none",
-			printable.Plural(servers, "server"), replicas), remedy)
+		add("redundancy", fmt.Sprintf("REDUNDANCY BELOW what is wanted: the cluster has %s for %d replicas, "+
+			"and a witness keeps none", printable.Plural(servers, "server"), replicas), remedy)
 	case alive < replicas:
 		add("redundancy", fmt.Sprintf("REDUNDANCY BELOW what is wanted: %d of %d servers are alive for %d replicas, "+
 			"and a witness takes only new data", alive, servers, replicas), "start or add servers")
