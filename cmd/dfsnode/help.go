@@ -15,6 +15,13 @@ The command can stay the same afterwards: a node that belongs to a cluster never
 Beyond loopback dfsnode requires TLS; "dfs ca" makes the certificates. With --insecure it runs
 without TLS: nothing is encrypted, and everybody who can reach the ports can do everything.
 
+TWO SERVERS AND A WITNESS
+Two servers need a third vote to survive a failure, and a small machine can give it. Form the cluster
+with --replicas 2 on all three machines, and add --witness on the small one. A witness holds all
+metadata. It stores file data only while a server is away, so that fsync still reaches two machines,
+and gives that data back by itself. It does not lead while a server can. The option can be added or
+removed at any start.
+
 ADDING A NODE
 A new machine needs a token from "dfs join-token" and the names of some nodes. It gets its
 certificate from them:

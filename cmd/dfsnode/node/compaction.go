@@ -30,7 +30,7 @@ func (c compaction) run(ctx context.Context, holders compact.Files) {
 	defer rounds.Wait()
 	if cfg.Every > 0 {
 		cfg := cfg
-		cfg.Files = func(context.Context) (compact.Files, error) { return holders, nil }
+		cfg.Files = func(context.Context) (compact.Files, error) { return sparingWitness{holders, c.n.meta.Status}, nil }
 		cfg.NoteSearch = c.n.meta.NoteSearch
 		rounds.Go(func() { compact.New(cfg).Run(ctx) })
 		rounds.Go(func() { compact.New(cfg).Relieve(ctx, c.n.meta.CompactionNeed) })

@@ -28,6 +28,7 @@ const (
 type membership struct {
 	n         *Node
 	bootstrap *cluster.Bootstrap // nil if the node only joins clusters
+	role      roleWatch
 }
 
 // openBootstrap prepares for forming a cluster, unless the node belongs to one or may only join.
@@ -215,7 +216,7 @@ func (ms *membership) self() (fs.NodeInfo, error) {
 	n := ms.n
 	term, err := n.meta.Term()
 	return fs.NodeInfo{ID: n.dir.ID, Addr: n.transport.Addr(), Zone: n.cfg.Zone, Directory: n.meta.Directory(),
-		Level: n.meta.Level(), Term: term, Metadata: n.cfg.Metadata}, err
+		Level: n.meta.Level(), Term: term, Metadata: n.cfg.Metadata, Witness: n.cfg.Witness}, err
 }
 
 // stayMember returns when ctx ends or this node does not belong to the cluster any more: it was
@@ -225,7 +226,8 @@ func (ms *membership) self() (fs.NodeInfo, error) {
 // The node asks the leader by joining again, which changes nothing for a member. It does so when
 // the log says that the node was removed, or when it has had no leader for noLeaderPeriod: a node
 // that was cut off during its removal does not get that log entry. The log entry alone is no reason
-// to stop, because Raft may still need this node's vote to remove it from the configuration.
+// to stop, because Raft may still need this node's vote to remove it from the configuration. The node also
+// joins again while the metadata has another role for it than --witness says.
 func (ms *membership) stayMember(ctx context.Context, id string) error {
 	leaderSeen := time.Now()
 	for retry.Sleep(ctx, removedInterval) == nil {
@@ -234,11 +236,14 @@ func (ms *membership) stayMember(ctx context.Context, id string) error {
 			ms.n.incidents.Expire(ms.n.peers.Member)
 		}
 		removed := ms.removedHere(ctx)
-		// Every leader has to know that this node does not want the metadata.
-		if s, err := ms.n.meta.Status(ctx); err == nil && s.Quorum && ms.n.cfg.Metadata != fs.MetadataNo {
-			leaderSeen = time.Now()
+		wrongRole := false
+		if s, err := ms.n.meta.Status(ctx); err == nil && s.Quorum {
+			wrongRole = ms.role.differs(s, ms.n.cfg.Witness, ms.n.log)
+			if ms.n.cfg.Metadata != fs.MetadataNo { // every leader has to know that this node does not want the metadata
+				leaderSeen = time.Now()
+			}
 		}
-		if !removed && time.Since(leaderSeen) < noLeaderPeriod && !outdated {
+		if !removed && time.Since(leaderSeen) < noLeaderPeriod && !outdated && !wrongRole {
 			continue
 		}
 		leaderSeen = time.Now()

@@ -147,6 +147,7 @@ func TestMinReplicas_DefaultToAMajorityOfReplicas(t *testing.T) {
 
 func TestNodeValidate_RefusesInvalidOptions(t *testing.T) {
 	for _, args := range []string{"--dir=", "--bootstrap-expect=10 --join=a", "--bootstrap-expect=-1",
+		"--witness", "--witness --join=a --metadata=no",
 		"--bootstrap-expect=3", "--voters=2",
 		"--zone=r\x1b", "--zone=\xff", "--zone=" + strings.Repeat("z", 65),
 		"--replicas=0", "--replicas=2 --min-replicas=3", "--session-timeout=10ms", "--garbage-grace=-1s",

@@ -39,6 +39,7 @@ type Node struct {
 	Zone            string
 	Voters          int
 	Metadata        fs.MetadataWish
+	Witness         bool
 	SoleVoter       bool
 	NoReadLease     bool
 	MaxFeatureLevel uint64 // 0: no limit
@@ -106,6 +107,8 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	n.Metadata = fs.MetadataAuto
 	flags.Var((*wish)(&n.Metadata), "metadata", "whether this node holds the metadata, which only the voters and two "+
 		"more nodes need: auto, yes (rather this node than others) or no (only if there are not three others)")
+	flags.BoolVar(&n.Witness, "witness", false, "for a small machine beside two servers: this node votes, and stores "+
+		"file data only while a server is away (see TWO SERVERS AND A WITNESS above)")
 	flags.BoolVar(&n.SoleVoter, "sole-voter", false,
 		"after a majority was lost for good: make this node the only voter, then exit (see LOST MAJORITY above)")
 	flags.BoolVar(&n.NoReadLease, "no-read-lease", false, "for a virtual machine whose clock stops while it is "+
@@ -249,6 +252,10 @@ func (n *Node) Validate() error {
 		return usagef("--bootstrap-expect %d needs --join with the addresses of the others", n.BootstrapExpect)
 	case n.Voters != 1 && n.Voters != 3 && n.Voters != 5:
 		return usagef("--voters %d: want 1, 3 or 5", n.Voters)
+	case n.Witness && n.Metadata == fs.MetadataNo:
+		return usagef("--witness excludes --metadata no: a witness needs the metadata to vote")
+	case n.Witness && n.BootstrapExpect == 1:
+		return usagef("--witness needs servers: name them with --join, and do not give --bootstrap-expect 1")
 	case n.Replicas < 1 || n.Replicas > 9:
 		return usagef("--replicas %d: want 1 to 9", n.Replicas)
 	case n.MinReplicas < 0 || n.MinReplicas > n.Replicas:
@@ -273,6 +280,10 @@ func (n *Node) Validate() error {
 	n.MinReplicas = cmp.Or(n.MinReplicas, n.Replicas/2+1)
 	return cmp.Or(checkZone(n.Zone), n.validateClasses(), n.validateTLS(), policy("--placement", n.Placement),
 		n.Trace.validate(), n.Log.Validate())
+	if n.Witness {
+		n.Metadata = fs.MetadataAlways
+	}
+	return cmp.Or(checkZone(n.Zone), n.validateTLS(), policy("--placement", n.Placement), n.Trace.validate(), n.Log.Validate())
 }
 
 // validateToken checks the options for join tokens, and chooses the directory for the certificate.

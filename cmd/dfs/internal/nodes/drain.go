@@ -55,9 +55,21 @@ func nodeUndrainCommand(a *admin.Options) *cobra.Command {
 		Short: "Let a node that was drained store file data again",
 		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: a.RunLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
-			return c.DrainNode(ctx, fs.NodeID(args[0]), false)
+			return undrainNode(ctx, c, fs.NodeID(args[0]))
 		}),
 	}
+}
+
+// undrainNode explains the refusal for a witness, of which the leader sends only the code.
+func undrainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID) error {
+	err := c.DrainNode(ctx, id, false)
+	if errors.Is(err, fs.ErrInvalid) {
+		isWitness := func(n fs.NodeStatus) bool { return n.ID == id && n.Witness }
+		if s, failed := diagnosis.CurrentStatus(ctx, c); failed == nil && slices.ContainsFunc(s.Nodes, isWitness) {
+			return fmt.Errorf("node %s is a witness; to let it store file data like a server, start it without --witness", id)
+		}
+	}
+	return err
 }
 
 func nodeReplaceCommand(a *admin.Options) *cobra.Command {

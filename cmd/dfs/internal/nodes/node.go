@@ -21,6 +21,7 @@ import (
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
+	"dfs/raftmeta/space"
 )
 
 // Command returns the command "dfs node".
@@ -56,6 +57,8 @@ func writeNodeList(w io.Writer, s *fs.Status) error {
 		switch {
 		case !n.Member:
 			stores = "no"
+		case n.Storing && n.Witness:
+			stores = "if needed"
 		case n.Storing:
 			stores = "yes"
 		}
@@ -191,8 +194,15 @@ func describeRemoval(r *fs.Removal) string {
 	return out.String()
 }
 
-// Role returns a node's role in Raft, as tables show it.
+// Role returns a node's role, as tables show it.
 func Role(s *fs.Status, n *fs.NodeStatus) string {
+	if n.Witness {
+		return raftRole(s, n) + ", witness"
+	}
+	return raftRole(s, n)
+}
+
+func raftRole(s *fs.Status, n *fs.NodeStatus) string {
 	switch {
 	case !n.Member:
 		return "no member"
@@ -211,7 +221,8 @@ func NodeState(n *fs.NodeStatus) string {
 	switch {
 	case n.Load.MetaFull:
 		return n.State.String() + ", no space for metadata"
-	case n.Draining:
+	case n.Witness && !space.IsFull(&n.Load): // it is draining and read-only by design
+	case n.Draining && !n.Witness:
 		return n.State.String() + ", draining"
 	case n.Load.ReadOnly:
 		return n.State.String() + ", full"

@@ -23,9 +23,10 @@ function node(s, n, answer, operator) {
     <section key=${n.ID} aria-label=${`Node ${n.ID}`}>
       <div class="head">
         <div><h2>${n.ID} ${nodeState(n)}</h2><p class="muted">${role(s, n)}, ${n.Addr}${n.Zone && `, zone ${n.Zone}`}</p></div>
-        ${operator && html`<button onClick=${() => (n.Draining ? undrainNode(n) : drainNode(s, n))}>${n.Draining ? 'Use the node again' : 'Drain the node'}</button>`}
+        ${operator && !n.Witness && html`<button onClick=${() => (n.Draining ? undrainNode(n) : drainNode(s, n))}>${n.Draining ? 'Use the node again' : 'Drain the node'}</button>`}
       </div>
-      ${n.Draining && disks.length > 0 && html`<p class="muted">${blobs ? `The node gets no new file data. It still has ${plural(blobs, 'blob')}.` : 'The node has no file data any more.'}</p>`}
+      ${n.Witness && html`<p class="muted">A witness stores file data only while a server is away.${blobs > 0 && ` It has ${plural(blobs, 'blob')} to give back.`}</p>`}
+      ${n.Draining && !n.Witness && disks.length > 0 && html`<p class="muted">${blobs ? `The node gets no new file data. It still has ${plural(blobs, 'blob')}.` : 'The node has no file data any more.'}</p>`}
       ${!disks.length ? html`<p class="muted">The node does not answer, so its disks are unknown.</p>` : html`
         <table class="cards disks">
           <thead><tr><th>Disk</th><th>State</th><th>Space</th><th class="number">Blobs</th><th><span class="hidden">Actions</span></th></tr></thead>

@@ -77,14 +77,17 @@ function lastBackup(s) {
 function summary({ Status: s, Findings: all }) {
   if (!s.Replicas || (s.Quorum && !s.Commit)) return html`<p>Node ${s.Node} does not know the files yet.</p>`
   const alive = members(s).filter((n) => n.State === 'alive')
-  const away = members(s).filter((n) => n.State !== 'alive').map((n) => n.ID)
-  const copies = Math.max(1, Math.min(s.Replicas, alive.length))
+  const away = members(s).filter((n) => n.State !== 'alive' && !n.Witness).map((n) => n.ID)
+  const servers = alive.filter((n) => !n.Witness)
+  const storing = servers.length < s.MinReplicas ? alive : servers
+  const copies = Math.max(1, Math.min(s.Replicas, storing.length))
+  const free = storing.length > servers.length ? Math.min(...storing.map((n) => n.Load.DiskFreeBytes)) : sum(servers, (n) => n.Load.DiskFreeBytes) / copies
   const lacking = s.Blobs.UnderReplicated
   const doubt = all.find((f) => f.Severity === 'unknown' || f.Name === 'replica-lost' || f.Name === 'replicas-missing')
   return html`
     <section class="tiles" aria-label="Summary">
       <div><h2>Files and folders</h2><p class="big">${count(s.Inodes)}</p><p>with ${bytes(s.Blobs.LiveBytes)} of data</p></div>
-      <div><h2>Free space</h2><p class="big">${bytes(sum(alive, (n) => n.Load.DiskFreeBytes) / copies)}</p>
+      <div><h2>Free space</h2><p class="big">${bytes(free)}</p>
         <p>for new files, each with ${copies === 1 ? 'one copy' : `${copies} copies`}</p></div>
       <div><h2>Copies of the data</h2><p class="big">${lacking || away.length ? 'Incomplete' : !doubt ? 'Complete' : doubt.Severity === 'unknown' ? 'Not known' : 'Incomplete'}</p>
         <p>${lacking ? `${count(lacking)} of ${count(s.Blobs.Count)} blobs lack a copy` : away.length ? `without ${away.join(', ')}` : doubt ? 'see above' : `${copies} of each file`}</p></div>
@@ -92,7 +95,9 @@ function summary({ Status: s, Findings: all }) {
     </section>`
 }
 
-export function role(s, n) {
+export const role = (s, n) => raftRole(s, n) + (n.Witness ? ', witness' : '')
+
+function raftRole(s, n) {
   if (!n.Member) return 'no member'
   if (n.ID === s.Leader) return 'leader'
   if (!n.Metadata) return 'storage'
@@ -101,7 +106,7 @@ export function role(s, n) {
 
 export function nodeState(n) {
   const state = n.State === 'left' ? 'stopped' : n.State
-  const more = n.Draining ? ', draining' : n.Load.MetaFull || n.Load.ReadOnly ? ', full' : ''
+  const more = n.Draining && !n.Witness ? ', draining' : n.Load.MetaFull || (n.Load.ReadOnly && !n.Witness) ? ', full' : ''
   return html`<span class="state ${state === 'alive' && !more ? 'good' : state === 'dead' ? 'bad' : 'warn'}">${state}${more}</span>`
 }
 

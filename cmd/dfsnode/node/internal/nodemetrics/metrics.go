@@ -4,6 +4,7 @@ package nodemetrics
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -100,6 +101,8 @@ func nodeValues(s *State, gauge, counter emitter) {
 		"How often the leader has changed, as seen by this node.")
 	gauge("dfs_gossip_alive_nodes", float64(s.AliveNodes), "Nodes that are alive according to gossip, including this one.")
 	gauge("dfs_members", float64(len(s.Raft.Servers)), "Nodes in Raft's configuration.")
+	gauge("dfs_witness", flag(isWitness(s.Status)),
+		"1 if this node is a witness, which stores blobs only while a server is away.")
 	gauge("dfs_raft_voters", float64(voters), "Nodes that vote in Raft.")
 	gauge("dfs_raft_voters_alive", float64(alive), "Voters that are alive according to gossip.")
 	if !s.Status.CatchingUp() {
@@ -139,6 +142,10 @@ func nodeValues(s *State, gauge, counter emitter) {
 		"1 while the disk has no space for more metadata. Writes need that space on a majority of the voters.")
 	gauge("dfs_disk_read_only", flag(s.Load.ReadOnly || space.HasOnlyHeadroom(&s.Load)),
 		"1 while this node accepts no new blobs, or has room only for small writes.")
+}
+
+func isWitness(s *fs.Status) bool {
+	return slices.ContainsFunc(s.Nodes, func(n fs.NodeStatus) bool { return n.ID == s.Node && n.Witness })
 }
 
 func certificateValues(s *fs.Status, gauge emitter) {
