@@ -62,6 +62,7 @@ func (s *Nodes) checkEntry() {
 		s.Reached[coded]++
 		s.checkStripe(cmd.Parity[0].ID, s.last(), cmd.CheckedAfter)
 		s.checkCode(cmd)
+		s.checkZones(cmd.Parity[0].ID)
 	case *command.DissolveStripe:
 		if cmd.End {
 			s.Reached[dissolved]++
