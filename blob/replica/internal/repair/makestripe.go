@@ -111,7 +111,8 @@ func (e *Encoder) checkLive(ctx context.Context, id fs.BlobID, nodes []fs.NodeID
 		if err != nil {
 			return fmt.Errorf("ask node %s for its copy of blob %s: %w", n.ID, id, err)
 		}
-		if len(list) > 0 && list[0].ID == id && list[0].Staged && !e.renewAdded(Copy{n.ID, blob.Staged{ID: id, Tx: list[0].Tx.ID}}) {
+		if len(list) > 0 && list[0].ID == id && list[0].Staged &&
+			!e.renewAdded(Copy{n.ID, blob.Staged{ID: id, Tx: list[0].Tx.ID}}) {
 			return fmt.Errorf("blob %s is not live yet on node %s: %w", id, n.ID, fs.ErrBusy)
 		}
 	}

@@ -71,7 +71,9 @@ func (e *Encoder) staysWeak(s *stripeUse) bool {
 	most := mostInOneZone(holders)
 	return most > s.code.Parity && slices.ContainsFunc(s.live, func(b state.BlobRecord) bool {
 		c := e.clusterFor(lasting, b.Policy)
-		isPulledApart := slices.ContainsFunc(s.blobs, func(o state.BlobRecord) bool { return o.Policy.Placement != b.Policy.Placement })
+		isPulledApart := slices.ContainsFunc(s.blobs, func(o state.BlobRecord) bool {
+			return o.Policy.Placement != b.Policy.Placement
+		})
 		return most > c.ZoneMax(s.code.Data, s.code.Parity) && (isPulledApart || !c.CanCode(s.code.Data, s.code.Parity))
 	})
 }

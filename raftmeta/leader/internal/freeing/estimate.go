@@ -121,7 +121,9 @@ func canRecode(v state.View, nodes space.Cluster) (bool, error) {
 	s := &first[0]
 	b, _, err := v.BlobRecord(s.ID())
 	if zones := b.Policy.Zones(); zones != nil {
-		nodes.Nodes = slices.DeleteFunc(slices.Clone(nodes.Nodes), func(n fs.NodeInfo) bool { return !slices.Contains(zones, n.Zone) })
+		nodes.Nodes = slices.DeleteFunc(slices.Clone(nodes.Nodes), func(n fs.NodeInfo) bool {
+			return !slices.Contains(zones, n.Zone)
+		})
 	}
 	return nodes.CanCode(s.Data, len(s.Blobs)-s.Data), err
 }
