@@ -140,7 +140,7 @@ func (k *Keeper) Do(ctx context.Context, t *blob.Task) (*blob.TaskResult, error)
 // Repack has KeeperConfig.Repack called on a node that stores the data. This node must lead. Repack
 // waits while the repair is paused.
 func (k *Keeper) Repack(ctx context.Context, list []state.MappedExtent) (used uint64, err error) {
-	return work.Repack(ctx, k.env, list)
+	return k.encoder.Repack(ctx, list)
 }
 
 // SetRepair applies the cluster's settings to this node. Call it every second or so.

@@ -278,12 +278,11 @@ func (n *Node) Validate() error {
 		return usagef("--scrub-interval %s: must not be negative", n.ScrubInterval)
 	}
 	n.MinReplicas = cmp.Or(n.MinReplicas, n.Replicas/2+1)
-	return cmp.Or(checkZone(n.Zone), n.validateClasses(), n.validateTLS(), policy("--placement", n.Placement),
-		n.Trace.validate(), n.Log.Validate())
 	if n.Witness {
 		n.Metadata = fs.MetadataAlways
 	}
-	return cmp.Or(checkZone(n.Zone), n.validateTLS(), policy("--placement", n.Placement), n.Trace.validate(), n.Log.Validate())
+	return cmp.Or(checkZone(n.Zone), n.validateClasses(), n.validateTLS(), policy("--placement", n.Placement),
+		n.Trace.validate(), n.Log.Validate())
 }
 
 // validateToken checks the options for join tokens, and chooses the directory for the certificate.
