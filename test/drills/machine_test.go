@@ -24,6 +24,7 @@ type machine struct {
 	metadata, data *harness.Disk
 	memory         cgroup.Group
 	nameServer     *nameServer
+	isWitness      bool
 
 	process   *harness.Process
 	started   time.Time
@@ -55,6 +56,9 @@ func (m *machine) start() {
 	argv := []string{harness.Program(m.t, "dfsnode"), "--name", m.name, "--dir", m.metadata.Dir, "--store", m.data.Dir,
 		"--tls-dir", m.tlsFile(""), "--advertise", m.name + domain, "--join", allNodes, "--bootstrap-expect", "3",
 		"--replicas", "2", "--log-format", "text"}
+	if m.isWitness {
+		argv = append(argv, "--witness")
+	}
 	m.process = harness.Start(m.t, m.path(m.name+".log"), []string{"LIBMOUNT_FSTAB=" + m.fstab(), "GOTRACEBACK=crash"},
 		m.memory.Within(m.net.Within(m.name, append([]string{"prlimit", "--core=0"}, argv...)))...)
 	m.started, m.isEnabled = time.Now(), true

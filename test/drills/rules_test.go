@@ -161,6 +161,8 @@ func (d *drill) explains(f finding, at time.Time) bool {
 	switch {
 	case slices.Contains(passing, f.Name):
 		return true
+	case f.Name == "redundancy" && f.Subject == "": // one of two servers must be missing for that
+		return d.machines[2].isWitness && !d.victim.isWitness
 	case f.Name == "data-unavailable": // two nodes must be missing for that
 		return slices.ContainsFunc(d.machines, func(m *machine) bool { return m != d.victim && wasAway(m) })
 	case f.node() == d.victim.name && slices.Contains(slices.Concat(d.fault.named, d.fault.flapping, effects[d.fault.part]), f.Name):

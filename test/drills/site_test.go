@@ -37,7 +37,8 @@ type site struct {
 	lastSeen string // the findings that were logged last
 }
 
-func newSite(t *testing.T) *site {
+// newMachines returns a site in which no node runs yet.
+func newMachines(t *testing.T, count int) *site {
 	harness.NeedFUSE(t)
 	s := &site{t: t, dir: harness.LogDir(t), net: harness.NewFabric(t)}
 	harness.Shell(t, time.Minute, s.dir, fmt.Sprintf(`dfs=%q; $dfs ca init
@@ -45,9 +46,14 @@ func newSite(t *testing.T) *site {
 		$dfs ca issue --role admin --name ops; $dfs ca issue --role mount --name files --out dfs-ca/ops`,
 		harness.Program(t, "dfs"), strings.Join(nodeNames, " "), domain))
 	s.serveNames(client)
-	for _, name := range nodeNames {
+	for _, name := range nodeNames[:count] {
 		s.machines = append(s.machines, newMachine(s, name))
 	}
+	return s
+}
+
+func newSite(t *testing.T) *site {
+	s := newMachines(t, len(nodeNames))
 	for _, m := range s.machines[:3] {
 		m.start()
 	}

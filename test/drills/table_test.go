@@ -64,6 +64,7 @@ var faults = []fault{
 func TestDrills(t *testing.T) {
 	tier.Soak.Test(t)
 	runDrills(t, func(string) bool { return true })
+	runWitnessDrills(t)
 }
 
 func TestThreeDrills(t *testing.T) {
