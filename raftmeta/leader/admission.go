@@ -24,6 +24,12 @@ func (l *Leader) admitAddition(ctx context.Context, s fs.SessionID, add *fs.Addi
 		return false, nil // the write finds out what is wrong
 	}
 	full, bytes := &l.space.Full, int64(min(add.Bytes, fs.BlobMax))
+	if room := nodes.WitnessRoom(space.Writes); bytes > fs.InlineMax && room < bytes+int64(l.recent.bytes()) {
+		if room >= bytes { // as below
+			return true, nil
+		}
+		return false, fmt.Errorf("a server is away, and the disk of the witness is full: %w", fs.ErrNoSpace)
+	}
 	writer := freeing.Writer{Session: s, UID: *cmp.Or(add.UID, new(uint32))}
 	pool := nodes.Below(space.Compaction - space.SmallWrites)
 	switch free := nodes.Free(space.Writes); {

@@ -276,7 +276,7 @@ func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
 		if err := cmp.Or(err1, err2); err != nil {
 			return fs.Statfs{}, err
 		}
-		free := min(max(c.Available(space.Shown), 0), c.Total())
+		free := min(max(c.Available(space.Shown), 0), c.Total(), c.WitnessRoom(space.Shown))
 		whole := fs.Statfs{TotalBytes: uint64(c.Total()), FreeBytes: uint64(free), Inodes: stats.Inodes}
 		return seen.StatfsReaped(ino, whole, l.sessions.pins.isPinned)
 	})
