@@ -1396,6 +1396,7 @@ type Node struct {
 	Addr          string                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
 	Zone          string                 `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
 	Draining      bool                   `protobuf:"varint,4,opt,name=draining,proto3" json:"draining,omitempty"`
+	Witness       bool                   `protobuf:"varint,5,opt,name=witness,proto3" json:"witness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1454,6 +1455,13 @@ func (x *Node) GetZone() string {
 func (x *Node) GetDraining() bool {
 	if x != nil {
 		return x.Draining
+	}
+	return false
+}
+
+func (x *Node) GetWitness() bool {
+	if x != nil {
+		return x.Witness
 	}
 	return false
 }
@@ -1576,12 +1584,13 @@ const file_blob_blobpb_catalog_proto_rawDesc = "" +
 	"\n" +
 	"inline_max\x18\x04 \x01(\rR\tinlineMax\x12'\n" +
 	"\x0fsession_timeout\x18\x05 \x01(\x03R\x0esessionTimeout\x12\x18\n" +
-	"\acreated\x18\x06 \x01(\x03R\acreated\"Z\n" +
+	"\acreated\x18\x06 \x01(\x03R\acreated\"t\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x12\n" +
 	"\x04zone\x18\x03 \x01(\tR\x04zone\x12\x1a\n" +
-	"\bdraining\x18\x04 \x01(\bR\bdraining2\xd0\x03\n" +
+	"\bdraining\x18\x04 \x01(\bR\bdraining\x12\x18\n" +
+	"\awitness\x18\x05 \x01(\bR\awitness2\xd0\x03\n" +
 	"\aCatalog\x12;\n" +
 	"\x05Judge\x12\x19.dfs.blob.v1.JudgeRequest\x1a\x17.dfs.blob.v1.JudgeReply\x12D\n" +
 	"\bExpected\x12\x1c.dfs.blob.v1.ExpectedRequest\x1a\x1a.dfs.blob.v1.ExpectedReply\x128\n" +

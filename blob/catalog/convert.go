@@ -100,7 +100,8 @@ func overviewToPB(o *Overview) *blobpb.OverviewReply {
 			InlineMax: uint32(c.InlineMax), SessionTimeout: c.SessionTimeout, Created: int64(c.Created)}
 	}
 	for _, n := range o.Nodes {
-		p.Nodes = append(p.Nodes, &blobpb.Node{Id: string(n.ID), Addr: n.Addr, Zone: n.Zone, Draining: n.Draining})
+		p.Nodes = append(p.Nodes, &blobpb.Node{Id: string(n.ID), Addr: n.Addr, Zone: n.Zone, Draining: n.Draining,
+			Witness: n.Witness})
 	}
 	return p
 }
@@ -115,7 +116,7 @@ func overviewFromPB(p *blobpb.OverviewReply) *Overview {
 	}
 	for _, n := range p.GetNodes() {
 		o.Nodes = append(o.Nodes, fs.NodeInfo{ID: fs.NodeID(n.GetId()), Addr: n.GetAddr(), Zone: n.GetZone(),
-			Draining: n.GetDraining()})
+			Draining: n.GetDraining(), Witness: n.GetWitness()})
 	}
 	return o
 }
