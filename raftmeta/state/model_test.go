@@ -32,7 +32,7 @@ func newWorld() *world {
 // apply applies a command to both, checks everything, and returns the reply of the state machine.
 func (w *world) apply(cmd command.Command) (state.Reply, error) {
 	w.index++
-	cmd, err := command.Decode(command.Encode(cmd)) // the log would contain it in this form
+	cmd, err := command.Decode(command.EncodeTagged(cmd)) // the log would contain it in this form
 	if err != nil {
 		return state.Reply{}, err
 	}

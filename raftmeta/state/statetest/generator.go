@@ -179,7 +179,8 @@ func (g *Generator) housekeeping(c *client) command.Command {
 	case 8, 9:
 		return &command.SetReplicas{Blob: g.blob().ID, Add: g.replicas(), Remove: g.replicas()}
 	case 10, 13, 14: // adds or updates a node, or tries to add a removed one again
-		return &command.PutNode{Node: fs.NodeInfo{ID: g.node(), Addr: "host:2"}, Storing: g.choose(2) == 0}
+		return &command.PutNode{Node: fs.NodeInfo{ID: g.node(), Addr: "host:2", Witness: g.level >= 16 && g.step%3 == 0},
+			Storing: g.choose(2) == 0}
 	case 11:
 		return g.removeNode()
 	case 15, 16:

@@ -17,6 +17,7 @@ type Workout struct {
 // Workouts lists all workouts.
 var Workouts = []Workout{
 	{Name: "upkeep", Fixed: 25, share: 6, steps: 40},
+	{Name: "witness", Fixed: 15, share: 2, steps: 25},
 	{Name: "blobs", Fixed: 100, share: 4, steps: 250},
 	{Name: "commands", Fixed: 5, share: 1, steps: 250},
 	{Name: "leases", Fixed: 20, share: 1, steps: 8000},

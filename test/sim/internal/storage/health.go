@@ -74,6 +74,9 @@ func (s *Nodes) examine() *healthtest.Examination {
 		common.Nodes = append(common.Nodes, fs.NodeStatus{NodeInfo: info, Member: true, Storing: true, Voter: info.ID == leader.id})
 	}
 	x := &healthtest.Examination{Status: leader.status(common)}
+	if s.cfg.HasWitness {
+		x.Policies = []fs.Quota{{Path: "/", Policy: twoReplicas}}
+	}
 	x.Status.Relocation = leader.keeper.Relocation()
 	for _, info := range heard.Nodes {
 		a := healthtest.NodeAnswer{ID: info.ID, Addr: info.Addr, Err: fs.ErrUnavailable}

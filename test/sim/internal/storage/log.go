@@ -34,6 +34,10 @@ func (e *entry) next(after cluster.Entry, kv *state.Memory) *entry {
 	switch cmd := after.Command.(type) {
 	case *command.VoidVotes:
 		voided = cmd.Node
+	case *command.PutNode:
+		if cmd.Node.Witness { // no run repeats this for a witness
+			voided = cmd.Node.ID
+		}
 	case *command.DrainNode:
 		if cmd.Drain {
 			voided = cmd.Node

@@ -228,6 +228,7 @@ func (p *process) reportLoad() {
 func (p *process) learnNodes() {
 	e := p.s.withGossip(p.entry())
 	for i := range e.Nodes {
+		e.Nodes[i].Load.ReadOnly = e.Nodes[i].Load.ReadOnly || e.Nodes[i].Draining // keepers avoid a witness even if it is needed
 		if l, size := &e.Nodes[i].Load, p.s.cfg.BalancedBytes; size > 0 && l.DiskTotalBytes > 0 {
 			l.DiskTotalBytes, l.DiskFreeBytes = size, size-min(l.DiskTotalBytes-l.DiskFreeBytes, size*3/4)
 		}

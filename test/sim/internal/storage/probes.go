@@ -82,7 +82,7 @@ func (p prober) pickStagedAfter(e *entry) uint64 {
 
 // pickNodes returns some nodes, also removed ones. Now and then it repeats one.
 func (p prober) pickNodes(count int) (ids []fs.NodeID) {
-	for _, i := range p.Perm(len(p.nodes))[:count] {
+	for _, i := range p.Perm(len(p.nodes))[:min(count, len(p.nodes))] {
 		ids = append(ids, p.nodes[i].id)
 	}
 	if count > 1 && p.IntN(6) == 0 {

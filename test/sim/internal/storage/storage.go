@@ -17,6 +17,7 @@ import (
 	"dfs/fs/broadcast"
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/space"
 	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
 )
@@ -26,6 +27,7 @@ type Config struct {
 	Count, Disks, Zones int         // Disks: of each node
 	Code                stripe.Code // of blobs without a policy
 	ScrubEvery          time.Duration
+	HasWitness          bool // in addition to Count
 	// BalancedBytes is the size of a node as the keepers see it, so that a few blobs start the
 	// balancing; 0: its true size.
 	BalancedBytes uint64
@@ -71,14 +73,21 @@ func (s *Nodes) Start(c *cluster.Cluster) {
 	for range s.cfg.Count {
 		s.add(fmt.Sprint("z", len(s.joined)%s.cfg.Zones))
 	}
+	if s.cfg.HasWitness {
+		s.add(witnessZone)
+	}
 	s.formed = s.index()
 	go retry.Every(s.life, gossipEvery, s.gossip)
 	go s.probe()
 	go s.watchHealth()
 }
 
+// witnessZone makes a node a witness, and so also the node that replaces it.
+const witnessZone = "witness"
+
 func (s *Nodes) add(zone string) {
 	n := newNode(s, fs.NodeID(fmt.Sprint("n", len(s.joined)+1)), zone)
+	n.heard.Witness = zone == witnessZone
 	s.joined = append(s.joined, n)
 	s.commit(&command.PutNode{Node: n.heard, Storing: true})
 	n.start()
@@ -143,9 +152,9 @@ func (s *Nodes) withGossip(e *entry) fs.Event {
 	for i := range list {
 		if n := s.node(list[i].ID); n != nil {
 			list[i].State, list[i].Load = n.heard.State, n.heard.Load
-			list[i].Load.ReadOnly = n.heard.Load.ReadOnly || list[i].Draining
 		}
 	}
+	space.Cluster{Nodes: list, MinReplicas: e.members.MinReplicas}.SteerWriters()
 	return fs.Event{Nodes: list, MinReplicas: e.members.MinReplicas}
 }
 

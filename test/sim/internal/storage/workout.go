@@ -88,6 +88,11 @@ func (u *upkeep) start() {
 	u.nodes = New(u.Ctx, Config{Count: 4 + u.IntN(3), Disks: 1 + u.IntN(2), Zones: 1 + u.IntN(3), Dir: u.Dir, Failf: u.Failf,
 		Code:          workout.Pick(u.Run, stripe.Code{}, stripe.Code{Data: 2, Parity: 2}),
 		BalancedBytes: workout.Pick[uint64](u.Run, 0, 0, 0, 200<<10)})
+	u.form()
+}
+
+// form starts the nodes and the mount.
+func (u *upkeep) form() {
 	c := cluster.New(u.Ctx, u.Env, cluster.Config{Level: state.NewestLevel, SessionTimeout: 10 * time.Minute, Nodes: u.nodes,
 		Applied: u.checkBackups})
 	u.nodes.Start(c)
