@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// Age is a time.Duration for the state machine, which must not import a package with a clock.
+type Age = time.Duration
+
 // HasClasses reports whether a policy has a setting about classes or ages. These need feature level 16.
 func (p Policy) HasClasses() bool { return p.Class != "" || p.OldAfter != 0 || p.OldClass != "" }
 

@@ -166,7 +166,6 @@ type Counts struct {
 	Lost      uint64 // failed attempts to replace a missing or damaged copy of this node
 	Coded     uint64 // blobs that were put into stripes, as the leader
 	Computed  uint64 // ranges that were reconstructed from a stripe for readers
-	Placed    uint64 // copies that were moved to a disk of their class
 
 	Damaged uint64 // copies in KeeperConfig.Damage now, except those that only wait for a failed disk
 
@@ -192,7 +191,7 @@ func (k *Keeper) Counts() Counts {
 		Repaired: c.Repaired.Load(), Healed: c.Healed.Load(), Lost: c.Lost.Load(), Coded: c.Coded.Load(),
 		Computed: c.Computed.Load(), Unknown: c.Unknown.Load(), Missing: c.Missing.Load(), Whole: c.Whole.Load()}
 	all.LastHealed, all.LastDamaged = fs.Time(c.LastHealed.Load()), fs.Time(c.LastDamaged.Load())
-	all.Placed, all.Damaged = c.Placed.Load(), uint64(k.env.Damage.Lost())
+	all.Damaged = uint64(k.env.Damage.Lost())
 	all.Missing = max(all.Missing, uint64(k.env.Damage.Len()))
 	all.ScrubBegan, all.ScrubDone = k.scrubber.Progress()
 	all.ScrubOverdue = k.scrubber.IsOverdue()

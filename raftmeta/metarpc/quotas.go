@@ -9,9 +9,7 @@ import (
 	"time"
 
 	"dfs/fs"
-	"dfs/raftmeta/command"
 	"dfs/raftmeta/metapb"
-	"dfs/raftmeta/state"
 )
 
 // Quotas and space reservations: client, server and conversions.
@@ -45,12 +43,16 @@ func (c *Client) RemoveQuota(ctx context.Context, of fs.QuotaOf) error {
 	return removed(explainOldLeader(of, err))
 }
 
+// classesLevel is the feature level from which all leaders know the classes of a policy.
+const classesLevel = 16
+
 // SetPolicy implements fs.Quotas.
 func (c *Client) SetPolicy(ctx context.Context, path string, p fs.Policy) error {
 	if p.HasClasses() { // an older leader would ignore them
 		s, err := c.Status(ctx)
-		if err == nil {
-			err = state.CheckKnown(&command.SetPolicy{Policy: p}, func() (uint64, error) { return s.Level, nil })
+		if err == nil && s.Level < classesLevel {
+			err = fmt.Errorf("this needs feature level %d, and the cluster has level %d until all its nodes run the "+
+				"new version of dfs: %w", classesLevel, s.Level, fs.ErrNotSupported)
 		}
 		if err != nil {
 			return fmt.Errorf("set a policy with classes of disks: %w", err)

@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/record"
@@ -35,12 +34,12 @@ func (v clusterView) Classes() (r Classes, err error) {
 }
 
 // YoungAges returns the values of fs.Policy.OldAfter that young blobs have, in rising order.
-func (v clusterView) YoungAges() (list []time.Duration, err error) {
+func (v clusterView) YoungAges() (list []fs.Age, err error) {
 	for from, found := uint64(0), true; found && err == nil; {
 		found = false
 		err = record.Scan(v.r, record.Key1(record.KeyYoung, from), []byte{record.KeyYoung + 1}, func(key, _ []byte) (bool, error) {
 			age, err := record.KeyNumber(key, 1)
-			list, from, found = append(list, time.Duration(age)), age+1, true
+			list, from, found = append(list, fs.Age(age)), age+1, true
 			return false, err
 		})
 	}
@@ -49,7 +48,7 @@ func (v clusterView) YoungAges() (list []time.Duration, err error) {
 
 // YoungBlobs returns at most limit of the oldest young blobs that have one of some ages as their
 // fs.Policy.OldAfter. They come after past, which may be the zero value.
-func (v clusterView) YoungBlobs(ages []time.Duration, past *BlobRecord, limit int) (list []BlobRecord, err error) {
+func (v clusterView) YoungBlobs(ages []fs.Age, past *BlobRecord, limit int) (list []BlobRecord, err error) {
 	for _, age := range ages {
 		from, left := record.After(record.YoungKey(age, past.Index, past.ID)), limit
 		err := record.Scan(v.r, from, record.Key1(record.KeyYoung, uint64(age)+1), func(key, _ []byte) (bool, error) {

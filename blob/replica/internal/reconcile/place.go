@@ -69,7 +69,6 @@ func (p *placer) placeOne(ctx context.Context, c *classedCopy) error {
 	case err != nil || !moved:
 		return err
 	}
-	p.env.Counters.Placed.Add(1)
 	return pace.Rest(ctx, time.Since(began), p.env.Pacer.Sent(0)) // only the disks have worked
 }
 

@@ -166,7 +166,8 @@ func (a *Ager) planEarly(v state.View, ages []time.Duration) (command.Command, e
 	}
 	a.served, a.servedAt = all, time.Now()
 	a.nextEarly = time.Now().Add(max(2*a.SweepEvery, time.Duration(bytes/earlyBytesPerSecond)*time.Second))
-	a.Log.Info("the oldest data leaves a class of disks early, because it is nearly full", "blobs", len(cmd.Blobs), "bytes", bytes)
+	a.Log.Info("the oldest data leaves a class of disks early, because it is nearly full",
+		"blobs", len(cmd.Blobs), "bytes", bytes)
 	return cmd, nil
 }
 

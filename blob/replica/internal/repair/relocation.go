@@ -89,7 +89,8 @@ func (step *relocation) improve(t Topology, r *state.BlobRecord, free []*member,
 	keepsZones := func(from, to *member) bool { return to.Zone == from.Zone || zones[to.Zone] < zones[from.Zone] }
 	class := r.Class()
 	for _, id := range r.Replicas {
-		if from := t[id]; from.lacks(class) && try(from, func(to *member) bool { return to.offers(class) && keepsZones(from, to) }) {
+		from := t[id]
+		if from.lacks(class) && try(from, func(to *member) bool { return to.offers(class) && keepsZones(from, to) }) {
 			return
 		}
 	}
@@ -97,7 +98,8 @@ func (step *relocation) improve(t Topology, r *state.BlobRecord, free []*member,
 	for _, id := range slices.SortedFunc(slices.Values(r.Replicas), fullest) {
 		from := t[id]
 		step.balances = from.excess > 0 && try(from, func(to *member) bool {
-			return evensOut(from, to, r.Length) && keepsZones(from, to) && (class == "" || from.lacks(class) || to.offers(class))
+			return evensOut(from, to, r.Length) && keepsZones(from, to) &&
+				(class == "" || from.lacks(class) || to.offers(class))
 		})
 		if step.balances {
 			return

@@ -116,7 +116,8 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 			}
 			err = manage.CheckPolicy(&p)
 			for _, name := range policyFlags {
-				if f := cmd.Flags().Lookup(name); err == nil && f.Changed && slices.Contains([]string{"", "0", "0s"}, f.Value.String()) {
+				if f := cmd.Flags().Lookup(name); err == nil && f.Changed &&
+					slices.Contains([]string{"", "0", "0s"}, f.Value.String()) {
 					err = fmt.Errorf("--%s %q is no setting; to inherit it, remove the policy and set the others",
 						name, f.DefValue)
 				}

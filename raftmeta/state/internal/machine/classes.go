@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
-	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -30,14 +29,14 @@ func (c *env) markAge(m *command.MarkAge) error {
 		r.Clock = r.ClockAt(m.Time)
 		mark.Clock = r.Clock
 	} else {
-		r.Clock = max(time.Duration(m.Time-c.config.Created), 0)
+		r.Clock = max(fs.Age(m.Time-c.config.Created), 0)
 	}
 	r.Time, r.Marks = m.Time, thinMarks(append(r.Marks, mark), r.Clock)
 	return c.Put([]byte(record.KeyAges), &r)
 }
 
 // thinMarks keeps the first and the last mark, and enough others for markShare. Ten years need about 700.
-func thinMarks(marks []record.AgeMark, clock time.Duration) (kept []record.AgeMark) {
+func thinMarks(marks []record.AgeMark, clock fs.Age) (kept []record.AgeMark) {
 	for i, m := range marks {
 		if i == 0 || i == len(marks)-1 || marks[i+1].Clock-kept[len(kept)-1].Clock > (clock-marks[i+1].Clock)/markShare {
 			kept = append(kept, m)

@@ -3,7 +3,6 @@ package record
 import (
 	"encoding/binary"
 	"slices"
-	"time"
 
 	"dfs/fs"
 	"dfs/fs/wire"
@@ -11,20 +10,20 @@ import (
 
 // AgeStepMax is the most that Ages.Clock advances from one mark to the next. So a leader's wrong date
 // makes data at most this much older.
-const AgeStepMax = 24 * time.Hour
+const AgeStepMax fs.Age = 24 * 3600e9
 
 // Ages tells how old log entries are, and so the blobs that they have added. See DESIGN.md, "Classes and
 // ages".
 type Ages struct {
-	Clock time.Duration // since the cluster was formed, at the last mark
-	Time  fs.Time       // by the leader's clock, at the last mark
-	Marks []AgeMark     // both fields rise
+	Clock fs.Age    // since the cluster was formed, at the last mark
+	Time  fs.Time   // by the leader's clock, at the last mark
+	Marks []AgeMark // both fields rise
 }
 
 // AgeMark says that the entries up to Index existed at Clock.
 type AgeMark struct {
 	Index uint64
-	Clock time.Duration
+	Clock fs.Age
 }
 
 func (r *Ages) wire(c *wire.Coder) {
@@ -37,12 +36,12 @@ func (r *Ages) wire(c *wire.Coder) {
 }
 
 // ClockAt returns the value that a mark at a time would give to Clock.
-func (r *Ages) ClockAt(now fs.Time) time.Duration {
-	return r.Clock + min(max(time.Duration(now-r.Time), 0), AgeStepMax)
+func (r *Ages) ClockAt(now fs.Time) fs.Age {
+	return r.Clock + min(max(fs.Age(now-r.Time), 0), AgeStepMax)
 }
 
 // Older returns the newest entry that is known to have an age at a time; 0: none is.
-func (r *Ages) Older(age time.Duration, now fs.Time) uint64 {
+func (r *Ages) Older(age fs.Age, now fs.Time) uint64 {
 	for _, m := range slices.Backward(r.Marks) {
 		if r.ClockAt(now)-m.Clock >= age {
 			return m.Index
@@ -60,7 +59,7 @@ func (r *BlobRecord) YoungKey() []byte {
 }
 
 // YoungKey sorts the blobs with one Policy.OldAfter by age, the oldest first.
-func YoungKey(oldAfter time.Duration, index uint64, id fs.BlobID) []byte {
+func YoungKey(oldAfter fs.Age, index uint64, id fs.BlobID) []byte {
 	key := binary.BigEndian.AppendUint64(key2(KeyYoung, uint64(oldAfter), index), uint64(id.Session))
 	return binary.BigEndian.AppendUint64(key, id.Counter)
 }

@@ -105,7 +105,6 @@ func (c *Cluster) Leader() *leader.Leader { return c.term.leader }
 
 // Propose makes one attempt to commit a command. A refusal is an error.
 func (c *Cluster) Propose(ctx context.Context, cmd command.Command) error {
-	o := c.term.Propose(ctx, state.EncodeCommand(cmd, must.Get(c.View().Level())), nil)
 	o := c.term.Propose(ctx, command.EncodeTagged(cmd), nil)
 	return cmp.Or(o.Err, fs.FromCode(o.Answer.Err))
 }
