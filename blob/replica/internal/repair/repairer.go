@@ -70,6 +70,7 @@ func (r *Repairer) Round(ctx context.Context) Result {
 	before := r.progress.steps
 	err := r.run(ctx)
 	switch {
+	case errors.Is(err, errNodesBehind):
 	case err != nil:
 		if ctx.Err() == nil && !errors.Is(err, fs.ErrNotLeader) {
 			r.Log.Warn("the repair of blobs is interrupted; the next round tries again", "err", err)

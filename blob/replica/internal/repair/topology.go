@@ -2,6 +2,7 @@ package repair
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -52,6 +53,10 @@ func (n *member) update(info fs.NodeInfo, replaceAfter time.Duration, standing f
 	n.takes = n.State == fs.NodeAlive && !n.Load.ReadOnly && !n.Draining
 }
 
+// errNodesBehind means that a new leader has only just caught up, and does not know the health of all
+// members yet. It would take their replicas for lost.
+var errNodesBehind = errors.New("the list of nodes is older than the metadata")
+
 // readTopology updates the members in place, because jobs refer to them.
 func (r *Repairer) readTopology() error {
 	var members []fs.NodeInfo
@@ -76,6 +81,8 @@ func (r *Repairer) readTopology() error {
 	for _, info := range members {
 		if i := slices.IndexFunc(known, func(o fs.NodeInfo) bool { return o.ID == info.ID }); i >= 0 {
 			info = known[i]
+		} else if len(r.nodes) == 0 {
+			return errNodesBehind
 		}
 		n := cmp.Or(r.nodes[info.ID], &member{keeps: true})
 		kept, took := n.keeps, n.takes
