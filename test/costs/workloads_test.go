@@ -26,7 +26,7 @@ type workload struct {
 var workloads = []workload{
 	{"create", nil, createFiles, cost{18, 6, 49_100, 152_000, 46_700_000}},
 	{"read", createFiles, readFiles, cost{8, 1, 20_900, 144_000, 34_800_000}},
-	{"remove", createFiles, removeFiles, cost{20, 1, 14_900, 292_000, 24_300_000}},
+	{"remove", createFiles, removeFiles, cost{20, 1, 14_900, 333_000, 28_000_000}},
 	{"append", nil, appendAndSync, cost{1008, 1004, 8_230_000, 285_000, 123_000_000}},
 	{"deliver", nil, deliverMail, cost{1025, 1013, 20_600_000, 515_000, 284_000_000}},
 	{"stream", nil, stream, cost{21, 17, 769, 14_100, 217_000_000}},
