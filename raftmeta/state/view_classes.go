@@ -37,7 +37,8 @@ func (v clusterView) Classes() (r Classes, err error) {
 func (v clusterView) YoungAges() (list []fs.Age, err error) {
 	for from, found := uint64(0), true; found && err == nil; {
 		found = false
-		err = record.Scan(v.r, record.Key1(record.KeyYoung, from), []byte{record.KeyYoung + 1}, func(key, _ []byte) (bool, error) {
+		first, end := record.Key1(record.KeyYoung, from), []byte{record.KeyYoung + 1}
+		err = record.Scan(v.r, first, end, func(key, _ []byte) (bool, error) {
 			age, err := record.KeyNumber(key, 1)
 			list, from, found = append(list, fs.Age(age)), age+1, true
 			return false, err

@@ -29,7 +29,8 @@ func unmetClasses(s *fs.Status, p fs.Policy, dir string) []Finding {
 					"Until then some replicas are on other disks")}
 		case len(full) > 0:
 			return []Finding{NewFinding("policy-class", dir,
-				fmt.Sprintf("THE POLICY OF %s wants disks of class %s, which are full on %s", dir, class, strings.Join(full, ", ")),
+				fmt.Sprintf("THE POLICY OF %s wants disks of class %s, which are full on %s",
+					dir, class, strings.Join(full, ", ")),
 				"add such disks, or change the policy. Until then data goes to other disks; it moves back by itself")}
 		}
 	}

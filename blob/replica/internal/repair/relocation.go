@@ -108,7 +108,8 @@ func (step *relocation) improve(t Topology, r *state.BlobRecord, free []*member,
 }
 
 // leastNeeded returns the best replica of a blob to remove: in the zone with the most replicas, one on
-// a node without the blob's class, or else on the fullest node. Among nodes that are about as full, the choice varies from blob to blob.
+// a node without the blob's class, or else on the fullest node. Among nodes that are about as full, the
+// choice varies from blob to blob.
 func (t Topology) leastNeeded(r *state.BlobRecord, good []fs.NodeID, zones map[string]int) fs.NodeID {
 	free := func(n *member) int { return int(n.freeShare() / balanceGap) }
 	compare := func(a, b fs.NodeID) int {

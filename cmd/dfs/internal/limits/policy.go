@@ -147,8 +147,10 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 	cmd.Flags().StringVar(&p.Placement, "placement", "", "zones for the data, separated by commas, or any (see dfsnode --zone)")
 	cmd.Flags().StringVar(&p.Compress, "compress", "",
 		"whether the nodes compress the data on their disks: on or off; otherwise dfsnode --compress decides for new data")
-	cmd.Flags().StringVar(&p.Class, "class", "", "class of the disks for the data: ssd, hdd, a name of dfsnode --disk-class, or any")
-	cmd.Flags().DurationVar(&p.OldAfter, "old-after", 0, "age at which data moves to --old-class and gets its --code, such as 30d")
+	cmd.Flags().StringVar(&p.Class, "class", "",
+		"class of the disks for the data: ssd, hdd, a name of dfsnode --disk-class, or any")
+	cmd.Flags().DurationVar(&p.OldAfter, "old-after", 0,
+		"age at which data moves to --old-class and gets its --code, such as 30d")
 	cmd.Flags().StringVar(&p.OldClass, "old-class", "", "class of the disks for old data")
 	output.YesFlag(cmd)
 	config.AcceptOnOff(cmd.Flags(), "compress", "code")
@@ -273,7 +275,8 @@ func writePolicy(w io.Writer, s *fs.Status, trees []fs.Quota, dir string) error 
 	output.Printf(t, "class\t%s\t%s\n", cmp.Or(p.Class, fs.PolicyAny), from(p.ClassFrom))
 	if p.OldAfter != 0 || p.OldClass != "" {
 		output.Printf(t, "old after\t%s\t%s\n", cmp.Or(describeAge(p.OldAfter), "never"), from(p.OldAfterFrom))
-		output.Printf(t, "old class\t%s\t%s\n", cmp.Or(p.OldClass, p.Class, fs.PolicyAny), from(cmp.Or(p.OldClassFrom, p.ClassFrom)))
+		output.Printf(t, "old class\t%s\t%s\n", cmp.Or(p.OldClass, p.Class, fs.PolicyAny),
+			from(cmp.Or(p.OldClassFrom, p.ClassFrom)))
 	}
 	_ = t.Flush() // a strings.Builder does not fail
 	for _, f := range diagnosis.UnmetPolicies(s, trees, dir) {

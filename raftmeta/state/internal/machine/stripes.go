@@ -40,7 +40,8 @@ func (c *blobTable) makeStripe(m *command.MakeStripe) error {
 		all, length = append(all, b), max(length, b.Length)
 	}
 	for i := range m.Parity {
-		b, err := c.newParity(&m.Parity[i], length, fs.Policy{Placement: all[0].Policy.Placement, Class: all[0].Policy.ClassOf(true)})
+		b, err := c.newParity(&m.Parity[i], length,
+			fs.Policy{Placement: all[0].Policy.Placement, Class: all[0].Policy.ClassOf(true)})
 		if err != nil {
 			return err
 		}
