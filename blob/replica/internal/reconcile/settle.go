@@ -262,11 +262,12 @@ func (p *settlePlan) add(e *blob.Entry, v *catalog.Verdict, unconfirmed, keepUnl
 
 func (s *Settler) execute(ctx context.Context, p *settlePlan) error {
 	if len(p.commit) > 0 {
-		if err := s.Step("settle.commit", func() error { return s.Store.Commit(ctx, p.commit) }); err != nil {
+		err := s.Step("settle.commit", func() error { return s.Store.Commit(ctx, p.commit) })
+		s.compressor.enqueue(p.recode) // also after an error, because other disks may have made their copies live
+		if err != nil {
 			return fmt.Errorf("commit %d blobs: %w", len(p.commit), err)
 		}
 		s.Counters.Committed.Add(uint64(len(p.commit)))
-		s.compressor.enqueue(p.recode)
 	}
 	if len(p.drop) > 0 {
 		if err := s.Step("settle.drop", func() error { return s.Store.Drop(ctx, p.drop) }); err != nil {
