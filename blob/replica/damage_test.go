@@ -289,16 +289,19 @@ func TestFailedHeals_GoOnSoonAfterTheirSourceIsBack(t *testing.T) {
 func TestNodeThatLacksACopyOfAnEarlyPage_IsNotWhole(t *testing.T) {
 	w := newWorld(t, six[:3]...)
 	defer w.close()
-	first := written(w, w.newWriter(), 600, six[:3]...)[0].id
+	all := written(w, w.newWriter(), 600, six[:3]...)
 	w.settle()
 	for _, n := range w.nodes {
-		must.Succeed(t, n.disk.Delete(t.Context(), []fs.BlobID{first}))
+		must.Succeed(t, n.disk.Delete(t.Context(), []fs.BlobID{all[0].id}))
 	}
 	k := w.nodes["a"].keeper
-	k.Inspect()
-	must.Succeed(t, k.inspectOnce(t.Context()))
-	if c := k.Counts(); c.Whole != 0 {
-		t.Errorf("%+v", c)
+	for _, alsoLost := range [][]fs.BlobID{nil, {all[599].id}} { // the last page has no gap, or one that heals
+		must.Succeed(t, w.nodes["a"].disk.Delete(t.Context(), alsoLost))
+		k.Inspect()
+		must.Succeed(t, k.inspectOnce(t.Context()))
+		if c := k.Counts(); c.Whole != 0 {
+			t.Errorf("also lost %v: %+v", alsoLost, c)
+		}
 	}
 }
 
