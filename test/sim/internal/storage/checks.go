@@ -213,10 +213,12 @@ func (s *Nodes) wasCoded(id fs.BlobID) bool {
 	return slices.ContainsFunc(s.log, func(e *entry) bool { r := recordOf(e.View, id); return r != nil && r.InStripe() })
 }
 
-// checkReadable fails the run if a blob depends on a node that may go.
+// checkReadable fails the run if a blob depends on a node that may go. A copy on a disk that has returned
+// counts although it is not listed: the upkeep finds it, and keeps it until the listed ones are sound.
 func (s *Nodes) checkReadable(without *node) {
 	for _, r := range neededBlobs(s.View()) {
-		if !s.isReadable(&r, func(n *node) bool { return n != without }) {
+		hasCopy := func(n *node) bool { return n != without && n.isSound(&r.BlobInfo) }
+		if !s.isReadable(&r, func(n *node) bool { return n != without }) && !slices.ContainsFunc(s.members, hasCopy) {
 			s.cfg.Failf("drain: node %s may go, but blob %v is lost without it", without.id, r.ID)
 		}
 	}
