@@ -140,6 +140,8 @@ func (m *Model) joinTreeForLink(f, dir *file) fs.Code {
 	}
 	if names == 1 {
 		m.joinTree(f, m.inodes[parents[0]])
+	} else if m.level >= state.LevelOverdraft { // its names in other trees may be gone by now
+		m.joinTree(f, dir)
 	}
 	if f.tree != dir.tree {
 		return fs.CodeCrossDevice
