@@ -16,7 +16,7 @@ func mixedCluster(t *testing.T, fastBytes int64) (c *harness.Cluster, fast []*ha
 	for range 3 {
 		fast = append(fast, harness.NewDisk(t, fastBytes))
 	}
-	c = harness.StartCluster(t, 3, "--sweep-interval", "1s", "--disk-class", "hdd", "--reserve", "48MiB")
+	c = harness.StartCluster(t, 3, "--sweep-interval", "1s", "--disk-class", "hdd", "--reserve", "96MiB")
 	for i, n := range c.Nodes {
 		n.Flags = append(n.Flags, "--disk-class", fast[i].Dir+"=ssd")
 		addDisks(t, c, n, fast[i])
@@ -62,7 +62,7 @@ func TestData_MovesToSlowDisksWhenItIsOldAlsoAfterARestart(t *testing.T) {
 
 func TestFullFastClass_FailsNoWriteAndLosesItsOldestDataFirst(t *testing.T) {
 	harness.Parallel(t)
-	c, _ := mixedCluster(t, 256<<20)
+	c, _ := mixedCluster(t, 320<<20)
 	m := c.Mount()
 	rig.Operate(t, c, 0, "policy", "set", "/", "--class", "ssd", "--old-after", "30d", "--old-class", "hdd")
 	m.Sh(3*time.Minute, "for i in $(seq 28); do head -c 8M /dev/urandom >f$i; sync f$i; done; sha256sum f* >sums")
