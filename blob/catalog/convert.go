@@ -38,8 +38,8 @@ var actions = []blobpb.Verdict_Action{
 }
 
 func verdictToPB(v Verdict) *blobpb.Verdict {
-	p := &blobpb.Verdict{Action: actions[v.Action], Registered: v.Registered, Compress: v.Compress}
-	if v.Action == Surplus {
+	p := &blobpb.Verdict{Action: actions[v.Action], Registered: v.Registered, Compress: v.Compress, Class: v.Class}
+	if v.Action == Surplus || v.Class != "" {
 		p.Blob = blobrpc.InfoToPB(v.Blob)
 	}
 	return p
@@ -48,8 +48,8 @@ func verdictToPB(v Verdict) *blobpb.Verdict {
 // verdictFromPB converts a verdict. An action that only a newer version knows becomes Keep.
 func verdictFromPB(p *blobpb.Verdict) Verdict {
 	action := max(Action(slices.Index(actions, p.GetAction())), Keep)
-	v := Verdict{Action: action, Registered: p.GetRegistered(), Compress: p.GetCompress()}
-	if v.Action == Surplus {
+	v := Verdict{Action: action, Registered: p.GetRegistered(), Compress: p.GetCompress(), Class: p.GetClass()}
+	if v.Action == Surplus || v.Class != "" {
 		v.Blob = blobrpc.InfoFromPB(p.GetBlob())
 	}
 	return v
@@ -100,7 +100,8 @@ func overviewToPB(o *Overview) *blobpb.OverviewReply {
 			InlineMax: uint32(c.InlineMax), SessionTimeout: c.SessionTimeout, Created: int64(c.Created)}
 	}
 	for _, n := range o.Nodes {
-		p.Nodes = append(p.Nodes, &blobpb.Node{Id: string(n.ID), Addr: n.Addr, Zone: n.Zone, Draining: n.Draining})
+		p.Nodes = append(p.Nodes, &blobpb.Node{Id: string(n.ID), Addr: n.Addr, Zone: n.Zone, Draining: n.Draining,
+			Witness: n.Witness})
 	}
 	return p
 }
@@ -115,7 +116,7 @@ func overviewFromPB(p *blobpb.OverviewReply) *Overview {
 	}
 	for _, n := range p.GetNodes() {
 		o.Nodes = append(o.Nodes, fs.NodeInfo{ID: fs.NodeID(n.GetId()), Addr: n.GetAddr(), Zone: n.GetZone(),
-			Draining: n.GetDraining()})
+			Draining: n.GetDraining(), Witness: n.GetWitness()})
 	}
 	return o
 }

@@ -30,13 +30,13 @@ func moveTx() blob.Tx { return blob.Tx{ID: fs.TxID{Session: blob.HealSession, Se
 func (s *Set) moveLoop(ctx context.Context) {
 	tick := time.NewTicker(drainPause)
 	defer tick.Stop()
-	for ctx.Err() == nil {
+	for u := (uniter{Set: s}); ctx.Err() == nil; {
 		select {
 		case <-ctx.Done():
 		case id := <-s.twice:
-			if err := s.unite(ctx, id); err != nil && ctx.Err() == nil {
-				s.log.Warn("a blob is on two disks, and one copy cannot be removed now", "blob", id.String(), "err", err)
-			}
+			u.uniteQueued(ctx, id)
+		case <-u.ready():
+			u.step(ctx)
 		case <-s.wake:
 			s.drainDisks(ctx)
 		case <-tick.C:
@@ -131,12 +131,12 @@ func (s *Set) unite(ctx context.Context, id fs.BlobID) error {
 		case first == nil:
 			first = &open[i]
 		case first.draining:
-			if err := s.moveTo(ctx, *first, open[i], id); err != nil {
+			if err := s.dropSecond(ctx, *first, open[i], id); err != nil {
 				return err
 			}
 			first = &open[i]
 		default:
-			if err := s.moveTo(ctx, open[i], *first, id); err != nil {
+			if err := s.dropSecond(ctx, open[i], *first, id); err != nil {
 				return err
 			}
 		}
@@ -148,6 +148,7 @@ func (s *Set) unite(ctx context.Context, id fs.BlobID) error {
 func (s *Set) move(ctx context.Context, from member, id fs.BlobID) error {
 	open, _ := s.working()
 	order(open, id)
+	preferClass(open, from.class)
 	err := fmt.Errorf("no other disk of this node takes new blobs: %w", fs.ErrNoSpace)
 	for _, to := range open {
 		if to.disk == from.disk || to.admit(ctx) != nil {
@@ -162,6 +163,11 @@ func (s *Set) move(ctx context.Context, from member, id fs.BlobID) error {
 
 // moveTo moves a blob from one disk to another. DESIGN.md says why no step can lose it.
 func (s *Set) moveTo(ctx context.Context, from, to member, id fs.BlobID) error {
+	return s.transfer(ctx, from, to, id, s.cfg.Moved)
+}
+
+// transfer is moveTo, and calls moved instead of Config.Moved.
+func (s *Set) transfer(ctx context.Context, from, to member, id fs.BlobID, moved func()) error {
 	defer s.locks.hold(id)()
 	e, err := entryOf(ctx, from, id)
 	if err != nil || e == nil {
@@ -186,12 +192,17 @@ func (s *Set) moveTo(ctx context.Context, from, to member, id fs.BlobID) error {
 		if err := s.step("move.commit", func() error { return commitMoved(ctx, to, id) }); err != nil {
 			return fmt.Errorf("move blob %s to disk %s: %w", id, to.path, err)
 		}
-		s.cfg.Moved()
+		moved()
 	}
+	return s.dropMoved(ctx, from, e)
+}
+
+// dropMoved drops a copy that another disk has taken over. The caller holds the lock of the blob.
+func (s *Set) dropMoved(ctx context.Context, from member, e *blob.Entry) error {
 	s.lists.Lock() // waits for the lists that may have read the other disk before the blob was there
 	s.moved.Add(1)
 	s.lists.Unlock()
-	return s.step("move.drop", func() error { return from.store.Drop(ctx, []blob.Staged{{ID: id, Tx: e.Tx.ID}}) })
+	return s.step("move.drop", func() error { return from.store.Drop(ctx, []blob.Staged{{ID: e.ID, Tx: e.Tx.ID}}) })
 }
 
 // commitMoved makes a copy live, unless a repair has staged it. The leader may count on such a copy

@@ -20,6 +20,8 @@ type (
 	KeeperConfig = task.KeeperConfig
 	// LocalStore is the store of a node, for its Keeper.
 	LocalStore = task.LocalStore
+	// ClassedDisks are the disks of a node that has several.
+	ClassedDisks = task.ClassedDisks
 	// Metadata is the node's own replica of the metadata, and the way to change the metadata.
 	Metadata = task.Metadata
 	// DamageList has the copies of a node that are missing or damaged, and could not be healed.
@@ -40,6 +42,7 @@ type Keeper struct {
 	collector *repair.Collector
 	repairer  *repair.Repairer
 	encoder   *repair.Encoder
+	ager      *repair.Ager
 
 	stop  context.CancelFunc
 	loops sync.WaitGroup
@@ -63,6 +66,7 @@ func StartKeeper(cfg KeeperConfig) (*Keeper, error) {
 	k.loops.Go(func() { repair.Loop(ctx, k.env.LeadEvery, k.collector.Round) })
 	k.loops.Go(func() { repair.Loop(ctx, k.env.LeadEvery, k.repairer.Round) })
 	k.loops.Go(func() { repair.Loop(ctx, k.env.LeadEvery, k.encoder.Round) })
+	k.loops.Go(func() { repair.Loop(ctx, k.env.LeadEvery, k.ager.Round) })
 	return k, nil
 }
 
@@ -80,7 +84,7 @@ func newKeeper(cfg KeeperConfig) (*Keeper, error) {
 	return &Keeper{env: env, stop: func() {},
 		settler: settler, inspector: inspector, scrubber: reconcile.NewScrubber(inspector), compressor: compressor,
 		collector: &repair.Collector{Env: env, Repair: repairer.Relocation},
-		repairer:  repairer, encoder: repair.NewEncoder(copier),
+		repairer:  repairer, encoder: repair.NewEncoder(copier), ager: &repair.Ager{Env: env},
 	}, nil
 }
 
@@ -136,7 +140,7 @@ func (k *Keeper) Do(ctx context.Context, t *blob.Task) (*blob.TaskResult, error)
 // Repack has KeeperConfig.Repack called on a node that stores the data. This node must lead. Repack
 // waits while the repair is paused.
 func (k *Keeper) Repack(ctx context.Context, list []state.MappedExtent) (used uint64, err error) {
-	return work.Repack(ctx, k.env, list)
+	return k.encoder.Repack(ctx, list)
 }
 
 // SetRepair applies the cluster's settings to this node. Call it every second or so.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/metapb"
@@ -42,8 +43,21 @@ func (c *Client) RemoveQuota(ctx context.Context, of fs.QuotaOf) error {
 	return removed(explainOldLeader(of, err))
 }
 
+// classesLevel is the feature level from which all leaders know the classes of a policy.
+const classesLevel = 16
+
 // SetPolicy implements fs.Quotas.
 func (c *Client) SetPolicy(ctx context.Context, path string, p fs.Policy) error {
+	if p.HasClasses() { // an older leader would ignore them
+		s, err := c.Status(ctx)
+		if err == nil && s.Level < classesLevel {
+			err = fmt.Errorf("this needs feature level %d, and the cluster has level %d until all its nodes run the "+
+				"new version of dfs: %w", classesLevel, s.Level, fs.ErrNotSupported)
+		}
+		if err != nil {
+			return fmt.Errorf("set a policy with classes of disks: %w", err)
+		}
+	}
 	return longAtLeader(ctx, c, "set policy", &metapb.SetPolicyRequest{Path: []byte(path), Policy: toPolicy(p)},
 		checkSetPolicy, metapb.ClusterClient.SetPolicy, nil)
 }
@@ -160,11 +174,13 @@ func toPolicy(p fs.Policy) *metapb.Policy {
 	if p.IsZero() {
 		return nil
 	}
-	return &metapb.Policy{Replicas: count(p.Replicas), Code: p.Code, Placement: p.Placement, Compress: p.Compress}
+	return &metapb.Policy{Replicas: count(p.Replicas), Code: p.Code, Placement: p.Placement, Compress: p.Compress,
+		Class: p.Class, OldAfterNanos: int64(p.OldAfter), OldClass: p.OldClass}
 }
 
 func fromPolicy(p *metapb.Policy) fs.Policy {
-	return fs.Policy{Replicas: int(p.GetReplicas()), Code: p.GetCode(), Placement: p.GetPlacement(), Compress: p.GetCompress()}
+	return fs.Policy{Replicas: int(p.GetReplicas()), Code: p.GetCode(), Placement: p.GetPlacement(), Compress: p.GetCompress(),
+		Class: p.GetClass(), OldAfter: time.Duration(p.GetOldAfterNanos()), OldClass: p.GetOldClass()}
 }
 
 func toRoom(r fs.Reservation) *metapb.RoomReply {

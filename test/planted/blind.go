@@ -155,7 +155,7 @@ var blindFaults = []fault{
 	{"a stripe keeps a weak code after its files have left the policy",
 		test{"./blob/replica", "TestEncode_DissolvesAWeakStripe"}, []edit{
 			{"blob/replica/internal/repair/dissolve.go",
-				"(decidesCode(b.Policy) || e.isTooWeak(code, &b)) && ",
+				"(decidesCode(b.Policy) || e.isTooWeak(s.code, &b)) && ",
 				"decidesCode(b.Policy) && "},
 		}},
 	{"the ledger notes unflushed data only in a new record", test{"./fs/vfs/writeback", "TestLedgerRecord_Says"}, []edit{
@@ -173,8 +173,8 @@ var blindFaults = []fault{
 		}},
 	{"an inspection counts only its last page",
 		test{"./blob/replica", "TestNodeThatLacksACopy"}, []edit{
-			{"blob/replica/internal/reconcile/inspect.go",
-				"missing += left", "missing = left"},
+			{"blob/replica/internal/reconcile/refill.go",
+				"r.missing += left", "r.missing = left"},
 		}},
 	{"a mount decides locks while its unpin ends the delegation",
 		test{"./fs/vfs/locktable", "TestDelegation_DoesNotCountOnceItsUnpin"}, []edit{
@@ -204,7 +204,7 @@ var blindFaults = []fault{
 	{"all waiting blobs are coded in the zones of the first",
 		test{"./blob/replica", "TestEncode_KeepsAStripeInTheZone"}, []edit{
 			{"blob/replica/internal/repair/stripeplan.go",
-				"kind{e.codeOf(&r), r.Policy.Placement}", "kind{e.codeOf(&r), e.Waiting[0].Policy.Placement}"},
+				"kind{e.codeOf(&r), r.Policy.Placement,", "kind{e.codeOf(&r), e.Waiting[0].Policy.Placement,"},
 		}},
 	{"no scrub follows one that began while the clock was ahead",
 		test{"./blob/replica", "TestScrub_FollowsOneThatBegan"}, []edit{

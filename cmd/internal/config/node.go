@@ -20,16 +20,17 @@ import (
 type Node struct {
 	File string // --config
 
-	Name      string
-	Dir       string
-	Stores    []string // further disks
-	Listen    string
-	Gossip    string
-	HTTP      string
-	Metrics   string
-	AuditLog  string
-	Advertise string
-	PIDFile   string
+	Name        string
+	Dir         string
+	Stores      []string // further disks
+	DiskClasses []string // CLASS or PATH=CLASS
+	Listen      string
+	Gossip      string
+	HTTP        string
+	Metrics     string
+	AuditLog    string
+	Advertise   string
+	PIDFile     string
 
 	Join            string
 	JoinToken       string // or @FILE
@@ -38,6 +39,7 @@ type Node struct {
 	Zone            string
 	Voters          int
 	Metadata        fs.MetadataWish
+	Witness         bool
 	SoleVoter       bool
 	NoReadLease     bool
 	MaxFeatureLevel uint64 // 0: no limit
@@ -78,6 +80,8 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&n.Dir, "dir", DefaultDir(), "data directory, for metadata and file data")
 	flags.StringSliceVar(&n.Stores, "store", []string{}, "directory on a disk for file data; give one for each disk, "+
 		"and the node survives the loss of each (see SEVERAL DISKS above; default: in --dir)")
+	flags.StringSliceVar(&n.DiskClasses, "disk-class", []string{}, "class of all disks, or PATH=CLASS for one of --store or "+
+		"--dir; see \"dfs policy set --class\" (default: ssd or hdd, as the kernel says)")
 	flags.StringVar(&n.Listen, "listen", "",
 		"address for RPC and Raft (default: port 7400 on the interface that leads to --join, or on 127.0.0.1)")
 	flags.StringVar(&n.Gossip, "gossip", "", "address for gossip, TCP and UDP (default: port 7401 on the host of --listen)")
@@ -103,6 +107,8 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	n.Metadata = fs.MetadataAuto
 	flags.Var((*wish)(&n.Metadata), "metadata", "whether this node holds the metadata, which only the voters and two "+
 		"more nodes need: auto, yes (rather this node than others) or no (only if there are not three others)")
+	flags.BoolVar(&n.Witness, "witness", false, "for a small machine beside two servers: this node votes, and stores "+
+		"file data only while a server is away (see TWO SERVERS AND A WITNESS above)")
 	flags.BoolVar(&n.SoleVoter, "sole-voter", false,
 		"after a majority was lost for good: make this node the only voter, then exit (see LOST MAJORITY above)")
 	flags.BoolVar(&n.NoReadLease, "no-read-lease", false, "for a virtual machine whose clock stops while it is "+
@@ -246,6 +252,10 @@ func (n *Node) Validate() error {
 		return usagef("--bootstrap-expect %d needs --join with the addresses of the others", n.BootstrapExpect)
 	case n.Voters != 1 && n.Voters != 3 && n.Voters != 5:
 		return usagef("--voters %d: want 1, 3 or 5", n.Voters)
+	case n.Witness && n.Metadata == fs.MetadataNo:
+		return usagef("--witness excludes --metadata no: a witness needs the metadata to vote")
+	case n.Witness && n.BootstrapExpect == 1:
+		return usagef("--witness needs servers: name them with --join, and do not give --bootstrap-expect 1")
 	case n.Replicas < 1 || n.Replicas > 9:
 		return usagef("--replicas %d: want 1 to 9", n.Replicas)
 	case n.MinReplicas < 0 || n.MinReplicas > n.Replicas:
@@ -268,7 +278,11 @@ func (n *Node) Validate() error {
 		return usagef("--scrub-interval %s: must not be negative", n.ScrubInterval)
 	}
 	n.MinReplicas = cmp.Or(n.MinReplicas, n.Replicas/2+1)
-	return cmp.Or(checkZone(n.Zone), n.validateTLS(), policy("--placement", n.Placement), n.Trace.validate(), n.Log.Validate())
+	if n.Witness {
+		n.Metadata = fs.MetadataAlways
+	}
+	return cmp.Or(checkZone(n.Zone), n.validateClasses(), n.validateTLS(), policy("--placement", n.Placement),
+		n.Trace.validate(), n.Log.Validate())
 }
 
 // validateToken checks the options for join tokens, and chooses the directory for the certificate.

@@ -23,9 +23,10 @@ function node(s, n, answer, operator) {
     <section key=${n.ID} aria-label=${`Node ${n.ID}`}>
       <div class="head">
         <div><h2>${n.ID} ${nodeState(n)}</h2><p class="muted">${role(s, n)}, ${n.Addr}${n.Zone && `, zone ${n.Zone}`}</p></div>
-        ${operator && html`<button onClick=${() => (n.Draining ? undrainNode(n) : drainNode(s, n))}>${n.Draining ? 'Use the node again' : 'Drain the node'}</button>`}
+        ${operator && !n.Witness && html`<button onClick=${() => (n.Draining ? undrainNode(n) : drainNode(s, n))}>${n.Draining ? 'Use the node again' : 'Drain the node'}</button>`}
       </div>
-      ${n.Draining && disks.length > 0 && html`<p class="muted">${blobs ? `The node gets no new file data. It still has ${plural(blobs, 'blob')}.` : 'The node has no file data any more.'}</p>`}
+      ${n.Witness && html`<p class="muted">A witness stores file data only while a server is away.${blobs > 0 && ` It has ${plural(blobs, 'blob')} to give back.`}</p>`}
+      ${n.Draining && !n.Witness && disks.length > 0 && html`<p class="muted">${blobs ? `The node gets no new file data. It still has ${plural(blobs, 'blob')}.` : 'The node has no file data any more.'}</p>`}
       ${!disks.length ? html`<p class="muted">The node does not answer, so its disks are unknown.</p>` : html`
         <table class="cards disks">
           <thead><tr><th>Disk</th><th>State</th><th>Space</th><th class="number">Blobs</th><th><span class="hidden">Actions</span></th></tr></thead>
@@ -43,7 +44,7 @@ function disk(n, d, changeable) {
   const [label, open] = d.State === 'failed' ? ['Open again', openDisk] : d.Draining ? ['Use again', undrainDisk] : ['Drain', drainDisk]
   return html`
     <tr key=${d.Path}>
-      <th scope="row"><span>${icon('disk')}${d.Path}</span>${d.Error && html`<small>${d.Error}</small>`}</th>
+      <th scope="row"><span>${icon('disk')}${d.Path}</span>${d.Class && html`<small>Class ${d.Class}</small>`}${d.Error && html`<small>${d.Error}</small>`}</th>
       <td data-label="State"><span class="state ${state === 'works' ? 'good' : state === 'failed' ? 'bad' : 'warn'}">${state}</span></td>
       <td data-label="Space" class="gauge">${d.TotalBytes > 0 ? html`${bar(used, `Disk ${d.Path}`, used > 0.9 ? 'warn' : '')}<small>${bytes(d.FreeBytes)} free of ${bytes(d.TotalBytes)}</small>` : '–'}</td>
       <td data-label="Blobs" class="number">${count(d.Blobs)}</td>

@@ -17,20 +17,25 @@ type blobTable struct {
 	byID   map[fs.BlobID]*blob
 	order  []*blob // the same blobs, in the order of loading
 
-	// The blobs that have got other zones, and another compression.
+	// The blobs that have got other zones, and another compression or class.
 	rezoned, recompressed []fs.BlobID
+
+	ages    *record.Ages    // nil: not read yet
+	classes *record.Classes // the same
 }
 
 // blob is a blob record during a command. Operations change LiveBytes; storeBlobs then decides
 // once, at the end of the command, whether the blob is live or garbage.
 type blob struct {
 	record.BlobRecord
-	isNew      bool        // this command registered it
-	wasDead    bool        // it had no live bytes before this command, so no extent can map it
-	wasGarbage bool        // it was garbage before this command
-	wasCoded   uint64      // its CodedBytes before this command
-	wasOn      []fs.NodeID // its Replicas before this command
-	covered    bool        // it is new, and has the policy of a file
+	isNew      bool              // this command registered it
+	wasDead    bool              // it had no live bytes before this command, so no extent can map it
+	wasGarbage bool              // it was garbage before this command
+	wasCoded   uint64            // its CodedBytes before this command
+	wasWaste   record.CodedWaste // its waste before this command
+	wasOn      []fs.NodeID       // its Replicas before this command
+	wasYoung   []byte            // its YoungKey before this command
+	covered    bool              // it is new, and has the policy of a file
 	dirty      bool
 	forgotten  bool
 }
@@ -46,7 +51,7 @@ func (c *blobTable) blob(id fs.BlobID) (*blob, error) {
 		return nil, err
 	}
 	b.wasDead, b.wasGarbage, b.wasCoded = b.LiveBytes == 0, !b.Needed(), b.CodedBytes()
-	b.wasOn = slices.Clone(b.Replicas)
+	b.wasOn, b.wasWaste, b.wasYoung = slices.Clone(b.Replicas), record.WasteOf(&b.BlobRecord), b.YoungKey()
 	c.byID[id] = b
 	c.order = append(c.order, b)
 	return b, nil
@@ -193,7 +198,7 @@ func (c *blobTable) storeBlobs() error {
 			return err
 		}
 	}
-	return nil
+	return c.countWaste()
 }
 
 func (c *blobTable) storeBlob(b *blob) error {
@@ -227,6 +232,9 @@ func (c *blobTable) storeBlob(b *blob) error {
 		}
 	}
 	if err := c.updateUnderReplicated(b); err != nil {
+		return err
+	}
+	if err := c.updateYoung(b); err != nil {
 		return err
 	}
 	if err := c.updateIndex(b.ID, b.wasOn, b.Replicas); err != nil {

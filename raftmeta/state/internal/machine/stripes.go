@@ -40,7 +40,8 @@ func (c *blobTable) makeStripe(m *command.MakeStripe) error {
 		all, length = append(all, b), max(length, b.Length)
 	}
 	for i := range m.Parity {
-		b, err := c.newParity(&m.Parity[i], length, all[0].Policy.Placement)
+		b, err := c.newParity(&m.Parity[i], length,
+			fs.Policy{Placement: all[0].Policy.Placement, Class: all[0].Policy.ClassOf(true)})
 		if err != nil {
 			return err
 		}
@@ -63,9 +64,9 @@ func (c *blobTable) makeStripe(m *command.MakeStripe) error {
 	return c.Put(record.BlobKey(record.KeyStripe, s.ID()), s)
 }
 
-// newParity registers a parity blob, which is as long as the longest data blob. placement is that of
-// the first data blob; the leader makes stripes of blobs that have the same one.
-func (c *blobTable) newParity(info *fs.BlobInfo, length uint32, placement string) (*blob, error) {
+// newParity registers a parity blob, which is as long as the longest data blob. It gets the zones
+// and the final class of the first data blob; the leader makes stripes of blobs that have the same ones.
+func (c *blobTable) newParity(info *fs.BlobInfo, length uint32, policy fs.Policy) (*blob, error) {
 	if info.ID.Session != fs.ParitySession || info.ID.Counter == 0 || info.Length != length {
 		return nil, record.Refuse(fs.ErrInvalid)
 	}
@@ -76,7 +77,7 @@ func (c *blobTable) newParity(info *fs.BlobInfo, length uint32, placement string
 	}
 	b := &blob{isNew: true, wasDead: true, dirty: true}
 	b.BlobInfo, b.Index = *info, c.index
-	b.Replicas, b.Policy.Placement = distinct(info.Replicas), placement
+	b.Replicas, b.Policy = distinct(info.Replicas), policy
 	c.addBlob(b)
 	return b, nil
 }
@@ -149,6 +150,29 @@ func (c *blobTable) isStripeUsed(of *blob) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// countWaste adds the changes of this command to record.CodedWaste.
+func (c *blobTable) countWaste() error {
+	var before, after, sum record.CodedWaste
+	for _, b := range c.order {
+		before.Add(b.wasWaste)
+		after.Add(record.WasteOf(&b.BlobRecord))
+	}
+	if before == after || c.n.Level < record.LevelCodedWaste {
+		return nil
+	}
+	key := []byte(record.KeyCodedWaste)
+	if _, err := record.Get(c.KV, key, &sum); err != nil {
+		return err
+	}
+	sum.Add(after)
+	sum.Unused -= min(sum.Unused, before.Unused) // waste from before the level was never added
+	sum.Dead -= min(sum.Dead, before.Dead)
+	if sum == (record.CodedWaste{}) {
+		return c.KV.Delete(key)
+	}
+	return c.Put(key, &sum)
 }
 
 // striped returns a blob that a stripe refers to.

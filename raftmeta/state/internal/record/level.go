@@ -133,6 +133,12 @@ const (
 	LevelSteadySnapshots = 16
 	// LevelHolds adds command.SetSnapshotHold.
 	LevelHolds = 16
+	// LevelCodedWaste adds the record CodedWaste.
+	LevelCodedWaste = 16
+	// LevelWitnesses adds Node.Witness.
+	LevelWitnesses = 16
+	// LevelClasses adds the classes and ages of fs.Policy, command.MarkAge, AgeBlobs and SetClasses.
+	LevelClasses = 16
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelTags
@@ -170,6 +176,10 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		for _, op := range m.Ops {
 			needs = max(needs, levelOf(op))
 		}
+	case *command.PutNode:
+		if m.Node.Witness {
+			needs = LevelWitnesses
+		}
 	case *command.DrainNode:
 		needs = LevelPlacement
 	case *command.CreateSnapshot, *command.RemoveSnapshot, *command.ScheduleSnapshots:
@@ -181,6 +191,11 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelStripes
 	case *command.SetPolicy:
 		needs = LevelPolicies
+		if m.Policy.HasClasses() {
+			needs = LevelClasses
+		}
+	case *command.MarkAge, *command.AgeBlobs, *command.SetClasses:
+		needs = LevelClasses
 	case *command.SetBlobPolicies:
 		needs = LevelPolicies
 		if m.Again {

@@ -24,6 +24,7 @@ const (
 	balanced  = "route replica moved from a working node"
 	reduced   = "route replica removed"
 	dropped   = "route surplus copy dropped"
+	trusted   = "route copy dropped on a worker's evidence"
 	shifted   = "route copy moved to another disk"
 	coded     = "route stripe made"
 	dissolved = "route stripe dissolved"
@@ -40,7 +41,7 @@ const (
 
 // Expected lists what a long search must reach.
 var Expected = []string{added, moved, balanced, reduced, dropped, shifted, coded, dissolved, compacted, collected, behind,
-	mayDepart, emptied, rotted, ambushed, takenAway, destroyed}
+	trusted, mayDepart, emptied, rotted, ambushed, takenAway, destroyed}
 
 // checkEntry checks the last entry of the log.
 func (s *Nodes) checkEntry() {
@@ -61,6 +62,7 @@ func (s *Nodes) checkEntry() {
 		s.Reached[coded]++
 		s.checkStripe(cmd.Parity[0].ID, s.last(), cmd.CheckedAfter)
 		s.checkCode(cmd)
+		s.checkZones(cmd.Parity[0].ID)
 	case *command.DissolveStripe:
 		if cmd.End {
 			s.Reached[dissolved]++
@@ -211,10 +213,12 @@ func (s *Nodes) wasCoded(id fs.BlobID) bool {
 	return slices.ContainsFunc(s.log, func(e *entry) bool { r := recordOf(e.View, id); return r != nil && r.InStripe() })
 }
 
-// checkReadable fails the run if a blob depends on a node that may go.
+// checkReadable fails the run if a blob depends on a node that may go. A copy on a disk that has returned
+// counts although it is not listed: the upkeep finds it, and keeps it until the listed ones are sound.
 func (s *Nodes) checkReadable(without *node) {
 	for _, r := range neededBlobs(s.View()) {
-		if !s.isReadable(&r, func(n *node) bool { return n != without }) {
+		hasCopy := func(n *node) bool { return n != without && n.isSound(&r.BlobInfo) }
+		if !s.isReadable(&r, func(n *node) bool { return n != without }) && !slices.ContainsFunc(s.members, hasCopy) {
 			s.cfg.Failf("drain: node %s may go, but blob %v is lost without it", without.id, r.ID)
 		}
 	}

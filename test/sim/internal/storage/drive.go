@@ -21,6 +21,7 @@ import (
 type drive struct {
 	node      *node
 	path      string
+	class     string
 	medium               // zero: the drive is broken or new
 	spare     medium     // takes its place when the drive is opened next
 	failed    chan error // of the process that has opened it
@@ -212,6 +213,9 @@ func (o *openDrive) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (
 		o.p.s.checkBytes(info.ID, r.Off, r.Data)
 		if isUpkeep && o.p.isSound(info) {
 			o.p.noteVerified(info.ID)
+		}
+		if c := o.d.copies[info.ID]; c != nil && callerOf(ctx) == mover && c.sound&chunksOf(off, n) == allChunks(info) {
+			c.verifiedAt = time.Now()
 		}
 	}
 	return r, err

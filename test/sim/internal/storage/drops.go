@@ -15,7 +15,8 @@ func (p *process) checkMove(id fs.BlobID, old *diskCopy) {
 	p.s.Reached[shifted]++
 	isAsSafe := func(d *drive) bool {
 		c := d.copies[id]
-		return c != nil && time.Since(c.stagedAt) < actMax && c.label == labelAfter(c.label, old.label) &&
+		return c != nil && min(time.Since(c.stagedAt), time.Since(c.verifiedAt)) < actMax &&
+			c.label == labelAfter(c.label, old.label) &&
 			(!old.isLive() || c.isLive() || c.label.ID.Session == blob.RepairSession)
 	}
 	if !slices.ContainsFunc(p.drives, isAsSafe) && time.Since(p.erasedAt) > actMax {
@@ -48,7 +49,11 @@ func (p *process) checkDrop(id fs.BlobID, old *diskCopy, by caller) {
 			evidence = demand{since: permit.first, by: p}
 		}
 	}
-	if proven := s.provenOn(&r.BlobInfo, evidence, p.id); !s.areEnough(proven, r, known) {
+	proven := s.provenOn(&r.BlobInfo, evidence, p.id)
+	if evidence.by != nil {
+		proven = p.withDelegated(proven, &r.BlobInfo, permit.first)
+	}
+	if !s.areEnough(proven, r, known) {
 		s.cfg.Failf("drop: node %s has dropped blob %v, which wants %d copies and lists %v, but only %v were verified",
 			p.id, id, r.Wanted, r.Replicas, proven)
 	}

@@ -53,6 +53,7 @@ type node struct {
 	staged   blobTimes // written
 	gained   blobTimes // put on a disk that lacked it, except by a move
 	verified blobTimes // written or read whole for the upkeep
+	listed   blobTimes // the first entry of a List
 	spoilt   blobTimes // hit by a fault
 	missed   blobTimes // absent because of a fault
 	// unreported has the copies that the node has lost since the log last voided its votes.
@@ -66,9 +67,9 @@ func newNode(s *Nodes, id fs.NodeID, zone string) *node {
 		heard:   fs.NodeInfo{ID: id, Addr: string(id), Zone: zone},
 		borrows: s.Dice("borrower").IntN(3) == 0, votes: map[fs.BlobID][]vote{}, readings: map[fs.BlobID][]reading{},
 		staged: blobTimes{}, gained: blobTimes{}, verified: blobTimes{}, spoilt: blobTimes{}, missed: blobTimes{},
-		unreported: map[fs.BlobID]bool{}}
+		listed: blobTimes{}, unreported: map[fs.BlobID]bool{}}
 	for i := range s.cfg.Disks {
-		n.drives = append(n.drives, &drive{node: n, path: fmt.Sprint(id, "/", i)})
+		n.drives = append(n.drives, &drive{node: n, path: fmt.Sprint(id, "/", i), class: classOfDrive(len(s.joined), i)})
 	}
 	return n
 }
@@ -99,6 +100,7 @@ type process struct {
 	whole     uint64 // the last replica.Counts.Whole that was checked
 	mayCommit map[fs.BlobID]bool
 	mayDrop   map[blob.Staged]*permit
+	delegated map[fs.BlobID][]demand // the evidence that it has asked workers for
 }
 
 // start starts a process. Its metadata may be older than that of the one before, as after a power cut.
@@ -106,7 +108,7 @@ func (n *node) start() {
 	s, log := n.s, n.s.Logger(string(n.id))
 	must.Do(os.MkdirAll(n.dir, 0o700))
 	p := &process{node: n, applied: s.index(), began: s.index(), ended: make(chan struct{}),
-		mayCommit: map[fs.BlobID]bool{}, mayDrop: map[blob.Staged]*permit{}}
+		mayCommit: map[fs.BlobID]bool{}, mayDrop: map[blob.Staged]*permit{}, delegated: map[fs.BlobID][]demand{}}
 	if n.proc != nil {
 		dice := s.Dice("restart")
 		p.applied = n.proc.applied - dice.Uint64N(min(n.proc.applied, []uint64{20, 1000}[dice.IntN(2)]))
@@ -118,7 +120,7 @@ func (n *node) start() {
 	p.losses.Add()
 	cfg := disks.Config{Record: filepath.Join(n.dir, "disks"), Open: p.openDrive, Fence: p.isFenced, Logger: log,
 		Lost: p.noteLoss, Bad: func(id fs.BlobID) { p.keeper.Suspect(id) },
-		IsDamaged: n.damage.Has}
+		IsDamaged: n.damage.Has, Moved: func() { p.keeper.Moved() }}
 	for _, d := range n.drives {
 		cfg.Paths, d.hasRestarted, d.failedAt = append(cfg.Paths, d.path), false, time.Time{}
 	}
@@ -126,8 +128,8 @@ func (n *node) start() {
 	p.learnNodes()
 	p.catalog = &catalog.Local{Source: source{p}, Seen: &catalog.Seen{}, Wait: catalog.WaitMax}
 	p.keeper = must.Get(replica.StartKeeper(replica.KeeperConfig{Node: n.id, Store: p.storeFor(keeper), Set: p.peers.Set, Meta: p,
-		Catalog: watchedCatalog{p.catalog, p},
-		Term:    p.firstTerm, KeepUnlisted: n.hasAside, IsDisputed: s.isDisputed, Grace: grace, Repack: p.repack,
+		Catalog: watchedCatalog{p.catalog, p}, Disks: p.store,
+		Term: p.firstTerm, KeepUnlisted: n.hasAside, IsDisputed: s.isDisputed, Grace: grace, Repack: p.repack,
 		SweepEvery: 5 * time.Second, InspectEvery: inspectEvery, ScrubEvery: s.cfg.ScrubEvery, ReplaceAfter: replaceAfter,
 		Code: func(*state.BlobRecord) stripe.Code { return s.cfg.Code }, CodeAfter: 2 * time.Second, CodeBytesMin: 1,
 		ScrubFile: filepath.Join(n.dir, "scrub"), Damage: &n.damage, Logger: log}))
@@ -218,13 +220,15 @@ func (p *process) checkWhole() {
 func (p *process) reportLoad() {
 	if u, err := p.store.Usage(p.ctx); err == nil {
 		p.heard.State, p.heardAt = fs.NodeAlive, time.Now()
-		p.heard.Load = fs.Load{DiskTotalBytes: u.TotalBytes, DiskFreeBytes: u.FreeBytes, ReadOnly: u.ReadOnly}
+		p.heard.Load = fs.Load{DiskTotalBytes: u.TotalBytes, DiskFreeBytes: u.FreeBytes, ReadOnly: u.ReadOnly,
+			Classes: p.store.Classes(p.ctx)}
 	}
 }
 
 func (p *process) learnNodes() {
 	e := p.s.withGossip(p.entry())
 	for i := range e.Nodes {
+		e.Nodes[i].Load.ReadOnly = e.Nodes[i].Load.ReadOnly || e.Nodes[i].Draining // keepers avoid a witness even if it is needed
 		if l, size := &e.Nodes[i].Load, p.s.cfg.BalancedBytes; size > 0 && l.DiskTotalBytes > 0 {
 			l.DiskTotalBytes, l.DiskFreeBytes = size, size-min(l.DiskTotalBytes-l.DiskFreeBytes, size*3/4)
 		}

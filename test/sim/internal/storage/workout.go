@@ -58,6 +58,7 @@ func Workout(r *workout.Run) {
 	r.Add("policy", 5, u.setPolicy)
 	r.Add("rot", 3, func() { u.fault(0).Run(Fault.Rot) })
 	r.Add("write", 1, u.write)
+	r.MayAdd("class", 3, u.setClass)
 	r.MayAdd("shorten", 3, u.shorten)
 	r.MayAdd("compact", 1, func() { u.nodes.Compact(u.mount.Repack) })
 	r.MayAdd("read", 2, u.read)
@@ -87,6 +88,11 @@ func (u *upkeep) start() {
 	u.nodes = New(u.Ctx, Config{Count: 4 + u.IntN(3), Disks: 1 + u.IntN(2), Zones: 1 + u.IntN(3), Dir: u.Dir, Failf: u.Failf,
 		Code:          workout.Pick(u.Run, stripe.Code{}, stripe.Code{Data: 2, Parity: 2}),
 		BalancedBytes: workout.Pick[uint64](u.Run, 0, 0, 0, 200<<10)})
+	u.form()
+}
+
+// form starts the nodes and the mount.
+func (u *upkeep) form() {
 	c := cluster.New(u.Ctx, u.Env, cluster.Config{Level: state.NewestLevel, SessionTimeout: 10 * time.Minute, Nodes: u.nodes,
 		Applied: u.checkBackups})
 	u.nodes.Start(c)
@@ -138,6 +144,10 @@ func (u *upkeep) setPolicy() {
 		fs.Policy{Replicas: 2 + u.IntN(3)}, fs.Policy{Code: fs.PolicyOff}, fs.Policy{Placement: workout.Pick(u.Run, "z0", "z0,z1")},
 		fs.Policy{Compress: workout.Pick(u.Run, fs.PolicyOn, fs.PolicyOff)}, fs.Policy{})
 	u.nodes.commit(&command.SetPolicy{Path: workout.Pick(u.Run, "", "/0", "/1"), Policy: p, Remove: p.IsZero()})
+}
+
+func (u *upkeep) setClass() {
+	u.nodes.commit(&command.SetPolicy{Path: workout.Pick(u.Run, "", "/0", "/1"), Policy: workout.Pick(u.Run, ClassPolicies...)})
 }
 
 // backup begins a backup, or ends one.

@@ -4,6 +4,7 @@ package nodemetrics
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -100,6 +101,8 @@ func nodeValues(s *State, gauge, counter emitter) {
 		"How often the leader has changed, as seen by this node.")
 	gauge("dfs_gossip_alive_nodes", float64(s.AliveNodes), "Nodes that are alive according to gossip, including this one.")
 	gauge("dfs_members", float64(len(s.Raft.Servers)), "Nodes in Raft's configuration.")
+	gauge("dfs_witness", flag(isWitness(s.Status)),
+		"1 if this node is a witness, which stores blobs only while a server is away.")
 	gauge("dfs_raft_voters", float64(voters), "Nodes that vote in Raft.")
 	gauge("dfs_raft_voters_alive", float64(alive), "Voters that are alive according to gossip.")
 	if !s.Status.CatchingUp() {
@@ -139,6 +142,10 @@ func nodeValues(s *State, gauge, counter emitter) {
 		"1 while the disk has no space for more metadata. Writes need that space on a majority of the voters.")
 	gauge("dfs_disk_read_only", flag(s.Load.ReadOnly || space.HasOnlyHeadroom(&s.Load)),
 		"1 while this node accepts no new blobs, or has room only for small writes.")
+}
+
+func isWitness(s *fs.Status) bool {
+	return slices.ContainsFunc(s.Nodes, func(n fs.NodeStatus) bool { return n.ID == s.Node && n.Witness })
 }
 
 func certificateValues(s *fs.Status, gauge emitter) {
@@ -210,14 +217,19 @@ func diskValues(d *fs.DiskStatus, gauge emitter) {
 	gauge("dfs_store_total_bytes", float64(d.TotalBytes), "Size of the disk.")
 }
 
+func classValues(c fs.ClassSpace, gauge emitter) {
+	gauge("dfs_class_free_bytes", float64(c.FreeBytes), "Space that blobs may still use on this node's disks of the class.")
+	gauge("dfs_class_total_bytes", float64(c.TotalBytes), "Size of this node's disks of the class.")
+}
+
 // stateCollector is a prometheus.Collector that reads a node's state at each scrape.
 type stateCollector func() *State
 
-// Describe implements prometheus.Collector. An empty state with one disk, finding and follower has
+// Describe implements prometheus.Collector. An empty state with one disk, class, finding and follower has
 // all metrics.
 func (stateCollector) Describe(ch chan<- *prometheus.Desc) {
 	s := &State{Status: &fs.Status{Disks: make([]fs.DiskStatus, 1)}, Raft: &fs.RaftStatus{},
-		Findings: make([]diagnosis.Finding, 1)}
+		Findings: make([]diagnosis.Finding, 1), Load: fs.Load{Classes: fs.NodeClasses{{Class: fs.ClassOther}}}}
 	collect(s, map[fs.NodeID]uint64{"": 0}, func(m prometheus.Metric) { ch <- m.Desc() })
 }
 
@@ -237,6 +249,9 @@ func collect(s *State, lags map[fs.NodeID]uint64, send func(prometheus.Metric)) 
 	for i := range s.Status.Disks {
 		d := &s.Status.Disks[i]
 		diskValues(d, emit(prometheus.GaugeValue, []string{"disk"}, d.Path))
+	}
+	for _, c := range s.Load.Classes.List() {
+		classValues(c, emit(prometheus.GaugeValue, []string{"class"}, c.Class))
 	}
 	sent := map[[2]string]bool{} // a second series with the same labels would fail the scrape
 	for _, f := range s.Findings {
