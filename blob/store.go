@@ -61,6 +61,8 @@ type Blob struct {
 	Sums Sums // of Data
 	// Copies asks a store that spans several nodes for more replicas than it makes by default.
 	Copies int
+	// Class asks for disks of a class; "": any. If they are full or missing, other disks get the blob.
+	Class string
 }
 
 // New returns a Blob with the checksums of data. The Blob refers to data: the caller must not
@@ -69,7 +71,7 @@ func New(id fs.BlobID, data []byte) *Blob { return &Blob{ID: id, Data: data, Sum
 
 // Info describes b as the metadata will record it, with the given replicas.
 func (b *Blob) Info(replicas []fs.NodeID) fs.BlobInfo {
-	return fs.BlobInfo{ID: b.ID, Length: uint32(len(b.Data)), Sum: b.Sums.Root(), Replicas: replicas}
+	return fs.BlobInfo{ID: b.ID, Length: uint32(len(b.Data)), Sum: b.Sums.Root(), Replicas: replicas, WantedClass: b.Class}
 }
 
 // Staged identifies a staged blob and the transaction under which it was staged. For a live blob, Tx

@@ -40,6 +40,9 @@ type BlobInfo struct {
 	Length   uint32   // bytes, 1 … BlobMax
 	Sum      uint32   // root checksum; see blob.Sums
 	Replicas []NodeID // nodes that store the blob, in no order
+	// WantedClass is the class of disks that should have the blob; "": any, or unknown. It follows
+	// from the blob's policy and age, and is only a hint for choosing nodes and disks.
+	WantedClass string `json:"-"`
 }
 
 // Layout says where the bytes of a range of a file are stored.

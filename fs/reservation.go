@@ -36,6 +36,8 @@ type Reservation struct {
 	// tree. Then the reservation is good for this inode only, and the leader must decide what is
 	// created, linked or moved here.
 	Counting bool
+	// Class is the class of disks that the tree's policy wants for new data; "": any.
+	Class string
 	// Millis is how long the reservation lasts, milliseconds, counted from the moment of the
 	// request.
 	Millis int64

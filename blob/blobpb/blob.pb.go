@@ -178,7 +178,8 @@ type StageRequest struct {
 	Tx            *Tx                    `protobuf:"bytes,1,opt,name=tx,proto3" json:"tx,omitempty"`
 	Id            *BlobID                `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Sums          []uint32               `protobuf:"fixed32,3,rep,packed,name=sums,proto3" json:"sums,omitempty"` // CRC32C of each 64 KiB of data
-	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`          // must stay the last field; see the codec in blobrpc
+	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`          // the codec in blobrpc sends this field last
+	Class         string                 `protobuf:"bytes,5,opt,name=class,proto3" json:"class,omitempty"`        // of the disk that should get the blob
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -239,6 +240,13 @@ func (x *StageRequest) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *StageRequest) GetClass() string {
+	if x != nil {
+		return x.Class
+	}
+	return ""
 }
 
 type StageReply struct {
@@ -1115,12 +1123,13 @@ const file_blob_blobpb_blob_proto_rawDesc = "" +
 	"\x02Tx\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
-	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\"|\n" +
+	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\"\x92\x01\n" +
 	"\fStageRequest\x12\x1f\n" +
 	"\x02tx\x18\x01 \x01(\v2\x0f.dfs.blob.v1.TxR\x02tx\x12#\n" +
 	"\x02id\x18\x02 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x02id\x12\x12\n" +
 	"\x04sums\x18\x03 \x03(\aR\x04sums\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"$\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\x12\x14\n" +
+	"\x05class\x18\x05 \x01(\tR\x05class\"$\n" +
 	"\n" +
 	"StageReply\x12\x16\n" +
 	"\x06voters\x18\x01 \x03(\tR\x06voters\"6\n" +

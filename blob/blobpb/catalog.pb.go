@@ -138,6 +138,7 @@ type BlobInfo struct {
 	Length        uint32                 `protobuf:"varint,2,opt,name=length,proto3" json:"length,omitempty"`
 	Sum           uint32                 `protobuf:"fixed32,3,opt,name=sum,proto3" json:"sum,omitempty"`
 	Replicas      []string               `protobuf:"bytes,4,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	WantedClass   string                 `protobuf:"bytes,5,opt,name=wanted_class,json=wantedClass,proto3" json:"wanted_class,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -198,6 +199,13 @@ func (x *BlobInfo) GetReplicas() []string {
 		return x.Replicas
 	}
 	return nil
+}
+
+func (x *BlobInfo) GetWantedClass() string {
+	if x != nil {
+		return x.WantedClass
+	}
+	return ""
 }
 
 type JudgeRequest struct {
@@ -1473,12 +1481,13 @@ const file_blob_blobpb_catalog_proto_rawDesc = "" +
 	"\x19blob/blobpb/catalog.proto\x12\vdfs.blob.v1\x1a\x16blob/blobpb/blob.proto\"4\n" +
 	"\bPosition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"u\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"\x98\x01\n" +
 	"\bBlobInfo\x12#\n" +
 	"\x02id\x18\x01 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x02id\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\rR\x06length\x12\x10\n" +
 	"\x03sum\x18\x03 \x01(\aR\x03sum\x12\x1a\n" +
-	"\breplicas\x18\x04 \x03(\tR\breplicas\"\xe2\x01\n" +
+	"\breplicas\x18\x04 \x03(\tR\breplicas\x12!\n" +
+	"\fwanted_class\x18\x05 \x01(\tR\vwantedClass\"\xe2\x01\n" +
 	"\fJudgeRequest\x12)\n" +
 	"\x04seen\x18\x01 \x01(\v2\x15.dfs.blob.v1.PositionR\x04seen\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12*\n" +

@@ -135,7 +135,8 @@ type ChainRequest struct {
 	Sums          []uint32               `protobuf:"fixed32,3,rep,packed,name=sums,proto3" json:"sums,omitempty"` // CRC32C of each 64 KiB of data
 	Length        uint32                 `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`
 	Source        string                 `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"` // id of the node that has the bytes, or is receiving them
-	Data          []byte                 `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`     // whole chunks; must stay the last field, see the codec in blobrpc
+	Data          []byte                 `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`     // whole chunks; the codec in blobrpc sends this field last
+	Class         string                 `protobuf:"bytes,7,opt,name=class,proto3" json:"class,omitempty"`   // as in StageRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -210,6 +211,13 @@ func (x *ChainRequest) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *ChainRequest) GetClass() string {
+	if x != nil {
+		return x.Class
+	}
+	return ""
 }
 
 // The first ChainReply says that the node has accepted the request. The last one has voters or source_error.
@@ -387,14 +395,15 @@ const file_blob_blobpb_chain_proto_rawDesc = "" +
 	"\x02id\x18\x02 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x02id\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\"'\n" +
 	"\rAnnounceReply\x12\x16\n" +
-	"\x06others\x18\x01 \x01(\rR\x06others\"\xac\x01\n" +
+	"\x06others\x18\x01 \x01(\rR\x06others\"\xc2\x01\n" +
 	"\fChainRequest\x12\x1f\n" +
 	"\x02tx\x18\x01 \x01(\v2\x0f.dfs.blob.v1.TxR\x02tx\x12#\n" +
 	"\x02id\x18\x02 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x02id\x12\x12\n" +
 	"\x04sums\x18\x03 \x03(\aR\x04sums\x12\x16\n" +
 	"\x06length\x18\x04 \x01(\rR\x06length\x12\x16\n" +
 	"\x06source\x18\x05 \x01(\tR\x06source\x12\x12\n" +
-	"\x04data\x18\x06 \x01(\fR\x04data\"c\n" +
+	"\x04data\x18\x06 \x01(\fR\x04data\x12\x14\n" +
+	"\x05class\x18\a \x01(\tR\x05class\"c\n" +
 	"\n" +
 	"ChainReply\x12\x1a\n" +
 	"\breceived\x18\x01 \x01(\rR\breceived\x12\x16\n" +

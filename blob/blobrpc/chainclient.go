@@ -89,7 +89,7 @@ func (c *Client) stageFrom(ctx context.Context, tx blob.Tx, b *blob.Blob, source
 	start := time.Now()
 	// If a message cannot be sent, the stream ends, and Recv returns the reason.
 	err = stream.Send(&blobpb.ChainRequest{Tx: TxToPB(tx), Id: IDToPB(b.ID), Sums: b.Sums, Length: uint32(len(b.Data)),
-		Source: string(source)})
+		Source: string(source), Class: b.Class})
 	if err == nil && source == "" {
 		uploading.Go(func() { c.upload(ctx, stream, b.Data) })
 	}

@@ -94,7 +94,7 @@ func (c *chainServer) stage(writer blobpb.Chain_StageServer, req *blobpb.ChainRe
 		return nil, err
 	}
 	data := a.data
-	voters, err := c.server.store.Stage(ctx, tx, &blob.Blob{ID: a.id, Data: data, Sums: a.sums})
+	voters, err := c.server.store.Stage(ctx, tx, &blob.Blob{ID: a.id, Data: data, Sums: a.sums, Class: req.Class})
 	if err != nil {
 		return nil, err // the garbage collector frees the data, because a disk that hangs may still read it
 	}

@@ -68,7 +68,7 @@ func (c *Client) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.Node
 		return nil, fmt.Errorf("node %s: stage blob %s of %d bytes: %w", c.node, b.ID, len(b.Data), fs.ErrTooLarge)
 	}
 	sent := blob.ProgressOf(ctx)
-	req := &stageMessage{req: &blobpb.StageRequest{Tx: TxToPB(tx), Id: IDToPB(b.ID), Sums: b.Sums}, data: b.Data,
+	req := &stageMessage{req: &blobpb.StageRequest{Tx: TxToPB(tx), Id: IDToPB(b.ID), Sums: b.Sums, Class: b.Class}, data: b.Data,
 		sent: func(bytes int) {
 			// After a cancellation gRPC also releases data that it has not sent.
 			if ctx.Err() == nil {

@@ -105,10 +105,12 @@ func nodesFromPB(ids []string) []fs.NodeID {
 
 // InfoToPB converts the description of a blob.
 func InfoToPB(b fs.BlobInfo) *blobpb.BlobInfo {
-	return &blobpb.BlobInfo{Id: IDToPB(b.ID), Length: b.Length, Sum: b.Sum, Replicas: nodesToPB(b.Replicas)}
+	return &blobpb.BlobInfo{Id: IDToPB(b.ID), Length: b.Length, Sum: b.Sum, Replicas: nodesToPB(b.Replicas),
+		WantedClass: b.WantedClass}
 }
 
 // InfoFromPB is the reverse of InfoToPB.
 func InfoFromPB(p *blobpb.BlobInfo) fs.BlobInfo {
-	return fs.BlobInfo{ID: IDFromPB(p.GetId()), Length: p.GetLength(), Sum: p.GetSum(), Replicas: nodesFromPB(p.GetReplicas())}
+	return fs.BlobInfo{ID: IDFromPB(p.GetId()), Length: p.GetLength(), Sum: p.GetSum(), Replicas: nodesFromPB(p.GetReplicas()),
+		WantedClass: p.GetWantedClass()}
 }

@@ -107,7 +107,7 @@ func (s *Server) stage(ctx context.Context, req *blobpb.StageRequest) (*blobpb.S
 		return nil, fmt.Errorf("stage: %d bytes, at most %d are allowed: %w", len(req.Data), fs.BlobMax, fs.ErrTooLarge)
 	}
 	s.cfg.Served(len(req.Data), TxFromPB(req.Tx).ID.Session >= fs.ParitySession || isBackground(ctx))
-	b := &blob.Blob{ID: IDFromPB(req.Id), Data: req.Data, Sums: req.Sums}
+	b := &blob.Blob{ID: IDFromPB(req.Id), Data: req.Data, Sums: req.Sums, Class: req.Class}
 	voters, err := s.store.Stage(ctx, TxFromPB(req.Tx), b)
 	if err != nil {
 		return nil, err // the garbage collector frees the data, because a disk that hangs may still read it

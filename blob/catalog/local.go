@@ -163,7 +163,7 @@ func (l *Local) Blob(ctx context.Context, id fs.BlobID) (b *Blob, at Position, e
 		if err != nil || !ok || !r.Needed() {
 			return err
 		}
-		if b = (&Blob{BlobInfo: r.BlobInfo}); !r.InStripe() {
+		if b = (&Blob{BlobInfo: r.Info()}); !r.InStripe() {
 			return nil
 		}
 		b.Stripe, err = stripeOf(v, r.Stripe)

@@ -25,7 +25,7 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 	}
 	open, complete := s.working()
 	order(open, b.ID)
-	preferClass(open, s.guesses.of(tx.ID.Session))
+	preferClass(open, b.Class)
 	places := s.holders(ctx, open, b)
 	// A mount drops its data after ErrNoSpace, so that is the result only if each disk is known to be full.
 	refusal := fmt.Errorf("stage blob %s: no disk of this node takes new blobs: %w", b.ID, fs.ErrNoSpace)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"dfs/blob"
 	"dfs/fs"
@@ -104,35 +103,4 @@ func (s *Set) moveToAny(ctx context.Context, from member, targets []member, id f
 		}
 	}
 	return err
-}
-
-// guessesMax bounds the sessions whose last class a Set remembers.
-const guessesMax = 4096
-
-// guesses has the class that the last blob of each session has wanted. A writer does not know the
-// policy of a new blob, but mostly goes on in the same directory.
-type guesses struct {
-	mu      sync.Mutex
-	classes map[fs.SessionID]string
-}
-
-// Expect makes the next blobs of a session go to a disk of a class, if one has space; "": to any disk.
-func (s *Set) Expect(session fs.SessionID, class string) {
-	g := &s.guesses
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if class == "" {
-		delete(g.classes, session)
-		return
-	}
-	if g.classes == nil || len(g.classes) >= guessesMax {
-		g.classes = map[fs.SessionID]string{}
-	}
-	g.classes[session] = class
-}
-
-func (g *guesses) of(session fs.SessionID) string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.classes[session]
 }

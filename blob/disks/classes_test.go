@@ -21,6 +21,7 @@ func mixedMachine(t *testing.T) (m *machine, fast, slow *testDisk) {
 
 func stageThousandBytes(t *testing.T, s *Set, n uint64) *fs.BlobInfo {
 	b := blob.New(blobtest.ID(3, n), make([]byte, 1000))
+	b.Class = fs.ClassSSD
 	must.Get(s.Stage(t.Context(), blobtest.Tx(3, n), b))
 	must.Succeed(t, s.Commit(t.Context(), []fs.BlobID{b.ID}))
 	return new(b.Info(nil))
@@ -29,7 +30,6 @@ func stageThousandBytes(t *testing.T, s *Set, n uint64) *fs.BlobInfo {
 func TestFullClass_FailsNoWriteAndGetsItsDataLater(t *testing.T) {
 	m, fast, slow := mixedMachine(t)
 	s := m.open()
-	s.Expect(3, fs.ClassSSD)
 	var all []*fs.BlobInfo
 	for n := range uint64(12) {
 		all = append(all, stageThousandBytes(t, s, n+1))
@@ -60,7 +60,6 @@ func TestCopy_StaysIfItsClassIsMissingOrBeingDrained(t *testing.T) {
 	m, _, slow := mixedMachine(t)
 	s := m.open()
 	must.Succeed(t, s.Change("/mnt/1", fs.DiskDrain))
-	s.Expect(3, fs.ClassSSD)
 	info := stageThousandBytes(t, s, 1)
 	for _, class := range []string{fs.ClassSSD, "tape"} {
 		if moved, err := s.Place(t.Context(), info, class); moved || !errors.Is(err, fs.ErrNoSpace) || len(mustList(t, slow)) != 1 {

@@ -92,8 +92,6 @@ type Set struct {
 	moved atomic.Uint64 // counts moves
 	drops atomic.Uint64
 
-	guesses guesses
-
 	twice chan fs.BlobID // blobs that List has found on two disks; limited
 	wake  chan struct{}  // a disk is to be drained
 

@@ -46,6 +46,7 @@ func (f *FS) repack(ctx context.Context, list []state.MappedExtent) (used uint64
 	}
 	b := blob.New(s.NextBlob(), data)
 	b.Copies = mostReplicas(list, s.Replicas)
+	b.Class = f.classOf(ctx, &list[0])
 	id := s.Begin()
 	nodes, err := f.writer.Stage(ctx, s, id, b, 1)
 	if err != nil {
@@ -65,6 +66,18 @@ func (f *FS) repack(ctx context.Context, list []state.MappedExtent) (used uint64
 		used += result.N
 	}
 	return used, cmp.Or(fs.FromCode(o.Result.Err), unread)
+}
+
+// classOf returns the class of disks for the copy of an extent; "": any.
+func (f *FS) classOf(ctx context.Context, e *state.MappedExtent) string {
+	switch {
+	case !e.Inline():
+		return cmp.Or(e.Stored.WantedClass, e.Stored.Class()) // a task from another node has no policy
+	case !f.client.Nodes.Limited():
+		return ""
+	}
+	r, _ := f.client.Reserve(ctx, &fs.Addition{Ino: e.Ino}, fs.Return{}) // reserves nothing; the class is only a hint
+	return r.Class
 }
 
 // mostReplicas returns how many replicas the best replicated blob of the list has. A blob in a

@@ -12,6 +12,7 @@ type payingTree struct {
 	counting  bool   // the quota scan may change it
 	elsewhere bool   // a link or rename may change it
 	prepaid   uint64 // bytes that only this file may add; see fs.Announce
+	class     string // of the disks for new data
 }
 
 // payers returns the tree of an addition. ErrAccess: the session may not see the inode.
@@ -35,7 +36,16 @@ func (l *Leader) payers(ctx context.Context, s fs.Session, add *fs.Addition) (p 
 		if err == nil {
 			p.prepaid, _, err = snap.Prepaid(add.Ino)
 		}
+		if err == nil {
+			p.class, err = snap.classOfNewData(add.Ino)
+		}
 		return err
 	})
 	return p, err
+}
+
+// classOfNewData returns the class of disks that the policy of an inode wants; "": any.
+func (s *readView) classOfNewData(ino fs.Ino) (string, error) {
+	policy, err := s.FilePolicy(ino)
+	return policy.ClassOf(false), err
 }

@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/metacall"
+	"dfs/raftmeta/leader/internal/freeing"
 	"dfs/raftmeta/leases"
 	"dfs/raftmeta/space"
 )
@@ -264,7 +265,7 @@ func (l *Leader) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
 }
 
 // Statfs implements fs.Reader. It shows what can be written, so deleted files count as free space.
-// A quota can lower the figures.
+// A quota or a class of disks can lower the figures.
 func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
 	return readValue(ctx, l, func(s *readView) (fs.Statfs, error) {
 		seen, err := s.seenBy(fs.CallerOf(ctx))
@@ -273,11 +274,16 @@ func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
 		}
 		c, err1 := l.space.Recent(s.View)
 		stats, err2 := s.Stats()
-		if err := cmp.Or(err1, err2); err != nil {
+		policy, err3 := s.FilePolicy(ino)
+		if err := cmp.Or(err1, err2, err3); err != nil {
 			return fs.Statfs{}, err
 		}
-		free := min(max(c.Available(space.Shown), 0), c.Total(), c.WitnessRoom(space.Shown))
-		whole := fs.Statfs{TotalBytes: uint64(c.Total()), FreeBytes: uint64(free), Inodes: stats.Inodes}
+		total := c.Total()
+		free := min(max(c.Available(space.Shown), 0), total, c.WitnessRoom(space.Shown))
+		if classes, ok := freeing.OfClasses(c.Cluster, policy); ok {
+			total, free = classes.Total(), min(free, classes.Free(space.Shown))
+		}
+		whole := fs.Statfs{TotalBytes: uint64(total), FreeBytes: uint64(free), Inodes: stats.Inodes}
 		return seen.StatfsReaped(ino, whole, l.sessions.pins.isPinned)
 	})
 }

@@ -62,6 +62,7 @@ func (l *Leader) decideReservation(ctx context.Context, s fs.Session, add *fs.Ad
 		l.reservations.Drop(s.ID)
 		return fs.Reservation{}, gone
 	}
+	r.Class = p.class
 	r.Tree, r.Counting = p.tree, counting || p.elsewhere || p.prepaid > 0
 	if err == nil && (r.Bytes < want.Bytes || r.Inodes < want.Inodes) {
 		err = l.takeFromAway(s.ID, list, want, r.Wait)
@@ -237,6 +238,11 @@ func (l *Leader) addLimits(event *fs.Event) {
 	err := l.local(func(s *readView) (err error) {
 		if limited, err = s.HasLimits(); err == nil && !limited {
 			limited, err = s.HasBorders() // only reservations tell a mount which links would cross them
+		}
+		if err == nil && !limited { // or which class of disks its data wants
+			var class string
+			class, err = s.classOfNewData(fs.RootIno)
+			limited = class != ""
 		}
 		return err
 	})

@@ -2097,6 +2097,7 @@ type BlobInfo struct {
 	Length        uint32                 `protobuf:"varint,2,opt,name=length,proto3" json:"length,omitempty"`
 	Sum           uint32                 `protobuf:"fixed32,3,opt,name=sum,proto3" json:"sum,omitempty"`
 	Replicas      []string               `protobuf:"bytes,4,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	WantedClass   string                 `protobuf:"bytes,5,opt,name=wanted_class,json=wantedClass,proto3" json:"wanted_class,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2157,6 +2158,13 @@ func (x *BlobInfo) GetReplicas() []string {
 		return x.Replicas
 	}
 	return nil
+}
+
+func (x *BlobInfo) GetWantedClass() string {
+	if x != nil {
+		return x.WantedClass
+	}
+	return ""
 }
 
 type LayoutReply struct {
@@ -2993,6 +3001,7 @@ type RoomReply struct {
 	Inodes        uint64                 `protobuf:"varint,6,opt,name=inodes,proto3" json:"inodes,omitempty"`
 	Tree          uint64                 `protobuf:"varint,7,opt,name=tree,proto3" json:"tree,omitempty"`
 	Counting      bool                   `protobuf:"varint,8,opt,name=counting,proto3" json:"counting,omitempty"`
+	Class         string                 `protobuf:"bytes,9,opt,name=class,proto3" json:"class,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3081,6 +3090,13 @@ func (x *RoomReply) GetCounting() bool {
 		return x.Counting
 	}
 	return false
+}
+
+func (x *RoomReply) GetClass() string {
+	if x != nil {
+		return x.Class
+	}
+	return ""
 }
 
 type InoRange struct {
@@ -10143,12 +10159,13 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03len\x18\x02 \x01(\x04R\x03len\x12'\n" +
 	"\x04blob\x18\x03 \x01(\v2\x13.dfs.meta.v1.BlobIDR\x04blob\x12\x19\n" +
 	"\bblob_off\x18\x04 \x01(\x04R\ablobOff\x12\x12\n" +
-	"\x04data\x18\x05 \x01(\fR\x04data\"u\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data\"\x98\x01\n" +
 	"\bBlobInfo\x12#\n" +
 	"\x02id\x18\x01 \x01(\v2\x13.dfs.meta.v1.BlobIDR\x02id\x12\x16\n" +
 	"\x06length\x18\x02 \x01(\rR\x06length\x12\x10\n" +
 	"\x03sum\x18\x03 \x01(\aR\x03sum\x12\x1a\n" +
-	"\breplicas\x18\x04 \x03(\tR\breplicas\"\xe7\x01\n" +
+	"\breplicas\x18\x04 \x03(\tR\breplicas\x12!\n" +
+	"\fwanted_class\x18\x05 \x01(\tR\vwantedClass\"\xe7\x01\n" +
 	"\vLayoutReply\x12%\n" +
 	"\x04attr\x18\x01 \x01(\v2\x11.dfs.meta.v1.AttrR\x04attr\x12-\n" +
 	"\aextents\x18\x02 \x03(\v2\x13.dfs.meta.v1.ExtentR\aextents\x12+\n" +
@@ -10223,7 +10240,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tannounced\x18\n" +
 	" \x01(\x04R\tannouncedB\x06\n" +
 	"\x04_uidB\x06\n" +
-	"\x04_gid\"\xbd\x01\n" +
+	"\x04_gid\"\xd3\x01\n" +
 	"\tRoomReply\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x16\n" +
 	"\x06millis\x18\x02 \x01(\x03R\x06millis\x12\x12\n" +
@@ -10232,7 +10249,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04full\x18\x05 \x01(\bR\x04full\x12\x16\n" +
 	"\x06inodes\x18\x06 \x01(\x04R\x06inodes\x12\x12\n" +
 	"\x04tree\x18\a \x01(\x04R\x04tree\x12\x1a\n" +
-	"\bcounting\x18\b \x01(\bR\bcounting\",\n" +
+	"\bcounting\x18\b \x01(\bR\bcounting\x12\x14\n" +
+	"\x05class\x18\t \x01(\tR\x05class\",\n" +
 	"\bInoRange\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\f\n" +
 	"\x01n\x18\x02 \x01(\rR\x01n\"h\n" +

@@ -37,12 +37,13 @@ func fromBlobID(b *metapb.BlobID) fs.BlobID {
 }
 
 func toBlobInfo(b fs.BlobInfo) *metapb.BlobInfo {
-	return &metapb.BlobInfo{Id: toBlobID(b.ID), Length: b.Length, Sum: b.Sum, Replicas: each(b.Replicas, toNodeID)}
+	return &metapb.BlobInfo{Id: toBlobID(b.ID), Length: b.Length, Sum: b.Sum, Replicas: each(b.Replicas, toNodeID),
+		WantedClass: b.WantedClass}
 }
 
 func fromBlobInfo(b *metapb.BlobInfo) fs.BlobInfo {
 	return fs.BlobInfo{ID: fromBlobID(b.GetId()), Length: b.GetLength(), Sum: b.GetSum(),
-		Replicas: each(b.GetReplicas(), fromNodeID)}
+		Replicas: each(b.GetReplicas(), fromNodeID), WantedClass: b.GetWantedClass()}
 }
 
 func toNodeID(n fs.NodeID) string   { return string(n) }

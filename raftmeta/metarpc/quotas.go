@@ -185,12 +185,12 @@ func fromPolicy(p *metapb.Policy) fs.Policy {
 
 func toRoom(r fs.Reservation) *metapb.RoomReply {
 	return &metapb.RoomReply{Bytes: r.Bytes, Millis: r.Millis, Wait: r.Wait, Left: r.Left, Full: r.Full,
-		Inodes: r.Inodes, Tree: uint64(r.Tree), Counting: r.Counting}
+		Inodes: r.Inodes, Tree: uint64(r.Tree), Counting: r.Counting, Class: r.Class}
 }
 
 func fromRoom(r *metapb.RoomReply) fs.Reservation {
 	return fs.Reservation{Bytes: r.GetBytes(), Millis: r.GetMillis(), Wait: r.GetWait(), Left: r.GetLeft(), Full: r.GetFull(),
-		Inodes: r.GetInodes(), Tree: fs.Ino(r.GetTree()), Counting: r.GetCounting()}
+		Inodes: r.GetInodes(), Tree: fs.Ino(r.GetTree()), Counting: r.GetCounting(), Class: r.GetClass()}
 }
 
 func checkQuotaOf(of *metapb.QuotaOf) error {

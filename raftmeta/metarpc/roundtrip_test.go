@@ -63,6 +63,9 @@ func exactCalls() []exact {
 	call.Held = []fs.Lock{call.Lock}
 	locks.Locks[0].Path = "/mnt/\xff"
 	report.Faults[0], report.Files[0] = "name \xff", "/d/\xff"
+	for i := range tx.Blobs {
+		tx.Blobs[i].WantedClass = "" // the state machine derives it from the policy
+	}
 	node.Addr, node.State, node.Metadata = "10.0.0.1:7400", fs.NodeSuspect, fs.MetadataYes
 
 	return []exact{

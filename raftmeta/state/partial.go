@@ -240,7 +240,7 @@ func (p *Partial) Learn(records []fs.Record, wanted func(ino fs.Ino, name bool) 
 	var learned fs.Ino // the last inode that was stored; its other records come next
 	for _, r := range records {
 		if r.Key[0] == record.KeyBlob {
-			if err := contents.addBlob(r.Value); err != nil {
+			if err := contents.addBlob(r); err != nil {
 				return err
 			}
 			continue

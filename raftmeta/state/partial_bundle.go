@@ -114,7 +114,8 @@ func (v View) ExtentRecords(ino fs.Ino, withData bool) ([]fs.Record, error) {
 		if err := record.Decode(value, &b); err != nil {
 			return nil, err
 		}
-		list = append(list, fs.Record{Key: key, Value: record.ForMount(&b)})
+		// Older mounts cannot decode a value with a class, but read only the first byte of this key.
+		list = append(list, fs.Record{Key: append(key, b.Class()...), Value: record.ForMount(&b)})
 	}
 	return list, nil
 }
@@ -125,10 +126,13 @@ type contents struct {
 	blobs map[fs.BlobID]fs.BlobInfo
 }
 
-func (c *contents) addBlob(value []byte) error {
+func (c *contents) addBlob(r fs.Record) error {
 	var b BlobRecord
-	if err := record.Decode(value, &b); err != nil {
+	if err := record.Decode(r.Value, &b); err != nil {
 		return err
+	}
+	if class, ok := bytes.CutPrefix(r.Key, record.BlobKey(record.KeyBlob, b.ID)); ok {
+		b.WantedClass = string(class)
 	}
 	c.blobs[b.ID] = b.BlobInfo
 	return nil

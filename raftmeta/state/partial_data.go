@@ -159,7 +159,7 @@ func (p *Partial) Layout(a *fs.Attr, from, to uint64) (l *fs.Layout, unknown uin
 			if err != nil {
 				return nil, from, false
 			}
-			l.Blobs = append(l.Blobs, b.BlobInfo)
+			l.Blobs = append(l.Blobs, b.Info())
 		}
 	}
 	return l, 0, true
@@ -268,7 +268,7 @@ func (r *blobRefs) learn(info fs.BlobInfo) {
 		b = &BlobRecord{}
 		r.blobs[info.ID] = b
 	}
-	b.BlobInfo = info
+	b.BlobInfo, b.Policy.Class = info, info.WantedClass
 }
 
 // change adds the reference of an extent to its blob (1) or removes it (-1).

@@ -196,14 +196,14 @@ func (v View) blobsOf(l *fs.Layout) error {
 			continue
 		}
 		seen[e.Blob] = true
-		info, ok, err := v.Blob(e.Blob)
+		b, ok, err := v.BlobRecord(e.Blob)
 		if err != nil {
 			return err
 		}
 		if !ok {
 			return record.Corrupt("an extent refers to blob %v, which is not in the blob table", e.Blob)
 		}
-		l.Blobs = append(l.Blobs, info)
+		l.Blobs = append(l.Blobs, b.Info())
 	}
 	return nil
 }

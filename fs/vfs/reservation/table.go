@@ -55,6 +55,7 @@ type treeOf struct {
 	until time.Time
 	// counting: a quota scan is changing it, so the leader decides what is created here.
 	counting bool
+	class    string // of the disks for new data
 }
 
 // New returns a table without reservations.
@@ -85,7 +86,7 @@ func (t *Table) LearnAndTake(add *fs.Addition, reply *fs.Reservation, until time
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
-	t.learnTree(add.Ino, treeOf{reply.Tree, until, reply.Counting}, now)
+	t.learnTree(add.Ino, treeOf{reply.Tree, until, reply.Counting, reply.Class}, now)
 	if got := (fs.Usage{Bytes: reply.Bytes, Inodes: reply.Inodes}); got != (fs.Usage{}) {
 		who := payerOf(add, reply.Tree)
 		t.left[who] = append(t.left[who], share{got, until})
@@ -107,6 +108,13 @@ func (t *Table) MayCover(add *fs.Addition) bool {
 		}
 	}
 	return false
+}
+
+// ClassOf returns the class of disks that the leader has last named for an inode; "": any, or unknown.
+func (t *Table) ClassOf(ino fs.Ino) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.trees[ino].class
 }
 
 // Clear gives up all reservations.
@@ -183,7 +191,8 @@ func (t *Table) tree(ino fs.Ino, now time.Time) (of treeOf, known bool) {
 
 func (t *Table) learnTree(ino fs.Ino, of treeOf, now time.Time) {
 	if len(t.trees) >= t.pruneAt {
-		maps.DeleteFunc(t.trees, func(_ fs.Ino, old treeOf) bool { return !now.Before(old.until) })
+		// An entry that has just ended stays, because a flush may still ask for its class.
+		maps.DeleteFunc(t.trees, func(_ fs.Ino, old treeOf) bool { return now.Sub(old.until) >= fs.ReservationUse })
 		t.pruneAt = max(pruneMin, 2*len(t.trees))
 	}
 	t.trees[ino] = of

@@ -86,6 +86,7 @@ func (c *committer) build(fl *flush) *attempt {
 	a.actors.Add(len(a.ops), fs.Actor{}) // the leader may add operations
 	if len(b.data) > 0 {
 		a.blob = blob.New(b.id, b.data)
+		a.blob.Class = fl.class
 		if fl.opsMax == 0 {
 			b.share(a.parts)
 		}

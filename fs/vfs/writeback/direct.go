@@ -143,6 +143,7 @@ func (wr *write) sendDirect(ctx context.Context, op *fs.Write, data []byte, off 
 		extent.Data = data
 	} else {
 		b := blob.New(s.NextBlob(), data)
+		b.Class = n.class()
 		wr.tries++
 		nodes, err := w.Stage(ctx, s, id, b, wr.tries)
 		if err != nil {

@@ -79,7 +79,7 @@ func (n *Inode) prepareName(ctx context.Context) (Data, error) {
 // packIntoOpenFlush packs all dirty data of a file into the open journal flush. It returns nil if
 // the data exceeds one blob, or if earlier data is in flight and must be committed first.
 func (n *Inode) packIntoOpenFlush() Data {
-	w := n.w
+	w, class := n.w, n.class()
 	w.packMu.Lock()
 	defer w.packMu.Unlock()
 	n.mu.Lock()
@@ -91,10 +91,11 @@ func (n *Inode) packIntoOpenFlush() Data {
 	q := &w.journal
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.open != nil && !q.open.acceptsData(bytes, blobSize) {
+	if q.open != nil && (!q.open.acceptsData(bytes, blobSize) || q.open.bytes > 0 && q.open.class != class) {
 		q.closeLocked()
 	}
 	fl := w.openFlush(w.client.Session())
+	fl.class = class
 	n.moveDirtyToFlushes(takeAll, func(int64, uint64) (*flush, bool) { return fl, false })
 	return slices.Clone(n.inFlight)
 }

@@ -50,6 +50,7 @@ type packer struct {
 
 	flushes []*flush // the new ones, which have data only
 	parts   []*part
+	class   string // of the disks that the current inode wants
 	into    *flush // the journal flush that takes the current inode's data; may be nil
 }
 
@@ -60,6 +61,7 @@ func (p *packer) launch(inodes []*Inode, pick picker) []*part {
 	p.f.packMu.Lock()
 	defer p.f.packMu.Unlock()
 	for _, n := range inodes {
+		p.class = n.class()
 		p.pack(n, pick)
 	}
 	for _, fl := range p.flushes {
@@ -121,15 +123,28 @@ func (p *packer) flushFor(n *Inode, bytes int64, size uint64) *flush {
 		return pending
 	}
 	p.into = nil // the rest of the file, and its attributes, must not overtake these bytes
-	if k := len(p.flushes); k == 0 || !p.flushes[k-1].fits(bytes, int64(f.cfg.BlobSize)) {
-		fl := newFlush(f.client.Session())
-		fl.sync, fl.parent = p.sync, p.parent
-		p.flushes = append(p.flushes, fl)
-	}
-	fl := p.flushes[len(p.flushes)-1]
+	fl := p.dataFlushFor(bytes)
 	if pending != nil && !slices.Contains(fl.after, pending) {
 		fl.after = append(fl.after, pending)
 	}
+	return fl
+}
+
+// dataFlushFor returns the last new flush of the current class if more bytes fit, and otherwise adds
+// one. Files that want different classes of disks do not share a blob.
+func (p *packer) dataFlushFor(bytes int64) *flush {
+	for _, fl := range slices.Backward(p.flushes) {
+		if fl.class != p.class {
+			continue
+		}
+		if fl.fits(bytes, int64(p.f.cfg.BlobSize)) {
+			return fl
+		}
+		break
+	}
+	fl := newFlush(p.f.client.Session())
+	fl.sync, fl.parent, fl.class = p.sync, p.parent, p.class
+	p.flushes = append(p.flushes, fl)
 	return fl
 }
 

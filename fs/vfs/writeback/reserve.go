@@ -190,6 +190,14 @@ func (n *Inode) addition(bytes int) *fs.Addition {
 	return &fs.Addition{Ino: n.ino, UID: new(a.UID), GID: new(a.GID), Usage: fs.Usage{Bytes: uint64(bytes)}}
 }
 
+// class returns the class of disks for the file's new data; "": any. The nodes correct a wrong one.
+func (n *Inode) class() string {
+	if !n.w.client.Nodes.Limited() {
+		return ""
+	}
+	return n.w.space.table.ClassOf(n.ino)
+}
+
 // reserveForChown reserves a file's usage for its new owner and group. It returns false if that
 // fails, so that the chown must be committed synchronously.
 func (n *Inode) reserveForChown(ctx context.Context, s *fs.Setattr) bool {

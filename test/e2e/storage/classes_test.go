@@ -72,3 +72,22 @@ func TestFullFastClass_FailsNoWriteAndLosesItsOldestDataFirst(t *testing.T) {
 	}
 	c.Mount().Sh(time.Minute, "sha256sum -c sums")
 }
+
+// With the upkeep paused, only the mount can have chosen the disks.
+func TestNewData_GoesStraightToItsClassWhoseSizeDfShows(t *testing.T) {
+	harness.Parallel(t)
+	c, fast := mixedCluster(t, 1<<30)
+	m := c.Mount()
+	m.Sh(time.Minute, "mkdir fast slow; sync .")
+	rig.Operate(t, c, 0, "policy", "set", "/fast", "--class", "ssd")
+	rig.Operate(t, c, 0, "policy", "set", "/slow", "--class", "hdd")
+	rig.Operate(t, c, 0, "repair", "set", "--pause", "1h")
+	m.Sh(time.Minute, `size() { df -BM --output=size $1 | tr -dc 0-9; }
+		until [ $(size fast) -le 1024 ] && [ $(size slow) -lt $(size .) ]; do sleep 0.2; done
+		for bytes in 100K 110K 120K 1M 2M 3M; do
+			for f in fast/$bytes slow/$bytes; do dd if=/dev/urandom of=$f bs=$bytes count=1 conv=fsync; done
+		done`)
+	for i, n := range c.Nodes {
+		rig.AwaitDisk(t, c, n, fast[i].Dir, "has the six fast files", func(d fs.DiskStatus) bool { return d.Blobs == 6 })
+	}
+}

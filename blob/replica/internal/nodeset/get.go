@@ -78,6 +78,7 @@ func (p *Pool) Candidates(info *fs.BlobInfo) (listed, unlisted []fs.NodeInfo) {
 		}
 	}
 	good, bad := p.splitByHealth(in, p.ReadOrder, nil)
+	preferFastCopies(good, info.WantedClass)
 	others, worst := p.splitByHealth(out, p.ReadOrder, nil)
 	others = append(others, worst...)
 	others = others[:min(len(others), unlistedMax)]

@@ -36,11 +36,12 @@ type option struct {
 	others    int  // blobs of other sessions that it is receiving; 0 until it was asked
 	announced bool // it expects the blob
 	ours      bool // it got our last blob
+	hasClass  bool // it has space on the disks that the blob wants
 }
 
 // spread returns queue with busy nodes among the first Replicas exchanged for less busy ones.
 // others is the most blobs of other sessions that one of those is receiving.
-func (p *Pool) spread(ctx context.Context, tx blob.Tx, id fs.BlobID, queue []fs.NodeInfo) (_ []fs.NodeInfo, others int) {
+func (p *Pool) spread(ctx context.Context, tx blob.Tx, b *blob.Blob, queue []fs.NodeInfo) (_ []fs.NodeInfo, others int) {
 	if len(queue) < p.Replicas {
 		return queue, 0
 	}
@@ -48,7 +49,7 @@ func (p *Pool) spread(ctx context.Context, tx blob.Tx, id fs.BlobID, queue []fs.
 	options := make([]option, min(len(queue), max(spreadNodesMax, p.Replicas)))
 	s.mu.Lock()
 	for i := range options {
-		options[i] = option{node: queue[i], ours: slices.Contains(s.last, queue[i].ID)}
+		options[i] = option{node: queue[i], ours: slices.Contains(s.last, queue[i].ID), hasClass: offers(&queue[i], b.Class)}
 	}
 	survey := s.crowded
 	s.mu.Unlock()
@@ -56,10 +57,10 @@ func (p *Pool) spread(ctx context.Context, tx blob.Tx, id fs.BlobID, queue []fs.
 	chosen, surveyed := options[:p.Replicas], false
 	for range spreadRoundsMax {
 		if survey && !surveyed {
-			p.announce(ctx, tx, id, options)
+			p.announce(ctx, tx, b.ID, options)
 			surveyed = true
 		} else {
-			p.announce(ctx, tx, id, chosen)
+			p.announce(ctx, tx, b.ID, chosen)
 		}
 		survey = true
 		if p.exchange(options); !slices.ContainsFunc(chosen, func(o option) bool { return !o.announced }) {
@@ -152,7 +153,8 @@ func (p *Pool) exchange(options []option) {
 // isBetterThan compares by the blobs of other writers. If no node is idle, a writer stays where it is. So each
 // writer ends up on few nodes, and leaves the rest to the others.
 func (o *option) isBetterThan(present *option) bool {
-	if o.node.State == fs.NodeSuspect || present.announced && present.others == 0 {
+	if o.node.State == fs.NodeSuspect || present.announced && present.others == 0 ||
+		present.hasClass && !o.hasClass && present.others != silent {
 		return false
 	}
 	return o.others < present.others || o.others == present.others && o.others > 0 && o.ours && !present.ours

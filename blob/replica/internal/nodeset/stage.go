@@ -38,13 +38,14 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 		try:   func(ctx context.Context, n fs.NodeInfo) (fs.NodeID, error) { return p.vote(ctx, n, tx, b) },
 		fatal: isRequestError, isLocal: p.IsLocal,
 	}
+	preferClass(queue, call.want, b.Class)
 	if call.want == p.Replicas && p.isWorthAChain(b, queue) {
 		slot, err := p.awaitSlot(ctx, len(b.Data))
 		if err != nil {
 			return nil, fmt.Errorf("stage blob %s: %w", b.ID, err)
 		}
 		defer slot.end()
-		call.queue, call.sharers = p.spread(ctx, tx, b.ID, queue)
+		call.queue, call.sharers = p.spread(ctx, tx, b, queue)
 		c := &chain{pool: p, tx: tx, blob: b, slot: slot, hedgeDelay: call.hedgeDelay, sharers: call.sharers,
 			hops: p.hopsTo(call.queue, reserve)}
 		call.try, call.excuse = c.vote, c.excuse

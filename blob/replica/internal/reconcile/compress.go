@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"dfs/blob"
 	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/task"
@@ -31,6 +33,14 @@ type Recoding struct {
 
 func (r *Recoding) isEmpty() bool { return len(r.on)+len(r.off)+len(r.classed) == 0 }
 
+func (r *Recoding) ids() []fs.BlobID {
+	ids := slices.Concat(r.on, r.off)
+	for _, c := range r.classed {
+		ids = append(ids, c.ID)
+	}
+	return ids
+}
+
 func (r *Recoding) add(id fs.BlobID, v *catalog.Verdict) {
 	if v.Class != "" {
 		r.classed = append(r.classed, classedCopy{v.Blob, v.Class})
@@ -47,25 +57,26 @@ func (r *Recoding) add(id fs.BlobID, v *catalog.Verdict) {
 // disks, as their policies say.
 type Compressor struct {
 	*task.Env
-	placer placer
-	Queue  chan Recoding // new live copies
-	missed chan struct{} // signalled if some new copies are not in Queue
+	Queue   chan Recoding // new live copies
+	missed  chan struct{} // signalled if any copy may need work
+	backlog backlog
+
+	placeWarnings rate.Sometimes
 
 	// Only the goroutine of Run uses these.
-	NextPass  time.Time     // no pass begins earlier
-	due       bool          // a pass is needed, because some copies were skipped
-	misplaced bool          // a move has failed since the last pass ended
-	seen      uint64        // Raft index up to which changes of policies have been applied
-	hasSeen   bool          // seen is valid; after a start, any copy may have been skipped
-	took      time.Duration // for the metadata lookups of this pass, without the rewriting
+	NextPass time.Time     // no pass begins earlier
+	due      bool          // a pass is needed, because some copies were skipped
+	seen     uint64        // Raft index up to which changes of policies have been applied
+	hasSeen  bool          // seen is valid; after a start, any copy may have been skipped
+	took     time.Duration // for the metadata lookups of this pass, without the rewriting
 }
 
 func NewCompressor(env *task.Env) *Compressor {
 	return &Compressor{Env: env, Queue: make(chan Recoding, compressQueue), missed: make(chan struct{}, 1),
-		placer: placer{env: env, full: map[string]bool{}}}
+		placeWarnings: rate.Sometimes{Interval: compressRetry}}
 }
 
-// enqueue queues new live copies, or requests a pass if the queue is full. It never blocks.
+// enqueue queues new live copies, or leaves them to the next pass if Queue is full. It never blocks.
 func (c *Compressor) enqueue(r Recoding) {
 	if r.isEmpty() {
 		return
@@ -73,7 +84,7 @@ func (c *Compressor) enqueue(r Recoding) {
 	select {
 	case c.Queue <- r:
 	default:
-		c.RequestPass()
+		c.backlog.add(anyTime, r.ids()...)
 	}
 }
 
@@ -105,12 +116,7 @@ func (c *Compressor) Apply(ctx context.Context, r Recoding) error {
 	if r.isEmpty() {
 		return nil
 	}
-	if err := c.placer.place(ctx, r.classed); err != nil && ctx.Err() == nil { // first, because a move undoes compression
-		if !c.due {
-			c.Log.Warn("this node cannot move all blobs to disks of their class; it tries again later", "err", err)
-		}
-		c.due, c.misplaced = true, true // the pass goes on, so that one copy does not stop all others
-	}
+	c.place(ctx, r.classed) // first, because a move undoes compression
 	err := c.Step("compress", func() error {
 		return errors.Join(c.compressIDs(ctx, r.on, true), c.compressIDs(ctx, r.off, false))
 	})
@@ -125,7 +131,8 @@ func (c *Compressor) compressIDs(ctx context.Context, ids []fs.BlobID, on bool) 
 	return c.Store.Compress(ctx, ids, on)
 }
 
-// Pass checks the copies whose compression policy has changed, or all if some were skipped.
+// Pass checks the copies whose policy has changed, and those in the backlog. It checks all copies if
+// it does not know which were skipped.
 func (c *Compressor) Pass(ctx context.Context) error {
 	if time.Now().Before(c.NextPass) {
 		return nil
@@ -135,7 +142,6 @@ func (c *Compressor) Pass(ctx context.Context) error {
 		c.due = true
 	default:
 	}
-	c.due = c.placer.hasRoomAgain(ctx) || c.due
 	o, err := c.Catalog.Overview(ctx, c.Node)
 	if err != nil {
 		c.Log.Debug("this node does not know now whether to compress blobs; it asks again soon", "err", err)
@@ -149,11 +155,14 @@ func (c *Compressor) Pass(ctx context.Context) error {
 	for err == nil && c.hasSeen && !c.due && c.seen < o.CompressChanged {
 		err = c.checkChanged(ctx)
 	}
+	if err == nil {
+		err = c.checkBacklog(ctx)
+	}
 	if err == nil && (c.due || !c.hasSeen) {
 		err = c.checkAll(ctx, o.CompressChanged)
 	}
-	if err != nil || c.misplaced {
-		c.NextPass, c.misplaced = time.Now().Add(max(compressRetry, compressRest*c.took)), false
+	if err != nil {
+		c.NextPass = time.Now().Add(max(compressRetry, compressRest*c.took))
 		return err
 	}
 	c.NextPass = time.Now().Add(compressRest * c.took)
@@ -170,15 +179,32 @@ func (c *Compressor) checkChanged(ctx context.Context) error {
 		c.due = true
 		return nil
 	}
-	copies := make([]blob.Entry, len(j.Recompressed))
-	for i, id := range j.Recompressed {
-		copies[i].ID = id
-	}
-	if err := c.check(ctx, copies); err != nil {
+	if err := c.checkIDs(ctx, j.Recompressed); err != nil {
 		return err
 	}
 	c.seen = j.RecompressedUntil
 	return nil
+}
+
+// checkBacklog checks the copies that need not wait any longer. It sets due if some are unknown.
+func (c *Compressor) checkBacklog(ctx context.Context) error {
+	ids, complete := c.backlog.take(append(c.classesWithRoom(ctx), anyTime)...)
+	if c.due = c.due || !complete; c.due {
+		return nil
+	}
+	err := c.checkIDs(ctx, ids)
+	if err != nil {
+		c.backlog.add(anyTime, ids...)
+	}
+	return err
+}
+
+func (c *Compressor) checkIDs(ctx context.Context, ids []fs.BlobID) error {
+	copies := make([]blob.Entry, len(ids))
+	for i, id := range ids {
+		copies[i].ID = id
+	}
+	return c.check(ctx, copies)
 }
 
 // checkAll checks all copies, which covers the changes up to a Raft index.

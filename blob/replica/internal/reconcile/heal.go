@@ -130,6 +130,7 @@ func (in *Inspector) heal(ctx context.Context, id fs.BlobID, fault error) (bool,
 	if err != nil || r == nil {
 		return false, err
 	}
+	b.Class = r.WantedClass
 	label := in.labels.Next(blob.HealSession, at, 0)
 	err = in.Step("heal.stage", func() error { return in.restage(ctx, label, b) })
 	if errors.Is(err, fs.ErrNoSpace) {

@@ -3,15 +3,11 @@ package reconcile
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"dfs/blob"
-	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/pace"
-	"dfs/blob/replica/internal/task"
 	"dfs/fs"
 )
 
@@ -24,73 +20,57 @@ type classedCopy struct {
 	class string
 }
 
-// placer moves copies to disks of their class. It is a part of the Compressor, which finds them.
-type placer struct {
-	env *task.Env
-
-	mu   sync.Mutex
-	full map[string]bool // classes to which some copy could not move, for lack of space or in a pause
-}
-
-// expect tells the disks which class a writer's blob has wanted. It does not block.
-func (p *placer) expect(e *blob.Entry, v *catalog.Verdict) {
-	if p.env.Disks != nil && e.Tx.ID.Session == e.ID.Session {
-		p.env.Disks.Expect(e.ID.Session, v.Class)
-	}
-}
-
-// place tries all copies, and returns the first error. A full class is no error; see hasRoomAgain.
-func (p *placer) place(ctx context.Context, copies []classedCopy) error {
-	if p.env.Disks == nil {
-		return nil
+// place moves copies to disks of their class. Those that cannot move now go into the backlog, so that
+// one copy does not stop all others.
+func (c *Compressor) place(ctx context.Context, copies []classedCopy) {
+	if c.Disks == nil {
+		return
 	}
 	var moves errgroup.Group
 	moves.SetLimit(placeParallel)
-	for _, c := range copies {
-		moves.Go(func() error { return p.placeOne(ctx, &c) })
+	for _, one := range copies {
+		moves.Go(func() error { return c.placeOne(ctx, &one) })
 	}
-	return moves.Wait()
+	if err := moves.Wait(); err != nil && ctx.Err() == nil {
+		c.placeWarnings.Do(func() {
+			c.Log.Warn("this node cannot move all blobs to disks of their class; it tries again later", "err", err)
+		})
+	}
 }
 
-func (p *placer) placeOne(ctx context.Context, c *classedCopy) error {
-	if p.env.Damage.Has(c.ID) { // a heal has it placed
+// placeOne returns no error for a full class.
+func (c *Compressor) placeOne(ctx context.Context, one *classedCopy) error {
+	if c.Damage.Has(one.ID) { // the heal of a damaged copy queues it again
 		return nil
 	}
-	if p.env.Pacer.IsPaused() {
-		p.postpone(c.class)
+	if c.Pacer.IsPaused() {
+		c.backlog.add(one.class, one.ID)
 		return nil
 	}
 	began := time.Now()
-	moved, err := p.env.Disks.Place(ctx, &c.BlobInfo, c.class)
+	moved, err := c.Disks.Place(ctx, &one.BlobInfo, one.class)
+	if err != nil {
+		c.backlog.add(one.class, one.ID)
+	}
 	switch {
 	case errors.Is(err, fs.ErrNoSpace):
-		p.postpone(c.class)
 		return nil
 	case err != nil || !moved:
 		return err
 	}
-	return pace.Rest(ctx, time.Since(began), p.env.Pacer.Sent(0)) // only the disks have worked
+	return pace.Rest(ctx, time.Since(began), c.Pacer.Sent(0)) // only the disks have worked
 }
 
-func (p *placer) postpone(class string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.full[class] = true
-}
-
-// hasRoomAgain reports, once, that copies can move to a class for which they were postponed.
-func (p *placer) hasRoomAgain(ctx context.Context) (has bool) {
-	if p.env.Disks == nil || p.env.Pacer.IsPaused() {
-		return false
+// classesWithRoom returns the classes to which copies from the backlog can move now.
+func (c *Compressor) classesWithRoom(ctx context.Context) (classes []string) {
+	if c.Disks == nil || c.Pacer.IsPaused() {
+		return nil
 	}
-	now := p.env.Disks.Classes(ctx)
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	now := c.Disks.Classes(ctx)
 	for _, space := range now.List() {
-		if p.full[space.Class] && !space.IsTight() {
-			delete(p.full, space.Class)
-			has = true
+		if !space.IsTight() {
+			classes = append(classes, space.Class)
 		}
 	}
-	return has
+	return classes
 }

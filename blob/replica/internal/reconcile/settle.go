@@ -190,9 +190,6 @@ func (s *Settler) settleOnce(ctx context.Context, entries []blob.Entry, unconfir
 	keepUnlisted := s.KeepUnlisted || s.recovered || s.IsDisputed()
 	for i := range entries {
 		plan.add(&entries[i], &j.Verdicts[i], unconfirmed, keepUnlisted, elsewhere)
-		if j.Verdicts[i].Action == catalog.Commit {
-			s.compressor.placer.expect(&entries[i], &j.Verdicts[i])
-		}
 	}
 	return plan, s.execute(ctx, &plan)
 }

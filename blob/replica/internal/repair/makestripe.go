@@ -80,7 +80,7 @@ func (p *stripePlan) checkCurrent(v state.View) error {
 func (e *Encoder) encodingTask(p *stripePlan, at catalog.Position, term uint64) (_ *blob.Task, staged []Copy) {
 	label, plan := e.labels.Next(blob.RepairSession, at, term), []blob.Shard(nil)
 	for _, d := range p.data {
-		plan = append(plan, blob.Shard{Blob: d.BlobInfo, Node: d.node.ID})
+		plan = append(plan, blob.Shard{Blob: d.Info(), Node: d.node.ID})
 		if !slices.Contains(d.Replicas, d.node.ID) {
 			staged = append(staged, Copy{d.node.ID, blob.Staged{ID: d.ID, Tx: label.ID}})
 		}

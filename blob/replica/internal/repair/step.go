@@ -36,7 +36,7 @@ func newOrder(b *batch, term uint64, label blob.Tx) *order {
 	o := &order{batch: b, to: b.worker.ID, task: &blob.Task{Term: term, Label: label},
 		errs: make([]error, len(b.jobs))}
 	for _, j := range b.jobs {
-		m := blob.Move{Blob: j.blob.BlobInfo, InStripe: j.blob.InStripe()}
+		m := blob.Move{Blob: j.blob.Info(), InStripe: j.blob.InStripe()}
 		if j.copyTo != nil {
 			m.Target = o.to
 		}

@@ -120,7 +120,6 @@ type LocalStore interface {
 type ClassedDisks interface {
 	Classes(ctx context.Context) fs.NodeClasses
 	Place(ctx context.Context, info *fs.BlobInfo, class string) (moved bool, err error)
-	Expect(session fs.SessionID, class string)
 }
 
 // Metadata is the node's own replica of the cluster's metadata, and the way to change the metadata.

@@ -40,6 +40,7 @@ func encode(ctx context.Context, env *task.Env, label blob.Tx, shards []blob.Sha
 	for i, p := range shards[k:] {
 		label, node := p.Parity, p.Node
 		b := blob.New(ParityID(label), parity[i])
+		b.Class = shards[0].Blob.WantedClass // the blobs of a new stripe have one class
 		if err := env.StagePaced(ctx, node, label, b); err != nil {
 			return nil, err
 		}
@@ -55,6 +56,7 @@ func secure(ctx context.Context, env *task.Env, label blob.Tx, info *fs.BlobInfo
 		if b, err = env.ReadWhole(ctx, "encode.read", info, false, env.Node); err != nil {
 			return nil, err
 		}
+		b.Class = info.WantedClass
 		return b, env.StagePaced(ctx, on, label, b)
 	}
 	node, err := env.Member(on)

@@ -37,6 +37,7 @@ func moveAll(ctx context.Context, env *task.Env, label blob.Tx, moves []blob.Mov
 	var staging sync.WaitGroup
 	for i, b := range blobs {
 		if b != nil {
+			b.Class = moves[i].Blob.WantedClass
 			staging.Go(func() {
 				err := env.StagePaced(ctx, moves[i].Target, label, b)
 				results[i].Staged, results[i].StageError = err == nil, errorText(err)

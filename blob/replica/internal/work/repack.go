@@ -30,7 +30,7 @@ func Repack(ctx context.Context, env *task.Env, list []state.MappedExtent) (used
 		}
 		part := blob.FilePart{Ino: e.Ino, Extent: e.Extent}
 		if !e.Inline() {
-			part.Stored, part.Stripe = e.Stored.BlobInfo, e.Stored.Stripe
+			part.Stored, part.Stripe = e.Stored.Info(), e.Stored.Stripe
 		}
 		t.Repack = append(t.Repack, part)
 	}

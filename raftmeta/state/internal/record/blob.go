@@ -44,6 +44,13 @@ func (r *BlobRecord) CodedBytes() uint64 {
 	return uint64(r.Length)
 }
 
+// Info returns the BlobInfo with its WantedClass, which is not stored.
+func (r *BlobRecord) Info() fs.BlobInfo {
+	info := r.BlobInfo
+	info.WantedClass = r.Class()
+	return info
+}
+
 // Needed reports whether the blob must be kept: files use it, or the other blobs of its stripe need
 // it. Otherwise it is garbage.
 func (r *BlobRecord) Needed() bool { return r.LiveBytes > 0 || r.InStripe() }

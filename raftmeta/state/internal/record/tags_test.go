@@ -39,7 +39,8 @@ var growing = map[Value]string{
 
 // notStored lists the fields that exist only in memory.
 var notStored = strings.Fields(`Inode.Charged Inode.Dirty Inode.Touched Inode.Gone
-	Account.Key Account.Exists Account.Limited Account.Dirty Account.Moved Account.Before Account.Name Mount.Courteous`)
+	Account.Key Account.Exists Account.Limited Account.Dirty Account.Moved Account.Before Account.Name Mount.Courteous
+	BlobInfo.WantedClass`)
 
 // eachLeaf calls fn for each stored field of v that is no struct.
 func eachLeaf(v reflect.Value, path string, fn func(leaf reflect.Value, path string)) {

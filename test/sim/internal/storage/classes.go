@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/blob"
 	"dfs/fs"
 	"dfs/raftmeta/state"
 )
@@ -26,6 +27,19 @@ func (o *openDrive) Class() string { return o.d.class }
 
 func (n *node) hasClass(class string) bool {
 	return slices.ContainsFunc(n.drives, func(d *drive) bool { return d.class == class })
+}
+
+// checkClass fails the run if a repair or a heal asks for a class that the blob has never wanted.
+func (w watchedStore) checkClass(tx blob.Tx, b *blob.Blob) {
+	if tx.ID.Session != blob.RepairSession && tx.ID.Session != blob.HealSession {
+		return
+	}
+	for index := w.p.s.index(); index > 0; index-- {
+		if r := needed(w.p.s.at(index).View, b.ID); r != nil && r.Class() == b.Class {
+			return
+		}
+	}
+	w.failf("class: node %s gets a copy of blob %v for the class %q", w.p.id, b.ID, b.Class)
 }
 
 // wrongClass describes a blob that is too young for its age, or has a copy that could be on its class.

@@ -157,7 +157,7 @@ func change[About any](ctx context.Context, r *remote, name string, about About,
 
 func (r *remote) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
 	s, asked := r.c.s, r.to
-	b = &blob.Blob{ID: b.ID, Data: slices.Clone(b.Data), Sums: b.Sums}
+	b = &blob.Blob{ID: b.ID, Data: slices.Clone(b.Data), Sums: b.Sums, Class: b.Class}
 	if tx.ID.Session == b.ID.Session {
 		s.written[b.ID] = b.Data
 	}

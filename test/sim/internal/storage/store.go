@@ -49,6 +49,7 @@ func (w watchedStore) failf(format string, args ...any) {
 
 func (w watchedStore) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
 	p, began, wasFenced := w.p, time.Now(), w.p.isFenced(tx.Epoch, tx.ID.Session)
+	w.checkClass(tx, b)
 	voters, err := w.Set.Stage(w.mark(ctx), tx, b)
 	switch {
 	case errors.Is(err, fs.ErrNoSpace):
