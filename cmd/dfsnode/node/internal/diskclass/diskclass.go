@@ -28,12 +28,16 @@ func Of(device uint64, path string) string {
 	return inSysfs("/sys", device)
 }
 
-// sourceOf returns what is mounted at a path, or at the nearest directory above it.
+// sourceOf returns what is mounted at a path, or at the nearest directory above it. The path is on a
+// filesystem without a disk's device number. If that mount has such a number, a symlink leads away from
+// it, and the result is "".
 func sourceOf(mounts []mounttable.Mount, path string) (source string) {
 	longest := 0
 	for _, m := range mounts {
 		if dir := strings.TrimSuffix(m.Mountpoint, "/") + "/"; strings.HasPrefix(path+"/", dir) && len(dir) >= longest {
-			source, longest = m.Source, len(dir)
+			if source, longest = m.Source, len(dir); m.Major != 0 {
+				source = ""
+			}
 		}
 	}
 	return source

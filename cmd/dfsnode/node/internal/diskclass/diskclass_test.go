@@ -40,3 +40,10 @@ func TestSource_IsThatOfTheNearestAndLastMount(t *testing.T) {
 		}
 	}
 }
+
+func TestSource_IsNotTheDiskThatOnlyHasASymlink(t *testing.T) {
+	mounts := []mounttable.Mount{{Mountpoint: "/", Source: "/dev/nvme0n1", Major: 259}, {Mountpoint: "/tank", Source: "tank"}}
+	if got := sourceOf(mounts, "/link-to-tank"); got != "" {
+		t.Errorf("the pool is on %s", got)
+	}
+}
