@@ -98,6 +98,7 @@ node keeps trying to open the disk, and uses it again when it is back.
 Each DIR must be the mount point of a disk, or a directory on it. The node never starts to store data
 on a disk that is not mounted: DIR must be on another filesystem than --dir and /, and a disk that was
 used before must still have its data. To use the filesystem of / on purpose, create DIR/blobs first.
+To store file data in --dir, too, give it a class, as in --disk-class /var/lib/dfs=ssd.
 "dfs node disk ls" lists the disks, and "dfs doctor" says what to do about one that has failed. To
 replace a disk, mount the new one in its place and run
 

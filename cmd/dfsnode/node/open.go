@@ -55,7 +55,7 @@ func (n *Node) openSpace(ctx context.Context) (err error) {
 
 // openHome opens the blob store on the disk with the metadata. With --store there may be none.
 func (n *Node) openHome(ctx context.Context) (err error) {
-	if len(n.cfg.Stores) > 0 {
+	if !n.cfg.StoresInDir() {
 		if _, err := os.Stat(filepath.Join(n.dir.Sub(datadir.Blobs), badgerstore.FormatFile)); errors.Is(err, os.ErrNotExist) {
 			return nil
 		}
