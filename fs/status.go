@@ -208,4 +208,6 @@ type Upkeep struct {
 	// LastHealed is when Healed has last risen, and LastDamaged when it did so for a copy with wrong bytes.
 	LastHealed  Time `json:",omitempty"`
 	LastDamaged Time `json:",omitempty"`
+	// Code is the node's option --code, such as "4+2", or empty. Only that of the leader has an effect.
+	Code string `json:",omitempty"`
 }

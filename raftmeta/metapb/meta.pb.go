@@ -6201,6 +6201,7 @@ type Upkeep struct {
 	ScrubOverdue  bool                   `protobuf:"varint,11,opt,name=scrub_overdue,json=scrubOverdue,proto3" json:"scrub_overdue,omitempty"`
 	LastHealed    int64                  `protobuf:"fixed64,12,opt,name=last_healed,json=lastHealed,proto3" json:"last_healed,omitempty"`
 	LastDamaged   int64                  `protobuf:"fixed64,13,opt,name=last_damaged,json=lastDamaged,proto3" json:"last_damaged,omitempty"`
+	Code          string                 `protobuf:"bytes,14,opt,name=code,proto3" json:"code,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6324,6 +6325,13 @@ func (x *Upkeep) GetLastDamaged() int64 {
 		return x.LastDamaged
 	}
 	return 0
+}
+
+func (x *Upkeep) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
 }
 
 type Activity struct {
@@ -10553,7 +10561,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x0eno_space_bytes\x18\r \x01(\x04R\fnoSpaceBytes\"]\n" +
 	"\x0eRepairSettings\x12(\n" +
 	"\x10bytes_per_second\x18\x01 \x01(\x04R\x0ebytesPerSecond\x12!\n" +
-	"\fpaused_until\x18\x02 \x01(\x10R\vpausedUntil\"\xfb\x02\n" +
+	"\fpaused_until\x18\x02 \x01(\x10R\vpausedUntil\"\x8f\x03\n" +
 	"\x06Upkeep\x12\x1a\n" +
 	"\brepaired\x18\x01 \x01(\x04R\brepaired\x12\x16\n" +
 	"\x06healed\x18\x02 \x01(\x04R\x06healed\x12\x12\n" +
@@ -10571,7 +10579,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\rscrub_overdue\x18\v \x01(\bR\fscrubOverdue\x12\x1f\n" +
 	"\vlast_healed\x18\f \x01(\x10R\n" +
 	"lastHealed\x12!\n" +
-	"\flast_damaged\x18\r \x01(\x10R\vlastDamaged\"\xcf\x01\n" +
+	"\flast_damaged\x18\r \x01(\x10R\vlastDamaged\x12\x12\n" +
+	"\x04code\x18\x0e \x01(\tR\x04code\"\xcf\x01\n" +
 	"\bActivity\x12\x10\n" +
 	"\x03ops\x18\x01 \x01(\x04R\x03ops\x12\x16\n" +
 	"\x06errors\x18\x02 \x01(\x04R\x06errors\x12\x1d\n" +

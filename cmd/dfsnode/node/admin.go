@@ -45,6 +45,9 @@ func (a nodeAdmin) Status(ctx context.Context) (*fs.Status, error) {
 		Missing: k.Missing, Whole: a.n.losses.Whole(k.Whole), ScrubBegan: fs.TimeOf(k.ScrubBegan), ScrubDone: k.ScrubDone,
 		Collected: k.Collected, Dropped: k.Dropped, ScrubOverdue: k.ScrubOverdue, LastHealed: k.LastHealed,
 		LastDamaged: k.LastDamaged}
+	if code := a.n.cfg.Code; !code.IsZero() {
+		s.Upkeep.Code = code.String()
+	}
 	s.AuditError = a.n.meta.AuditError()
 	a.addCertificates(s, pki.Role(fs.CallerOf(ctx).Owner.Role))
 	a.addIdentities(s)

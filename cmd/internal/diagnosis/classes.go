@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 )
 
@@ -23,8 +24,8 @@ func unmetClasses(s *fs.Status, p fs.Policy, dir string) []Finding {
 		case class == "":
 		case has < replicas:
 			return []Finding{NewFinding("policy-class", dir,
-				fmt.Sprintf("THE POLICY OF %s wants %d replicas on disks of class %s, and %d nodes that work have one",
-					dir, replicas, class, has),
+				fmt.Sprintf("THE POLICY OF %s wants %s on disks of class %s, and %d nodes that work have one",
+					dir, printable.Plural(replicas, "replica"), class, has),
 				`add such disks, or change the policy; "dfs node disk ls" shows the classes. `+
 					"Until then some replicas are on other disks")}
 		case len(full) > 0:

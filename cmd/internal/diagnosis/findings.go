@@ -53,6 +53,7 @@ func (x *Examination) all() []Finding {
 		list = append(list, Alarms(x.mergedStatus())...)
 		x.diagnoseServers(add)
 		x.diagnoseData(about)
+		x.diagnoseCode(add)
 		list = append(list, lossFindings(x.Status)...)
 		if x.quotasErr != nil {
 			add("quotas-unknown", fmt.Sprintf("the quotas and policies could not be read: %v", x.quotasErr),

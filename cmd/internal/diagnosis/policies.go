@@ -125,7 +125,7 @@ func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 			fmt.Sprintf("THE POLICY OF %s wants the code %s, which would not survive the loss of a zone, as %d replicas do: "+
 				"on the nodes that work, one zone would get more than %d of its %d blobs",
 				dir, p.Code, replicas, parity, data+parity),
-			"start or add nodes in other zones, or set a code with more parity: until then files stay replicated"))
+			"start or add nodes in other zones, or set a code with more parity: "+effectOfFewZones(s)))
 	}
 	return list
 }
