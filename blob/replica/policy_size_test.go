@@ -49,3 +49,32 @@ func costsOfAChangedPolicy(t *testing.T, from metadataAt, n int) growth.Costs {
 	return growth.Costs{"copies checked after one blob has got another compression": float64(disk.n),
 		"blobs examined after one has got other zones": float64(repairer.Examined)}
 }
+
+// The stored blobs are from before the index. Half of them are coded, and the others are young.
+func TestSize_ANewLeaderFindsTheBlobsThatAreDueForACode(t *testing.T) {
+	growth.Flat(t, growth.N(4, 100), "blobs", func(n int) growth.Costs {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		var ids []fs.BlobID
+		for _, p := range written(w, w.newWriter(), 2*n, "a", "b", "c") {
+			ids = append(ids, p.id)
+		}
+		w.setPolicy(fs.Policy{Replicas: 2, Code: "2+1", OldAfter: time.Hour})
+		age := func(leader fs.NodeID, from, to int) {
+			w.decide(&command.AgeBlobs{Blobs: ids[from:to]})
+			w.lead(leader)
+			w.catchUp()
+			encoder := w.nodes[leader].keeper.encoder
+			if encoder.Round(t.Context()); len(w.stripes()) != to/2 {
+				t.Errorf("%d old blobs are in %d stripes", to, len(w.stripes()))
+			}
+		}
+		age("a", 0, n)
+		env := w.nodes["b"].keeper.env
+		env.LeadEvery = time.Minute // so that there is only one pass
+		before := w.end()
+		age("b", n, n+2)
+		return growth.Costs{"log entries to code two blobs": float64(w.end() - before),
+			"blob records read to code two": float64(w.nodes["b"].keeper.encoder.BlobPass.Records)}
+	})
+}

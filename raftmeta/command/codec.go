@@ -339,6 +339,9 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		c.Bool(&m.Remove)
 	case *MarkAge:
 		wire.Int(c, &m.Time)
+	case *IndexUncoded:
+		wire.Int(c, &m.BytesMin)
+		wire.Int(c, &m.Blobs)
 	case *AgeBlobs:
 		wire.Slice(c, &m.Blobs, WireBlobID)
 	case *SetClasses:

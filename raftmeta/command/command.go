@@ -382,6 +382,7 @@ var commandTypes = []reflect.Type{
 	51: reflect.TypeFor[MarkAge](),
 	52: reflect.TypeFor[AgeBlobs](),
 	53: reflect.TypeFor[SetClasses](),
+	54: reflect.TypeFor[IndexUncoded](),
 }
 
 func (*Tx) isCommand()                 {}

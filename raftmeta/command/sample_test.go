@@ -106,6 +106,7 @@ func commands() []Command {
 		&MarkAge{Time: 1},
 		&AgeBlobs{Blobs: []fs.BlobID{{Session: 1, Counter: 2}}},
 		&SetClasses{Node: "n", Classes: []string{"c"}},
+		&IndexUncoded{BytesMin: 1, Blobs: 2},
 	}
 }
 

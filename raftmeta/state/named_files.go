@@ -62,7 +62,7 @@ func (f *NamedFiles) isOfOrphan(key []byte) bool {
 // Filter returns the value to keep for a key, or nil.
 func (f *NamedFiles) Filter(key, value []byte) ([]byte, error) {
 	if key[0] == record.KeyHistory || key[0] == record.KeySnapshot || key[0] == record.KeyTrash || key[0] == record.KeyYoung ||
-		f.isOfOrphan(key) {
+		key[0] == record.KeyUncoded || string(key) == record.KeyUncodedIndex || f.isOfOrphan(key) {
 		return nil, nil
 	}
 	if key[0] != record.KeyBlob {

@@ -56,7 +56,7 @@ func (f *snapshotFiles) Scan(_, _ []byte, fn func(key, value []byte) bool) (err 
 // filter returns the value to keep for a key, or nil.
 func (f *snapshotFiles) filter(key, value []byte) ([]byte, error) {
 	switch key[0] {
-	case record.KeyHistory, record.KeySnapshot, record.KeyTrash, record.KeyOrphan:
+	case record.KeyHistory, record.KeySnapshot, record.KeyTrash, record.KeyOrphan, record.KeyYoung, record.KeyUncoded:
 		return nil, nil
 	case record.KeyExtent, record.KeyTree:
 		if named, err := f.isNamed(key); !named {

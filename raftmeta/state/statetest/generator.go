@@ -196,6 +196,9 @@ func (g *Generator) housekeeping(c *client) command.Command {
 		}
 		return g.makeStripe()
 	case 35:
+		if g.level >= state.LevelClasses && g.step%6 == 0 {
+			return &command.IndexUncoded{BytesMin: 1 + g.step%7, Blobs: 1 + g.step%5}
+		}
 		if g.level >= state.LevelRepair && g.step%3 == 0 {
 			return &command.IndexReplicas{Blobs: 1 + g.step%4}
 		}

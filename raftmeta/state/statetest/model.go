@@ -186,7 +186,7 @@ func (m *Model) apply(cmd command.Command) state.Reply {
 			s.inos = s.inos[max(0, len(s.inos)-8):]
 		}
 		return state.Reply{Inos: r}
-	case *command.IndexReplicas, *command.SetRepair: // state.Check covers their records
+	case *command.IndexReplicas, *command.IndexUncoded, *command.SetRepair: // state.Check covers their records
 	case *command.Reap:
 		m.reap(c)
 	case *command.DeleteBlobs:

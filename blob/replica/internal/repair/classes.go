@@ -36,3 +36,23 @@ func compareLack(a, b *member, class string) int {
 	}
 	return -1
 }
+
+// updateFullClasses reports whether a full class of some node has room again while another node lacks
+// that class, so that replicas may want to move. A class counts as full until it is no longer tight.
+// Otherwise a class that stays near its limit would cause one survey after another.
+func (t Topology) updateFullClasses() (mayMove bool) {
+	for _, n := range t {
+		for _, c := range n.Load.Classes.List() {
+			switch i := slices.Index(n.fullClasses, c.Class); {
+			case i < 0 && c.IsFull():
+				n.fullClasses = append(n.fullClasses, c.Class)
+			case i >= 0 && !c.IsTight():
+				n.fullClasses = slices.Delete(n.fullClasses, i, i+1)
+				for _, other := range t {
+					mayMove = mayMove || other.keeps && other.lacks(c.Class)
+				}
+			}
+		}
+	}
+	return mayMove
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"dfs/blob/catalog"
 	"dfs/blob/stripe"
 	"dfs/fs"
+	"dfs/raftmeta/command"
 	diskspace "dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
@@ -29,7 +31,7 @@ const (
 	stripeTasks = 8
 	// encodeRoundMax is how long a round makes stripes before it looks for some to dissolve.
 	encodeRoundMax = 10 * time.Second
-	// encodePauseMax is the longest pause between two passes through the blob table.
+	// encodePauseMax is the longest pause between two searches for blobs to code.
 	encodePauseMax = 10 * time.Minute
 	// dissolvePauseMax is the longest pause between two passes through the stripes. It is shorter,
 	// because the space in partly used stripes is freed only by such a pass.
@@ -53,8 +55,9 @@ type encoderTerm struct {
 	term     uint64
 	restores restores
 
-	BlobPass     catalog.Pass       // through the blob table
+	BlobPass     catalog.Pass       // through the blobs that are due; before LevelClasses, through all
 	After        fs.BlobID          // BlobPass has examined the blobs up to here
+	lastDue      state.BlobRecord   // the same position in the index of uncoded blobs
 	Waiting      []state.BlobRecord // found by BlobPass, and not coded yet
 	nextBlobPass time.Time          // no BlobPass begins earlier
 	aged         catalog.Position   // blobs from later log entries were too young for BlobPass
@@ -140,7 +143,7 @@ func (e *Encoder) readMembers(v state.View, _ catalog.Position) error {
 	return nil
 }
 
-// encodePause returns how long to wait between two passes through the blob table.
+// encodePause returns how long to wait between two searches for blobs to code.
 func (e *Encoder) encodePause() time.Duration {
 	return min(max(e.CodeAfter/6, e.LeadEvery), encodePauseMax)
 }
@@ -151,6 +154,9 @@ func (e *Encoder) encodeRound(ctx context.Context, term uint64) (did Result, err
 		if err := e.Meta.View(e.findRestores); err != nil {
 			return did, fmt.Errorf("read the sessions: %w", err)
 		}
+	}
+	if err := e.buildIndex(ctx, term); err != nil {
+		return did, fmt.Errorf("index the uncoded blobs: %w", err)
 	}
 	began := time.Now()
 	for time.Since(began) < encodeRoundMax {
@@ -206,17 +212,18 @@ func (e *Encoder) beginPass(at catalog.Position, age time.Duration) bool {
 	return true
 }
 
-// findBlobs adds the blobs in the next pages of the table that should be coded to Waiting. It
-// returns false at the end of the table, or if Waiting is full.
+// findBlobs adds the blobs in the next pages of BlobPass that should be coded to Waiting. It
+// returns false at the end of the pass, or if Waiting is full.
 func (e *Encoder) findBlobs() (more bool, err error) {
 	for range encodePages {
 		if time.Now().Before(e.nextBlobPass) || len(e.Waiting) >= WaitingMax {
 			return false, nil
 		}
 		var page []state.BlobRecord
-		err := e.Meta.View(func(v state.View, at catalog.Position) error {
+		var level uint64
+		err := e.Meta.View(func(v state.View, at catalog.Position) (err error) {
 			e.add(at.Index, e.CodeAfter)
-			level, err := v.Level()
+			level, err = v.Level()
 			if err != nil || level < state.LevelStripes { // some member does not support stripes
 				return err
 			}
@@ -225,12 +232,9 @@ func (e *Encoder) findBlobs() (more bool, err error) {
 				return err
 			}
 			e.marked = marks.Older(e.CodeAfter, fs.TimeOf(time.Now()))
-			wanted := e.Code != nil
-			if !wanted {
-				wanted, err = v.HasPolicies()
-			}
+			wanted, err := e.mayCode(v)
 			if err == nil && wanted && (!e.After.IsZero() || e.beginPass(at, e.CodeAfter)) {
-				page, err = v.Blobs(e.After, encodePage)
+				page, err = e.nextPage(v, level)
 			}
 			return err
 		})
@@ -241,18 +245,67 @@ func (e *Encoder) findBlobs() (more bool, err error) {
 			e.BlobPass.Unfinished = false // the pass has begun, and resumes after an error
 		}
 		e.BlobPass.Records += uint64(len(page))
+		waited := len(e.Waiting)
 		for i := range page {
 			if e.wantsCode(&page[i]) {
 				e.Waiting = append(e.Waiting, page[i])
 			}
 		}
+		// The blobs of one writer should share stripes, because they are often deleted together.
+		slices.SortStableFunc(e.Waiting[waited:], func(a, b state.BlobRecord) int {
+			return cmp.Compare(a.ID.Session, b.ID.Session)
+		})
 		if len(page) < encodePage {
-			e.After, e.nextBlobPass = fs.BlobID{}, time.Now().Add(e.encodePause())
+			e.After, e.lastDue, e.nextBlobPass = fs.BlobID{}, state.BlobRecord{}, time.Now().Add(e.encodePause())
 			return false, nil
 		}
-		e.After = page[len(page)-1].ID
+		if e.After = page[len(page)-1].ID; level >= state.LevelClasses {
+			e.lastDue = page[len(page)-1]
+		}
 	}
 	return true, nil
+}
+
+func (e *Encoder) nextPage(v state.View, level uint64) ([]state.BlobRecord, error) {
+	if level < state.LevelClasses {
+		return v.Blobs(e.After, encodePage)
+	}
+	aged := e.aged.Index
+	if len(e.restores.seen) > 0 { // their blobs are due at any age
+		aged = math.MaxUint64
+	}
+	return v.UncodedBlobs(aged, e.Code != nil, &e.lastDue, encodePage)
+}
+
+// mayCode reports whether any blob can want an erasure code.
+func (e *Encoder) mayCode(v state.View) (bool, error) {
+	if e.Code != nil {
+		return true, nil
+	}
+	return v.HasPolicies()
+}
+
+// buildIndex has the next pages of the blob table added to the index of uncoded blobs, unless that is
+// complete. A cluster does this once. Meanwhile, BlobPass finds the blobs that the index has so far.
+func (e *Encoder) buildIndex(ctx context.Context, term uint64) error {
+	cmd := &command.IndexUncoded{BytesMin: max(e.CodeBytesMin, 1), Blobs: encodePage}
+	for range encodePages {
+		isDue := false
+		err := e.Meta.View(func(v state.View, _ catalog.Position) error {
+			level, err1 := v.Level()
+			wanted, err2 := e.mayCode(v)
+			complete, err3 := v.HasUncodedIndex(cmd.BytesMin)
+			isDue = level >= state.LevelClasses && wanted && !complete
+			return cmp.Or(err1, err2, err3)
+		})
+		if err != nil || !isDue {
+			return err
+		}
+		if err := propose(ctx, e.Env, "index.propose", term, cmd); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // wantsCode reports whether a blob is to be coded: it is large, old, replicated as it should be,

@@ -16,7 +16,7 @@ import (
 
 // While space is short, data leaves its stripe to free the deleted data beside it: the stripe is dissolved,
 // or compaction copies the data. It then takes more space than before. So the Encoder codes it again
-// at once, without waiting for CodeAfter or for a pass through the blob table.
+// at once, without waiting for CodeAfter or for the next BlobPass.
 
 const (
 	// recodeMax is how many blobs wait to be coded again before no more stripes are dissolved for space.
@@ -32,7 +32,8 @@ type uncoded struct {
 	since time.Time
 }
 
-// isShort reports whether the trash may have to give way.
+// isShort reports whether the cluster is short of disk space. The threshold is the one at which
+// the leader begins to delete files from the trash early.
 func (e *Encoder) isShort(members []fs.NodeInfo) bool {
 	return e.clusterFor(members, fs.Policy{}).Shortage(diskspace.LeftByTrash, true).Bytes > 0
 }

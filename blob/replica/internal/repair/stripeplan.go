@@ -54,7 +54,7 @@ func (e *Encoder) planStripe(last bool) *stripePlan {
 	}
 	for kind, list := range byKind {
 		code, policy := kind.Code, fs.Policy{Placement: kind.placement}
-		chosen := spread(e.clusterFor(nodes, policy).Nodes, code.Blobs())
+		chosen := spread(classFirst(e.clusterFor(nodes, policy).Nodes, kind.class), code.Blobs())
 		if len(chosen) < code.Blobs() {
 			continue
 		}
@@ -85,6 +85,19 @@ func (e *Encoder) planStripe(last bool) *stripePlan {
 		}
 	}
 	return nil
+}
+
+// classFirst returns the nodes that have space in a class, and then the others.
+func classFirst(nodes []fs.NodeInfo, class string) []fs.NodeInfo {
+	var first, others []fs.NodeInfo
+	for _, n := range nodes {
+		if m := (member{NodeInfo: n}); m.offers(class) {
+			first = append(first, n)
+		} else {
+			others = append(others, n)
+		}
+	}
+	return append(first, others...)
 }
 
 // spread returns n of the nodes, in as many zones as possible. It prefers the first ones.

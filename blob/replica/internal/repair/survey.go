@@ -17,6 +17,7 @@ const (
 // survey decides when a pass over all blobs is due. That pass spreads replicas over zones and
 // balances the nodes. It runs when the nodes have changed, and when disk usage is uneven, and then again
 // until it finds nothing. Blobs whose policies name other zones than before get a pass of their own.
+// So do the blobs of stripes that have got a class which their nodes lack.
 type survey struct {
 	rezoned []fs.BlobID // the blobs for that pass, sorted
 	placed  uint64      // Raft index up to which such changes are in rezoned, or dealt with
@@ -25,7 +26,7 @@ type survey struct {
 
 	key   string // summarizes the inputs of the last survey
 	pause time.Duration
-	again bool // a step has failed, or a node is back, since the last survey began
+	again bool // since the last survey began, a step has failed, a node is back, or a class has room again
 
 	uneven bool // the last survey has tried to balance the nodes
 	byZone bool // it has looked at each zone by itself

@@ -25,6 +25,8 @@ type member struct {
 	// been down for less than ReplaceAfter.
 	keeps bool
 	takes bool // the node accepts new replicas
+	// fullClasses have been full, and have been tight ever since.
+	fullClasses []string
 
 	// excess is how many bytes the node stores above its share, or below it if negative. It is 0
 	// unless the nodes are being balanced.
@@ -94,7 +96,9 @@ func (r *Repairer) readTopology() error {
 		}
 		all[n.ID] = n
 	}
-	r.nodes = all
+	if r.nodes = all; all.updateFullClasses() {
+		r.survey.again = true
+	}
 	return nil
 }
 

@@ -51,9 +51,13 @@ func (e *Encoder) copiesFor(s *stripeUse) (bytes uint64) {
 	return bytes
 }
 
-// These return the free space that dissolving leaves on a node: if the stripe gives the space back, and
-// if its replicas stay.
+// keptForSmallWrites returns how many bytes must stay free on a node while a stripe is dissolved to
+// free its deleted data. The new replicas need space only for a short time, so they may fill the
+// node up to the point at which small writes would fail.
 func keptForSmallWrites(totalBytes uint64) uint64 { return diskspace.SmallWrites.Bytes(totalBytes) }
+
+// keptForTrash returns how many bytes must stay free on a node if the data of a dissolved stripe
+// stays replicated. The new replicas must not make the leader delete files from the trash early.
 func keptForTrash(totalBytes uint64) uint64 {
 	return diskspace.LeftByTrash(totalBytes) + diskspace.Headroom(totalBytes)
 }

@@ -181,6 +181,9 @@ func (a *audit) checkBlob(b *blobCount) error {
 	if b.YoungKey() != nil {
 		a.young++
 	}
+	if a.needsUncodedKey(&b.BlobRecord) {
+		a.uncoded++
+	}
 	a.found.CodedBytes += b.CodedBytes()
 	a.foundWaste.Add(record.WasteOf(&b.BlobRecord))
 	if b.LiveBytes != b.live || b.garbage == b.Needed() {
@@ -225,7 +228,7 @@ func (a *audit) stripe(key []byte, s *record.StripeRecord) error {
 	if id, err := record.KeyBlobID(key); err != nil || id != s.ID() {
 		a.fault("the record of stripe %v is for stripe %v", id, s.ID())
 	}
-	used := map[fs.NodeID]bool{}
+	used, class := map[fs.NodeID]bool{}, ""
 	for i, id := range s.Blobs {
 		var b record.BlobRecord
 		if _, err := record.Get(a.r, record.BlobKey(record.KeyBlob, id), &b); err != nil {
@@ -233,6 +236,9 @@ func (a *audit) stripe(key []byte, s *record.StripeRecord) error {
 		}
 		if b.Stripe != s.ID() || i >= s.Data && b.LiveBytes > 0 {
 			a.fault("blob %d of stripe %v: %+v", i, s.ID(), b)
+		}
+		if class = record.ParityClass(class, &b); i >= s.Data && b.Class() != class {
+			a.fault("the parity of stripe %v has class %q, but its data wants %q", s.ID(), b.Class(), class)
 		}
 		for _, node := range b.Replicas {
 			if used[node] && !s.Dissolving {

@@ -26,7 +26,7 @@ func Run(r record.Reader, part int, progress func(share float64)) error {
 	a := &audit{r: r, part: part, progress: progress, accounts: map[string]*record.Account{}, used: map[string]fs.Usage{},
 		nodes: map[fs.NodeID]record.Node{}, sessions: map[fs.SessionID]*record.SessionRecord{}}
 	for _, step := range []func() error{a.checkSmallTables, a.checkInodes, a.checkBlobs, a.checkYoung, a.checkStripes,
-		a.checkHistory, a.checkTrash, a.checkUnknownKeys, a.checkCounters, a.checkAccounts} {
+		a.checkUncoded, a.checkHistory, a.checkTrash, a.checkUnknownKeys, a.checkCounters, a.checkAccounts} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -60,10 +60,12 @@ type audit struct {
 	used       map[string]fs.Usage // the recount of what the accounts say
 	walks      int                 // directories that the quota scan still has to visit
 
-	policies   record.Policies
-	ino        fs.Ino // the file whose extents are being read
-	filePolicy fs.Policy
-	young      uint64 // blobs that need a record.YoungKey
+	policies     record.Policies
+	ino          fs.Ino // the file whose extents are being read
+	filePolicy   fs.Policy
+	young        uint64 // blobs that need a record.YoungKey
+	uncoded      uint64 // blobs that need a record.UncodedKey
+	uncodedIndex record.UncodedIndex
 
 	orphansIn         map[fs.Ino]uint64 // by the directory of their last name
 	waste, foundWaste record.CodedWaste // as stored, and its recount
@@ -127,7 +129,7 @@ func (a *audit) checkSmallTables() error {
 }
 
 // knownKinds are the kinds of all keys, in order.
-const knownKinds = "!Yabcdefghijklmnopqrstuvwxyz"
+const knownKinds = "!UYabcdefghijklmnopqrstuvwxyz"
 
 func (a *audit) checkUnknownKeys() error {
 	from := []byte(record.KeysFrom)
@@ -158,6 +160,8 @@ func (a *audit) global(key, value []byte) error {
 		return record.Decode(value, a.accounting)
 	case record.KeyPolicies:
 		return record.Decode(value, &a.policies)
+	case record.KeyUncodedIndex:
+		return record.Decode(value, &a.uncodedIndex)
 	case record.KeyAges:
 		return record.Decode(value, &record.Ages{})
 	case record.KeyClasses:

@@ -154,6 +154,8 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		err = c.blobs.setBlobPolicies(m)
 	case *command.MarkAge:
 		err = c.markAge(m)
+	case *command.IndexUncoded:
+		err = c.blobs.indexUncoded(m)
 	case *command.AgeBlobs:
 		err = c.blobs.ageBlobs(m)
 	case *command.SetClasses:

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"bytes"
 	"slices"
 
 	"dfs/fs"
@@ -17,11 +18,12 @@ type blobTable struct {
 	byID   map[fs.BlobID]*blob
 	order  []*blob // the same blobs, in the order of loading
 
-	// The blobs that have got other zones, and another compression or class.
-	rezoned, recompressed []fs.BlobID
+	rezoned      []fs.BlobID // may have to move to other nodes, because of their zones or their class
+	recompressed []fs.BlobID // have got another compression or class
 
-	ages    *record.Ages    // nil: not read yet
-	classes *record.Classes // the same
+	ages    *record.Ages         // nil: not read yet
+	classes *record.Classes      // the same
+	uncoded *record.UncodedIndex // the same
 }
 
 // blob is a blob record during a command. Operations change LiveBytes; storeBlobs then decides
@@ -35,6 +37,8 @@ type blob struct {
 	wasWaste   record.CodedWaste // its waste before this command
 	wasOn      []fs.NodeID       // its Replicas before this command
 	wasYoung   []byte            // its YoungKey before this command
+	wasUncoded []byte            // its UncodedKey before this command
+	wasStriped stripedClass      // before this command
 	covered    bool              // it is new, and has the policy of a file
 	dirty      bool
 	forgotten  bool
@@ -52,6 +56,7 @@ func (c *blobTable) blob(id fs.BlobID) (*blob, error) {
 	}
 	b.wasDead, b.wasGarbage, b.wasCoded = b.LiveBytes == 0, !b.Needed(), b.CodedBytes()
 	b.wasOn, b.wasWaste, b.wasYoung = slices.Clone(b.Replicas), record.WasteOf(&b.BlobRecord), b.YoungKey()
+	b.wasUncoded, b.wasStriped = record.UncodedKey(&b.BlobRecord), stripedClassOf(b)
 	c.byID[id] = b
 	c.order = append(c.order, b)
 	return b, nil
@@ -190,6 +195,9 @@ func (c *blobTable) storeBlobs() error {
 	if err := c.endUnusedStripes(); err != nil {
 		return err
 	}
+	if err := c.updateStripeClasses(); err != nil {
+		return err
+	}
 	for _, b := range c.order {
 		if !b.dirty {
 			continue
@@ -234,13 +242,30 @@ func (c *blobTable) storeBlob(b *blob) error {
 	if err := c.updateUnderReplicated(b); err != nil {
 		return err
 	}
-	if err := c.updateYoung(b); err != nil {
+	if err := c.replaceKey(b.wasYoung, b.YoungKey()); err != nil {
+		return err
+	}
+	if err := c.updateUncoded(b); err != nil {
 		return err
 	}
 	if err := c.updateIndex(b.ID, b.wasOn, b.Replicas); err != nil {
 		return err
 	}
 	return c.Put(record.BlobKey(record.KeyBlob, b.ID), &b.BlobRecord)
+}
+
+// replaceKey changes the key of a blob in an index. A nil key means that the blob is not listed.
+func (c *blobTable) replaceKey(before, after []byte) (err error) {
+	if bytes.Equal(before, after) {
+		return nil
+	}
+	if before != nil {
+		err = c.KV.Delete(before)
+	}
+	if err == nil && after != nil {
+		err = c.Put(after, &record.Empty{})
+	}
+	return err
 }
 
 // updateUnderReplicated sets or deletes the blob's keys in the lists of under-replicated and of

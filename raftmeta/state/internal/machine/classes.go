@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 
@@ -79,32 +78,18 @@ func (c *blobTable) hasReachedAge(b *blob) (bool, error) {
 	return b.Index <= c.ages.Older(b.Policy.OldAfter, c.ages.Time), nil
 }
 
-// inheritAge makes the new blob of a compaction old, if it has got bytes from an old one.
+// inheritAge is called when compaction copies bytes from one blob to a new one. If the source is
+// old, it marks the new blob as old, too. Otherwise the copied data would count as freshly written,
+// and would return to the disks for new data.
 func (c *blobTable) inheritAge(to, from fs.BlobID) {
 	if b, source := c.byID[to], c.byID[from]; b.isNew && b.Policy.OldAfter > 0 && source != nil && source.Old {
 		b.Old = true
 	}
 }
 
-// updateYoung keeps the blob's key in the list of young blobs.
-func (c *blobTable) updateYoung(b *blob) (err error) {
-	key := b.YoungKey()
-	if bytes.Equal(key, b.wasYoung) {
-		return nil
-	}
-	if b.wasYoung != nil {
-		err = c.KV.Delete(b.wasYoung)
-	}
-	if err == nil && key != nil {
-		err = c.Put(key, &record.Empty{})
-	}
-	return err
-}
-
-// lacksClass reports whether a replica of a blob could move to a node with the blob's class, without a
-// change for the worse in its zones. Only a survey moves the blobs of stripes.
-func (c *blobTable) lacksClass(b *blob) (bool, error) {
-	if b.Class() == "" || !b.Needed() || b.InStripe() {
+// isOnNodeWithoutClass reports whether a blob has a replica on a node that lacks the blob's class.
+func (c *blobTable) isOnNodeWithoutClass(b *blob) (bool, error) {
+	if b.Class() == "" {
 		return false, nil
 	}
 	if c.classes == nil {
@@ -113,12 +98,20 @@ func (c *blobTable) lacksClass(b *blob) (bool, error) {
 			return false, err
 		}
 	}
-	lacks := func(id fs.NodeID) bool {
+	return slices.ContainsFunc(b.Replicas, func(id fs.NodeID) bool {
 		has := c.classes.Of(id)
 		return has != nil && !slices.Contains(has, b.Class())
-	}
-	if !slices.ContainsFunc(b.Replicas, lacks) {
+	}), nil
+}
+
+// lacksClass reports whether a replica of a blob could move to a node with the blob's class, without a
+// change for the worse in its zones. For the blobs of stripes, see updateStripeClasses.
+func (c *blobTable) lacksClass(b *blob) (bool, error) {
+	if !b.Needed() || b.InStripe() {
 		return false, nil
+	}
+	if is, err := c.isOnNodeWithoutClass(b); err != nil || !is {
+		return false, err
 	}
 	var all, lacking, spare []string // zones
 	for _, n := range c.classes.Nodes {
@@ -126,12 +119,12 @@ func (c *blobTable) lacksClass(b *blob) (bool, error) {
 		if _, err := record.Get(c.KV, record.NodeKey(n.Node), &r); err != nil {
 			return false, err
 		}
-		switch holds := slices.Contains(b.Replicas, n.Node); {
-		case holds && lacks(n.Node):
+		switch holds, lacks := slices.Contains(b.Replicas, n.Node), !slices.Contains(n.Classes, b.Class()); {
+		case holds && lacks:
 			all, lacking = append(all, r.Zone), append(lacking, r.Zone)
 		case holds:
 			all = append(all, r.Zone)
-		case !lacks(n.Node) && (b.Policy.Zones() == nil || slices.Contains(b.Policy.Zones(), r.Zone)):
+		case !lacks && (b.Policy.Zones() == nil || slices.Contains(b.Policy.Zones(), r.Zone)):
 			spare = append(spare, r.Zone)
 		}
 	}

@@ -40,8 +40,7 @@ func (c *blobTable) makeStripe(m *command.MakeStripe) error {
 		all, length = append(all, b), max(length, b.Length)
 	}
 	for i := range m.Parity {
-		b, err := c.newParity(&m.Parity[i], length,
-			fs.Policy{Placement: all[0].Policy.Placement, Class: all[0].Policy.ClassOf(true)})
+		b, err := c.newParity(&m.Parity[i], length, all[0].Policy.Placement)
 		if err != nil {
 			return err
 		}
@@ -64,9 +63,10 @@ func (c *blobTable) makeStripe(m *command.MakeStripe) error {
 	return c.Put(record.BlobKey(record.KeyStripe, s.ID()), s)
 }
 
-// newParity registers a parity blob, which is as long as the longest data blob. It gets the zones
-// and the final class of the first data blob; the leader makes stripes of blobs that have the same ones.
-func (c *blobTable) newParity(info *fs.BlobInfo, length uint32, policy fs.Policy) (*blob, error) {
+// newParity adds a parity blob to the blob table. It must have the given length, which is that of
+// the stripe's longest data blob. Parity belongs to no file, so no directory gives it a policy:
+// placement names the zones in which its data may be, and updateStripeClasses sets its class.
+func (c *blobTable) newParity(info *fs.BlobInfo, length uint32, placement string) (*blob, error) {
 	if info.ID.Session != fs.ParitySession || info.ID.Counter == 0 || info.Length != length {
 		return nil, record.Refuse(fs.ErrInvalid)
 	}
@@ -77,7 +77,7 @@ func (c *blobTable) newParity(info *fs.BlobInfo, length uint32, policy fs.Policy
 	}
 	b := &blob{isNew: true, wasDead: true, dirty: true}
 	b.BlobInfo, b.Index = *info, c.index
-	b.Replicas, b.Policy = distinct(info.Replicas), policy
+	b.Replicas, b.Policy.Placement = distinct(info.Replicas), placement
 	c.addBlob(b)
 	return b, nil
 }

@@ -25,3 +25,15 @@ func (r *Classes) Of(id fs.NodeID) []string {
 	}
 	return nil
 }
+
+// ParityClass returns the class for the parity of a stripe, given the result for its blobs before b.
+// That is the slowest class that a used blob wants when it is old; "": none wants any. Only failures
+// cause reads of parity, so it does not spend its youth on fast disks.
+func ParityClass(before string, b *BlobRecord) string {
+	class := b.Policy.ClassOf(true)
+	faster := fs.Policy{Class: before}.Join(fs.Policy{Class: class}, 0).Class
+	if b.LiveBytes == 0 || class == "" || before != "" && faster == class {
+		return before
+	}
+	return class
+}

@@ -15,6 +15,7 @@ import (
 // its own outside that range, which Digest and Check ignore.
 const (
 	KeyGlobal          = '!' // !accounting, !config, !counters, and the others below
+	KeyUncoded         = 'U' // U<source of the code><due><session><counter>
 	KeyYoung           = 'Y' // Y<age><index><session><counter>
 	KeyXattr           = 'a' // a<ino><name>
 	KeyBlob            = 'b' // b<session><counter>
@@ -67,6 +68,7 @@ const (
 	KeySchedule     = "!schedule"
 	KeySkipped      = "!skipped" // !skipped<snapshot>
 	KeySuspensions  = "!suspensions"
+	KeyUncodedIndex = "!uncoded"
 	KeyTail         = "!tail"      // !tail<ino>
 	KeyUnscanned    = "!unscanned" // !unscanned<index><ino>
 )

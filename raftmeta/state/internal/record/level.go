@@ -137,7 +137,8 @@ const (
 	LevelCodedWaste = 16
 	// LevelWitnesses adds Node.Witness.
 	LevelWitnesses = 16
-	// LevelClasses adds the classes and ages of fs.Policy, command.MarkAge, AgeBlobs and SetClasses.
+	// LevelClasses adds the classes and ages of fs.Policy, command.MarkAge, AgeBlobs, SetClasses
+	// and IndexUncoded.
 	LevelClasses = 16
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
@@ -194,7 +195,7 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		if m.Policy.HasClasses() {
 			needs = LevelClasses
 		}
-	case *command.MarkAge, *command.AgeBlobs, *command.SetClasses:
+	case *command.MarkAge, *command.AgeBlobs, *command.SetClasses, *command.IndexUncoded:
 		needs = LevelClasses
 	case *command.SetBlobPolicies:
 		needs = LevelPolicies

@@ -43,6 +43,7 @@ func (s *Nodes) Rest() {
 	s.scrub()
 	s.eventually(func() error { return cmp.Or(s.missingCopy((*node).isSound), s.falseAlarm(), s.weakStripe(), s.noise()) })
 	s.eventually(s.wrongClass)
+	s.eventually(func() error { return cmp.Or(s.missingStripe(), s.wrongClassInStripe()) })
 	s.eventually(s.unhealthy)
 	s.checkComputation()
 	s.probeTasks()

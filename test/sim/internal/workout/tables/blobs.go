@@ -274,6 +274,7 @@ func (b *blobs) tidy(page int) {
 	}
 	if b.level == state.NewestLevel {
 		b.demand(&command.FreeTail{Extents: page})
+		b.demand(&command.IndexUncoded{BytesMin: page, Blobs: page})
 	}
 	all := &command.DeleteBlobs{}
 	for _, r := range b.records() {
