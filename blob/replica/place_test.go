@@ -62,3 +62,17 @@ func TestPostponedMove_IsRepeatedWithoutALookAtOtherCopies(t *testing.T) {
 		})
 	}
 }
+
+func TestQueuedCopy_GetsThePolicyThatItHasWhenItsTurnComes(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	p, n := w.newWriter().prepare(0, w.ids), w.nodes["b"]
+	p.decide()
+	w.setPolicy(fs.Policy{Compress: fs.PolicyOff})
+	must.Succeed(t, n.keeper.settler.Sweep(t.Context()))
+	w.setPolicy(fs.Policy{Compress: fs.PolicyOn})
+	must.Succeed(t, n.keeper.compressor.Pass(t.Context()))
+	if len(n.keeper.compressor.Queue) > 0 || !n.disk.Compressed(p.id) {
+		t.Error("the queued verdict has undone the later policy")
+	}
+}

@@ -38,7 +38,8 @@ func (r *Recoding) ids() []fs.BlobID {
 	for _, c := range r.classed {
 		ids = append(ids, c.ID)
 	}
-	return ids
+	slices.SortFunc(ids, compareIDs)
+	return slices.Compact(ids)
 }
 
 func (r *Recoding) add(id fs.BlobID, v *catalog.Verdict) {
@@ -112,7 +113,21 @@ func (c *Compressor) Run(ctx context.Context) {
 	}
 }
 
+// Apply handles copies from Queue. It reads their policies again: while they were queued, a pass may
+// have applied a later change, which the old verdicts would undo.
 func (c *Compressor) Apply(ctx context.Context, r Recoding) error {
+	if r.isEmpty() {
+		return nil
+	}
+	ids := r.ids()
+	err := c.applyPolicies(ctx, entriesOf(ids))
+	if err != nil {
+		c.backlog.add(anyTime, ids...)
+	}
+	return err
+}
+
+func (c *Compressor) recode(ctx context.Context, r Recoding) error {
 	if r.isEmpty() {
 		return nil
 	}
@@ -179,7 +194,7 @@ func (c *Compressor) checkChanged(ctx context.Context) error {
 		c.due = true
 		return nil
 	}
-	if err := c.checkIDs(ctx, j.Recompressed); err != nil {
+	if err := c.check(ctx, entriesOf(j.Recompressed)); err != nil {
 		return err
 	}
 	c.seen = j.RecompressedUntil
@@ -192,19 +207,20 @@ func (c *Compressor) checkBacklog(ctx context.Context) error {
 	if c.due = c.due || !complete; c.due {
 		return nil
 	}
-	err := c.checkIDs(ctx, ids)
+	err := c.check(ctx, entriesOf(ids))
 	if err != nil {
 		c.backlog.add(anyTime, ids...)
 	}
 	return err
 }
 
-func (c *Compressor) checkIDs(ctx context.Context, ids []fs.BlobID) error {
+// entriesOf describes live copies.
+func entriesOf(ids []fs.BlobID) []blob.Entry {
 	copies := make([]blob.Entry, len(ids))
 	for i, id := range ids {
 		copies[i].ID = id
 	}
-	return c.check(ctx, copies)
+	return copies
 }
 
 // checkAll checks all copies, which covers the changes up to a Raft index.
@@ -218,17 +234,21 @@ func (c *Compressor) checkAll(ctx context.Context, index uint64) error {
 	return nil
 }
 
+// check applies the policies to copies in parts, and drains Queue after each.
 func (c *Compressor) check(ctx context.Context, copies []blob.Entry) error {
 	for part := range slices.Chunk(copies, compressPage) {
-		if err := c.compressPart(ctx, part); err != nil {
+		err := c.applyPolicies(ctx, part)
+		for left := len(c.Queue); err == nil && left > 0; left-- { // no other goroutine receives from Queue
+			err = c.Apply(ctx, <-c.Queue)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// compressPart handles a part of a pass, and then drains Queue.
-func (c *Compressor) compressPart(ctx context.Context, part []blob.Entry) error {
+func (c *Compressor) applyPolicies(ctx context.Context, part []blob.Entry) error {
 	began := time.Now()
 	j, err := c.Catalog.Judge(ctx, &catalog.Copies{Node: c.Node, List: part})
 	c.took += time.Since(began)
@@ -241,9 +261,5 @@ func (c *Compressor) compressPart(ctx context.Context, part []blob.Entry) error 
 			r.add(part[i].ID, &j.Verdicts[i])
 		}
 	}
-	err = c.Apply(ctx, r)
-	for err == nil && len(c.Queue) > 0 { // no other goroutine receives from Queue
-		err = c.Apply(ctx, <-c.Queue)
-	}
-	return err
+	return c.recode(ctx, r)
 }
