@@ -27,9 +27,11 @@ type world struct {
 	fs *vfs.FS
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T) *world { return newWorldAt(t, state.NewestLevel) }
+
+func newWorldAt(t *testing.T, level uint64) *world {
 	t.Helper()
-	meta, err := memleader.New(memleader.Config{})
+	meta, err := memleader.New(memleader.Config{Level: level})
 	if err != nil {
 		t.Fatal(err)
 	}

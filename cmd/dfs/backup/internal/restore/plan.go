@@ -127,7 +127,12 @@ func (p *plan) choosePool(x *fs.Extent, policy fs.Policy) error {
 		return err
 	}
 	if known {
-		policy = policy.Join(p.pools[n].policy, p.replicas).Over(p.pools[0].policy)
+		policy = policy.Join(p.pools[n].policy, p.replicas)
+		if p.pools[0].policy.HasClasses() { // Join leaves classes empty, which the pool would inherit
+			ofNew, ofOld := policy.ClassOf(false), policy.ClassOf(true)
+			policy.Class, policy.OldClass = cmp.Or(ofNew, fs.PolicyAny), cmp.Or(ofOld, fs.PolicyAny)
+		}
+		policy = policy.Over(p.pools[0].policy)
 		if policy.Validate() != nil { // the joined list of zones is too long
 			policy.Placement = fs.PolicyAny
 		}

@@ -29,14 +29,21 @@ func (j *Job) earlyPolicies(from *selection) (map[fs.Ino]fs.Policy, error) {
 	return found, err
 }
 
-func (j *Job) setPolicy(ctx context.Context, dir string, p fs.Policy) error {
+// setPolicy leaves out classes and ages if the cluster's feature level has none, and reports that.
+// They are only a wish, so they must not keep the files from being restored.
+func (j *Job) setPolicy(ctx context.Context, dir string, p fs.Policy) (lacksClasses bool, err error) {
 	if p.IsZero() {
-		return nil
+		return false, nil
 	}
-	if err := j.Quotas.SetPolicy(ctx, dir, p); err != nil {
-		return fmt.Errorf("set the policy of %s: %w", dir, err)
+	switch err = j.Quotas.SetPolicy(ctx, dir, p); {
+	case errors.Is(err, fs.ErrNotSupported) && p.HasClasses():
+		p.Class, p.OldAfter, p.OldClass = "", 0, ""
+		_, err = j.setPolicy(ctx, dir, p)
+		return true, err
+	case err != nil:
+		return false, fmt.Errorf("set the policy of %s: %w", dir, err)
 	}
-	return nil
+	return false, nil
 }
 
 // workPolicy is the policy of a path in the work directory.
@@ -52,7 +59,7 @@ func (j *Job) setWorkPolicies(ctx context.Context, list []workPolicy) error {
 		return nil
 	}
 	for _, p := range list {
-		err := j.setPolicy(ctx, path.Join(j.To.WorkPath(), p.dir), p.policy)
+		_, err := j.setPolicy(ctx, path.Join(j.To.WorkPath(), p.dir), p.policy)
 		if err != nil && !errors.Is(err, fs.ErrNameTooLong) { // setQuotas sets that one by its shorter, final path
 			return err
 		}

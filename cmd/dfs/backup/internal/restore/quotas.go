@@ -53,8 +53,12 @@ func eachListedQuota(page func(after fs.QuotaID) ([]fs.Quota, error), fn func(*f
 }
 
 func (j *Job) setQuota(ctx context.Context, q *fs.Quota) error {
-	if err := j.setPolicy(ctx, q.Path, q.Policy); err != nil {
+	switch lacksClasses, err := j.setPolicy(ctx, q.Path, q.Policy); {
+	case err != nil:
 		return err
+	case lacksClasses:
+		j.Logger.Warn("The cluster's feature level has no classes of disks; upgrade its nodes, and complete the policy",
+			"directory", q.Path, "class", q.Policy.Class, "old-after", q.Policy.OldAfter, "old-class", q.Policy.OldClass)
 	}
 	if q.Limits == (fs.Limits{}) && (!q.ID.IsTree() || !q.Policy.IsZero()) {
 		return nil

@@ -61,7 +61,7 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	if err := j.revoke(ctx); err != nil {
 		return Result{}, fmt.Errorf("revoke the certificates that the backup lists as revoked: %w", err)
 	}
-	if err := j.setPolicy(ctx, "/", plan.pools[0].policy); err != nil { // zero unless everything is restored
+	if _, err := j.setPolicy(ctx, "/", plan.pools[0].policy); err != nil { // zero unless everything is restored
 		return Result{}, err
 	}
 	w, err := j.To.begin(ctx, origin{config.Cluster, j.Backup}, plan)
