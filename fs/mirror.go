@@ -35,6 +35,33 @@ type Mirror struct {
 	BackupMark Time `json:",omitempty"`
 	// Damaged is a pointer, so that the type stays comparable. Use DamagedFiles and SetDamagedFiles.
 	Damaged *[]UncopiedFile `json:",omitempty"`
+
+	// Policies has those of the source, sorted by path, for a promotion. It needs feature level 16.
+	// Use SourcePolicies and SetSourcePolicies.
+	Policies *[]SourcePolicy `json:",omitempty"`
+}
+
+// SourcePolicy is the policy that a directory of a mirror has in the source.
+type SourcePolicy struct {
+	Path    string // in the mirror
+	Policy  Policy
+	Adopted Policy `json:",omitzero"` // the part that a promotion sets, and a demotion removes
+}
+
+// SourcePolicies returns a copy of the list in m.Policies.
+func (m *Mirror) SourcePolicies() []SourcePolicy {
+	if m.Policies == nil {
+		return nil
+	}
+	return slices.Clone(*m.Policies)
+}
+
+// SetSourcePolicies replaces the list in m.Policies.
+func (m *Mirror) SetSourcePolicies(list []SourcePolicy) {
+	m.Policies = nil
+	if len(list) > 0 {
+		m.Policies = &list
+	}
 }
 
 // UncopiedFile is a file whose data a mirror could not read from its source.

@@ -81,6 +81,8 @@ func filled(t *testing.T, v reflect.Value, path string) {
 		"*command.OpenSession.Mount.Courteous": true,
 		// TestWitness_IsOnlyInTheTaggedForm has this.
 		"*command.PutNode.Node.Witness": true,
+		// TestTaggedForm_KeepsEveryField of package record has this.
+		"*command.SetMirror.Mirror.Policies": true,
 		// TestReasonOfAPurge_IsOnlyInTheTaggedForm has these.
 		"*command.TendTrash.Reason": true, "*command.TendTrash.Time": true,
 		// TestCommand_OptionalFieldsOnlyExtendTheEncoding has these.

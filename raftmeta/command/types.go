@@ -141,13 +141,23 @@ func WireMirror(c *wire.Coder, m *fs.Mirror) {
 		wireLongMirror(c, m)
 		return
 	}
-	damaged := m.DamagedFiles()
+	damaged, policies := m.DamagedFiles(), m.SourcePolicies()
 	wire.Required(c, 1, &m.Checked, wire.Int)
 	wire.Required(c, 2, &m.BackupMark, wire.Int)
 	wire.Required(c, 3, &damaged, wireUncopiedFiles)
+	wire.Required(c, 4, &policies, wireSourcePolicies)
 	if c.EndTags(); c.Decoding() {
 		m.SetDamagedFiles(damaged)
+		m.SetSourcePolicies(policies)
 	}
+}
+
+func wireSourcePolicies(c *wire.Coder, list *[]fs.SourcePolicy) {
+	wire.Slice(c, list, func(c *wire.Coder, p *fs.SourcePolicy) {
+		c.String(&p.Path)
+		WirePolicy(c, &p.Policy)
+		WirePolicy(c, &p.Adopted)
+	})
 }
 
 func wireUncopiedFiles(c *wire.Coder, files *[]fs.UncopiedFile) {

@@ -9261,6 +9261,7 @@ type Mirror struct {
 	Checked       int64                  `protobuf:"fixed64,11,opt,name=checked,proto3" json:"checked,omitempty"`
 	BackupMark    int64                  `protobuf:"fixed64,12,opt,name=backup_mark,json=backupMark,proto3" json:"backup_mark,omitempty"`
 	Damaged       []*UncopiedFile        `protobuf:"bytes,13,rep,name=damaged,proto3" json:"damaged,omitempty"`
+	Policies      []*SourcePolicy        `protobuf:"bytes,14,rep,name=policies,proto3" json:"policies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9386,6 +9387,73 @@ func (x *Mirror) GetDamaged() []*UncopiedFile {
 	return nil
 }
 
+func (x *Mirror) GetPolicies() []*SourcePolicy {
+	if x != nil {
+		return x.Policies
+	}
+	return nil
+}
+
+type SourcePolicy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          []byte                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Policy        *Policy                `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
+	Adopted       *Policy                `protobuf:"bytes,3,opt,name=adopted,proto3" json:"adopted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SourcePolicy) Reset() {
+	*x = SourcePolicy{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourcePolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourcePolicy) ProtoMessage() {}
+
+func (x *SourcePolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourcePolicy.ProtoReflect.Descriptor instead.
+func (*SourcePolicy) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{119}
+}
+
+func (x *SourcePolicy) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *SourcePolicy) GetPolicy() *Policy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+func (x *SourcePolicy) GetAdopted() *Policy {
+	if x != nil {
+		return x.Adopted
+	}
+	return nil
+}
+
 type UncopiedFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Path          []byte                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -9399,7 +9467,7 @@ type UncopiedFile struct {
 
 func (x *UncopiedFile) Reset() {
 	*x = UncopiedFile{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9411,7 +9479,7 @@ func (x *UncopiedFile) String() string {
 func (*UncopiedFile) ProtoMessage() {}
 
 func (x *UncopiedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[119]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9424,7 +9492,7 @@ func (x *UncopiedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UncopiedFile.ProtoReflect.Descriptor instead.
 func (*UncopiedFile) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{119}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *UncopiedFile) GetPath() []byte {
@@ -9474,7 +9542,7 @@ type DeltaRequest struct {
 
 func (x *DeltaRequest) Reset() {
 	*x = DeltaRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9486,7 +9554,7 @@ func (x *DeltaRequest) String() string {
 func (*DeltaRequest) ProtoMessage() {}
 
 func (x *DeltaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[120]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9499,7 +9567,7 @@ func (x *DeltaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeltaRequest.ProtoReflect.Descriptor instead.
 func (*DeltaRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{120}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *DeltaRequest) GetFrom() string {
@@ -9545,7 +9613,7 @@ type HistoryEntry struct {
 
 func (x *HistoryEntry) Reset() {
 	*x = HistoryEntry{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9557,7 +9625,7 @@ func (x *HistoryEntry) String() string {
 func (*HistoryEntry) ProtoMessage() {}
 
 func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[121]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9570,7 +9638,7 @@ func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
 func (*HistoryEntry) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{121}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *HistoryEntry) GetTime() int64 {
@@ -9624,7 +9692,7 @@ type HistoryEntries struct {
 
 func (x *HistoryEntries) Reset() {
 	*x = HistoryEntries{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9636,7 +9704,7 @@ func (x *HistoryEntries) String() string {
 func (*HistoryEntries) ProtoMessage() {}
 
 func (x *HistoryEntries) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[122]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9649,7 +9717,7 @@ func (x *HistoryEntries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntries.ProtoReflect.Descriptor instead.
 func (*HistoryEntries) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{122}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *HistoryEntries) GetEntries() []*HistoryEntry {
@@ -9672,7 +9740,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[123]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9684,7 +9752,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[123]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9697,7 +9765,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{123}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *BackupStatus) GetPlace() []byte {
@@ -9741,7 +9809,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9753,7 +9821,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9766,7 +9834,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{124}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *RateLimit) GetAccount() []byte {
@@ -9819,7 +9887,7 @@ type ConsumerLoad struct {
 
 func (x *ConsumerLoad) Reset() {
 	*x = ConsumerLoad{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[125]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9831,7 +9899,7 @@ func (x *ConsumerLoad) String() string {
 func (*ConsumerLoad) ProtoMessage() {}
 
 func (x *ConsumerLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[125]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9844,7 +9912,7 @@ func (x *ConsumerLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumerLoad.ProtoReflect.Descriptor instead.
 func (*ConsumerLoad) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{125}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ConsumerLoad) GetUid() uint32 {
@@ -9905,7 +9973,7 @@ type LoadReport struct {
 
 func (x *LoadReport) Reset() {
 	*x = LoadReport{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[126]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9917,7 +9985,7 @@ func (x *LoadReport) String() string {
 func (*LoadReport) ProtoMessage() {}
 
 func (x *LoadReport) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[126]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9930,7 +9998,7 @@ func (x *LoadReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReport.ProtoReflect.Descriptor instead.
 func (*LoadReport) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{126}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *LoadReport) GetConsumers() []*ConsumerLoad {
@@ -9952,7 +10020,7 @@ type ActorRun struct {
 
 func (x *ActorRun) Reset() {
 	*x = ActorRun{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[127]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9964,7 +10032,7 @@ func (x *ActorRun) String() string {
 func (*ActorRun) ProtoMessage() {}
 
 func (x *ActorRun) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[127]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9977,7 +10045,7 @@ func (x *ActorRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActorRun.ProtoReflect.Descriptor instead.
 func (*ActorRun) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{127}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ActorRun) GetFrom() uint32 {
@@ -10824,7 +10892,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04path\x18\x03 \x01(\fR\x04path\"y\n" +
 	"\x11SnapshotDiffReply\x125\n" +
 	"\achanges\x18\x01 \x03(\v2\x1b.dfs.meta.v1.SnapshotChangeR\achanges\x12-\n" +
-	"\x04next\x18\x02 \x01(\v2\x19.dfs.meta.v1.DiffPositionR\x04next\"\xde\x02\n" +
+	"\x04next\x18\x02 \x01(\v2\x19.dfs.meta.v1.DiffPositionR\x04next\"\x95\x03\n" +
 	"\x06Mirror\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x16\n" +
@@ -10840,7 +10908,12 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\achecked\x18\v \x01(\x10R\achecked\x12\x1f\n" +
 	"\vbackup_mark\x18\f \x01(\x10R\n" +
 	"backupMark\x123\n" +
-	"\adamaged\x18\r \x03(\v2\x19.dfs.meta.v1.UncopiedFileR\adamaged\"\x92\x01\n" +
+	"\adamaged\x18\r \x03(\v2\x19.dfs.meta.v1.UncopiedFileR\adamaged\x125\n" +
+	"\bpolicies\x18\x0e \x03(\v2\x19.dfs.meta.v1.SourcePolicyR\bpolicies\"~\n" +
+	"\fSourcePolicy\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\x12+\n" +
+	"\x06policy\x18\x02 \x01(\v2\x13.dfs.meta.v1.PolicyR\x06policy\x12-\n" +
+	"\aadopted\x18\x03 \x01(\v2\x13.dfs.meta.v1.PolicyR\aadopted\"\x92\x01\n" +
 	"\fUncopiedFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x10\n" +
 	"\x03ino\x18\x02 \x01(\x04R\x03ino\x12!\n" +
@@ -10983,7 +11056,7 @@ func file_raftmeta_metapb_meta_proto_rawDescGZIP() []byte {
 	return file_raftmeta_metapb_meta_proto_rawDescData
 }
 
-var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 128)
+var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 129)
 var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*Empty)(nil),                    // 0: dfs.meta.v1.Empty
 	(*JoinToken)(nil),                // 1: dfs.meta.v1.JoinToken
@@ -11104,15 +11177,16 @@ var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*SnapshotChange)(nil),           // 116: dfs.meta.v1.SnapshotChange
 	(*SnapshotDiffReply)(nil),        // 117: dfs.meta.v1.SnapshotDiffReply
 	(*Mirror)(nil),                   // 118: dfs.meta.v1.Mirror
-	(*UncopiedFile)(nil),             // 119: dfs.meta.v1.UncopiedFile
-	(*DeltaRequest)(nil),             // 120: dfs.meta.v1.DeltaRequest
-	(*HistoryEntry)(nil),             // 121: dfs.meta.v1.HistoryEntry
-	(*HistoryEntries)(nil),           // 122: dfs.meta.v1.HistoryEntries
-	(*BackupStatus)(nil),             // 123: dfs.meta.v1.BackupStatus
-	(*RateLimit)(nil),                // 124: dfs.meta.v1.RateLimit
-	(*ConsumerLoad)(nil),             // 125: dfs.meta.v1.ConsumerLoad
-	(*LoadReport)(nil),               // 126: dfs.meta.v1.LoadReport
-	(*ActorRun)(nil),                 // 127: dfs.meta.v1.ActorRun
+	(*SourcePolicy)(nil),             // 119: dfs.meta.v1.SourcePolicy
+	(*UncopiedFile)(nil),             // 120: dfs.meta.v1.UncopiedFile
+	(*DeltaRequest)(nil),             // 121: dfs.meta.v1.DeltaRequest
+	(*HistoryEntry)(nil),             // 122: dfs.meta.v1.HistoryEntry
+	(*HistoryEntries)(nil),           // 123: dfs.meta.v1.HistoryEntries
+	(*BackupStatus)(nil),             // 124: dfs.meta.v1.BackupStatus
+	(*RateLimit)(nil),                // 125: dfs.meta.v1.RateLimit
+	(*ConsumerLoad)(nil),             // 126: dfs.meta.v1.ConsumerLoad
+	(*LoadReport)(nil),               // 127: dfs.meta.v1.LoadReport
+	(*ActorRun)(nil),                 // 128: dfs.meta.v1.ActorRun
 }
 var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	1,   // 0: dfs.meta.v1.PutTokenRequest.token:type_name -> dfs.meta.v1.JoinToken
@@ -11120,7 +11194,7 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	6,   // 2: dfs.meta.v1.AccountsReply.accounts:type_name -> dfs.meta.v1.Account
 	11,  // 3: dfs.meta.v1.RevokedCertificatesReply.certificates:type_name -> dfs.meta.v1.RevokedCertificate
 	17,  // 4: dfs.meta.v1.CommitRequest.wish:type_name -> dfs.meta.v1.Wish
-	127, // 5: dfs.meta.v1.CommitRequest.actors:type_name -> dfs.meta.v1.ActorRun
+	128, // 5: dfs.meta.v1.CommitRequest.actors:type_name -> dfs.meta.v1.ActorRun
 	18,  // 6: dfs.meta.v1.CommitReply.leases:type_name -> dfs.meta.v1.Leases
 	19,  // 7: dfs.meta.v1.Leases.listings:type_name -> dfs.meta.v1.DirListing
 	26,  // 8: dfs.meta.v1.DirListing.entries:type_name -> dfs.meta.v1.Dirent
@@ -11156,11 +11230,11 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	78,  // 38: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
 	18,  // 39: dfs.meta.v1.Beat.acks:type_name -> dfs.meta.v1.Leases
 	53,  // 40: dfs.meta.v1.Beat.locks:type_name -> dfs.meta.v1.LockClaim
-	126, // 41: dfs.meta.v1.Beat.load:type_name -> dfs.meta.v1.LoadReport
+	127, // 41: dfs.meta.v1.Beat.load:type_name -> dfs.meta.v1.LoadReport
 	57,  // 42: dfs.meta.v1.Notice.nodes:type_name -> dfs.meta.v1.NodeInfo
 	18,  // 43: dfs.meta.v1.Notice.recalls:type_name -> dfs.meta.v1.Leases
 	18,  // 44: dfs.meta.v1.Notice.optional_recalls:type_name -> dfs.meta.v1.Leases
-	124, // 45: dfs.meta.v1.Notice.rate_limits:type_name -> dfs.meta.v1.RateLimit
+	125, // 45: dfs.meta.v1.Notice.rate_limits:type_name -> dfs.meta.v1.RateLimit
 	38,  // 46: dfs.meta.v1.LockRequest.session:type_name -> dfs.meta.v1.Session
 	50,  // 47: dfs.meta.v1.LockRequest.lock:type_name -> dfs.meta.v1.Lock
 	50,  // 48: dfs.meta.v1.LockRequest.held:type_name -> dfs.meta.v1.Lock
@@ -11183,10 +11257,10 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	71,  // 65: dfs.meta.v1.StatusReply.snapshots:type_name -> dfs.meta.v1.SnapshotsStatus
 	76,  // 66: dfs.meta.v1.StatusReply.repair:type_name -> dfs.meta.v1.RepairSettings
 	118, // 67: dfs.meta.v1.StatusReply.mirror:type_name -> dfs.meta.v1.Mirror
-	123, // 68: dfs.meta.v1.StatusReply.backups:type_name -> dfs.meta.v1.BackupStatus
-	125, // 69: dfs.meta.v1.StatusReply.consumers:type_name -> dfs.meta.v1.ConsumerLoad
-	124, // 70: dfs.meta.v1.StatusReply.rate_limits:type_name -> dfs.meta.v1.RateLimit
-	121, // 71: dfs.meta.v1.StatusReply.standing:type_name -> dfs.meta.v1.HistoryEntry
+	124, // 68: dfs.meta.v1.StatusReply.backups:type_name -> dfs.meta.v1.BackupStatus
+	126, // 69: dfs.meta.v1.StatusReply.consumers:type_name -> dfs.meta.v1.ConsumerLoad
+	125, // 70: dfs.meta.v1.StatusReply.rate_limits:type_name -> dfs.meta.v1.RateLimit
+	122, // 71: dfs.meta.v1.StatusReply.standing:type_name -> dfs.meta.v1.HistoryEntry
 	68,  // 72: dfs.meta.v1.StatusReply.ending_certificates:type_name -> dfs.meta.v1.EndingCertificate
 	69,  // 73: dfs.meta.v1.StatusReply.probes:type_name -> dfs.meta.v1.Probe
 	72,  // 74: dfs.meta.v1.SnapshotsStatus.expired:type_name -> dfs.meta.v1.ExpiredSnapshot
@@ -11227,150 +11301,153 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	114, // 109: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
 	116, // 110: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
 	114, // 111: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
-	119, // 112: dfs.meta.v1.Mirror.damaged:type_name -> dfs.meta.v1.UncopiedFile
-	121, // 113: dfs.meta.v1.HistoryEntries.entries:type_name -> dfs.meta.v1.HistoryEntry
-	125, // 114: dfs.meta.v1.LoadReport.consumers:type_name -> dfs.meta.v1.ConsumerLoad
-	15,  // 115: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
-	20,  // 116: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
-	23,  // 117: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
-	24,  // 118: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
-	25,  // 119: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
-	24,  // 120: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
-	29,  // 121: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
-	33,  // 122: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
-	24,  // 123: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
-	24,  // 124: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
-	37,  // 125: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
-	38,  // 126: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
-	45,  // 127: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
-	40,  // 128: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
-	41,  // 129: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
-	51,  // 130: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
-	42,  // 131: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
-	60,  // 132: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
-	62,  // 133: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
-	64,  // 134: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
-	65,  // 135: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
-	66,  // 136: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
-	2,   // 137: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
-	0,   // 138: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
-	4,   // 139: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
-	5,   // 140: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
-	6,   // 141: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
-	7,   // 142: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
-	8,   // 143: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
-	0,   // 144: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
-	0,   // 145: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
-	10,  // 146: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
-	10,  // 147: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
-	0,   // 148: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
-	0,   // 149: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
-	0,   // 150: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
-	74,  // 151: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
-	86,  // 152: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
-	82,  // 153: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
-	13,  // 154: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
-	0,   // 155: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
-	88,  // 156: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
-	54,  // 157: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
-	93,  // 158: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
-	91,  // 159: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
-	95,  // 160: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
-	98,  // 161: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
-	110, // 162: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	110, // 163: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	0,   // 164: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
-	112, // 165: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
-	115, // 166: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
-	100, // 167: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
-	104, // 168: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
-	106, // 169: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
-	0,   // 170: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
-	0,   // 171: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
-	76,  // 172: dfs.meta.v1.Repair.Set:input_type -> dfs.meta.v1.RepairSettings
-	111, // 173: dfs.meta.v1.Holds.Set:input_type -> dfs.meta.v1.Snapshot
-	0,   // 174: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
-	118, // 175: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
-	120, // 176: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
-	122, // 177: dfs.meta.v1.History.Note:input_type -> dfs.meta.v1.HistoryEntries
-	121, // 178: dfs.meta.v1.History.Read:input_type -> dfs.meta.v1.HistoryEntry
-	123, // 179: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
-	123, // 180: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
-	124, // 181: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
-	38,  // 182: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
-	16,  // 183: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
-	16,  // 184: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
-	22,  // 185: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
-	22,  // 186: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
-	27,  // 187: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
-	28,  // 188: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
-	32,  // 189: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
-	34,  // 190: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
-	35,  // 191: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
-	36,  // 192: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
-	38,  // 193: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
-	0,   // 194: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
-	49,  // 195: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
-	22,  // 196: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
-	44,  // 197: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
-	52,  // 198: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
-	43,  // 199: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
-	61,  // 200: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
-	63,  // 201: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
-	0,   // 202: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
-	0,   // 203: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
-	0,   // 204: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
-	0,   // 205: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
-	3,   // 206: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
-	0,   // 207: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
-	0,   // 208: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
-	0,   // 209: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 210: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 211: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
-	9,   // 212: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
-	9,   // 213: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
-	0,   // 214: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
-	0,   // 215: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
-	12,  // 216: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
-	67,  // 217: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
-	0,   // 218: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
-	0,   // 219: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
-	0,   // 220: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
-	83,  // 221: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
-	84,  // 222: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
-	85,  // 223: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
-	89,  // 224: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
-	55,  // 225: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
-	0,   // 226: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
-	0,   // 227: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
-	99,  // 228: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
-	0,   // 229: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
-	0,   // 230: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
-	0,   // 231: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
-	113, // 232: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
-	0,   // 233: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
-	117, // 234: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
-	102, // 235: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
-	105, // 236: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
-	107, // 237: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
-	109, // 238: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
-	0,   // 239: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
-	0,   // 240: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
-	0,   // 241: dfs.meta.v1.Holds.Set:output_type -> dfs.meta.v1.Empty
-	118, // 242: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
-	0,   // 243: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
-	109, // 244: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
-	0,   // 245: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
-	122, // 246: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
-	0,   // 247: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
-	0,   // 248: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
-	0,   // 249: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
-	0,   // 250: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
-	183, // [183:251] is the sub-list for method output_type
-	115, // [115:183] is the sub-list for method input_type
-	115, // [115:115] is the sub-list for extension type_name
-	115, // [115:115] is the sub-list for extension extendee
-	0,   // [0:115] is the sub-list for field type_name
+	120, // 112: dfs.meta.v1.Mirror.damaged:type_name -> dfs.meta.v1.UncopiedFile
+	119, // 113: dfs.meta.v1.Mirror.policies:type_name -> dfs.meta.v1.SourcePolicy
+	97,  // 114: dfs.meta.v1.SourcePolicy.policy:type_name -> dfs.meta.v1.Policy
+	97,  // 115: dfs.meta.v1.SourcePolicy.adopted:type_name -> dfs.meta.v1.Policy
+	122, // 116: dfs.meta.v1.HistoryEntries.entries:type_name -> dfs.meta.v1.HistoryEntry
+	126, // 117: dfs.meta.v1.LoadReport.consumers:type_name -> dfs.meta.v1.ConsumerLoad
+	15,  // 118: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
+	20,  // 119: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
+	23,  // 120: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
+	24,  // 121: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
+	25,  // 122: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
+	24,  // 123: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
+	29,  // 124: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
+	33,  // 125: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
+	24,  // 126: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
+	24,  // 127: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
+	37,  // 128: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
+	38,  // 129: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
+	45,  // 130: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
+	40,  // 131: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
+	41,  // 132: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
+	51,  // 133: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
+	42,  // 134: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
+	60,  // 135: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
+	62,  // 136: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
+	64,  // 137: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
+	65,  // 138: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
+	66,  // 139: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
+	2,   // 140: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
+	0,   // 141: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
+	4,   // 142: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
+	5,   // 143: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
+	6,   // 144: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
+	7,   // 145: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
+	8,   // 146: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
+	0,   // 147: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
+	0,   // 148: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
+	10,  // 149: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
+	10,  // 150: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
+	0,   // 151: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
+	0,   // 152: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
+	0,   // 153: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
+	74,  // 154: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
+	86,  // 155: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
+	82,  // 156: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
+	13,  // 157: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
+	0,   // 158: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
+	88,  // 159: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
+	54,  // 160: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
+	93,  // 161: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
+	91,  // 162: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
+	95,  // 163: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
+	98,  // 164: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
+	110, // 165: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	110, // 166: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	0,   // 167: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
+	112, // 168: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
+	115, // 169: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
+	100, // 170: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
+	104, // 171: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
+	106, // 172: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
+	0,   // 173: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
+	0,   // 174: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
+	76,  // 175: dfs.meta.v1.Repair.Set:input_type -> dfs.meta.v1.RepairSettings
+	111, // 176: dfs.meta.v1.Holds.Set:input_type -> dfs.meta.v1.Snapshot
+	0,   // 177: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
+	118, // 178: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
+	121, // 179: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
+	123, // 180: dfs.meta.v1.History.Note:input_type -> dfs.meta.v1.HistoryEntries
+	122, // 181: dfs.meta.v1.History.Read:input_type -> dfs.meta.v1.HistoryEntry
+	124, // 182: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
+	124, // 183: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
+	125, // 184: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
+	38,  // 185: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
+	16,  // 186: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
+	16,  // 187: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
+	22,  // 188: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
+	22,  // 189: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
+	27,  // 190: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
+	28,  // 191: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
+	32,  // 192: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
+	34,  // 193: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
+	35,  // 194: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
+	36,  // 195: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
+	38,  // 196: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
+	0,   // 197: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
+	49,  // 198: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
+	22,  // 199: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
+	44,  // 200: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
+	52,  // 201: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
+	43,  // 202: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
+	61,  // 203: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
+	63,  // 204: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
+	0,   // 205: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
+	0,   // 206: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
+	0,   // 207: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
+	0,   // 208: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
+	3,   // 209: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
+	0,   // 210: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
+	0,   // 211: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
+	0,   // 212: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 213: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 214: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
+	9,   // 215: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
+	9,   // 216: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
+	0,   // 217: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
+	0,   // 218: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
+	12,  // 219: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
+	67,  // 220: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
+	0,   // 221: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
+	0,   // 222: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
+	0,   // 223: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
+	83,  // 224: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
+	84,  // 225: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
+	85,  // 226: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
+	89,  // 227: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
+	55,  // 228: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
+	0,   // 229: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
+	0,   // 230: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
+	99,  // 231: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
+	0,   // 232: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
+	0,   // 233: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
+	0,   // 234: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
+	113, // 235: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
+	0,   // 236: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
+	117, // 237: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
+	102, // 238: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
+	105, // 239: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
+	107, // 240: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
+	109, // 241: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
+	0,   // 242: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
+	0,   // 243: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
+	0,   // 244: dfs.meta.v1.Holds.Set:output_type -> dfs.meta.v1.Empty
+	118, // 245: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
+	0,   // 246: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
+	109, // 247: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
+	0,   // 248: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
+	123, // 249: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
+	0,   // 250: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
+	0,   // 251: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
+	0,   // 252: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
+	0,   // 253: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
+	186, // [186:254] is the sub-list for method output_type
+	118, // [118:186] is the sub-list for method input_type
+	118, // [118:118] is the sub-list for extension type_name
+	118, // [118:118] is the sub-list for extension extendee
+	0,   // [0:118] is the sub-list for field type_name
 }
 
 func init() { file_raftmeta_metapb_meta_proto_init() }
@@ -11390,7 +11467,7 @@ func file_raftmeta_metapb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftmeta_metapb_meta_proto_rawDesc), len(file_raftmeta_metapb_meta_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   128,
+			NumMessages:   129,
 			NumExtensions: 0,
 			NumServices:   9,
 		},

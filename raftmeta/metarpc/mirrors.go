@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"dfs/fs"
 	"dfs/raftmeta/metapb"
@@ -57,6 +58,9 @@ func (c *Client) WriteDelta(ctx context.Context, r fs.DeltaRequest, to io.Writer
 	})
 }
 
+// mirrorBytesMax bounds the record of a mirror, with its lists.
+const mirrorBytesMax = 2 << 20
+
 type mirrorsServer struct {
 	metapb.UnimplementedMirrorsServer
 	cluster *clusterServer
@@ -72,7 +76,8 @@ func (s mirrorsServer) Set(ctx context.Context, r *metapb.Mirror) (*metapb.Empty
 	var invalid error
 	tooLong := func(f *metapb.UncopiedFile) bool { return len(f.GetPath()) > fs.UncopiedPathMax }
 	if len(r.GetRole())+len(r.GetWriter())+len(r.GetSource())+len(r.GetPath()) > 2*fs.PathMax ||
-		len(r.GetDamaged()) > 2*fs.UncopiedFilesMax || slices.ContainsFunc(r.GetDamaged(), tooLong) {
+		len(r.GetDamaged()) > 2*fs.UncopiedFilesMax || slices.ContainsFunc(r.GetDamaged(), tooLong) ||
+		proto.Size(r) > mirrorBytesMax {
 		invalid = fs.ErrTooLarge
 	}
 	m := s.cluster.to.Mirrors
@@ -102,7 +107,16 @@ func toMirror(m fs.Mirror) *metapb.Mirror {
 	}
 	return &metapb.Mirror{Version: m.Version, Role: string(m.Role), Writer: m.Writer, Source: m.Source, Path: []byte(m.Path),
 		Since: int64(m.Since), Every: int64(m.Every), Moment: int64(m.Moment), Next: int64(m.Next), Applying: m.Applying,
-		Checked: int64(m.Checked), BackupMark: int64(m.BackupMark), Damaged: damaged}
+		Checked: int64(m.Checked), BackupMark: int64(m.BackupMark), Damaged: damaged,
+		Policies: each(m.SourcePolicies(), toSourcePolicy)}
+}
+
+func toSourcePolicy(p fs.SourcePolicy) *metapb.SourcePolicy {
+	return &metapb.SourcePolicy{Path: []byte(p.Path), Policy: toPolicy(p.Policy), Adopted: toPolicy(p.Adopted)}
+}
+
+func fromSourcePolicy(p *metapb.SourcePolicy) fs.SourcePolicy {
+	return fs.SourcePolicy{Path: string(p.GetPath()), Policy: fromPolicy(p.GetPolicy()), Adopted: fromPolicy(p.GetAdopted())}
 }
 
 func fromMirror(m *metapb.Mirror) fs.Mirror {
@@ -117,5 +131,6 @@ func fromMirror(m *metapb.Mirror) fs.Mirror {
 		Moment: fs.Time(m.GetMoment()), Next: fs.Time(m.GetNext()), Applying: m.GetApplying(),
 		Checked: fs.Time(m.GetChecked()), BackupMark: fs.Time(m.GetBackupMark())}
 	to.SetDamagedFiles(damaged)
+	to.SetSourcePolicies(each(m.GetPolicies(), fromSourcePolicy))
 	return to
 }

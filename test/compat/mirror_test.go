@@ -35,6 +35,9 @@ func continueMirrors(t *testing.T, r *harness.Release) {
 	}
 	tryOut := func(c *cluster) {
 		c.sh(m, today, "$DFS mirror promote")
+		if must.Get(c.Status()).Level >= state.LevelClasses {
+			c.sh(m, today, "$DFS policy ls | grep /data")
+		}
 		own := c.Mount()
 		c.same("the files", own.Sh(stepTime, "ls -A;"+describe+"rm log"), m.Sh(stepTime, "ls -A;"+describe))
 		own.Unmount()
@@ -48,6 +51,7 @@ func continueMirrors(t *testing.T, r *harness.Release) {
 	}
 
 	primary.sh(m, old, "mkdir data; umask 077; head -c 32 /dev/urandom | base64 >$WORK/key")
+	primary.sh(m, old, "sync .; $DFS policy set /data --compress on")
 	change(old)
 	for _, c := range mirrors {
 		c.sh(m, old, follow(c))

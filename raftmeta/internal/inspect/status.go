@@ -109,7 +109,7 @@ func HideFromCaller(ctx context.Context, s *fs.Status) {
 	if fs.CallerOf(ctx).Owner.Scope.HidesFiles() {
 		s.Sessions, s.Restores, s.Mirror.Path = nil, nil, "" // this caller must not see other mounts and paths
 		s.Backups, s.Standing = nil, nil
-		s.Mirror.Damaged = nil
+		s.Mirror.Damaged, s.Mirror.Policies = nil, nil
 	}
 }
 

@@ -39,6 +39,7 @@ func TestManual_MirrorWorksAsPrinted(t *testing.T) {
 	p := manual.ReadPage(t, "mirror.md")
 	run("seq 100000 > numbers; dfs cp numbers dfs:/first")
 	run(manual.ReadPage(t, "backup.md").Next("Drill"), "has 0 differences: compared 2 names")
+	run("dfs policy set / --class ssd --old-after 30d --old-class hdd")
 	run(p.Next("Start"), "the mirror has the moment", `read-only mirror of "/"`)
 	run("echo snapshots: $(dfs snapshot ls --addr x,y,z | grep -c ^mirror-)", "snapshots: 1\n")
 	run("dfs cp numbers dfs:/refused --addr x,y,z 2>&1 || true", "read-only")
@@ -47,6 +48,7 @@ func TestManual_MirrorWorksAsPrinted(t *testing.T) {
 		w.Nodes[n].Signal(syscall.SIGSTOP)
 	}
 	run(p.Next("Switch to the second site"), "promoted with the files of")
+	run("dfs policy show / --addr x,y,z", "ssd", "30d", "hdd")
 	run("dfs mirror promote --addr x,y,z", "nothing was changed")
 	for _, n := range manual.Nodes {
 		w.Nodes[n].Signal(syscall.SIGCONT)

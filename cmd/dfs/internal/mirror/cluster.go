@@ -34,6 +34,7 @@ type Admin interface {
 	Quotas(ctx context.Context, after fs.QuotaID, limit int, all bool) ([]fs.Quota, error)
 	SetQuota(context.Context, fs.QuotaOf, fs.LimitChange) error
 	RemoveQuota(context.Context, fs.QuotaOf) error
+	SetPolicy(ctx context.Context, path string, p fs.Policy) error
 	RemovePolicy(ctx context.Context, path string) error
 }
 

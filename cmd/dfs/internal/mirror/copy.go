@@ -37,6 +37,7 @@ func (r *round) copy(ctx context.Context, from Source, writeDelta func(io.Writer
 			return err
 		}
 		r.state.BackupMark = r.mark
+		r.notePolicies(r.trees)
 	}
 	r.result.Bytes, r.state.Applying = c.bytes, true
 	return r.save(ctx)

@@ -60,8 +60,13 @@ func (s Snapshots) changedSince(ctx context.Context, t fs.Time) (bool, error) {
 
 // endIdle records that the source was unchanged at some time. After Keep idle intervals it removes
 // all mirror snapshots but the newest, because the older ones hold the data of deleted files.
-func (r *round) endIdle(ctx context.Context, from Source, at fs.Time) error {
+func (r *round) endIdle(ctx context.Context, from Snapshots, at fs.Time) error {
 	m, keep := &r.state, r.Keep
+	trees, err := from.policies(ctx, m.Moment)
+	if err != nil {
+		return err
+	}
+	r.notePolicies(trees)
 	m.Checked = at
 	if err := r.save(ctx); err != nil {
 		return err

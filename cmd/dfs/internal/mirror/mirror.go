@@ -36,9 +36,13 @@ type Process struct {
 	Logger   *slog.Logger
 	Progress func(doneBytes, allBytes uint64)
 
+	NoPolicies bool // a promotion does not set those of the source
+
 	id        string
 	claimed   bool // the cluster has accepted it as its writer
 	inherited bool // Keep is the length of a longer history, which must not shrink
+
+	whyNoPolicies string // the last reason that notePolicies has logged
 }
 
 // Result says where a mirror is, and what the last round has done.

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,14 +16,20 @@ import (
 // move all kinds of files into or out of such a directory.
 func isBorder(q fs.Quota) bool { return q.ID.IsTree() && q.Path != "/" && q.Path != "" }
 
+func isLeaving(q fs.Quota) bool { return isBorder(q) && q.State == fs.QuotaLeaving }
+
 // checkQuotas refuses a cluster with a border.
 func (c *Cluster) checkQuotas(ctx context.Context) error {
 	all, err := c.listQuotas(ctx)
+	return cmp.Or(refuseBorders(all), err)
+}
+
+func refuseBorders(all []fs.Quota) error {
 	if n := slices.IndexFunc(all, isBorder); n >= 0 {
 		return fmt.Errorf(`%q has a quota or a policy, and in a mirror only the root may have one; `+
 			`note them, and remove them with "dfs quota rm" and "dfs policy rm"`, all[n].Path)
 	}
-	return err
+	return nil
 }
 
 // withoutQuotas removes all borders, and lifts the other limits while fn runs. It logs each setting
@@ -51,20 +58,32 @@ func (p *Process) withoutQuotas(ctx context.Context, c *Cluster, fn func() error
 			return err
 		}
 	}
-	for slices.ContainsFunc(all, isBorder) { // until their quota scans have ended
-		if err := retry.Sleep(ctx, time.Second); err != nil {
-			return err
-		}
-		if all, err = c.listQuotas(ctx); err != nil {
-			return err
-		}
+	if err := c.awaitNoQuota(ctx, isBorder); err != nil {
+		return err
 	}
 	return fn()
 }
 
-func (c *Cluster) listQuotas(ctx context.Context) (all []fs.Quota, _ error) {
+// awaitNoQuota waits for quota scans, until no quota matches.
+func (c *Cluster) awaitNoQuota(ctx context.Context, matches func(fs.Quota) bool) error {
+	for {
+		if all, err := c.listQuotas(ctx); err != nil || !slices.ContainsFunc(all, matches) {
+			return err
+		}
+		if err := retry.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+}
+
+func (c *Cluster) listQuotas(ctx context.Context) ([]fs.Quota, error) {
+	return c.listSomeQuotas(ctx, true)
+}
+
+// listSomeQuotas leaves out the directories that have only a policy, unless withPolicies is set.
+func (c *Cluster) listSomeQuotas(ctx context.Context, withPolicies bool) (all []fs.Quota, _ error) {
 	for after := (fs.QuotaID{}); ; after = all[len(all)-1].ID {
-		page, err := c.Quotas(ctx, after, fs.QuotasMax, true)
+		page, err := c.Quotas(ctx, after, fs.QuotasMax, withPolicies)
 		if err != nil || len(page) == 0 {
 			return all, err
 		}

@@ -19,7 +19,7 @@ func (s *site) RemoveQuota(_ context.Context, of fs.QuotaOf) error {
 }
 
 func (s *site) RemovePolicy(_ context.Context, path string) error {
-	return s.SetPolicy(path, fs.Policy{})
+	return s.Cluster.SetPolicy(path, fs.Policy{})
 }
 
 func TestPromote_PassesAQuotaAndKeepsIt(t *testing.T) {
@@ -59,8 +59,8 @@ func TestPromote_RemovesBordersThatWereMadeDuringTheRound(t *testing.T) {
 			&fs.Rename{Parent: a.attr("top").Ino, Name: "keep", NewParent: fs.RootIno, NewName: "moved"}))
 		_, err := b.round(meanwhile{a.sourceFor(b), func() {
 			must.Do(b.link.setLimits(t.Context(), fs.QuotaOf{Path: "/top"}, fs.Limits{Inodes: 9}))
-			must.Do(b.SetPolicy("/top", fs.Policy{Replicas: 1}))
-			must.Do(b.SetPolicy("/top/keep", fs.Policy{Replicas: 1}))
+			must.Do(b.Cluster.SetPolicy("/top", fs.Policy{Replicas: 1}))
+			must.Do(b.Cluster.SetPolicy("/top/keep", fs.Policy{Replicas: 1}))
 		}})
 		if !errors.Is(err, fs.ErrCrossDevice) {
 			t.Fatalf("the border has not stopped the script: %v", err)

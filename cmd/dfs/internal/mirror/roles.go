@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"dfs/fs"
@@ -44,7 +45,14 @@ func (p *Process) promote(ctx context.Context, c *Cluster) (fs.Time, error) {
 		if err := r.finishOrRevert(ctx); err != nil {
 			return err
 		}
-		return r.work.remove(ctx)
+		// After a dropped rewind, the files are not those of the source.
+		if err := r.work.remove(ctx); err != nil || p.NoPolicies || r.state.Next == r.state.Moment {
+			return err
+		}
+		if err := r.adoptPolicies(ctx); err != nil {
+			return fmt.Errorf("set the source's policies (repeat the command, or add --no-policies): %w", err)
+		}
+		return nil
 	})
 	if err != nil {
 		return 0, err
@@ -76,11 +84,15 @@ func (p *Process) Demote(ctx context.Context, c *Cluster, primary Source, undo b
 	} else {
 		common, err = wayBack(ctx, c, &m, primary)
 	}
-	if err = cmp.Or(err, Snapshots{c, primary.cluster()}.require(ctx, common.Moment), c.checkQuotas(ctx)); err != nil {
+	if err = cmp.Or(err, Snapshots{c, primary.cluster()}.require(ctx, common.Moment)); err != nil {
+		return "", err
+	}
+	if err := p.removeAdopted(ctx, c, m.SourcePolicies()); err != nil {
 		return "", err
 	}
 	m = fs.Mirror{Version: m.Version, Role: fs.MirrorRewinding, Source: primary.cluster(), Path: common.Path, Since: now(),
 		Every: common.Every, Moment: common.Moment, Next: common.Moment, BackupMark: common.BackupMark, Damaged: common.Damaged}
+	m.SetSourcePolicies(unadopted(&common))
 	_, err = p.write(ctx, c, m, func(r *round) error { return r.finish(ctx) })
 	return beforeName(&m), err
 }

@@ -25,7 +25,8 @@ type round struct {
 	own    Snapshots
 	state  fs.Mirror
 	work   *workDir
-	mark   fs.Time // the BackupMark of the next moment
+	mark   fs.Time    // the BackupMark of the next moment
+	trees  []fs.Quota // the source's directories with a policy, at the next moment
 	result Result
 }
 
@@ -37,6 +38,9 @@ func (r *round) save(ctx context.Context) error {
 	m.Version, m.Checked = m.Version+1, cmp.Or(m.Checked, m.Moment)
 	if !r.hasLongRecord() {
 		m.Checked, m.BackupMark = 0, 0
+	}
+	if r.own.Of.Level < state.LevelClasses {
+		m.Policies = nil
 	}
 	return r.own.Of.SetMirror(ctx, *m)
 }
@@ -141,7 +145,7 @@ func (r *round) drop(ctx context.Context, from Source) error {
 func (r *round) writeDelta(ctx context.Context, from Source, hasBase bool, to io.Writer) error {
 	m := &r.state
 	ask := func(q request) (err error) {
-		q.to, q.path = m.Next, m.Path
+		q.to, q.path, q.policies = m.Next, m.Path, &r.trees
 		r.mark, err = from.writeDelta(ctx, q, to)
 		if errors.Is(err, fs.ErrNotExist) {
 			err = fmt.Errorf("%w: %w", ErrEmptySource, err)

@@ -13,6 +13,7 @@ import (
 
 	"dfs/cmd/dfs/backup"
 	"dfs/cmd/dfs/internal/treediff"
+	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/raftmeta/state"
 )
@@ -44,6 +45,8 @@ type request struct {
 	// its own are newer, or return errWentBack.
 	replaces bool
 	mark     fs.Time
+	// policies, unless nil, gets the directories with a policy. So a backup is not read again for them.
+	policies *[]fs.Quota
 }
 
 // Snapshots is a Source whose moments are snapshots. A moment's snapshot has the same name in the
@@ -96,9 +99,14 @@ func (s Snapshots) release(ctx context.Context, t fs.Time) error {
 	return nil
 }
 
-func (s Snapshots) writeDelta(ctx context.Context, q request, w io.Writer) (fs.Time, error) {
+func (s Snapshots) writeDelta(ctx context.Context, q request, w io.Writer) (_ fs.Time, err error) {
 	if q.replaces { // only the snapshot would be a proof
 		return 0, errWentBack
+	}
+	if q.policies != nil {
+		if *q.policies, err = s.policies(ctx, q.to); err != nil {
+			return 0, err
+		}
 	}
 	r := fs.DeltaRequest{To: s.name(q.to), Path: q.path, Again: &q.again}
 	if q.from != 0 {
@@ -154,6 +162,11 @@ func (b Backups) writeDelta(ctx context.Context, q request, w io.Writer) (mark f
 	err = b.WithMetadata(ctx, backup.NameAt(q.to.Std()), func(after state.View) (err error) {
 		if mark, err = after.BackupMark(q.to); err != nil {
 			return err
+		}
+		if q.policies != nil {
+			if *q.policies, err = diagnosis.Policies(after.Quotas); err != nil {
+				return err
+			}
 		}
 		write := func(before state.View, mark fs.Time) error {
 			if q.from != 0 || q.replaces {

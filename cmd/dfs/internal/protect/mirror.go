@@ -21,7 +21,8 @@ then refuses all other writers until "dfs mirror promote". The command keeps run
 and tries again. After an interruption it goes on where it stopped.
 
 Each round copies what has changed, and ends with a snapshot mirror-…, which has one whole moment of the
-source. Quotas, policies, accounts and the source's snapshots are not copied.
+source. Quotas, accounts and the source's snapshots are not copied. The source's policies are kept,
+and apply from a promotion on.
 
 A file that is damaged in the source is named, and does not stop the others; --once then exits with 1.
 If the source has gone back in time, the mirror stops; see "dfs mirror resync".
@@ -32,11 +33,16 @@ const promoteLong = `Makes a mirror an ordinary cluster, with the files of one w
 not be reachable, and can never overwrite this cluster afterwards. Mounts that were made while it
 was a mirror stay read-only: mount them again.
 
+Directories get the policies that they have in the source. The command leaves out, and names, the
+settings that would lower redundancy, that need more nodes or other zones, or that contradict this
+cluster's own policy.
+
 The old primary does not learn of this. See to it that programs do not write there any more.`
 
 const demoteLong = `Makes a former primary the mirror of the cluster that has taken its place, without copying all files.
 --addr names the former primary. Its mounts become read-only, and its files go back to the last moment
-that both clusters have. A snapshot before-mirror-… keeps the files that it has now.
+that both clusters have. A snapshot before-mirror-… keeps the files that it has now. Policies that a
+promotion has set are removed.
 
 With --undo-promotion, --addr names a cluster that was promoted for a trial, and the argument is the
 source that it has followed: a cluster, or a place with backups.
@@ -83,7 +89,8 @@ func followCommand(a *admin.Options) *cobra.Command {
 }
 
 func promoteCommand(a *admin.Options) *cobra.Command {
-	return &cobra.Command{
+	var noPolicies bool
+	cmd := &cobra.Command{
 		Use:     "promote",
 		Short:   "Make a mirror the primary",
 		Long:    promoteLong,
@@ -92,6 +99,7 @@ func promoteCommand(a *admin.Options) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withCluster(cmd, a, state.LevelMirrors, func(c *mirror.Cluster) error {
 				p := newProcess(cmd, "")
+				p.NoPolicies = noPolicies
 				if m, err := c.Mirror(cmd.Context()); err == nil && m.Role == fs.MirrorPromoted {
 					if renamed, err := p.Uncover(cmd.Context(), c); renamed || err != nil {
 						return err
@@ -117,6 +125,8 @@ func promoteCommand(a *admin.Options) *cobra.Command {
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&noPolicies, "no-policies", false, "do not set the policies of the source")
+	return cmd
 }
 
 func demoteCommand(a *admin.Options) *cobra.Command {

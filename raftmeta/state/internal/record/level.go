@@ -215,6 +215,9 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		if command.IsLongMirror(&m.Mirror) {
 			needs = LevelMirrorChecks
 		}
+		if m.Policies != nil {
+			needs = LevelClasses
+		}
 	case *command.VoidVotes:
 		needs = LevelVoidVotes
 	case *command.FreeTail:
