@@ -69,7 +69,7 @@ func (f *FS) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.Attr, er
 	s.Ino = ino
 	if f.changesDirRights(ctx, &s) {
 		s.Time = f.now()
-		return f.setDirRights(ctx, ino, &s)
+		return f.setDirRights(ctx, ino, new(s)) // a copy, so that s stays on the stack
 	}
 	a, err := f.setattr(ctx, ino, &s)
 	if errors.Is(err, fs.ErrTooManyExtents) && s.Set&fs.SetSize != 0 {

@@ -57,7 +57,7 @@ func (p *Partial) Differs(cluster Reader) error {
 		}
 	}
 	refs := map[fs.BlobID]uint64{} // bytes that extents here map, minus what the blobs' records say
-	p.tree.Ascend(func(r packed) bool {
+	p.ascendRange(onlyKey([]byte(record.KeysFrom)), onlyKey([]byte(record.KeysTo)), func(r packed) bool {
 		want, err := cluster.Get(r.key())
 		if r.key()[0] == record.KeyParent && want != nil {
 			want, err = record.StoredForMount[record.ParentCount](want)

@@ -155,7 +155,7 @@ func (p *Partial) Scan(from, to []byte, fn func(key, value []byte) bool) error {
 	if err := p.checkKnown(from); err != nil {
 		return err
 	}
-	p.tree.AscendRange(onlyKey(from), onlyKey(to), func(r packed) bool { return fn(r.key(), r.value()) })
+	p.ascendRange(onlyKey(from), onlyKey(to), func(r packed) bool { return fn(r.key(), r.value()) })
 	return nil
 }
 
@@ -193,7 +193,7 @@ func (p *Partial) checkKnown(key []byte) error {
 // none.
 func (p *Partial) hasParents(ino fs.Ino) (found bool) {
 	prefix := record.Key1(record.KeyParent, uint64(ino))
-	p.tree.AscendRange(onlyKey(prefix), onlyKey(record.PrefixEnd(prefix)), func(packed) bool {
+	p.ascendRange(onlyKey(prefix), onlyKey(record.PrefixEnd(prefix)), func(packed) bool {
 		found = true
 		return false
 	})
@@ -203,7 +203,7 @@ func (p *Partial) hasParents(ino fs.Ino) (found bool) {
 // hasAllXattrs is false if the leader has left out extended attributes that a Squash may not read.
 func (p *Partial) hasAllXattrs(i *record.Inode) bool {
 	prefix, sum := record.Key1(record.KeyXattr, uint64(i.Ino)), 0
-	p.tree.AscendRange(onlyKey(prefix), onlyKey(record.PrefixEnd(prefix)), func(r packed) bool {
+	p.ascendRange(onlyKey(prefix), onlyKey(record.PrefixEnd(prefix)), func(r packed) bool {
 		var x record.Xattr
 		if record.Decode(r.value(), &x) == nil {
 			sum += len(r.key()) - len(prefix) + len(x.Value)
@@ -332,7 +332,7 @@ func (p *Partial) forgetKinds(number []byte, kinds ...byte) {
 	var found [][]byte
 	for _, kind := range kinds {
 		prefix := append([]byte{kind}, number...)
-		p.tree.AscendRange(onlyKey(prefix), onlyKey(record.PrefixEnd(prefix)), func(r packed) bool {
+		p.ascendRange(onlyKey(prefix), onlyKey(record.PrefixEnd(prefix)), func(r packed) bool {
 			found = append(found, r.key())
 			return true
 		})
@@ -340,4 +340,11 @@ func (p *Partial) forgetKinds(number []byte, kinds ...byte) {
 	for _, key := range found {
 		p.remove(key)
 	}
+}
+
+// ascendRange calls fn for the records in [from, to), without allocating; see record.BTree.
+//
+//go:noinline
+func (p *Partial) ascendRange(from, to packed, fn func(packed) bool) {
+	p.tree.(*btree.BTreeG[packed]).AscendRange(from, to, fn)
 }

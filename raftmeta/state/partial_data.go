@@ -121,7 +121,7 @@ func (p *Partial) contradicts(ino fs.Ino, extents []fs.Extent) bool {
 // most one more than fs.LayoutMax.
 func (p *Partial) extents(ino fs.Ino, from, to uint64) (list []fs.Extent) {
 	first, last := record.After(record.ExtentKey(ino, from)), record.PrefixEnd(record.Key1(record.KeyExtent, uint64(ino)))
-	p.tree.AscendRange(onlyKey(first), onlyKey(last), func(r packed) bool {
+	p.ascendRange(onlyKey(first), onlyKey(last), func(r packed) bool {
 		e, err := record.DecodeExtent(r.key(), r.value())
 		if err != nil || e.Off >= to {
 			return false
@@ -198,7 +198,7 @@ func (p *Partial) scanExtents(ino fs.Ino, from, to []byte, fn func(key, value []
 		known = p.files[ino].knownUntil(pos)
 	}
 	more, last := true, uint64(math.MaxUint64)
-	p.tree.AscendRange(onlyKey(from), onlyKey(record.PrefixEnd(record.Key1(record.KeyExtent, uint64(ino)))), func(r packed) bool {
+	p.ascendRange(onlyKey(from), onlyKey(record.PrefixEnd(record.Key1(record.KeyExtent, uint64(ino)))), func(r packed) bool {
 		var e fs.Extent
 		if e, err = record.DecodeExtent(r.key(), r.value()); err != nil {
 			return false

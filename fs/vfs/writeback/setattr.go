@@ -29,7 +29,7 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 	}
 	defer n.Unlock()
 	if n.Attr().Ino == 0 && !n.IsUnflushed() { // the file is closed
-		r, err := Last(w.DoAcquired(unlimited, &s))
+		r, err := Last(w.DoAcquired(unlimited, new(s))) // a copy, so that s stays on the stack
 		return r.Attr, err
 	}
 	if _, cached := w.cache.Cached(s.Ino); !cached && held && n.IsUnflushed() { // the result has all attributes
@@ -48,7 +48,7 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 	if _, err := n.Drain(ctx); err != nil {
 		return fs.Attr{}, err
 	}
-	r, err := Last(w.DoAcquired(ctx, &s))
+	r, err := Last(w.DoAcquired(ctx, new(s)))
 	if err != nil {
 		return fs.Attr{}, err
 	}

@@ -154,7 +154,7 @@ func (c *blobTable) isStripeUsed(of *blob) (bool, error) {
 
 // countWaste adds the changes of this command to record.CodedWaste.
 func (c *blobTable) countWaste() error {
-	var before, after, sum record.CodedWaste
+	var before, after record.CodedWaste
 	for _, b := range c.order {
 		before.Add(b.wasWaste)
 		after.Add(record.WasteOf(&b.BlobRecord))
@@ -162,6 +162,7 @@ func (c *blobTable) countWaste() error {
 	if before == after || c.n.Level < record.LevelCodedWaste {
 		return nil
 	}
+	var sum record.CodedWaste
 	key := []byte(record.KeyCodedWaste)
 	if _, err := record.Get(c.KV, key, &sum); err != nil {
 		return err

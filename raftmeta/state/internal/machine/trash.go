@@ -23,6 +23,10 @@ type trash struct {
 	deleter fs.Deleter // of the names that go now
 	dropped bool       // a name was not kept, because of fs.XattrTrash
 
+	// The share that was changed last, and is not stored yet. Most commands change only one.
+	shareID record.ShareID
+	share   record.Share
+
 	orphanBytes uint64   // of files that were purged early, before they were reaped
 	purgedTrees []fs.Ino // Inode.Tree of the files whose extents were purged
 }
@@ -40,7 +44,7 @@ func (c *trash) storeTrash() error {
 	if c.state == nil {
 		return nil
 	}
-	return c.Put(record.TrashKey(record.TrashGlobal), c.state)
+	return cmp.Or(c.storeShare(), c.Put(record.TrashKey(record.TrashGlobal), c.state))
 }
 
 // KeepName implements posix.Ledger.
@@ -102,15 +106,28 @@ func (c *trash) changeShare(id record.ShareID, names, bytes int64) error {
 	if id == 0 || names == 0 && bytes == 0 {
 		return nil
 	}
-	var s record.Share
-	key := record.ShareKey(id)
-	if _, err := record.Get(c.KV, key, &s); err != nil {
-		return err
+	if id != c.shareID {
+		if err := c.storeShare(); err != nil {
+			return err
+		}
+		c.shareID, c.share = id, record.Share{}
+		if _, err := record.Get(c.KV, record.ShareKey(id), &c.share); err != nil {
+			return err
+		}
 	}
-	if s.Names, s.Bytes = s.Names+uint64(names), s.Bytes+uint64(bytes); s.Names == 0 {
-		return c.KV.Delete(key)
+	c.share.Names += uint64(names)
+	c.share.Bytes += uint64(bytes)
+	return nil
+}
+
+func (c *trash) storeShare() error {
+	if c.shareID == 0 {
+		return nil
 	}
-	return c.Put(key, &s)
+	if c.share.Names == 0 {
+		return c.KV.Delete(record.ShareKey(c.shareID))
+	}
+	return c.Put(record.ShareKey(c.shareID), &c.share)
 }
 
 // addDeletion notes the newest deletion of a name. If the name has too many, the oldest one expires at

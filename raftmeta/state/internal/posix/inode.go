@@ -18,6 +18,7 @@ type inodeCache struct {
 	// AncestorsLeft is how many directories the loop checks of renames may still pass; nil: any number.
 	AncestorsLeft *int
 
+	encoder record.Encoder
 	inodes  map[fs.Ino]*record.Inode
 	Loaded  []*record.Inode // the same inodes, in the order of loading
 	Touched []*record.Inode // changed by the current operation, in that order
@@ -25,7 +26,7 @@ type inodeCache struct {
 
 // Put stores a record.
 func (ns *inodeCache) Put(key []byte, r record.Value) error {
-	return ns.KV.Set(key, record.EncodeAt(ns.Level, r))
+	return ns.KV.Set(key, ns.encoder.EncodeAt(ns.Level, r))
 }
 
 // Inode returns the only copy of an inode, nil if the inode does not exist.

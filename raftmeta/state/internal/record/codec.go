@@ -40,8 +40,10 @@ type Value interface{ wire(c *wire.Coder) }
 
 // Encode returns all fields of a record: in the tagged form if a tagged field is set, and otherwise
 // in a frozen form.
-func Encode(r Value) []byte {
-	c := wire.Encoder(append(make([]byte, 0, typicalBytes), taggedVersion))
+func Encode(r Value) []byte { return encode(new(wire.Coder), r) }
+
+func encode(c *wire.Coder, r Value) []byte {
+	*c = *wire.Encoder(append(make([]byte, 0, typicalBytes), taggedVersion))
 	c.UseTags()
 	r.wire(c)
 	if c.EndTags(); c.HasTags() {
@@ -54,12 +56,16 @@ func Encode(r Value) []byte {
 // typicalBytes is enough for most records.
 const typicalBytes = 96
 
-// EncodeAt returns a record as the state stores it at a feature level.
-func EncodeAt(level uint64, r Value) []byte {
+// Encoder uses one Coder for many records, which saves an allocation for each. It is not safe for
+// concurrent use.
+type Encoder struct{ coder wire.Coder }
+
+// EncodeAt returns a record as the state stores it at a feature level. The caller owns the result.
+func (e *Encoder) EncodeAt(level uint64, r Value) []byte {
 	if level < LevelTags {
 		return EncodeFrozen(r)
 	}
-	return Encode(r)
+	return encode(&e.coder, r)
 }
 
 // Decode decodes a stored value of any form.

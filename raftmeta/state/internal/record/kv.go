@@ -73,7 +73,7 @@ func (m *Memory) Get(key []byte) ([]byte, error) {
 }
 
 func (m *Memory) Scan(from, to []byte, fn func(key, value []byte) bool) error {
-	m.tree.AscendRange(Item{Key: from}, Item{Key: to}, func(it Item) bool { return fn(it.Key, it.Value) })
+	ascendRange(m.tree, from, to, func(it Item) bool { return fn(it.Key, it.Value) })
 	return nil
 }
 

@@ -43,8 +43,11 @@ func (o *Overlay) Delete(key []byte) error {
 // Scan implements [Reader]. It merges the base and the buffer; a buffered change hides the key in
 // the base.
 func (o *Overlay) Scan(from, to []byte, fn func(key, value []byte) bool) error {
-	next, buffered := o.seek(from, to)
-	more := true
+	first, ok := o.seek(from, to)
+	if !ok {
+		return o.base.Scan(from, to, fn)
+	}
+	next, buffered, more := first, true, true
 	// emit calls fn for the buffered keys before key, or for all that remain if key is nil. It
 	// reports whether the buffer also has key itself, which hides the value in the base.
 	emit := func(key []byte) (hidden bool) {
@@ -82,7 +85,7 @@ func (o *Overlay) Scan(from, to []byte, fn func(key, value []byte) bool) error {
 // seek returns the first buffered change in [from, to). A new search for each step keeps scans
 // cheap that stop early.
 func (o *Overlay) seek(from, to []byte) (found Item, ok bool) {
-	o.tree.AscendRange(Item{Key: from}, Item{Key: to}, func(it Item) bool {
+	ascendRange(o.tree, from, to, func(it Item) bool {
 		found, ok = it, true
 		return false
 	})
@@ -93,7 +96,7 @@ func (o *Overlay) seek(from, to []byte) (found Item, ok bool) {
 // error the KV may contain some of the changes.
 func (o *Overlay) Flush(to KV) error {
 	var err error
-	o.tree.Ascend(func(it Item) bool {
+	ascend(o.tree, func(it Item) bool {
 		if it.Gone {
 			err = to.Delete(it.Key)
 		} else {
@@ -112,7 +115,7 @@ func (o *Overlay) Discard() { o.tree.Clear(true) }
 
 // Changes returns the buffered writes whose keys are wanted, by key.
 func Changes(o *Overlay, wanted func(key []byte) bool) (list []Item) {
-	o.tree.Ascend(func(it Item) bool {
+	ascend(o.tree, func(it Item) bool {
 		if wanted(it.Key) {
 			list = append(list, it)
 		}

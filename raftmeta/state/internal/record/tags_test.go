@@ -123,10 +123,10 @@ func TestRecordWithAnUnknownRequiredField_StopsTheNode(t *testing.T) {
 func TestLevel_ChoosesTheForm(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(golden)) {
 		g := golden[name]
-		if got := hex.EncodeToString(EncodeAt(LevelTags-1, g.record)); got != g.bytes {
+		if got := hex.EncodeToString(new(Encoder).EncodeAt(LevelTags-1, g.record)); got != g.bytes {
 			t.Errorf("%s is %s below LevelTags", name, got)
 		}
-		data, got := EncodeAt(LevelTags, g.record), blank(g.record)
+		data, got := new(Encoder).EncodeAt(LevelTags, g.record), blank(g.record)
 		if err := Decode(data, got); err != nil || hex.EncodeToString(EncodeFrozen(got)) != g.bytes {
 			t.Errorf("%s becomes %+v, %v", name, got, err)
 		}

@@ -27,7 +27,7 @@ const (
 
 // TrashKey returns a key of the trash, or the beginning of such keys.
 func TrashKey(what byte, numbers ...uint64) []byte {
-	key := append(make([]byte, 0, 18), KeyTrash, what)
+	key := append(make([]byte, 0, max(18, 2+8*len(numbers))), KeyTrash, what)
 	for _, n := range numbers {
 		key = binary.BigEndian.AppendUint64(key, n)
 	}
