@@ -98,7 +98,7 @@ func New(cfg Config) (*Cluster, error) {
 // apply applies the next command of the log. mu is held, or c is not shared yet.
 func (c *Cluster) apply(cmd command.Command) (state.Reply, error) {
 	c.index++
-	reply, err := state.Apply(c.kv, c.index, cmd)
+	reply, err := state.Apply(countedKV{c.kv}, c.index, cmd)
 	if err != nil {
 		return reply, fmt.Errorf("the state machine is broken: %w", err)
 	}

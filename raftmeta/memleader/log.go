@@ -27,7 +27,7 @@ var _ leader.Log = memLog{}
 func (l memLog) Local(fn func(v state.View, index uint64) error) error {
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
-	return fn(state.NewView(l.c.kv), l.c.index)
+	return fn(state.NewView(countedKV{l.c.kv}), l.c.index)
 }
 
 // Read implements leader.Log.
@@ -76,6 +76,8 @@ func (l memLog) apply(cmd []byte) (o leader.Outcome) {
 	if l.c.term != l.term {
 		return leader.Outcome{Err: errTermOver}
 	}
+	logEntries.Add(1)
+	logBytes.Add(int64(len(cmd)))
 	o.Answer, o.Err = l.c.apply(decoded)
 	o.Index = l.c.index
 	return o

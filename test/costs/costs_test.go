@@ -5,6 +5,7 @@ package costs
 
 import (
 	"context"
+	"expvar"
 	"log/slog"
 	"math"
 	"runtime"
@@ -16,39 +17,41 @@ import (
 
 	"dfs/blob/compact"
 	"dfs/blob/memstore"
-	"dfs/fs"
 	"dfs/fs/vfs"
-	"dfs/raftmeta/command"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
 )
 
-// cost is what a workload uses.
-type cost struct {
-	calls       int64 // to the leader, without keepalives
-	entries     int64 // transactions in the log
-	logBytes    int64 // of these transactions
-	allocations int64 // by mounts, leader and storage node
-	heapBytes   int64 // of these allocations
-}
+// cost is what a workload uses, in the order of counts.
+type cost [len(counts)]int64
 
-// A count may differ from the expected one by this share, because goroutines decide where batches end.
-const margin = 0.1
+// A count may differ from the expected one by a share of it, plus a fixed slack. The slack is for
+// background work, whose order the scheduler decides.
+var counts = [...]struct {
+	name         string
+	share, slack float64
+}{
+	{"calls to the leader", 0.01, 2}, // without keepalives
+	{"calls to storage nodes", 0.01, 1},
+	{"log entries", 0.01, 1}, // also the leader's own
+	{"log bytes", 0.01, 100},
+	{"keys read", 0.01, 100}, // by the leader and the state machine
+	{"keys written", 0.01, 20},
+	{"allocations", 0.015, 1200}, // by mounts, leader and storage node
+	{"allocated bytes", 0.03, 0},
+}
 
 func TestWorkloads_CostWhatTheyDid(t *testing.T) {
 	for _, w := range workloads {
 		t.Run(w.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				got := measure(t, w)
-				for what, n := range map[string][2]int64{
-					"calls": {got.calls, w.want.calls}, "log entries": {got.entries, w.want.entries},
-					"bytes in the log": {got.logBytes, w.want.logBytes},
-					"allocations":      {got.allocations, w.want.allocations}, "allocated bytes": {got.heapBytes, w.want.heapBytes},
-				} {
-					if math.Abs(float64(n[0]-n[1])) > math.Ceil(margin*float64(n[1])) {
+				for i, got := range measure(t, w) {
+					count, want := counts[i], w.want[i]
+					t.Logf("%d %s", got, count.name)
+					if math.Abs(float64(got-want)) > count.share*float64(want)+count.slack {
 						t.Errorf("%d %s for %d operations instead of %d; if that is intended, change the workload's cost",
-							n[0], what, operations, n[1])
+							got, count.name, operations, want)
 					}
 				}
 			})
@@ -61,28 +64,23 @@ func measure(t *testing.T, w workload) cost {
 	backlog := compact.NewBacklog()
 	meta := must.Get(memleader.New(memleader.Config{Trash: true, ReapDelay: time.Second, Backlog: backlog}))
 	t.Cleanup(meta.Close)
-	store := memstore.New(memstore.Config{Node: "n1"})
+	var c counter
+	store := memstore.New(memstore.Config{Node: "n1", Faults: c.countStorageCall})
 	run := func(work func(context.Context, *vfs.FS)) cost {
-		c := &counter{}
-		c.Meta = meta.Mount(c.countCall)
 		began := time.Now()
 		f := must.Get(vfs.New(t.Context(), vfs.Config{Logger: slog.New(slog.DiscardHandler),
-			Boottime: func() time.Duration { return time.Hour + time.Since(began) }}, c, store))
+			Boottime: func() time.Duration { return time.Hour + time.Since(began) }}, meta.Mount(c.countLeaderCall), store))
 		t.Cleanup(func() { must.Do(f.Close(context.Background())) })
 		time.Sleep(time.Second) // the first keepalive allows leases
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go backlog.Run(ctx, compact.Config{Meta: localMeta{meta}, Logger: slog.Default(),
 			Files: func(context.Context) (compact.Files, error) { return f, nil }}) // so its moves count
-		c.calls.Store(0)
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
+		before := c.since(cost{})
 		work(t.Context(), f)
 		must.Do(f.Sync(t.Context()))
 		time.Sleep(10 * time.Second)
-		runtime.ReadMemStats(&after)
-		return cost{c.calls.Load(), c.entries.Load(), c.logBytes.Load(),
-			int64(after.Mallocs - before.Mallocs), int64(after.TotalAlloc - before.TotalAlloc)}
+		return c.since(before)
 	}
 	if w.prepare != nil {
 		run(w.prepare)
@@ -100,21 +98,32 @@ func (m localMeta) Local(fn func(state.View, uint64) error) (err error) {
 	return err
 }
 
-// counter is the connection of one mount to the leader.
-type counter struct {
-	fs.Meta
-	calls, entries, logBytes atomic.Int64
-}
+// counter counts the calls of mounts.
+type counter struct{ leaderCalls, storageCalls atomic.Int64 }
 
-func (c *counter) countCall(name string) error {
+func (c *counter) countLeaderCall(name string) error {
 	if name != "beat" && !strings.HasSuffix(name, ".answer") {
-		c.calls.Add(1)
+		c.leaderCalls.Add(1)
 	}
 	return nil
 }
 
-func (c *counter) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
-	c.entries.Add(1)
-	c.logBytes.Add(int64(len(command.Encode(&command.Tx{Tx: *tx}))))
-	return c.Meta.Commit(ctx, tx)
+func (c *counter) countStorageCall(name string) error {
+	if strings.HasSuffix(name, ".before") {
+		c.storageCalls.Add(1)
+	}
+	return nil
+}
+
+// since returns what has been used after an earlier reading.
+func (c *counter) since(earlier cost) cost {
+	var heap runtime.MemStats
+	runtime.ReadMemStats(&heap)
+	leader := func(name string) int64 { return expvar.Get("memleader." + name).(*expvar.Int).Value() }
+	used := cost{c.leaderCalls.Load(), c.storageCalls.Load(), leader("logEntries"), leader("logBytes"),
+		leader("keysRead"), leader("keysWritten"), int64(heap.Mallocs), int64(heap.TotalAlloc)}
+	for i := range used {
+		used[i] -= earlier[i]
+	}
+	return used
 }

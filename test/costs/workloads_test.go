@@ -24,12 +24,13 @@ type workload struct {
 }
 
 var workloads = []workload{
-	{"create", nil, createFiles, cost{18, 6, 49_100, 152_000, 46_700_000}},
-	{"read", createFiles, readFiles, cost{8, 1, 20_900, 144_000, 34_800_000}},
-	{"remove", createFiles, removeFiles, cost{20, 1, 14_900, 333_000, 28_000_000}},
-	{"append", nil, appendAndSync, cost{1008, 1004, 8_230_000, 285_000, 123_000_000}},
-	{"deliver", nil, deliverMail, cost{1025, 1013, 20_600_000, 515_000, 284_000_000}},
-	{"stream", nil, stream, cost{21, 17, 769, 14_100, 217_000_000}},
+	{"create", nil, createFiles, cost{18, 4, 7, 51_190, 5614, 5036, 148_000, 47_040_000}},
+	{"unpack", nil, unpackFiles, cost{18, 4, 7, 91_070, 6619, 5040, 183_000, 50_000_000}},
+	{"read", createFiles, readFiles, cost{8, 20, 1, 20_880, 9529, 1002, 145_400, 35_800_000}},
+	{"remove", createFiles, removeFiles, cost{20, 0, 5, 17_800, 19_700, 11_020, 292_700, 26_550_000}},
+	{"append", nil, appendAndSync, cost{1008, 4, 1005, 8_236_000, 18_540, 8025, 272_200, 98_450_000}},
+	{"deliver", nil, deliverMail, cost{1025, 12, 1014, 20_580_000, 23_720, 14_080, 500_200, 220_500_000}},
+	{"stream", nil, stream, cost{21, 16, 18, 941, 771, 151, 15_180, 216_700_000}},
 }
 
 const fileSize = 10 << 10
@@ -45,19 +46,32 @@ func repeat(operation func(i uint64, name string)) {
 }
 
 // create first looks the name up, as the kernel does.
-func create(ctx context.Context, f *vfs.FS, name string) *vfs.Handle {
+func create(ctx context.Context, f *vfs.FS, name string) (fs.Ino, *vfs.Handle) {
 	if _, err := f.Lookup(ctx, fs.RootIno, name); !errors.Is(err, fs.ErrNotExist) {
 		must.Do(err)
 	}
-	_, h, err := f.Create(ctx, vfs.Caller{}, fs.RootIno, name, 0o644, syscall.O_WRONLY)
-	return must.Get(h, err)
+	attr, h, err := f.Create(ctx, vfs.Caller{}, fs.RootIno, name, 0o644, syscall.O_WRONLY)
+	return attr.Ino, must.Get(h, err)
 }
 
 func createFiles(ctx context.Context, f *vfs.FS) {
 	repeat(func(_ uint64, name string) {
-		h := create(ctx, f, name)
+		_, h := create(ctx, f, name)
 		defer h.Release()
 		must.Get(h.Write(ctx, data[:fileSize], 0))
+		must.Do(h.Flush(ctx))
+	})
+}
+
+// unpackFiles makes the calls of tar when root runs it.
+func unpackFiles(ctx context.Context, f *vfs.FS) {
+	repeat(func(_ uint64, name string) {
+		ino, h := create(ctx, f, name)
+		defer h.Release()
+		must.Get(h.Write(ctx, data[:fileSize], 0))
+		must.Get(f.Setattr(ctx, ino, fs.Setattr{Set: fs.SetUID | fs.SetGID, UID: 1000, GID: 1000}))
+		must.Get(f.Setattr(ctx, ino, fs.Setattr{Set: fs.SetMode, Mode: 0o664}))
+		must.Get(f.Setattr(ctx, ino, fs.Setattr{Set: fs.SetAtime | fs.SetMtime, Atime: 9e17, Mtime: 9e17}))
 		must.Do(h.Flush(ctx))
 	})
 }
@@ -81,7 +95,7 @@ func removeFiles(ctx context.Context, f *vfs.FS) {
 }
 
 func appendAndSync(ctx context.Context, f *vfs.FS) {
-	h := create(ctx, f, "log")
+	_, h := create(ctx, f, "log")
 	defer h.Release()
 	repeat(func(i uint64, _ string) {
 		must.Get(h.Write(ctx, data[:4096], i*4096))
@@ -91,7 +105,7 @@ func appendAndSync(ctx context.Context, f *vfs.FS) {
 
 func deliverMail(ctx context.Context, f *vfs.FS) {
 	repeat(func(_ uint64, name string) {
-		h := create(ctx, f, "new")
+		_, h := create(ctx, f, "new")
 		must.Get(h.Write(ctx, data[:fileSize], 0))
 		must.Do(h.Fsync(ctx, false))
 		h.Release()
@@ -101,7 +115,7 @@ func deliverMail(ctx context.Context, f *vfs.FS) {
 }
 
 func stream(ctx context.Context, f *vfs.FS) {
-	h := create(ctx, f, "large")
+	_, h := create(ctx, f, "large")
 	defer h.Release()
 	repeat(func(i uint64, _ string) { must.Get(h.Write(ctx, data, i*uint64(len(data)))) })
 }
