@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs"
@@ -93,6 +94,7 @@ func TestNewQuota_InDoubtLetsNoMountBuffer(t *testing.T) {
 func TestNewQuota_LetsNoMountBufferDuringItsScan(t *testing.T) {
 	inScene(t, func(t *testing.T, s *scene) {
 		ino := s.other.add(s.dir, "f", fs.TypeRegular)
+		synctest.Wait() // otherwise the first step of the new leader may finish the scan
 		must.Succeed(t, s.beginQuota("/dir"))
 		if r := s.laptop.reserve(ino, fs.Usage{Bytes: 1}); r.Bytes > 0 || !r.Counting {
 			t.Errorf("%+v", r)
