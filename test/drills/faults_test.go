@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"net"
 	"os"
 	"sync"
@@ -22,6 +23,10 @@ type diskFault func(*machine, *harness.Disk) (end func())
 
 func onData(f diskFault) func(*machine) func() {
 	return func(m *machine) func() { return f(m, m.data) }
+}
+
+func onFast(f diskFault) func(*machine) func() {
+	return func(m *machine) func() { return f(m, m.fast) }
 }
 
 func onMetadata(f diskFault) func(*machine) func() {
@@ -49,6 +54,18 @@ func stutter(_ *machine, d *harness.Disk) func() { return d.Freeze(3500 * time.M
 func fill(m *machine, d *harness.Disk) func() {
 	file := d.Take(d.Free())
 	return func() { must.Succeed(m.t, os.Remove(file)) }
+}
+
+// rot changes a byte in the copy of a file that has just been synced. Only the node can end that.
+func rot(m *machine, d *harness.Disk) func() {
+	m.hasRotted = true
+	m.await("a new copy on "+m.name+" has a wrong byte", passingMax, func() error {
+		if !harness.Rot(m.t, d.Dir, m.files.newest()[80_000:][:24]) {
+			return errors.New("the disk does not have the newest file")
+		}
+		return nil
+	})
+	return func() {}
 }
 
 func (m *machine) switchLinkOff() func() {

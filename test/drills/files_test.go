@@ -3,6 +3,7 @@ package drills
 import (
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,6 +28,7 @@ const writer = `mkdir synced; i=0
 // files is a mount with a program that writes.
 type files struct {
 	site   *site
+	dir    string
 	writer *harness.Process
 }
 
@@ -45,7 +47,7 @@ func (s *site) mount(log string) (string, *harness.Process) {
 func startFiles(s *site) *files {
 	dir, _ := s.mount("mount.log")
 	argv := harness.InDir(s.dir, "sh", "-c", writer, dir, fmt.Sprint(firstFiles))
-	f := &files{s, harness.Start(s.t, s.path("writer.log"), nil, argv...)}
+	f := &files{s, dir, harness.Start(s.t, s.path("writer.log"), nil, argv...)}
 	s.await("the first files are written", passingMax, func() error {
 		if n := len(f.synced()); n < firstFiles {
 			return fmt.Errorf("there are %d", n)
@@ -66,6 +68,17 @@ func (f *files) synced() (list []string) {
 		list = append(list, e.Name())
 	}
 	return list
+}
+
+// newest returns the content of the last file that the writer has synced.
+func (f *files) newest() []byte {
+	last := 0
+	for _, name := range f.synced() {
+		if number, err := strconv.Atoi(name); err == nil {
+			last = max(last, number)
+		}
+	}
+	return must.Get(os.ReadFile(f.site.path("synced", strconv.Itoa(last))))
 }
 
 // readAll compares each synced file through a new mount, which has nothing in its cache.

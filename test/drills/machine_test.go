@@ -1,10 +1,13 @@
 package drills
 
 import (
+	"fmt"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
+	"dfs/fs"
 	"dfs/test/harness"
 	"dfs/test/internal/cgroup"
 	"dfs/test/must"
@@ -22,6 +25,7 @@ type machine struct {
 	*site
 	name           string
 	metadata, data *harness.Disk
+	fast           *harness.Disk // nil, or a second data disk; the first one then has the class hdd
 	memory         cgroup.Group
 	nameServer     *nameServer
 	isWitness      bool
@@ -30,6 +34,7 @@ type machine struct {
 	started   time.Time
 	isEnabled bool // systemd would restart it
 	mayEnd    bool // it has lost a part without which no node runs
+	hasRotted bool // one of its copies has got a wrong byte
 }
 
 func newMachine(s *site, name string) *machine {
@@ -59,6 +64,9 @@ func (m *machine) start() {
 	if m.isWitness {
 		argv = append(argv, "--witness")
 	}
+	if m.fast != nil {
+		argv = append(argv, "--store", m.fast.Dir, "--disk-class", "hdd,"+m.fast.Dir+"=ssd", "--sweep-interval", "2s")
+	}
 	m.process = harness.Start(m.t, m.path(m.name+".log"), []string{"LIBMOUNT_FSTAB=" + m.fstab(), "GOTRACEBACK=crash"},
 		m.memory.Within(m.net.Within(m.name, append([]string{"prlimit", "--core=0"}, argv...)))...)
 	m.started, m.isEnabled = time.Now(), true
@@ -81,4 +89,15 @@ func (m *machine) supervise() {
 		m.t.Fatalf("%s should not have ended so", m.name)
 	}
 	m.start()
+}
+
+// hasBlobs returns an error unless the node reports this number of blobs on a working disk.
+func (m *machine) hasBlobs(disk *harness.Disk, want uint64) error {
+	status, err := show[fs.Status](m.site, "status", "--addr", m.name+domain)
+	if err == nil && !slices.ContainsFunc(status.Disks, func(d fs.DiskStatus) bool {
+		return d.Path == disk.Dir && d.State == fs.DiskWorks && d.Blobs == want
+	}) {
+		return fmt.Errorf("want %d blobs in %s, but the disks of %s are %+v", want, disk.Dir, status.Node, status.Disks)
+	}
+	return err
 }

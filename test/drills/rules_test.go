@@ -123,11 +123,19 @@ func (d *drill) awaitNamed(want names) {
 
 func (d *drill) isNamed(want names) bool {
 	return slices.ContainsFunc(d.trueFindings(), func(f finding) bool {
-		return (f.node() == d.victim.name || f.Subject == "") && slices.Contains(want, f.Name)
+		isAboutIt := f.node() == d.victim.name || f.Subject == "" || f.Name == "policy-class" // see explains
+		return isAboutIt && slices.Contains(want, f.Name)
 	})
 }
 
-func (d *drill) healthy() error { return asError(d.trueFindings()) }
+// healthy allows the finding about wrong bytes that were replaced, because it stays for a day.
+func (d *drill) healthy() error { return asError(slices.DeleteFunc(d.trueFindings(), d.isMendedRot)) }
+
+func (d *drill) isMendedRot(f finding) bool { return f.Name == "replica-damaged" && d.isAboutRotted(f) }
+
+func (d *drill) isAboutRotted(f finding) bool {
+	return slices.ContainsFunc(d.machines, func(m *machine) bool { return m.hasRotted && m.name == f.node() })
+}
 
 // trueFindings returns the findings, and ends the drill if one claims what is not so.
 func (d *drill) trueFindings() []finding {
@@ -146,10 +154,14 @@ var passing = names{"unreachable", "no-quorum", "catching-up", "quorum-margin", 
 	"node-unheard", "copies-unknown", "data-uncounted", "quotas-unknown", "under-replicated", "no-place",
 	"mount-silent", "mount-slow"}
 
+var diskEffects = names{"disk-opening", "disk-hangs", "disk-slow", "disk-failed", "disk-unreliable", "replicas-missing",
+	"replica-damaged"}
+
 // effects has further findings about the victim that a fault of each part explains.
 var effects = map[string]names{
-	"data-disk": {"disk-opening", "disk-hangs", "disk-slow", "disk-failed", "disk-unreliable", "no-disk", "replicas-missing",
-		"replica-damaged"},
+	"data-disk":     append(names{"no-disk"}, diskEffects...),
+	"ssd":           diskEffects,
+	"hdd":           diskEffects,
 	"metadata-disk": {"metadata-disk-slow", "metadata-disk-hangs", "metadata-disk-failed", "node-down", "node-lags"},
 	"link":          {"node-down", "node-lags", "node-flaps", "link-slow"},
 	"name-service":  {"names-slow"}, // time-outs count towards the median
@@ -161,6 +173,10 @@ func (d *drill) explains(f finding, at time.Time) bool {
 	switch {
 	case slices.Contains(passing, f.Name):
 		return true
+	case d.isMendedRot(f), f.Name == "replicas-missing" && d.isAboutRotted(f):
+		return true
+	case f.Name == "policy-class":
+		return d.fault.kind == "full" && strings.HasSuffix(f.Cause, "class ssd, which are full on "+d.victim.name)
 	case f.Name == "redundancy" && f.Subject == "": // one of two servers must be missing for that
 		return d.machines[2].isWitness && !d.victim.isWitness
 	case f.Name == "data-unavailable": // two nodes must be missing for that

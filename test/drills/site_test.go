@@ -52,8 +52,10 @@ func newMachines(t *testing.T, count int) *site {
 	return s
 }
 
-func newSite(t *testing.T) *site {
-	s := newMachines(t, len(nodeNames))
+func newSite(t *testing.T) *site { return newMachines(t, len(nodeNames)).form() }
+
+// form starts four nodes and the writer.
+func (s *site) form() *site {
 	for _, m := range s.machines[:3] {
 		m.start()
 	}
@@ -61,7 +63,7 @@ func newSite(t *testing.T) *site {
 	s.machines[3].start()
 	s.await("all nodes have joined", passingMax, s.sortMachines)
 	if !s.machines[0].process.Logged("memory=1.0GiB") {
-		t.Error("the node has not taken two thirds of the limit of its cgroup")
+		s.t.Error("the node has not taken two thirds of the limit of its cgroup")
 	}
 	s.files = startFiles(s)
 	s.await("the new cluster is healthy", passingMax, func() error { return asError(s.findings()) })
@@ -70,10 +72,9 @@ func newSite(t *testing.T) *site {
 }
 
 func (s *site) sortMachines() error {
-	r := s.dfs("status", "--json")
-	var status fs.Status
-	if err := json.Unmarshal([]byte(r.Out), &status); err != nil {
-		return fmt.Errorf("%w: %s", err, r.Err)
+	status, err := show[fs.Status](s, "status")
+	if err != nil {
+		return err
 	}
 	ranks := map[string]int{}
 	for _, n := range status.Nodes {
@@ -88,7 +89,7 @@ func (s *site) sortMachines() error {
 		}
 	}
 	if !status.Quorum || len(ranks) < len(s.machines) {
-		return fmt.Errorf("the status is %s", r.Out)
+		return fmt.Errorf("the status is %+v", status)
 	}
 	slices.SortStableFunc(s.machines, func(a, b *machine) int { return ranks[a.name] - ranks[b.name] })
 	return nil
@@ -121,6 +122,15 @@ func (s *site) must(args ...string) {
 	if err := s.dfs(args...).Failure(); err != nil {
 		s.t.Fatalf("dfs %s: %v", strings.Join(args, " "), err)
 	}
+}
+
+// show returns what a command prints with --json.
+func show[T fs.Status | fs.Explanation](s *site, args ...string) (value T, err error) {
+	r := s.dfs(append(args, "--json")...)
+	if err := json.Unmarshal([]byte(r.Out), &value); err != nil {
+		return value, fmt.Errorf("%w: %s", err, r.Err)
+	}
+	return value, nil
 }
 
 func (s *site) findings() (list []finding) {

@@ -65,6 +65,7 @@ func TestDrills(t *testing.T) {
 	tier.Soak.Test(t)
 	runDrills(t, func(string) bool { return true })
 	runWitnessDrills(t)
+	runClassDrills(t)
 }
 
 func TestThreeDrills(t *testing.T) {

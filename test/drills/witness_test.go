@@ -1,34 +1,54 @@
 package drills
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
-
-	"dfs/fs"
 )
 
-// runWitnessDrills lets the leading server or the witness lose its data disk or its link.
+// The places of the machines in a site with a witness.
+const leadingServer, otherServer, witness = 0, 1, 2
+
+var witnessDrills = []struct {
+	name   string // begins with a fault of the table
+	victim int
+	moment moment
+}{
+	{"data-disk_gone_one-of-two-servers", leadingServer, atWork},
+	{"link_hanging_one-of-two-servers", leadingServer, atWork},
+	{"link_hanging_beside-a-witness-in-a-drain", leadingServer, inAReplacement},
+	{"data-disk_gone_the-witness", witness, atWork},
+	{"data-disk_full_the-witness", witness, atWork},
+	{"link_hanging_the-witness", witness, atWork},
+}
+
+// inAReplacement drains the other server to a new one.
+var inAReplacement = moment{"in-a-replacement", func(d *drill) func() {
+	m := newMachine(d.site, nodeNames[3])
+	d.machines = append(d.machines, m)
+	m.start()
+	d.await("the new server has joined", passingMax, d.serverLeads)
+	d.must("accept", "redundancy", "replicas") // three servers could have three
+	d.victim = d.machines[leadingServer]
+	return inADrain.begin(d)
+}}
+
 func runWitnessDrills(t *testing.T) {
-	for _, f := range faults {
-		if !slices.Contains(names{"data-disk_gone", "link_hanging"}, f.part+"_"+f.kind) {
-			continue
-		}
-		for i, victim := range map[int]string{0: "one-of-two-servers", 2: "the-witness"} {
-			t.Run(f.part+"_"+f.kind+"_"+victim, func(t *testing.T) {
-				t.Parallel()
-				s := newWitnessSite(t)
-				(&drill{site: s, fault: f, victim: s.machines[i]}).runWithWitness()
-			})
-		}
+	for _, w := range witnessDrills {
+		f := faults[slices.IndexFunc(faults, func(f fault) bool { return strings.HasPrefix(w.name, f.part+"_"+f.kind) })]
+		t.Run(w.name, func(t *testing.T) {
+			t.Parallel()
+			s := newWitnessSite(t)
+			(&drill{site: s, fault: f, victim: s.machines[w.victim]}).runWithWitness(w.moment)
+		})
 	}
 }
 
 // newWitnessSite follows docs/two-servers.md. Its machines are the leader, the other server and the witness.
 func newWitnessSite(t *testing.T) *site {
 	s := newMachines(t, 3)
-	s.machines[2].isWitness = true
+	s.machines[witness].isWitness = true
 	for _, m := range s.machines {
 		m.start()
 	}
@@ -45,43 +65,42 @@ func (s *site) serverLeads() error {
 		return err
 	}
 	i := slices.IndexFunc(s.machines, func(m *machine) bool { return m.isWitness })
-	if s.machines[i], s.machines[2] = s.machines[2], s.machines[i]; i == 0 {
-		return fmt.Errorf("the witness %s leads", s.machines[2].name)
+	if s.machines[i], s.machines[witness] = s.machines[witness], s.machines[i]; i == 0 {
+		return fmt.Errorf("the witness %s leads", s.machines[witness].name)
 	}
 	return nil
 }
 
 // runWithWitness stops no second node, because no cluster of three survives that.
-func (d *drill) runWithWitness() {
+func (d *drill) runWithWitness(at moment) {
 	defer d.relent()
-	d.strike()
+	finish := at.begin(d)
 	d.awaitNamed(d.fault.named)
 	d.awaitWrite()
-	other := d.machines[1].name
-	if r := d.dfs("node", "ok-to-stop", other); r.Code == 0 {
+	other, isPair := d.machines[otherServer], len(d.machines) == 3
+	if r := d.dfs("node", "ok-to-stop", other.name); r.Code == 0 && isPair {
 		d.t.Errorf("the last sound server, or one of only two nodes that store, may stop: %s", r.Out)
 	}
 	d.files.readAll()
+	if isPair && !d.victim.isWitness {
+		rot(other, other.data) // now the witness has the only sound copy of a file
+	}
 	d.relent()
 	d.await("the cluster is healthy", passingMax, d.healthy)
 	d.awaitWrite()
+	finish()
 	d.files.stop()
 	d.await("a server leads", passingMax, d.serverLeads)
 	d.await("the witness has given its data back", passingMax, d.witnessIsEmpty)
+	if other.hasRotted && !slices.ContainsFunc(d.trueFindings(), d.isMendedRot) {
+		d.t.Errorf("the witness has dropped its copy, but %s has not replaced the damaged one", other.name)
+	}
 	d.await("it is still healthy", passingMax, d.healthy)
 	d.must("fsck")
 	d.files.readAll()
 }
 
 func (s *site) witnessIsEmpty() error {
-	name := s.machines[2].name
-	r := s.dfs("status", "--json", "--addr", name+domain)
-	var status fs.Status
-	if err := json.Unmarshal([]byte(r.Out), &status); err != nil {
-		return fmt.Errorf("%w: %s", err, r.Err)
-	}
-	if string(status.Node) != name || slices.ContainsFunc(status.Disks, func(d fs.DiskStatus) bool { return d.Blobs > 0 }) {
-		return fmt.Errorf("the disks of %s are %+v", status.Node, status.Disks)
-	}
-	return nil
+	m := s.machines[witness]
+	return m.hasBlobs(m.data, 0)
 }

@@ -1,9 +1,11 @@
 package harness
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	iofs "io/fs"
 	"os"
 	"os/exec"
@@ -253,4 +255,26 @@ func (d *Disk) Take(bytes int64) string {
 		}
 	}
 	return f.Name()
+}
+
+// Rot changes a byte of the data that begins with mark, and reports whether it has found that data.
+// dir is a value of --dir or --store. Rot searches the first 32 MiB of each file. A write that was
+// repeated may have left the data twice.
+func Rot(t testing.TB, dir string, mark []byte) (found bool) {
+	t.Helper()
+	for _, path := range must.Get(filepath.Glob(filepath.Join(dir, "blobs/badger/*.vlog"))) {
+		f, err := os.OpenFile(path, os.O_RDWR, 0)
+		if errors.Is(err, os.ErrNotExist) { // the node has just freed it
+			continue
+		}
+		must.Succeed(t, err)
+		head := must.Get(io.ReadAll(io.LimitReader(f, 32<<20)))
+		for at := bytes.Index(head, mark); at >= 0; at = bytes.Index(head, mark) {
+			head[at] = ^mark[0]
+			must.Get(f.WriteAt(head[at:at+1], int64(at)))
+			found = true
+		}
+		must.Succeed(t, f.Close())
+	}
+	return found
 }

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -15,22 +14,6 @@ import (
 	"dfs/test/must"
 )
 
-// rot changes a byte of the data that begins with mark, and reports whether the node has that data.
-// A write that was repeated may have left it twice.
-func rot(t *testing.T, n *harness.Node, mark []byte) (found bool) {
-	for _, path := range must.Get(filepath.Glob(filepath.Join(n.Data, "blobs/badger/*.vlog"))) {
-		f, head := must.Get(os.OpenFile(path, os.O_RDWR, 0)), make([]byte, 8<<20)
-		head = head[:must.Get(f.Read(head))]
-		for at := bytes.Index(head, mark); at >= 0; at = bytes.Index(head, mark) {
-			head[at] = ^mark[0]
-			must.Get(f.WriteAt(head[at:at+1], int64(at)))
-			found = true
-		}
-		must.Succeed(t, f.Close())
-	}
-	return found
-}
-
 func TestLostData_IsToldByAllCommandsAlsoAfterARestart(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 4)
@@ -42,7 +25,7 @@ func TestLostData_IsToldByAllCommandsAlsoAfterARestart(t *testing.T) {
 	must.Succeed(t, json.Unmarshal([]byte(c.Dfs(c.Addrs(), "explain", "/precious", "--json").Out), &e))
 	holder := c.Node(string(slices.Max(e.Blobs[0].Replicas))) // the fourth node may have a copy of an aborted write
 	for _, n := range c.Nodes {
-		if found := rot(t, n, mark); !found && n == holder {
+		if found := harness.Rot(t, n.Data, mark); !found && n == holder {
 			t.Fatalf("node %s does not have the data", n.Name)
 		}
 	}
