@@ -2,6 +2,7 @@ package frontends
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,6 +14,7 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
+	"dfs/fs"
 	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
 	"dfs/test/must"
@@ -167,6 +169,28 @@ func TestConsole_ShowsWhatIsWrongAndBringsFilesBack(t *testing.T) {
 	do("see which node is down", click(with("nav/a", "Overview")),
 		chromedp.WaitVisible(with("div", "NODE "+c.Nodes[2].Name+" is dead")),
 		chromedp.WaitVisible(with("p", "start dfsnode on its machine")))
+}
+
+func TestConsole_ShowsAndSetsClassesOfDisks(t *testing.T) {
+	harness.Parallel(t)
+	do := browse(t)
+	c := harness.StartCluster(t, 1, "--disk-class", "nvme")
+	enter := func(name, text string) action { return chromedp.SendKeys("//input[@name='"+name+"']", text) }
+	do("see the class of the disk", chromedp.Navigate(c.Nodes[0].URL("/#/nodes")),
+		chromedp.WaitVisible(with("th/small", "Class nvme")))
+	do("add a policy", click(with("nav/a", "Policies")), click(with("button", "Add a policy")),
+		enter("Directory", "/"), enter("Class", "nvme"), enter("OldAfter", "1.5"), enter("OldClass", "tape\n"),
+		chromedp.WaitVisible(with("td", "nvme, tape after 1.5 days")), chromedp.WaitNotPresent("//dialog"))
+	do("change another setting", click(with("td/button", "Change")), enter("Code", "off\n"),
+		chromedp.WaitVisible(with("td[@data-label='Code']", "off")))
+	var list []fs.Quota
+	must.Succeed(t, json.Unmarshal([]byte(c.Dfs(c.Addrs(), "policy", "ls", "--json").Out), &list))
+	want := fs.Policy{Code: fs.PolicyOff, Class: "nvme", OldAfter: 36 * time.Hour, OldClass: "tape"}
+	if len(list) != 1 || list[0].Policy != want {
+		t.Errorf("the policies are %+v, want %+v", list, want)
+	}
+	_, metrics := rig.HTTPGet(t, c.Nodes[0].MetricsURL("/metrics"))
+	must.Succeed(t, rig.Want(metrics, `dfs_class_free_bytes{class="nvme"}`))
 }
 
 // An account for a directory sees its files, but neither the cluster nor buttons that it must not use.
