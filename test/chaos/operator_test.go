@@ -111,9 +111,10 @@ func TestChaos_OperatorLosesNothing(t *testing.T) {
 func newOperator(t *testing.T) *operator {
 	disks := []*harness.Disk{harness.NewDisk(t, diskBytes), harness.NewDisk(t, diskBytes)}
 	c := harness.StartClusterWith(t, []string{"DFS_FAILPOINTS=schedule.hurry=error"}, 3,
-		"--garbage-grace", "1s", "--sweep-interval", "1s", "--compact-every", "1s", "--code-after", "1s")
+		"--garbage-grace", "1s", "--sweep-interval", "1s", "--compact-every", "1s", "--code-after", "1s",
+		"--disk-class", "hdd")
 	plain, diskNode := c.Add(), c.Add()
-	diskNode.Flags = []string{"--store", disks[0].Dir, "--store", disks[1].Dir}
+	diskNode.Flags = []string{"--store", disks[0].Dir, "--store", disks[1].Dir, "--disk-class", disks[0].Dir + "=ssd"}
 	plain.Start()
 	diskNode.Start()
 	c.WaitFormed(len(c.Nodes))
@@ -127,6 +128,7 @@ func newOperator(t *testing.T) *operator {
 		x.snapshots.early = max(x.snapshots.early, s.ID)
 	}
 	x.changeSchedule()()
+	x.setPolicy(userDirs[0], ageing)
 	return x
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"dfs/fs"
 	"dfs/test/harness"
@@ -16,6 +17,9 @@ import (
 )
 
 // The operator's tasks that say how files are stored.
+
+// ageing keeps data moving from the fast disk to the slow ones.
+var ageing = fs.Policy{Class: fs.ClassSSD, OldAfter: 3 * time.Second, OldClass: fs.ClassHDD}
 
 // fromRoot returns the path of a file of the tree from the root of the filesystem.
 func fromRoot(name string) string { return path.Join("/", treeDir, name) }
@@ -25,8 +29,8 @@ func (x *operator) setPolicy(dir string, p fs.Policy) {
 	x.t.Helper()
 	args := []string{"policy", "set", pick(x.chance, x.mounts).Path(fromRoot(dir))}
 	for flag, value := range map[string]string{"--replicas": strconv.Itoa(p.Replicas), "--code": p.Code,
-		"--compress": p.Compress} {
-		if value != "" && value != "0" {
+		"--compress": p.Compress, "--class": p.Class, "--old-after": p.OldAfter.String(), "--old-class": p.OldClass} {
+		if value != "" && value != "0" && value != "0s" {
 			args = append(args, flag, value)
 		}
 	}
@@ -70,7 +74,8 @@ func (x *operator) changePolicy() func() {
 		x.removePolicy(dir)
 	} else {
 		x.setPolicy(dir, pick(x.chance, []fs.Policy{{Replicas: 2}, {Replicas: 3}, {Compress: fs.PolicyOn},
-			{Replicas: 2, Compress: fs.PolicyOff}, {Code: "2+2"}, {Code: fs.PolicyOff}}))
+			{Replicas: 2, Compress: fs.PolicyOff}, {Code: "2+2"}, {Code: fs.PolicyOff},
+			ageing, {Class: fs.ClassHDD}, {Class: fs.ClassSSD, OldAfter: time.Hour}}))
 	}
 	return x.awaitPolicies
 }
