@@ -1,6 +1,7 @@
 package fs
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -110,6 +111,11 @@ func (b BlobID) Less(o BlobID) bool {
 		return b.Session < o.Session
 	}
 	return b.Counter < o.Counter
+}
+
+// Compare returns -1, 0 or 1 for the order of Less.
+func (b BlobID) Compare(o BlobID) int {
+	return cmp.Or(cmp.Compare(b.Session, o.Session), cmp.Compare(b.Counter, o.Counter))
 }
 
 // Cookie is the position of an entry in its directory, as in getdents(2). Readdir returns entries

@@ -85,7 +85,7 @@ func (s *Set) holders(ctx context.Context, open []member, b *blob.Blob) []member
 	found := make([]bool, len(open))
 	var asked sync.WaitGroup
 	for i, m := range open {
-		if !m.store.Hangs() {
+		if m.mayHave(b.ID) && !m.store.Hangs() {
 			asked.Go(func() {
 				_, err := m.store.Get(ctx, &info, 0, 1)
 				found[i] = err == nil || errors.Is(err, fs.ErrCorrupt)
@@ -101,6 +101,10 @@ func (s *Set) holders(ctx context.Context, open []member, b *blob.Blob) []member
 	}
 	return list
 }
+
+// mayHave returns false if a blob is newer than all that the disk has. That spares a disk for old data
+// a request for each new blob.
+func (m *member) mayHave(id fs.BlobID) bool { return m.ids.hasAfter(blob.JustBelow(id)) }
 
 // Get implements blob.Store.
 func (s *Set) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {

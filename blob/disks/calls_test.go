@@ -90,7 +90,7 @@ func TestStage_ReplacesADamagedCopyOnItsDisk(t *testing.T) {
 func TestChangesOfABlob_ExcludeItsMove(t *testing.T) {
 	var s *Set
 	b := oneBlob()
-	lock := func() *sync.RWMutex { return &s.locks[lockOf(b.ID)] }
+	lock := func() *sync.RWMutex { return &s.locks.use(b.ID).RWMutex }
 	var probing sync.Mutex // the disks are called at the same time
 	m := newFaultyMachine(t, func(_, step string) error {
 		probing.Lock()
@@ -207,7 +207,7 @@ func TestDrop_IsCountedAndLocksAllItsBlobsBeforeADiskSeesIt(t *testing.T) {
 			return nil
 		}
 		for _, d := range staged {
-			if lock := &s.locks[lockOf(d.ID)]; lock.TryLock() {
+			if lock := &s.locks.use(d.ID).RWMutex; lock.TryLock() {
 				lock.Unlock()
 				t.Errorf("blob %s can be moved", d.ID)
 			}

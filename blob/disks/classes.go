@@ -71,7 +71,7 @@ func (s *Set) Place(ctx context.Context, info *fs.BlobInfo, class string) (moved
 		return false, fmt.Errorf("this node uses no disk of class %s: %w", class, fs.ErrNoSpace)
 	}
 	for _, from := range open {
-		if from.class == class {
+		if from.class == class || !from.mayHave(info.ID) {
 			continue
 		}
 		switch _, failed := from.store.Get(ctx, info, 0, 1); {

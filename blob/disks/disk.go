@@ -234,7 +234,7 @@ func (m *member) admit(ctx context.Context) error {
 	return err
 }
 
-// idBound is an upper bound for the ids of the blobs on a disk. With it, List does not ask a disk
+// idBound is an upper bound for the ids of the blobs on a disk. With it, calls do not ask a disk
 // again that has no further blobs; at the end of its list a store verifies its whole index.
 type idBound struct {
 	mu     sync.Mutex

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -233,14 +232,10 @@ func (s *Set) step(name string, f func() error) error {
 
 // entryOf returns the entry of a blob on a disk, or nil if the disk does not have the blob.
 func entryOf(ctx context.Context, m member, id fs.BlobID) (*blob.Entry, error) {
-	before := fs.BlobID{Session: id.Session, Counter: id.Counter - 1}
-	if id.Counter == 0 {
-		before = fs.BlobID{Session: id.Session - 1, Counter: math.MaxUint64}
-	}
-	if !m.ids.hasAfter(before) {
+	if !m.mayHave(id) {
 		return nil, nil
 	}
-	list, err := m.store.List(ctx, before, 1)
+	list, err := m.store.List(ctx, blob.JustBelow(id), 1)
 	if err != nil || len(list) == 0 || list[0].ID != id {
 		return nil, err
 	}

@@ -537,7 +537,7 @@ func TestGet_LooksAgainWithoutFurtherMovesAlsoIfADiskHasFailed(t *testing.T) {
 			}
 			if step == "get.before" {
 				gets++
-				if lock := &s.locks[lockOf(b.ID)]; gets == 4 && lock.TryLock() { // after two misses and the move's read
+				if lock := &s.locks.use(b.ID).RWMutex; gets == 4 && lock.TryLock() { // after two misses and the move's read
 					lock.Unlock()
 					t.Error("the blob can move again during the second attempt")
 				}

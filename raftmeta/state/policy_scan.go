@@ -73,11 +73,7 @@ type wantedPolicies struct {
 
 // find returns the index of a blob.
 func (w *wantedPolicies) find(id fs.BlobID) (at int, found bool) {
-	return slices.BinarySearchFunc(w.blobs, id, compareBlobIDs)
-}
-
-func compareBlobIDs(a, b fs.BlobID) int {
-	return cmp.Or(cmp.Compare(a.Session, b.Session), cmp.Compare(a.Counter, b.Counter))
+	return slices.BinarySearchFunc(w.blobs, id, fs.BlobID.Compare)
 }
 
 func (w *wantedPolicies) get(at int) filePolicy {

@@ -65,7 +65,7 @@ func (v clusterView) YoungBlobs(ages []fs.Age, past *BlobRecord, limit int) (lis
 			return nil, err
 		}
 	}
-	slices.SortFunc(list, func(a, b BlobRecord) int { return cmp.Or(cmp.Compare(a.Index, b.Index), compareBlobIDs(a.ID, b.ID)) })
+	slices.SortFunc(list, func(a, b BlobRecord) int { return cmp.Or(cmp.Compare(a.Index, b.Index), a.ID.Compare(b.ID)) })
 	return list[:min(len(list), limit)], nil
 }
 

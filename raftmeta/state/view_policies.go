@@ -73,6 +73,6 @@ func (v clusterView) changedBlobs(log string, after uint64) (blobs []fs.BlobID, 
 		blobs, until = append(blobs, r.Blobs...), index
 		return len(blobs) < pageBlobs
 	})
-	slices.SortFunc(blobs, compareBlobIDs)
+	slices.SortFunc(blobs, fs.BlobID.Compare)
 	return slices.Compact(blobs), until, err
 }

@@ -1,7 +1,6 @@
 package reconcile
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -48,10 +47,6 @@ func (b *backlog) take(classes ...string) (ids []fs.BlobID, complete bool) {
 		ids, complete = slices.AppendSeq(ids, maps.Keys(b.byClass[class])), complete && len(b.byClass[class]) < backlogMax
 		delete(b.byClass, class)
 	}
-	slices.SortFunc(ids, compareIDs)
+	slices.SortFunc(ids, fs.BlobID.Compare)
 	return slices.Compact(ids), complete
-}
-
-func compareIDs(a, b fs.BlobID) int {
-	return cmp.Or(cmp.Compare(a.Session, b.Session), cmp.Compare(a.Counter, b.Counter))
 }

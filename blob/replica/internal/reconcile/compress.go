@@ -38,7 +38,7 @@ func (r *Recoding) ids() []fs.BlobID {
 	for _, c := range r.classed {
 		ids = append(ids, c.ID)
 	}
-	slices.SortFunc(ids, compareIDs)
+	slices.SortFunc(ids, fs.BlobID.Compare)
 	return slices.Compact(ids)
 }
 
