@@ -30,6 +30,10 @@ var settings = []setting{{
 	shapes:    []testbed.Shape{{Nodes: 3, Mounts: 1}},
 	workloads: []w.Workload{w.Idle, w.FixedTree, w.FixedAppends, w.FixedLarge},
 }, {
+	name: "parallel", title: "Many programs at once",
+	shapes:    []testbed.Shape{{Nodes: 3, Mounts: 2}},
+	workloads: []w.Workload{w.Syncs, w.ColdReads, w.Crowding, w.Floor},
+}, {
 	name: "three", title: "Three mounts",
 	shapes: []testbed.Shape{{Nodes: 3, Mounts: 3}},
 	workloads: []w.Workload{w.Handover, w.Dataset, w.SharedDirectory, w.OwnDirectories, w.Strided, w.Segments, w.Log, w.Watched,

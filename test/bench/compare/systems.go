@@ -89,7 +89,7 @@ func (s system) start(ctx context.Context, shape testbed.Shape, dir string) (*ta
 	}
 	_, unordered := s.programs.(testbed.MooseFS) // each file has chunks of its own
 	t := &target{name: s.name, cluster: c, Filesystem: workload.Filesystem{Mounts: c.Mounts(), Refresh: c.Refresh,
-		Settle: c.Settle, Received: c.Received, Usage: c.Usage, Unordered: unordered, Shape: shape, Cluster: c}}
+		Settle: c.Settle, Received: c.Received, Usage: c.Usage, Unordered: unordered, Shape: shape, Cluster: c, LocalDir: dir}}
 	if _, local := s.programs.(testbed.Loopback); local {
 		t.Usage = nil // the kernel does most of its work
 	}

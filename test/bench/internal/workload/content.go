@@ -70,12 +70,15 @@ func (b blocks) check(path string, each loop) error {
 	}
 	defer f.Close()
 	buffer := make([]byte, b.size)
-	_, err = each(func(n int) error {
-		got, err := f.ReadAt(buffer, b.offset(n))
-		if (err == nil || errors.Is(err, io.EOF)) && !bytes.Equal(buffer[:got], content(b.writer, n, b.size)) {
-			return fmt.Errorf("%w: %s has other bytes at offset %d than were written", ErrWrong, path, b.offset(n))
-		}
-		return err
-	})
+	_, err = each(func(n int) error { return checkAt(f, b.offset(n), content(b.writer, n, b.size), buffer) })
+	return err
+}
+
+// checkAt reads a part of a file into a buffer of the same size as want, and compares the two.
+func checkAt(f *os.File, off int64, want, buffer []byte) error {
+	got, err := f.ReadAt(buffer, off)
+	if (err == nil || errors.Is(err, io.EOF)) && !bytes.Equal(buffer[:got], want) {
+		return fmt.Errorf("%w: %s has other bytes at offset %d than were written", ErrWrong, f.Name(), off)
+	}
 	return err
 }

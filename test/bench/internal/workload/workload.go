@@ -43,6 +43,8 @@ type Filesystem struct {
 	Received func(mount int) (uint64, error)
 	// Usage says what the filesystem's processes have used. It may be nil.
 	Usage func() (testbed.Usage, error)
+	// LocalDir is a directory on the disk that has all copies of the data. It may be empty.
+	LocalDir string
 	// Unordered says that the order in which files are written does not affect how they are stored. Many
 	// threads then write the files that a workload reads, which saves time.
 	Unordered bool

@@ -23,11 +23,12 @@ func localMounts(t *testing.T, damage func(dir string) error) Filesystem {
 	dir := t.TempDir()
 	once := sync.OnceValue(func() error { return damage(dir) })
 	return Filesystem{
-		Mounts:  []string{dir, dir, dir},
-		Refresh: func(context.Context, int) error { return once() },
-		Settle:  func(context.Context) error { return nil },
-		Usage:   func() (testbed.Usage, error) { return testbed.Usage{}, nil },
-		Shape:   testbed.Shape{Nodes: 3, Mounts: 3, LinkMbit: 100},
+		LocalDir: t.TempDir(),
+		Mounts:   []string{dir, dir, dir},
+		Refresh:  func(context.Context, int) error { return once() },
+		Settle:   func(context.Context) error { return nil },
+		Usage:    func() (testbed.Usage, error) { return testbed.Usage{}, nil },
+		Shape:    testbed.Shape{Nodes: 3, Mounts: 3, LinkMbit: 100},
 	}
 }
 
@@ -66,7 +67,7 @@ var (
 
 // The duration is 0, so each loop runs once.
 var checked = []Workload{Handover, Dataset, SharedDirectory, OwnDirectories, Queue, Strided, Segments, Log, Watched, Counter,
-	OneWriter, OwnFiles, Parts, Throughput, Costs, FixedTree, FixedAppends, FixedLarge}
+	OneWriter, OwnFiles, Parts, Throughput, Costs, FixedTree, FixedAppends, FixedLarge, Syncs, ColdReads, Crowding, Floor}
 
 func TestWorkloads_OnACorrectFilesystem_ReportFigures(t *testing.T) {
 	for _, w := range checked {
