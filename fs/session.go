@@ -249,6 +249,9 @@ type Event struct {
 	// Downgrades says that this leader and all later ones support LockReadAtLeast and LockDowngrade.
 	// Every event says whether that is so.
 	Downgrades bool
+	// BatchOps asks the mount to end its transactions after about so many operations, because other
+	// sessions wait behind them; 0: any size is welcome. Every event has it.
+	BatchOps uint32
 
 	// Suspension is not 0 if the leader has taken the session's leases while it was away. The event
 	// says nothing else, and is the only one of its stream. The mount must attach again, with

@@ -52,7 +52,7 @@ func (h *Handle) flushOwn(ctx context.Context, lost func() error) error {
 	if h.released.Load() {
 		return fs.ErrClosed
 	}
-	flushed := h.n.Flush(ctx)
+	flushed := h.n.Fsync(ctx)
 	if err := cmp.Or(lost(), h.LockLost(), flushed); err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ func (a *announcer) announce() {
 	a.l.sessions.tellAll(a.event(), true)
 }
 
-// greet gives a new stream its first event.
+// greet sends an event to one stream, such as a new one.
 func (a *announcer) greet(s *stream) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -18,6 +18,7 @@ import (
 	"dfs/raftmeta/leader/internal/flushes"
 	"dfs/raftmeta/leader/internal/freeing"
 	"dfs/raftmeta/leader/internal/trash"
+	"dfs/raftmeta/leader/internal/turns"
 	"dfs/raftmeta/reservations"
 	"dfs/raftmeta/state"
 )
@@ -81,6 +82,7 @@ type Leader struct {
 	recent        recentBlobs
 	flushes       *flushes.Table
 	removals      trash.Gate
+	turns         turns.Table
 	snapshotNames *snapshotNames
 	votes         votewatch.Table
 	longWaits     *semaphore.Weighted // see limitWait

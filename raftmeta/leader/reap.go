@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -43,7 +44,7 @@ func (l *Leader) reapLoop() {
 			l.needStages()
 		}
 		for len(orphans) > 0 && l.ctx.Err() == nil {
-			piece := orphans[:min(reapInos, len(orphans))]
+			piece := orphans[:min(cmp.Or(l.ownBatchOps(), reapInos), len(orphans))]
 			orphans = orphans[len(piece):]
 			l.reapPiece(piece)
 		}
@@ -90,7 +91,7 @@ func (l *Leader) reapPiece(orphans []fs.Ino) {
 		if err := l.cfg.Faults.At("reap.propose"); err != nil {
 			l.logger.Debug("reap", "err", err)
 		}
-		_, err := l.change(l.ctx, &command.Reap{Inos: left, Extents: reapExtents})
+		_, err := l.changeInTurn(l.ctx, &command.Reap{Inos: left, Extents: reapExtents}, len(left))
 		if err == nil {
 			l.wakePruner() // a stage becomes a removed tree
 			left, err = l.stillOrphans(left)

@@ -201,6 +201,7 @@ func (s *stream) Recv() (fs.Event, error) {
 	})
 	backlog := s.t.l.cfg.Backlog
 	event.Compacts = backlog != nil && s.t.level.Load() >= state.LevelPlacement && backlog.HasRoom()
+	event.BatchOps = uint32(s.t.l.turns.BatchOps(s.session.ID))
 	event.ManyLeases = s.t.level.Load() >= state.LevelManyLeases
 	event.Downgrades = s.t.level.Load() >= state.LevelDowngrades
 	return event, nil

@@ -17,9 +17,13 @@ import (
 // keepTrash purges the trash until the term ends.
 func (l *Leader) keepTrash() {
 	k := trash.Keeper{Local: l.log.Local, Logger: l.logger, NamesMax: trash.NamesMax, Shortage: l.trashShortage,
-		Spent: l.noteTrashSpent, Start: l.cfg.Trash && l.cfg.Faults.At("trash.start") == nil}
+		BatchOps: l.ownBatchOps, Spent: l.noteTrashSpent, Start: l.cfg.Trash && l.cfg.Faults.At("trash.start") == nil}
 	k.Change = func(ctx context.Context, m command.Command) error {
-		_, err := l.change(ctx, m)
+		names := 0
+		if tend, ok := m.(*command.TendTrash); ok {
+			names = len(tend.Purge)
+		}
+		_, err := l.changeInTurn(ctx, m, names)
 		return err
 	}
 	for l.ctx.Err() == nil {
@@ -76,7 +80,7 @@ func (l *Leader) trashShortage() (short trash.Shortage, _ error) {
 
 // pruneTrees takes removed trees apart until the term ends.
 func (l *Leader) pruneTrees() {
-	p := trash.Pruner{Local: l.log.Local, Prune: l.prune}
+	p := trash.Pruner{Local: l.log.Local, Prune: l.prune, BatchOps: l.ownBatchOps}
 	for l.ctx.Err() == nil {
 		switch did, err := p.Step(l.ctx); {
 		case err != nil && l.ctx.Err() == nil:
@@ -114,6 +118,12 @@ func (l *Leader) prune(ctx context.Context, m *command.PruneTree) error {
 	if err != nil {
 		return err
 	}
+	endTurn, err := l.turns.Take(ctx, 0, len(m.Names))
+	if err != nil {
+		work.End(false)
+		return err
+	}
+	defer endTurn()
 	o := l.propose(ctx, m, func(Outcome) { work.End(false) })
 	return errors.Join(o.Err, fs.FromCode(o.Answer.Err))
 }
@@ -124,6 +134,12 @@ func (m committer) propose(ctx context.Context, tx *fs.Tx, encoded []byte, settl
 	l := m.l
 	at := slices.IndexFunc(tx.Ops, func(op fs.Op) bool { _, is := op.(*fs.RemoveTree); return is })
 	if at < 0 {
+		endTurn, err := l.takeTurn(ctx, tx)
+		if err != nil {
+			settled(Outcome{Err: err})
+			return Outcome{Err: err}, nil
+		}
+		defer endTurn()
 		l.removals.Pass(tx, func() { o = l.log.Propose(ctx, encoded, settled) })
 		return o, nil
 	}

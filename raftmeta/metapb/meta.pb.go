@@ -3588,6 +3588,7 @@ type Notice struct {
 	RateLimits      []*RateLimit           `protobuf:"bytes,21,rep,name=rate_limits,json=rateLimits,proto3" json:"rate_limits,omitempty"`
 	Downgrades      bool                   `protobuf:"varint,22,opt,name=downgrades,proto3" json:"downgrades,omitempty"`
 	LostLocks       []uint64               `protobuf:"varint,23,rep,packed,name=lost_locks,json=lostLocks,proto3" json:"lost_locks,omitempty"`
+	BatchOps        uint32                 `protobuf:"varint,24,opt,name=batch_ops,json=batchOps,proto3" json:"batch_ops,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3781,6 +3782,13 @@ func (x *Notice) GetLostLocks() []uint64 {
 		return x.LostLocks
 	}
 	return nil
+}
+
+func (x *Notice) GetBatchOps() uint32 {
+	if x != nil {
+		return x.BatchOps
+	}
+	return 0
 }
 
 // Lock is a file lock. Kind and type are an fs.LockKind and an fs.LockType.
@@ -10367,7 +10375,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tcourteous\x18\f \x01(\bR\tcourteous\x12\x18\n" +
 	"\abarrier\x18\r \x01(\x04R\abarrier\x12\x12\n" +
 	"\x04tidy\x18\x0e \x01(\x04R\x04tidy\x12+\n" +
-	"\x04load\x18\x0f \x01(\v2\x17.dfs.meta.v1.LoadReportR\x04load\"\xfa\x05\n" +
+	"\x04load\x18\x0f \x01(\v2\x17.dfs.meta.v1.LoadReportR\x04load\"\x97\x06\n" +
 	"\x06Notice\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12+\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\x12!\n" +
@@ -10401,7 +10409,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"downgrades\x18\x16 \x01(\bR\n" +
 	"downgrades\x12\x1d\n" +
 	"\n" +
-	"lost_locks\x18\x17 \x03(\x04R\tlostLocks\"\x90\x01\n" +
+	"lost_locks\x18\x17 \x03(\x04R\tlostLocks\x12\x1b\n" +
+	"\tbatch_ops\x18\x18 \x01(\rR\bbatchOps\"\x90\x01\n" +
 	"\x04Lock\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +

@@ -128,7 +128,7 @@ func (s *Server) standBy() {
 
 // sparesMax is how many former workers wait to be used again. Each request that waits for the cluster
 // needs another goroutine, and a new one would first have to grow its stack several times.
-const sparesMax = 16
+const sparesMax = 64
 
 // waitAsSpare reports whether the caller is to be the next standby.
 func (s *Server) waitAsSpare() bool {

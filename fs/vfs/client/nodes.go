@@ -14,6 +14,7 @@ type Nodes struct {
 	journal    atomic.Bool
 	compacts   atomic.Bool
 	downgrades atomic.Bool
+	batchOps   atomic.Uint32
 	barrier    atomic.Uint64
 	note       ledger.Note[[]fs.NodeInfo] // the next process may have to find the cluster by them; may be nil
 
@@ -26,6 +27,7 @@ func (n *Nodes) update(event *fs.Event) {
 	n.journal.Store(event.Journal)
 	n.compacts.Store(event.Compacts)
 	n.downgrades.Store(event.Downgrades)
+	n.batchOps.Store(event.BatchOps)
 	if event.Nodes == nil {
 		return
 	}
@@ -47,6 +49,9 @@ func (n *Nodes) AcceptJournal() bool { return n.journal.Load() }
 
 // Compacts returns the last fs.Event.Compacts.
 func (n *Nodes) Compacts() bool { return n.compacts.Load() }
+
+// BatchOps returns the last fs.Event.BatchOps.
+func (n *Nodes) BatchOps() int { return int(n.batchOps.Load()) }
 
 // Downgrades returns the last fs.Event.Downgrades.
 func (n *Nodes) Downgrades() bool { return n.downgrades.Load() }

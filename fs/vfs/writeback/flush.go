@@ -24,6 +24,8 @@ type flusher struct {
 	committer *committer
 	packMu    sync.Mutex // held while flushes are made, filled or started; see DESIGN.md, invariant 2
 	doomed    []*flush   // those that were unfinished when their session ended; guarded by packMu
+
+	syncQueues map[syncKind]*syncQueue // never changes
 }
 
 // Flush makes this mount's earlier changes of the file durable. An error means that some of them
@@ -47,6 +49,12 @@ func (n *Inode) flushWithLoss(ctx context.Context) (lost, err error) {
 	}
 	parts := w.launchFor(ctx, n)
 	n.Unlock()
+	return n.awaitCommitted(ctx, parts)
+}
+
+// awaitCommitted waits for parts of the file, and for its operations in the journal.
+func (n *Inode) awaitCommitted(ctx context.Context, parts []*part) (lost, err error) {
+	w := n.w
 	if lost, err = w.awaitWithProgress(ctx, parts); err == nil {
 		err = w.CommitJournal(ctx, n.ino)
 	}

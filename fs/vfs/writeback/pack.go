@@ -118,7 +118,8 @@ func (p *packer) flushFor(n *Inode, bytes int64, size uint64) *flush {
 	f := p.f
 	pending := f.pendingFlush(n.ino)
 	small := bytes == 0 || f.isSmall(size) || p.sync && bytes <= f.inlineSyncMax()
-	if pending != nil && small && (len(n.inFlight) == 0 || p.into == pending) && pending.acceptsData(bytes, journalDataMax) {
+	if pending != nil && small && (len(n.inFlight) == 0 || p.into == pending) && pending.acceptsData(bytes, journalDataMax) &&
+		!f.isBatch(pending.ops) {
 		p.into = pending
 		return pending
 	}
@@ -137,7 +138,7 @@ func (p *packer) dataFlushFor(bytes int64) *flush {
 		if fl.class != p.class {
 			continue
 		}
-		if fl.fits(bytes, int64(p.f.cfg.BlobSize)) {
+		if fl.fits(bytes, int64(p.f.cfg.BlobSize)) && !p.f.isBatch(fl.ops) {
 			return fl
 		}
 		break

@@ -106,6 +106,12 @@ func (d *dirtySet) all() []*Inode {
 	return slices.AppendSeq(make([]*Inode, 0, len(d.inodes)), maps.Keys(d.inodes))
 }
 
+func (d *dirtySet) count() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.inodes)
+}
+
 // Observe is Inode.Show for any inode. It returns a with all unflushed changes applied.
 func (t *inodeTable) Observe(a fs.Attr) fs.Attr {
 	if a.Type == fs.TypeRegular {

@@ -109,6 +109,7 @@ func New(cfg Config) *Writer {
 	w.committer = &committer{shared: s, inodes: w.inodeTable, stages: make(chan struct{}, stagesMax(cfg.DirtyMax)),
 		rescueFlush: w.rescueOnce}
 	w.flusher = &flusher{shared: s, inodes: w.inodeTable, committer: w.committer}
+	w.syncQueues = newSyncQueues(w.flusher)
 	w.space = &reserver{shared: s, flusher: w.flusher, table: reservation.New(), slots: semaphore.NewWeighted(reserveSlotsMax)}
 	w.cache.SetHooks(cache.Hooks{Release: w.releaseSoon, IsOpen: w.isOpen, IsClean: w.isClean, FlushStores: w.flushStores})
 	return w
@@ -167,6 +168,12 @@ func (s *shared) inlineSyncMax() int64 {
 		return 0
 	}
 	return inlineSyncBytes
+}
+
+// isBatch reports whether a transaction has as many operations as the leader wants at present.
+func (s *shared) isBatch(ops int) bool {
+	most := s.client.Nodes.BatchOps()
+	return most > 0 && ops >= most
 }
 
 // mayJournal reports whether the mount may apply operations locally and commit them later. If space

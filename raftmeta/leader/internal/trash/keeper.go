@@ -6,6 +6,7 @@
 package trash
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -26,6 +27,17 @@ const (
 	NamesMax = 4 << 20
 )
 
+// BatchOps returns how many names a command should have, because other sessions wait behind it; 0: any
+// number. It may be nil.
+type BatchOps func() int
+
+func (b BatchOps) names() int {
+	if b == nil {
+		return batch
+	}
+	return cmp.Or(b(), batch)
+}
+
 // Keeper purges names that have expired, that somebody wants gone, or whose space is needed. Only one
 // goroutine may use it.
 type Keeper struct {
@@ -35,6 +47,7 @@ type Keeper struct {
 	Shortage func() (Shortage, error)
 	// Spent is told when no name with a cookie below end can free file data. It may be nil.
 	Spent    func(end fs.Cookie)
+	BatchOps BatchOps // does not apply to early purges, for which writers may wait
 	Logger   *slog.Logger
 	Start    bool   // start the trash if the cluster has none
 	NamesMax uint64 // see the constant
@@ -141,7 +154,7 @@ func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
 	short.Bytes = min(short.Bytes, k.budget)
 	switch most := max(k.NamesMax, stats.Inodes); {
 	case first[0].Due <= t.Clock:
-		return planExpired(v, t)
+		return k.planExpired(v, t)
 	case t.Names > most:
 		return k.planEarly(v, t, "the trash has too many files", byNames,
 			func(r *round) bool { return t.Names-uint64(len(r.Purge)) > most })
@@ -160,9 +173,9 @@ func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
 	return nil, nil
 }
 
-func planExpired(v state.View, t *state.Trash) (*round, error) {
+func (k *Keeper) planExpired(v state.View, t *state.Trash) (*round, error) {
 	r := &round{reason: "their time is over"}
-	names, err := v.TrashedNames(state.TrashedName{}, batch)
+	names, err := v.TrashedNames(state.TrashedName{}, k.BatchOps.names())
 	for n := 0; n < len(names) && names[n].Due <= t.Clock; n++ {
 		r.Purge = append(r.Purge, names[n].TrashedName)
 	}
@@ -205,7 +218,7 @@ func (k *Keeper) planEmptying(v state.View) (*round, error) {
 	if e != k.emptying {
 		k.emptying, k.scanned = e, state.TrashedName{}
 	}
-	names, err := v.TrashedNames(k.scanned, batch)
+	names, err := v.TrashedNames(k.scanned, k.BatchOps.names())
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,8 @@ const prunedAtOnce = 16
 type Pruner struct {
 	Local Local
 	// Prune proposes a command after all leases on its names have been released.
-	Prune func(context.Context, *command.PruneTree) error
+	Prune    func(context.Context, *command.PruneTree) error
+	BatchOps BatchOps
 
 	walks map[fs.Ino]walk // by the top of the tree
 }
@@ -42,7 +43,7 @@ func (p *Pruner) Step(ctx context.Context) (did bool, failed error) {
 			if len(w) == 0 { // also if programs have created files behind the last walk
 				w = walk{{dir: m.Top}}
 			}
-			walks[m.Top], m.Names, err = w.next(v)
+			walks[m.Top], m.Names, err = w.next(v, p.BatchOps.names())
 			commands = append(commands, m)
 		}
 		p.walks = walks
@@ -62,14 +63,14 @@ func (p *Pruner) Step(ctx context.Context) (did bool, failed error) {
 }
 
 // next returns the next names to remove, each directory after its entries.
-func (w walk) next(v state.View) (_ walk, names []fs.Name, err error) {
+func (w walk) next(v state.View, most int) (_ walk, names []fs.Name, err error) {
 	depthMax, err := v.PruneDepth()
 	if err != nil {
 		return nil, nil, err
 	}
-	for len(w) > 0 && len(names) < batch {
+	for len(w) > 0 && len(names) < most {
 		at := &w[len(w)-1]
-		entries, err := v.Names(at.dir, at.past, min(batch-len(names), 64))
+		entries, err := v.Names(at.dir, at.past, min(most-len(names), 64))
 		if err != nil {
 			return nil, nil, err
 		}

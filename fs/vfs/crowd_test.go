@@ -1,0 +1,205 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs"
+	"dfs/test/must"
+)
+
+const commitTime = 2 * time.Millisecond
+
+// slowLog makes each commit take commitTime, and records its number of operations.
+type slowLog struct {
+	fs.Meta
+	mu      sync.Mutex
+	sizes   []int
+	refused fs.Ino // a write to it is refused
+}
+
+func (l *slowLog) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
+	time.Sleep(commitTime)
+	l.mu.Lock()
+	l.sizes = append(l.sizes, len(tx.Ops))
+	i := slices.IndexFunc(tx.Ops, func(op fs.Op) bool { return l.refused != 0 && fs.Changed(op) == l.refused })
+	l.mu.Unlock()
+	if i >= 0 {
+		return &fs.TxResult{Err: fs.CodeQuota, Failed: i}, nil
+	}
+	return l.Meta.Commit(ctx, tx)
+}
+
+func (l *slowLog) take() (sizes []int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	sizes, l.sizes = l.sizes, nil
+	return sizes
+}
+
+func withSlowLog(t *testing.T, test func(t *testing.T, w *world, m *mount, log *slowLog)) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := compactingWorld(t)
+		log := &slowLog{}
+		w.wrap = func(m fs.Meta) fs.Meta { log.Meta = m; return log }
+		m := w.start(t, Config{})
+		m.awaitLeases()
+		w.wrap = nil
+		test(t, w, m, log)
+	})
+}
+
+func inThreads(n int, work func(thread int)) {
+	var threads sync.WaitGroup
+	for i := range n {
+		threads.Go(func() { work(i) })
+	}
+	threads.Wait()
+}
+
+func (m *mount) storedFiles(n int) (files []*Handle) {
+	for i := range n {
+		files = append(files, m.stored(fmt.Sprint(i), nil))
+	}
+	return files
+}
+
+func TestConcurrentAppends_ShareCommitsAndAreDurable(t *testing.T) {
+	withSlowLog(t, func(t *testing.T, w *world, m *mount, log *slowLog) {
+		const threads, rounds, size = 32, 10, 4096
+		files, content := m.storedFiles(threads), pattern(1, rounds*size)
+		log.take()
+		inThreads(threads, func(i int) {
+			for off := 0; off < len(content); off += size {
+				files[i].mustWrite(t, content[off:][:size], uint64(off))
+				if err := files[i].Fsync(ctxT(t), false); err != nil || files[i].n.IsUnflushed() {
+					t.Errorf("fsync has returned before its commit, with %v", err)
+				}
+			}
+		})
+		if n := len(log.take()); n > threads*rounds/4 {
+			t.Errorf("%d transactions for %d fsyncs", n, threads*rounds)
+		}
+		w.leased(t, Config{}).open("31", rw).mustBe(t, content)
+	})
+}
+
+// The threads need more memory than the mount has, so writes wait for groups, too.
+func TestConcurrentSyncsOfOneFile_KeepEveryWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const threads, rounds, size = 32, 10, 16 << 10
+		w, _ := compactingWorld(t)
+		m := w.leased(t, Config{DirtyMax: 256 << 10, BlobSize: 128 << 10})
+		m.sw.hook("flush.decide.before", func() error { time.Sleep(commitTime); return nil })
+		h, content := m.stored("f", nil), pattern(1, threads*rounds*size)
+		inThreads(threads, func(i int) {
+			for off := i * size; off < len(content); off += threads * size {
+				h.mustWrite(t, content[off:][:size], uint64(off))
+				must.Do(h.Fsync(ctxT(t), false))
+			}
+		})
+		h.mustBe(t, content)
+		w.leased(t, Config{}).open("f", rw).mustBe(t, content)
+	})
+}
+
+func TestSharedCommit_ThatFailsGivesNoCallerASuccess(t *testing.T) {
+	for cause, attempts := range map[error]int{fs.ErrTooLarge: 1, fs.ErrUnavailable: 2} { // a loss is reported once
+		withSlowLog(t, func(t *testing.T, _ *world, m *mount, _ *slowLog) {
+			files := m.storedFiles(32)
+			m.sw.hook("flush.decide.before", func() error { time.Sleep(commitTime); return cause })
+			inThreads(len(files), func(i int) {
+				files[i].mustWrite(t, pattern(1, 5000), 0)
+				for range attempts {
+					if files[i].Fsync(ctxT(t), false) == nil {
+						t.Errorf("fsync of file %d succeeds despite %v", i, cause)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestConcurrentNewFiles_ShareBlobsAndCommits(t *testing.T) {
+	withSlowLog(t, func(t *testing.T, _ *world, m *mount, log *slowLog) {
+		const threads, rounds = 32, 8
+		content := pattern(1, 128<<10)
+		inThreads(threads, func(i int) {
+			for round := range rounds {
+				h := m.create(fmt.Sprint(i, "-", round))
+				h.mustWrite(t, content, 0)
+				must.Do(h.Fsync(ctxT(t), false))
+			}
+		})
+		if blobs, commits := m.sw.count("stage"), len(log.take()); max(blobs, commits) > threads*rounds/4 {
+			t.Errorf("%d blobs and %d transactions for %d files", blobs, commits, threads*rounds)
+		}
+	})
+}
+
+func TestSharedCommit_FailsOnlyTheFileThatIsRefused(t *testing.T) {
+	withSlowLog(t, func(t *testing.T, _ *world, m *mount, log *slowLog) {
+		files := m.storedFiles(8)
+		log.refused = files[5].Ino()
+		log.take()
+		inThreads(len(files), func(i int) {
+			time.Sleep(time.Duration(i))
+			files[i].mustWrite(t, pattern(1, 5000), 0)
+			if err := files[i].Fsync(ctxT(t), false); (err != nil) != (i == 5) || i == 5 && !errors.Is(err, fs.ErrQuota) {
+				t.Errorf("fsync of file %d: %v", i, err)
+			}
+		})
+		if sizes := log.take(); slices.Max(sizes) < 6 {
+			t.Errorf("the files have shared no commit: %v", sizes)
+		}
+	})
+}
+
+func TestLoneFsync_WaitsForNobodyEvenWhileOthersWaitForStorageNodes(t *testing.T) {
+	withSlowLog(t, func(t *testing.T, _ *world, m *mount, _ *slowLog) {
+		files := m.storedFiles(8)
+		m.sw.hook("stage", func() error { time.Sleep(time.Second); return nil })
+		inThreads(len(files), func(i int) {
+			size, most := 128<<10, 1100*time.Millisecond // no group waits for a whole stuck one
+			if time.Sleep(time.Duration(i)); i == len(files)-1 {
+				size, most = 5000, commitTime
+			}
+			files[i].mustWrite(t, pattern(1, size), 0)
+			began := time.Now()
+			if must.Do(files[i].Fsync(ctxT(t), false)); time.Since(began) > most {
+				t.Errorf("fsync of %d bytes takes %v", size, time.Since(began))
+			}
+		})
+	})
+}
+
+func TestBulkJob_CommitsSmallBatchesOnlyWhileAnotherMountSyncs(t *testing.T) {
+	withSlowLog(t, func(t *testing.T, w *world, m *mount, log *slowLog) {
+		w.meta.Tell([]fs.NodeInfo{{ID: "n1"}})
+		other := w.leased(t, Config{}).stored("log", nil)
+		largestBatch := func(prefix string) int {
+			log.take()
+			for i := range 500 {
+				m.create(fmt.Sprint(prefix, i)).mustWrite(t, []byte("x"), 0)
+			}
+			must.Succeed(t, m.Sync(ctxT(t)))
+			return slices.Max(log.take())
+		}
+		time.Sleep(time.Minute)
+		other.mustWrite(t, []byte("x"), 0)
+		other.mustFlush(t)
+		largestBatch("unaware")
+		if n := largestBatch("crowded"); n > 256 {
+			t.Errorf("beside a small job, a batch has %d operations", n)
+		}
+		if time.Sleep(time.Minute); largestBatch("alone") < 500 {
+			t.Error("the batches stay small")
+		}
+	})
+}

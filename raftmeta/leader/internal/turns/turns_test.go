@@ -1,0 +1,62 @@
+package turns
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs"
+	"dfs/test/must"
+)
+
+func TestBatches_AreSmallOnlyWhileOthersCommitSmallTransactions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var table Table
+		want := func(when string, first, second int) {
+			t.Helper()
+			if a, b := table.BatchOps(1), table.BatchOps(2); a != first || b != second {
+				t.Errorf("%s, the sizes are %d and %d", when, a, b)
+			}
+		}
+		commit := func(s fs.SessionID, ops int) { must.Get(table.Take(t.Context(), s, ops))() }
+		commit(1, 1000)
+		commit(2, batchOps)
+		commit(0, 1)
+		want("with two bulk jobs and the leader's own work", 0, 0)
+		commit(2, 1)
+		want("after a small transaction", batchOps, 0)
+		commit(1, 1)
+		commit(1, 1)
+		want("after small ones of both", batchOps, batchOps)
+		time.Sleep(memory)
+		want("later", 0, 0)
+	})
+}
+
+func TestCrowdedSessions_TakeTurnsAndSmallTransactionsPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var table Table
+		must.Get(table.Take(t.Context(), 9, 1))()
+		end := must.Get(table.Take(t.Context(), 1, batchOps))
+		var order []fs.SessionID
+		for _, s := range []fs.SessionID{1, 1, 1, 2, 2, 3} {
+			go func() {
+				defer must.Get(table.Take(t.Context(), s, batchOps))()
+				order = append(order, s)
+			}()
+			synctest.Wait()
+		}
+		must.Get(table.Take(t.Context(), 1, smallOps))()
+		impatient, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := table.Take(impatient, 4, batchOps); err == nil || len(order) > 0 {
+			t.Errorf("during a turn, the error is %v, and the sessions %v have had theirs", err, order)
+		}
+		end()
+		if synctest.Wait(); !slices.Equal(order, []fs.SessionID{2, 3, 1, 2, 1, 1}) {
+			t.Errorf("the order is %v", order)
+		}
+	})
+}
