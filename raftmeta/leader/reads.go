@@ -265,7 +265,8 @@ func (l *Leader) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
 }
 
 // Statfs implements fs.Reader. It shows what can be written, so deleted files count as free space.
-// A quota or a class of disks can lower the figures.
+// A quota can lower the figures. Below the root, so can a class of disks, in which deleted files count
+// as used.
 func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
 	return readValue(ctx, l, func(s *readView) (fs.Statfs, error) {
 		seen, err := s.seenBy(fs.CallerOf(ctx))
@@ -280,7 +281,7 @@ func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
 		}
 		total := c.Total()
 		free := min(max(c.Available(space.Shown), 0), total, c.WitnessRoom(space.Shown))
-		if classes, ok := freeing.OfClasses(c.Cluster, policy); ok {
+		if classes, ok := freeing.OfClasses(c.Cluster, policy); ok && ino != fs.RootIno {
 			total, free = classes.Total(), min(free, classes.Free(space.Shown))
 		}
 		whole := fs.Statfs{TotalBytes: uint64(total), FreeBytes: uint64(free), Inodes: stats.Inodes}

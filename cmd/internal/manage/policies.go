@@ -33,8 +33,17 @@ func CheckPolicy(p *fs.Policy) (err error) {
 			return err
 		}
 	}
-	p.Class, p.OldClass = strings.ToLower(strings.TrimSpace(p.Class)), strings.ToLower(strings.TrimSpace(p.OldClass))
+	p.Class, p.OldClass = typedClass(p.Class), typedClass(p.OldClass)
 	return p.Validate()
+}
+
+// typedClass also understands the words with which people switch other settings off.
+func typedClass(text string) string {
+	class := strings.ToLower(strings.TrimSpace(text))
+	if class == fs.PolicyOff || class == "none" {
+		return fs.PolicyAny
+	}
+	return class
 }
 
 // RemovePolicy removes the policy of a directory.

@@ -52,13 +52,10 @@ func (c *Compressor) placeOne(ctx context.Context, one *classedCopy) error {
 	if err != nil {
 		c.backlog.add(one.class, one.ID)
 	}
-	switch {
-	case errors.Is(err, fs.ErrNoSpace):
+	if errors.Is(err, fs.ErrNoSpace) || err == nil && !moved {
 		return nil
-	case err != nil || !moved:
-		return err
 	}
-	return pace.Rest(ctx, time.Since(began), c.Pacer.Sent(0)) // only the disks have worked
+	return errors.Join(err, pace.Rest(ctx, time.Since(began), c.Pacer.Sent(0))) // only the disks have worked
 }
 
 // classesWithRoom returns the classes to which copies from the backlog can move now.
