@@ -5,8 +5,10 @@ import (
 	"testing"
 
 	"dfs/fs"
+	"dfs/test/must"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 )
 
 // The rig's requests come from thread 0, of which /proc says nothing. So each may be a rename.
@@ -55,5 +57,23 @@ func TestLookup_OfHardLinksAndOwnRenamesIsNotStale(t *testing.T) {
 	r.ok("rename", r.Rename(nil, &fuse.RenameIn{InHeader: root, Newdir: 1}, "g", "h"))
 	for _, name := range []string{"h", "f", "h"} {
 		r.ok("lookup of "+name, r.Lookup(nil, &root, name, new(fuse.EntryOut)))
+	}
+}
+
+// The kernel exchanges the names as it has cached them. If it then finds the inode of one name under
+// the other one, too, it returns 0 for the next rename without sending it.
+func TestLookup_IsStaleAfterAnExchangeThatAnotherMountHasOvertaken(t *testing.T) {
+	t.Parallel()
+	for overtaken, want := range map[bool]fuse.Status{false: fuse.OK, true: fuse.Status(syscall.ESTALE)} {
+		r, root := newRig(t, nil), header(1)
+		r.create("b", 0)
+		r.create("c", 0)
+		if overtaken {
+			must.Succeed(t, r.FS.Rename(t.Context(), fs.RootIno, "b", fs.RootIno, "c", fs.RenameExchange))
+		}
+		r.ok("exchange", r.Rename(nil, &fuse.RenameIn{InHeader: root, Newdir: 1, Flags: unix.RENAME_EXCHANGE}, "b", "c"))
+		if st := r.Lookup(nil, &root, "b", new(fuse.EntryOut)); st != want {
+			t.Errorf("overtaken: %v; the lookup gives %v, want %v", overtaken, st, want)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package moved
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"sync"
 	"time"
@@ -171,6 +172,19 @@ func (n *toldNames) told(a *fs.Attr, dir fs.Ino, name string, own bool, cached i
 	n.clock++
 	t.isDir, t.ctime, t.clock = a.IsDir(), a.Ctime, n.clock
 	return t.old, n.inodes.PutAmong(a.Ino, t, cached+cached/4)
+}
+
+// noteOvertaken is called when a RENAME has moved an inode to a name. If the kernel had the inode there
+// already, another mount has moved it after the kernel's lookups. In an exchange, the kernel then
+// gives the inode the wrong one of the two names, which counts as an old name.
+func (n *toldNames) noteOvertaken(ino, dir fs.Ino, name string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if t, known := n.inodes.Get(ino); known && t.dir == dir && t.name == name {
+		n.clock++
+		t.old = &oldName{clock: n.clock, replaced: time.Now()}
+		n.inodes.PutAmong(ino, t, math.MaxInt) // only told drops records, because its caller must learn of that
+	}
 }
 
 func (n *toldNames) lastRetry(thread uint32) retry {
