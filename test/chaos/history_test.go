@@ -230,6 +230,7 @@ func (x *operator) restore() func() {
 		x.dfs("restore", x.backups.place, "--path", fromRoot(""), "--to", "/restored/"+treeDir)
 		x.must(x.tree.compare(m.Path("restored"), x.backups.newest.span))
 		m.Sh(waitMax, "rm -r restored")
+		x.awaitReapedPolicies()
 		outer := x.t
 		ok := outer.Run("restore", func(t *testing.T) { // the cluster ends with it
 			x.t = t

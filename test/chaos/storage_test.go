@@ -55,6 +55,19 @@ func samePolicies(list []fs.Quota, want map[string]fs.Policy) error {
 	return nil
 }
 
+// awaitReapedPolicies waits until the leader has reaped the removed directories that have policies.
+// Until then these are listed without a path.
+func (x *operator) awaitReapedPolicies() {
+	must.Eventually(x.t, waitMax, func() error {
+		for _, q := range show[[]fs.Quota](x, "policy", "ls") {
+			if q.Path == "" {
+				return fmt.Errorf("a removed directory still has the policy %+v", q.Policy)
+			}
+		}
+		return nil
+	})
+}
+
 // awaitPolicies waits until the policies have reached all older files.
 func (x *operator) awaitPolicies() {
 	x.t.Helper()

@@ -17,6 +17,9 @@ func TestOkToStop_CountsNoStranger(t *testing.T) {
 	harness.Parallel(t)
 	c, other := harness.StartCluster(t, 3, "--min-replicas", "3"), harness.StartCluster(t, 1)
 	eventuallyDfs(t, c, 1, "writes would fail", "node", "ok-to-stop", "n2")
+	m := other.Mount()
+	m.Sh(time.Minute, "touch f; sync f") // a node with an empty cluster would end when the others contact it
+	m.Unmount()
 	dead, stranger := c.Nodes[0], other.Nodes[0]
 	dead.Kill()
 	stranger.Kill()

@@ -82,7 +82,7 @@ func TestNewData_GoesStraightToItsClassWhoseSizeDfShows(t *testing.T) {
 	rig.Operate(t, c, 0, "policy", "set", "/fast", "--class", "ssd")
 	rig.Operate(t, c, 0, "policy", "set", "/slow", "--class", "hdd")
 	rig.Operate(t, c, 0, "repair", "set", "--pause", "1h")
-	m.Sh(time.Minute, `size() { df -BM --output=size $1 | tr -dc 0-9; }
+	m.Sh(time.Minute, `size() { df -BM --output=size $1 | tail -n 1 | tr -dc 0-9; }
 		until [ $(size fast) -le 1024 ] && [ $(size slow) -lt $(size .) ]; do sleep 0.2; done
 		for bytes in 100K 110K 120K 1M 2M 3M; do
 			for f in fast/$bytes slow/$bytes; do dd if=/dev/urandom of=$f bs=$bytes count=1 conv=fsync; done
