@@ -15,6 +15,21 @@ type UsageCounter interface {
 	DiskUsage(ctx context.Context, r DiskUsageRequest) (*DiskUsage, error)
 }
 
+type usageProgress struct{}
+
+// WithUsageProgress returns a context with which DiskUsage calls report now and then, one call at a
+// time. done estimates the files counted so far. The size of the tree is not known before the end,
+// so total is that of the whole filesystem, or 0 if the caller may not see all files.
+func WithUsageProgress(ctx context.Context, report func(done, total uint64)) context.Context {
+	return context.WithValue(ctx, usageProgress{}, report)
+}
+
+// UsageProgressOf returns the function that was given to WithUsageProgress, or nil.
+func UsageProgressOf(ctx context.Context) func(done, total uint64) {
+	report, _ := ctx.Value(usageProgress{}).(func(done, total uint64))
+	return report
+}
+
 // The limits of a DiskUsageRequest and of its reply.
 const (
 	UsageDepthMax   = 64

@@ -70,6 +70,8 @@ type TrashState struct {
 	// Exact says of a removed directory that it lists no file that was deleted before its removal.
 	Exact    bool `json:"exact,omitempty"`
 	Emptying bool `json:"emptying"` // XattrEmptyTrash was set on it, and the leader has not finished
+	// NamesLeft is set while Emptying. It counts the names in the trash of all directories.
+	NamesLeft uint64 `json:"names_left,omitempty"`
 }
 
 // Remover is the user whose permissions apply to a RemoveTree.

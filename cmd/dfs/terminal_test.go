@@ -49,6 +49,27 @@ func TestCompletion_GetsNamesAlthoughTheFirstNodeHangs(t *testing.T) {
 	}
 }
 
+func TestCompletion_OffersMountsZonesClassesAndPlaces(t *testing.T) {
+	tier.E2E.Test(t)
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 1, "--zone", "attic")
+	o, m := newOperator(t, c), c.Mount()
+	o.awaitFiles()
+	mount := must.Get(os.Hostname()) + ":" + m.Dir
+	o.sh("dfs backup ./b; dfs limit set " + mount + " --calls 1000")
+	for line, want := range map[string]string{
+		"mount end":              mount,
+		"limit rm":               mount,
+		"node ok-to-stop --zone": "attic",
+		"policy set / --class":   "any",
+		"backup unwatch":         "/b",
+	} {
+		if out := o.sh("dfs " + cobra.ShellCompNoDescRequestCmd + " " + line + " ''"); !strings.Contains(out, want+"\n") {
+			t.Errorf("dfs %s offers %q, and not %q", line, out, want)
+		}
+	}
+}
+
 // shells has, for each shell, how it starts, and how it loads the completion.
 var shells = map[string][2]string{
 	"bash": {"bash --norc -i", ". /usr/share/bash-completion/bash_completion; source <(dfs completion bash)"},
@@ -120,13 +141,15 @@ func TestLongCommands_ShowATotalFromTheStart(t *testing.T) {
 	for _, c := range []struct{ before, line, total string }{
 		{":", "backup verify ./b", "2.0 MiB"},
 		{":", "backup verify ./b --compare", "2.0 MiB"},
+		{":", "du", "1,501"},
 		{":", "clone dfs:/d dfs:/e", "1,500"},
+		{":", "clone " + m.Path("d") + " " + m.Path("f"), "1,500"},
 		{"dfs rm -r dfs:/d", "undelete " + m.Path("d"), "1,500"},
-		{"dfs rm -r dfs:/d dfs:/e; dfs backup ./b", "backup prune ./b --keep 1 --yes", `\d+`},
+		{"dfs rm -r dfs:/d dfs:/e dfs:/f; dfs backup ./b", "backup prune ./b --keep 1 --yes", `\d+`},
 	} {
 		o.sh(c.before)
 		out := o.sh("script -qec 'dfs " + c.line + "' /dev/null")
-		_, first, _ := strings.Cut(out, "\r\x1b[K")
+		_, first, _ := strings.Cut(out[strings.Index(out, "counting ...")+1:], "\r\x1b[K")
 		if !regexp.MustCompile(`^[^\r]*% .* of ` + c.total + " ").MatchString(first) {
 			t.Errorf("dfs %s: %q", c.line, out)
 		}

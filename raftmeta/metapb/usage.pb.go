@@ -184,9 +184,12 @@ func (x *UsageUser) GetGroups() []uint32 {
 }
 
 type DiskUsageReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Top           *UsageEntry            `protobuf:"bytes,1,opt,name=top,proto3" json:"top,omitempty"`
-	Users         []*UserSize            `protobuf:"bytes,2,rep,name=users,proto3" json:"users,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Top   *UsageEntry            `protobuf:"bytes,1,opt,name=top,proto3" json:"top,omitempty"`
+	Users []*UserSize            `protobuf:"bytes,2,rep,name=users,proto3" json:"users,omitempty"`
+	// Earlier replies may have the progress; see fs.WithUsageProgress.
+	Done          uint64 `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
+	Total         uint64 `protobuf:"varint,4,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -233,6 +236,20 @@ func (x *DiskUsageReply) GetUsers() []*UserSize {
 		return x.Users
 	}
 	return nil
+}
+
+func (x *DiskUsageReply) GetDone() uint64 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+func (x *DiskUsageReply) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
 }
 
 type TreeSize struct {
@@ -488,10 +505,12 @@ const file_raftmeta_metapb_usage_proto_rawDesc = "" +
 	"\x04user\x18\t \x01(\v2\x16.dfs.meta.v1.UsageUserR\x04user\"5\n" +
 	"\tUsageUser\x12\x10\n" +
 	"\x03uid\x18\x01 \x01(\rR\x03uid\x12\x16\n" +
-	"\x06groups\x18\x02 \x03(\rR\x06groups\"h\n" +
+	"\x06groups\x18\x02 \x03(\rR\x06groups\"\x92\x01\n" +
 	"\x0eDiskUsageReply\x12)\n" +
 	"\x03top\x18\x01 \x01(\v2\x17.dfs.meta.v1.UsageEntryR\x03top\x12+\n" +
-	"\x05users\x18\x02 \x03(\v2\x15.dfs.meta.v1.UserSizeR\x05users\"\xd9\x01\n" +
+	"\x05users\x18\x02 \x03(\v2\x15.dfs.meta.v1.UserSizeR\x05users\x12\x12\n" +
+	"\x04done\x18\x03 \x01(\x04R\x04done\x12\x14\n" +
+	"\x05total\x18\x04 \x01(\x04R\x05total\"\xd9\x01\n" +
 	"\bTreeSize\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12%\n" +
 	"\x0eapparent_bytes\x18\x02 \x01(\x04R\rapparentBytes\x12\x14\n" +

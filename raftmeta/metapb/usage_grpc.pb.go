@@ -28,8 +28,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type DiskUsageClient interface {
-	// Any node that holds the metadata serves Count. It sends an empty reply every second until the
-	// last one, which has the result.
+	// Any node that holds the metadata serves Count. It sends at least one reply every second. Only
+	// the last one has the result.
 	Count(ctx context.Context, in *DiskUsageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DiskUsageReply], error)
 }
 
@@ -64,8 +64,8 @@ type DiskUsage_CountClient = grpc.ServerStreamingClient[DiskUsageReply]
 // All implementations must embed UnimplementedDiskUsageServer
 // for forward compatibility.
 type DiskUsageServer interface {
-	// Any node that holds the metadata serves Count. It sends an empty reply every second until the
-	// last one, which has the result.
+	// Any node that holds the metadata serves Count. It sends at least one reply every second. Only
+	// the last one has the result.
 	Count(*DiskUsageRequest, grpc.ServerStreamingServer[DiskUsageReply]) error
 	mustEmbedUnimplementedDiskUsageServer()
 }

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"google.golang.org/grpc"
 
 	"dfs/fs"
 	"dfs/raftmeta/metapb"
 )
+
+// usageProgressInterval is the least time between two replies with the progress of a count.
+const usageProgressInterval = 250 * time.Millisecond
 
 var _ fs.UsageCounter = (*Client)(nil)
 
@@ -24,6 +28,8 @@ func (c *Client) DiskUsage(ctx context.Context, r fs.DiskUsageRequest) (u *fs.Di
 	take := func(rep *metapb.DiskUsageReply) (bool, error) {
 		if rep.GetTop() != nil {
 			u = &fs.DiskUsage{Top: fromUsageEntry(rep.GetTop()), Users: each(rep.GetUsers(), fromUserSize)}
+		} else if report := fs.UsageProgressOf(ctx); report != nil && rep.GetDone() > 0 {
+			report(rep.GetDone(), rep.GetTotal())
 		}
 		return false, nil
 	}
@@ -62,6 +68,13 @@ type usageServer struct {
 // Count implements metapb.DiskUsageServer.
 func (s usageServer) Count(r *metapb.DiskUsageRequest, out grpc.ServerStreamingServer[metapb.DiskUsageReply]) error {
 	return keepAlive(out, func(ctx context.Context, send func(*metapb.DiskUsageReply) error) error {
+		var sent time.Time
+		ctx = fs.WithUsageProgress(ctx, func(done, total uint64) {
+			if time.Since(sent) >= usageProgressInterval {
+				sent = time.Now()
+				_ = send(&metapb.DiskUsageReply{Done: done, Total: total}) // a failure cancels ctx
+			}
+		})
 		u, err := s.counter.DiskUsage(ctx, fromUsageRequest(r))
 		if err != nil {
 			return err

@@ -405,6 +405,19 @@ func TestTrash_FollowsNewRulesOnlyFromTheirLevelsOn(t *testing.T) {
 	}
 }
 
+func TestTrashState_CountsTheNamesOnlyWhileItIsEmptied(t *testing.T) {
+	c := withTrash(t)
+	c.file(10, "f")
+	for want, op := range []fs.Op{&fs.Unlink{Parent: 1, Name: "f"}, &fs.Setxattr{Ino: 1, Name: fs.XattrEmptyTrash}} {
+		c.ok(op)
+		var s fs.TrashState
+		must.Succeed(t, json.Unmarshal(must.Get(c.view().Whole().Getxattr(fs.RootIno.In(fs.Trash), fs.XattrTrashState)), &s))
+		if s.NamesLeft != uint64(want) {
+			t.Errorf("after %T: %+v", op, s)
+		}
+	}
+}
+
 func TestTrash_HasNoNamesAndFilesThatNobodyHasDeleted(t *testing.T) {
 	c := withTrash(t)
 	c.ok(&fs.Rmdir{Parent: 1, Name: "plain"}, &fs.Create{Ino: 10, Type: fs.TypeRegular})

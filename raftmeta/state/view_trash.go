@@ -156,6 +156,9 @@ func (v View) trashState(dir fs.Ino) ([]byte, error) {
 	if s.Emptying, err = record.Has(v.r, record.EmptyingKey(dir)); err != nil {
 		return nil, err
 	}
+	if s.Emptying {
+		s.NamesLeft = whole.Names
+	}
 	return json.Marshal(s)
 }
 

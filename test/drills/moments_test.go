@@ -31,7 +31,8 @@ var inADrain = moment{"in-a-drain", func(d *drill) func() {
 	return func() { d.must("node", "drain", drained) }
 }}
 
-// inARollingRestart follows docs/production.md. The fault hits another voter just when the leader has restarted.
+// inARollingRestart follows docs/production.md. The fault hits another voter just when the
+// leader has restarted.
 var inARollingRestart = moment{"in-a-rolling-restart", func(d *drill) func() {
 	restart := func(m *machine) {
 		d.must("node", "ok-to-stop", m.name, "--wait", passingMax.String())

@@ -151,7 +151,8 @@ func startMirror(c *container, manual []string) {
 	c.run("dfs backup verify --mirror dfs://a,b,c --addr 127.0.0.1:7500 --tls-dir /etc/dfs/tls-mirror")
 }
 
-// gatewaysServe succeeds if S3 refuses a stranger on a privileged port, and WebDAV shows the files to a local user.
+// gatewaysServe succeeds if S3 refuses a stranger on a privileged port, and WebDAV shows the
+// files to a local user.
 const gatewaysServe = `curl -sS --cacert /etc/dfs/tls/ca.crt --resolve $(uname -n):443:127.0.0.1 https://$(uname -n)/ | grep AccessDenied
 	curl -fsS http://127.0.0.1:7470/upgrade-1 | grep -x 9000`
 

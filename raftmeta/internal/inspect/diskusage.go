@@ -74,8 +74,27 @@ func (in *Inspector) DiskUsage(ctx context.Context, r fs.DiskUsageRequest) (u *f
 		return err
 	}
 	err = machine.Read(in.n.State, func(s *storage.ReadView) error {
-		u, err = s.DiskUsage(&r, fs.CallerOf(ctx).Owner.Scope, step)
+		stats, err := s.Stats()
+		if err != nil {
+			return err
+		}
+		u, err = s.DiskUsage(&r, fs.CallerOf(ctx).Owner.Scope, func(records int) error {
+			reportCounted(ctx, records, stats.Inodes)
+			return step(records)
+		})
 		return err
 	})
 	return u, err
+}
+
+// reportCounted reports the progress of a count. Each file has two records: its name and its inode.
+func reportCounted(ctx context.Context, records int, inodes uint64) {
+	report, done := fs.UsageProgressOf(ctx), min(uint64(records+1)/2, inodes)
+	switch {
+	case report == nil:
+	case fs.CallerOf(ctx).Owner.Scope.HidesFiles():
+		report(done, 0)
+	default:
+		report(done, inodes)
+	}
 }

@@ -32,3 +32,18 @@ func TestCountQueue_BoundsRunningAndWaitingCounts(t *testing.T) {
 		}
 	})
 }
+
+func TestProgressOfACount_HasATotalOnlyForCallersThatSeeAllFiles(t *testing.T) {
+	for _, c := range []struct {
+		subtree string
+		records int
+		want    [2]uint64
+	}{{"", 60, [2]uint64{30, 100}}, {"", 900, [2]uint64{100, 100}}, {"/home", 60, [2]uint64{30, 0}}} {
+		var got [2]uint64
+		ctx := fs.WithCaller(t.Context(), fs.Caller{Owner: fs.Owner{Scope: fs.Scope{Subtree: c.subtree}}})
+		reportCounted(fs.WithUsageProgress(ctx, func(done, total uint64) { got = [2]uint64{done, total} }), c.records, 100)
+		if got != c.want {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}

@@ -40,7 +40,8 @@ func (s *services) doctor() string {
 	return s.ops + "'" + strings.Join(harness.WithoutMounts([]string{"dfs", "doctor", "--dir", s.Root}), "' '") + "'"
 }
 
-// testAdvice checks that the doctor succeeds although it has advice, and that following the advice ends it.
+// testAdvice checks that the doctor succeeds although it has advice, and that following the
+// advice ends it.
 func testAdvice(s *services, backUp string) {
 	s.Await("ops", s.doctor(), "no problems found", "no record of a backup")
 	s.Run("ops", s.ops+backUp)

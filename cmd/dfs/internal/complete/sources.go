@@ -23,7 +23,7 @@ type request struct {
 	args    []string // before that word
 }
 
-// source returns the values that a word may have.
+// source lists the completions for one argument or flag.
 type source func(*request) []string
 
 func fixed[T ~string](values ...T) source {

@@ -68,8 +68,11 @@ func duCommand(a *admin.Options) *cobra.Command {
 			if err := r.Validate(); err != nil {
 				return admin.UsageError("%v", err)
 			}
-			report, err := diskUsage(a, cmd, files, r, args)
-			if err != nil {
+			p := output.NewProgress(cmd.ErrOrStderr(), "files in the whole filesystem", -1)
+			p.Units = output.Count
+			p.Counting()
+			report, err := diskUsage(fs.WithUsageProgress(cmd.Context(), p.Reporter()), a, cmd, files, r, args)
+			if p.Clear(); err != nil {
 				return err
 			}
 			table.order, table.apparent = r.Order, apparent || r.Order == fs.OrderApparent
@@ -98,9 +101,8 @@ func duCommand(a *admin.Options) *cobra.Command {
 }
 
 // diskUsage asks the cluster about the path in args, if there is one.
-func diskUsage(a *admin.Options, cmd *cobra.Command, files *config.Files, r fs.DiskUsageRequest,
+func diskUsage(ctx context.Context, a *admin.Options, cmd *cobra.Command, files *config.Files, r fs.DiskUsageRequest,
 	args []string) (*duReport, error) {
-	ctx := cmd.Context()
 	if files.TokenFile != "" {
 		if r.Flush {
 			return nil, admin.UsageError("an account cannot use --sync")

@@ -87,6 +87,14 @@ func (p *Progress) TotalSetter() func(all uint64) {
 	return func(all uint64) { p.Total, p.start = int64(all), time.Now() }
 }
 
+// Counting says that the total is being counted. The first figures replace that.
+func (p *Progress) Counting() {
+	if p.Out != nil {
+		p.shown = time.Now().Add(-progressEvery)
+		Redraw(p.Out, p.What, "counting ...")
+	}
+}
+
 // Advance is Update with the total that is known.
 func (p *Progress) Advance(done uint64) { p.Update(done, uint64(max(0, p.Total))) }
 

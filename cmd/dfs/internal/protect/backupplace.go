@@ -21,10 +21,11 @@ import (
 	"dfs/fs/vfs"
 )
 
-// foreignCommands are subcommands of other backup programs, by the command that does their work.
+// foreignCommands are subcommands of other backup programs, and slips that isTypoOf does not find,
+// by the command that does their work.
 var foreignCommands = map[string][]string{
 	"backup PLACE":        {"create", "init", "make", "now", "run", "start"},
-	"backup ls PLACE":     {"ls", "list", "info", "show", "stats", "status"},
+	"backup ls PLACE":     {"ls", "list", "lss", "sl", "lsit", "info", "show", "stats", "status"},
 	"backup verify PLACE": {"verify", "check"},
 	"backup prune PLACE":  {"prune", "cleanup", "delete", "forget", "gc", "remove", "rm"},
 	"backup key":          {"key", "keys"},

@@ -63,6 +63,7 @@ func backupPruneCommand() *cobra.Command {
 		}
 		bar := output.NewProgress(cmd.ErrOrStderr(), "blobs", -1)
 		bar.Units = output.Count
+		bar.Counting()
 		p, err := r.PruneWithProgress(cmd.Context(), keep, bar.Reporter())
 		bar.Clear()
 		text := describeDeleted(p.Deleted, p.DeletedBlobs, keep)

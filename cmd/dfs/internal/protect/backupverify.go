@@ -51,6 +51,7 @@ func backupVerifyCommand(a *admin.Options) *cobra.Command {
 			p := output.NewProgress(cmd.ErrOrStderr(), "verify", -1)
 			cfg.Progress, cfg.Total = p.Advance, p.TotalSetter()
 			cfg.Logger = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
+			p.Counting()
 			v, err := r.Verify(cmd.Context(), cfg)
 			p.End()
 			if err != nil {

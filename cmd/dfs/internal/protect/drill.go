@@ -52,6 +52,7 @@ func (d *drill) run(cmd *cobra.Command, a *admin.Options, place, name string) er
 		}
 	}
 	err := withCluster(cmd, a, state.LevelSnapshots, func(c *mirror.Cluster) (err error) {
+		p.Counting()
 		if !d.mirror {
 			name, err = d.compareBackup(cmd, c, place, name, diff)
 			return err

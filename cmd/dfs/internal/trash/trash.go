@@ -253,12 +253,29 @@ func emptyTrash(cmd *cobra.Command, dir string, _ []string) error {
 	if err := unix.Removexattr(dir, fs.XattrEmptyTrash); err != nil && !errors.Is(err, unix.ENODATA) {
 		return fmt.Errorf("remove the attribute %s of %s: %w", fs.XattrEmptyTrash, dir, err)
 	}
+	p := output.NewProgress(cmd.ErrOrStderr(), "files in the whole trash", -1)
+	p.Units = output.Count
+	defer p.Clear()
+	err := awaitEmptied(cmd.Context(), func() (fs.TrashState, error) { return trashStateOf(dir) }, p.Update)
+	if err != nil && cmd.Context().Err() != nil {
+		return fmt.Errorf("the cluster goes on emptying the trash of %s: %w", dir, err)
+	}
+	return err
+}
+
+// awaitEmptied waits until the leader has emptied a trash. It reports the names that have left the
+// trash of all directories, because nobody knows beforehand how many belong to this one.
+func awaitEmptied(ctx context.Context, state func() (fs.TrashState, error), report func(done, total uint64)) error {
+	var purged, left uint64
 	for {
-		if s, err := trashStateOf(dir); err != nil || !s.Emptying {
+		s, err := state()
+		if err != nil || !s.Emptying {
 			return err
 		}
-		if err := retry.Sleep(cmd.Context(), trashPoll); err != nil {
-			return fmt.Errorf("the cluster goes on emptying the trash of %s: %w", dir, err)
+		purged, left = purged+left-min(left, s.NamesLeft), s.NamesLeft // new deletions raise the total
+		report(purged, purged+left)
+		if err := retry.Sleep(ctx, trashPoll); err != nil {
+			return err
 		}
 	}
 }

@@ -19,12 +19,14 @@ import (
 	"dfs/fs/fusefs"
 )
 
-// copyPast copies a file or directory from a snapshot. The mount does that fastest.
+// copyPast copies a file or directory from a snapshot. It asks the mount to make the copy, which is
+// faster, and runs cp if the mount cannot.
 func copyPast(ctx context.Context, from, to string, errs io.Writer) error {
 	p := output.NewProgress(errs, "files", -1)
 	p.Units = output.Count
 	defer p.Clear()
 	if setTotal := p.TotalSetter(); setTotal != nil {
+		p.Counting()
 		setTotal(countNames(ctx, from))
 	}
 	err := fusefs.Restore(ctx, from, filepath.Dir(to), filepath.Base(to), p.Advance)

@@ -59,8 +59,8 @@ var edits = []edit{
 	{"hash/maphash/maphash_runtime.go", ").Hasher", ").KeyHash"},
 	{"internal/sync/hashtriemap.go", "mapType.Hasher", "mapType.KeyHash"},
 
-	// A select starts the timers of its channels in the order of their addresses, and each start draws a number.
-	// So channels are ordered by age instead.
+	// A select starts the timers of its channels in the order of their addresses, and each start
+	// draws a number. So channels are ordered by age instead.
 	{"runtime/chan.go", "lock mutex\n}", "lock mutex; serial uintptr }\nvar channelsMade atomic.Uintptr"},
 	{"runtime/chan.go", "c.dataqsiz = uint(size)", "@; c.serial = channelsMade.Add(1)"},
 	{"runtime/select.go", "return uintptr(unsafe.Pointer(c))", "return c.serial"},
