@@ -138,18 +138,23 @@ func TestLongCommands_ShowATotalFromTheStart(t *testing.T) {
 	o.awaitFiles()
 	m.Sh(time.Minute, "mkdir d; head -c 2097152 /dev/urandom >d/big; cd d; seq 1498 | xargs touch; sync .")
 	o.sh("dfs backup ./b --snapshot; dfs snapshot create s")
-	for _, c := range []struct{ before, line, total string }{
-		{":", "backup verify ./b", "2.0 MiB"},
-		{":", "backup verify ./b --compare", "2.0 MiB"},
-		{":", "du", "1,501"},
-		{":", "clone dfs:/d dfs:/e", "1,500"},
-		{":", "clone " + m.Path("d") + " " + m.Path("f"), "1,500"},
-		{"dfs rm -r dfs:/d", "undelete " + m.Path("d"), "1,500"},
-		{"dfs rm -r dfs:/d dfs:/e dfs:/f; dfs backup ./b", "backup prune ./b --keep 1 --yes", `\d+`},
+	for _, c := range []struct {
+		before, line, total string
+		countsFirst         bool
+	}{
+		{":", "backup verify ./b", "2.0 MiB", true},
+		{":", "backup verify ./b --compare", "2.0 MiB", true},
+		{":", "du", "1,501", false},
+		{":", "clone dfs:/d dfs:/e", "1,500", false},
+		{"dfs rm -r dfs:/d", "undelete " + m.Path("d"), "1,500", true},
+		{"dfs rm -r dfs:/d dfs:/e; dfs backup ./b", "backup prune ./b --keep 1 --yes", `\d+`, true},
 	} {
 		o.sh(c.before)
 		out := o.sh("script -qec 'dfs " + c.line + "' /dev/null")
-		_, first, _ := strings.Cut(out[strings.Index(out, "counting ...")+1:], "\r\x1b[K")
+		_, first, _ := strings.Cut(out, "\r\x1b[K")
+		if c.countsFirst {
+			_, first, _ = strings.Cut(first, "counting ...\r\x1b[K")
+		}
 		if !regexp.MustCompile(`^[^\r]*% .* of ` + c.total + " ").MatchString(first) {
 			t.Errorf("dfs %s: %q", c.line, out)
 		}

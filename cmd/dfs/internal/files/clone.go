@@ -50,7 +50,6 @@ func cloneCommand(a *admin.Options) *cobra.Command {
 			p := output.NewProgress(cmd.ErrOrStderr(), "files", -1)
 			p.Units = output.Count
 			defer p.Clear()
-			p.Counting()
 			err := clone(a, cmd, f, args, p.Reporter())
 			switch {
 			case err == nil:
@@ -74,41 +73,31 @@ func clone(a *admin.Options, cmd *cobra.Command, f *config.Files, args []string,
 		return err
 	}
 	if mounted && f.TokenFile == "" {
-		estimated := withEstimate(cmd.Context(), report, func(ctx context.Context) (*duReport, error) {
-			return diskUsage(ctx, a, cmd, f, fs.DiskUsageRequest{}, args[:1])
-		})
-		err := fusefs.Clone(cmd.Context(), args[0], strings.TrimRight(args[1], "/"), estimated)
+		err := fusefs.Clone(cmd.Context(), args[0], strings.TrimRight(args[1], "/"), report)
 		if !errors.Is(err, fusefs.ErrCannotClone) {
 			return err
 		}
 	}
 	return withRemote(a, cmd, f, args, func(s remoteSide, names []string) error {
-		estimated := withEstimate(cmd.Context(), report, func(ctx context.Context) (*duReport, error) {
-			return usageOverHTTP(ctx, s.Client, &fs.DiskUsageRequest{Path: names[0], Order: fs.OrderSize})
-		})
-		return cloneAtNode(cmd.Context(), s.Client, names[0], names[1], estimated)
+		return cloneAtNode(cmd.Context(), s.Client, names[0], names[1], withEstimate(cmd.Context(), s.Client, names[0], report))
 	})
 }
 
-// estimateWaitMax is how long a clone waits for the estimate of its total.
-const estimateWaitMax = 5 * time.Second
-
 // withEstimate gives report a total from the start. The exact one needs a second walk, which ends
 // when much of the clone is done. A node adds up its metadata far sooner.
-func withEstimate(ctx context.Context, report func(done, total uint64),
-	count func(context.Context) (*duReport, error)) func(done, total uint64) {
+func withEstimate(ctx context.Context, c *remote.Client, from string, report func(done, total uint64)) func(done, total uint64) {
 	if report == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, estimateWaitMax)
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	usage, err := count(ctx)
-	if err != nil { // the clone works without an estimate
+	usage, err := usageOverHTTP(ctx, c, &fs.DiskUsageRequest{Path: from, Order: fs.OrderSize})
+	if err != nil { // the clone meets it too, if it matters
 		return report
 	}
 	estimate := usage.Top.Files + usage.Top.Dirs
 	report(0, estimate)
-	return func(done, total uint64) { report(done, cmp.Or(total, estimate)) }
+	return func(done, total uint64) { report(done, cmp.Or(total, max(done, estimate))) }
 }
 
 // cloneAtNode has the node make a clone. The node reports its progress all the time, so silence for longer

@@ -68,11 +68,8 @@ func duCommand(a *admin.Options) *cobra.Command {
 			if err := r.Validate(); err != nil {
 				return admin.UsageError("%v", err)
 			}
-			p := output.NewProgress(cmd.ErrOrStderr(), "files in the whole filesystem", -1)
-			p.Units = output.Count
-			p.Counting()
-			report, err := diskUsage(fs.WithUsageProgress(cmd.Context(), p.Reporter()), a, cmd, files, r, args)
-			if p.Clear(); err != nil {
+			report, err := diskUsage(a, cmd, files, r, args)
+			if err != nil {
 				return err
 			}
 			table.order, table.apparent = r.Order, apparent || r.Order == fs.OrderApparent
@@ -101,8 +98,12 @@ func duCommand(a *admin.Options) *cobra.Command {
 }
 
 // diskUsage asks the cluster about the path in args, if there is one.
-func diskUsage(ctx context.Context, a *admin.Options, cmd *cobra.Command, files *config.Files, r fs.DiskUsageRequest,
+func diskUsage(a *admin.Options, cmd *cobra.Command, files *config.Files, r fs.DiskUsageRequest,
 	args []string) (*duReport, error) {
+	p := output.NewProgress(cmd.ErrOrStderr(), "files in the whole filesystem", -1)
+	p.Units = output.Count
+	defer p.Clear()
+	ctx := fs.WithUsageProgress(cmd.Context(), p.Reporter())
 	if files.TokenFile != "" {
 		if r.Flush {
 			return nil, admin.UsageError("an account cannot use --sync")
@@ -118,6 +119,7 @@ func diskUsage(ctx context.Context, a *admin.Options, cmd *cobra.Command, files 
 				return nil, err
 			}
 		}
+		p.Counting() // the reply over HTTP has no progress
 		return usageOverHTTP(ctx, c, &r)
 	}
 	var err error

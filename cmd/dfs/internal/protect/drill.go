@@ -46,18 +46,20 @@ func (d *drill) run(cmd *cobra.Command, a *admin.Options, place, name string) er
 	diff := &treediff.Comparison{SamplePercent: int(d.sample), Progress: p.Advance, Total: p.TotalSetter()}
 	diff.Report = func(path, what string) {
 		if !output.WantsJSON(cmd) {
+			p.Clear()
 			_ = output.Printf(cmd.OutOrStdout(), "%q %s\n", path, what) // the exit code tells it, too
 		} else if len(listed) < differencesListedMax {
 			listed = append(listed, difference{path, what})
 		}
 	}
 	err := withCluster(cmd, a, state.LevelSnapshots, func(c *mirror.Cluster) (err error) {
-		p.Counting()
 		if !d.mirror {
+			p.Counting()
 			name, err = d.compareBackup(cmd, c, place, name, diff)
 			return err
 		}
 		return d.source.with(cmd, a, place, c, func(from mirror.Source) (err error) {
+			p.Counting()
 			name, err = mirror.Verify(cmd.Context(), c, from, diff)
 			return err
 		})

@@ -272,8 +272,10 @@ func awaitEmptied(ctx context.Context, state func() (fs.TrashState, error), repo
 		if err != nil || !s.Emptying {
 			return err
 		}
-		purged, left = purged+left-min(left, s.NamesLeft), s.NamesLeft // new deletions raise the total
-		report(purged, purged+left)
+		if s.NamesLeft > 0 { // an older leader does not count them
+			purged, left = purged+left-min(left, s.NamesLeft), s.NamesLeft // new deletions raise the total
+			report(purged, purged+left)
+		}
 		if err := retry.Sleep(ctx, trashPoll); err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 
 func TestEmptying_ProgressNeverGoesBackWhenMoreIsDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		left := []uint64{100, 60, 90, 10}
+		left := []uint64{100, 60, 0, 90, 10} // 0: from an older leader
 		state := func() (s fs.TrashState, _ error) {
 			if len(left) > 0 {
 				s, left = fs.TrashState{Emptying: true, NamesLeft: left[0]}, left[1:]
