@@ -53,14 +53,16 @@ func TestVersions_CountTheChangesOfEachInodeFromLevel1On(t *testing.T) {
 }
 
 func TestCheckKnown_EveryOperationHasALevel(t *testing.T) {
-	const released, releasedLevel = 14, 7 // the operations that the last release knows, and its level
+	released := map[uint64]int{7: 14, 15: 16} // how many operations the releases know, by their levels
 	for i, typ := range command.OpTypes() {
 		tx := &command.Tx{Tx: fs.Tx{Ops: []fs.Op{reflect.New(typ).Interface().(fs.Op)}}}
 		if err := state.CheckKnown(tx, func() (uint64, error) { return state.NewestLevel, nil }); err != nil {
 			t.Errorf("%v: %v", typ, err)
 		}
-		if err := state.CheckKnown(tx, func() (uint64, error) { return releasedLevel, nil }); (err == nil) != (i < released) {
-			t.Errorf("%v at the level of the last release: %v", typ, err)
+		for level, known := range released {
+			if err := state.CheckKnown(tx, func() (uint64, error) { return level, nil }); (err == nil) != (i < known) {
+				t.Errorf("%v at level %d: %v", typ, level, err)
+			}
 		}
 	}
 }
