@@ -71,6 +71,10 @@ func (i *Issuer) reissueWithNewKey(old *x509.Certificate) (chain, private []byte
 	return chain, private, err
 }
 
+// extendWithin is the time before its end in which Reissue extends an authority. It must not be
+// shorter than the time for which "dfs doctor" asks for that.
+const extendWithin = 365 * 24 * time.Hour
+
 // Reissued describes what Reissue has done.
 type Reissued struct {
 	Certificates []*x509.Certificate // the new ones
@@ -83,8 +87,9 @@ type Reissued struct {
 // a new key.
 //
 // If the authority is not valid for all of that time, Reissue first extends it, which needs the root's
-// key. The authority keeps its keys, so the certificates of other machines stay as they are. After an
-// error, Reissue can be repeated.
+// key. It also does that in the authority's last year, if dir has that key. The authority keeps its
+// keys, so the certificates of other machines stay as they are. After an error, Reissue can be
+// repeated.
 func Reissue(dir, out string) (done Reissued, err error) {
 	paths, old, err := leavesIn(out)
 	if err != nil {
@@ -100,6 +105,9 @@ func Reissue(dir, out string) (done Reissued, err error) {
 			return done, fmt.Errorf("%s is not from the authority in %s: %w", paths[n], dir, fs.ErrPermission)
 		}
 		longest = max(longest, life(c))
+	}
+	if _, err := os.Stat(filepath.Join(dir, caKeyFile)); err == nil {
+		longest = max(longest, extendWithin)
 	}
 	if !issuer.validAt(now) || !issuer.validAt(now.Add(longest)) {
 		if issuer, err = issuer.extend(dir, now); err != nil {

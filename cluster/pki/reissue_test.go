@@ -107,6 +107,24 @@ func TestReissue_ExtendsAnExpiredAuthorityButRevivesNoOtherCertificate(t *testin
 	})
 }
 
+func TestReissue_ExtendsTheAuthorityInItsLastYear(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca := authorityIn(t)
+		node, mount := issue(t, ca, Request{Role: RoleNode, Name: "a"}), issue(t, ca, Request{Role: RoleMount, Name: "m"})
+		time.Sleep(8 * year)
+		if !reissue(t, ca, mount).AuthorityEnds.IsZero() {
+			t.Error("extended two years before its end")
+		}
+		time.Sleep(2*year - 180*day) // from now on, "dfs doctor" asks for it
+		if !reissue(t, node, mount).AuthorityEnds.IsZero() {
+			t.Error("extended without the root's key")
+		}
+		if left := time.Until(reissue(t, ca, mount).AuthorityEnds); left < 9*year {
+			t.Errorf("the authority has %v left", left)
+		}
+	})
+}
+
 func TestOpenDir_FollowsACertificateWithAnotherNameAndAShorterLife(t *testing.T) {
 	ca := authorityIn(t)
 	dir := issue(t, ca, Request{Role: RoleMount, Name: "old"})

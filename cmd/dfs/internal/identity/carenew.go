@@ -17,8 +17,9 @@ were made by a wrong clock. Each keeps its name, role, restrictions and lifetime
 A name that is revoked stays revoked. Then copy each directory over the files on its machine. Running
 programs need no restart.
 
-If the authority would expire first, the command extends it by ten years. Then every machine needs
-the new ca.crt, and every node the new issuer.crt, before the old ones expire.
+If the authority expires within a year, or before the new certificates, the command extends it by ten
+years. Then every machine needs the new ca.crt, and every node the new issuer.crt, before the old ones
+expire.
 
 --dir may also be the --tls-dir of a node that has the issuer's key, except to extend the authority.`
 
