@@ -59,6 +59,47 @@ func TestRecover_TheClusterContinuesWithTheNodesThatAreLeft(t *testing.T) {
 	m.Sh(time.Minute, "echo again > again && sync again")
 }
 
+// TestRecover_CanBeUndone uses the commands of docs/disaster-recovery.md.
+func TestRecover_CanBeUndone(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 3)
+	m := c.Mount()
+	rig.WriteFiles(m, 5)
+	must.Eventually(t, time.Minute, func() error { return rig.Votes(c, c.Leader(), 3) })
+	c.WaitSettled(time.Minute)
+	minority, majority := c.Nodes[0], c.Nodes[1:]
+	minority.Kill()
+	sums := m.Sh(time.Minute, "head -c 1M /dev/urandom >flater; sync flater; sha256sum f*")
+	m.Unmount()
+	for _, n := range majority {
+		n.Kill()
+	}
+
+	minority.Restart()
+	must.Eventually(t, time.Minute, func() error { return rig.Dfs(c, minority.RPC, 0, []string{"NO QUORUM"}, "status") })
+	must.Succeed(t, rig.Dfs(c, minority.RPC, 0, []string{"The cluster works again"}, "recover", "--accept-loss"))
+	for _, n := range majority {
+		n.Restart()
+	}
+	must.Eventually(t, time.Minute, func() error { return rig.Votes(c, c.Leader(), 3) })
+
+	for _, n := range c.Nodes {
+		n.Stop(time.Minute)
+	}
+	harness.Shell(t, time.Minute, minority.Data, "mv meta meta.undone")
+	for _, n := range majority {
+		harness.Shell(t, time.Minute, n.Data, "mv meta meta.undone && mv meta.undone/before-* meta")
+	}
+	for _, n := range c.Nodes {
+		n.Restart()
+	}
+	must.Eventually(t, time.Minute, func() error { return rig.Dfs(c, majority[0].RPC, 0, []string{"no problems"}, "fsck") })
+	must.Eventually(t, time.Minute, func() error { return rig.Votes(c, c.Leader(), 3) })
+	if got := c.Mount().Sh(time.Minute, "sha256sum f*"); got != sums {
+		t.Errorf("the files were\n%snow they are\n%s", sums, got)
+	}
+}
+
 // TestRecover_StorageNodesGoOnAndKeepTheirBlobs loses two of the three nodes with metadata, with their disks,
 // and the third one does not know the last file. The nodes without metadata have copies of it, and keep them
 // until the operator has deleted what they have set aside.
