@@ -107,7 +107,8 @@ replace a disk, mount the new one in its place and run
 
     dfs node disk open NODE DIR --new
 
-A service of systemd must be restarted before that: it may not see disks that are mounted later.
+A service of systemd sees a disk that is mounted after its start only if ReadWritePaths names the
+directory above the mount point. Otherwise restart it first.
 
 To remove a disk, run "dfs node disk drain NODE DIR" first, and then start the node without it. To
 move the file data out of --dir, drain DIR/blobs of the data directory.

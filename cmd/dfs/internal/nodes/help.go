@@ -27,7 +27,8 @@ in its old place. If it is a new, empty one, give --new: the node then starts to
 it. What was lost has been copied to other disks already.
 
 The node also tries each failed disk by itself, so only a new disk needs this command. As a service of
-systemd, the node may not see disks that were mounted after its start. Then restart it first.`
+systemd, the node sees a disk that is mounted after its start only if ReadWritePaths names the
+directory above the mount point. Otherwise restart it first.`
 
 const nodeReplaceLong = `Moves all file data of a node to other nodes, and then removes the node for good. Start the new node
 before. If the old one has failed already, its data is copied from the other replicas.`

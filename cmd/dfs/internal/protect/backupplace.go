@@ -25,7 +25,7 @@ import (
 // by the command that does their work.
 var foreignCommands = map[string][]string{
 	"backup PLACE":        {"create", "init", "make", "now", "run", "start"},
-	"backup ls PLACE":     {"ls", "list", "lss", "sl", "lsit", "info", "show", "stats", "status"},
+	"backup ls PLACE":     {"ls", "list", "lss", "lsit", "info", "show", "stats", "status"},
 	"backup verify PLACE": {"verify", "check"},
 	"backup prune PLACE":  {"prune", "cleanup", "delete", "forget", "gc", "remove", "rm"},
 	"backup key":          {"key", "keys"},
