@@ -44,7 +44,7 @@ func TestManual_TwoServersAndAWitnessWorkAsPrinted(t *testing.T) {
 		})
 	}
 	type finding struct{ Name, Cause string }
-	healthy := func() {
+	healthy := func(expected ...string) {
 		t.Helper()
 		must.Eventually(t, time.Minute, func() error {
 			r := w.Fabric.Shell("ops", w.Here("ops", ops+"dfs status --json"), w.Env()...)
@@ -53,7 +53,7 @@ func TestManual_TwoServersAndAWitnessWorkAsPrinted(t *testing.T) {
 				Findings []finding
 			}
 			err := json.Unmarshal([]byte(r.Out), &s)
-			s.Findings = slices.DeleteFunc(s.Findings, func(f finding) bool { return f.Name == "no-tls" })
+			s.Findings = slices.DeleteFunc(s.Findings, func(f finding) bool { return f.Name == "no-tls" || slices.Contains(expected, f.Name) })
 			if err != nil || len(s.Findings) > 0 || !s.Quorum || s.Leader == "c" {
 				return fmt.Errorf("%s leads, with the findings %v: %v", s.Leader, s.Findings, err)
 			}
@@ -110,7 +110,7 @@ func TestManual_TwoServersAndAWitnessWorkAsPrinted(t *testing.T) {
 	change := p.Next("Change a cluster")
 	w.Await("ops", ops+"dfs doctor || true", strings.TrimSpace(change))
 	w.Run("ops", ops+change)
-	healthy()
+	healthy("node-flaps") // c has started for the fourth time, which is reported once the leader has noted it
 	use("for f in first a b c; do cmp /mnt/x/$f " + local + "; done")
 	p.WantAllUsed()
 }
