@@ -90,7 +90,8 @@ wrong usage.
 
 SEVERAL DISKS
 With --store DIR, once for each disk, a node stores file data on disks of their own. The metadata
-stays in --dir, and so does the file data that is there already:
+stays in --dir. If the node has stored file data in --dir before, it goes on doing so until you drain
+the directory "blobs" in --dir:
 
     dfsnode --dir /var/lib/dfs --store /mnt/a --store /mnt/b …
 

@@ -125,9 +125,9 @@ func (t *Tree) CheckPutWith(ctx context.Context, p Path, o Put) (dir fs.Ino, err
 	return d.Dir.Ino, err
 }
 
-// NewFile creates a file without a name, for Publish. It inherits the group and the default ACL of
-// dir, which must be what CheckPut has returned. The caller releases the handle. If that happens
-// before Publish, nothing is left of the file.
+// NewFile creates a file without a name, for Publish. It gets its group and its ACL as any new
+// file in dir does. dir must be what CheckPut has returned. The caller releases the handle. If that
+// happens before Publish, nothing is left of the file.
 func (t *Tree) NewFile(ctx context.Context, dir fs.Ino) (*vfs.Handle, error) {
 	return t.NewFileWith(ctx, dir, FileMode)
 }

@@ -31,7 +31,7 @@ import (
 )
 
 // newObject checks that an object can be put, and creates a file without a name for it. The file
-// inherits the group and the default ACL of the object's directory.
+// gets its group and its ACL as any new file in the object's directory does.
 func (t *tree) newObject(p access.Path, pre access.Condition) (*vfs.Handle, error) {
 	return t.newObjectBy(p, pre, func(dir fs.Ino) (*vfs.Handle, error) { return t.NewFile(t.life, dir) })
 }

@@ -120,7 +120,7 @@ func diagnoseNodes(x *Examination, about func(subject string) adder) {
 		}
 		if x.Insecure && !IsLoopback(n.Addr) {
 			add("no-tls", fmt.Sprintf("traffic with node %s at %s is neither encrypted nor authenticated", n.ID, n.Addr),
-				"use TLS, or a network that only the cluster can reach")
+				`use TLS; if only the cluster can reach this network, run "dfs accept no-tls"`)
 		}
 	}
 	if a, b := skew(x.Nodes); a != nil {
