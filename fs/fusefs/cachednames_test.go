@@ -12,6 +12,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/dentries"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/retry"
 	"dfs/fs/vfs"
 	"dfs/test/must"
 )
@@ -78,6 +79,45 @@ func TestOutdatedReply_HoldsBackPathsUntilItIsProcessed(t *testing.T) {
 	if !written.Load() || expired["d"] != 1 {
 		t.Errorf("waited for the reply: %v; expired: %v", written.Load(), expired)
 	}
+}
+
+// The way to the status files leads through the root, and they say why the certificate is refused.
+func TestRefusedCertificate_DoesNotEndTheWaitForDroppedNames(t *testing.T) {
+	t.Parallel()
+	r, expired := newRig(t, nil), nameKernel{}
+	r.Can.Walks, r.cache.Names = false, dentries.New(r.Conn, expired)
+	r.ok("lookup", r.Lookup(nil, idleCaller(t), "d", &fuse.EntryOut{}))
+	r.cache.DropNamesIn(fs.RootIno)
+	r.meta.refused.Store(true)
+	r.ok("getattr", r.Do(OpGetattr, nil, idleCaller(t), func(call *protocol.Request) error {
+		<-call.Done() // as after a wait for the cluster
+		_, _, err := r.getattrPlaced(call)
+		return err
+	}))
+	if expired["d"] != 1 {
+		t.Errorf("expired: %v", expired)
+	}
+}
+
+func TestWaitForTheKernel_EndsWithItsThreadDespiteARefusal(t *testing.T) {
+	t.Parallel()
+	r, interrupt, program := newRig(t, nil), make(chan struct{}), exec.Command("sleep", "600")
+	must.Succeed(t, program.Start())
+	t.Cleanup(func() { _, _ = program.Process.Kill(), program.Wait() })
+	in := fuse.InHeader{NodeId: uint64(fs.RootIno), Caller: fuse.Caller{Pid: uint32(program.Process.Pid)}}
+	r.meta.refused.Store(true)
+	r.Do(OpGetattr, interrupt, &in, func(call *protocol.Request) error {
+		ctx, cancel := call.DespiteRefusal()
+		defer cancel()
+		if <-call.Done(); retry.Sleep(ctx, 200*time.Millisecond) != nil {
+			t.Error("the refusal has ended the wait")
+		}
+		must.Succeed(t, program.Process.Kill())
+		if close(interrupt); retry.Sleep(ctx, time.Minute) == nil {
+			t.Error("the wait goes on for a thread that is killed")
+		}
+		return nil
+	})
 }
 
 var aToB = dentries.Move{From: fs.Name{Dir: fs.RootIno, Name: "a"}, To: fs.Name{Dir: fs.RootIno, Name: "b"}, Ino: 7}

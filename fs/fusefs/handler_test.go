@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,7 +26,16 @@ type rig struct {
 	t      *testing.T
 	logs   *strings.Builder
 	kernel *kernel
+	meta   *refusable
 }
+
+// refusable is a connection whose certificate the cluster may refuse.
+type refusable struct {
+	*memleader.Mount
+	refused atomic.Bool
+}
+
+func (m *refusable) Refused() bool { return m.refused.Load() }
 
 func newRig(t *testing.T, change func(*Config)) *rig {
 	t.Helper()
@@ -34,7 +44,8 @@ func newRig(t *testing.T, change func(*Config)) *rig {
 		t.Fatal(err)
 	}
 	t.Cleanup(cluster.Close)
-	engine, err := vfs.New(context.Background(), vfs.Config{}, cluster.Mount(nil), memstore.New(memstore.Config{Node: "n"}))
+	meta := &refusable{Mount: cluster.Mount(nil)}
+	engine, err := vfs.New(context.Background(), vfs.Config{}, meta, memstore.New(memstore.Config{Node: "n"}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +60,7 @@ func newRig(t *testing.T, change func(*Config)) *rig {
 		change(&cfg)
 	}
 	k := &kernel{dropped: make(map[uint64]int)}
-	r := &rig{newHandler(&cfg, protocol.NewConn(engine, -1, cfg.Logger), k), t, logs, k}
+	r := &rig{newHandler(&cfg, protocol.NewConn(engine, -1, cfg.Logger), k), t, logs, k, meta}
 	t.Cleanup(func() {
 		r.close()
 		if err := engine.Close(context.Background()); err != nil {

@@ -52,7 +52,9 @@ func (t *Table) expire(r *protocol.Request, ino fs.Ino) (done bool, err error) {
 	d := t.dirs[ino]
 	replies := slices.Clone(d.replies)
 	t.mu.Unlock()
-	if err := t.awaitOutdated(r, replies); err != nil {
+	ctx, cancel := r.DespiteRefusal()
+	defer cancel()
+	if err := t.awaitOutdated(ctx, r, replies); err != nil {
 		return false, err
 	}
 	t.mu.Lock()
@@ -63,7 +65,7 @@ func (t *Table) expire(r *protocol.Request, ino fs.Ino) (done bool, err error) {
 		if time.Now().After(until) {
 			return false, nil
 		}
-		if err := retry.Sleep(r, lockWaitMin); err != nil {
+		if err := retry.Sleep(ctx, lockWaitMin); err != nil {
 			return false, err
 		}
 	}
@@ -72,8 +74,8 @@ func (t *Table) expire(r *protocol.Request, ino fs.Ino) (done bool, err error) {
 	go func() { expired <- t.expireNames(waiting, ino, d) }() // it returns when the connection ends, at the latest
 	select {
 	case err = <-expired:
-	case <-r.Done():
-		err = r.Err()
+	case <-ctx.Done():
+		err = ctx.Err()
 	case now := <-time.After(max(time.Until(until), lockWaitMin)):
 		t.mu.Lock()
 		t.removeTimedOut(ino, d, now)

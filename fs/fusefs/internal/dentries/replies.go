@@ -77,7 +77,7 @@ func (t *Table) confirmAll() {
 }
 
 // awaitOutdated waits until the kernel has processed the replies that are no longer true.
-func (t *Table) awaitOutdated(r *protocol.Request, replies []*reply) error {
+func (t *Table) awaitOutdated(ctx context.Context, r *protocol.Request, replies []*reply) error {
 	for _, p := range replies {
 		if t.confirm(p) || p.isMove() || p.isTrue(r) {
 			continue
@@ -87,7 +87,7 @@ func (t *Table) awaitOutdated(r *protocol.Request, replies []*reply) error {
 				return fmt.Errorf("thread %d is stuck in a lookup of %q, which has changed; let it run or end it: %w",
 					p.Thread, p.Name.Name, context.DeadlineExceeded)
 			}
-			if err := retry.Sleep(r, replyPoll); err != nil {
+			if err := retry.Sleep(ctx, replyPoll); err != nil {
 				return err
 			}
 		}

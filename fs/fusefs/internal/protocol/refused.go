@@ -1,10 +1,12 @@
 package protocol
 
 import (
+	"context"
 	"syscall"
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/procfs"
+	"dfs/fs/retry"
 )
 
 // Refused reports whether the cluster refuses the mount's certificate, or did so while the request
@@ -14,6 +16,24 @@ func (r *Request) Refused() bool {
 		r.refused.Store(true)
 	}
 	return r.refused.Load()
+}
+
+// DespiteRefusal returns a context for a wait for the kernel. It ends with the request's own context, unless
+// a refusal has ended that: a request about the root goes on then, with a reply from memory.
+func (r *Request) DespiteRefusal() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(r))
+	stop := context.AfterFunc(r, func() {
+		defer cancel()
+		for r.refused.Load() && !r.abandoned() {
+			if retry.Sleep(ctx, fatalPoll) != nil {
+				return
+			}
+		}
+	})
+	return ctx, func() {
+		stop()
+		cancel()
+	}
 }
 
 // errno returns the errno for the request's error. EIO stays, because it says that changes are lost.

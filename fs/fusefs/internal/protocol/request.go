@@ -40,7 +40,7 @@ type Request struct {
 	unique    uint64          // the kernel's number of the request
 	interrupt <-chan struct{} // go-fuse closes it at an INTERRUPT
 	Start     time.Time
-	signalled bool        // checkAbandoned has counted the interrupt
+	signalled atomic.Bool // abandoned has counted the interrupt
 	refused   atomic.Bool // see Refused
 	waiting   lazycontext.Context
 }
@@ -132,8 +132,7 @@ func (r *Request) abandoned() bool {
 	if procfs.Dying(r.Pid) || r.conn.Device.Dead() {
 		return true
 	}
-	if !r.signalled {
-		r.signalled = true
+	if !r.signalled.Swap(true) {
 		r.conn.Stats.survived.Add(1)
 	}
 	return false
