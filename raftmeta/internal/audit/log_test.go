@@ -89,8 +89,12 @@ func TestLog_KeepsABoundedQueueWhileItsFileFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &recording{broken: true}
 		l := start(r.write, filepath.Join(t.TempDir(), "bookmark"), 0, quiet)
+		synctest.Wait() // for the first round, which has nothing to write
 		add(l, 1)
-		synctest.Wait()
+		time.Sleep(period)
+		if synctest.Wait(); l.Failure() == nil {
+			t.Fatal("no write has failed yet")
+		}
 		l.Add(2, Line{Index: 2, Event: "huge", Path: strings.Repeat("x", queuedMax)})
 		for index := range uint64(1000) {
 			add(l, 3+index)
