@@ -81,7 +81,8 @@ func TestOutdatedReply_HoldsBackPathsUntilItIsProcessed(t *testing.T) {
 	}
 }
 
-// The way to the status files leads through the root, and they say why the certificate is refused.
+// The file .dfs/status tells users why their certificate is refused. The kernel can open it only if the
+// request for the root directory's attributes succeeds.
 func TestRefusedCertificate_DoesNotEndTheWaitForDroppedNames(t *testing.T) {
 	t.Parallel()
 	r, expired := newRig(t, nil), nameKernel{}

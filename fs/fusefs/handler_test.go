@@ -29,7 +29,7 @@ type rig struct {
 	meta   *refusable
 }
 
-// refusable is a connection whose certificate the cluster may refuse.
+// refusable is a connection to the cluster. Tests set refused to simulate a revoked certificate.
 type refusable struct {
 	*memleader.Mount
 	refused atomic.Bool

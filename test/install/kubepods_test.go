@@ -95,7 +95,7 @@ func (k kubernetes) copyVolume() {
 // disturbDriver kills and upgrades the driver, and kills the kubelet, on the writer's machine.
 func (k kubernetes) disturbDriver() {
 	const upgraded = `test $(cat /var/log/containers/dfs-csi-node-*_dfs-csi_dfs-*.log | grep -c 'upgraded a mount') = 3`
-	// The controller has a container of the same name, and may run on this machine, too.
+	// Select by pod, too: the CSI controller may run on this machine, and its container is also named "dfs".
 	const driver = `labels."io.kubernetes.container.name"==dfs,labels."io.kubernetes.pod.name"~="^dfs-csi-node-"`
 	k.b.run(`ctr -n k8s.io tasks kill --all --signal KILL $(ctr -n k8s.io containers ls -q '` + driver + `')`)
 	k.b.await(upgraded)

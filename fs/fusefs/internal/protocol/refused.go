@@ -18,8 +18,9 @@ func (r *Request) Refused() bool {
 	return r.refused.Load()
 }
 
-// DespiteRefusal returns a context for a wait for the kernel. It ends with the request's own context, unless
-// a refusal has ended that: a request about the root goes on then, with a reply from memory.
+// DespiteRefusal returns a context that ends like the request's own, except that it stays alive when the
+// cluster refuses the mount's certificate. Use it to wait for the kernel: the mount still answers requests
+// for the root directory's attributes after a refusal, so that the status files stay readable.
 func (r *Request) DespiteRefusal() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(r))
 	stop := context.AfterFunc(r, func() {
