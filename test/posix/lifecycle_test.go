@@ -1,6 +1,7 @@
 package posix
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -153,15 +154,34 @@ func TestReadOnlyMount_RefusesEveryChange(t *testing.T) {
 	}
 }
 
+// ownDeviceEnv is set in a test process that has a /dev/fuse of its own.
+const ownDeviceEnv = "DFS_TEST_OWN_FUSE_DEVICE"
+
+// repeatWithOwnDevice runs the test again in a private mount namespace, in which all users may open
+// /dev/fuse. On the machine itself, that may be only for root.
+func repeatWithOwnDevice(t *testing.T) {
+	const script = `mount -t tmpfs -o dev tmpfs "$1"; mknod -m 666 "$1/fuse" c 10 229; mount --bind "$1/fuse" /dev/fuse
+		shift; exec "$@"`
+	self, err := os.Executable()
+	must.Succeed(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "unshare", "--mount", "sh", "-ec", script, "sh", tempDir(t),
+		self, "-test.v", "-test.run", "^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), ownDeviceEnv+"=1")
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 func TestMountAsUser_WorksThroughFusermount(t *testing.T) {
-	bin, err := exec.LookPath("fusermount3")
+	_, err := exec.LookPath("fusermount3")
 	if err != nil || os.Geteuid() != 0 {
 		t.Skip("needs fusermount3, and root to become somebody else")
 	}
-	info, err := os.Stat("/dev/fuse")
-	must.Succeed(t, err)
-	if info.Mode()&0o006 != 0o006 {
-		t.Skip("users may not open /dev/fuse here, and ", bin, " opens it as they")
+	if os.Getenv(ownDeviceEnv) == "" {
+		repeatWithOwnDevice(t)
+		return
 	}
 	base := tempDir(t)
 	must.Succeed(t, os.Mkdir(base+"/m", 0o755))

@@ -199,10 +199,8 @@ func inContainer(t *testing.T, c *harness.Cluster, script string) {
 func TestMountsOfFstabAndOfUsers_HealAndAreUpgraded(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "setpriv", "fusermount3")
-	if info, err := os.Stat("/dev/fuse"); err != nil || info.Mode().Perm()&0o006 != 0o006 {
-		t.Skip("needs a /dev/fuse that all users can open")
-	}
 	inContainer(t, harness.StartCluster(t, 1, "--insecure"), `
+		mknod -m 666 fuse c 10 229; mount --bind fuse /dev/fuse # the machine's own node may be only for root
 		nobody() { setpriv --reuid=65534 --regid=65534 --clear-groups "$@"; }
 		theirs() { nobody sed -n 's/^process: //p' home/m/.dfs/status; }
 		mkdir -p root home/m; chown -R 65534 home; ln -s bin/dfsmount mount.dfs
