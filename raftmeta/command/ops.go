@@ -32,6 +32,7 @@ var opTypes = []reflect.Type{
 	16: reflect.TypeFor[fs.HoldSnapshot](),
 	17: reflect.TypeFor[fs.Announce](),
 	18: reflect.TypeFor[fs.KeepContent](),
+	19: reflect.TypeFor[fs.CheckName](),
 }
 
 // OpTypes returns the struct types of all operations, for tests that must cover each of them.
@@ -130,6 +131,9 @@ func wireOp(c *wire.Coder, p *fs.Op) {
 	case *fs.Check:
 		wire.Uint(c, &o.Ino)
 		c.Uint64(&o.Version)
+	case *fs.CheckName:
+		wireName(c, &o.Parent, &o.Name)
+		wire.Uint(c, &o.Ino)
 	case *fs.UpdateAtime:
 		wire.Uint(c, &o.Ino)
 		wire.Int(c, &o.Seen)

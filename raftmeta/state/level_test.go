@@ -53,7 +53,7 @@ func TestVersions_CountTheChangesOfEachInodeFromLevel1On(t *testing.T) {
 }
 
 func TestCheckKnown_EveryOperationHasALevel(t *testing.T) {
-	released := map[uint64]int{7: 14, 15: 16} // how many operations the releases know, by their levels
+	released := map[uint64]int{7: 14, 15: 16, 16: 18} // how many operations the releases know, by their levels
 	for i, typ := range command.OpTypes() {
 		tx := &command.Tx{Tx: fs.Tx{Ops: []fs.Op{reflect.New(typ).Interface().(fs.Op)}}}
 		if err := state.CheckKnown(tx, func() (uint64, error) { return state.NewestLevel, nil }); err != nil {

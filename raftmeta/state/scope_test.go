@@ -445,7 +445,7 @@ func TestBoundSession_ScopeChecksOfATransactionAreLimited(t *testing.T) {
 func TestScope_BindsEveryOperation(t *testing.T) {
 	for _, op := range []fs.Op{&fs.Create{Parent: 99}, &fs.Link{}, &fs.Unlink{}, &fs.Rmdir{}, &fs.Rename{}, &fs.Setattr{},
 		&fs.Write{}, &fs.Allocate{},
-		&fs.Clone{}, &fs.Setxattr{}, &fs.Removexattr{}, &fs.Check{}, &fs.Remap{}} {
+		&fs.Clone{}, &fs.Setxattr{}, &fs.Removexattr{}, &fs.Check{}, &fs.CheckName{}, &fs.Remap{}} {
 		c := grove(t)
 		s, _ := c.bind(fs.Mount{Subtree: "/in"})
 		c.as(s, func() {

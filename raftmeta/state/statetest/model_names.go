@@ -237,3 +237,11 @@ func (m *Model) rename(o *fs.Rename) (fs.Result, fs.Code) {
 	m.lost(old, o.NewParent)
 	return m.result(f, to, old), fs.CodeOK
 }
+
+func (m *Model) checkName(o *fs.CheckName) fs.Code {
+	dir, _, code := m.dir(o.Parent, o.Name)
+	if code == fs.CodeOK && dir.children[o.Name] != o.Ino {
+		return fs.CodeStale
+	}
+	return code
+}

@@ -7,7 +7,7 @@ import (
 )
 
 func (g *Generator) op(c *client) fs.Op {
-	switch g.choose(27) {
+	switch g.choose(28) {
 	case 0, 1, 2, 3, 4, 5:
 		return g.create(c)
 	case 6, 7:
@@ -42,6 +42,9 @@ func (g *Generator) op(c *client) fs.Op {
 		return g.setACL()
 	case 25:
 		return &fs.UpdateAtime{Ino: g.anyEntry().ino, Seen: g.now - fs.Time(g.choose(40)), Time: g.tick()}
+	case 26:
+		s := g.anyEntry()
+		return &fs.CheckName{Parent: s.dir, Name: s.name, Ino: []fs.Ino{s.ino, s.ino, g.file(), 0}[g.choose(4)]}
 	}
 	return &fs.Setxattr{Ino: g.anyEntry().ino, Name: "user." + names[g.choose(2)], Value: make([]byte, g.choose(5)),
 		Flags: fs.XattrFlags(g.choose(3)), Time: g.tick()}
@@ -74,6 +77,8 @@ func (m *Model) applyOp(root fs.Ino, op fs.Op) (fs.Result, fs.Code) {
 		return m.removexattr(o)
 	case *fs.Remap:
 		return m.remap(o)
+	case *fs.CheckName:
+		return fs.Result{}, m.checkName(o)
 	case *fs.UpdateAtime:
 		if f := m.inodes[o.Ino]; f != nil && (root == fs.RootIno || root == o.Ino || m.below(root)[o.Ino]) {
 			if f.attr.Atime == o.Seen {
@@ -105,6 +110,8 @@ func (m *Model) inScope(s *session, op fs.Op) bool {
 	case *fs.Unlink:
 		return in(o.Parent)
 	case *fs.Rmdir:
+		return in(o.Parent)
+	case *fs.CheckName:
 		return in(o.Parent)
 	case *fs.Rename:
 		return in(o.Parent, o.NewParent)

@@ -59,7 +59,7 @@ func (g *Gate) note(tx *fs.Tx) {
 func mayForbidRemoval(op fs.Op, root bool) bool {
 	// partial: the default clause assumes the worst of any other operation
 	switch o := op.(type) {
-	case *fs.Unlink, *fs.Rmdir, *fs.Write, *fs.Allocate, *fs.Clone:
+	case *fs.CheckName, *fs.Unlink, *fs.Rmdir, *fs.Write, *fs.Allocate, *fs.Clone:
 		return false
 	case *fs.Create, *fs.Removexattr:
 		return !root
@@ -86,7 +86,11 @@ type Removal struct {
 // ErrInvalid: the others could change what is checked.
 func NewRemoval(ops []fs.Op, at int, local Local) (*Removal, error) {
 	r := &Removal{Op: ops[at].(*fs.RemoveTree), Then: ops[at+1:], Local: local}
-	changes := func(op fs.Op) bool { _, is := op.(*fs.Check); return !is }
+	changes := func(op fs.Op) bool {
+		_, checksVersion := op.(*fs.Check)
+		_, checksName := op.(*fs.CheckName)
+		return !checksVersion && !checksName
+	}
 	takesName := func(op fs.Op) bool {
 		o, is := op.(*fs.Rename)
 		return is && o.NewParent == r.Op.Parent && o.NewName == r.Op.Name

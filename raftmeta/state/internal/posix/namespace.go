@@ -87,6 +87,8 @@ func (ns *Namespace) Apply(op fs.Op, home fs.Ino) (OpResult, error) {
 		return ns.removexattr(o)
 	case *fs.Check:
 		return ns.check(o)
+	case *fs.CheckName:
+		return OpResult{}, ns.checkName(o)
 	default:
 		return OpResult{}, command.ErrUnknown
 	}
@@ -120,4 +122,12 @@ func (ns *Namespace) check(o *fs.Check) (OpResult, error) {
 		return OpResult{}, record.Refuse(fs.ErrConflict)
 	}
 	return OpResult{Inode: i}, nil
+}
+
+func (ns *Namespace) checkName(o *fs.CheckName) error {
+	p, err := ns.lookup(o.Parent, o.Name)
+	if err == nil && p.Ino != o.Ino {
+		err = record.Refuse(fs.ErrStale)
+	}
+	return err
 }

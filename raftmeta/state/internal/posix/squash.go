@@ -97,6 +97,8 @@ func (s Squashed) Permit(op fs.Op) error {
 	switch o := op.(type) {
 	case *fs.Check, *fs.UpdateAtime, *fs.HoldSnapshot:
 		return nil
+	case *fs.CheckName:
+		return s.with(o.Parent, func(d *fs.Attr) error { return refuseUnless(s.MayOpen(d, PermExecute)) })
 	case *fs.Create:
 		return s.create(o)
 	case *fs.Link:

@@ -141,8 +141,11 @@ const (
 	// and IndexUncoded.
 	LevelClasses = 16
 
+	// levelNameChecks adds fs.CheckName.
+	levelNameChecks = 17
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
-	NewestLevel = LevelTags
+	NewestLevel = levelNameChecks
 )
 
 // ErrTooOld means that the state, or the log, has a feature level that this version of dfs does not
@@ -264,6 +267,8 @@ func levelOf(op fs.Op) uint64 {
 		return LevelTrash
 	case *fs.Announce, *fs.KeepContent:
 		return LevelUploads
+	case *fs.CheckName:
+		return levelNameChecks
 	case *fs.Remap: // the state machine checks LevelPlacement
 		return 0
 	default:
