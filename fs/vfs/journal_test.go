@@ -564,7 +564,7 @@ func TestRename_AtTheLeaderWaitsForTheData(t *testing.T) {
 			}
 			renamed := make(chan error, 1)
 			go func() {
-				renamed <- m.RenameIf(ctxT(t), Guards{{fs.RootIno, root.Version}}, fs.RootIno, "a", fs.RootIno, "b", 0)
+				renamed <- m.RenameIf(ctxT(t), Guards{{Ino: fs.RootIno, Version: root.Version}}, fs.RootIno, "a", fs.RootIno, "b", 0)
 			}()
 			select {
 			case err := <-renamed:

@@ -118,7 +118,7 @@ func (f *FS) remove(ctx context.Context, g Guards, op fs.Op) error {
 	if err := f.flushIfLinked(ctx, op.Effects().Names[0]); err != nil {
 		return err
 	}
-	r, err := writeback.Last(f.writer.Do(ctx, g.before(op)...))
+	r, err := writeback.Last(f.doGuarded(ctx, nil, g, op))
 	if err == nil {
 		f.nameRemoved(r.Parent.Ino, r.Attr)
 	}
@@ -171,12 +171,17 @@ func (f *FS) RenameIf(ctx context.Context, g Guards, parent fs.Ino, name string,
 // RenameWhiteout is RenameOp that leaves a whiteout at the old name, in the same transaction: a
 // character device 0:0, with which overlayfs hides a name of a lower layer.
 func (f *FS) RenameWhiteout(ctx context.Context, who Caller, op fs.Rename) (fs.Result, error) {
+	return f.RenameWhiteoutIf(ctx, nil, who, op)
+}
+
+// RenameWhiteoutIf is RenameWhiteout with preconditions.
+func (f *FS) RenameWhiteoutIf(ctx context.Context, g Guards, who Caller, op fs.Rename) (fs.Result, error) {
 	ctx = f.client.Begin(ctx)
 	whiteout := fs.Create{Parent: op.Parent, Name: op.Name, Type: fs.TypeChar}
 	if err := f.fillCreate(ctx, who, &whiteout); err != nil {
 		return fs.Result{}, err
 	}
-	return f.RenameOp(ctx, nil, op, &whiteout)
+	return f.RenameOp(ctx, g, op, &whiteout)
 }
 
 // RenameOp is RenameIf that returns what was moved and replaced. Time of op is set here. The
@@ -198,7 +203,7 @@ func (f *FS) RenameOp(ctx context.Context, g Guards, op fs.Rename, then ...fs.Op
 		return fs.Result{}, err
 	}
 	op.Time = f.now()
-	results, err := f.writer.DoAfter(ctx, needs, g.before(append([]fs.Op{&op}, then...)...)...)
+	results, err := f.doGuarded(ctx, needs, g, append([]fs.Op{&op}, then...)...)
 	if err != nil {
 		return fs.Result{}, err
 	}

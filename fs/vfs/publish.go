@@ -15,25 +15,6 @@ import (
 // transaction gives it a name (LinkNew), or replaces another file's content with its own (Replace).
 // See DESIGN.md, Publishing.
 
-// Guard is a precondition of a change. It is checked when the change is applied: if the inode is
-// not at Version then, the change is refused with fs.ErrConflict.
-type Guard struct {
-	Ino     fs.Ino
-	Version uint64
-}
-
-// Guards are preconditions that must all hold.
-type Guards []Guard
-
-// before puts the guards before operations, in the same transaction.
-func (g Guards) before(ops ...fs.Op) []fs.Op {
-	var all []fs.Op
-	for _, one := range g {
-		all = append(all, &fs.Check{Ino: one.Ino, Version: one.Version})
-	}
-	return append(all, ops...)
-}
-
 // uncheckedMax is the length of an upload that fits for certain unless space is limited, bytes.
 const uncheckedMax = 64 << 20
 

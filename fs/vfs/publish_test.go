@@ -36,7 +36,7 @@ func (m *mount) now(name string) Guard {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	return Guard{a.Ino, a.Version}
+	return Guard{Ino: a.Ino, Version: a.Version}
 }
 
 func TestLinkNew_NamesAllOfTheContent(t *testing.T) {

@@ -22,14 +22,22 @@ type Obstacle struct {
 
 // Apply applies operations to the records, by the rules of package raftmeta/state, and adds them to
 // the batch that open returns. open must not call the cache. reserved pays for what they add; it is
-// nil if the cluster has no limits.
+// nil if the cluster has no limits. The batch gets no fs.CheckName, and the results have none for it.
 //
 // The error is the refusal that the leader would give. After an error or an obstacle nothing was
 // applied, and open was not called.
 func (c *Cache) Apply(ops []fs.Op, reserved *reservation.Table, open func() *journal.Batch) ([]fs.Result, *Obstacle, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	ops, obstacle, err := c.checkNames(ops)
+	if obstacle != nil || err != nil {
+		return nil, obstacle, err
+	}
 	inos, obstacle := c.needs(ops)
+	if obstacle != nil && obstacle.Lease != 0 && slices.ContainsFunc(journal.InosOf(ops...), c.isKept) {
+		// The request for that lease could wait for another mount's transaction, which waits for the kept one.
+		return nil, &Obstacle{}, nil
+	}
 	if obstacle != nil {
 		return nil, obstacle, nil
 	}
@@ -64,6 +72,31 @@ func (c *Cache) SetSquash(s fs.Squash) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.squash = s
+}
+
+// checkNames evaluates the operations of type fs.CheckName, which come first, and returns the others.
+// The exclusive leases keep the names as they are until the batch is committed.
+func (c *Cache) checkNames(ops []fs.Op) (rest []fs.Op, _ *Obstacle, _ error) {
+	for len(ops) > 0 && isNameCheck(ops[0]) {
+		check := ops[0].(*fs.CheckName)
+		if obstacle := c.missing(check.Parent); obstacle != nil {
+			return nil, obstacle, nil
+		}
+		ino, known := c.records.Name(check.Parent, check.Name)
+		if !known {
+			return nil, &Obstacle{Name: fs.Name{Dir: check.Parent, Name: check.Name}}, nil
+		}
+		if ino != check.Ino {
+			return nil, nil, fs.ErrStale
+		}
+		ops = ops[1:]
+	}
+	return ops, nil, nil
+}
+
+func isNameCheck(op fs.Op) bool {
+	_, is := op.(*fs.CheckName)
+	return is
 }
 
 // needs returns the existing inodes that operations change, or what the mount lacks for that.

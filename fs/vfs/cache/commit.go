@@ -44,7 +44,7 @@ func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 		case *fs.UpdateAtime:
 			c.learnAtime(r.Attr)
 			continue
-		case *fs.Check, *fs.Remap: // the records may still name the old blobs; see LayoutAgeMax
+		case *fs.Check, *fs.CheckName, *fs.Remap: // the records may still name the old blobs; see LayoutAgeMax
 			continue
 		}
 		for _, a := range attrsOf(r) {
@@ -199,7 +199,7 @@ func (c *Cache) isStateBefore(op fs.Op, r *fs.Result) bool {
 // LearnRefusal takes in that the leader has refused an operation. The cause may be a transaction of this
 // mount whose reply is late, and the caller's next attempt must see it.
 func (re Reply) LearnRefusal(op fs.Op, why fs.Code) {
-	if why != fs.CodeExist && why != fs.CodeNotExist && why != fs.CodeConflict {
+	if why != fs.CodeExist && why != fs.CodeNotExist && why != fs.CodeConflict && (why != fs.CodeStale || !isNameCheck(op)) {
 		return
 	}
 	for _, ino := range append(journal.InosOf(op), op.Effects().Reads...) {

@@ -58,7 +58,7 @@ func (rl *releaser) yield(optional []fs.Revocation) (inos []fs.Ino) {
 			}
 			continue
 		}
-		idle := !rl.isLeaving(r.Ino) && rl.pending[r.Ino] == nil && !rl.cfg.Mappings.Has(r.Ino)
+		idle := !rl.isKept(r.Ino) && !rl.isLeaving(r.Ino) && rl.pending[r.Ino] == nil && !rl.cfg.Mappings.Has(r.Ino)
 		if idle && rl.holder.Held(r.Ino).Mode > r.To && rl.yields.allow(r, rl.cfg.Boottime()) {
 			rl.holder.Unwanted(r.Ino, r.To)
 			inos = append(inos, r.Ino)

@@ -57,6 +57,9 @@ type entry struct {
 	located  time.Duration // no extent among the records is older, by Boottime
 	stale    bool          // the records may be wrong, so the lease is being released
 
+	keepers   int           // calls of KeepLeases that have not ended
+	keptUntil time.Duration // by Boottime; see keptFor
+
 	arrival     *list.Element // in table.arrivals
 	upgraded    bool          // the lease is exclusive by a guess, and no program has changed the inode since
 	listedAhead bool          // the directory was listed by a guess, and no program has listed it since

@@ -1,6 +1,8 @@
 package cache
 
 import (
+	"slices"
+	"sync"
 	"time"
 
 	"dfs/fs"
@@ -31,7 +33,7 @@ func (rl *releaser) noteRevoked(r fs.Revocation) {
 
 // continueTurn lets calls use a revoked lease while its turn lasts.
 func (rl *releaser) continueTurn(ino fs.Ino) {
-	left := rl.contention.TurnLeft(ino)
+	left := max(rl.contention.TurnLeft(ino), rl.keptFor(ino))
 	if rl.holder.Defer(ino, left > 0); left == 0 {
 		rl.contention.EndTurn(ino)
 		return
@@ -39,12 +41,67 @@ func (rl *releaser) continueTurn(ino fs.Ino) {
 	time.AfterFunc(left, func() {
 		rl.mu.Lock()
 		defer rl.mu.Unlock()
-		if rl.holder.Deferred(ino) {
-			rl.continueTurn(ino)
-			if rl.cfg.Mappings.Has(ino) { // as in revoke: the kernel has read pages during the turn
-				rl.holder.Unwanted(ino, fs.LeaseNone)
-			}
-			rl.beginRelease([]fs.Ino{ino})
-		}
+		rl.checkTurn(ino)
 	})
+}
+
+// checkTurn begins to release a revoked lease if its turn is over.
+func (rl *releaser) checkTurn(ino fs.Ino) {
+	if !rl.holder.Deferred(ino) {
+		return
+	}
+	rl.continueTurn(ino)
+	if rl.cfg.Mappings.Has(ino) { // as in revoke: the kernel has read pages during the turn
+		rl.holder.Unwanted(ino, fs.LeaseNone)
+	}
+	rl.beginRelease([]fs.Ino{ino})
+}
+
+// keepShare is the inverse of the share of its remaining time for which a revoked lease may be kept. The
+// rest is for its flush.
+const keepShare = 4
+
+// KeepLeases prolongs the turns with exclusive leases until release is called, but after a revocation for
+// at most 1/keepShare of the session's time-out. It returns false if one of the leases is missing, or if its
+// release has begun.
+func (rl *releaser) KeepLeases(inos []fs.Ino) (release func(), ok bool) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	if slices.ContainsFunc(inos, func(ino fs.Ino) bool { return !rl.isExclusive(ino) || rl.isLeaving(ino) }) {
+		return nil, false
+	}
+	kept := make([]*entry, len(inos))
+	for i, ino := range inos {
+		kept[i] = rl.entries[ino]
+		kept[i].keepers++
+	}
+	return sync.OnceFunc(func() {
+		rl.mu.Lock()
+		defer rl.mu.Unlock()
+		for _, e := range kept {
+			e.keepers--
+			rl.checkTurn(e.ino)
+		}
+	}), true
+}
+
+// keptFor returns for how much longer KeepLeases defers the release of a revoked lease. The limit is set
+// once for each turn, so callers that follow each other cannot extend it.
+func (rl *releaser) keptFor(ino fs.Ino) time.Duration {
+	e, now := rl.entries[ino], rl.cfg.Boottime()
+	if e == nil {
+		return 0
+	}
+	if !rl.holder.Deferred(ino) { // the revocation has just arrived
+		e.keptUntil = now + (rl.until()-now)/keepShare
+	}
+	if e.keepers == 0 {
+		return 0
+	}
+	return max(e.keptUntil-now, 0)
+}
+
+func (t *table) isKept(ino fs.Ino) bool {
+	e := t.entries[ino]
+	return e != nil && e.keepers > 0
 }

@@ -186,16 +186,27 @@ func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Re
 		fl := w.openFlush(s)
 		fl.needs = append(fl.needs, needs...)
 		w.losses.AddAuthors(&fl.authors, author)
-		for _, op := range ops {
+		changes := withoutNameChecks(ops)
+		for _, op := range changes {
 			fl.madeBy[op] = maker{author, session.ActorOf(ctx)}
 		}
-		fl.batch.Join(ops)
+		fl.batch.Join(changes)
 		return fl.batch
 	})
 	if q.open != nil && (q.open.batch.IsFull() || w.isBatch(len(q.open.batch.Ops))) {
 		q.closeLocked()
 	}
 	return results, obstacle, err
+}
+
+// withoutNameChecks returns the operations that go into the journal; see cache.Cache.Apply.
+func withoutNameChecks(ops []fs.Op) []fs.Op {
+	for i, op := range ops {
+		if _, is := op.(*fs.CheckName); !is {
+			return ops[i:]
+		}
+	}
+	return nil
 }
 
 func takesSpace(op fs.Op) bool {

@@ -137,6 +137,9 @@ func (t *Tree) existing(n Name) Ino {
 	return ino
 }
 
+// Check is the precondition that a name means an inode, or nothing if ino is 0.
+func (t *Tree) Check(n Name, ino Ino) { t.refuse(t.slot(n) != ino, NotExist) }
+
 // Create adds the first name of an inode.
 func (t *Tree) Create(n Name, ino Ino) {
 	t.refuse(t.slot(n) != 0, Exist)

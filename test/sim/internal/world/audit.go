@@ -46,7 +46,7 @@ const ambiguous = math.MaxUint64
 func (w *world) noteVersion(op fs.Op, a *fs.Attr) {
 	// partial: the cache takes no Version from these
 	switch op.(type) {
-	case *fs.Check, *fs.Remap, *fs.UpdateAtime:
+	case *fs.Check, *fs.CheckName, *fs.Remap, *fs.UpdateAtime:
 		return
 	}
 	if a.Version > w.versions[a.Ino] {

@@ -129,6 +129,7 @@ var families = [][]kind{
 		{"mkdir", 15, (*caller).mkdir}, {"mknod", 5, (*caller).mknod}, {"link", 20, (*caller).hardLink},
 		{"unlink", 20, (*caller).unlink}, {"rmdir", 10, (*caller).rmdir}, {"rename", 30, (*caller).rename},
 		{"whiteout", 10, (*caller).whiteout}, {"find-name", 3, (*caller).findName}, {"linger", 2, (*caller).linger},
+		{"checked-change", 25, (*caller).checkedChange},
 	},
 	{ // gateways
 		{"read-version", 5, (*caller).readVersion}, {"replace", 5, (*caller).replace},

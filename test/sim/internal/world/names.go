@@ -138,10 +138,15 @@ func (c *caller) hardLink() {
 
 func (c *caller) unlink() { c.unlinkAt(c.pickUsedName()) }
 
-func (c *caller) unlinkAt(n fs.Name) {
-	k := c.begin(0, "unlink %s", show(n)).changing()
-	c.end(k, c.proc.Unlink(k.ctx, n.Dir, n.Name))
-	c.history.Names(&k.Call, func(t *model.Tree) { t.Unlink(nameOf(n)) }, model.Ino(n.Dir))
+func (c *caller) unlinkAt(n fs.Name) { c.unlinkIf(nil, n) }
+
+func (c *caller) unlinkIf(guards vfs.Guards, n fs.Name) {
+	k := c.begin(0, "unlink %s%s", show(n), showGuards(guards)).changing()
+	c.end(k, c.proc.UnlinkIf(k.ctx, guards, n.Dir, n.Name))
+	c.history.Names(&k.Call, func(t *model.Tree) {
+		checkNames(t, guards)
+		t.Unlink(nameOf(n))
+	}, model.Ino(n.Dir))
 }
 
 func (c *caller) rmdir() {
@@ -162,7 +167,9 @@ func (c *caller) removeTree() {
 func (c *caller) rename() { c.renameTo(c.pickUsedName(), c.pickNewName(), c.pick(6)) }
 
 // renameTo makes a plain rename, unless way is 4 or 5.
-func (c *caller) renameTo(from, to fs.Name, way int) {
+func (c *caller) renameTo(from, to fs.Name, way int) { c.renameIf(nil, from, to, way) }
+
+func (c *caller) renameIf(guards vfs.Guards, from, to fs.Name, way int) {
 	op, verb, rule := fs.Rename{Parent: from.Dir, Name: from.Name, NewParent: to.Dir, NewName: to.Name}, "rename", (*model.Tree).Rename
 	switch way {
 	case 4:
@@ -170,14 +177,15 @@ func (c *caller) renameTo(from, to fs.Name, way int) {
 	case 5:
 		op.Flags, verb, rule = fs.RenameExchange, "exchange", (*model.Tree).Exchange
 	}
-	k := c.begin(0, "%s %s %s", verb, show(from), show(to)).changing().reporting()
+	k := c.begin(0, "%s %s %s%s", verb, show(from), show(to), showGuards(guards)).changing().reporting()
 	k.names = []fs.Name{from, to}
-	r, err := c.proc.RenameOp(k.ctx, nil, op)
+	r, err := c.proc.RenameOp(k.ctx, guards, op)
 	c.end(k, err)
 	c.history.Names(&k.Call, func(t *model.Tree) {
 		if k.OK() {
 			t.Lookup(nameOf(from), model.Ino(r.Attr.Ino))
 		}
+		checkNames(t, guards)
 		rule(t, nameOf(from), nameOf(to))
 	}, model.Ino(from.Dir), model.Ino(to.Dir))
 	c.noteMove(k, from, r.Attr.Ino)

@@ -1,0 +1,108 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"dfs/fs"
+	"dfs/fs/vfs/journal"
+	"dfs/fs/vfs/writeback"
+)
+
+// Guard is a precondition of a change. It is checked when the change is applied: if the inode is
+// not at Version then, the change is refused with fs.ErrConflict.
+type Guard struct {
+	Ino     fs.Ino
+	Version uint64
+	// Name, if it is set, is checked instead of Version. The change is refused with fs.ErrStale unless
+	// the name refers to Ino; with Ino 0, unless it is missing. Only UnlinkIf, RmdirIf, RemoveTree and the
+	// renames that take Guards support that, for their own names.
+	Name fs.Name
+}
+
+func (g Guard) isOfName() bool { return g.Name.Dir != 0 }
+
+// Guards are preconditions that must all hold.
+type Guards []Guard
+
+// before puts the guards before operations, in the same transaction. Those of names come first.
+func (g Guards) before(ops ...fs.Op) []fs.Op {
+	all := make([]fs.Op, 0, len(g)+len(ops))
+	for _, one := range g {
+		if one.isOfName() {
+			all = append(all, &fs.CheckName{Parent: one.Name.Dir, Name: one.Name.Name, Ino: one.Ino})
+		}
+	}
+	for _, one := range g {
+		if !one.isOfName() {
+			all = append(all, &fs.Check{Ino: one.Ino, Version: one.Version})
+		}
+	}
+	return append(all, ops...)
+}
+
+// KeepNames keeps other mounts from changing the names in some directories until the caller calls
+// release. Calls on this mount go on. A mount that needs one of the directories waits for at most a quarter
+// of the session's time-out; then the names may change after all. So a change still needs its Guards.
+func (f *FS) KeepNames(ctx context.Context, dirs ...fs.Ino) (release func(), err error) {
+	ctx, cancel := context.WithTimeout(f.client.Begin(ctx), f.cfg.OpTimeout)
+	defer cancel()
+	dirs = journal.Distinct(slices.Clone(dirs))
+	for {
+		done, held, err := f.client.Acquire(ctx, dirs...)
+		if err != nil {
+			return nil, err
+		}
+		release, kept := f.cache.KeepLeases(dirs)
+		done()
+		if kept {
+			return release, nil
+		}
+		if !held || ctx.Err() != nil { // otherwise the release of a lease has just begun
+			return nil, fmt.Errorf("no lease on directories %v: %w", dirs, fs.ErrUnavailable)
+		}
+	}
+}
+
+// doGuarded is Writer.DoAfter with guards.
+func (f *FS) doGuarded(ctx context.Context, needs writeback.Data, g Guards, ops ...fs.Op) ([]fs.Result, error) {
+	ctx = f.client.Begin(ctx)
+	results, err := f.writer.DoAfter(ctx, needs, g.before(ops...)...)
+	mayBeTooOld := errors.Is(err, fs.ErrNotSupported) || errors.Is(err, fs.ErrInvalid) // or cannot decode the operation
+	if !mayBeTooOld || !slices.ContainsFunc(g, Guard.isOfName) {
+		return results, err
+	}
+	release, err := f.checkNamesHere(ctx, g)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	return f.writer.DoAfter(ctx, needs, slices.DeleteFunc(slices.Clone(g), Guard.isOfName).before(ops...)...)
+}
+
+// checkNamesHere checks the guards of names for a cluster that does not know fs.CheckName. It keeps the
+// names until release is called, if the leader grants leases.
+func (f *FS) checkNamesHere(ctx context.Context, g Guards) (release func(), err error) {
+	g = slices.DeleteFunc(slices.Clone(g), func(one Guard) bool { return !one.isOfName() })
+	var dirs []fs.Ino
+	for _, one := range g {
+		dirs = append(dirs, one.Name.Dir)
+	}
+	if release, err = f.KeepNames(ctx, dirs...); err != nil {
+		release = func() {} // the change itself reports an error that lasts
+	}
+	for _, one := range g {
+		a, _, err := f.client.Lookup(ctx, one.Name.Dir, one.Name.Name)
+		if err == nil || errors.Is(err, fs.ErrNotExist) {
+			if a.Ino == one.Ino {
+				continue
+			}
+			err = fs.ErrStale
+		}
+		release()
+		return nil, err
+	}
+	return release, nil
+}
