@@ -123,38 +123,6 @@ func TestWaitForTheKernel_EndsWithItsThreadDespiteARefusal(t *testing.T) {
 
 var aToB = dentries.Move{From: fs.Name{Dir: fs.RootIno, Name: "a"}, To: fs.Name{Dir: fs.RootIno, Name: "b"}, Ino: 7}
 
-func TestOvertakenRename_WaitsUntilTheCachedNameHasTimedOut(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, nil)
-	r.Do(OpRename, nil, idleCaller(t), func(call *protocol.Request) error {
-		names, began := r.cache.Names, time.Now()
-		valid := names.Admit(call, names.Stamp(), "a", &fs.Attr{Ino: aToB.Ino + 1}, 200*time.Millisecond)
-		names.DropNamesIn(fs.RootIno)
-		names.WillMove(call, aToB)
-		if names.Moved(call, aToB); valid == 0 || time.Since(began) < valid {
-			t.Errorf("the kernel keeps the wrong inode for %v, and has the reply after %v", valid, time.Since(began))
-		}
-		return nil
-	})
-}
-
-func TestRenameOfANameThatWasCreatedAgain_DoesNotWait(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, nil)
-	r.Can.Walks = true
-	r.Do(OpRename, nil, idleCaller(t), func(call *protocol.Request) error {
-		names, began := r.cache.Names, time.Now()
-		valid := names.Admit(call, names.Stamp(), "a", &fs.Attr{Ino: aToB.Ino + 1}, time.Minute)
-		names.DropNamesIn(fs.RootIno)
-		names.Created(aToB.From, aToB.Ino)
-		names.WillMove(call, aToB)
-		if names.Moved(call, aToB); time.Since(began) >= valid {
-			t.Error("the rename has waited for the time-out of the removed name")
-		}
-		return nil
-	})
-}
-
 // Another mount may move the inode back before the kernel has processed the reply to the RENAME.
 func TestLookupAfterRename_IsNotCachedUntilTheKernelHasMovedTheName(t *testing.T) {
 	t.Parallel()
@@ -183,7 +151,7 @@ func TestLookupDuringRename_IsNotCached(t *testing.T) {
 	r := newRig(t, nil)
 	r.Do(OpLookup, nil, idleCaller(t), func(lookup *protocol.Request) error {
 		since := r.cache.Names.Stamp()
-		r.cache.Names.Moved(lookup, aToB)
+		r.cache.Names.Moved(aToB)
 		if valid := r.cache.Names.Admit(lookup, since, "a", &fs.Attr{Ino: 7}, time.Second); valid > 0 {
 			t.Errorf("the kernel may keep b for %v, and b has no record", valid)
 		}

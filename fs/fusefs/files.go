@@ -44,6 +44,7 @@ func canRead(flags uint32) bool { return flags&unix.O_ACCMODE != unix.O_WRONLY }
 
 func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	return f.Do(OpOpen, cancel, &in.InHeader, func(r *protocol.Request) error {
+		f.checked.EndRepeat(r)
 		flags := f.vfsFlags(in.Flags)
 		if flags&unix.O_TRUNC != 0 {
 			r.NameActor()
@@ -80,7 +81,7 @@ func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOu
 
 // Create implements fuse.RawFileSystem. If another mount has just created the name, and O_EXCL is
 // not set, the reply is ESTALE. The kernel then looks up the name again and opens the file with
-// OPEN, for which it checks permissions. For CREATE it does not.
+// OPEN, for which it checks permissions. For CREATE it does not. See package checked.
 func (f *handler) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	return f.Do(OpCreate, cancel, &in.InHeader, func(r *protocol.Request) error {
 		r.Name = name

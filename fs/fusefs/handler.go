@@ -2,6 +2,7 @@ package fusefs
 
 import (
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/checked"
 	"dfs/fs/fusefs/internal/kernelcache"
 	"dfs/fs/fusefs/internal/moved"
 	"dfs/fs/fusefs/internal/protocol"
@@ -18,9 +19,10 @@ type handler struct {
 	fuse.RawFileSystem
 	*protocol.Conn
 
-	cache  *kernelcache.Cache
-	moves  *moved.Tracker
-	reader *randomreads.Reader // nil: files that are read at random are not read ahead
+	cache   *kernelcache.Cache
+	checked *checked.Names
+	moves   *moved.Tracker
+	reader  *randomreads.Reader // nil: files that are read at random are not read ahead
 
 	files    fileTable
 	dirs     protocol.Handles[*vfs.DirHandle]
@@ -39,6 +41,7 @@ func newHandler(cfg *Config, conn *protocol.Conn, kernel kernelcache.Notifier) *
 		RawFileSystem: fuse.NewDefaultRawFileSystem(),
 		Conn:          conn,
 		cache:         cache,
+		checked:       checked.New(conn, cache.DropNamesIn),
 		moves:         moved.New(conn, cache),
 		restorer:      restorer{fs: cfg.FS, cache: cache},
 		cloner:        cloner{cache: cache, unchecked: !conn.ACL, jobs: map[string]*cloneJob{}},
@@ -66,8 +69,8 @@ func (f *handler) close() {
 // fillCreated fills in the reply for a name that this request has created.
 func (f *handler) fillCreated(r *protocol.Request, name string, out *fuse.EntryOut, a *fs.Attr) {
 	f.moves.Created(r, name, a)
+	f.checked.Changed(r, fs.Name{Dir: r.Ino(), Name: name}, a.Ino)
 	since := f.cache.Names.Stamp()
-	f.cache.Names.Created(fs.Name{Dir: r.Ino(), Name: name}, a.Ino)
 	valid := f.cache.Names.Admit(r, since, name, a, f.FS.NameValid(r.Ino(), name, a.Ino))
 	f.FillEntry(out, a, vfs.Validity{Entry: valid})
 }

@@ -15,6 +15,7 @@ import (
 	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -23,10 +24,11 @@ import (
 // rig is a handler without a kernel: the tests send the requests.
 type rig struct {
 	*handler
-	t      *testing.T
-	logs   *strings.Builder
-	kernel *kernel
-	meta   *refusable
+	t       *testing.T
+	logs    *strings.Builder
+	kernel  *kernel
+	meta    *refusable
+	cluster *memleader.Cluster
 }
 
 // refusable is a connection to the cluster. Tests set refused to simulate a revoked certificate.
@@ -60,7 +62,7 @@ func newRig(t *testing.T, change func(*Config)) *rig {
 		change(&cfg)
 	}
 	k := &kernel{dropped: make(map[uint64]int)}
-	r := &rig{newHandler(&cfg, protocol.NewConn(engine, -1, cfg.Logger), k), t, logs, k, meta}
+	r := &rig{newHandler(&cfg, protocol.NewConn(engine, -1, cfg.Logger), k), t, logs, k, meta, cluster}
 	t.Cleanup(func() {
 		r.close()
 		if err := engine.Close(context.Background()); err != nil {
@@ -71,6 +73,13 @@ func newRig(t *testing.T, change func(*Config)) *rig {
 		}
 	})
 	return r
+}
+
+// otherMount returns another mount of the rig's cluster.
+func (r *rig) otherMount() *vfs.FS {
+	other := must.Get(vfs.New(r.t.Context(), vfs.Config{}, r.cluster.Mount(nil), memstore.New(memstore.Config{Node: "n"})))
+	r.t.Cleanup(func() { must.Succeed(r.t, other.Close(context.Background())) })
+	return other
 }
 
 func (r *rig) ok(what string, st fuse.Status) {

@@ -127,6 +127,7 @@ func (s *Server) takeOver(p *Predecessor) error {
 	if err != nil {
 		return err
 	}
+	s.handler.checked.Inherit()
 	if root != nil {
 		if s.handler.root.last.Store(&root.Attr); len(root.ACL) > 0 {
 			s.handler.root.acl.Store(&root.ACL)

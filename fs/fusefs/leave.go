@@ -118,10 +118,29 @@ func (s *Server) pause(ctx context.Context, limit time.Duration) error {
 		}
 		return s.cfg.FS.Settle(ctx)
 	}
+	if err := s.pauseBetweenRepeats(ctx, limit); err != nil {
+		return err
+	}
 	if err := step(dispatch.PauseCalls, limit); err != nil {
 		return err
 	}
 	return step(dispatch.PauseAll, pagesHeldMax)
+}
+
+// pauseBetweenRepeats holds calls back at a moment when the kernel is repeating none after an ESTALE. The
+// next process would not know what such a call has looked up, and the program would get a second ESTALE.
+func (s *Server) pauseBetweenRepeats(ctx context.Context, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		if err := s.fuse.Pause(ctx, dispatch.PauseCalls); err != nil || !s.handler.checked.AnyRepeat() {
+			return err
+		}
+		s.fuse.Resume()
+		if retry.Sleep(ctx, time.Millisecond) != nil {
+			return fmt.Errorf("programs keep racing with other mounts for names: %w", fs.ErrBusy)
+		}
+	}
 }
 
 // handOver waits for nothing that may wait for the kernel, because requests are held back.

@@ -21,10 +21,12 @@ func (f *handler) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string,
 		if err := f.moves.CheckRepeated(r, name); err != nil {
 			return err
 		}
+		lookup := f.checked.BeginLookup(r)
+		defer lookup.End()
 		since := f.cache.Names.Stamp()
 		a, valid, err := findName(r, name)
 		if errors.Is(err, fs.ErrNotExist) {
-			f.moves.NotFound(r, name)
+			lookup.Found(0)
 			valid.Entry = f.cache.Names.Admit(r, since, name, &fs.Attr{}, valid.Entry)
 			if keep := f.EntryTimeout(valid); keep > 0 {
 				out.SetEntryTimeout(keep)
@@ -38,10 +40,11 @@ func (f *handler) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string,
 		if err != nil {
 			return err
 		}
-		standIn, err := f.moves.CheckRenamed(r, name, &a)
+		standIn, err := f.moves.CheckRenamed(r, &lookup, name, &a)
 		if err != nil {
 			return err
 		}
+		lookup.Found(a.Ino)
 		f.cache.BeforeReply(&a)
 		if standIn {
 			f.moves.StandIn(r, &a, out)
@@ -130,50 +133,66 @@ func (f *handler) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out
 }
 
 func (f *handler) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
-	return f.Do(OpUnlink, cancel, in, func(r *protocol.Request) error {
-		r.Name = name
-		return f.FS.Unlink(r, r.Ino(), name)
+	return f.doRemove(OpUnlink, cancel, in, name, func(r *protocol.Request, g vfs.Guards) error {
+		return f.FS.UnlinkIf(r, g, r.Ino(), name)
 	})
 }
 
 func (f *handler) Rmdir(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
-	return f.Do(OpRmdir, cancel, in, func(r *protocol.Request) error {
-		r.Name = name
-		return f.rmdir(r, name)
+	return f.doRemove(OpRmdir, cancel, in, name, f.rmdir)
+}
+
+// doRemove is Do for a request that removes a name.
+func (f *handler) doRemove(op Op, cancel <-chan struct{}, in *fuse.InHeader, name string,
+	remove func(*protocol.Request, vfs.Guards) error) fuse.Status {
+	return f.DoNamed(op, cancel, in, name, func(r *protocol.Request) error {
+		err := f.checked.Change(r, false, func(g vfs.Guards) error { return remove(r, g) })
+		if err == nil {
+			f.checked.Changed(r, fs.Name{Dir: r.Ino(), Name: name}, 0)
+		}
+		return err
 	})
 }
 
 // Rename implements fuse.RawFileSystem, for RENAME and RENAME2.
 func (f *handler) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newName string) fuse.Status {
-	return f.Do(OpRename, cancel, &in.InHeader, func(r *protocol.Request) error {
-		r.Name, r.To = name, fs.Name{Dir: f.InoOf(in.Newdir), Name: newName}
+	return f.DoNamed(OpRename, cancel, &in.InHeader, name, func(r *protocol.Request) error {
+		r.To = fs.Name{Dir: f.InoOf(in.Newdir), Name: newName}
 		flags, err := renameFlags(in.Flags &^ unix.RENAME_WHITEOUT)
 		if err != nil {
 			return err
 		}
-		op := fs.Rename{Parent: r.Ino(), Name: name, NewParent: f.InoOf(in.Newdir), NewName: newName, Flags: flags}
-		moves := []dentries.Move{{From: fs.Name{Dir: r.Ino(), Name: name}, To: r.To}}
+		op := fs.Rename{Parent: r.Ino(), Name: name, NewParent: r.To.Dir, NewName: newName, Flags: flags}
+		from := fs.Name{Dir: r.Ino(), Name: name}
+		moves := []dentries.Move{{From: from, To: r.To}}
 		if flags == fs.RenameExchange {
-			moves = append(moves, dentries.Move{From: r.To, To: moves[0].From})
+			moves = append(moves, dentries.Move{From: r.To, To: from})
 		}
 		f.cache.Names.WillMove(r, moves...)
 		var done fs.Result
-		if in.Flags&unix.RENAME_WHITEOUT != 0 {
-			done, err = f.FS.RenameWhiteout(r, r.Caller(0), op)
-		} else {
-			done, err = f.FS.RenameOp(r, nil, op)
-		}
+		err = f.checked.Change(r, flags == fs.RenameNoReplace, func(g vfs.Guards) (err error) {
+			if in.Flags&unix.RENAME_WHITEOUT != 0 {
+				done, err = f.FS.RenameWhiteoutIf(r, g, r.Caller(0), op)
+			} else {
+				done, err = f.FS.RenameOp(r, g, op)
+			}
+			return err
+		})
 		f.moves.AfterRename(r, &done)
 		if err != nil {
 			return err
 		}
 		f.moves.Renamed(r, &done.Attr, in.NodeId, in.Newdir, newName)
 		moves[0].Ino = done.Attr.Ino
+		f.checked.Changed(r, from, 0) // the kernel looks up a whiteout, too
 		if flags == fs.RenameExchange {
 			moves[1].Ino = done.Replaced.Ino
 			f.moves.Renamed(r, &done.Replaced, in.Newdir, in.NodeId, name)
 		}
-		f.cache.Names.Moved(r, moves...)
+		for _, m := range moves {
+			f.checked.Changed(r, m.To, m.Ino)
+		}
+		f.cache.Names.Moved(moves...)
 		return nil
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/vfs"
 
 	"golang.org/x/sys/unix"
 )
@@ -83,13 +84,10 @@ func (a *announcements) take(r *protocol.Request) fs.Ino {
 }
 
 // rmdir removes an empty directory, or one that the caller has announced.
-func (f *handler) rmdir(r *protocol.Request, name string) error {
-	dir := f.announced.take(r)
-	err := f.FS.Rmdir(r, r.Ino(), name)
-	if dir == 0 || !errors.Is(err, fs.ErrNotEmpty) {
-		return err
-	}
-	if a, failed := f.FS.Lookup(r, r.Ino(), name); failed != nil || a.Ino != dir {
+func (f *handler) rmdir(r *protocol.Request, g vfs.Guards) error {
+	name, isAnnounced := r.Name, f.announced.take(r) == g[0].Ino
+	err := f.FS.RmdirIf(r, g, r.Ino(), name)
+	if !isAnnounced || !errors.Is(err, fs.ErrNotEmpty) {
 		return err
 	}
 	uid, gid := protocol.IDs(r.In)
@@ -101,7 +99,7 @@ func (f *handler) rmdir(r *protocol.Request, name string) error {
 	}
 	groups, root := procfs.Privileges(r.Pid, uid, gid)
 	by := fs.Remover{Root: !f.ACL || root, UID: uid, Groups: groups}
-	if failed := f.FS.RemoveTree(r, nil, r.Ino(), name, by); !errors.Is(failed, fs.ErrNotSupported) {
+	if failed := f.FS.RemoveTree(r, g, r.Ino(), name, by); !errors.Is(failed, fs.ErrNotSupported) {
 		return failed
 	}
 	return err

@@ -1,14 +1,11 @@
 package fusefs
 
 import (
-	"syscall"
 	"testing"
 
 	"dfs/fs"
-	"dfs/test/must"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
 )
 
 // The rig's requests come from thread 0, of which /proc says nothing. So each may be a rename.
@@ -28,7 +25,6 @@ func TestLookup_OfWhatAnotherMountHasRenamedIsStaleOnceInAPath(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const stale = fuse.Status(syscall.ESTALE)
 	dir := r.mkdir("d")
 	r.ok("mknod", r.Mknod(nil, &fuse.MknodIn{InHeader: header(dir), Mode: 0o644}, "f", new(fuse.EntryOut)))
 	rename(1, "d", "e")
@@ -36,14 +32,14 @@ func TestLookup_OfWhatAnotherMountHasRenamedIsStaleOnceInAPath(t *testing.T) {
 	search := func(dir uint64) {
 		r.ok("getattr", r.GetAttr(nil, &fuse.GetAttrIn{InHeader: header(dir)}, new(fuse.AttrOut)))
 	}
-	lookup(1, "e", stale)
+	lookup(1, "e", statusStale)
 	search(1)
 	lookup(1, "e", fuse.OK) // the kernel retries only once
 	lookup(dir, "g", fuse.OK)
 
 	rename(dir, "g", "h")
-	lookup(dir, "h", stale) // the thread's next call
-	lookup(dir, "h", stale) // the kernel has only checked a cached name, and goes on
+	lookup(dir, "h", statusStale) // the thread's next call
+	lookup(dir, "h", statusStale) // the kernel has only checked a cached name, and goes on
 	search(dir)
 	lookup(dir, "h", fuse.OK)
 }
@@ -54,26 +50,9 @@ func TestLookup_OfHardLinksAndOwnRenamesIsNotStale(t *testing.T) {
 	node, _, _ := r.create("f", 0)
 	root := header(1)
 	r.ok("link", r.Link(nil, &fuse.LinkIn{InHeader: root, Oldnodeid: node}, "g", new(fuse.EntryOut)))
+	r.Lookup(nil, &root, "h", new(fuse.EntryOut))
 	r.ok("rename", r.Rename(nil, &fuse.RenameIn{InHeader: root, Newdir: 1}, "g", "h"))
 	for _, name := range []string{"h", "f", "h"} {
 		r.ok("lookup of "+name, r.Lookup(nil, &root, name, new(fuse.EntryOut)))
-	}
-}
-
-// The kernel exchanges the names as it has cached them. If it then finds the inode of one name under
-// the other one, too, it returns 0 for the next rename without sending it.
-func TestLookup_IsStaleAfterAnExchangeThatAnotherMountHasOvertaken(t *testing.T) {
-	t.Parallel()
-	for overtaken, want := range map[bool]fuse.Status{false: fuse.OK, true: fuse.Status(syscall.ESTALE)} {
-		r, root := newRig(t, nil), header(1)
-		r.create("b", 0)
-		r.create("c", 0)
-		if overtaken {
-			must.Succeed(t, r.FS.Rename(t.Context(), fs.RootIno, "b", fs.RootIno, "c", fs.RenameExchange))
-		}
-		r.ok("exchange", r.Rename(nil, &fuse.RenameIn{InHeader: root, Newdir: 1, Flags: unix.RENAME_EXCHANGE}, "b", "c"))
-		if st := r.Lookup(nil, &root, "b", new(fuse.EntryOut)); st != want {
-			t.Errorf("overtaken: %v; the lookup gives %v, want %v", overtaken, st, want)
-		}
 	}
 }

@@ -26,7 +26,8 @@ func allFaults() []fault {
 	for _, b := range bugs {
 		list = append(list, fault{b.what, test{b.pkg, b.run}, []edit{{b.file, b.code, b.bad}}})
 	}
-	return slices.Concat(list, pastFaults, rareFaults, observedFaults, mountFaults, blindFaults, healthFaults, workoutFaults)
+	return slices.Concat(list, pastFaults, rareFaults, observedFaults, mountFaults, blindFaults, healthFaults, workoutFaults,
+		nameFaults)
 }
 
 func main() {

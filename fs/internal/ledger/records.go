@@ -161,10 +161,3 @@ func (l *Ledger) AddChange(ino fs.Ino, unsynced, created bool) *Change {
 	l.Changes.Publish(c, uint64(ino))
 	return c
 }
-
-// SetIno stores the inode of a name, in a record without a Reply. It takes the place of Unique, which
-// all versions ignore there.
-func (d *Dentry) SetIno(ino fs.Ino) { d.Unique = uint64(ino) }
-
-// Ino returns what SetIno has stored. Versions up to 0.3.0 leave it 0.
-func (d *Dentry) Ino() fs.Ino { return fs.Ino(d.Unique) }

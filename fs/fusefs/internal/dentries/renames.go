@@ -17,13 +17,9 @@ type Move struct {
 }
 
 // Moved is called before the reply to a RENAME. The kernel then moves its cached name, with the inode
-// and the time-out. If another mount has put another inode there after the kernel's lookup, Moved
-// waits until the name has timed out. See DESIGN.md, "Renames".
-func (t *Table) Moved(r *protocol.Request, moves ...Move) {
+// and the time-out.
+func (t *Table) Moved(moves ...Move) {
 	t.drops.Add(1) // a LOOKUP of the old name that is still in flight would renew the new one
-	for _, m := range moves {
-		t.awaitOvertaken(r, m)
-	}
 	for _, m := range moves {
 		t.moveRecord(m)
 	}
@@ -60,32 +56,6 @@ func (t *Table) isMoving(name fs.Name) bool {
 	return d != nil && slices.ContainsFunc(d.replies, func(p *reply) bool { return p.isMove() && p.Name == name })
 }
 
-// awaitOvertaken ignores interrupts, because the rename is done.
-func (t *Table) awaitOvertaken(r *protocol.Request, m Move) {
-	for start := time.Now(); time.Since(start) < replyWaitMax; {
-		wait := t.wrongFor(m)
-		if wait <= 0 {
-			return
-		}
-		r.MayWait()
-		time.Sleep(wait)
-	}
-}
-
-// wrongFor returns for how long, at least, the kernel may use another inode than the moved one.
-func (t *Table) wrongFor(m Move) time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	e := t.find(m.From)
-	if e == nil || e.ino == 0 || e.ino == m.Ino || !t.isDropped(m.From.Dir) {
-		return 0
-	}
-	if t.mayBeRenewed(m.From) {
-		return confirmEvery
-	}
-	return time.Until(e.until)
-}
-
 func (t *Table) moveRecord(m Move) {
 	to := fs.Name{Dir: m.To.Dir, Name: strings.Clone(m.To.Name)}
 	t.mu.Lock()
@@ -96,7 +66,6 @@ func (t *Table) moveRecord(m Move) {
 		t.follow(m.Ino, to)
 		t.follow(unknownIno, to)
 	}
-	t.setIno(to, m.Ino)
 	mayBeStale := t.isDropped(m.From.Dir)
 	t.mu.Unlock()
 	if isCached && (mayBeStale || t.conn.FS.NameValid(to.Dir, to.Name, m.Ino) == 0) {

@@ -77,7 +77,6 @@ type directory struct {
 type dentry struct {
 	record *ledger.Dentry
 	until  time.Time
-	ino    fs.Ino // that the kernel has under the name; 0 if it has none, or that is unknown
 }
 
 // lastDrop limits the validity of the names in a directory that other mounts change.
@@ -128,16 +127,7 @@ func (t *Table) Admit(r *protocol.Request, since Stamp, name string, a *fs.Attr,
 		return 0
 	}
 	t.addPending(&reply{Reply: ledger.Reply{Unique: r.In.Unique, Thread: r.Pid}, Name: at, ino: a.Ino, valid: valid})
-	t.setIno(at, a.Ino)
 	return valid
-}
-
-// Created is called before the reply to a request that has created a name. The record may be that of a
-// removed file.
-func (t *Table) Created(name fs.Name, ino fs.Ino) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.setIno(name, ino)
 }
 
 // FoundDirectory is called before the reply to a LOOKUP that has found a directory. If the kernel has
@@ -213,9 +203,7 @@ func (t *Table) Inherit() {
 	for _, record := range records {
 		name := fs.Name{Dir: record.Dir, Name: record.Name.String()}
 		t.add(name.Dir, name.Name, time.Now().Add(valid+tickSlack))
-		if record.Thread == 0 {
-			t.setIno(name, record.Ino())
-		} else if record.Unique == last[record.Thread] {
+		if record.Thread != 0 && record.Unique == last[record.Thread] {
 			t.addPending(&reply{Reply: record.Reply, Name: name, ino: unknownIno, valid: valid})
 		}
 		t.records.Remove(record)
@@ -245,13 +233,6 @@ func (t *Table) find(name fs.Name) *dentry {
 	return nil
 }
 
-func (t *Table) setIno(name fs.Name, ino fs.Ino) {
-	if e := t.find(name); e != nil {
-		e.ino = ino
-		e.record.SetIno(ino)
-	}
-}
-
 func (t *Table) add(ino fs.Ino, name string, until time.Time) *directory {
 	d := t.dirs[ino]
 	if d == nil {
@@ -262,7 +243,7 @@ func (t *Table) add(ino fs.Ino, name string, until time.Time) *directory {
 		d.names[name] = &dentry{record: ledger.AddDentry(t.records, ino, name, ledger.Reply{}), until: until}
 		t.count++
 	} else {
-		d.names[name] = &dentry{old.record, later(old.until, until), old.ino}
+		d.names[name] = &dentry{old.record, later(old.until, until)}
 	}
 	d.until = later(d.until, until)
 	return d

@@ -74,9 +74,3 @@ func (s *spanningRenames) has(r *protocol.Request) bool {
 	_, has := s.threads.Load(r.In.Pid)
 	return has
 }
-
-// end reports whether the thread of a RENAME was one of them.
-func (s *spanningRenames) end(r *protocol.Request) bool {
-	_, had := s.threads.LoadAndDelete(r.In.Pid)
-	return had
-}

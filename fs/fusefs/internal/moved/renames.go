@@ -2,12 +2,12 @@ package moved
 
 import (
 	"fmt"
-	"math"
 	"strings"
 	"sync"
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/checked"
 	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/vfs"
@@ -33,8 +33,8 @@ func (t *Tracker) noteName(a *fs.Attr, dir uint64, name string, own bool) *oldNa
 
 // CheckRenamed is called before the reply to a LOOKUP with an inode. If the thread may be in a
 // rename(2) that has found the same inode under a name that it has lost, the kernel must not get the
-// inode: CheckRenamed returns ErrStale, or asks for a stand-in.
-func (t *Tracker) CheckRenamed(r *protocol.Request, name string, a *fs.Attr) (standIn bool, err error) {
+// inode: CheckRenamed asks for a stand-in, or else returns ErrStale.
+func (t *Tracker) CheckRenamed(r *protocol.Request, l *checked.Lookup, name string, a *fs.Attr) (standIn bool, err error) {
 	dir := placeOf(r, name)
 	if dir == 0 {
 		return false, nil
@@ -46,15 +46,18 @@ func (t *Tracker) CheckRenamed(r *protocol.Request, name string, a *fs.Attr) (st
 	if t.spanning.has(r) && t.mayGetStandIn(r, a) {
 		return true, nil
 	}
-	if old == nil || time.Since(old.replaced) > oldNameUse || t.isMover(r) {
+	if old == nil || time.Since(old.replaced) > oldNameUse || t.isMover(r) || l.IsSettled() {
 		return false, nil
 	}
-	last := t.names.lastRetry(r.In.Pid)
-	if last.clock >= old.clock || !procfs.MayRename("/proc", r.In.Pid) {
+	if t.names.refusedAt(r.In.Pid) >= old.clock || !procfs.MayRename("/proc", r.In.Pid) {
 		return false, nil
 	}
-	if last.unfinished && t.mayGetStandIn(r, a) { // the program would get a second ESTALE
+	if t.mayGetStandIn(r, a) {
+		l.AskForRepeat() // in which the kernel renames the inode itself
 		return true, nil
+	}
+	if a.IsDir() && t.conn.Can.Walks && procfs.WalksPath("/proc", r.In.Pid) {
+		return false, nil
 	}
 	t.names.refuse(r.In.Pid, lookupOf{dir, name})
 	t.cache.DropNames()         // so the thread's next rename, too, uses only names from after this moment
@@ -62,34 +65,33 @@ func (t *Tracker) CheckRenamed(r *protocol.Request, name string, a *fs.Attr) (st
 	return false, fmt.Errorf("another mount has renamed inode %d to %q: %w", a.Ino, name, fs.ErrStale)
 }
 
-// mayGetStandIn reports whether a thread looks up an inode only to rename or to replace it.
+// mayGetStandIn reports whether a thread looks up an inode only to change its name.
 func (t *Tracker) mayGetStandIn(r *protocol.Request, a *fs.Attr) bool {
-	if a.Ino >= 1<<protocol.StandInShift {
+	switch {
+	case a.Ino >= 1<<protocol.StandInShift:
 		return false
+	case !a.IsDir():
+		return procfs.Renames("/proc", r.In.Pid)
 	}
 	// A directory may also be a part of one of the paths.
-	return !a.IsDir() && procfs.Renames("/proc", r.In.Pid) || t.holdsRenameLocks(r)
+	return t.conn.Can.Stacks && procfs.ChangesNames("/proc", r.In.Pid) && !procfs.MayWalkPath("/proc", r.In.Pid) ||
+		t.holdsRenameLocks(r)
 }
 
-// StandIn replies to a LOOKUP by a thread in rename(2) with a new inode, a stand-in, which the
-// kernel renames or replaces instead of the real one. No other program uses the stand-in, because
-// the kernel looks the name up again before each use.
+// StandIn replies to a LOOKUP with a new inode, a stand-in, which the kernel renames or removes
+// instead of the real one. No other program uses the stand-in, because the kernel looks the name up
+// again before each use.
 func (t *Tracker) StandIn(r *protocol.Request, a *fs.Attr, out *fuse.EntryOut) {
 	t.places.gaveStandIn(t.conn.NodeOf(a.Ino), lookedUp{r.In.Pid, r.In.NodeId})
+	t.names.gaveStandIn(r.In.Pid)
 	t.conn.FillEntry(out, a, vfs.Validity{})
 	out.NodeId = protocol.StandIn(t.standIns.Add(1), a.Ino)
 }
 
-// NotFound is called when a LOOKUP finds no inode. A rename(2) looks up no other name after that. But
-// if the kernel has only checked a cached name, it asks for the same one again.
-func (t *Tracker) NotFound(r *protocol.Request, name string) {
-	t.names.updateRetry(r.In.Pid, func(last *retry) { last.missing = lookupOf{r.In.NodeId, strings.Clone(name)} })
-}
-
 // AfterRename is called before each reply to a RENAME. done is empty if the request has failed.
 func (t *Tracker) AfterRename(r *protocol.Request, done *fs.Result) {
-	spanning := t.spanning.end(r)
-	if !t.names.updateRetry(r.In.Pid, func(last *retry) { last.unfinished = false }) && !spanning {
+	t.spanning.threads.Delete(r.In.Pid)
+	if !t.names.takeStandIn(r.In.Pid) {
 		return
 	}
 	for _, ino := range []fs.Ino{done.Attr.Ino, done.Replaced.Ino} {
@@ -103,10 +105,6 @@ func (t *Tracker) AfterRename(r *protocol.Request, done *fs.Result) {
 // ignores the ESTALE of CheckRenamed and repeats that LOOKUP at once, which needs ESTALE, too. If it
 // resolves the path again, it first sends a GETATTR to check the permission to search the directory.
 func (t *Tracker) CheckRepeated(r *protocol.Request, name string) error {
-	t.names.updateRetry(r.In.Pid, func(last *retry) {
-		last.unfinished = last.missing == lookupOf{} || last.missing == lookupOf{r.In.NodeId, name}
-		last.missing = lookupOf{}
-	})
 	if t.names.takeRefused(r.In.Pid) == (lookupOf{r.In.NodeId, name}) && t.conn.ACL {
 		return fmt.Errorf("another mount has renamed an inode to %q: %w", name, fs.ErrStale)
 	}
@@ -122,16 +120,15 @@ type toldNames struct {
 	mu        sync.Mutex
 	clock     uint64 // counts the names that the kernel has got
 	inodes    protocol.RecentMap[fs.Ino, toldName]
-	inherited map[fs.Ino]toldName               // from earlier processes; they only serve to tell people a path
-	retries   protocol.RecentMap[uint32, retry] // by thread
-	refused   map[uint32]lookupOf               // LOOKUPs that got ESTALE, while they are the last request of their thread
+	inherited map[fs.Ino]toldName // from earlier processes; they only serve to tell people a path
+	threads   protocol.RecentMap[uint32, renamer]
+	refused   map[uint32]lookupOf // LOOKUPs that got ESTALE, while they are the last request of their thread
 }
 
-// retry is the last ESTALE of a thread, after which the kernel resolves the paths once more.
-type retry struct {
-	clock      uint64   // the thread holds no name from before
-	unfinished bool     // the thread may still be in the same system call
-	missing    lookupOf // the thread's last LOOKUP, if that has found nothing
+// renamer is a thread that has met a name which another mount has changed.
+type renamer struct {
+	refusedAt  uint64 // the clock at its last ESTALE; it holds no name from before
+	hasStandIn bool   // it has got one since its last RENAME
 }
 
 // lookupOf is a name in the directory with a node id.
@@ -174,47 +171,39 @@ func (n *toldNames) told(a *fs.Attr, dir fs.Ino, name string, own bool, cached i
 	return t.old, n.inodes.PutAmong(a.Ino, t, cached+cached/4)
 }
 
-// noteOvertaken is called when a RENAME has moved an inode to a name. If the kernel had the inode there
-// already, another mount has moved it after the kernel's lookups. In an exchange, the kernel then
-// gives the inode the wrong one of the two names, which counts as an old name.
-func (n *toldNames) noteOvertaken(ino, dir fs.Ino, name string) {
+func (n *toldNames) refusedAt(thread uint32) uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if t, known := n.inodes.Get(ino); known && t.dir == dir && t.name == name {
-		n.clock++
-		t.old = &oldName{clock: n.clock, replaced: time.Now()}
-		n.inodes.PutAmong(ino, t, math.MaxInt) // only told drops records, because its caller must learn of that
-	}
-}
-
-func (n *toldNames) lastRetry(thread uint32) retry {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	last, _ := n.retries.Get(thread)
-	return last
+	t, _ := n.threads.Get(thread)
+	return t.refusedAt
 }
 
 // refuse records that a LOOKUP of a thread gets ESTALE.
 func (n *toldNames) refuse(thread uint32, l lookupOf) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.retries.Put(thread, retry{clock: n.clock, unfinished: true}) || n.refused == nil {
+	if n.threads.Put(thread, renamer{refusedAt: n.clock}) || n.refused == nil {
 		n.refused = map[uint32]lookupOf{}
 	}
 	n.refused[thread] = lookupOf{l.dir, strings.Clone(l.name)}
 }
 
-// updateRetry calls update and returns true if a thread may be in a retry.
-func (n *toldNames) updateRetry(thread uint32, update func(*retry)) bool {
+func (n *toldNames) gaveStandIn(thread uint32) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	last, _ := n.retries.Get(thread)
-	if !last.unfinished {
-		return false
+	t, _ := n.threads.Get(thread)
+	n.threads.Put(thread, renamer{t.refusedAt, true})
+}
+
+// takeStandIn reports whether a thread has got a stand-in since the last call.
+func (n *toldNames) takeStandIn(thread uint32) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	t, _ := n.threads.Get(thread)
+	if t.hasStandIn {
+		n.threads.Put(thread, renamer{refusedAt: t.refusedAt})
 	}
-	update(&last)
-	n.retries.Put(thread, last)
-	return true
+	return t.hasStandIn
 }
 
 // takeRefused is called for each LOOKUP and GETATTR. It returns the LOOKUP that has got ESTALE if that

@@ -55,7 +55,6 @@ func (t *Tracker) Created(r *protocol.Request, name string, a *fs.Attr) {
 // The kernel moves its own entry itself.
 func (t *Tracker) Renamed(r *protocol.Request, a *fs.Attr, from, to uint64, newName string) {
 	t.places.renamed(t.conn.NodeOf(a.Ino), lookedUp{r.In.Pid, from}, to)
-	t.names.noteOvertaken(a.Ino, t.conn.InoOf(to), newName)
 	t.noteName(a, to, newName, true)
 	t.recordName(a)
 }

@@ -66,6 +66,9 @@ func SystemCallOf(proc string, thread uint32) SystemCall {
 	return SystemCall{Number: number, Known: stack >= 1<<32, kernel: stack == 0, thirdArg: thirdArg}
 }
 
+// IsOfKernel reports whether the thread belongs to the kernel, such as one of its NFS server.
+func (c SystemCall) IsOfKernel() bool { return c.kernel }
+
 // OpensByHandle reports whether a thread opens a file by its file handle, itself or for an NFS
 // client, and not by a path. The kernel sends the same request for both.
 func OpensByHandle(proc string, thread uint32) bool {
@@ -117,6 +120,12 @@ func MayWalkPath(proc string, thread uint32) bool {
 	}
 	// The stack of a running thread may be wrong. The file "syscall" tells when it sleeps.
 	return mayWalk() || len(readWaiting(proc, thread, "syscall")) == 0 || mayWalk()
+}
+
+// WalksPath returns true if a thread certainly resolves a directory on the way to the last name of a path.
+func WalksPath(proc string, thread uint32) bool {
+	walks := func() bool { return bytes.Contains(readWaiting(proc, thread, "stack"), []byte(pathWalk)) }
+	return walks() && len(readWaiting(proc, thread, "syscall")) > 0 && walks() // see MayWalkPath
 }
 
 // StacksTellRenames reports whether this process may read kernel stacks, and the kernel has the

@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"strconv"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"dfs/fs"
@@ -35,6 +36,8 @@ type Conn struct {
 
 	IsServing func(unique uint64) bool // see dispatch.Server.IsServing
 
+	AfterRequest func(*Request, syscall.Errno) // is called before each reply
+
 	DeviceNumber string // of the filesystem: MAJOR:MINOR
 	Can          Features
 	ACL          bool          // the kernel checks permissions and ACLs
@@ -58,17 +61,18 @@ type Conn struct {
 // NewConn returns a Conn for the descriptor fd. It assumes a kernel with all features.
 func NewConn(engine *vfs.FS, fd int, logger *slog.Logger) *Conn {
 	return &Conn{
-		FS:         engine,
-		Device:     &Device{fd: fd},
-		Logger:     logger,
-		MayWait:    func(uint64) {},
-		IsServing:  func(uint64) bool { return false },
-		IsHelper:   func(uint32) bool { return false },
-		Can:        Features{Epoch: true, MapDirect: true, Syncfs: true, Stacks: true, Walks: true, ReadAhead: true},
-		Generation: generationOf(engine.Cluster()),
-		errors:     &errorLog{logger: logger, limit: rate.NewLimiter(rate.Every(time.Second), 10)},
-		fetchTurn:  make(chan struct{}, 1),
-		idPrefix:   "m" + strconv.FormatUint(uint64(rand.Uint32()), 36) + "-",
+		FS:           engine,
+		Device:       &Device{fd: fd},
+		Logger:       logger,
+		MayWait:      func(uint64) {},
+		IsServing:    func(uint64) bool { return false },
+		AfterRequest: func(*Request, syscall.Errno) {},
+		IsHelper:     func(uint32) bool { return false },
+		Can:          Features{Epoch: true, MapDirect: true, Syncfs: true, Stacks: true, Walks: true, ReadAhead: true},
+		Generation:   generationOf(engine.Cluster()),
+		errors:       &errorLog{logger: logger, limit: rate.NewLimiter(rate.Every(time.Second), 10)},
+		fetchTurn:    make(chan struct{}, 1),
+		idPrefix:     "m" + strconv.FormatUint(uint64(rand.Uint32()), 36) + "-",
 	}
 }
 

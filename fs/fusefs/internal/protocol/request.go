@@ -91,6 +91,7 @@ func (c *Conn) DoNamed(op Op, interrupt <-chan struct{}, in *fuse.InHeader, name
 	}
 	traced.End(err)
 	status = c.status(r, err)
+	c.AfterRequest(r, syscall.Errno(status))
 	return status
 }
 
