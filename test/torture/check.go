@@ -14,10 +14,11 @@ import (
 
 // Round has the records of one round.
 type Round struct {
-	Number  int
-	Focus   Focus
-	Records []Record
-	Fault   Fault
+	Number   int
+	Focus    Focus
+	Records  []Record
+	Fault    Fault
+	OldMount bool // see Plan
 	// Outdated has the reads while a mount was away. They lack its unsynced work, so they are in no history.
 	Outdated []Record
 }
@@ -25,7 +26,7 @@ type Round struct {
 // Slowest describes the operation that took longest.
 func (round *Round) Slowest() string {
 	r := slices.MaxFunc(round.Records, func(a, b Record) int { return cmp.Compare(a.Return-a.Call, b.Return-b.Call) })
-	return fmt.Sprintf("%s, %s", r.Kind, time.Duration(r.Return-r.Call).Round(time.Millisecond))
+	return fmt.Sprintf("%s, %s", &r, time.Duration(r.Return-r.Call).Round(time.Millisecond))
 }
 
 // Fault is the fault that was injected in a round.
@@ -54,7 +55,7 @@ func (round *Round) excuses(r *Record) bool {
 		return true
 	case r.Path != "": // the step may use a descriptor of a file or directory that is lost
 		return r.Call < f.To || r.onContent() && r.Call < f.Reopened
-	case r.Kind == Stat, r.Kind == List, r.Kind == ReadMap, r.Kind == Read && r.Cached:
+	case r.Kind == Stat, r.Kind == List, r.Kind == Peek, r.Kind == ReadMap, r.Kind == Read && r.Cached:
 		return false
 	case r.onContent(), r.Kind == SyncDir: // a descriptor for writing, or an error that is reported once
 		return r.Call < f.Reopened
@@ -135,6 +136,8 @@ func (t *Result) checkAnswer(title string, r *Record, round *Round) {
 		t.Violations = append(t.Violations, fmt.Sprintf("%s%s failed", title, r))
 	case !r.outcomeKnown():
 		t.InDoubt++
+	case r.Errno == syscall.ESTALE && r.Mount != round.Fault.Ends && !(round.OldMount && r.Mount == 0):
+		t.Violations = append(t.Violations, fmt.Sprintf("%s%s: a local disk has no such error", title, r))
 	case r.Errno == syscall.ESTALE:
 		t.Stale++
 	}
@@ -282,7 +285,7 @@ func (r *Record) parts() []*Record {
 		return r.scan()
 	case r.Kind == Write && r.More >= len(layouts[r.File].starts):
 		return r.requests()
-	case r.Kind == Link && r.Ino == 0, r.Kind == Reopen, r.Kind == Count && r.Size == notTried:
+	case (r.Kind == Link || r.Kind == Bring) && r.Ino == 0, r.Kind == Reopen, r.Kind == Count && r.Size == notTried:
 		return nil
 	case r.Kind == ReadMap && r.Errno == syscall.EFAULT:
 		// The kernel decides this by the file size that it saw last, which may be old.

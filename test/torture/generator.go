@@ -102,15 +102,25 @@ func (g *generator) draw(worker int) Op {
 func (g *generator) onNames(dir, toDir, mount int) Op {
 	op := Op{Name: Name{dir, g.IntN(namesPerDir)}, Kind: pick(g, []weighted[Kind]{
 		{Create, 10}, {Open, 10}, {Stat, 22}, {Unlink, 12}, {Mkdir, 6}, {Rmdir, 6}, {Rename, 12}, {NoReplace, 5}, {Exchange, 5},
-		{Link, 6}, {List, 6}, {SyncDir, 2},
+		{Link, 6}, {List, 6}, {SyncDir, 2}, {Bring, 5}, {Take, 5}, {Peek, 10},
 	})}
-	if g.plan.OldMount && mount == 0 && (op.Kind == Rename || op.Kind == Exchange) {
+	isOld, staysInDir := g.plan.OldMount && mount == 0, g.plan.Absence && mount == g.Victim
+	switch {
+	case isOld && (op.Kind == Rename || op.Kind == Exchange || op.Kind == Bring), staysInDir && (op.Kind == Bring || op.Kind == Take):
 		op.Kind = NoReplace
+	case isOld && op.Kind == Peek:
+		op.Kind = Stat
 	}
-	if g.plan.Absence && mount == g.Victim && op.Kind != Link {
+	if staysInDir && op.Kind != Link {
 		toDir = dir
 	}
+	// Open and Link are left to root, because sysctls may restrict them further.
+	if g.plan.Users && !isOld && op.changes() && op.Kind != Open && op.Kind != Link && !g.oneIn(4) {
+		op.User = users[g.IntN(len(users))]
+	}
 	switch op.Kind {
+	case Bring, Take:
+		op.Value = g.reserve(1)
 	case Rename, NoReplace, Exchange, Link:
 		for op.To = op.Name; op.To == op.Name; {
 			op.To = Name{toDir, g.IntN(namesPerDir)}

@@ -9,6 +9,10 @@ import (
 )
 
 func (w *worker) doNames(r *Record) error {
+	return asUser(r.User, func() error { return w.callOnNames(r) })
+}
+
+func (w *worker) callOnNames(r *Record) error {
 	dir, name := w.dirs[r.Name.Dir], r.Name.base()
 	switch r.Kind {
 	case Create:
@@ -20,7 +24,7 @@ func (w *worker) doNames(r *Record) error {
 	case Unlink:
 		return unix.Unlinkat(dir, name, 0)
 	case Mkdir:
-		return unix.Mkdirat(dir, name, 0o755)
+		return unix.Mkdirat(dir, name, 0o777)
 	case Rmdir:
 		return unix.Unlinkat(dir, name, unix.AT_REMOVEDIR)
 	case Rename, NoReplace, Exchange:
@@ -28,6 +32,12 @@ func (w *worker) doNames(r *Record) error {
 		return unix.Renameat2(dir, name, w.dirs[r.To.Dir], r.To.base(), flags[r.Kind])
 	case Link:
 		return w.link(r)
+	case Bring:
+		return w.bring(r)
+	case Take:
+		return w.take(r)
+	case Peek:
+		return w.peek(r)
 	case List:
 		return r.list(dir, ".")
 	case SyncDir:
@@ -79,14 +89,18 @@ func (r *Record) list(dir int, name string) error {
 	if err != nil {
 		return err
 	}
+	return errors.Join(r.readEntries(fd), unix.Close(fd))
+}
+
+func (r *Record) readEntries(dir int) error {
 	buf := make([]byte, 4096)
 	for {
-		n, err := unix.Getdents(fd, buf)
+		n, err := unix.Getdents(dir, buf)
 		if err != nil || n == 0 {
-			return errors.Join(err, unix.Close(fd))
+			return err
 		}
 		if err := r.addEntries(buf[:n]); err != nil {
-			return errors.Join(err, unix.Close(fd))
+			return err
 		}
 	}
 }

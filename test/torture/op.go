@@ -36,6 +36,9 @@ const (
 	NoReplace Kind = "noreplace"
 	Exchange  Kind = "exchange"
 	Link      Kind = "link"
+	Bring     Kind = "bring" // renames a new full directory to the name
+	Take      Kind = "take"  // renames a directory to where no other operation looks
+	Peek      Kind = "peek"  // opens and lists a directory
 	List      Kind = "readdir"
 	SyncDir   Kind = "fsyncdir"
 )
@@ -90,6 +93,7 @@ type Op struct {
 	Cached bool   `json:",omitempty"` // a Read goes through the page cache
 	Name   Name   `json:",omitzero"`  // for operations on names
 	To     Name   `json:",omitzero"`  // the target of a rename or link
+	User   uint32 `json:",omitempty"` // who does an operation on names; 0: root
 	Path   string `json:",omitempty"` // for operations on trees and their steps; relative to the round
 
 	Wait  time.Duration `json:",omitempty"` // before the operation
@@ -100,7 +104,7 @@ type Op struct {
 // changes reports whether the operation may change a file or a name.
 func (o Op) changes() bool {
 	switch o.Kind {
-	case Write, Append, Truncate, Create, Open, Unlink, Mkdir, Rmdir, Rename, NoReplace, Exchange, Link,
+	case Write, Append, Truncate, Create, Open, Unlink, Mkdir, Rmdir, Rename, NoReplace, Exchange, Link, Bring, Take,
 		Count, Build, Remove, Add, Grow, Prune:
 		return true
 	}
@@ -138,6 +142,7 @@ type Record struct {
 	Ino   uint64        `json:",omitempty"`
 	Nlink uint64        `json:",omitempty"`
 	IsDir bool          `json:",omitempty"`
+	Full  bool          `json:",omitempty"` // for Peek: the directory has its file
 	There bool          `json:",omitempty"` // for one name of a listing: it exists
 	Size  int64         `json:",omitempty"` // bytes
 	// Values are the values read. When a whole file is read, there is one per slot.
@@ -163,8 +168,12 @@ func (r *Record) outcomeKnown() bool {
 	switch r.Errno {
 	case 0, syscall.ENOENT, syscall.EEXIST, syscall.ENOTDIR, syscall.EISDIR, syscall.ESTALE:
 		return true
+	case syscall.EPERM:
+		return r.User != 0
+	case syscall.ENOTEMPTY:
+		return r.Kind == Rmdir || r.Kind == Rename || r.Kind == Bring
 	}
-	return r.Errno == syscall.ENOTEMPTY && r.Kind == Rmdir && r.Path != ""
+	return false
 }
 
 func (r *Record) overlaps(o *Record) bool { return o.Call <= r.Return && r.Call <= o.Return }
@@ -186,6 +195,9 @@ func (r *Record) String() string {
 		fmt.Fprintf(b, " %s %s", r.Name, r.To)
 	case r.Kind != linked:
 		fmt.Fprintf(b, " %s", r.Name)
+	}
+	if r.User != 0 {
+		fmt.Fprintf(b, " as %d", r.User)
 	}
 	if r.Value != 0 {
 		fmt.Fprintf(b, "=%d", r.Value)
@@ -216,6 +228,9 @@ func (r *Record) answer() string {
 	}
 	if r.IsDir {
 		b.WriteString(" dir")
+	}
+	if r.Full {
+		b.WriteString(" full")
 	}
 	if r.Kind == listed {
 		fmt.Fprintf(b, " %v", r.There)

@@ -37,7 +37,8 @@ func TestPlan_HasEveryOperation(t *testing.T) {
 		}
 	})
 	for _, k := range []Kind{Write, Append, Truncate, Read, ReadAll, ReadMap, Size, Sync, Reopen, Count, Create, Open, Stat,
-		Unlink, Mkdir, Rmdir, Rename, NoReplace, Exchange, Link, List, SyncDir, Build, Walk, Grep, Remove, Add, Grow, Prune} {
+		Unlink, Mkdir, Rmdir, Rename, NoReplace, Exchange, Link, Bring, Take, Peek, List, SyncDir,
+		Build, Walk, Grep, Remove, Add, Grow, Prune} {
 		if !did[k] {
 			t.Errorf("the plan has no operation %s", k)
 		}

@@ -8,8 +8,15 @@ import (
 // node is the inode that a name means; id 0: none. The id is the inode number, or a negative number
 // while nobody knows the inode number.
 type node struct {
-	id  int64
-	dir bool
+	id    int64
+	dir   bool
+	full  bool // a directory has its file
+	owner uint32
+}
+
+// isProtected reports whether the sticky bit keeps a user from removing the inode from a name.
+func (n node) isProtected(at Name, user uint32) bool {
+	return at.Dir == stickyDir && n.id != 0 && user != 0 && n.owner != user
 }
 
 // tree is what each name means.
@@ -68,9 +75,20 @@ func (t tree) apply(r *Record) (tree, bool) {
 			return t, false
 		}
 		return t.bind(r.Name, int64(r.Ino))
+	case Peek:
+		if !here.dir || here.full != r.Full {
+			return t, false
+		}
+		return t.bind(r.Name, int64(r.Ino))
 	case Unlink, Rmdir:
 		t[r.Name.index()] = node{}
-		return t, here.id != 0 && here.dir == (r.Kind == Rmdir)
+		return t, here.id != 0 && here.dir == (r.Kind == Rmdir) && !here.full && !here.isProtected(r.Name, r.User)
+	case Take:
+		t[r.Name.index()] = node{}
+		return t, here.dir && !here.isProtected(r.Name, r.User)
+	case Bring:
+		t[r.Name.index()] = node{id: int64(r.Ino), dir: true, full: true, owner: r.User}
+		return t, (here.id == 0 || here.dir && !here.full) && !here.isProtected(r.Name, r.User)
 	case Rename, NoReplace, Exchange:
 		return t.rename(r, here, there)
 	case listed:
@@ -88,7 +106,7 @@ func (t tree) create(r *Record, here node) (tree, bool) {
 		id = -r.Call
 	}
 	known, _ := t.links(id)
-	t[r.Name.index()] = node{id, r.Kind == Mkdir}
+	t[r.Name.index()] = node{id: id, dir: r.Kind == Mkdir, owner: r.User}
 	return t, here.id == 0 && known == 0
 }
 
@@ -96,6 +114,10 @@ func (t tree) rename(r *Record, here, there node) (tree, bool) {
 	from, to := r.Name.index(), r.To.index()
 	switch {
 	case here.id == 0:
+		return t, false
+	case here.id == there.id: // both names mean the same inode: nothing happens, and nothing is checked
+		return t, r.Kind != NoReplace
+	case here.isProtected(r.Name, r.User) || there.isProtected(r.To, r.User):
 		return t, false
 	case r.Kind == Exchange:
 		t[from], t[to] = there, here
@@ -105,11 +127,9 @@ func (t tree) rename(r *Record, here, there node) (tree, bool) {
 		return t, true
 	case r.Kind == NoReplace:
 		return t, false
-	case here.id == there.id: // both names mean the same inode: nothing happens
-		return t, true
 	}
 	t[from], t[to] = node{}, here
-	return t, here.dir == there.dir
+	return t, here.dir == there.dir && !there.full
 }
 
 // explains reports whether the error of r is right for t.
@@ -118,7 +138,7 @@ func (t *tree) explains(r *Record, here, there node) bool {
 	case syscall.ESTALE:
 		return true
 	case syscall.ENOENT:
-		if r.Kind == Create || r.Kind == Open || r.Kind == Mkdir {
+		if r.Kind == Create || r.Kind == Open || r.Kind == Mkdir || r.Kind == Bring {
 			return false
 		}
 		return here.id == 0 || r.Kind == Exchange && there.id == 0
@@ -127,7 +147,13 @@ func (t *tree) explains(r *Record, here, there node) bool {
 	case syscall.EISDIR:
 		return (r.Kind == Open || r.Kind == Unlink) && here.id != 0 && here.dir || r.Kind == Rename && there.id != 0 && there.dir
 	case syscall.ENOTDIR:
-		return r.Kind == Rmdir && here.id != 0 && !here.dir || r.Kind == Rename && there.id != 0 && !there.dir
+		needsDir := r.Kind == Rmdir || r.Kind == Bring || r.Kind == Take || r.Kind == Peek
+		return needsDir && here.id != 0 && !here.dir || r.Kind == Rename && there.id != 0 && !there.dir
+	case syscall.ENOTEMPTY:
+		return (r.Kind == Rmdir || r.Kind == Bring) && here.full || r.Kind == Rename && there.full
+	case syscall.EPERM:
+		replaces := r.Kind == Rename || r.Kind == Exchange
+		return r.Kind != Create && r.Kind != Mkdir && here.isProtected(r.Name, r.User) || replaces && there.isProtected(r.To, r.User)
 	}
 	return false
 }
@@ -149,7 +175,7 @@ func (t tree) link(r *Record) []tree {
 		return nil
 	}
 	add := func(t tree) tree {
-		t[r.To.index()] = node{id: int64(r.Ino)}
+		t[r.To.index()] = t[slices.IndexFunc(t[:], func(n node) bool { return n.id == int64(r.Ino) })]
 		return t
 	}
 	if known, _ := t.links(int64(r.Ino)); known > 0 {

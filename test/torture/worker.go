@@ -49,6 +49,7 @@ func WorkerMain(env string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
+	unix.Umask(0)
 	w := &worker{workerConfig: cfg, buffer: buffer}
 	in, out := json.NewDecoder(bufio.NewReader(os.Stdin)), json.NewEncoder(os.Stdout)
 	for {
@@ -79,7 +80,8 @@ type worker struct {
 	top     int       // descriptor of the directory of the round
 	dirs    [dirs]int // descriptors
 	files   [files]*openFile
-	crashed bool // the mount has died: the worker skips all operations until it enters again
+	held    []int // descriptors; see hold
+	crashed bool  // the mount has died: the worker skips all operations until it enters again
 }
 
 func (w *worker) execute(t *task, r *report) error {
@@ -114,9 +116,12 @@ func (w *worker) execute(t *task, r *report) error {
 
 // makeRound creates the files and directories of a round, and syncs them.
 func makeRound(dir string) error {
-	for _, name := range []string{"", "/d0", "/d1", "/" + forest} {
-		if err := os.Mkdir(dir+name, 0o755); err != nil {
-			return err
+	for _, d := range []struct {
+		name string
+		mode uint32
+	}{{"", 0o755}, {"d0", 0o777}, {"d1", 0o777 | unix.S_ISVTX}, {forest, 0o755}, {offstage, 0o777}} {
+		if err := unix.Mkdir(dir+"/"+d.name, d.mode); err != nil {
+			return fmt.Errorf("mkdir %s/%s: %w", dir, d.name, err)
 		}
 	}
 	names := []string{lockName}
@@ -180,6 +185,7 @@ func (w *worker) recover(dir string) error {
 // leave closes all files and directories. An error about lost data must be reported only once, so
 // the second fsync of each file must succeed.
 func (w *worker) leave() error {
+	w.closeHeld()
 	var errs []error
 	for i, f := range w.files {
 		if f == nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"dfs/test/dice"
 	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
+	"dfs/test/must"
 	"dfs/test/torture"
 )
 
@@ -29,7 +31,8 @@ var (
 const (
 	tortureSession   = 3 * time.Second         // session timeout of the cluster
 	tortureAlone     = 1200 * time.Millisecond // longer than a mount avoids the lease on a contended inode
-	tortureRoundsMax = 12                      // a planted bug must be found within so many rounds
+	nameTortureOps   = 4000
+	tortureRoundsMax = 12 // a planted bug must be found within so many rounds
 )
 
 // torment is a cluster with three mounts, each on its own host, and the workers on them.
@@ -63,14 +66,14 @@ func newTorment(t *testing.T) *torment {
 	return &torment{t: t, plan: plan, faults: map[string]int{}}
 }
 
-// mountMetrics are the flags that make a mount serve metrics on its own host.
-var mountMetrics = []string{"--metrics", "127.0.0.1:7490"}
+// mountFlags make a mount serve metrics on its own host, and admit other users.
+var mountFlags = []string{"--metrics", "127.0.0.1:7490", "-o", "allow_other"}
 
 // directChanges returns how many changes each mount has made without a lease, since it was started.
 // That depends on timing, so it is only logged.
 func (s *torment) directChanges() (counts [torture.Mounts]float64) {
 	for m := range counts {
-		counts[m] = s.fabric.Metric(mountHost(m), mountMetrics[1], "dfs_fuse_direct_changes_total")
+		counts[m] = s.fabric.Metric(mountHost(m), mountFlags[1], "dfs_fuse_direct_changes_total")
 	}
 	return counts
 }
@@ -94,14 +97,15 @@ func (s *torment) staff() {
 
 func TestTorture_ThreeMountsAreAsOneMachine(t *testing.T) {
 	s := newTorment(t)
+	s.plan.Users = true
 	s.cluster, s.fabric = harness.StartNetnsCluster(t, 3, "--session-timeout", tortureSession.String())
 	for m := range s.mounts {
 		if m == 0 && s.plan.OldMount {
 			last := harness.Releases[len(harness.Releases)-1]
 			s.plan.Without = last.GetsWrong()
-			s.mounts[m] = last.MountAt(s.cluster, mountHost(m), mountMetrics...)
+			s.mounts[m] = last.MountAt(s.cluster, mountHost(m), mountFlags...)
 		} else {
-			s.mounts[m] = s.cluster.MountAt(mountHost(m), mountMetrics...)
+			s.mounts[m] = s.cluster.MountAt(mountHost(m), mountFlags...)
 		}
 	}
 	s.staff()
@@ -127,7 +131,7 @@ func TestTorture_ThreeMountsAreAsOneMachine(t *testing.T) {
 		t.Errorf("not checked in time: %s", h)
 	}
 	if s.result.Stale > s.result.Total()/50 {
-		t.Errorf("%d calls have returned ESTALE, more than 2%%", s.result.Stale)
+		t.Errorf("%d calls of old or failing mounts have returned ESTALE, more than 2%%", s.result.Stale)
 	}
 }
 
@@ -199,6 +203,33 @@ func (s *torment) report() {
 	if s.reported >= 10 {
 		s.t.Fatal("the test ends after ten violations")
 	}
+}
+
+// This part of the torture needs no network namespaces, so it also runs on other kernels.
+func TestNameTorture_TwoUsersAndFullDirectories(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can switch to another user")
+	}
+	c := harness.StartCluster(t, 1)
+	s := newTorment(t)
+	s.cluster, s.plan.Focus, s.plan.Users, s.plan.AloneFor = c, "names", true, 0
+	for m := range s.mounts {
+		s.mounts[m] = c.Mount("-o", "allow_other")
+	}
+	s.staff()
+	for s.result.Total() < max(*tortureOps, nameTortureOps) {
+		s.rounds++
+		round, err := s.crew.Play(s.plan.Round(s.rounds), torture.Injection{Name: noFault.name})
+		s.result.Add(torture.Check(round))
+		s.report()
+		must.Succeed(t, err)
+	}
+	s.result.CheckAgain()
+	s.report()
+	for _, h := range s.result.Undecided() {
+		t.Errorf("not checked in time: %s", h)
+	}
+	t.Logf("%d operations in %d rounds", s.result.Total(), s.rounds)
 }
 
 func TestTorture_FindsStaleCaches(t *testing.T) {

@@ -107,7 +107,7 @@ func missed(silence func(*torment, int) (begin, end func())) func(*torment, int)
 // crashMount kills a mount. A new one takes its place while the session of the old one still lives.
 func (s *torment) crashMount(mount int) (begin, end func()) {
 	m := s.mounts[mount]
-	return m.Crash, func() { m.Start(nil, mountMetrics...) }
+	return m.Crash, func() { m.Start(nil, mountFlags...) }
 }
 
 func (s *torment) killWorker(mount int) (begin, end func()) { return s.mounts[mount].KillWorker, nil }
