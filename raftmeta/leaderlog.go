@@ -55,11 +55,5 @@ func (r *leaderTerm) RaiseLevel(ctx context.Context, level uint64) error {
 // WatchVotes implements membership.Log.
 func (r *leaderTerm) WatchVotes(id fs.NodeID) *votewatch.Watch { return r.leader.WatchVotes(id) }
 
-// TransferLeadership implements membership.Log.
-func (r *leaderTerm) TransferLeadership() { r.n.transferLeadership() }
-
-// HandOverTo implements membership.Log.
-func (r *leaderTerm) HandOverTo(next fs.NodeID) { r.n.HandOverTo(next) }
-
 // RaftError implements membership.Log.
 func (r *leaderTerm) RaftError(err error) error { return r.n.raftError(err) }

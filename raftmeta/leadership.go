@@ -4,14 +4,11 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 
 	"dfs/fs"
 	"dfs/fs/broadcast"
-	"dfs/fs/retry"
-	"dfs/raftmeta/consensus"
 )
 
 // leadership holds the present leader term, once it is ready to serve; nil if there is none.
@@ -55,6 +52,7 @@ func (n *Node) watchLeadership() {
 			if leads {
 				last = newLeaderTerm(n, last)
 				n.loops.Go(last.run)
+				n.loops.Go(last.watchCommits)
 			}
 		case <-n.ctx.Done():
 			return
@@ -122,66 +120,4 @@ func (l *leadership) unset(r *leaderTerm) {
 		l.term = nil
 		l.changed.Announce()
 	}
-}
-
-// transferLeadership transfers the leadership to another voter, if this node leads, within a
-// limited time. It first gives up the read lease for the rest of the term and tells the other
-// nodes, because otherwise they would refuse to vote for the successor. Raft's own choice
-// could be a witness.
-func (n *Node) transferLeadership() {
-	if r, _ := n.leader.get(); r != nil {
-		n.handOver(r.members.ServerToLead())
-	}
-}
-
-// HandOverTo tries for a few seconds to make another voter the leader, if this node leads. After a
-// failure the node keeps trying any voter, because it has given up its read lease for this term.
-func (n *Node) HandOverTo(next fs.NodeID) {
-	r, _ := n.leader.get()
-	if r == nil {
-		return
-	}
-	defer r.isLeaving.Store(true)
-	n.handOver(next)
-}
-
-// startTransfer lets Raft choose the successor if next is not in its configuration.
-func (n *Node) startTransfer(rf *consensus.Raft, next fs.NodeID) raft.Future {
-	for _, s := range n.adapter.Servers() {
-		if consensus.NodeOf(s.ID) == next {
-			return rf.LeadershipTransferToServer(s.ID, s.Address)
-		}
-	}
-	return rf.LeadershipTransfer()
-}
-
-// handOver is transferLeadership with a successor, or "" for any.
-func (n *Node) handOver(next fs.NodeID) {
-	r, _ := n.leader.get()
-	rf := n.raft.Load()
-	if r == nil || rf.State() != raft.Leader || len(n.adapter.Voters()) < 2 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(n.ctx, 2*n.cfg.Timings.Election+time.Second)
-	defer cancel()
-	n.adapter.HandOver(r.term)
-	err := r.proveFollowed(ctx, time.Now(), true)
-	for err == nil {
-		if err = consensus.Await(ctx, n.startTransfer(rf, next)); err == nil || rf.State() != raft.Leader {
-			break
-		}
-		// A majority knows that this node hands over, but Raft may have chosen a successor that does not
-		// know it yet, and refuses.
-		n.logger.Debug("the leadership was not transferred; trying again", "err", err)
-		err = retry.Sleep(ctx, n.cfg.Timings.Heartbeat/10)
-	}
-	// The successor may still need this node's vote, so the caller must not stop this node before the
-	// successor leads.
-	for err == nil {
-		if _, leader := rf.LeaderWithID(); leader != "" && leader != n.server {
-			return
-		}
-		err = retry.Sleep(ctx, n.cfg.Timings.Heartbeat/100)
-	}
-	n.logger.Info("cannot transfer the leadership", "err", err)
 }

@@ -32,7 +32,8 @@ type leaderTerm struct {
 	members *membership.Manager // set by prepare
 	loops   sync.WaitGroup
 
-	isLeaving atomic.Bool // see Node.HandOverTo
+	awaitsEarlier atomic.Bool // run waits for the end of before
+	isLeaving     atomic.Bool // see Node.HandOverTo
 }
 
 func newLeaderTerm(n *Node, before *leaderTerm) *leaderTerm {
@@ -46,7 +47,9 @@ func (r *leaderTerm) run() {
 	defer close(r.done)
 	defer r.cancel()
 	if r.before != nil {
+		r.awaitsEarlier.Store(true)
 		<-r.before.done
+		r.awaitsEarlier.Store(false)
 		r.before = nil
 	}
 	if err := r.prepare(); err != nil {
@@ -127,6 +130,7 @@ func (r *leaderTerm) barrier() error {
 	term := rf.CurrentTerm()
 	future := rf.Barrier(r.n.cfg.Timings.Operation)
 	if err := consensus.Await(r.ctx, future); err != nil {
+		r.n.proposer.noteRefusal()
 		return fmt.Errorf("barrier: %w", err)
 	}
 	if rf.CurrentTerm() != term {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -56,10 +57,41 @@ type proposer struct {
 	n        *Node
 	queue    chan *proposal
 	inFlight chan struct{}
+	turn     chan struct{}             // full while a batch is passed to Raft, and during a pause
+	refused  atomic.Pointer[time.Time] // when Raft last returned an error for an entry
 }
 
 func newProposer(n *Node) *proposer {
-	return &proposer{n: n, queue: make(chan *proposal, proposalsQueued), inFlight: make(chan struct{}, entriesInFlight)}
+	return &proposer{n: n, queue: make(chan *proposal, proposalsQueued), inFlight: make(chan struct{}, entriesInFlight),
+		turn: make(chan struct{}, 1)}
+}
+
+// pause holds commands back until resume is called. It returns when Raft has added the earlier ones to
+// its log, which may wait for a slow disk, or with an error after Timings.Operation.
+func (p *proposer) pause(ctx context.Context) (resume func(), err error) {
+	ctx, cancel := p.n.bound(ctx)
+	defer cancel()
+	select {
+	case p.turn <- struct{}{}:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	resume = func() { <-p.turn }
+	// Raft's main goroutine handles this after the last batch that it has taken.
+	if err := consensus.Await(ctx, p.n.raft.Load().VerifyLeader()); err != nil {
+		resume()
+		return nil, err
+	}
+	return resume, nil
+}
+
+func (p *proposer) noteRefusal() { p.refused.Store(new(time.Now())) }
+
+// isRefused reports whether Raft has recently refused an entry. A Raft that takes none does that at
+// least once in Timings.Operation, as long as callers try.
+func (p *proposer) isRefused() bool {
+	at := p.refused.Load()
+	return at != nil && time.Since(*at) < 2*p.n.cfg.Timings.Operation
 }
 
 // waiting reports whether a command that this node has proposed awaits its outcome.
@@ -192,7 +224,9 @@ func (p *proposer) send(batch []*proposal) {
 	if term := batch[0].term; term != 0 {
 		entry.Extensions = machine.EncodeTerm(term)
 	}
+	p.turn <- struct{}{} // a pause is short, and ends with the node
 	future := p.n.raft.Load().ApplyLog(entry, p.n.cfg.Timings.Operation)
+	<-p.turn
 	p.n.loops.Go(func() {
 		p.reply(batch, future)
 		<-p.inFlight
@@ -203,7 +237,9 @@ func (p *proposer) send(batch []*proposal) {
 func (p *proposer) reply(batch []*proposal, future raft.ApplyFuture) {
 	err := consensus.Await(p.n.ctx, future)
 	var response *machine.Applied
-	if err == nil {
+	if err != nil {
+		p.noteRefusal()
+	} else {
 		response, _ = future.Response().(*machine.Applied)
 		switch {
 		case response == nil:

@@ -185,6 +185,9 @@ func (a *Adapter) HandOver(term uint64) {
 // AppendEntries implements raft.Transport.
 func (a *Adapter) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
+	if a.voter.reluctance.silences(req.Term) {
+		return errGaveWay
+	}
 	a.prepare(id, req) // before req may be copied
 	if a.handover.Load() == req.Term {
 		req = markHandover(req)
@@ -219,6 +222,9 @@ type pipeline struct {
 
 // AppendEntries implements raft.AppendPipeline.
 func (p pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if p.adapter.voter.reluctance.silences(req.Term) {
+		return nil, errGaveWay
+	}
 	p.adapter.prepare(p.to, req)
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
@@ -256,6 +262,10 @@ func (a *Adapter) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req *r
 	if !ok {
 		return raft.ErrTransportShutdown // Raft treats the server as unreachable
 	}
+	if a.leavesElectionToOthers() {
+		*resp = raft.RequestPreVoteResponse{Term: req.Term}
+		return nil
+	}
 	isCandidate := func() bool {
 		r := a.cfg.Raft()
 		return r == nil || r.State() == raft.Candidate && r.CurrentTerm() < req.Term
@@ -271,6 +281,9 @@ func (a *Adapter) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req *r
 // InstallSnapshot implements raft.Transport.
 func (a *Adapter) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, req *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if a.voter.reluctance.silences(req.Term) {
+		return errGaveWay
+	}
 	a.describeTerms(req)
 	return a.call(id, at, func(to raft.ServerAddress) error { return a.Transport.InstallSnapshot(id, to, req, resp, data) })
 }
@@ -297,9 +310,11 @@ func (a *Adapter) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-// annotateHeartbeat adds this node's state checksum and feature level to the reply to a heartbeat.
+// annotateHeartbeat adds this node's state checksum, its feature level and padding to the reply to a
+// heartbeat.
 func (a *Adapter) annotateHeartbeat(m *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	a.comparison.reply(m, resp)
+	padReply(m, resp)
 	resp.ID = levelReply(a.cfg.Level)
 }
 

@@ -204,7 +204,7 @@ func TestMessageTimeout_IsOfEachMessage(t *testing.T) {
 // What does not fit into one message goes in the next ones, in order, with one at a time and in a pipeline.
 func TestFollower_CatchesUpOnMoreThanAMessage(t *testing.T) {
 	sent := &capturing{}
-	tr := &Adapter{Transport: sent, cfg: Config{Raft: func() *Raft { return nil }}}
+	tr := &Adapter{Transport: sent, voter: &voter{}, cfg: Config{Raft: func() *Raft { return nil }}}
 	req := &raft.AppendEntriesRequest{Term: 7, PrevLogEntry: 1, Entries: fullEntries(1 << 20)}
 	if err := tr.AppendEntries("b", "b:1", req, &raft.AppendEntriesResponse{}); err != nil {
 		t.Fatal(err)

@@ -32,9 +32,10 @@ type voter struct {
 	delays   *delays
 	hold     time.Duration // how long a promise lasts
 
-	promised atomic.Pointer[promise]
-	released atomic.Uint64    // the newest term whose leader hands over
-	mu       longlock.RWMutex // read-locked while a heartbeat gets a reply, locked for votes and transfers
+	reluctance reluctance
+	promised   atomic.Pointer[promise]
+	released   atomic.Uint64    // the newest term whose leader hands over
+	mu         longlock.RWMutex // read-locked while a heartbeat gets a reply, locked for votes and transfers
 }
 
 // promise is made by the reply to a leader's heartbeat: to vote for no other node for some time.
@@ -171,6 +172,10 @@ func (v *voter) timeoutNow(ctx context.Context, rpc raft.RPC, m *raft.TimeoutNow
 	r := v.raft()
 	if r == nil {
 		rpc.Respond(&raft.TimeoutNowResponse{}, fmt.Errorf("Raft has not started: %w", fs.ErrUnavailable))
+		return
+	}
+	if v.reluctance.lasts() {
+		rpc.Respond(&raft.TimeoutNowResponse{}, errGaveWay)
 		return
 	}
 	term := r.CurrentTerm()

@@ -32,8 +32,8 @@ type Log interface {
 	ProveLeader(ctx context.Context, since time.Time) error
 	// TransferLeadership makes another voter the leader, if that works within a limited time.
 	TransferLeadership()
-	// HandOverTo is TransferLeadership to a certain voter.
-	HandOverTo(fs.NodeID)
+	// HandOverTo is TransferLeadership to the first of some voters that can take over.
+	HandOverTo([]fs.NodeID)
 	// NotLeader returns an error that names the leader.
 	NotLeader() error
 	// RaftError converts an error of Raft to one of package fs.

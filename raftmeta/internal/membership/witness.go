@@ -20,22 +20,22 @@ func (r *Manager) handOverAsWitness() {
 	if !slices.ContainsFunc(r.Members(), func(m fs.NodeInfo) bool { return m.ID == r.ID && m.Witness }) {
 		return
 	}
-	switch next := r.ServerToLead(); {
-	case next == "":
+	switch next := r.ServersToLead(); {
+	case len(next) == 0:
 		r.leadsUntil = time.Now().Add(r.Timings.Stable)
 	case time.Now().After(r.leadsUntil):
-		r.Logger.Info("a server should lead, because this node is a witness", "successor", next)
+		r.Logger.Info("a server should lead, because this node is a witness", "successor", next[0])
 		r.log.HandOverTo(next)
 		r.leadsUntil = time.Now().Add(r.Timings.Failed) // an attempt that fails holds up all commits
 	}
 }
 
-// ServerToLead returns the best other voter to lead in a cluster with a witness. It returns "" if there is
-// no witness, or if no server can lead. A server can if it replies, has caught up, and has space.
-func (r *Manager) ServerToLead() fs.NodeID {
+// ServersToLead returns the other servers that can lead, those with the most space first. It returns none
+// if the cluster has no witness. A server can lead if it votes, replies, has caught up, and has space.
+func (r *Manager) ServersToLead() (ids []fs.NodeID) {
 	nodes := r.Nodes()
 	if !slices.ContainsFunc(nodes, func(n fs.NodeInfo) bool { return n.Witness }) {
-		return ""
+		return nil
 	}
 	able, commit := map[fs.NodeID]bool{}, r.Raft().CommitIndex()
 	for _, s := range r.Adapter.Servers() {
@@ -47,8 +47,9 @@ func (r *Manager) ServerToLead() fs.NodeID {
 		}
 	}
 	nodes = slices.DeleteFunc(nodes, func(n fs.NodeInfo) bool { return !able[n.ID] || n.Witness || n.Load.MetaFull })
-	if len(nodes) == 0 {
-		return ""
+	slices.SortStableFunc(nodes, func(a, b fs.NodeInfo) int { return cmp.Compare(b.Load.MetaFreeBytes, a.Load.MetaFreeBytes) })
+	for _, n := range nodes {
+		ids = append(ids, n.ID)
 	}
-	return slices.MaxFunc(nodes, func(a, b fs.NodeInfo) int { return cmp.Compare(a.Load.MetaFreeBytes, b.Load.MetaFreeBytes) }).ID
+	return ids
 }
