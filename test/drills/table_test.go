@@ -66,6 +66,7 @@ func TestDrills(t *testing.T) {
 	runDrills(t, func(string) bool { return true })
 	runWitnessDrills(t)
 	runClassDrills(t)
+	runPacketDrills(t)
 }
 
 func TestThreeDrills(t *testing.T) {
