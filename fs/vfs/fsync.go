@@ -14,6 +14,7 @@ import (
 // It never clears the error: Fsync, Rename or Link reports it again.
 func (h *Handle) Flush(ctx context.Context) error {
 	h.f.locks.DescriptorClosed(&h.locks)
+	defer h.n.CloseMapper(&h.errs, false)
 	switch {
 	case !h.writable():
 		return nil
@@ -22,14 +23,18 @@ func (h *Handle) Flush(ctx context.Context) error {
 	case h.f.cfg.CloseSync, !h.f.cache.Holds(h.Ino(), fs.LeaseExclusive):
 		return h.flushOwn(ctx, h.lostAtClose)
 	}
-	return cmp.Or(h.lostAtClose(), h.LockLost())
+	return cmp.Or(h.lostAtClose(), h.failure())
 }
 
 // Fsync makes the file durable, whichever mount has written it, as fsync(2) does with what other
 // processes have written. Attributes and data are committed together, so dataOnly makes no
 // difference.
 func (h *Handle) Fsync(ctx context.Context, dataOnly bool) error {
-	return h.f.orJobError(ctx, h.fsync(ctx))
+	err := h.fsync(ctx)
+	if err != nil {
+		h.n.FsyncFailed(ctx, &h.errs, err, h.failed.Load())
+	}
+	return h.f.orJobError(ctx, err)
 }
 
 func (h *Handle) fsync(ctx context.Context) error {
@@ -53,10 +58,18 @@ func (h *Handle) flushOwn(ctx context.Context, lost func() error) error {
 		return fs.ErrClosed
 	}
 	flushed := h.n.Fsync(ctx)
-	if err := cmp.Or(lost(), h.LockLost(), flushed); err != nil {
+	if err := cmp.Or(lost(), h.failure(), flushed); err != nil {
 		return err
 	}
 	return h.n.AwaitStrayPages(ctx)
+}
+
+// failure is LockLost, but returns the cause if the handle has failed because stores were refused.
+func (h *Handle) failure() error {
+	if h.failed.Load() {
+		return cmp.Or(h.aboutLoss(h.n.StoreRefusal()), h.LockLost())
+	}
+	return h.LockLost()
 }
 
 // Lost returns an error, once, if something written to the file could not be flushed and is lost.

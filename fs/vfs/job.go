@@ -10,7 +10,8 @@ import (
 
 // Job identifies the programs that do one piece of work, such as a process group. It is not 0. If
 // changes of a job are lost, all its changes fail with ErrJobLost for ten seconds from the first
-// such error, and so does its next fsync, whichever files these are about.
+// such error, and so does its next fsync, whichever files these are about. Refused stores to a
+// mapping count only if the job closes the file before an fsync has reported them.
 type Job = losses.Job
 
 // ErrJobLost says that earlier changes of the caller's Job are lost. The call has changed nothing.

@@ -61,8 +61,7 @@ func (k *keptHandles) mayStore(ino fs.Ino) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if slices.ContainsFunc(k.lostStores, func(r *ledger.Handle) bool { return r.Ino == ino }) {
-		return fmt.Errorf("stores to inode %d are lost, and no others count until all programs have closed it: %w", ino,
-			fs.ErrFenced)
+		return lostEarlier(fmt.Sprintf("stores to inode %d are lost, and no others count until all programs have closed it", ino))
 	}
 	return nil
 }

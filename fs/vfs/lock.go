@@ -63,13 +63,20 @@ func (h *Handle) TestLock(ctx context.Context, l fs.Lock) (conflict fs.Lock, own
 // released.
 func (h *Handle) LockLost() error {
 	if h.failed.Load() {
-		return fmt.Errorf("writes to inode %d, or locks, were lost while it was open: %w", h.Ino(), fs.ErrFenced)
+		return lostEarlier(fmt.Sprintf("writes to inode %d, or locks, were lost while it was open; open it again", h.Ino()))
 	}
 	if h.writable() && h.lockLosses != h.f.lockTable.Losses() {
 		return fmt.Errorf("inode %d was open for writing when this mount lost file locks: %w", h.Ino(), fs.ErrFenced)
 	}
 	return h.locks.Lost()
 }
+
+// lostEarlier is the error for the use of a handle after a loss. It counts as ErrFenced, but lacks that
+// error's text, because the cause need not have been the end of a session.
+type lostEarlier string
+
+func (e lostEarlier) Error() string { return string(e) }
+func (lostEarlier) Unwrap() error   { return fs.ErrFenced }
 
 // SetLateWriteBack says that the front end's kernel may write back stores to a mapping after
 // DropPages has returned. Then Lock returns LockFull for a file that programs store to while

@@ -3,6 +3,7 @@ package vfs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -107,10 +108,24 @@ func (h *Handle) covers(ctx context.Context, lease cache.Lease, dropsBegun uint6
 // the bytes that programs have changed are written. It waits neither for other mounts nor for free
 // space. Fsync and Unlock wait for the first, and Fsync reports if there was no space.
 // After an error the stores are lost, and so the handles fail through which the file may be mapped.
+//
+// A refusal, such as that of a full quota, has the same effect, but only Fsync and Flush return it. If
+// WritePages did, the kernel would fail msync(2) by itself, with EIO, and never send the FSYNC.
 func (h *Handle) WritePages(ctx context.Context, p []byte, off uint64) (int, error) {
+	if h.released.Load() || !h.writable() {
+		return 0, h.canWrite()
+	}
+	h.n.AddMapper(ctx, &h.errs)
 	n, err := h.writePages(ctx, p, off)
-	if err != nil && h.writable() {
-		h.n.LoseStores(ctx, err)
+	if err == nil {
+		return n, nil
+	}
+	if errors.As(err, new(lostEarlier)) {
+		err = cmp.Or(h.n.StoreRefusal(), err)
+	}
+	h.n.LoseStores(ctx, err)
+	if errors.Is(h.n.StoreRefusal(), err) {
+		return len(p), nil
 	}
 	return n, err
 }

@@ -35,6 +35,8 @@ type Inode struct {
 	writers int            // handles that may write
 	authors losses.Authors // of the dirty data and the pending attributes
 	record  *ledger.Change // nil: nothing is unsynced
+	mappers []*mapper
+	refusal error // see StoreRefusal
 	// privateIn is the session that has created the file, as long as no other mount can know the file.
 	privateIn *session.Session
 

@@ -37,6 +37,9 @@ func (sh *shared) Losses() *losses.Table { return sh.losses }
 
 // reportLoss records that data or attributes of the file are lost; mu is held.
 func (n *Inode) reportLoss(err error, ofData bool, by losses.Authors) {
+	if ofData {
+		by = n.postponeBlame(err, by)
+	}
 	if ofData && n.hadStores && n.w.cfg.LostStores != nil {
 		n.w.cfg.LostStores(n.ino)
 	}

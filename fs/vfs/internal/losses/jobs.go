@@ -85,6 +85,31 @@ func (t *Table) ClearAuthors(list *Authors) {
 	*list = nil
 }
 
+// RemoveAuthor is called when a job has been told that its changes in a list are not durable.
+func (t *Table) RemoveAuthor(list *Authors, job Job) {
+	if i := slices.Index(*list, job); i >= 0 {
+		*list = slices.Delete(*list, i, i+1)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.count(job, -1)
+	}
+}
+
+// Blame makes the changes of jobs fail, for a loss that was recorded without them.
+func (t *Table) Blame(jobs Authors) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.blame(jobs)
+}
+
+func (t *Table) blame(jobs Authors) {
+	for _, job := range jobs {
+		if job != 0 {
+			t.author(job).Lost.Store(untold)
+		}
+	}
+}
+
 // FailFor is for how long all changes of a job fail, from the first report of its loss. One error is
 // not enough: cp -f tries again, and Python ignores that it cannot cache a module. But a server
 // must be able to go on without a restart.

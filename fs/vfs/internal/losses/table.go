@@ -68,11 +68,7 @@ func (t *Table) OnLoss(fn func(fs.Ino, error)) {
 func (t *Table) Record(ino fs.Ino, kind Kind, cause error, by Authors) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, job := range by {
-		if job != 0 {
-			t.author(job).Lost.Store(untold)
-		}
-	}
+	t.blame(by)
 	e := t.add(ino, kind, cause)
 	if t.ledger.Name(ino, &e.Name); e.Name.Dir != 0 && !e.Name.IsDir && fs.CodeOf(cause) != fs.CodeStale {
 		t.add(e.Name.Dir, OfMetadata, cause)
