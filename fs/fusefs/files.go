@@ -48,11 +48,8 @@ func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOu
 		if flags&unix.O_TRUNC != 0 {
 			r.NameActor()
 		}
-		if in.Mode&fuse.OPEN_KILL_SUIDGID != 0 && flags&unix.O_TRUNC != 0 {
-			if _, err := f.FS.Setattr(r, r.Ino(), fs.Setattr{Set: fs.SetSize, KillPriv: true}); err != nil {
-				return protocol.StaleInode(err)
-			}
-			flags &^= unix.O_TRUNC
+		if in.Mode&fuse.OPEN_KILL_SUIDGID != 0 {
+			flags |= vfs.OpenKillPriv
 		}
 		readsRegion := f.reader.IsHelper(in.Pid)
 		if readsRegion {

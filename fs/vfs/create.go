@@ -103,8 +103,10 @@ func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uin
 	n := f.writer.Use(ino)
 	defer n.Release()
 	n.MarkPrivate()
-	n.Open(false) // another thread may write, remove and close the file before it has its handle
-	defer n.Close(false)
+	// Before the file has its handle, another thread may write, remove and close it, and another mount
+	// may ask whether it is still being written.
+	n.Open(isWritable(flags))
+	defer n.Close(isWritable(flags))
 	errs := n.NewCursor() // the creation may be lost before this call returns
 	results, here, err := f.writer.Apply(ctx, &op)
 	if err != nil {

@@ -52,6 +52,9 @@ const OpenNoReadAhead = 1 << 30
 // the handle. So a write needs no lease, and goes to the cluster at once if the file is contended.
 const OpenUncached = 1 << 29
 
+// OpenKillPriv is a flag for Open. O_TRUNC then clears the file's set-id bits; see fs.Setattr.KillPriv.
+const OpenKillPriv = 1 << 28
+
 // Open opens a regular file. Of the flags of open(2), the access mode, O_APPEND, O_TRUNC and
 // O_NOATIME count. keepCache reports that nobody has changed the file since the last Open on
 // this mount, so pages that the kernel cached then are still right. It is false if the first read
@@ -80,7 +83,7 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 		err = f.mayWrite(ctx, ino, h.appends() && !truncate)
 	}
 	if err == nil && truncate {
-		a, err = f.Setattr(ctx, ino, fs.Setattr{Set: fs.SetSize})
+		a, err = f.Setattr(ctx, ino, fs.Setattr{Set: fs.SetSize, KillPriv: flags&OpenKillPriv != 0})
 	}
 	if err != nil {
 		h.Release()
