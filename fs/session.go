@@ -203,6 +203,14 @@ type Keepalive struct {
 	Barrier uint64
 	// Tidy is the same for Event.Tidy.
 	Tidy uint64
+
+	// ChecksWriters says that the mount replies to Event.WriterChecks. Only the first keepalive of a
+	// stream has it.
+	ChecksWriters bool
+	// WriterCheck is the number from the event that the keepalive replies to, or 0. Writing has those of
+	// the event's files that the mount is still writing.
+	WriterCheck uint64
+	Writing     []Ino
 }
 
 // Event is an event that the leader sends to a mount. Fields without news are zero.
@@ -227,6 +235,10 @@ type Event struct {
 	// request. The mount responds with a LockChecked for each, which has the number LockCheck.
 	LockChecks []Ino
 	LockCheck  uint64
+	// WriterChecks lists files of which another mount wants to know whether this one is still writing them;
+	// see WriterChecker. The mount replies to each such event with a keepalive that has the number WriterCheck.
+	WriterChecks []Ino
+	WriterCheck  uint64
 	// Limits, sent with Nodes, says that space is limited: there are quotas or policies, or the
 	// disks are nearly full. The mount must then reserve space (see Space) before it accepts data
 	// into memory.

@@ -90,6 +90,7 @@ var _ interface {
 	fs.Certificates
 	fs.Admin
 	fs.Watcher
+	fs.WriterChecker
 } = (*Node)(nil)
 
 // Open opens or creates the node's directory, and starts to take part in the cluster that the node

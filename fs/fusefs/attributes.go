@@ -98,6 +98,18 @@ func (f *handler) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.
 	})
 }
 
+// sameAttr implements inotify.SameAttr.
+func (f *handler) sameAttr(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.AttrOut) (done func(), status fuse.Status) {
+	status = f.Do(OpGetattr, cancel, in, func(r *protocol.Request) (err error) {
+		var a fs.Attr
+		if a, done, err = f.cache.SetNothing(r); err == nil {
+			f.FillAttrOut(out, &a, 0)
+		}
+		return err
+	})
+	return done, status
+}
+
 // checkTimes lets the times of an append-only inode be set only to the present, both at once; see
 // utimensat(2). The state machine cannot tell, because an operation has only the values.
 func checkTimes(r *protocol.Request, valid uint32) error {

@@ -99,7 +99,7 @@ func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFil
 		Losses: func(withPaths bool) string { return s.Losses().describe(withPaths) },
 	})
 	if s.cfg.Inotify != nil {
-		s.replay, raw = inotify.New(conn, raw, s.cfg.Inotify.Watcher, s.cfg.Helper)
+		s.replay, raw = inotify.New(conn, raw, s.handler.sameAttr, s.cfg.Inotify.Watcher, s.cfg.Helper)
 	}
 	var err error
 	if s.descriptors, err = duplicate(fd, s.cfg.FS.Ledger().Descriptor()); err == nil {

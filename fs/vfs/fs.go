@@ -55,6 +55,7 @@ type engine struct {
 	rescuer   *rescuer
 	ledger    *ledger.Ledger
 	kept      keptHandles
+	writers   fs.WriterChecker // nil: the metadata service is none
 	// detached says that the session is another process's: Resume has not been called yet, or Leave has.
 	detached atomic.Bool
 }
@@ -82,6 +83,7 @@ func assemble(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *led
 	}
 	e := &engine{cfg: cfg, tasks: tasks.New(ctx), mappings: mapped.NewFiles(), atimes: atime.New(),
 		lockTable: locktable.NewIn(l), ledger: l}
+	e.writers, _ = meta.(fs.WriterChecker)
 	f := &FS{engine: e, atimeUpdater: atimeUpdater{e, make(chan struct{}, 1)}}
 	f.cache = cache.New(cache.Config{LeasesMax: cfg.LeasesMax, BytesMax: cfg.MetadataMax, Mappings: f.mappings,
 		Logger: cfg.Logger, Ledger: l, Boottime: cfg.Boottime, Tuning: cfg.cacheTuning})
@@ -111,7 +113,7 @@ func (f *FS) start(awaitDrops func()) {
 		Flushed: f.writer.Progress, Late: f.writer.IsLate, Recall: f.locks.ReturnDelegations, CheckLocks: f.locks.AnswerChecks,
 		Drain: f.queue.Drain, AwaitDrops: awaitDrops, AwaitLosses: f.writer.AwaitLosses,
 		ReleaseClean: f.writer.ReleaseClean, Bases: f.writer.Bases, DropReservations: f.writer.DropReservations,
-		CommitDeletions: f.writer.CommitDeletions})
+		CommitDeletions: f.writer.CommitDeletions, IsWriting: f.writer.IsWriting})
 	f.tasks.Loop(f.writer.FlushLoop, f.writer.PruneLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage, f.rescuer.watchRefusal)
 }
 

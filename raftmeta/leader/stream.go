@@ -22,6 +22,11 @@ type stream struct {
 	out       *outbox.Outbox
 	confirmed bool       // the first keepalive has arrived; guarded by t.mu
 	held      []fs.Lease // what the session has listed in Attach; nil after the first keepalive
+
+	// These are guarded by t.mu.
+	checksWriters   bool           // the mount replies to writer checks
+	writerChecks    []*writerCheck // those without a reply, in order
+	lastWriterCheck uint64
 }
 
 var _ fs.Stream = (*stream)(nil)
@@ -42,7 +47,7 @@ func (s *stream) Send(b fs.Keepalive) error {
 	err := s.process(ctx, &b, heard)
 	if err == nil {
 		// Nobody waits for the reply if the keepalive only says that the mount is there.
-		if b.Seq > 1 && len(b.Pins)+len(b.Unpins)+len(b.Releases) == 0 {
+		if b.Seq > 1 && len(b.Pins)+len(b.Unpins)+len(b.Releases) == 0 && b.WriterCheck == 0 {
 			err = s.t.l.log.AwaitProof(ctx, arrival)
 		} else {
 			err = s.t.l.log.ProveLeader(ctx, arrival)
@@ -91,6 +96,7 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 				return err
 			}
 			s.confirmed, first, e.checksLocks = true, true, b.ChecksLocks
+			s.checksWriters = b.ChecksWriters
 			prunes = b.Courteous && e.life.HasReported() && e.generation > 1
 			e.introduce(b)
 			e.life.Report()
@@ -99,6 +105,7 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 		for _, ino := range b.Unpins { // before a release lets a Pin ask whether the file is open
 			s.t.pins.unpin(e, ino)
 		}
+		s.answerWriterChecks(b)
 		return nil
 	})
 	if err != nil {

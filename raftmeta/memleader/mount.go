@@ -53,6 +53,11 @@ func (m *Mount) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, e
 	return call(ctx, m, "lookup", func(l *leader.Leader) (fs.Attr, error) { return l.Lookup(ctx, dir, name) })
 }
 
+// CheckWriter implements fs.WriterChecker.
+func (m *Mount) CheckWriter(ctx context.Context, s fs.Session, writer fs.SessionID, inos []fs.Ino) (fs.Writing, error) {
+	return call(ctx, m, "checkwriter", func(l *leader.Leader) (fs.Writing, error) { return l.CheckWriter(ctx, s, writer, inos) })
+}
+
 // Getattr implements fs.Meta.
 func (m *Mount) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
 	return call(ctx, m, "getattr", func(l *leader.Leader) (fs.Attr, error) { return l.Getattr(ctx, ino) })

@@ -3423,6 +3423,9 @@ type Beat struct {
 	Barrier       uint64      `protobuf:"varint,13,opt,name=barrier,proto3" json:"barrier,omitempty"`
 	Tidy          uint64      `protobuf:"varint,14,opt,name=tidy,proto3" json:"tidy,omitempty"`
 	Load          *LoadReport `protobuf:"bytes,15,opt,name=load,proto3" json:"load,omitempty"`
+	ChecksWriters bool        `protobuf:"varint,16,opt,name=checks_writers,json=checksWriters,proto3" json:"checks_writers,omitempty"` // the mount answers Notice.writer_checks
+	WriterCheck   uint64      `protobuf:"varint,17,opt,name=writer_check,json=writerCheck,proto3" json:"writer_check,omitempty"`       // of the Notice that this answers
+	Writing       []uint64    `protobuf:"varint,18,rep,packed,name=writing,proto3" json:"writing,omitempty"`                           // those of its files that the mount is still writing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3562,6 +3565,27 @@ func (x *Beat) GetLoad() *LoadReport {
 	return nil
 }
 
+func (x *Beat) GetChecksWriters() bool {
+	if x != nil {
+		return x.ChecksWriters
+	}
+	return false
+}
+
+func (x *Beat) GetWriterCheck() uint64 {
+	if x != nil {
+		return x.WriterCheck
+	}
+	return 0
+}
+
+func (x *Beat) GetWriting() []uint64 {
+	if x != nil {
+		return x.Writing
+	}
+	return nil
+}
+
 // Notice is an event for a mount.
 type Notice struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -3589,6 +3613,8 @@ type Notice struct {
 	Downgrades      bool                   `protobuf:"varint,22,opt,name=downgrades,proto3" json:"downgrades,omitempty"`
 	LostLocks       []uint64               `protobuf:"varint,23,rep,packed,name=lost_locks,json=lostLocks,proto3" json:"lost_locks,omitempty"`
 	BatchOps        uint32                 `protobuf:"varint,24,opt,name=batch_ops,json=batchOps,proto3" json:"batch_ops,omitempty"`
+	WriterChecks    []uint64               `protobuf:"varint,25,rep,packed,name=writer_checks,json=writerChecks,proto3" json:"writer_checks,omitempty"` // files of which another mount asks whether this one is still writing them
+	WriterCheck     uint64                 `protobuf:"varint,26,opt,name=writer_check,json=writerCheck,proto3" json:"writer_check,omitempty"`           // the number by which the mount answers writer_checks
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3787,6 +3813,20 @@ func (x *Notice) GetLostLocks() []uint64 {
 func (x *Notice) GetBatchOps() uint32 {
 	if x != nil {
 		return x.BatchOps
+	}
+	return 0
+}
+
+func (x *Notice) GetWriterChecks() []uint64 {
+	if x != nil {
+		return x.WriterChecks
+	}
+	return nil
+}
+
+func (x *Notice) GetWriterCheck() uint64 {
+	if x != nil {
+		return x.WriterCheck
 	}
 	return 0
 }
@@ -10358,7 +10398,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x15\n" +
-	"\x06is_new\x18\x04 \x01(\bR\x05isNew\"\xc4\x03\n" +
+	"\x06is_new\x18\x04 \x01(\bR\x05isNew\"\xa8\x04\n" +
 	"\x04Beat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06unpins\x18\x02 \x03(\x04R\x06unpins\x12\x12\n" +
@@ -10375,7 +10415,10 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tcourteous\x18\f \x01(\bR\tcourteous\x12\x18\n" +
 	"\abarrier\x18\r \x01(\x04R\abarrier\x12\x12\n" +
 	"\x04tidy\x18\x0e \x01(\x04R\x04tidy\x12+\n" +
-	"\x04load\x18\x0f \x01(\v2\x17.dfs.meta.v1.LoadReportR\x04load\"\x97\x06\n" +
+	"\x04load\x18\x0f \x01(\v2\x17.dfs.meta.v1.LoadReportR\x04load\x12%\n" +
+	"\x0echecks_writers\x18\x10 \x01(\bR\rchecksWriters\x12!\n" +
+	"\fwriter_check\x18\x11 \x01(\x04R\vwriterCheck\x12\x18\n" +
+	"\awriting\x18\x12 \x03(\x04R\awriting\"\xdf\x06\n" +
 	"\x06Notice\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12+\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\x12!\n" +
@@ -10410,7 +10453,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"downgrades\x12\x1d\n" +
 	"\n" +
 	"lost_locks\x18\x17 \x03(\x04R\tlostLocks\x12\x1b\n" +
-	"\tbatch_ops\x18\x18 \x01(\rR\bbatchOps\"\x90\x01\n" +
+	"\tbatch_ops\x18\x18 \x01(\rR\bbatchOps\x12#\n" +
+	"\rwriter_checks\x18\x19 \x03(\x04R\fwriterChecks\x12!\n" +
+	"\fwriter_check\x18\x1a \x01(\x04R\vwriterCheck\"\x90\x01\n" +
 	"\x04Lock\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +

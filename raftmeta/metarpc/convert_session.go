@@ -51,6 +51,7 @@ func toBeat(b fs.Keepalive) *metapb.Beat {
 		Acks: toAcks(b.Releases), Activity: toActivity(b.Activity), Locks: toLockClaim(b.Locks),
 		Flushed: b.Flushed, Late: b.Late, Load: toLoadReport(b.Load),
 		Barrier: b.Barrier, Tidy: b.Tidy, ChecksLocks: b.ChecksLocks,
+		ChecksWriters: b.ChecksWriters, WriterCheck: b.WriterCheck, Writing: each(b.Writing, toIno),
 		Version: []byte(b.Version), Pid: int64(b.PID), Courteous: b.Courteous}
 }
 
@@ -58,6 +59,7 @@ func fromBeat(b *metapb.Beat) fs.Keepalive {
 	return fs.Keepalive{Seq: b.GetSeq(), Pins: each(b.GetPins(), fromIno), Unpins: each(b.GetUnpins(), fromIno),
 		Releases: fromAcks(b.GetAcks()), Activity: fromActivity(b.GetActivity()), Locks: fromLockClaim(b.GetLocks()),
 		Flushed: b.GetFlushed(), Late: b.GetLate(), Barrier: b.GetBarrier(), Tidy: b.GetTidy(), ChecksLocks: b.GetChecksLocks(),
+		ChecksWriters: b.GetChecksWriters(), WriterCheck: b.GetWriterCheck(), Writing: each(b.GetWriting(), fromIno),
 		Version: string(b.GetVersion()), PID: int(b.GetPid()), Courteous: b.GetCourteous(), Load: fromLoadReport(b.GetLoad())}
 }
 
@@ -69,6 +71,7 @@ func toNotice(n fs.Event) *metapb.Notice {
 		LockRecalls: each(n.LockRecalls, toIno), ReservesInodes: n.ReservesInodes, Suspension: n.Suspension,
 		Index: n.Index, RateLimits: each(n.RateLimits, toRateLimit),
 		Barrier: n.Barrier, Tidy: n.Tidy, Downgrades: n.Downgrades,
+		WriterChecks: each(n.WriterChecks, toIno), WriterCheck: n.WriterCheck,
 		LockChecks: each(n.LockChecks, toIno), LockCheck: n.LockCheck, LostLocks: each(n.LostLocks, toIno)}
 }
 
@@ -80,6 +83,7 @@ func fromNotice(n *metapb.Notice) fs.Event {
 		LockRecalls: each(n.GetLockRecalls(), fromIno), LostLocks: each(n.GetLostLocks(), fromIno),
 		Suspension: n.GetSuspension(), Downgrades: n.GetDowngrades(), Barrier: n.GetBarrier(), Tidy: n.GetTidy(),
 		ReservesInodes: n.GetReservesInodes(), LockChecks: each(n.GetLockChecks(), fromIno), LockCheck: n.GetLockCheck(),
+		WriterChecks: each(n.GetWriterChecks(), fromIno), WriterCheck: n.GetWriterCheck(),
 		Index: n.GetIndex(), RateLimits: each(n.GetRateLimits(), fromRateLimit)}
 }
 

@@ -65,6 +65,9 @@ func Register(r grpc.ServiceRegistrar, s Services) *Server {
 		srv.log = slog.New(slog.DiscardHandler)
 	}
 	metapb.RegisterMetaServer(r, srv)
+	if checker, ok := s.Meta.(fs.WriterChecker); ok {
+		metapb.RegisterWritersServer(r, writersServer{to: checker, limit: srv.limit})
+	}
 	if s.Admin != nil || s.Membership != nil {
 		cluster := &clusterServer{to: s, audits: make(chan struct{}, auditsMax), limit: srv.limit}
 		metapb.RegisterClusterServer(r, cluster)

@@ -122,6 +122,9 @@ func checkBeat(b *metapb.Beat) error {
 	if err := checkPins(b.GetUnpins()); err != nil {
 		return err
 	}
+	if err := checkPins(b.GetWriting()); err != nil {
+		return err
+	}
 	if err := checkLocks(b.GetLocks().GetLocks()); err != nil {
 		return err
 	}

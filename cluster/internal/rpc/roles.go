@@ -65,6 +65,7 @@ var (
 		"dfs.meta.v1.Mirrors":    {"Get": forAdmins, "Set": forAdmins, "Delta": forClients},
 		"dfs.blob.v1.Work":       {"Do": forNodes},
 		"dfs.meta.v1.Mounts":     {"Flush": forNodes},
+		"dfs.meta.v1.Writers":    {"Check": forClients},
 		"grpc.health.v1.Health":  {"Check": forAll, "List": forAll, "Watch": forAll},
 		"dfs.blob.v1.Blobs": {
 			"Stage": forClients, "Get": forClients, "Usage": forClients, "List": forOperators,

@@ -37,6 +37,7 @@ type Ledger struct {
 	Helpers  Records[Helper]
 	Jobs     Records[Job]
 	Dentries Records[Dentry]
+	Unclosed Records[Unclosed]
 
 	Mount    Note[Mount]
 	Sessions Note[Sessions]
@@ -112,7 +113,7 @@ func (l *Ledger) bind(h *header) {
 	l.Counters = &h.counters
 	l.Handles, l.Leases, l.Changes = new(Table[Handle]), new(Table[Lease]), new(Table[Change])
 	l.Places, l.Helpers, l.Jobs = new(Table[Place]), new(Table[Helper]), new(Table[Job])
-	l.Dentries = new(Table[Dentry])
+	l.Dentries, l.Unclosed = new(Table[Dentry]), new(Table[Unclosed])
 	for i, t := range l.tables() {
 		t.bind(&l.file, &h.tables[i])
 	}
@@ -131,7 +132,7 @@ type table interface {
 }
 
 func (l *Ledger) tables() []table {
-	return []table{&l.Requests, l.Handles, l.Leases, l.Changes, l.Places, l.Helpers, l.Jobs, l.Dentries}
+	return []table{&l.Requests, l.Handles, l.Leases, l.Changes, l.Places, l.Helpers, l.Jobs, l.Dentries, l.Unclosed}
 }
 
 // Load reads the tables after the process before has left or died. From then on this process may

@@ -121,6 +121,14 @@ type Helper struct {
 	Start uint64 // in clock ticks since boot; it tells the process from later ones with the same id
 }
 
+// Unclosed is a watched file that another mount has written, and whose close inotify replay has not reported.
+type Unclosed struct {
+	Ino    fs.Ino
+	Writer fs.SessionID
+	IfOpen bool // the file was only renamed, so there is no close unless the writer has it open
+	Name   Name
+}
+
 // Name is a name in a directory.
 type Name struct {
 	Dir   fs.Ino // 0: not known

@@ -40,7 +40,8 @@ type releaser struct {
 	hooks      Hooks
 	releasing  map[fs.Ino]*release
 	yields     yields
-	drops      uint64 // how often the kernel has been told to drop pages
+	drops      uint64   // how often the kernel has been told to drop pages
+	frozen     []fs.Ino // see Freeze
 }
 
 // SetHooks sets all hooks, once, before other goroutines use the cache.
@@ -153,7 +154,7 @@ func (rl *releaser) AnyReleasing() bool {
 func (rl *releaser) IsUnused(ino fs.Ino) (unused bool, retry <-chan struct{}) {
 	rl.mu.Lock()
 	defer rl.mu.Unlock()
-	return !rl.isLeaving(ino) || rl.holder.Closable(ino), rl.changed.Next()
+	return !rl.isLeaving(ino) || rl.isClosable(ino), rl.changed.Next()
 }
 
 // IsClosed reports whether a lease is in the last step of its release: all changes are flushed, and
@@ -175,7 +176,7 @@ func (rl *releaser) TryClose(ino fs.Ino, isClean func(fs.Ino) bool) bool {
 	rl.mu.Lock()
 	defer rl.mu.Unlock()
 	clean = clean && rl.pending[ino] == nil
-	if keep, leaving := rl.holder.Leaving(ino); leaving && (!rl.holder.Closable(ino) || keep < fs.LeaseExclusive && !clean) {
+	if keep, leaving := rl.holder.Leaving(ino); leaving && (!rl.isClosable(ino) || keep < fs.LeaseExclusive && !clean) {
 		return false
 	}
 	rl.holder.Close(ino)

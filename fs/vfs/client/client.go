@@ -58,6 +58,9 @@ type Hooks struct {
 	// CheckLocks is called with Event.LockChecks and Event.LockCheck. It must not block. If it is
 	// nil, the leader makes no lock checks.
 	CheckLocks func([]fs.Ino, uint64)
+	// IsWriting reports whether a file is open for writing, or has changes that are not committed. It must
+	// not block. If it is nil, the leader makes no writer checks.
+	IsWriting func(fs.Ino) bool
 	// Drain is that method of vfs.Queue. It may be nil.
 	Drain func() uint64
 	// AwaitDrops is called before the session of a dead process is ended. It may be nil.

@@ -146,6 +146,9 @@ func (c *Client) keepAlive(ctx context.Context, st *stream) (replied bool, err e
 				replied = true
 			}
 			c.handleEvent(st.session, &event)
+			if event.WriterCheck != 0 && c.hooks.IsWriting != nil {
+				err = c.answerWriterCheck(st, &event)
+			}
 		case err = <-st.broken:
 		case <-st.session.Over():
 			err = fs.ErrFenced
@@ -156,7 +159,20 @@ func (c *Client) keepAlive(ctx context.Context, st *stream) (replied bool, err e
 	return replied, err
 }
 
-func (c *Client) sendKeepalive(st *stream) error {
+func (c *Client) sendKeepalive(st *stream) error { return st.Send(c.nextKeepalive(st)) }
+
+func (c *Client) answerWriterCheck(st *stream, event *fs.Event) error {
+	k := c.nextKeepalive(st)
+	k.WriterCheck = event.WriterCheck
+	for _, ino := range event.WriterChecks {
+		if c.hooks.IsWriting(ino) {
+			k.Writing = append(k.Writing, ino)
+		}
+	}
+	return st.Send(k)
+}
+
+func (c *Client) nextKeepalive(st *stream) fs.Keepalive {
 	st.seq++
 	// Releases come first: what is opened from now on is opened under leases that are not among
 	// them.
@@ -169,8 +185,9 @@ func (c *Client) sendKeepalive(st *stream) error {
 		k.Pins = journal.Distinct(append(k.Pins, c.Pins.Unlisted()...))
 		k.Locks, k.ChecksLocks = c.cfg.Locks.Reclaim(st.session), c.hooks.CheckLocks != nil
 		k.Version, k.PID, k.Courteous = c.cfg.Mount.Version, c.cfg.Mount.PID, c.cfg.Mount.Courteous
+		k.ChecksWriters = c.hooks.IsWriting != nil
 	}
-	return st.Send(k)
+	return k
 }
 
 func (c *Client) handleEvent(s *session.Session, event *fs.Event) {

@@ -98,10 +98,27 @@ func (m *Manager) ReturnDelegations(inos []fs.Ino) {
 
 // callForNothing makes a call to the leader that changes no lock. o is the owner of a noLock.
 func (m *Manager) callForNothing(ctx context.Context, o *locktable.Owner) error {
+	_, err := m.cancelNothing(ctx, o)
+	return err
+}
+
+func (m *Manager) cancelNothing(ctx context.Context, o *locktable.Owner) (fs.LockAnswer, error) {
 	ticket, _ := m.table.NewTicket()
 	defer m.table.DropTicket(ticket)
-	_, err := m.call(ctx, o, fs.LockCall{Action: fs.LockCancel, Ticket: ticket, Lock: noLock(o.Ino())}, func(fs.LockState) {})
-	return err
+	return m.call(ctx, o, fs.LockCall{Action: fs.LockCancel, Ticket: ticket, Lock: noLock(o.Ino())}, func(fs.LockState) {})
+}
+
+// IsOpenElsewhere reports whether another session has pinned a file. The leader must know this mount's pin.
+func (m *Manager) IsOpenElsewhere(ctx context.Context, ino fs.Ino) (bool, error) {
+	nothing := noLock(ino)
+	o := m.table.Use(&nothing)
+	defer m.table.Release(o)
+	if err := o.Begin(ctx); err != nil {
+		return false, err
+	}
+	defer o.End()
+	a, err := m.cancelNothing(ctx, o)
+	return a.OpenElsewhere, err
 }
 
 // untilDone repeats a step until it succeeds, or the mount is closed.

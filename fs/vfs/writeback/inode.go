@@ -241,6 +241,12 @@ func (n *Inode) HasWriters() bool {
 	return n.writers > 0
 }
 
+// IsWriting implements client.Hooks.IsWriting. It looks at the handles first, because only they add changes.
+func (w *Writer) IsWriting(ino fs.Ino) (writing bool) {
+	w.ifInUse(ino, func(n *Inode) { writing = n.HasWriters() || n.IsUnflushed() })
+	return writing || w.cache.Pending(ino) != nil
+}
+
 // Usable returns ErrStale for an inode that was deleted while it had handles.
 func (n *Inode) Usable() error {
 	n.mu.Lock()

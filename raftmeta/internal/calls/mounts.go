@@ -93,6 +93,11 @@ func (m *Mounts) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (fs.Loc
 	return get2(ctx, m, (*leader.Leader).Lock, s, c)
 }
 
+// CheckWriter implements fs.WriterChecker.
+func (m *Mounts) CheckWriter(ctx context.Context, s fs.Session, writer fs.SessionID, inos []fs.Ino) (fs.Writing, error) {
+	return get3(ctx, m, (*leader.Leader).CheckWriter, s, writer, inos)
+}
+
 // Locks implements fs.LockLister.
 func (m *Mounts) Locks(ctx context.Context, ino fs.Ino, limit int) (*fs.LockList, error) {
 	return get2(ctx, m, (*leader.Leader).Locks, ino, limit)

@@ -36,7 +36,7 @@ func TestInotify_HearsWhatAnotherMountDoes(t *testing.T) {
 	a.Sh(time.Minute, "echo 1 > d/new; mkdir d/sub; ln -s x d/link; ln d/g d/hard; sync d/new d")
 	n.Expect("d create new", "d create dir sub", "d create link", "d create hard", "d modify new", "d written new")
 	a.Sh(time.Minute, "echo more >> d/f; sync d/f; chmod 600 d/f; echo >> d/run; sync d/run; echo >> plain/far; sync plain/far; sync d")
-	n.Expect("d modify f", "f modify", "f written", "d attrib f", "f attrib", "d attrib run", "far modify")
+	n.Expect("d modify f", "f modify", "f written", "d attrib f", "f attrib", "d modify run", "d written run", "far modify")
 	a.Sh(time.Minute, "mv d/new d/newer; mv d/sub e/sub; mv plain/far e/near; mv e/near plain/back; sync d e plain")
 	n.Expect("d from new", "d to newer", "d from dir sub", "e to dir sub", "e to near", "e from near")
 	a.Sh(time.Minute, "rm d/hard d/link d/newer; rmdir d/old; rm plain/back; echo n > d/tmp; mv d/tmp d/g; sync d plain")

@@ -1,6 +1,7 @@
 package inotify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -40,15 +41,17 @@ const statusStale = fuse.Status(syscall.ESTALE)
 // helper is accepted only if it is exactly the current call.
 type handler struct {
 	fuse.RawFileSystem
-	conn   *protocol.Conn
-	helper atomic.Uint32 // thread id of the helper; 0: there is none
-	fakes  atomic.Uint64 // number of the latest fake inode
+	conn     *protocol.Conn
+	sameAttr SameAttr
+	helper   atomic.Uint32 // thread id of the helper; 0: there is none
+	fakes    atomic.Uint64 // number of the latest fake inode
 
 	mu       sync.Mutex
 	now      *mounthelper.Call // the current call; nil: none
 	node     uint64
 	lookedUp [2]bool // the kernel has looked up Name, and ToName
 	done     bool
+	thaw     func() // from sameAttr, for the current call; may be nil
 }
 
 func newHandler(conn *protocol.Conn, inner fuse.RawFileSystem) *handler {
@@ -79,8 +82,11 @@ func (f *handler) begin(e *mounthelper.Call) {
 func (f *handler) end() (asked bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	asked = f.lookedUp[0] || f.now.Kind != mounthelper.CallRemove && f.now.Kind != mounthelper.CallRename
-	f.now = nil
+	asked = f.lookedUp[0] || !f.now.FakesName() || f.now.Kind == mounthelper.CallCreate
+	if f.thaw != nil {
+		f.thaw()
+	}
+	f.now, f.thaw = nil, nil
 	return asked
 }
 
@@ -152,7 +158,7 @@ func (f *handler) before(dir uint64, name string) (node uint64, t fs.FileType, o
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	e := f.now
-	if e == nil || f.done || e.Kind > mounthelper.CallRename {
+	if e == nil || f.done || !e.FakesName() {
 		return 0, 0, false
 	}
 	if e.Kind == mounthelper.CallRename && dirIs(dir, e.ToDir) && name == e.ToName {
@@ -286,33 +292,37 @@ func (f *handler) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newNam
 	}, 2)
 }
 
-// touches reports whether the current call is about the data or attributes of a node.
-func (f *handler) touches(node uint64) bool {
+// touches reports whether the current call is of some kind, and about a node.
+func (f *handler) touches(kind mounthelper.Kind, node uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.now != nil && f.now.Kind >= mounthelper.CallWrite && f.now.Node == node
+	return f.now != nil && f.now.Kind == kind && node == cmp.Or(f.now.Node, f.node)
 }
 
-// Open only pretends to open a file. The kernel keeps its cached pages.
+// SetAttr only pretends to set the mtime. For the kernel it is a write (IN_MODIFY).
+func (f *handler) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
+	if !f.fromHelper(&in.InHeader) {
+		return f.RawFileSystem.SetAttr(cancel, in, out)
+	}
+	if !f.touches(mounthelper.CallWrite, in.NodeId) {
+		return fuse.EPERM
+	}
+	thaw, status := f.sameAttr(cancel, &in.InHeader, out)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.thaw = thaw
+	return status
+}
+
+// Open only pretends to open a file. The kernel keeps its cached pages, and reports the close.
 func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	if !f.fromHelper(&in.InHeader) {
 		return f.RawFileSystem.Open(cancel, in, out)
 	}
-	if !f.touches(in.NodeId) {
+	if !f.touches(mounthelper.CallClose, in.NodeId) && !f.touches(mounthelper.CallCloseFake, in.NodeId) {
 		return fuse.EPERM
 	}
 	*out = fuse.OpenOut{Fh: replayHandle, OpenFlags: fuse.FOPEN_DIRECT_IO | fuse.FOPEN_KEEP_CACHE | fuse.FOPEN_NOFLUSH}
-	return fuse.OK
-}
-
-// Fallocate only pretends to allocate space. For the kernel it is a write (IN_MODIFY).
-func (f *handler) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
-	switch {
-	case in.Fh != replayHandle:
-		return f.RawFileSystem.Fallocate(cancel, in)
-	case !f.fromHelper(&in.InHeader):
-		return fuse.EBADF
-	}
 	return fuse.OK
 }
 
@@ -337,7 +347,7 @@ func (f *handler) RemoveXAttr(cancel <-chan struct{}, in *fuse.InHeader, name st
 	if !f.fromHelper(in) {
 		return f.RawFileSystem.RemoveXAttr(cancel, in, name)
 	}
-	if name != mounthelper.ReplayXattr || !f.touches(in.NodeId) {
+	if name != mounthelper.ReplayXattr || !f.touches(mounthelper.CallSetattr, in.NodeId) {
 		return fuse.EPERM
 	}
 	return fuse.OK

@@ -7,7 +7,10 @@ import (
 	"dfs/fs/fusefs/internal/mounthelper"
 )
 
-const hiddenName = "x"
+const (
+	hiddenName  = "x"
+	unknownName = "?" // see fs.Change.Path
+)
 
 // plan returns the calls that replay a change of another mount, so that programs are notified that
 // watch the given inodes. node converts an inode number to a node id.
@@ -78,11 +81,28 @@ func planTouch(c *fs.Change, dir uint64, name string, watched bool, node func(fs
 	if (c.Kind == fs.ChangeWrite || c.Kind == fs.ChangeTruncate) && c.Type == fs.TypeRegular {
 		e.Kind = mounthelper.CallWrite
 	}
-	if dir == 0 || name == "" || name == "?" {
+	if dir == 0 || name == "" || name == unknownName {
 		e.ByNode = true
 		if !watched {
 			return nil
 		}
+	}
+	return []mounthelper.Call{e}
+}
+
+// planClose replays the close of a written file. A file that is open for writing cannot be executed
+// (ETXTBSY), so a fake inode takes the place of an executable one. Only its directory gets the event then.
+func planClose(dir fs.Ino, name string, a *fs.Attr, watched map[fs.Ino]bool, node func(fs.Ino) uint64) []mounthelper.Call {
+	e := mounthelper.Call{Kind: mounthelper.CallClose, Node: node(a.Ino), Type: fs.TypeRegular, ByNode: true}
+	if watched[dir] && name != unknownName {
+		e.Dir, e.Name, e.ByNode = node(dir), name, false
+	}
+	isExecutable := a.Mode&0o111 != 0
+	if e.ByNode && (isExecutable || !watched[a.Ino]) {
+		return nil
+	}
+	if isExecutable {
+		e.Kind, e.Node = mounthelper.CallCloseFake, 0
 	}
 	return []mounthelper.Call{e}
 }

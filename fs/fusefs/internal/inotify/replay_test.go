@@ -111,8 +111,8 @@ func (f *forbidden) RemoveXAttr(<-chan struct{}, *fuse.InHeader, string) fuse.St
 	return fuse.OK
 }
 
-func (f *forbidden) Fallocate(<-chan struct{}, *fuse.FallocateIn) fuse.Status {
-	f.reached = append(f.reached, "fallocate")
+func (f *forbidden) SetAttr(<-chan struct{}, *fuse.SetAttrIn, *fuse.AttrOut) fuse.Status {
+	f.reached = append(f.reached, "setattr")
 	return fuse.OK
 }
 
@@ -125,6 +125,7 @@ func headerOf(pid uint32, node uint64) fuse.InHeader {
 func TestReplay_ChangesNothing(t *testing.T) {
 	below := &forbidden{RawFileSystem: fuse.NewDefaultRawFileSystem()}
 	f := newHandler(&protocol.Conn{}, below)
+	f.sameAttr = func(<-chan struct{}, *fuse.InHeader, *fuse.AttrOut) (func(), fuse.Status) { return nil, fuse.OK }
 	helper, other := headerOf(7, 2), headerOf(8, 2)
 	if st := f.Unlink(nil, &header0, "f"); st != fuse.OK || len(below.reached) != 1 {
 		t.Error("without a helper, a request of the kernel itself counts as the helper's")
@@ -138,11 +139,15 @@ func TestReplay_ChangesNothing(t *testing.T) {
 		"rename": func(h fuse.InHeader) fuse.Status {
 			return f.Rename(nil, &fuse.RenameIn{InHeader: h, Newdir: 3}, "f", "g")
 		},
+		"setattr": func(h fuse.InHeader) fuse.Status {
+			return f.SetAttr(nil, &fuse.SetAttrIn{SetAttrInCommon: fuse.SetAttrInCommon{InHeader: h}}, &fuse.AttrOut{})
+		},
 		"removexattr": func(h fuse.InHeader) fuse.Status { return f.RemoveXAttr(nil, &h, mounthelper.ReplayXattr) },
 	}
 	replays := map[string]mounthelper.Call{"unlink": {Kind: mounthelper.CallRemove, Dir: 2, Name: "f"},
 		"mknod":       {Kind: mounthelper.CallCreate, Dir: 2, Name: "f"},
 		"rename":      {Kind: mounthelper.CallRename, Dir: 2, Name: "f", ToDir: 3, ToName: "g"},
+		"setattr":     {Kind: mounthelper.CallWrite, Node: 2},
 		"removexattr": {Kind: mounthelper.CallSetattr, Node: 2}}
 	below.reached = nil
 	for call, do := range calls {
@@ -155,7 +160,7 @@ func TestReplay_ChangesNothing(t *testing.T) {
 			if name == call {
 				want = statusStale // the kernel has used a cached name
 			}
-			if name == call && call == "removexattr" {
+			if name == call && !e.FakesName() {
 				want = fuse.OK
 			}
 			if st != want {
@@ -171,7 +176,7 @@ func TestReplay_ChangesNothing(t *testing.T) {
 			if st := do(helper); name == call && st != fuse.OK {
 				t.Errorf("%s, asked for: %v", call, st)
 			}
-			if st := do(helper); call != "removexattr" && st != fuse.EPERM {
+			if st := do(helper); (name != call || e.FakesName()) && st != fuse.EPERM {
 				t.Errorf("%s a second time: %v", call, st)
 			}
 			f.end()
@@ -183,12 +188,6 @@ func TestReplay_ChangesNothing(t *testing.T) {
 		t.Errorf("another name than that of the replay is removed: %v", st)
 	}
 	f.end()
-	if st := f.Fallocate(nil, &fuse.FallocateIn{InHeader: helper, Fh: replayHandle}); st != fuse.OK {
-		t.Error(st)
-	}
-	if st := f.Fallocate(nil, &fuse.FallocateIn{InHeader: other, Fh: replayHandle}); st == fuse.OK {
-		t.Error("another process can write with the helper's handle")
-	}
 	if len(below.reached) > 0 {
 		t.Errorf("%v have been done", below.reached)
 	}

@@ -50,6 +50,7 @@ type Replayer struct {
 
 	watched           map[fs.Ino]bool // inodes with inotify watches
 	scanned, nextScan time.Time       // when the last scan for them began, and when another may
+	unclosed          *unclosed
 	hello             mounthelper.Hello
 	helper            *mounthelper.Process // nil: none is running
 	record            *ledger.Helper       // of helper
@@ -59,10 +60,15 @@ type Replayer struct {
 	loops  sync.WaitGroup
 }
 
+// SameAttr replies to a SETATTR with the file's attributes, and changes nothing. The caller calls done when
+// the kernel has processed a successful reply.
+type SameAttr func(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.AttrOut) (done func(), _ fuse.Status)
+
 // New returns a Replayer, and the file system that must get all requests in place of inner.
-func New(conn *protocol.Conn, inner fuse.RawFileSystem, w fs.Watcher,
+func New(conn *protocol.Conn, inner fuse.RawFileSystem, same SameAttr, w fs.Watcher,
 	command func() *exec.Cmd) (*Replayer, fuse.RawFileSystem) {
 	p := &Replayer{conn: conn, watcher: w, command: command, handler: newHandler(conn, inner)}
+	p.handler.sameAttr = same
 	p.handler.fakes.Add(conn.FS.Ledger().Process.Load() % 1024 << 32) // the kernel may have those of earlier processes
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p, p.handler
@@ -71,6 +77,7 @@ func New(conn *protocol.Conn, inner fuse.RawFileSystem, w fs.Watcher,
 // Start starts the replay. The mount must be in service.
 func (p *Replayer) Start(dir string, dev uint64) {
 	p.hello = mounthelper.Hello{Mount: dir, Dev: dev, Generation: p.conn.Generation}
+	p.unclosed = newUnclosed(p.conn.FS.Ledger().Unclosed)
 	p.loops.Go(func() { p.run(p.ctx) })
 }
 
@@ -146,47 +153,87 @@ type reply struct {
 	arrived time.Time
 }
 
+// replayAll replays the changes in the backlog, and between them the closes of the files.
 func (p *Replayer) replayAll(ctx context.Context, backlog <-chan reply) error {
-	for c := range backlog {
-		if err := cmp.Or(c.err, ctx.Err()); err != nil {
-			return err
+	q := &questions{ask: p.conn.FS.StillWriting, writers: map[fs.SessionID]*schedule{}, answers: make(chan answer)}
+	defer q.running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for upto := p.replayed(); ; {
+		var due <-chan time.Time
+		if len(p.unclosed.files) > 0 {
+			due = time.After(askDelayMin)
 		}
-		if c.Missing {
-			p.conn.Logger.Warn("inotify replay has lost changes of other mounts: there were too many, or nodes have failed")
-		}
-		for i := range c.List {
-			if err := p.replay(ctx, &c.List[i], c.arrived); err != nil {
+		select {
+		case c, ok := <-backlog:
+			if !ok {
+				return nil
+			}
+			if err := p.replayReply(ctx, &c, q); err != nil {
 				return err
 			}
-			p.setReplayed(c.List[i].Position)
+			upto = c.Upto
+		case a := <-q.answers:
+			q.receive(a)
+		case <-due:
 		}
-		p.setReplayed(c.Upto)
+		if err := p.replayCloses(ctx, q, upto); err != nil {
+			return err
+		}
 	}
+}
+
+func (p *Replayer) replayReply(ctx context.Context, c *reply, q *questions) error {
+	if err := cmp.Or(c.err, ctx.Err()); err != nil {
+		return err
+	}
+	if c.Missing {
+		p.conn.Logger.Warn("inotify replay has lost changes of other mounts: there were too many, or nodes have failed")
+	}
+	for i := range c.List {
+		if err := p.replay(ctx, &c.List[i], c.arrived); err != nil {
+			return err
+		}
+		q.hurry(c.List[i].Session)
+		p.setReplayed(c.List[i].Position)
+	}
+	p.setReplayed(c.Upto)
 	return nil
 }
 
-// replay replays a change. A call that fails is not an error: the file may have changed again in
-// the meantime.
+// replay replays a change.
 func (p *Replayer) replay(ctx context.Context, c *fs.Change, arrived time.Time) error {
+	p.unclosed.follow(c)
 	if c.Session == p.conn.FS.Session() {
 		return nil
 	}
 	if p.scanWatches(ctx, arrived); ctx.Err() != nil { // the next process replays the change
 		return ctx.Err()
 	}
-	for _, x := range plan(c, p.watched, p.conn.NodeOf) {
-		if x.Kind <= mounthelper.CallRename && (p.wouldUnmount(ctx, x.Dir, x.Name) || p.wouldUnmount(ctx, x.ToDir, x.ToName)) {
+	if !p.unclosed.note(c, p.watched) {
+		p.conn.Logger.Warn("inotify replay will miss the close of a file: other mounts have too many open", "path", c.Path)
+	}
+	_, err := p.replayCalls(ctx, plan(c, p.watched, p.conn.NodeOf))
+	return err
+}
+
+// replayCalls has the helper make calls. One that fails is not an error: the file may have changed again in
+// the meantime.
+func (p *Replayer) replayCalls(ctx context.Context, calls []mounthelper.Call) (anyRefused bool, err error) {
+	for _, x := range calls {
+		if x.FakesName() && (p.wouldUnmount(ctx, x.Dir, x.Name) || p.wouldUnmount(ctx, x.ToDir, x.ToName)) {
 			continue
 		}
 		refused, err := p.call(ctx, &x)
 		if err != nil {
-			return fmt.Errorf("call the inotify helper: %w", err)
+			return false, fmt.Errorf("call the inotify helper: %w", err)
 		}
 		if refused != "" {
-			p.conn.Logger.Debug("a change was not replayed", "change", c.Kind, "path", c.Path, "err", refused)
+			anyRefused = true
+			p.conn.Logger.Debug("a change was not replayed", "call", x.Kind, "name", x.Name, "err", refused)
 		}
 	}
-	return nil
+	return anyRefused, nil
 }
 
 // wouldUnmount reports whether a name exists, and leads to a mount point. A replay would show the kernel

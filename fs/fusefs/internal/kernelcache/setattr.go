@@ -1,6 +1,8 @@
 package kernelcache
 
 import (
+	"time"
+
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
 )
@@ -28,6 +30,25 @@ func (c *Cache) Setattr(r *protocol.Request, set fs.Setattr) (fs.Attr, error) {
 		c.dropLastPage(&a)
 	}
 	return a, nil
+}
+
+// freezeMax bounds how long another mount waits for SetNothing. The kernel may need a lease before it returns.
+const freezeMax = 250 * time.Millisecond
+
+// SetNothing returns the attributes for the reply to a SETATTR that changes nothing. The kernel accepts the
+// size in it even if it has a newer one by then, and would cut off the pages of an open file. So no other
+// mount changes such a file until the caller calls done, which may be nil.
+func (c *Cache) SetNothing(r *protocol.Request) (a fs.Attr, done func(), err error) {
+	if c.IsOpen(r.Ino()) {
+		a, done, err = c.conn.FS.FreezeAttr(r, r.Ino(), freezeMax)
+	} else {
+		a, err = c.conn.FS.Getattr(r, r.Ino())
+	}
+	if err == nil {
+		c.NoteSize(&a)
+		c.changed(&a)
+	}
+	return a, done, err
 }
 
 // dropLastPage drops the last page of a file from the kernel's cache during a truncation. If the page

@@ -18,10 +18,12 @@ const (
 	CallCreate Kind = iota + 1 // create a name
 	CallRemove
 	CallRename
-	CallWrite     // write to a file
+	CallWrite     // report a write to a file, but no close
 	CallSetattr   // change attributes
 	CallLookup    // look up a directory that another mount has moved; see package moved
 	CallReadAhead // read a region of a file into the page cache; see package randomreads
+	CallClose     // open a file for writing, and close it
+	CallCloseFake // the same for a fake inode that has the file's name
 )
 
 // Call is one system call for the helper. Directories are node ids; 0 is the hidden
@@ -32,13 +34,16 @@ type Call struct {
 	Name   string
 	ToDir  uint64 // for CallRename
 	ToName string // for CallRename
-	// Node is the inode for CallWrite, CallSetattr, CallLookup and CallReadAhead. For CallRemove it is 0,
-	// unless the inode itself is watched and has lost its last name.
+	// Node is the inode for CallWrite, CallSetattr, CallClose, CallLookup and CallReadAhead. For CallRemove
+	// it is 0, unless the inode itself is watched and has lost its last name.
 	Node   uint64
 	Type   fs.FileType
-	ByNode bool   // for CallWrite and CallSetattr: open the inode by its number, not by its name
+	ByNode bool   // for CallWrite, CallSetattr and CallClose: open the inode by its number, not by its name
 	Off    uint64 // for CallReadAhead: where the region begins
 }
+
+// FakesName reports whether the helper sees another inode, or none, under the names of the call.
+func (c *Call) FakesName() bool { return c.Kind <= CallRename || c.Kind == CallCloseFake }
 
 // Hello is the first message to a helper.
 type Hello struct {

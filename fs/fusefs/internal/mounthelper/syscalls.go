@@ -296,7 +296,7 @@ func (h *Hello) readRegion(open *fds, root int, c *Call) error {
 	return os.NewSyscallError("read", err)
 }
 
-// touch replays a write, or a change of attributes.
+// touch replays a write, a close, or a change of attributes.
 func (h *Hello) touch(open *fds, root, dir int, c *Call) (err error) {
 	fd := -1
 	if c.ByNode {
@@ -308,18 +308,21 @@ func (h *Hello) touch(open *fds, root, dir int, c *Call) (err error) {
 		return err
 	}
 	path := "/proc/self/fd/" + strconv.Itoa(fd)
+	switch c.Kind {
+	case CallSetattr:
+		return unix.Removexattr(path, ReplayXattr)
+	case CallWrite: // Linux reports a change of only the mtime as IN_MODIFY (fsnotify_change)
+		times := []unix.Timespec{{Nsec: unix.UTIME_OMIT}, {Nsec: unix.UTIME_NOW}}
+		return os.NewSyscallError("utimensat", unix.UtimesNanoAt(unix.AT_FDCWD, path, times, 0))
+	}
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return err
 	}
-	// A file that is open for writing cannot be executed (ETXTBSY). So writes to executable files
-	// are replayed as a change of attributes.
-	if c.Kind == CallSetattr || st.Mode&unix.S_IFMT != unix.S_IFREG || st.Mode&0o111 != 0 {
-		return unix.Removexattr(path, ReplayXattr)
+	// A file that is open for writing cannot be executed (ETXTBSY).
+	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Mode&0o111 != 0 {
+		return fmt.Errorf("open a file of mode %#o for writing: %w", st.Mode, fs.ErrBusy)
 	}
-	written, err := open.keep(unix.Open(path, unix.O_WRONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0))
-	if err != nil {
-		return fmt.Errorf("open for writing: %w", err)
-	}
-	return os.NewSyscallError("fallocate", unix.Fallocate(written, unix.FALLOC_FL_KEEP_SIZE, 0, 1))
+	_, err = open.keep(unix.Open(path, unix.O_WRONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0))
+	return os.NewSyscallError("open for writing", err)
 }

@@ -52,7 +52,8 @@ func (o *Outbox) take() (event fs.Event, ok bool, err error) {
 	switch u := &o.urgent; {
 	case o.err != nil:
 		return event, false, o.err
-	case len(u.Revocations) > 0 || u.Extended || u.LockRecalls != nil || u.LockChecks != nil || u.LostLocks != nil:
+	case len(u.Revocations) > 0 || u.Extended || u.LockRecalls != nil || u.LockChecks != nil || u.LostLocks != nil ||
+		u.WriterCheck != 0:
 		n := min(len(u.Revocations), revocationsMax)
 		event, o.urgent = *u, fs.Event{Revocations: u.Revocations[n:]}
 		if len(o.urgent.Revocations) == 0 {
@@ -118,6 +119,19 @@ func (o *Outbox) CheckLocks(ino fs.Ino, number uint64) {
 			o.urgent.LockChecks = append(o.urgent.LockChecks, ino)
 		}
 	})
+}
+
+// writerChecksMax bounds the files in the unsent writer checks.
+const writerChecksMax = 64 * fs.WriterCheckMax
+
+// CheckWriter sends the mount a writer check, unless too many are unsent. Their numbers must rise.
+func (o *Outbox) CheckWriter(inos []fs.Ino, number uint64) (queued bool) {
+	o.queue(func() {
+		if queued = len(o.urgent.WriterChecks)+len(inos) <= writerChecksMax; queued {
+			o.urgent.WriterChecks, o.urgent.WriterCheck = append(o.urgent.WriterChecks, inos...), number
+		}
+	})
+	return queued
 }
 
 // Tell sends the state of the nodes: at once, or with the next acknowledgement. If the last state is
