@@ -261,6 +261,8 @@ type Event struct {
 	// Downgrades says that this leader and all later ones support LockReadAtLeast and LockDowngrade.
 	// Every event says whether that is so.
 	Downgrades bool
+	// ChecksWriters says that the leader is a WriterChecker. Every event has it.
+	ChecksWriters bool
 	// BatchOps asks the mount to end its transactions after about so many operations, because other
 	// sessions wait behind them; 0: any size is welcome. Every event has it.
 	BatchOps uint32

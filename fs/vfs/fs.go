@@ -55,7 +55,6 @@ type engine struct {
 	rescuer   *rescuer
 	ledger    *ledger.Ledger
 	kept      keptHandles
-	writers   fs.WriterChecker // nil: the metadata service is none
 	// detached says that the session is another process's: Resume has not been called yet, or Leave has.
 	detached atomic.Bool
 }
@@ -83,7 +82,6 @@ func assemble(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *led
 	}
 	e := &engine{cfg: cfg, tasks: tasks.New(ctx), mappings: mapped.NewFiles(), atimes: atime.New(),
 		lockTable: locktable.NewIn(l), ledger: l}
-	e.writers, _ = meta.(fs.WriterChecker)
 	f := &FS{engine: e, atimeUpdater: atimeUpdater{e, make(chan struct{}, 1)}}
 	f.cache = cache.New(cache.Config{LeasesMax: cfg.LeasesMax, BytesMax: cfg.MetadataMax, Mappings: f.mappings,
 		Logger: cfg.Logger, Ledger: l, Boottime: cfg.Boottime, Tuning: cfg.cacheTuning})

@@ -20,10 +20,8 @@ func (f *FS) StillWriting(ctx context.Context, writer fs.SessionID, inos []fs.In
 	if err != nil {
 		return fs.Writing{}, err
 	}
-	if f.writers != nil {
-		if w, err := f.writers.CheckWriter(ctx, s.Session, writer, inos); !errors.Is(err, fs.ErrNotSupported) {
-			return w, err
-		}
+	if w, err := f.client.CheckWriter(ctx, s, writer, inos); !errors.Is(err, fs.ErrNotSupported) {
+		return w, err
 	}
 	// A mount reports a file that it has opened under a lease with its next keepalive. Two are due by then.
 	if err := retry.Sleep(ctx, s.Timeout()/5); err != nil {

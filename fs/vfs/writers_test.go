@@ -11,7 +11,7 @@ import (
 	"dfs/test/must"
 )
 
-// unaskable is the connection of a mount that knows nothing of writer checks, or to such a leader.
+// unaskable is the connection of a mount that knows nothing of writer checks.
 type unaskable struct{ fs.Meta }
 
 type unaskableStream struct{ fs.Stream }
@@ -26,20 +26,42 @@ func (u unaskableStream) Send(k fs.Keepalive) error {
 	return u.Stream.Send(k)
 }
 
+// olderEvents is a connection to a leader that would refuse CheckWriter.
+type olderEvents struct{ fs.Meta }
+
+type olderEventStream struct{ fs.Stream }
+
+func (o olderEvents) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Stream, error) {
+	st, err := o.Meta.Attach(ctx, s, held)
+	return olderEventStream{st}, err
+}
+
+func (olderEvents) CheckWriter(context.Context, fs.Session, fs.SessionID, []fs.Ino) (fs.Writing, error) {
+	return fs.Writing{}, fs.ErrPermission
+}
+
+func (o olderEventStream) Recv() (fs.Event, error) {
+	event, err := o.Stream.Recv()
+	event.ChecksWriters = false
+	return event, err
+}
+
 // withWriterVersions runs a test with today's versions, with an older writer, and with an older leader.
 func withWriterVersions(t *testing.T, test func(t *testing.T, w *world, writer *mount, isWriting func(fs.Ino) bool)) {
 	for _, older := range []string{"nothing", "writer", "leader"} {
 		runInFakeTime(t, older, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
-			start := func(isOlder bool) *mount {
-				if w.wrap = nil; isOlder {
-					w.wrap = func(meta fs.Meta) fs.Meta { return unaskable{meta} }
+			start := func(isOlder bool, wrap func(fs.Meta) fs.Meta) *mount {
+				w.wrap = nil
+				if isOlder {
+					w.wrap = wrap
 				}
 				m := w.mount(t, Config{FlushAge: time.Hour})
 				m.awaitLeases()
 				return m
 			}
-			writer, watcher := start(older == "writer"), start(older == "leader")
+			writer := start(older == "writer", func(meta fs.Meta) fs.Meta { return unaskable{meta} })
+			watcher := start(older == "leader", func(meta fs.Meta) fs.Meta { return olderEvents{meta} })
 			id := writer.Session()
 			test(t, w, writer, func(ino fs.Ino) bool {
 				return len(must.Get(watcher.StillWriting(t.Context(), id, []fs.Ino{ino})).Inos) > 0

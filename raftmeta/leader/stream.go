@@ -202,7 +202,7 @@ func (s *stream) Recv() (fs.Event, error) {
 	if err != nil {
 		return event, err
 	}
-	event.Term, event.Journal = s.t.l.term, true
+	event.Term, event.Journal, event.ChecksWriters = s.t.l.term, true, true
 	event.RateLimits = slices.DeleteFunc(slices.Clone(event.RateLimits), func(l fs.RateLimit) bool {
 		return !l.Binds(&s.mount) || l.Account != "" && s.session.HidesFiles() // it may not know the accounts
 	})

@@ -3615,6 +3615,7 @@ type Notice struct {
 	BatchOps        uint32                 `protobuf:"varint,24,opt,name=batch_ops,json=batchOps,proto3" json:"batch_ops,omitempty"`
 	WriterChecks    []uint64               `protobuf:"varint,25,rep,packed,name=writer_checks,json=writerChecks,proto3" json:"writer_checks,omitempty"` // files of which another mount asks whether this one is still writing them
 	WriterCheck     uint64                 `protobuf:"varint,26,opt,name=writer_check,json=writerCheck,proto3" json:"writer_check,omitempty"`           // the number by which the mount answers writer_checks
+	ChecksWriters   bool                   `protobuf:"varint,27,opt,name=checks_writers,json=checksWriters,proto3" json:"checks_writers,omitempty"`     // the leader has the service Writers
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3829,6 +3830,13 @@ func (x *Notice) GetWriterCheck() uint64 {
 		return x.WriterCheck
 	}
 	return 0
+}
+
+func (x *Notice) GetChecksWriters() bool {
+	if x != nil {
+		return x.ChecksWriters
+	}
+	return false
 }
 
 // Lock is a file lock. Kind and type are an fs.LockKind and an fs.LockType.
@@ -10418,7 +10426,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04load\x18\x0f \x01(\v2\x17.dfs.meta.v1.LoadReportR\x04load\x12%\n" +
 	"\x0echecks_writers\x18\x10 \x01(\bR\rchecksWriters\x12!\n" +
 	"\fwriter_check\x18\x11 \x01(\x04R\vwriterCheck\x12\x18\n" +
-	"\awriting\x18\x12 \x03(\x04R\awriting\"\xdf\x06\n" +
+	"\awriting\x18\x12 \x03(\x04R\awriting\"\x86\a\n" +
 	"\x06Notice\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12+\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\x12!\n" +
@@ -10455,7 +10463,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"lost_locks\x18\x17 \x03(\x04R\tlostLocks\x12\x1b\n" +
 	"\tbatch_ops\x18\x18 \x01(\rR\bbatchOps\x12#\n" +
 	"\rwriter_checks\x18\x19 \x03(\x04R\fwriterChecks\x12!\n" +
-	"\fwriter_check\x18\x1a \x01(\x04R\vwriterCheck\"\x90\x01\n" +
+	"\fwriter_check\x18\x1a \x01(\x04R\vwriterCheck\x12%\n" +
+	"\x0echecks_writers\x18\x1b \x01(\bR\rchecksWriters\"\x90\x01\n" +
 	"\x04Lock\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +

@@ -71,7 +71,7 @@ func toNotice(n fs.Event) *metapb.Notice {
 		LockRecalls: each(n.LockRecalls, toIno), ReservesInodes: n.ReservesInodes, Suspension: n.Suspension,
 		Index: n.Index, RateLimits: each(n.RateLimits, toRateLimit),
 		Barrier: n.Barrier, Tidy: n.Tidy, Downgrades: n.Downgrades,
-		WriterChecks: each(n.WriterChecks, toIno), WriterCheck: n.WriterCheck,
+		WriterChecks: each(n.WriterChecks, toIno), WriterCheck: n.WriterCheck, ChecksWriters: n.ChecksWriters,
 		LockChecks: each(n.LockChecks, toIno), LockCheck: n.LockCheck, LostLocks: each(n.LostLocks, toIno)}
 }
 
@@ -83,7 +83,7 @@ func fromNotice(n *metapb.Notice) fs.Event {
 		LockRecalls: each(n.GetLockRecalls(), fromIno), LostLocks: each(n.GetLostLocks(), fromIno),
 		Suspension: n.GetSuspension(), Downgrades: n.GetDowngrades(), Barrier: n.GetBarrier(), Tidy: n.GetTidy(),
 		ReservesInodes: n.GetReservesInodes(), LockChecks: each(n.GetLockChecks(), fromIno), LockCheck: n.GetLockCheck(),
-		WriterChecks: each(n.GetWriterChecks(), fromIno), WriterCheck: n.GetWriterCheck(),
+		WriterChecks: each(n.GetWriterChecks(), fromIno), WriterCheck: n.GetWriterCheck(), ChecksWriters: n.GetChecksWriters(),
 		Index: n.GetIndex(), RateLimits: each(n.GetRateLimits(), fromRateLimit)}
 }
 

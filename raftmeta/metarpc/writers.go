@@ -5,7 +5,10 @@ import (
 	"fmt"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"dfs/cluster/rpcerr"
 	"dfs/fs"
 	"dfs/raftmeta/metapb"
 )
@@ -21,6 +24,9 @@ func (c *Client) CheckWriter(ctx context.Context, s fs.Session, writer fs.Sessio
 	var rep *metapb.WriterCheckReply
 	err := c.retry(ctx, "check a writer", func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) (err error) {
 		rep, err = metapb.NewWritersClient(conn).Check(ctx, req, callOptions()...)
+		if status.Code(err) == codes.Unimplemented { // retry would take it for a node that is starting
+			return rpcerr.ToStatus(fmt.Errorf("the leader runs an older version: %w", fs.ErrNotSupported))
+		}
 		return err
 	})
 	return fs.Writing{Inos: each(rep.GetInos(), fromIno), Index: rep.GetIndex()}, err

@@ -105,6 +105,8 @@ type Client struct {
 
 	tidyAsked, tidied atomic.Uint64 // the last fs.Event.Tidy, and the last one that is done
 	tidyDue           chan struct{}
+
+	olderLeader atomic.Bool // the last event had no ChecksWriters
 }
 
 // Open opens a session with the cluster. Call Start right afterwards: the session expires unless it

@@ -172,6 +172,16 @@ func (c *Client) answerWriterCheck(st *stream, event *fs.Event) error {
 	return st.Send(k)
 }
 
+// CheckWriter is that method of fs.WriterChecker. It does not call a leader of an older version, which
+// would log that as a forbidden call.
+func (c *Client) CheckWriter(ctx context.Context, s *session.Session, writer fs.SessionID, inos []fs.Ino) (fs.Writing, error) {
+	checker, ok := c.meta.(fs.WriterChecker)
+	if !ok || c.olderLeader.Load() {
+		return fs.Writing{}, fs.ErrNotSupported
+	}
+	return checker.CheckWriter(ctx, s.Session, writer, inos)
+}
+
 func (c *Client) nextKeepalive(st *stream) fs.Keepalive {
 	st.seq++
 	// Releases come first: what is opened from now on is opened under leases that are not among
@@ -192,6 +202,7 @@ func (c *Client) nextKeepalive(st *stream) fs.Keepalive {
 
 func (c *Client) handleEvent(s *session.Session, event *fs.Event) {
 	s.NoteCommitted(event.Index)
+	c.olderLeader.Store(!event.ChecksWriters)
 	c.Nodes.update(event) // before the leases can be used
 	if event.Nodes != nil {
 		c.Gate.SetLimits(event.RateLimits)
