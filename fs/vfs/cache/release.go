@@ -252,7 +252,7 @@ func (rl *releaser) releaseDropped(inos []fs.Ino, last bool) (left []fs.Ino, cac
 			continue
 		}
 		if r.again {
-			rl.cfg.Logger.Warn("programs read a file faster than the kernel drops its cached pages; releasing its lease nevertheless",
+			rl.cfg.Logger.Warn("a file is read faster than the kernel drops its pages; releasing its lease nevertheless",
 				"ino", ino)
 		}
 		if r.entry != nil {
