@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// A writer is asked again after askDelayMin if it has made a change since. Otherwise the delay
+	// A writer is asked again after askDelayMin if it has changed a watched file since. Otherwise the delay
 	// doubles, up to askDelayMax.
 	askDelayMin = 50 * time.Millisecond
 	askDelayMax = time.Second
@@ -45,7 +45,7 @@ type answer struct {
 	seen   uint64       // the index of the last change that came before the question
 }
 
-// hurry is called for each change by a session.
+// hurry is called when a session has changed a file that waits for its close.
 func (q *questions) hurry(writer fs.SessionID) {
 	if s := q.writers[writer]; s != nil {
 		s.delay = askDelayMin

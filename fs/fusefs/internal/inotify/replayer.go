@@ -194,7 +194,9 @@ func (p *Replayer) replayReply(ctx context.Context, c *reply, q *questions) erro
 		if err := p.replay(ctx, &c.List[i], c.arrived); err != nil {
 			return err
 		}
-		q.hurry(c.List[i].Session)
+		if p.unclosed.files[c.List[i].Ino] != nil {
+			q.hurry(c.List[i].Session)
+		}
 		p.setReplayed(c.List[i].Position)
 	}
 	p.setReplayed(c.Upto)
