@@ -111,7 +111,7 @@ func (f *FS) start(awaitDrops func()) {
 		Flushed: f.writer.Progress, Late: f.writer.IsLate, Recall: f.locks.ReturnDelegations, CheckLocks: f.locks.AnswerChecks,
 		Drain: f.queue.Drain, AwaitDrops: awaitDrops, AwaitLosses: f.writer.AwaitLosses,
 		ReleaseClean: f.writer.ReleaseClean, Bases: f.writer.Bases, DropReservations: f.writer.DropReservations,
-		CommitDeletions: f.writer.CommitDeletions})
+		CommitDeletions: f.writer.CommitDeletions, IsWriting: f.writer.IsWriting})
 	f.tasks.Loop(f.writer.FlushLoop, f.writer.PruneLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage, f.rescuer.watchRefusal)
 }
 

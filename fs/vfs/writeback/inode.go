@@ -35,6 +35,8 @@ type Inode struct {
 	writers int            // handles that may write
 	authors losses.Authors // of the dirty data and the pending attributes
 	record  *ledger.Change // nil: nothing is unsynced
+	mappers []*mapper
+	refusal error // see StoreRefusal
 	// privateIn is the session that has created the file, as long as no other mount can know the file.
 	privateIn *session.Session
 
@@ -237,6 +239,12 @@ func (n *Inode) HasWriters() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.writers > 0
+}
+
+// IsWriting implements client.Hooks.IsWriting. It looks at the handles first, because only they add changes.
+func (w *Writer) IsWriting(ino fs.Ino) (writing bool) {
+	w.ifInUse(ino, func(n *Inode) { writing = n.HasWriters() || n.IsUnflushed() })
+	return writing || w.cache.Pending(ino) != nil
 }
 
 // Usable returns ErrStale for an inode that was deleted while it had handles.
