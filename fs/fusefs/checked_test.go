@@ -180,3 +180,40 @@ func TestRepeat_EndsWithItsThread(t *testing.T) {
 	must.Succeed(t, unix.Kill(int(th.in.Pid), unix.SIGKILL))
 	must.Happen(t, 30*time.Second, "the repeat ends", func() bool { return !th.checked.AnyRepeat() })
 }
+
+// A reader's revalidation may be answered after the name was removed here, and created by another mount.
+func TestRename_IsStaleIfALateLookupHasFoundAVictim(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, nil)
+	renamer, reader := r.thread(), r.thread()
+	r.replace("a")
+	renamer.lookup("a", "b")
+	r.replace("b")
+	reader.lookup("b")
+	renamer.want("rename", renamer.rename("a", "b", 0), statusStale)
+}
+
+func TestThreadWithoutAnID_GetsNoSecondStaleAfterAnotherMountsExchange(t *testing.T) {
+	t.Parallel()
+	th := thread{newRig(t, nil), new(header(1))}
+	th.replace("a")
+	th.replace("b")
+	th.lookup("a", "b")
+	must.Succeed(t, th.FS.Rename(t.Context(), fs.RootIno, "a", fs.RootIno, "b", fs.RenameExchange))
+	th.want("lookup", th.Lookup(nil, th.in, "a", new(fuse.EntryOut)), statusStale)
+	th.ok("getattr", th.GetAttr(nil, &fuse.GetAttrIn{InHeader: *th.in}, new(fuse.AttrOut)))
+	th.lookup("a", "b")
+	th.want("repeat", th.rename("a", "b", 0), fuse.OK)
+}
+
+func TestThreadWithoutAnID_WinsItsRepeatHoweverLate(t *testing.T) {
+	t.Parallel()
+	th := thread{newRig(t, nil), new(header(1))}
+	th.checked.Inherit()
+	th.replace("a")
+	th.lookup("a")
+	th.want("rmdir", th.Rmdir(nil, th.in, "a"), statusStale)
+	must.Happen(t, time.Minute, "the mount stops waiting for the repeat", func() bool { return !th.checked.AnyRepeat() })
+	th.lookup("a")
+	th.want("repeat", th.Rmdir(nil, th.in, "a"), fuse.OK)
+}

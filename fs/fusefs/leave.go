@@ -30,6 +30,8 @@ const (
 	pagesHeldMax = 500 * time.Millisecond
 )
 
+var errRepeating = fmt.Errorf("programs keep racing with other mounts for names: %w", fs.ErrBusy)
+
 // Descriptors returns what another process needs to take the mount over, also after this one has died; see
 // Inherit. The Server closes them when it is done. There are none unless Config.FS is inheritable.
 func (s *Server) Descriptors() []*os.File { return s.descriptors }
@@ -124,7 +126,10 @@ func (s *Server) pause(ctx context.Context, limit time.Duration) error {
 	if err := step(dispatch.PauseCalls, limit); err != nil {
 		return err
 	}
-	return step(dispatch.PauseAll, pagesHeldMax)
+	if err := step(dispatch.PauseAll, pagesHeldMax); err != nil || !s.handler.checked.AnyRepeat() {
+		return err
+	}
+	return errRepeating // a LOOKUP has begun one meanwhile
 }
 
 // pauseBetweenRepeats holds calls back at a moment when the kernel is repeating none after an ESTALE. The
@@ -138,7 +143,7 @@ func (s *Server) pauseBetweenRepeats(ctx context.Context, limit time.Duration) e
 		}
 		s.fuse.Resume()
 		if retry.Sleep(ctx, time.Millisecond) != nil {
-			return fmt.Errorf("programs keep racing with other mounts for names: %w", fs.ErrBusy)
+			return errRepeating
 		}
 	}
 }

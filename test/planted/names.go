@@ -17,7 +17,7 @@ var nameFaults = []fault{
 		{"fs/fusefs/internal/checked/names.go", "r.To.Dir == 0 || noReplace", "true"},
 	}},
 	{"a revalidation by another thread counts as checked", inFuse("TestChangeOfAName_IsStaleIfOnly"), []edit{
-		{"fs/fusefs/internal/checked/told.go", "last.ino != ino && last.ino != 0", "false"},
+		{"fs/fusefs/internal/checked/told.go", "known && !last.isReset && last.ino != ino", "false"},
 	}},
 	{"a repeat does not keep its directory", inFuse("TestRepeat_Keeps"), []edit{
 		{"fs/fusefs/internal/checked/repeat.go", "isKept || !n.isChangedBy(p, r)", "isKept || true"},

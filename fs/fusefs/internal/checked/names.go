@@ -80,6 +80,9 @@ func (l *Lookup) Found(ino fs.Ino) {
 	}
 }
 
+// IsRepeat reports whether an ESTALE would reach the program, as far as the mount can tell.
+func (l *Lookup) IsRepeat() bool { return l.repeat != nil }
+
 // AskForRepeat makes the change that follows the LOOKUP fail with ESTALE, unless that is a repeat already.
 // It is called before Found.
 func (l *Lookup) AskForRepeat() { l.refuse = l.repeat == nil }
@@ -158,11 +161,11 @@ func (n *Names) assume(r *protocol.Request, guards vfs.Guards) bool {
 	}
 	for i := range guards {
 		g, ok := &guards[i], false
-		if p != nil {
+		if p != nil && r.Pid != 0 { // the replies for thread 0 may have gone to others
 			g.Ino, ok = p.found[g.Name]
 		}
 		if !ok {
-			g.Ino, ok = n.told.assumedBy(r.Pid, g.Name)
+			g.Ino, ok = n.told.assumedBy(r.Pid, g.Name, r.Start)
 		}
 		if !ok {
 			return false

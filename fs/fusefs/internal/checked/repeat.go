@@ -27,6 +27,7 @@ const (
 // up all names anew. Names.mu guards the fields that change.
 type repeat struct {
 	thread uint32
+	op     protocol.Op // of the request that has failed
 	call   procfs.SystemCall
 	began  time.Time
 	names  []fs.Name // of the request that has failed; none if the call had only resolved a path
@@ -52,7 +53,8 @@ func (n *Names) joinRepeat(r *protocol.Request) *repeat {
 	if len(p.kept) > 0 {
 		p.lookups++
 	}
-	isKept := slices.Contains(p.kept, r.Ino())
+	// Such a rename has no victim, so the directory of its source is enough.
+	isKept := slices.Contains(p.kept, r.Ino()) || len(p.kept) > 0 && p.call.RenamesWithoutReplacing()
 	n.mu.Unlock()
 	if isKept || !n.isChangedBy(p, r) {
 		return p
@@ -128,14 +130,18 @@ func resolvesPath(op protocol.Op) bool {
 // begin is called before a request fails with ESTALE.
 func (n *Names) begin(r *protocol.Request) {
 	r.MayWait()
-	p := &repeat{thread: r.Pid, found: map[fs.Name]fs.Ino{}}
+	p := &repeat{thread: r.Pid, op: r.Op(), found: map[fs.Name]fs.Ino{}}
 	if r.Op() != protocol.OpLookup && r.Name != "" {
 		for _, name := range [...]fs.Name{nameOf(r), r.To} {
 			if name.Dir != 0 {
 				p.names = append(p.names, fs.Name{Dir: name.Dir, Name: strings.Clone(name.Name)})
 			}
 		}
-	} else if !procfs.ChangesNames("/proc", r.Pid) {
+	}
+	if r.Pid == 0 {
+		n.expectBlindRepeat(r, p.names)
+	}
+	if len(p.names) == 0 && !procfs.ChangesNames("/proc", r.Pid) {
 		return
 	}
 	p.call = procfs.SystemCallOf("/proc", r.Pid)
@@ -146,6 +152,20 @@ func (n *Names) begin(r *protocol.Request) {
 	n.repeats = append(n.repeats, p)
 	n.repeatCount.Store(int32(len(n.repeats)))
 	time.AfterFunc(repeatPoll, func() { n.watch(p) })
+}
+
+// expectBlindRepeat is for the threads of other PID namespaces, which all have the id 0. Their repeat could
+// not remove the doubts about a name by its own LOOKUP. See DESIGN.md, "Threads without an id".
+func (n *Names) expectBlindRepeat(r *protocol.Request, names []fs.Name) {
+	room, now := n.room(), time.Now()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, name := range names {
+		n.told.reset(name, now, room)
+	}
+	if r.Op() == protocol.OpLookup {
+		n.told.blindUntil = now.Add(quietMax)
+	}
 }
 
 // watch ends a repeat whose thread has left the system call. Otherwise it looks again later.
@@ -200,7 +220,8 @@ func (p *repeat) includes(r *protocol.Request) bool {
 	if r.Pid != p.thread || r.Start.Before(p.began) {
 		return false
 	}
-	return p.thread != 0 || p.hasName(r.Name) || r.Op() == protocol.OpOpen && p.found[p.names[0]] == r.Ino()
+	return p.thread != 0 || slices.Contains(p.names, nameOf(r)) ||
+		p.op == protocol.OpCreate && r.Op() == protocol.OpOpen && p.found[p.names[0]] == r.Ino()
 }
 
 func (p *repeat) hasName(name string) bool {

@@ -22,6 +22,8 @@ type toldNames struct {
 	aged  time.Time                        // when the young generation of names began
 	// incomplete is the time until which the kernel may use replies of which there is no record.
 	incomplete time.Time
+	// blindUntil is the time until which a thread with the id 0 may have used up its one repeat.
+	blindUntil time.Time
 }
 
 // told is the last reply about a name.
@@ -30,6 +32,8 @@ type told struct {
 	thread uint32 // that has got the reply
 	// doubts counts the earlier replies with other inodes that another thread may still be using.
 	doubts uint8
+	// isReset says that there has been no reply since reset.
+	isReset bool
 }
 
 func (n *toldNames) key(name fs.Name) uint64 { return maphash.Comparable(n.seed, name) }
@@ -43,17 +47,23 @@ func (n *toldNames) lookedUp(name fs.Name, ino fs.Ino, thread uint32, now time.T
 	switch {
 	case !known && now.Before(n.incomplete):
 		doubts = 1
-	case last.ino != ino && last.ino != 0: // the kernel never revalidates a missing name
+	case known && !last.isReset && last.ino != ino:
 		doubts = min(doubts+1, doubtsMax)
 	case last.ino == ino && last.thread == thread && thread != 0 && doubts > 0:
 		doubts-- // the thread has invalidated the old name, and somebody has had the lock to look up the new one
 	}
-	n.put(key, told{ino, thread, doubts}, now, room)
+	n.put(key, told{ino: ino, thread: thread, doubts: doubts}, now, room)
 }
 
 // changed records what a name means after a change that the kernel has made under the directory's lock.
 func (n *toldNames) changed(name fs.Name, ino fs.Ino, now time.Time, room int) {
 	n.put(n.key(name), told{ino: ino}, now, room)
+}
+
+// reset is called when the holder of the directory's lock gets ESTALE. So no other thread is about to
+// change the name, and the next reply has no doubts.
+func (n *toldNames) reset(name fs.Name, now time.Time, room int) {
+	n.put(n.key(name), told{isReset: true}, now, room)
 }
 
 // distrust makes assumedBy fail for all threads, until the next reply.
@@ -75,7 +85,8 @@ func (n *toldNames) put(key uint64, t told, now time.Time, room int) {
 
 // assumedBy returns the inode that the kernel has under a name, for a thread that holds the directory's
 // lock. ok is false if that is not certain.
-func (n *toldNames) assumedBy(thread uint32, name fs.Name) (ino fs.Ino, ok bool) {
+func (n *toldNames) assumedBy(thread uint32, name fs.Name, now time.Time) (ino fs.Ino, ok bool) {
 	last, known := n.names.Get(n.key(name))
-	return last.ino, known && (last.doubts == 0 || thread != 0 && last.thread == thread)
+	isOwn := last.thread == thread && (thread != 0 || now.Before(n.blindUntil))
+	return last.ino, known && !last.isReset && (last.doubts == 0 || isOwn)
 }

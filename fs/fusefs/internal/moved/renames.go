@@ -52,7 +52,8 @@ func (t *Tracker) CheckRenamed(r *protocol.Request, l *checked.Lookup, name stri
 	if t.names.refusedAt(r.In.Pid) >= old.clock || !procfs.MayRename("/proc", r.In.Pid) {
 		return false, nil
 	}
-	if t.mayGetStandIn(r, a) {
+	// With RENAME_NOREPLACE, the kernel would take a stand-in for another file, and return EEXIST itself.
+	if t.mayGetStandIn(r, a) && (l.IsRepeat() || !procfs.SystemCallOf("/proc", r.In.Pid).RenamesWithoutReplacing()) {
 		l.AskForRepeat() // in which the kernel renames the inode itself
 		return true, nil
 	}

@@ -45,7 +45,7 @@ type SystemCall struct {
 	Known  bool // Number is valid
 	kernel bool // a thread of the kernel, such as the NFS server or a worker of io_uring
 
-	thirdArg uint64
+	thirdArg, fifthArg uint64
 }
 
 func SystemCallOf(proc string, thread uint32) SystemCall {
@@ -58,16 +58,22 @@ func SystemCallOf(proc string, thread uint32) SystemCall {
 	if err1 != nil || err2 != nil {
 		return SystemCall{}
 	}
-	var thirdArg uint64
+	var thirdArg, fifthArg uint64
 	if len(fields) > 5 {
 		thirdArg, _ = strconv.ParseUint(fields[3], 0, 64) // 0 after an error
+		fifthArg, _ = strconv.ParseUint(fields[5], 0, 64)
 	}
 	// A low stack pointer belongs to a 32-bit program, whose calls have other numbers.
-	return SystemCall{Number: number, Known: stack >= 1<<32, kernel: stack == 0, thirdArg: thirdArg}
+	return SystemCall{Number: number, Known: stack >= 1<<32, kernel: stack == 0, thirdArg: thirdArg, fifthArg: fifthArg}
 }
 
 // IsOfKernel reports whether the thread belongs to the kernel, such as one of its NFS server.
 func (c SystemCall) IsOfKernel() bool { return c.kernel }
+
+// RenamesWithoutReplacing returns true if the call is certainly renameat2(2) with RENAME_NOREPLACE.
+func (c SystemCall) RenamesWithoutReplacing() bool {
+	return c.Known && c.Number == unix.SYS_RENAMEAT2 && c.fifthArg&unix.RENAME_NOREPLACE != 0
+}
 
 // OpensByHandle reports whether a thread opens a file by its file handle, itself or for an NFS
 // client, and not by a path. The kernel sends the same request for both.
