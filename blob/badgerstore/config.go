@@ -62,7 +62,8 @@ type Config struct {
 	Logger *slog.Logger // nil: slog.Default()
 }
 
-// SharedDisk represents the other users of the disk. Its methods must not block.
+// SharedDisk represents the other users of the disk. Its methods may wait only for the filesystem, and only
+// while it is nearly full.
 type SharedDisk interface {
 	// Reserve returns how many bytes the others need free now. The store leaves that much free, or
 	// ReserveBytes if that is more.

@@ -95,7 +95,10 @@ func (s *space) borrow(rewrite func() error) error {
 	if err != nil {
 		return err
 	}
-	err = rewrite()
+	if err = rewrite(); err == nil {
+		// Otherwise the space would count neither as free nor as being freed, and more of the trash would go.
+		durable.AwaitFreed(s.dir)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.borrowing, s.at = false, time.Time{}

@@ -3,7 +3,6 @@ package badgerstore
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -15,7 +14,7 @@ import (
 	"dfs/blob"
 	"dfs/blob/blobtest"
 	"dfs/fs"
-	"dfs/fs/durable"
+	"dfs/test/loopdisk"
 	"dfs/test/must"
 	"dfs/test/tier"
 )
@@ -59,7 +58,12 @@ func stageUntilFull(t *testing.T, s *Store, session uint64) []*blob.Blob {
 
 func TestFullDisk_ReadsAndDeletesGoOnAndSpaceComesBack(t *testing.T) {
 	tier.Slow.Test(t)
-	cfg := Config{Dir: smallDisk(t, 200*mib), NodeID: "n1", ReclaimEvery: 20 * time.Millisecond, Logger: testConfig(t, "").Logger}
+	loopdisk.OnEach(t, 200*mib, fillAndEmpty)
+}
+
+func fillAndEmpty(t *testing.T, dir string) {
+	cfg := Config{Dir: dir, NodeID: "n1", ReserveBytes: 100 * mib, ReclaimEvery: 20 * time.Millisecond,
+		Logger: testConfig(t, "").Logger}
 	s := openStore(t, cfg)
 	for round := uint64(1); round <= 4; round++ {
 		kept := stageUntilFull(t, s, round)
@@ -86,16 +90,20 @@ func TestFullDisk_ReadsAndDeletesGoOnAndSpaceComesBack(t *testing.T) {
 
 // Other files take all space but the store's reserve.
 func TestDiskFilledByOthers_RefusesStagesAndDeletes(t *testing.T) {
-	dir := smallDisk(t, 300*mib)
+	refuseStagesAndDelete(t, smallDisk(t, 300*mib))
+}
+
+func TestReclaimedSpace_TakesBlobsAtOnceOnEachFilesystem(t *testing.T) {
+	tier.Slow.Test(t)
+	loopdisk.OnEach(t, 300*mib, refuseStagesAndDelete)
+}
+
+func refuseStagesAndDelete(t *testing.T, dir string) {
 	cfg := Config{Dir: filepath.Join(dir, "store"), NodeID: "n1", ReserveBytes: 64 * mib, ReclaimEvery: time.Hour,
 		Logger: testConfig(t, "").Logger}
 	s := openStore(t, cfg)
 	kept := fill(t, s, 1, 60, mib)
-	_, free, err := durable.DiskSpace(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	fillDisk(t, filepath.Join(dir, "other"), int64(free-40*mib))
+	loopdisk.Fill(t, filepath.Join(dir, "other"), 40*mib)
 	if _, err := s.Stage(t.Context(), blobtest.Tx(1, 1), seeded(1, 1000, mib)); !errors.Is(err, fs.ErrNoSpace) {
 		t.Fatalf("stage on a full disk: %v", err)
 	}
@@ -113,22 +121,6 @@ func TestDiskFilledByOthers_RefusesStagesAndDeletes(t *testing.T) {
 		t.Fatalf("stage after space was freed: %v", err)
 	}
 }
-
-func fillDisk(t *testing.T, path string, n int64) {
-	t.Helper()
-	f, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = io.CopyN(f, zeros{}, n)
-	if err := errors.Join(err, f.Close()); err != nil {
-		t.Fatal(err)
-	}
-}
-
-type zeros struct{}
-
-func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
 func TestSpace_CountsWhatIsInFlight(t *testing.T) {
 	dir := t.TempDir()

@@ -185,12 +185,15 @@ func (c *Cache) evict(max int64) {
 	}
 }
 
-// shrink gives back a part of the disk.
+// shrink gives back a part of the disk. It waits until that shows, or the next calls would empty the cache.
 func (c *Cache) shrink() {
 	c.mu.Lock()
 	used := c.used
 	c.mu.Unlock()
 	c.evict(used / 16 * 15)
+	if used > 0 {
+		durable.AwaitFreed(c.dir)
+	}
 }
 
 func (c *Cache) remove(id fs.BlobID) {

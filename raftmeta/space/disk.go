@@ -181,15 +181,13 @@ func (d *Disk) Admit(n int) error {
 		return nil
 	}
 	free, err := d.free()
-	if err != nil {
+	if err != nil || free >= d.ballastThreshold()+uint64(n) {
 		return err
 	}
-	if free < d.ballastThreshold()+uint64(n) {
-		if free, err = d.releaseBallast(free); err != nil {
-			return err
-		}
+	if err := d.releaseBallast(uint64(n)); err != nil {
+		return err
 	}
-	return d.checkFree(free, d.writeThreshold()+uint64(n))
+	return d.checkFree(d.writeThreshold() + uint64(n))
 }
 
 // AdmitOptional is Admit for writes that can be postponed or skipped. It requires more free space and never
@@ -198,16 +196,23 @@ func (d *Disk) AdmitOptional(n int) error {
 	if d == nil {
 		return nil
 	}
-	free, err := d.free()
-	if err != nil {
-		return err
-	}
-	return d.checkFree(free, d.ballastThreshold()+uint64(n))
+	return d.checkFree(d.ballastThreshold() + uint64(n))
 }
 
-func (d *Disk) checkFree(free, want uint64) error {
-	if free >= want {
-		return nil
+// freeFor returns the free bytes. If they are fewer than want, it first waits for the space of deleted
+// files, which XFS and btrfs show late.
+func (d *Disk) freeFor(want uint64) (uint64, error) {
+	if free, err := d.free(); err != nil || free >= want {
+		return free, err
+	}
+	durable.AwaitFreed(d.dir)
+	return d.free()
+}
+
+func (d *Disk) checkFree(want uint64) error {
+	free, err := d.freeFor(want)
+	if err != nil || free >= want {
+		return err
 	}
 	return fmt.Errorf("the disk of %s is full: %d MiB are free and %d are needed; free space on it: %w",
 		d.dir, free>>20, want>>20, fs.ErrNoSpace)
@@ -222,9 +227,9 @@ func (d *Disk) ballastFile() string { return filepath.Join(d.dir, "ballast") }
 const ballastFreeUnits = 64
 
 // Maintain creates the ballast file when the disk has begun to fill but still has enough space for it.
-// Call it about every second.
+// On a full disk it makes the space of deleted files show. Call it about every second.
 func (d *Disk) Maintain() error {
-	free, err := d.free()
+	free, err := d.freeFor(d.Reserve())
 	if err != nil {
 		return err
 	}
@@ -254,19 +259,25 @@ func (d *Disk) allocateBallast() error {
 	return nil
 }
 
-// releaseBallast deletes the ballast file. free is the free space before, the result that
-// afterwards.
-func (d *Disk) releaseBallast(free uint64) (uint64, error) {
+// releaseBallast deletes the ballast file if a write of n bytes needs its space.
+func (d *Disk) releaseBallast(n uint64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.ballast == 0 {
-		return free, nil
+		return nil
+	}
+	want := d.ballastThreshold() + n
+	free, err := d.freeFor(want)
+	if err != nil || free >= want {
+		return err
 	}
 	d.logger.Warn("the disk is nearly full: deleting the ballast file to keep the metadata writable",
 		"dir", d.dir, "freeMiB", free>>20, "ballastMiB", d.ballast>>20)
+	_ = os.Truncate(d.ballastFile(), 0) // XFS then frees the space at once; otherwise the removal does it
 	if err := os.Remove(d.ballastFile()); err != nil {
-		return free, fmt.Errorf("delete the ballast file: %w", err)
+		return fmt.Errorf("delete the ballast file: %w", err)
 	}
 	d.ballast = 0
-	return d.free()
+	durable.AwaitFreed(d.dir) // Fits no longer counts the ballast
+	return nil
 }

@@ -16,6 +16,10 @@ func (sharedDisk) Reserve() uint64 { return 0 }
 func (dir sharedDisk) Admit(n int) error {
 	_, free, err := durable.DiskSpace(string(dir))
 	if err == nil && free < uint64(n) {
+		durable.AwaitFreed(string(dir))
+		_, free, err = durable.DiskSpace(string(dir))
+	}
+	if err == nil && free < uint64(n) {
 		err = fmt.Errorf("the disk of %s has only %d bytes free: %w", dir, free, fs.ErrNoSpace)
 	}
 	return err
