@@ -80,6 +80,13 @@ test-core: build clusters ## POSIX, and the main tests with real clusters: coher
 test-e2e: build clusters ## all other tests with real clusters, with one round of chaos; most need root
 	$(call TIER,e2e) -p 2 -parallel 6
 
+# The other tiers run these tests on ext4.
+FULL_DISKS = -p 1 -parallel 6 -run '^Test(FullDisk_|FullFastClass_|Trash_GivesWayOldest|NodeWithAFullDisk_)' ./test/e2e/storage ./test/e2e/access
+
+test-filesystems: build clusters ## the clusters with full disks once more, on XFS and on btrfs; needs root
+	HARNESS_MKFS=mkfs.xfs $(GO_TEST) $(FULL_DISKS)
+	HARNESS_MKFS=mkfs.btrfs $(GO_TEST) $(FULL_DISKS)
+
 # Compiling comes first, so that it does not count against the time-outs of running clusters.
 clusters: toolchain
 	go list -test -deps -export ./test/... >/dev/null
@@ -103,7 +110,7 @@ TEST_SEED := $(or $(TEST_SEED),$(shell date +%s))
 
 soak: ## search with new seeds, and run all that check-full has no time for; takes hours; TEST_SEED repeats a run
 	$(MAKE) -j 1 --keep-going TEST_SEED=$(TEST_SEED) CYCLES=30 test test-slow test-encrypted test-core test-e2e compat test-soak \
-		sim torture chaos powercut bitrot deadnode upgrades crashes databases absence kernels fuzz planted
+		test-filesystems sim torture chaos powercut bitrot deadnode upgrades crashes databases absence kernels fuzz planted
 
 test-systemd: build machines ## follow docs/systemd.md with the package, in three containers and in qemu; needs root and Debian 12
 	$(GO_TEST) -v -run TestSystemd ./test/install
@@ -208,7 +215,7 @@ check-full: ## check, and all other tests but those of soak; before a feature co
 
 # The tests of other programs leave processor time unused, and the build for the race detector gets that.
 check-rest:
-	$(MAKE) -j 1 STRICT=1 test-slow test-encrypted test-timing test-e2e
+	$(MAKE) -j 1 STRICT=1 test-slow test-encrypted test-timing test-e2e test-filesystems
 	$(MAKE) -j 2 check-others race-build
 	$(MAKE) race
 	.ci/kernels -short

@@ -64,11 +64,15 @@ func newDisk(t testing.TB, image, dir string, bytes int64) *Disk {
 		t.Fatal(err)
 	}
 	d := &Disk{t: t, image: image, Dir: dir}
+	giveUp := t.Skipf
+	if os.Getenv("HARNESS_MKFS") != "" { // the run is about this filesystem
+		giveUp = t.Fatalf
+	}
 	if out, err := exec.CommandContext(t.Context(), "sh", "-c", mkfs()+` "$0"`, image).CombinedOutput(); err != nil {
-		t.Skipf("cannot create a small disk: %s: %v: %s", mkfs(), err, out)
+		giveUp("cannot create a small disk: %s: %v: %s", mkfs(), err, out)
 	}
 	if r := d.mount(); r.Failure() != nil {
-		t.Skipf("cannot mount a small disk: %v", r.Failure())
+		giveUp("cannot mount a small disk: %v", r.Failure())
 	}
 	// The processes that used the disk were killed before, so they no longer keep it busy.
 	t.Cleanup(d.unmount)

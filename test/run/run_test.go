@@ -68,7 +68,8 @@ func TestEachTier_IsRunByCheckFullOrSoak(t *testing.T) {
 func TestChecks_RunAllThatTheyPromise(t *testing.T) {
 	check := []string{"./test/run short ", "./test/run core ", "COMPAT_RELEASES=newest ", "gofmt -l", "go mod tidy",
 		"protoc ", "go vet ./...", "cmd/staticcheck"}
-	full := append([]string{"COMPAT_RELEASES=older ", "DFS_TEST_ENCRYPTION=1 ", " -race -run . ", ".ci/kernels"}, check...)
+	full := append([]string{"COMPAT_RELEASES=older ", "DFS_TEST_ENCRYPTION=1 ", " -race -run . ", ".ci/kernels",
+		"HARNESS_MKFS=mkfs.xfs ", "HARNESS_MKFS=mkfs.btrfs "}, check...)
 	for target, promised := range map[string][]string{"check": check, "check-full": full} {
 		commands := commandsOf(t, target)
 		for _, command := range promised {

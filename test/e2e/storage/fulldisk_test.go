@@ -169,10 +169,14 @@ func TestFullDisk_FilledByAnotherProgram(t *testing.T) {
 	m.Sh(time.Minute, "echo again > again; sync again; setfattr -n user.a -v b again")
 }
 
+// roomyDiskBytes is for tests in which only one disk may become full. Half of a small disk is the reserve, and
+// btrfs may take another quarter for its own metadata at any time.
+const roomyDiskBytes = 3 << 30
+
 // Another program fills the leader's disk. That node must hand over, keep running, and catch up later.
 func TestFullDisk_OfOneNodeLetsTheOthersGoOn(t *testing.T) {
 	harness.Parallel(t)
-	c := harness.StartClusterOnDisks(t, 3, 1<<30)
+	c := harness.StartClusterOnDisks(t, 3, roomyDiskBytes)
 	m := c.Mount()
 	m.Sh(time.Minute, "echo kept > kept; sync kept")
 	full := c.Leader()
@@ -196,7 +200,7 @@ func TestFullDisk_OfOneNodeLetsTheOthersGoOn(t *testing.T) {
 // A second voter fails, so the leader needs a follower that has no space for the entries that it has missed.
 func TestFullDisk_OfANeededFollowerNeedsNoRestart(t *testing.T) {
 	harness.Parallel(t)
-	c := harness.StartClusterOnDisks(t, 3, 1<<30)
+	c := harness.StartClusterOnDisks(t, 3, roomyDiskBytes)
 	m := c.Mount("--inline-max", "64KiB")
 	full := c.After(c.Leader())
 	foreign := full.Disk.Take(full.Disk.Free() - (10 << 20))
