@@ -45,18 +45,14 @@ func spaceOf(m member, u *blob.Usage) fs.ClassSpace {
 // disk is being opened.
 func (s *Set) Classes(ctx context.Context) (all fs.NodeClasses) {
 	open, complete := s.working()
-	type share struct {
-		class  string
-		device uint64
-	}
-	counted := map[share]bool{}
+	var spaces filesystemSpaces
 	for _, m := range open {
 		if u, err := m.store.Usage(ctx); err == nil && complete && !m.draining {
-			if one := (share{m.class, s.deviceOf(m, &u)}); one.device == 0 || !counted[one] {
-				all.Add(spaceOf(m, &u))
-				counted[one] = true
-			}
+			spaces.add(s.deviceOf(m, &u), spaceOf(m, &u))
 		}
+	}
+	for _, space := range spaces {
+		all.Add(space.ClassSpace)
 	}
 	return all
 }

@@ -2,8 +2,10 @@ package disks
 
 import (
 	"context"
+	"slices"
 
 	"dfs/blob"
+	"dfs/fs"
 )
 
 // Usage implements blob.Store. The space of a disk that is being drained does not count, so that
@@ -16,7 +18,7 @@ func (s *Set) Usage(ctx context.Context) (all blob.Usage, err error) {
 	}
 	open, complete := s.working()
 	all.ReadOnly = true
-	counted := map[uint64]bool{} // by device
+	var spaces filesystemSpaces
 	for _, m := range open {
 		u, err := m.store.Usage(ctx)
 		if err != nil {
@@ -28,17 +30,37 @@ func (s *Set) Usage(ctx context.Context) (all blob.Usage, err error) {
 		all.UsedBytes, all.Content = all.UsedBytes+u.UsedBytes, all.Content+u.Content
 		all.Blobs, all.Staged = all.Blobs+u.Blobs, all.Staged+u.Staged
 		if !m.draining {
-			if device := s.deviceOf(m, &u); device == 0 || !counted[device] {
-				all.TotalBytes, all.FreeBytes, counted[device] = all.TotalBytes+u.TotalBytes, all.FreeBytes+u.FreeBytes, true
-			}
+			spaces.add(s.deviceOf(m, &u), fs.ClassSpace{TotalBytes: u.TotalBytes, FreeBytes: u.FreeBytes})
 			all.FreeingBytes += u.FreeingBytes
 			all.ReadOnly = all.ReadOnly && u.ReadOnly
 		}
+	}
+	for _, space := range spaces {
+		all.TotalBytes, all.FreeBytes = all.TotalBytes+space.TotalBytes, all.FreeBytes+space.FreeBytes
 	}
 	if !complete && all.FreeBytes < all.TotalBytes/2 {
 		all.TotalBytes, all.FreeBytes, all.FreeingBytes = 0, 0, 0
 	}
 	return all, nil
+}
+
+// filesystemSpaces has one entry for each filesystem and class.
+type filesystemSpaces []filesystemSpace
+
+type filesystemSpace struct {
+	device uint64 // see Set.deviceOf
+	fs.ClassSpace
+}
+
+// add notes the space of a store. Among stores on one filesystem, that with the most free space counts. They
+// differ if a dataset of ZFS has a quota.
+func (list *filesystemSpaces) add(device uint64, space fs.ClassSpace) {
+	at := slices.IndexFunc(*list, func(f filesystemSpace) bool { return f.device == device && f.Class == space.Class })
+	if device == 0 || at < 0 {
+		*list = append(*list, filesystemSpace{device, space})
+	} else if space.FreeBytes > (*list)[at].FreeBytes {
+		(*list)[at].ClassSpace = space
+	}
 }
 
 // deviceOf returns the filesystem whose space a store reports. It returns 0 if that is unknown, or if the

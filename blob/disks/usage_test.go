@@ -62,3 +62,13 @@ func TestUsage_AddsUpTheDisksThatTakeNewBlobs(t *testing.T) {
 		expect("after a restart", want)
 	})
 }
+
+func TestDatasetAtItsQuota_DoesNotMakeItsPoolSeemFull(t *testing.T) {
+	var spaces filesystemSpaces
+	for _, free := range []uint64{0, 90, 10} {
+		spaces.add(7, fs.ClassSpace{TotalBytes: 100, FreeBytes: free})
+	}
+	if len(spaces) != 1 || spaces[0].FreeBytes != 90 {
+		t.Errorf("the pool has %+v", spaces)
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -21,6 +20,7 @@ import (
 	"dfs/blob/blobrpc"
 	"dfs/blob/blobtest"
 	"dfs/fs"
+	"dfs/test/loopdisk"
 	"dfs/test/must"
 	"dfs/test/size"
 	"dfs/test/tier"
@@ -37,20 +37,7 @@ func TestMain(m *testing.M) {
 // newDisk mounts a disk that is as large as a store needs.
 func newDisk(t testing.TB) string {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("mounting a disk needs root")
-	}
-	dir, image := t.TempDir(), filepath.Join(t.TempDir(), "image")
-	if err := errors.Join(os.WriteFile(image, nil, 0o600), os.Truncate(image, 8<<30)); err != nil {
-		t.Fatal(err)
-	}
-	for _, argv := range [][]string{{"mkfs.ext4", "-q", "-F", image}, {"mount", "-o", "loop", image, dir}} {
-		if out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("needs mkfs.ext4, and the right to mount a loop device\n%v: %v: %s", argv, err, out)
-		}
-	}
-	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
-	return dir
+	return loopdisk.New(t, "ext4", 8<<30)
 }
 
 func start(t testing.TB, cfg Config) (*Process, error) {
@@ -201,9 +188,19 @@ func TestFullDisk_RefusesChangesAndKeepsItsProcess(t *testing.T) {
 		t.Skipf("mounting a disk needs root: %v", err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
-	p, ids, filler := mustStart(t, Config{Path: disk, Create: true}), []fs.BlobID{blobtest.ID(1, 1)}, filepath.Join(disk, "filler")
+	fillAndEmpty(t, disk)
+}
+
+func TestFullDisk_KeepsItsProcessOnEachFilesystem(t *testing.T) {
+	tier.Slow.Test(t)
+	loopdisk.OnEach(t, 128<<20, fillAndEmpty)
+}
+
+func fillAndEmpty(t *testing.T, disk string) {
+	p := mustStart(t, Config{Path: disk, Create: true, ReserveBytes: 64 << 20})
+	ids, filler := []fs.BlobID{blobtest.ID(1, 1)}, filepath.Join(disk, "filler")
 	must.Succeed(t, stage(t, p, 1))
-	if err := os.WriteFile(filler, make([]byte, 128<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
+	if err := os.WriteFile(filler, make([]byte, 256<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
 		t.Fatal(err)
 	}
 	if err := p.Commit(t.Context(), ids); !errors.Is(err, fs.ErrNoSpace) {

@@ -48,6 +48,7 @@ type report struct {
 	Usage   *blob.Usage   // set when the store is open
 	Cluster string        // the id in the store; sent with Usage
 	Device  uint64        // of the store's filesystem; sent with Usage
+	Class   string        // of the disk, as the kernel tells it; sent with Usage
 	Sync    time.Duration // see fs.DiskStatus.SyncTime; sent with Usage
 	Error   string        // why the process ends
 	Code    fs.Code       // of the error

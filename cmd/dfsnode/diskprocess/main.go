@@ -18,6 +18,7 @@ import (
 	"dfs/blob/badgerstore"
 	"dfs/blob/blobrpc"
 	"dfs/cluster/directcall"
+	"dfs/cmd/dfsnode/internal/diskclass"
 	"dfs/cmd/dfsnode/internal/selfcheck"
 	"dfs/cmd/dfsnode/service"
 	"dfs/fs"
@@ -143,6 +144,7 @@ func (s *server) probe(store *badgerstore.Store) error {
 	if err != nil {
 		return err
 	}
+	class := diskclass.Of(s.dir())
 	var writes selfcheck.Series
 	for due := (time.Time{}); ; time.Sleep(reportEvery) {
 		if began := time.Now(); began.After(due) {
@@ -158,7 +160,7 @@ func (s *server) probe(store *badgerstore.Store) error {
 		if err != nil {
 			return err
 		}
-		s.report(&report{Usage: &u, Cluster: store.Cluster(), Device: device, Sync: writes.Took()})
+		s.report(&report{Usage: &u, Cluster: store.Cluster(), Device: device, Class: class, Sync: writes.Took()})
 	}
 }
 
@@ -172,7 +174,7 @@ func (s *server) openStore() (store *badgerstore.Store, err error) {
 	done := make(chan struct{})
 	defer close(done)
 	go s.reportProgress(done)
-	if err := s.checkPlace("/"); err != nil {
+	if err := s.checkPlace(systemDirs...); err != nil {
 		return nil, err
 	}
 	keys, err := keyring.FromPlain(s.cfg.Keys)

@@ -43,6 +43,7 @@ type Process struct {
 	usage   blob.Usage
 	cluster string // the id in the store; empty: none yet
 	device  uint64
+	class   string
 	sync    time.Duration
 	crash   string // the first line that the process has written about its crash
 }
@@ -176,7 +177,7 @@ func (p *Process) heardFrom(r *report) {
 	if r.Usage == nil {
 		return
 	}
-	p.usage, p.cluster, p.device, p.sync = *r.Usage, r.Cluster, r.Device, r.Sync
+	p.usage, p.cluster, p.device, p.class, p.sync = *r.Usage, r.Cluster, r.Device, r.Class, r.Sync
 	select {
 	case <-p.opened:
 	default:
@@ -286,6 +287,13 @@ func (p *Process) Device() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.device
+}
+
+// Class returns the class of the store's disk, as the kernel tells it.
+func (p *Process) Class() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.class
 }
 
 // SyncTime returns the value for fs.DiskStatus.SyncTime.

@@ -14,8 +14,8 @@ import (
 	"dfs/blob/disks"
 	"dfs/blob/replica"
 	"dfs/cmd/dfsnode/diskprocess"
+	"dfs/cmd/dfsnode/internal/diskclass"
 	"dfs/cmd/dfsnode/node/internal/datadir"
-	"dfs/cmd/dfsnode/node/internal/diskclass"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
@@ -77,7 +77,7 @@ func (n *Node) openDisks(ctx context.Context) (err error) {
 		if home.device, err = diskprocess.DeviceOf(path); err != nil {
 			return err
 		}
-		n.homeClass = cmp.Or(n.cfg.ClassOf(n.cfg.Dir), diskclass.Of(home.device, path))
+		n.homeClass = cmp.Or(n.cfg.ClassOf(n.cfg.Dir), diskclass.Of(path))
 		home.Store, home.class = n.home, n.homeClass
 	}
 	if len(n.cfg.Stores) == 0 {
@@ -112,7 +112,7 @@ func (n *Node) diskOpener() func(context.Context, string, bool) (disks.Store, er
 		if err != nil {
 			return nil, err // not p, which is nil but would not be as a disks.Store
 		}
-		return classedProcess{p, cmp.Or(n.cfg.ClassOf(path), diskclass.Of(p.Device(), path))}, nil
+		return classedProcess{p, cmp.Or(n.cfg.ClassOf(path), p.Class())}, nil
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cmd/dfsnode/internal/localfs"
 	"dfs/fs"
 	"dfs/fs/durable"
 	"dfs/fs/keyring"
@@ -205,4 +206,13 @@ func (d *Dir) ReadKeys(ctx context.Context, source keyring.Source, log *slog.Log
 		err = fmt.Errorf("%w (set --encryption-key or --encryption-key-command)", err)
 	}
 	return keys, err
+}
+
+// checkMounted refuses a new data directory whose disk is not mounted. The node would take its disk for
+// replaced, and copy its data to the disk below.
+func checkMounted(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, nodeName)); !errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return localfs.CheckMounted(dir)
 }
