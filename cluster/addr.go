@@ -103,6 +103,12 @@ func LookupHost(ctx context.Context, host string) ([]netip.Addr, error) {
 	return slices.Clone(ips), err
 }
 
+// LookupHostAnew is LookupHost without the last answer, so it shows whether the name servers work. The error
+// has IsNotFound only if they have denied the name in each search domain.
+func LookupHostAnew(ctx context.Context, host string) ([]netip.Addr, error) {
+	return endpoint.AskNameServers(ctx, host)
+}
+
 // AwaitNames looks up the hosts of addrs at the same time, and waits until one of them is known. A
 // client calls it first, because a lookup may take longer than a call waits for one node. It
 // reports no error: the connections do.

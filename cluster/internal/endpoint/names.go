@@ -20,9 +20,7 @@ const (
 )
 
 // Names is the Resolver for all connections of this process.
-var Names = &Resolver{Ask: func(ctx context.Context, host string) ([]netip.Addr, error) {
-	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-}}
+var Names = &Resolver{Ask: AskNameServers}
 
 // Resolver looks up host names, and works while name servers are slow or down. A lookup goes on
 // when its caller gives up, so a later caller gets the answer. Meanwhile, and after a failure, callers

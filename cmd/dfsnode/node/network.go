@@ -99,6 +99,57 @@ func (a *addresses) avoidLoopback(ctx context.Context, log *slog.Logger) error {
 	return nil
 }
 
+// checkJoinNames returns nil as soon as a host of join has an address of another machine. The name of this
+// machine proves nothing, because it is usually in /etc/hosts. own has this machine's addresses, and first the
+// one that the node uses.
+//
+// Names that do not exist may be those of former nodes. They are no error if a start would succeed with another
+// name: that of this machine, unless it leads to loopback and the node does not use loopback.
+func checkJoinNames(ctx context.Context, join []string, own []netip.Addr, lookup lookupFunc) error {
+	type answer struct {
+		ips []netip.Addr
+		err error
+	}
+	answers := make(chan answer, len(join))
+	for _, addr := range join {
+		go func() { // ends with ctx
+			ips, err := lookup(ctx, hostOf(addr))
+			answers <- answer{ips, err}
+		}()
+	}
+	var failed, missing error
+	mayStart := false
+	for range join {
+		a := <-answers
+		if e, ok := errors.AsType[*net.DNSError](a.err); ok && e.IsNotFound {
+			missing = a.err
+		} else if a.err != nil {
+			failed = a.err
+		}
+		for _, ip := range a.ips {
+			if !ip.IsLoopback() && !slices.Contains(own, ip) {
+				return nil
+			}
+			mayStart = mayStart || !ip.IsLoopback() || own[0].IsLoopback()
+		}
+	}
+	if failed != nil || mayStart {
+		return failed
+	}
+	return missing
+}
+
+// interfaceAddrs returns the addresses of this machine; none if the kernel does not tell them.
+func interfaceAddrs() (ips []netip.Addr) {
+	addrs, _ := net.InterfaceAddrs()
+	for _, addr := range addrs {
+		if prefix, err := netip.ParsePrefix(addr.String()); err == nil {
+			ips = append(ips, prefix.Addr())
+		}
+	}
+	return ips
+}
+
 // hostOf returns the host of HOST:PORT, and "" for "".
 func hostOf(addr string) string {
 	host, _, _ := net.SplitHostPort(addr)

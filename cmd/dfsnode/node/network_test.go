@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,6 +66,35 @@ func TestAdvertisedNameOnLoopback_IsReplacedByTheListeningAddress(t *testing.T) 
 		a, err := awaitAddresses(t.Context(), o, namesAt(c.ip), slog.New(slog.DiscardHandler))
 		if err != nil || a.advertise != c.rpc || a.advertiseGossip != c.gossip {
 			t.Errorf("%+v: got %+v, %v", c, a, err)
+		}
+	}
+}
+
+func TestNameOfThisMachine_DoesNotHideDeadNameServers(t *testing.T) {
+	lookup := func(_ context.Context, host string) ([]netip.Addr, error) {
+		if ip, ok := map[string]string{"debian": "127.0.1.1", "own": "10.0.0.1", "other": "10.0.0.2"}[host]; ok {
+			return []netip.Addr{netip.MustParseAddr(ip)}, nil
+		}
+		return nil, &net.DNSError{Name: host, IsNotFound: host == "former"}
+	}
+	for _, c := range []struct {
+		uses, join string
+		works      bool
+	}{
+		{"10.0.0.1", "debian:1 silent:1", false},
+		{"10.0.0.1", "own:1 silent:1", false},
+		{"10.0.0.1", "debian:1 former:1", false},
+		{"10.0.0.1", "former:1", false},
+		{"10.0.0.1", "debian:1 silent:1 former:1 other:1", true},
+		{"10.0.0.1", "own:1 former:1", true},
+		{"10.0.0.1", "debian:1", true},
+		{"10.0.0.1", "", true},
+		{"127.0.0.1", "debian:1 former:1", true},
+		{"127.0.0.1", "debian:1 silent:1", false},
+	} {
+		err := checkJoinNames(t.Context(), strings.Fields(c.join), []netip.Addr{netip.MustParseAddr(c.uses)}, lookup)
+		if (err == nil) != c.works {
+			t.Errorf("a node at %s with --join %s: %v", c.uses, c.join, err)
 		}
 	}
 }

@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
-	"slices"
 	"sync"
 	"time"
 
+	"dfs/cluster"
 	"dfs/cmd/dfsnode/internal/selfcheck"
 	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/cmd/dfsnode/service"
@@ -73,35 +72,16 @@ func (n *Node) tryLink(ctx context.Context) (time.Duration, error) {
 	return <-trips, nil
 }
 
-// tryNames looks up this node's own name, and one of --join; others there may belong to former nodes. It
-// avoids cluster.LookupHost, which hides a failure behind the last answer.
+// tryNames looks up this node's own name, and those of --join. It avoids cluster.LookupHost, which hides a
+// failure behind the last answer.
 func (n *Node) tryNames(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, selfCheckTimeout)
 	defer cancel()
-	if err := lookUpAny(ctx, []string{cmp.Or(n.addrs.advertise, n.addrs.rpc)}); err != nil {
+	own, err := cluster.LookupHostAnew(ctx, hostOf(cmp.Or(n.addrs.advertise, n.addrs.rpc)))
+	if err != nil {
 		return err
 	}
-	return lookUpAny(ctx, n.addrs.join)
-}
-
-func lookUpAny(ctx context.Context, addrs []string) (err error) {
-	if slices.ContainsFunc(addrs, func(addr string) bool { return net.ParseIP(hostOf(addr)) != nil }) {
-		return nil
-	}
-	results := make(chan error, len(addrs))
-	for _, addr := range addrs {
-		go func() { // ends with ctx
-			var own net.Resolver // the default one would join a lookup that is half done
-			_, err := own.LookupNetIP(ctx, "ip", hostOf(addr))
-			results <- err
-		}()
-	}
-	for range addrs {
-		if err = <-results; err == nil {
-			break
-		}
-	}
-	return err
+	return checkJoinNames(ctx, n.addrs.join, append(own, interfaceAddrs()...), cluster.LookupHostAnew)
 }
 
 func (n *Node) tryCertificate(context.Context) error {
