@@ -1,5 +1,6 @@
 # Alert rules for Prometheus; add this file to `rule_files:`. The rules expect a job for each cluster, named dfs or
-# dfs-SOMETHING, that scrapes the metrics ports of its nodes (default 7490). For each alert, "dfs doctor" says what to do.
+# dfs-SOMETHING, that scrapes the metrics ports of its nodes (default 7490). Mounts may be in any job.
+# For each alert, "dfs doctor" says what to do.
 #
 # An alert that has a finding shows the cluster's own judgement. The part after "or" stands in while no node
 # judges, as when an older version leads.
@@ -22,12 +23,27 @@ groups:
       - record: job:dfs_finding:open
         expr: job:dfs_finding:lately unless on (job, finding, subject) job:dfs_finding:lately{severity="accepted"}
 
-      # It also names the targets that Prometheus cannot reach, if they are more than the nodes that are down.
+      # A target's metrics tell a node from a mount. While the target is down, it stays what it was.
+      - record: instance:dfs_node:seen
+        expr: >-
+          up and on (job, instance) dfs_raft_commit_seconds_count
+          or up == 0 and on (job, instance) last_over_time(instance:dfs_node:seen[1d])
+      - record: instance:dfs_mount:seen
+        expr: >-
+          up and on (job, instance) dfs_fuse_open_files
+          or up == 0 and on (job, instance) last_over_time(instance:dfs_mount:seen[1d])
+      # A target that has never answered counts as a node, unless its job has mounts and no nodes.
+      - record: instance:dfs_node:up
+        expr: >-
+          up{job=~"dfs(-.+)?"} unless on (job, instance) instance:dfs_mount:seen
+          unless on (job) (instance:dfs_mount:seen unless on (job) instance:dfs_node:seen)
+
+      # It also names the nodes that Prometheus cannot reach, if they are more than those that are down.
       - alert: DfsNodeDown
         expr: >-
           job:dfs_finding:open{finding="node-down"}
-          or up{job=~"dfs(-.+)?"} == 0
-          unless on (job) count by (job) (up == 0) <= count by (job) (job:dfs_finding:lately{finding="node-down"})
+          or instance:dfs_node:up == 0
+          unless on (job) count by (job) (instance:dfs_node:up == 0) <= count by (job) (job:dfs_finding:lately{finding="node-down"})
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -56,7 +72,7 @@ groups:
         expr: >-
           max by (job) (job:dfs_finding:now{finding="no-quorum"})
           or max by (job) (dfs_raft_quorum) == 0
-          or count by (job) (up{job=~"dfs(-.+)?"}) unless on (job) dfs_raft_quorum
+          or count by (job) (instance:dfs_node:up) unless on (job) dfs_raft_quorum
           or absent(dfs_raft_quorum) unless on () up{job=~"dfs(-.+)?"}
         for: 30s
         labels: {severity: critical}

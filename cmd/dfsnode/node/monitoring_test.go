@@ -121,13 +121,14 @@ func TestAlertRules_UseExistingMetrics(t *testing.T) {
 	for _, g := range rules.Groups {
 		for _, r := range g.Rules {
 			count++
+			if r.Record != "" { // it may use its own earlier results, and later rules may use it
+				names[r.Record] = names[metricName.FindString(r.Expr)]
+			}
 			texts := slices.Collect(maps.Values(r.Annotations))
 			for _, bad := range check(names, r.Expr, strings.ReplaceAll(strings.Join(texts, " "), "{{ $value }}", "")) {
 				t.Errorf("%s: there is no %s", r.Alert+r.Record, bad)
 			}
-			if r.Record != "" { // later rules may use it
-				names[r.Record] = names[metricName.FindString(r.Expr)]
-			} else if r.Labels["severity"] == "" || r.Annotations["summary"] == "" || r.Annotations["description"] == "" {
+			if r.Record == "" && (r.Labels["severity"] == "" || r.Annotations["summary"] == "" || r.Annotations["description"] == "") {
 				t.Errorf("%s lacks a severity, a summary or a description", r.Alert)
 			}
 		}

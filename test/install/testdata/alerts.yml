@@ -193,3 +193,35 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{alertname="DfsCertificateUnusable"}', value: 2}
+
+  - name: mounts are scraped in a job of their own and beside a node; one is never mounted, and the others are unmounted
+    interval: 1m
+    input_series:
+      - {series: 'up{job="dfs",instance="a"}', values: 1+0x1600}
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x1600}
+      - {series: 'dfs_raft_term{job="dfs",instance="a"}', values: 1+0x1600}
+      - {series: 'dfs_raft_commit_seconds_count{job="dfs",instance="a"}', values: 1+0x1600}
+      - {series: 'up{job="dfs",instance="m"}', values: 1+0x10 0+0x1589}
+      - {series: 'dfs_fuse_open_files{job="dfs",instance="m"}', values: 0+0x10 stale}
+      - {series: 'up{job="dfs-mounts",instance="n"}', values: 1+0x10 0+0x1589}
+      - {series: 'dfs_fuse_open_files{job="dfs-mounts",instance="n"}', values: 0+0x10 stale}
+      - {series: 'up{job="dfs-mounts",instance="o"}', values: 0+0x1600}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 9m, exp_samples: []}
+      - {expr: ALERTS, eval_time: 26h, exp_samples: []}
+
+  - name: the only node is down, and a mount in its job still answers
+    interval: 1m
+    input_series:
+      - {series: 'up{job="dfs",instance="a"}', values: 1+0x10 0+0x20}
+      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x10 stale}
+      - {series: 'dfs_raft_term{job="dfs",instance="a"}', values: 1+0x10 stale}
+      - {series: 'dfs_raft_commit_seconds_count{job="dfs",instance="a"}', values: 1+0x10 stale}
+      - {series: 'up{job="dfs",instance="m"}', values: 1+0x30}
+      - {series: 'dfs_fuse_open_files{job="dfs",instance="m"}', values: 0+0x30}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="DfsNoQuorum"}', value: 1}
+          - {labels: '{alertname="DfsNodeDown",instance="a"}', value: 1}
