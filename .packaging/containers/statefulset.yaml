@@ -28,7 +28,6 @@ spec:
   serviceName: dfs
   replicas: 3
   podManagementPolicy: Parallel # one node alone never becomes ready
-  minReadySeconds: 30 # mounts find a restarted node before the next one stops
   selector:
     matchLabels: {app: dfs}
   template:
@@ -75,6 +74,10 @@ spec:
           readinessProbe: # with TLS, /readyz needs a certificate, and the kubelet has none
             exec: {command: [dfs, status, --ready, --tls-dir=/etc/dfs/tls, --timeout=4s]}
             timeoutSeconds: 5
+            # Mounts get 30 s to find a restarted node before the next one stops; the kubelet may run one probe early.
+            # minReadySeconds would not do: drains ignore it, and so do rollouts with Parallel in older versions.
+            periodSeconds: 10
+            successThreshold: 5
           resources:
             requests: {memory: 2Gi}
           securityContext:

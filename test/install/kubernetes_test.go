@@ -25,3 +25,26 @@ func TestKubernetesManifests_AreValid(t *testing.T) {
 		t.Errorf("the StatefulSet: %s", got)
 	}
 }
+
+// Only the readiness of a pod holds up both a rollout and a drain.
+func TestRestartedPod_IsReadyOnlyAfterMountsHadTimeToFindIt(t *testing.T) {
+	var set struct {
+		Spec struct {
+			Template struct {
+				Spec struct {
+					Containers []struct {
+						Probe struct {
+							Period    int `yaml:"periodSeconds"`
+							Successes int `yaml:"successThreshold"`
+						} `yaml:"readinessProbe"`
+					}
+				}
+			}
+		}
+	}
+	decodeLast(t, "statefulset.yaml", &set)
+	const immediate = 2 // the first probe, and one that the kubelet runs out of turn
+	if p := set.Spec.Template.Spec.Containers[0].Probe; (p.Successes-immediate)*p.Period < 30 {
+		t.Errorf("the readiness probe is %+v, which may pass in less than 30 s", p)
+	}
+}
