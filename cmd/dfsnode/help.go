@@ -100,8 +100,10 @@ data from other nodes to its other disks. Two copies of the same data are never 
 node keeps trying to open the disk, and uses it again when it is back.
 
 Each DIR must be the mount point of a disk, or a directory on it. The node never starts to store data
-on a disk that is not mounted: DIR must be on another filesystem than --dir and /, and a disk that was
-used before must still have its data. To use the filesystem of / on purpose, create DIR/blobs first.
+on a disk that is not mounted: DIR must be on another filesystem than --dir, / and /var, a disk that
+/etc/fstab has for DIR must be mounted, and a disk that was used before must still have its data.
+Subvolumes of btrfs and datasets of a ZFS pool count as one filesystem. To use the filesystem of / or
+/var, or another subvolume than that of --dir, on purpose, create DIR/blobs first.
 To store file data in --dir, too, give it a class, as in --disk-class /var/lib/dfs=ssd.
 "dfs node disk ls" lists the disks, and "dfs doctor" says what to do about one that has failed. To
 replace a disk, mount the new one in its place and run
@@ -167,11 +169,12 @@ DIR/meta/before-TIME, and join as new members.
 
 SYSTEMD
 With Type=notify, as in the packages' dfsnode.service, the node reports READY when it serves
-requests, whether or not it belongs to a cluster yet, and describes its state in STATUS. While it
-starts and reads or writes its data, it extends TimeoutStartSec. Once it serves, it sends a
-watchdog keepalive only after it has synced a small write to each of its disks and all its parts
-have answered. So systemd restarts a node whose disk or process hangs, but not one whose disk is
-full.
+requests, whether or not it belongs to a cluster yet, and describes its state in STATUS. If the start
+takes longer than ten seconds, the node reports READY then, so that it does not hold up logins. Its
+STATUS begins with "starting" until it serves. The watchdog ends a start that has read and written
+no data for 15 minutes. Once the node serves, it sends a watchdog keepalive only after it has synced
+a small write to each of its disks and all its parts have answered. So systemd restarts a node whose
+disk or process hangs, but not one whose disk is full.
 
 TESTING
 DFS_FAILPOINTS="STEP=ACTION[@N],…" makes the process fail when it reaches a named step for the N-th

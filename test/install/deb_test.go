@@ -30,7 +30,8 @@ for f in /usr/sbin/mount.dfs /usr/lib/systemd/system/dfsnode.service /usr/lib/sy
 	/usr/share/bash-completion/completions/dfs /usr/share/zsh/vendor-completions/_dfs /usr/share/fish/vendor_completions.d/dfs.fish \
 	/usr/share/doc/dfs/copyright /usr/share/doc/dfs/monitoring/alerts.yml /usr/share/doc/dfs/monitoring/board.json \
 	/usr/share/doc/dfs/README.md /usr/share/doc/dfs/docs/production.md /usr/share/doc/dfs/docs/reference/options.md \
-	/usr/lib/systemd/system/dfs-s3.service /usr/lib/systemd/system/dfs-webdav.service; do
+	/usr/lib/systemd/system/dfs-s3.service /usr/lib/systemd/system/dfs-webdav.service /usr/lib/systemd/system/dfsnode-wait.service \
+	/usr/lib/systemd/system/dfsnode.service.d/mounts.conf /usr/lib/systemd/system-generators/dfs-generator; do
 	test -s "$f" || { echo "missing: $f"; exit 1; }
 done
 zcat /usr/share/doc/dfs/changelog.gz | cmp - /usr/share/doc/dfs/docs/changelog.md

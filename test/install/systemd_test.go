@@ -28,6 +28,7 @@ func TestSystemd(t *testing.T) {
 	tier.Soak.Test(t)
 	base := newDebian(t, "mount,passwd,systemd,systemd-sysv,dbus,udev,curl")
 	t.Run("ThreeMachinesWorkAsPrinted", func(t *testing.T) { t.Parallel(); threeMachines(t, base) })
+	t.Run("WaitingNodeHoldsUpOnlyItsMount", func(t *testing.T) { t.Parallel(); waitingNode(t, base) })
 	t.Run("AutomountWorksInAVirtualMachine", func(t *testing.T) {
 		t.Parallel()
 		r := harness.Command{Argv: []string{"testdata/automount", base, t.TempDir()}, Timeout: 20 * time.Minute}.Exec()
@@ -138,6 +139,29 @@ func threeMachines(t *testing.T, base string) {
 	startGateways(b, printed(t, "systemd.md", "S3 and WebDAV"))
 	b.run("dpkg -r dfs; test -d /var/lib/dfs/meta; ! systemctl is-active dfsnode dfs-backup dfs-mirror dfs-s3 dfs-webdav")
 	a.run(checkWritten("upgrade"))
+}
+
+// waitingNode checks that a start which fails at once is reported. Then it boots while the name server is down.
+func waitingNode(t *testing.T, base string) {
+	harness.NeedProgram(t, "systemd-nspawn")
+	c := newContainer(t, harness.NewFabric(t), "w", base)
+	c.write("/etc/hosts", "127.0.0.1 localhost\n127.0.0.1 node.test\n")
+	c.boot()
+	c.run(`dpkg -i /root/dfs.deb; echo 'nameserver 127.0.0.53' >/etc/resolv.conf
+		echo 'no-such-option: 1' >/etc/dfs/dfsnode.yaml; if systemctl start dfsnode; then exit 1; fi`)
+	c.run(`printf 'bootstrap-expect: 1\nlisten: node.test\ndir: /srv/dfs\n' >/etc/dfs/dfsnode.yaml
+		install -d -o dfs -g dfs /srv/dfs; echo 'LABEL=data /srv/dfs ext4 noauto' >/etc/fstab
+		mkdir /etc/systemd/system/dfsnode.service.d
+		printf '[Service]\nReadWritePaths=/srv/dfs\n' >/etc/systemd/system/dfsnode.service.d/override.conf
+		systemctl daemon-reload; if systemctl start dfsnode; then exit 1; fi; systemctl stop dfsnode`)
+	c.await("journalctl -u dfsnode | grep 'is not mounted'")
+	c.reboot(`echo '127.0.0.1 /mnt/x dfs _netdev,nofail' >/etc/fstab; sed -i /node.test/d /etc/hosts
+		systemctl enable dfsnode`)
+	c.run(`systemctl is-active systemd-user-sessions dfsnode; systemctl status dfsnode | grep 'Status: "starting'
+		systemctl list-jobs | grep 'mnt-x.mount.*waiting'; echo '127.0.0.1 node.test' >>/etc/hosts`)
+	c.await("systemctl is-active mnt-x.mount")
+	c.run(`grep -E 'core file size +1 +1 ' /proc/$(systemctl show -p MainPID --value dfsnode)/limits
+		systemctl show -p WatchdogUSec -p NRestarts dfsnode | sort | xargs | grep -x 'NRestarts=0 WatchdogUSec=1min 30s'`)
 }
 
 // startMirror starts a second cluster of one node, and checks that dfs-mirror.service copies the

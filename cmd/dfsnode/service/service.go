@@ -37,7 +37,7 @@ type Manager struct {
 	watchdog time.Duration // timeout of the watchdog; 0 if there is none
 	log      *slog.Logger
 	status   string // the last one sent
-	extended bool   // the watchdog waits for longer; see Restarting
+	extended bool   // the watchdog waits for longer; see Starting and Restarting
 
 	transferred func() int64 // measures the progress of the start
 }
@@ -116,7 +116,7 @@ const restartMax = time.Hour
 func (m *Manager) Restarting() {
 	if m.watchdog > 0 {
 		m.extended = true
-		m.send(fmt.Sprintf("WATCHDOG_USEC=%d", restartMax.Microseconds()), "starting again")
+		m.send(fmt.Sprintf("WATCHDOG_USEC=%d", restartMax.Microseconds()), statusStarting+" again")
 	}
 }
 

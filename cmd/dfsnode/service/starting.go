@@ -8,15 +8,20 @@ import (
 )
 
 const (
-	progressInterval = 10 * time.Second // between two looks at the progress of the start
+	// progressInterval is the time until a slow start is reported as ready, and between two looks at its progress.
+	progressInterval = 10 * time.Second
 	progressBytes    = 1 << 20          // a start that transfers fewer bytes in this time makes no progress
-	progressTimeout  = time.Minute      // the service manager may end a start that makes no progress for so long
+	stallMax         = 15 * time.Minute // the watchdog ends a start that makes no progress for so long
 )
 
-// Starting reports that the node is starting, until the returned function is called. After a power
-// cut or with a replaced disk a node may read and write its data for longer than any fixed timeout.
-// So the manager's timeout for the start is extended as long as the node does that. A start that
-// hangs is not extended.
+// statusStarting begins each status until the node serves requests. dfsnode-wait.service relies on it.
+const statusStarting = "starting"
+
+// Starting reports that the node is starting, until the returned function is called.
+//
+// A start may wait for a name server, a key or space, or recover data for hours. Logins on this machine wait
+// for the service, and must not wait for that. So a start that takes long is reported as ready, and from then
+// on the watchdog ends it if it hangs. A start that fails at once still fails "systemctl start".
 func (m *Manager) Starting() (started func()) {
 	stop := make(chan struct{})
 	var reporting sync.WaitGroup
@@ -30,19 +35,27 @@ func (m *Manager) Starting() (started func()) {
 func (m *Manager) reportProgress(stop <-chan struct{}) {
 	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
-	began := time.Now()
-	for last := m.transferred(); ; {
+	began, last := time.Now(), m.transferred()
+	for isFirst := true; ; isFirst = false {
 		select {
 		case <-tick.C:
-			now := m.transferred()
-			if now-last >= progressBytes {
-				m.send(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", progressTimeout.Microseconds()),
-					fmt.Sprintf("starting: reading and writing the node's data for %s", time.Since(began).Round(time.Second)))
-			}
-			last = now
 		case <-stop:
 			return
 		}
+		now := m.transferred()
+		state, status := "", statusStarting+": waiting; the log says for what"
+		if now-last >= progressBytes {
+			state = "WATCHDOG=1"
+			status = fmt.Sprintf("%s: reading and writing the node's data for %s", statusStarting, time.Since(began).Round(time.Second))
+		}
+		if isFirst {
+			state = "READY=1"
+		}
+		if isFirst && m.watchdog > 0 && !m.extended {
+			state, m.extended = fmt.Sprintf("%s\nWATCHDOG_USEC=%d", state, max(stallMax, m.watchdog).Microseconds()), true
+		}
+		m.send(state, status)
+		last = now
 	}
 }
 

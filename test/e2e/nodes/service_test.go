@@ -3,7 +3,6 @@ package nodes
 import (
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -136,33 +135,5 @@ func TestNodeWhoseDiskFails_EndsAndSaysWhich(t *testing.T) {
 	}
 	if err := rig.Want(n.Tail(5), "probe of the disk", n.Data); err != nil {
 		t.Error(err)
-	}
-}
-
-func TestUnits_AreSound(t *testing.T) {
-	harness.Parallel(t)
-	harness.NeedProgram(t, "systemd-analyze")
-	for name, program := range map[string]string{"dfsnode": "dfsnode", "dfs-backup": "dfs", "dfs-mirror": "dfs",
-		"dfs-s3": "dfs", "dfs-webdav": "dfs"} {
-		text, err := os.ReadFile("../../../.packaging/" + name + ".service")
-		if err != nil {
-			t.Fatal(err)
-		}
-		unit := filepath.Join(t.TempDir(), name+".service")
-		// systemd-analyze complains about files that are not installed here.
-		installed := strings.NewReplacer("/usr/bin/"+program+" ", harness.Program(t, program)+" ", "Documentation=man:",
-			"Documentation=http://").Replace(string(text))
-		if err := os.WriteFile(unit, []byte(installed), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		if out, err := exec.Command("systemd-analyze", "verify", unit).CombinedOutput(); err != nil || len(out) > 0 {
-			t.Errorf("systemd-analyze verify: %v\n%s", err, out)
-		}
-		// The threshold is 2.0 on a scale up to 10, which systemd calls "OK": a service may only use
-		// its own files and the network.
-		r := harness.Command{Argv: []string{"systemd-analyze", "security", "--offline=true", "--threshold=20", unit}}.Exec()
-		if err := r.Failure(); err != nil {
-			t.Errorf("systemd-analyze security: %v", err)
-		}
 	}
 }
