@@ -35,7 +35,7 @@ func CheckMounted(dir string) error {
 		if !strings.HasPrefix(dir+"/", line.point+"/") && !strings.HasPrefix(resolved+"/", line.point+"/") {
 			continue // and do not touch it: it may be a network filesystem that hangs
 		}
-		if line.isMissing() {
+		if line.isMissing() && !hasDiskBetween(line.point, resolved) {
 			return fmt.Errorf("the disk for %s is not mounted: mount %s, or remove its line from %s: %w",
 				dir, line.point, fstab, fs.ErrNotExist)
 		}
@@ -50,7 +50,7 @@ func readFstab(path string) (lines []fstabLine) {
 		if len(fields) < 2 || strings.HasPrefix(fields[0], "#") {
 			continue
 		}
-		line := fstabLine{source: filepath.Clean(fstabEscapes.Replace(fields[0])), point: filepath.Clean(fstabEscapes.Replace(fields[1]))}
+		line := fstabLine{source: pathOf(fields[0]), point: pathOf(fields[1])}
 		if len(fields) > 3 {
 			line.options = strings.Split(fields[3], ",")
 		}
@@ -59,6 +59,8 @@ func readFstab(path string) (lines []fstabLine) {
 	return lines
 }
 
+func pathOf(field string) string { return filepath.Clean(fstabEscapes.Replace(field)) }
+
 // isMissing reports whether the line's filesystem is known not to be mounted.
 func (l fstabLine) isMissing() bool {
 	if mounted, err := mountinfo.Mounted(l.point); err != nil || !mounted {
@@ -66,6 +68,16 @@ func (l fstabLine) isMissing() bool {
 	}
 	chain := mountsOf(l.point)
 	return isOnlyBoundOntoItself(chain) && !l.asksFor(chain[0])
+}
+
+// hasDiskBetween reports whether a filesystem is mounted at dir, or above it and below top.
+func hasDiskBetween(top, dir string) bool {
+	for ; strings.HasPrefix(dir, top+"/"); dir = filepath.Dir(dir) {
+		if mounted, _ := mountinfo.Mounted(dir); mounted && !isOnlyBoundOntoItself(mountsOf(dir)) { // it may not exist
+			return true
+		}
+	}
+	return false
 }
 
 // isOnlyBoundOntoItself reports whether all mounts at the mount point of chain[0] show the directory that is
@@ -87,8 +99,11 @@ func isOnlyBoundOntoItself(chain []mounttable.Mount) bool {
 // asksFor reports whether the line itself mounts a directory onto itself: as a bind mount, or as a subvolume of
 // btrfs that has the same path in the filesystem above.
 func (l fstabLine) asksFor(m mounttable.Mount) bool {
+	if l.source == l.point {
+		return true
+	}
 	shown := strings.Split(m.VFSOptions, ",")
-	return l.source == l.point || slices.Contains(shown, "subvol="+m.Root) && slices.ContainsFunc(l.options, func(option string) bool {
+	return slices.Contains(shown, "subvol="+m.Root) && slices.ContainsFunc(l.options, func(option string) bool {
 		name, value, _ := strings.Cut(option, "=")
 		return name == "subvol" && filepath.Join("/", value) == m.Root || name == "subvolid" && slices.Contains(shown, option)
 	})

@@ -37,6 +37,8 @@ func TestDirectoryThatIsBoundOntoItself_IsNoMountedDisk(t *testing.T) {
 		"no disk with a subvolume": {"LABEL=a TOP/d btrfs subvol=d", bind, false},
 		"a disk":                   {"none TOP/d tmpfs", "mount -t tmpfs none d", true},
 		"a disk, bound":            {"none TOP/d tmpfs", "mount -t tmpfs none d;" + bind, true},
+		"another disk below":       {"LABEL=a TOP/d ext4 noauto", "mkdir d/new; mount -t tmpfs none d/new", true},
+		"no disk, bound below":     {"LABEL=a TOP/d ext4", "mkdir d/new; mount --bind d/new d/new", false},
 		"another directory":        {"TOP/e TOP/d none bind", "mkdir e; mount --bind e d;" + bind, true},
 		"bound on purpose":         {"TOP/d TOP/d none bind,noexec", bind, true},
 		"a subvolume in its place": {"LABEL=a TOP/d btrfs subvol=d", "rmdir d; btrfs subvolume create d; " +
