@@ -173,6 +173,18 @@ func TestFullDisk_FilledByAnotherProgram(t *testing.T) {
 // btrfs may take another quarter for its own metadata at any time.
 const roomyDiskBytes = 3 << 30
 
+// takeAllBut fills a node's disk in two steps, so that the node has created its ballast file. It returns a
+// function that frees the space again.
+func takeAllBut(t *testing.T, n *harness.Node, freeBytes int64) (free func()) {
+	t.Helper()
+	first := n.Disk.Take(n.Disk.Free() - (900 << 20))
+	must.Eventually(t, time.Minute, func() error {
+		return harness.Command{Argv: []string{"test", "-s", n.Data + "/meta/ballast"}}.Exec().Failure()
+	})
+	second := n.Disk.Take(n.Disk.Free() - freeBytes)
+	return func() { harness.Run(t, "rm", first, second) }
+}
+
 // Another program fills the leader's disk. That node must hand over, keep running, and catch up later.
 func TestFullDisk_OfOneNodeLetsTheOthersGoOn(t *testing.T) {
 	harness.Parallel(t)
@@ -180,7 +192,7 @@ func TestFullDisk_OfOneNodeLetsTheOthersGoOn(t *testing.T) {
 	m := c.Mount()
 	m.Sh(time.Minute, "echo kept > kept; sync kept")
 	full := c.Leader()
-	foreign := full.Disk.Take(full.Disk.Free() - (30 << 20))
+	free := takeAllBut(t, full, 30<<20)
 	must.Eventually(t, time.Minute, func() error {
 		r := harness.Command{Dir: m.Dir, Argv: []string{"sh", "-ec", "echo new > new; sync new"}}.Exec()
 		if !full.Logged("this node steps aside") {
@@ -193,7 +205,7 @@ func TestFullDisk_OfOneNodeLetsTheOthersGoOn(t *testing.T) {
 	if !full.Alive() {
 		t.Fatalf("%s has exited:\n%s", full.Name, full.Tail(10))
 	}
-	harness.Run(t, "rm", foreign)
+	free()
 	must.Eventually(t, 2*time.Minute, func() error { return c.Dfs(full.RPC, "explain", "/d/aaaa").Failure() })
 }
 
@@ -203,7 +215,7 @@ func TestFullDisk_OfANeededFollowerNeedsNoRestart(t *testing.T) {
 	c := harness.StartClusterOnDisks(t, 3, roomyDiskBytes)
 	m := c.Mount("--inline-max", "64KiB")
 	full := c.After(c.Leader())
-	foreign := full.Disk.Take(full.Disk.Free() - (10 << 20))
+	free := takeAllBut(t, full, 10<<20)
 	// Each file is synced alone, because a flush of many puts most of them into blobs, and not into the log.
 	m.Sh(3*time.Minute, `mkdir d; head -c 40M /dev/urandom |
 		split -a 4 -b 60000 --filter 'exec dd of=$FILE bs=60000 iflag=fullblock conv=fsync status=none' - d/`)
@@ -220,7 +232,7 @@ func TestFullDisk_OfANeededFollowerNeedsNoRestart(t *testing.T) {
 		}
 		return nil
 	})
-	harness.Run(t, "rm", foreign)
+	free()
 	must.Eventually(t, 2*time.Minute, func() error {
 		if !full.Alive() {
 			t.Fatalf("%s has exited:\n%s", full.Name, full.Tail(10))
