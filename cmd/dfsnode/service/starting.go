@@ -45,8 +45,8 @@ func (m *Manager) reportProgress(stop <-chan struct{}) {
 		now := m.transferred()
 		state, status := "", statusStarting+": waiting; the log says for what"
 		if now-last >= progressBytes {
-			state = "WATCHDOG=1"
-			status = fmt.Sprintf("%s: reading and writing the node's data for %s", statusStarting, time.Since(began).Round(time.Second))
+			took := time.Since(began).Round(time.Second)
+			state, status = "WATCHDOG=1", fmt.Sprintf("%s: reading and writing the node's data for %s", statusStarting, took)
 		}
 		if isFirst {
 			state = "READY=1"
