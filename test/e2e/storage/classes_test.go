@@ -62,10 +62,7 @@ func TestData_MovesToSlowDisksWhenItIsOldAlsoAfterARestart(t *testing.T) {
 
 func TestFullFastClass_FailsNoWriteAndLosesItsOldestDataFirst(t *testing.T) {
 	harness.Parallel(t)
-	c, fast := mixedCluster(t, 416<<20)
-	for _, d := range fast { // XFS and btrfs keep much more of a small disk for themselves than ext4
-		d.Take(d.Free() - (290 << 20))
-	}
+	c, _ := mixedCluster(t, 320<<20)
 	m := c.Mount()
 	rig.Operate(t, c, 0, "policy", "set", "/", "--class", "ssd", "--old-after", "30d", "--old-class", "hdd")
 	m.Sh(3*time.Minute, "for i in $(seq 28); do head -c 8M /dev/urandom >f$i; sync f$i; done; sha256sum f* >sums")
