@@ -81,7 +81,7 @@ test-e2e: build clusters ## all other tests with real clusters, with one round o
 	$(call TIER,e2e) -p 2 -parallel 6
 
 # The other tiers run these tests on ext4.
-FULL_DISKS = -p 1 -parallel 6 -run '^Test(FullDisk_|Trash_GivesWayOldest|NodeWithAFullDisk_)' ./test/e2e/storage ./test/e2e/access
+FULL_DISKS = -p 1 -parallel 6 -run '^Test(FullDisk_|FullFastClass_|Trash_GivesWayOldest|NodeWithAFullDisk_)' ./test/e2e/storage ./test/e2e/access
 
 test-filesystems: build clusters ## the clusters with full disks once more, on XFS and on btrfs; needs root
 	HARNESS_MKFS=mkfs.xfs $(GO_TEST) $(FULL_DISKS)

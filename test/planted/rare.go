@@ -56,8 +56,8 @@ var rareFaults = []fault{
 		{"fs/vfs/create.go", "f.cache.Opened(a)", "errs = n.NewCursor(); f.cache.Opened(a)"},
 	}},
 	{"a file loses its data before its create returns", inVFS("TestCreate_KeepsTheData"), []edit{
-		{"fs/vfs/create.go", "n.Open(false)", ""},
-		{"fs/vfs/create.go", "defer n.Close(false)", ""},
+		{"fs/vfs/create.go", "n.Open(isWritable(flags))", ""},
+		{"fs/vfs/create.go", "defer n.Close(isWritable(flags))", ""},
 		{"fs/vfs/writeback/orphans.go", "n.w.client.Pins.Users(n.ino) == 1", "true"},
 	}},
 	{"a write keeps waiting after a flush that has freed no memory",

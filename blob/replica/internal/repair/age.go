@@ -20,8 +20,8 @@ const (
 	// marks.
 	markEvery = 10 * time.Minute
 	ageShare  = 32
-	// Blobs that leave a class early get two sweeps, or their time at earlyBytesPerSecond, to do so. If
-	// a class has gained no space by then, no more leave it for earlyWaitMax.
+	// Blobs that leave a class early get two sweeps, or their time at earlyBytesPerSecond, to do so. While a class
+	// stays tight, they count as free space for earlyWaitMax, because they may not have moved yet.
 	earlyWaitMax        = 10 * time.Minute
 	earlyBytesPerSecond = 32 << 20
 )
@@ -32,8 +32,8 @@ type Ager struct {
 	*task.Env
 	searched  state.BlobRecord // no young blob up to here frees space in a tight class
 	nextEarly time.Time
-	served    shortages // by the last blobs that were made old early
-	servedAt  time.Time
+	leaving   departures // the blobs that were made old early
+	servedAt  time.Time  // when the last of them was
 }
 
 // Round proposes the commands that are due.
@@ -135,11 +135,12 @@ func classNames(n *fs.NodeInfo) (names []string) {
 func (a *Ager) planEarly(v state.View, ages []time.Duration) (command.Command, error) {
 	all := shortagesOf(a.Pool.Members())
 	if len(all) == 0 {
-		a.searched, a.served = state.BlobRecord{}, nil
+		a.searched = state.BlobRecord{}
 	}
-	short := slices.DeleteFunc(slices.Clone(all), func(s shortage) bool {
-		return time.Since(a.servedAt) < earlyWaitMax && slices.ContainsFunc(a.served, s.isNoLessThan)
-	})
+	if len(all) == 0 || time.Since(a.servedAt) > earlyWaitMax {
+		a.leaving = departures{}
+	}
+	short := all.without(a.leaving)
 	if len(short) == 0 || len(ages) == 0 || a.Pacer.IsPaused() || time.Now().Before(a.nextEarly) {
 		return nil, nil
 	}
@@ -152,6 +153,7 @@ func (a *Ager) planEarly(v state.View, ages []time.Duration) (command.Command, e
 		for _, b := range young {
 			if short.relieve(&b) {
 				cmd.Blobs, bytes = append(cmd.Blobs, b.ID), bytes+uint64(b.Length)
+				a.leaving.add(&b)
 			} else if len(cmd.Blobs) == 0 {
 				a.searched = b
 			}
@@ -164,7 +166,7 @@ func (a *Ager) planEarly(v state.View, ages []time.Duration) (command.Command, e
 	if len(cmd.Blobs) == 0 {
 		return nil, nil
 	}
-	a.served, a.servedAt = all, time.Now()
+	a.servedAt = time.Now()
 	a.nextEarly = time.Now().Add(max(2*a.SweepEvery, time.Duration(bytes/earlyBytesPerSecond)*time.Second))
 	a.Log.Info("the oldest data leaves a class of disks early, because it is nearly full",
 		"blobs", len(cmd.Blobs), "bytes", bytes)
@@ -178,10 +180,6 @@ type shortage struct {
 	bytes int64
 }
 
-func (s shortage) isNoLessThan(before shortage) bool {
-	return s.node.ID == before.node.ID && s.class == before.class && s.bytes >= before.bytes
-}
-
 type shortages []shortage
 
 func shortagesOf(nodes []fs.NodeInfo) (list shortages) {
@@ -193,6 +191,32 @@ func shortagesOf(nodes []fs.NodeInfo) (list shortages) {
 		}
 	}
 	return list
+}
+
+// departures has the bytes that are due to leave each class of each node.
+type departures map[nodeClass]int64
+
+type nodeClass struct {
+	node  fs.NodeID
+	class string
+}
+
+// add counts a young blob on all its nodes, also on those that are not short of space yet.
+func (d departures) add(b *state.BlobRecord) {
+	for _, node := range b.Replicas {
+		d[nodeClass{node, b.Class()}] += int64(b.Length)
+	}
+}
+
+// without returns the shortages that are left after some departures.
+func (list shortages) without(d departures) (left shortages) {
+	for _, s := range list {
+		s.bytes -= d[nodeClass{s.node.ID, s.class}]
+		if s.bytes > 0 {
+			left = append(left, s)
+		}
+	}
+	return left
 }
 
 // relieve reports whether a young blob would leave a class that is short of space, and subtracts its length.

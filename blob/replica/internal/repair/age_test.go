@@ -27,3 +27,17 @@ func TestBlobs_LeaveEarlyOnlyWhereAndAsFarAsThatHelps(t *testing.T) {
 		}
 	}
 }
+
+func TestBlobsThatHaveNotMovedYet_CountOnEachOfTheirNodes(t *testing.T) {
+	tight := func(id fs.NodeID, free uint64) fs.NodeInfo {
+		return fs.NodeInfo{ID: id, State: fs.NodeAlive, Load: fs.Load{Classes: fs.NodeClasses{
+			{Class: fs.ClassSSD, TotalBytes: 100, FreeBytes: free}}}}
+	}
+	leaving := departures{}
+	leaving.add(&state.BlobRecord{BlobInfo: fs.BlobInfo{Length: 20, Replicas: []fs.NodeID{"first", "later"}},
+		Policy: fs.Policy{Class: fs.ClassSSD, OldAfter: time.Hour, OldClass: fs.ClassHDD}})
+	left := shortagesOf([]fs.NodeInfo{tight("first", 10), tight("later", 0), tight("other", 10)}).without(leaving)
+	if len(left) != 2 || left[0].bytes != 5 || left[1].bytes != 15 {
+		t.Errorf("want 5 bytes on the later node and 15 on the other, got %+v", left)
+	}
+}
