@@ -233,7 +233,7 @@ bench: build ## dfs beside other filesystems: one mount, three, and as root simu
 	go build -o bin/compare ./test/bench/compare
 	bin/compare -json bin/bench.json -plot bin/bench.svg $(BENCH) $(SYSTEMS)
 
-RELEASE ?= fa50665d
+RELEASE ?= e5486371
 bench-compare: build ## time and processor time of this tree, divided by those of the commit RELEASE
 	rm -rf bin/_release && mkdir bin/_release
 	git archive -o bin/_release/source.tar '$(RELEASE)'

@@ -12,7 +12,7 @@ import (
 )
 
 func TestUpgradedCluster_MovesItsDataBetweenClassesUnderAnOldMount(t *testing.T) {
-	forEachRelease(t, []*harness.Release{newest}, func(t *testing.T, r *harness.Release) {
+	forEachRelease(t, harness.Releases[4:], func(t *testing.T, r *harness.Release) {
 		c := &cluster{Cluster: r.StartCluster(t, 3, nil, "--sweep-interval", "1s"), t: t, work: t.TempDir()}
 		m, dfs := c.MountBy(r.Program(t, "dfsmount"), nil), harness.Program(t, "dfs")
 		write := func(name string) {
@@ -30,7 +30,7 @@ func TestUpgradedCluster_MovesItsDataBetweenClassesUnderAnOldMount(t *testing.T)
 		c.awaitLevel(state.NewestLevel)
 
 		c.sh(m, dfs, "$DFS policy set /p --class ssd --old-after 30d --old-class hdd")
-		write("new") // this mount names no class
+		write("new") // a mount of 0.3.0 names no class
 		c.awaitAllDataOn(fs.ClassSSD)
 		c.sh(m, dfs, "$DFS policy set /p --old-after 1s")
 		write("meanwhile")
@@ -45,7 +45,11 @@ func TestUpgradedCluster_MovesItsDataBetweenClassesUnderAnOldMount(t *testing.T)
 		c.sh(m, dfs, "$DFS backup --snapshot $WORK/backup; $DFS backup verify $WORK/backup")
 		older := &cluster{Cluster: r.StartCluster(t, 1, nil), t: t, work: c.work}
 		older.awaitLevel(r.Level)
-		older.sh(older.Mount(), dfs, "$DFS restore $WORK/backup 2>$WORK/log; grep old-class=hdd $WORK/log; diff -r p $WORK/p")
+		showPolicy := "$DFS policy ls | grep /p | grep hdd"
+		if r.Level < state.LevelClasses { // the restore names the settings that it leaves out
+			showPolicy = "grep old-class=hdd $WORK/log"
+		}
+		older.sh(older.Mount(), dfs, "$DFS restore $WORK/backup 2>$WORK/log; "+showPolicy+"; diff -r p $WORK/p")
 		must.Eventually(t, stepTime, func() error { return c.Dfs(c.Addrs(), "fsck").Failure() })
 	})
 }

@@ -34,6 +34,8 @@ var Releases = []*Release{
 	release("854f83d1", 14),
 	// Version 0.3.0; first format of the audit log.
 	release("fa50665d", 15),
+	// Version 0.4.0; first format of tagged fields, and of the rules of backups.
+	release("e5486371", 16),
 }
 
 func release(commit string, level uint64, faults ...mountFault) *Release {
