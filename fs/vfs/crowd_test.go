@@ -341,3 +341,32 @@ func TestInlineData_MovesInStepsEvenIfItsBeginningIsOverwritten(t *testing.T) {
 		})
 	}
 }
+
+// tar writes each file and sets its time. So a small batch of creations has too little room for all
+// the data.
+func TestBulkJob_DataThatOverflowsASmallBatchFollowsItsCreation(t *testing.T) {
+	withSlowLog(t, func(t *testing.T, w *world, m *mount, _ *slowLog) {
+		w.meta.Tell([]fs.NodeInfo{{ID: "n1"}})
+		other := w.leased(t, Config{})
+		defer keepSyncing(t, other.stored("log", nil))()
+		time.Sleep(5 * time.Second)
+		const files = 230
+		for i := range files {
+			h := m.create(fmt.Sprint(i))
+			h.mustWrite(t, []byte("x"), 0)
+			must.Get(m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetMtime, Mtime: 42}))
+		}
+		if err := m.Sync(ctxT(t)); err != nil {
+			t.Errorf("sync: %v", err)
+		}
+		lost := 0
+		for i := range files {
+			if must.Get(other.Lookup(ctxT(t), fs.RootIno, fmt.Sprint(i))).Size != 1 {
+				lost++
+			}
+		}
+		if lost > 0 {
+			t.Errorf("%d of %d files are empty", lost, files)
+		}
+	})
+}

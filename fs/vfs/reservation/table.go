@@ -119,8 +119,16 @@ func (t *Table) ClassOf(ino fs.Ino) string {
 	return t.trees[ino].class
 }
 
-// ForgetTree is called when the lease on an inode is released. Another mount may then move the inode
-// to another quota tree.
+// TreeOf returns the quota tree of an inode, if the leader has named it a moment ago; 0: none.
+func (t *Table) TreeOf(ino fs.Ino) (tree fs.Ino, known bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	of, known := t.tree(ino, time.Now())
+	return of.tree, known && !of.counting
+}
+
+// ForgetTree is called when an inode may have moved to another quota tree, and when its lease is
+// released. Another mount may move it then.
 func (t *Table) ForgetTree(ino fs.Ino) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

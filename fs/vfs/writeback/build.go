@@ -16,7 +16,7 @@ import (
 const InlineBytesMax = 1 << 20
 
 const (
-	// inlineSyncBytes bounds the inline data of a flush that a program waits for. A small fsync then
+	// inlineSyncBytes bounds the inline data of a file that a program waits for. A small fsync then
 	// costs one commit, without a round trip to storage nodes. The leader moves the data there later.
 	inlineSyncBytes = 64 << 10
 	// inlinePiece is a size in bytes. Written data up to this size is stored in the metadata, even
@@ -86,7 +86,7 @@ func (c *committer) build(fl *flush) *attempt {
 	a.actors.Add(len(a.ops), fs.Actor{}) // the leader may add operations
 	if len(b.data) > 0 {
 		a.blob = blob.New(b.id, b.data)
-		a.blob.Class = fl.class
+		a.blob.Class = fl.storage.class
 		if fl.opsMax == 0 {
 			b.share(a.parts)
 		}
@@ -128,14 +128,14 @@ func (fl *flush) divide(a *attempt) bool {
 // chooseInline decides which parts are stored inline in the transaction. It returns the size of the
 // blob for the other parts.
 func (c *committer) chooseInline(fl *flush, a *attempt) (blobBytes int64) {
-	all, left := fl.sync && fl.bytes <= c.inlineSyncMax(), int64(InlineBytesMax)
+	left := int64(InlineBytesMax)
 	for _, p := range a.parts {
 		bytes := int64(0)
 		for _, run := range p.runs {
 			bytes += run.Bytes()
 		}
 		staysInline := c.staysInline(p.size, bytes)
-		if p.inline = (staysInline || all || p.small) && bytes <= left; p.inline {
+		if p.inline = (staysInline || fl.storage.inline || p.small) && bytes <= left; p.inline {
 			if left -= bytes; !staysInline {
 				a.toCompact = append(a.toCompact, p.n.ino)
 			}

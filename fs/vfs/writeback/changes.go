@@ -22,6 +22,9 @@ type changes struct {
 	mtime      fs.Time        // of the last write, while something is unflushed
 	dirtiedAt  time.Time      // of the oldest dirty byte, or of pending
 	unreserved bool           // the dirty data has pages of a mapping, for which no space was reserved
+	// tree is the quota tree of the file at its last write; 0: none. Files of one tree have the same policy.
+	// If the tree was unknown, this is the file's own number, so that it shares no blob.
+	tree fs.Ino
 	// forTrash says that the file has a name, or has lost it with dirty changes that the trash needs.
 	forTrash bool
 }

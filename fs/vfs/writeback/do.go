@@ -281,5 +281,7 @@ func (w *Writer) transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 	if err := w.checkMoved(ctx, ops); err != nil {
 		return nil, err
 	}
-	return w.client.Transact(ctx, ops)
+	results, err := w.client.Transact(ctx, ops)
+	w.forgetTreesOfMoved(ops, results)
+	return results, err
 }

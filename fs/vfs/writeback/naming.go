@@ -79,7 +79,7 @@ func (n *Inode) prepareName(ctx context.Context) (Data, error) {
 // packIntoOpenFlush packs all dirty data of a file into the open journal flush. It returns nil if
 // the data exceeds one blob, or if earlier data is in flight and must be committed first.
 func (n *Inode) packIntoOpenFlush() Data {
-	w, class := n.w, n.class()
+	w := n.w
 	w.packMu.Lock()
 	defer w.packMu.Unlock()
 	n.mu.Lock()
@@ -88,14 +88,14 @@ func (n *Inode) packIntoOpenFlush() Data {
 	if len(n.inFlight) > 0 || n.gone || !n.isDirty() || bytes > blobSize {
 		return nil
 	}
-	q := &w.journal
+	q, storage := &w.journal, n.blobStorage()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.open != nil && (!q.open.acceptsData(bytes, blobSize) || q.open.bytes > 0 && q.open.class != class) {
+	if q.open != nil && (!q.open.acceptsData(bytes, blobSize) || q.open.bytes > 0 && q.open.storage != storage) {
 		q.closeLocked()
 	}
 	fl := w.openFlush(w.client.Session())
-	fl.class = class
+	fl.storage = storage
 	n.moveDirtyToFlushes(takeAll, func(int64, uint64) (*flush, bool) { return fl, false })
 	return slices.Clone(n.inFlight)
 }

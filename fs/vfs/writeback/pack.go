@@ -48,10 +48,11 @@ type packer struct {
 	sync            bool // a program waits for the flush, so small data may be stored inline
 	keepJournalOpen bool // start journal flushes only if a data flush must follow them
 
-	flushes []*flush // the new ones, which have data only
+	flushes []*flush           // the new ones, which have data only
+	filling map[sharing]*flush // the last of each kind
 	parts   []*part
-	class   string // of the disks that the current inode wants
-	into    *flush // the journal flush that takes the current inode's data; may be nil
+	sharing sharing // of the current inode
+	into    *flush  // the journal flush that takes the current inode's data; may be nil
 }
 
 // launch returns all in-flight parts of the inodes, including earlier ones.
@@ -61,7 +62,6 @@ func (p *packer) launch(inodes []*Inode, pick picker) []*part {
 	p.f.packMu.Lock()
 	defer p.f.packMu.Unlock()
 	for _, n := range inodes {
-		p.class = n.class()
 		p.pack(n, pick)
 	}
 	for _, fl := range p.flushes {
@@ -83,7 +83,7 @@ func (p *packer) pack(n *Inode, pick picker) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.gone {
-		p.into = nil
+		p.into, p.sharing = nil, p.sharingOf(n)
 		n.moveDirtyToFlushes(pick, func(bytes int64, size uint64) (*flush, bool) {
 			fl := p.flushFor(n, bytes, size)
 			return fl, fl.batch != nil
@@ -134,21 +134,22 @@ func (p *packer) flushFor(n *Inode, bytes int64, size uint64) *flush {
 	return fl
 }
 
-// dataFlushFor returns the last new flush of the current class if more bytes fit, and otherwise adds
-// one. Files that want different classes of disks do not share a blob.
+// dataFlushFor returns the last new flush that the current inode may share if more bytes fit, and
+// otherwise adds one.
 func (p *packer) dataFlushFor(bytes int64) *flush {
-	for _, fl := range slices.Backward(p.flushes) {
-		if fl.class != p.class {
-			continue
-		}
-		if fl.fits(bytes, int64(p.f.cfg.BlobSize)) && !p.f.isBatch(fl.ops) {
-			return fl
-		}
-		break
+	bytesMax := int64(p.f.cfg.BlobSize)
+	if p.sharing.inline {
+		bytesMax = InlineBytesMax
+	}
+	if fl := p.filling[p.sharing]; fl != nil && fl.fits(bytes, bytesMax) && !p.f.isBatch(fl.ops) {
+		return fl
 	}
 	fl := newFlush(p.f.client.Session())
-	fl.sync, fl.parent, fl.class = p.sync, p.parent, p.class
-	p.flushes = append(p.flushes, fl)
+	fl.sync, fl.parent, fl.storage = p.sync, p.parent, p.sharing.storage
+	if p.filling == nil {
+		p.filling = map[sharing]*flush{}
+	}
+	p.flushes, p.filling[p.sharing] = append(p.flushes, fl), fl
 	return fl
 }
 

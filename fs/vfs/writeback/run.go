@@ -38,7 +38,7 @@ type flush struct {
 	after   []*flush          // these must finish before this flush is committed
 	bytes   int64             // of all parts
 	ops     int               // how many operations the parts need at least
-	class   string            // of the disks that should get the blob; "": any
+	storage storage           // where the data goes
 	sync    bool              // a program waits for the flush
 	started bool              // a goroutine runs the flush
 	parent  trace.SpanContext // the request that started the flush, if that is traced

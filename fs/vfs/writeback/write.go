@@ -171,11 +171,12 @@ func (wr *write) writeStep(ctx context.Context, p []byte, off uint64) (int, erro
 // writeToMemory waits for memory, and adds p to the dirty data.
 func (wr *write) writeToMemory(ctx context.Context, p []byte, off uint64) error {
 	n := wr.n
+	tree := n.presentTree() // the wait may outlast the reservation that has named it
 	estimate := int64(len(p)) + 2*dirty.SegmentOverhead
 	if err := wr.takeMemory(ctx, estimate); err != nil {
 		return err
 	}
-	cost, full, err := wr.addDirty(p, off, losses.JobOf(ctx))
+	cost, full, err := wr.addDirty(p, off, tree, losses.JobOf(ctx))
 	n.w.budget.Give(estimate - cost)
 	if err == nil && full {
 		n.w.launch([]*Inode{n}, (*dirty.Segments).TakeFull) // it need not wait for more data
@@ -210,7 +211,7 @@ func (wr *write) takeMemory(ctx context.Context, bytes int64) error {
 // session before and after. If the session ends between the checks, EndSession misses the inode
 // unless that was in the dirty set before. So addDirty then drops p. In all other cases EndSession
 // finds p, together with the earlier data.
-func (wr *write) addDirty(p []byte, off uint64, by losses.Job) (cost int64, full bool, err error) {
+func (wr *write) addDirty(p []byte, off uint64, tree fs.Ino, by losses.Job) (cost int64, full bool, err error) {
 	n := wr.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -226,6 +227,7 @@ func (wr *write) addDirty(p []byte, off uint64, by losses.Job) (cost int64, full
 		n.dirtiedAt = now
 	}
 	n.unreserved = len(n.dirty) > 0 && n.unreserved || wr.session == nil && n.w.client.Nodes.Limited()
+	n.tree = tree
 	cost, full = n.dirty.Write(off, p, n.w.cfg.BlobSize)
 	n.noteModified(fs.TimeOf(now))
 	n.removePrivileges(wr.removes)
