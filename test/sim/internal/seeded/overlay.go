@@ -21,6 +21,8 @@ const Tag = "seeded"
 // Toolchain is the version of Go that the edits were made for.
 const Toolchain = "go1.26.8"
 
+const refusedLoop = "the order of this map depends on the addresses in its keys; see test/sim/internal/seeded"
+
 // edit replaces text that occurs exactly once in a file. In with, "@" stands for that text.
 type edit struct{ file, text, with string }
 
@@ -47,14 +49,32 @@ var edits = []edit{
 		"@ if Seed != 0 { next = gp.bubble != nil && seededRand()%2 == 0 }"},
 
 	// Addresses differ from run to run, so they must not decide the order of a map. With one hash for all
-	// keys, such a map can have some hundred entries.
+	// keys, such a map can have some hundred entries. Other keys with addresses, such as structs, keep
+	// their hashes because their maps may be larger. A loop over such a map panics.
 	{"internal/abi/map.go", "Hasher    func(", "KeyHash func("},
 	{"internal/abi/map.go", "type MapType struct {", `
 		func (mt *MapType) Hasher(key unsafe.Pointer, seed uintptr) uintptr {
-			if k := mt.Key.Kind(); k == Pointer && mt.Key.Elem().Kind() == Struct || k == Interface { return 0 }
+			if mt.hasOneHash() { return 0 }
 			return mt.KeyHash(key, seed)
 		}
+		func (mt *MapType) hasOneHash() bool {
+			k := mt.Key.Kind()
+			return k == Pointer && mt.Key.Elem().Kind() == Struct || k == Interface || k == Chan
+		}
+		func (mt *MapType) IsOrderedByAddress() bool { return !mt.hasOneHash() && hasAddress(mt.Key) }
+		func hasAddress(t *Type) bool {
+			switch t.Kind() {
+			case Array:
+				return hasAddress(t.Elem())
+			case Struct:
+				for _, f := range t.StructType().Fields { if hasAddress(f.Typ) { return true } }
+				return false
+			}
+			return t.Pointers() && t.Kind() != String
+		}
 		@`},
+	{"internal/runtime/maps/table.go", "func (it *Iter) Init(typ *abi.MapType, m *Map) {",
+		`@ if typ.IsOrderedByAddress() { panic("` + refusedLoop + `") }`},
 	{"reflect/map.go", "mt.Hasher =", "mt.KeyHash ="},
 	{"hash/maphash/maphash_runtime.go", ").Hasher", ").KeyHash"},
 	{"internal/sync/hashtriemap.go", "mapType.Hasher", "mapType.KeyHash"},

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 
 	"dfs/test/sim/internal/plan"
+	"dfs/test/sim/internal/seeded"
 	"dfs/test/sim/internal/world"
 )
 
@@ -25,6 +26,7 @@ func main() {
 	debug.SetGCPercent(-1)              // a collection would reorder goroutines, so serve collects between runs
 	debug.SetMemoryLimit(memoryMax / 3) // only the model's search, after the run, needs that much
 	check(syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: memoryMax, Max: memoryMax}))
+	check(seeded.CheckMaps())
 	_ = rand.Text() // its first call starts a timer, which would make the first run differ from later ones
 	all := func(_, _ string) (bool, error) { return true, nil }
 	testing.Main(all, []testing.InternalTest{{Name: "worker", F: serve}}, nil, nil) // synctest needs a test
