@@ -238,4 +238,19 @@ var rareFaults = []fault{
 	{"a copy that only old metadata lists counts as healed", test{"./blob/replica", "TestCopyThatHasMovedAway"}, []edit{
 		{"blob/replica/internal/reconcile/current.go", "at.Index >= committed", "at.Index > 0"},
 	}},
+	{"a file that has moved shares blobs with its old directory", inVFS("TestOpenFileThatHasMoved"), []edit{
+		{"fs/vfs/writeback/do.go", "w.forgetTreesOfMoved(ops, results)", ""},
+	}},
+	{"files of unknown policy share a blob", inVFS("TestFilesOfUnknownPolicy"), []edit{
+		{"fs/vfs/writeback/sharing.go", "return n.ino", "return 0"},
+	}},
+	{"renamed files with different policies share a blob", inVFS("TestFilesWithDifferentPolicies"), []edit{
+		{"fs/vfs/writeback/naming.go", "q.open.storage != storage", "q.open.storage.class != storage.class"},
+	}},
+	{"a small fsync waits for an earlier blob of another file", inVFS("TestSmallSync_DoesNotWaitForTheBlob"), []edit{
+		{"fs/vfs/writeback/sharing.go", "s.previous = n.inFlight[last].flush", ""},
+	}},
+	{"the checks demand a blob whose only sound copy is unplugged", storedPlan("only-sound-copy-is-unplugged"), []edit{
+		{"test/sim/internal/world/excuses.go", "c.needsStrandedCopy(k)", "false"},
+	}},
 }

@@ -65,6 +65,8 @@ type Cluster struct {
 	Store *Store
 	// Denials is the probability that a write, create or link is refused with ErrNoSpace.
 	Denials float64
+	// BacklogHasRoom ends the times in which mounts must write small fsyncs to storage nodes.
+	BacklogHasRoom bool
 
 	cfg   Config
 	life  context.Context
@@ -169,7 +171,7 @@ func (c *Cluster) elect(number uint64) {
 	t.ctx, t.end = context.WithCancel(c.life)
 	t.leader = must.Get(leader.New(t.ctx, number, t, leader.Config{Operation: operationTimeout, Retry: 600 * time.Millisecond,
 		NodesInterval: time.Second, Reap: 2 * time.Second, Steps: 400 * time.Millisecond, Trash: c.cfg.Trash,
-		Backlog: backlog{}, LeaseBytes: c.cfg.LeaseBytes, Logger: c.Logger("led")}))
+		Backlog: backlog{c}, LeaseBytes: c.cfg.LeaseBytes, Logger: c.Logger("led")}))
 	c.term = t
 	if c.cfg.Nodes != nil {
 		c.cfg.Nodes.Elect(t)
@@ -179,10 +181,10 @@ func (c *Cluster) elect(number uint64) {
 }
 
 // backlog has no room in one of seven seconds. The plan's steps of compaction move the inline data.
-type backlog struct{}
+type backlog struct{ c *Cluster }
 
-func (backlog) Add(*fs.Write) {}
-func (backlog) HasRoom() bool { return time.Now().Unix()%7 != 3 }
+func (backlog) Add(*fs.Write)   {}
+func (b backlog) HasRoom() bool { return b.c.BacklogHasRoom || time.Now().Unix()%7 != 3 }
 
 // Failover replaces the leader. The seed chooses how many of its pending proposals are committed,
 // when it notices that it is deposed, and when the next leader is elected.

@@ -1,10 +1,13 @@
 package seeded
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
+	"regexp"
 
+	"dfs/fs"
 	"dfs/test/internal/overlay"
 )
 
@@ -52,27 +55,60 @@ var limits = []limit{
 	{"fs/vfs/dir.go", "false, ", "listMin", 0},
 	{"raftmeta/state/internal/posix/extents.go", "budget{", "fs.ExtentsMax", 0},
 	{"raftmeta/state/internal/posix/tail.go", "min(", "tailStepExtents", 0},
+	{"fs/vfs/journal/journal.go", ">= ", "bytesMax", 300},
+	{"fs/vfs/writeback/groupsync.go", "> ", "groupedBytesMax", 16 << 10},
+	{"fs/vfs/atime/reads.go", "== ", "sendMax", 2},
+	{"fs/vfs/cache/keepalives.go", ">= ", "releasedMax", 4},
+	{"fs/vfs/cache/lookahead.go", "Limit: ", "lookAheadMax", 3},
+	{"fs/vfs/client/session.go", "SetLimit(", "repinsMax", 2},
+	{"fs/vfs/session/pins.go", "< ", "unpinsMax", 4},
+	{"raftmeta/state/internal/machine/policies.go", "<= ", "movedExtentsMax", 2},
+	{"raftmeta/state/internal/machine/policies.go", "> ", "movedExtentsMax", 2},
+	{"raftmeta/state/policy_scan.go", ", ", "blobPoliciesMax", 16},
+	{"raftmeta/state/policy_trees.go", "== ", "blobPoliciesMax", 16},
+	{"blob/replica/internal/reconcile/compress.go", ", ", "compressPage", 4},
+	{"blob/replica/internal/repair/age.go", ", ", "agePage", 16},
+	{"blob/replica/internal/repair/age.go", "< ", "agePage", 16},
+	{"blob/replica/internal/repair/pass.go", ", ", "passPage", 16},
+	{"blob/replica/internal/repair/pass.go", "< ", "passPage", 16},
+	{"blob/replica/internal/repair/survey.go", "== ", "passPage", 16},
 }
 
-// limitTypes has the type of the limits in each file that does not use them as an int.
-var limitTypes = map[string]string{"fs/vfs/writeback/build.go": "uint64", "fs/vfs/clone.go": "uint64"}
+// InlineBytes names the one value of all inlineLimits. The product relies on their order: a transaction
+// has room for each small file, for each small fsync, and for the data of the journal.
+const InlineBytes = "inlineBytes"
+
+var inlineLimits = []limit{
+	{"fs/vfs/writeback/build.go", "int64(", "InlineBytesMax", 0},
+	{"fs/vfs/writeback/pack.go", "= ", "InlineBytesMax", 0},
+	{"fs/vfs/writeback/pack.go", ", ", "journalDataMax", 0},
+	{"fs/vfs/writeback/writer.go", "return ", "inlineSyncBytes", 0},
+}
+
+// limitTypes has the type of the limits that are not used as an int, by the name of the limit or its file.
+var limitTypes = map[string]string{"fs/vfs/writeback/build.go": "uint64", "fs/vfs/clone.go": "uint64",
+	"InlineBytesMax": "int64", "journalDataMax": "int64", "inlineSyncBytes": "int64", "groupedBytesMax": "int64"}
 
 // OpenLimits makes the product ask package knob for the limits.
-func OpenLimits(files overlay.Files) error {
+func OpenLimits(files overlay.Files) (err error) {
 	for _, l := range limits {
-		err := files.Edit(l.file, func(text string) (string, error) {
-			use := l.before + l.name
-			if !strings.Contains(text, use) {
-				return "", fmt.Errorf("%q is gone; adapt test/sim/internal/seeded/limits.go", use)
-			}
-			asked := fmt.Sprintf("%s(knob.Limit(%q, %[2]s))", limitTypes[l.file], l.name)
-			return strings.ReplaceAll(text, use, l.before+asked), nil
-		})
-		if err != nil {
-			return err
-		}
+		err = errors.Join(err, l.open(files, l.name))
 	}
-	return nil
+	for _, l := range inlineLimits {
+		err = errors.Join(err, l.open(files, InlineBytes))
+	}
+	return err
+}
+
+func (l limit) open(files overlay.Files, knobName string) error {
+	return files.Edit(l.file, func(text string) (string, error) {
+		use := regexp.MustCompile(regexp.QuoteMeta(l.before+l.name) + `\b`)
+		if !use.MatchString(text) {
+			return "", fmt.Errorf("%q is gone; adapt test/sim/internal/seeded/limits.go", l.before+l.name)
+		}
+		asked := fmt.Sprintf("%s(knob.Limit(%q, %s))", cmp.Or(limitTypes[l.name], limitTypes[l.file]), knobName, l.name)
+		return use.ReplaceAllLiteralString(text, l.before+asked), nil
+	})
 }
 
 // DrawLimits returns smaller values for two thirds of the limits.
@@ -82,6 +118,9 @@ func DrawLimits(d *rand.Rand) map[string]int {
 		if l.most > 0 && d.IntN(3) > 0 {
 			smaller[l.name] = 1 + d.IntN(l.most)
 		}
+	}
+	if d.IntN(3) > 0 {
+		smaller[InlineBytes] = fs.InlineMax + d.IntN(2*fs.InlineMax)
 	}
 	return smaller
 }

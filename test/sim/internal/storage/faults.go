@@ -241,8 +241,10 @@ func (f Fault) ReplaceDisk() {
 
 // UnplugDisks takes disks away for a while, perhaps those of all nodes. They return with their blobs, and no
 // operator helps.
-func (f Fault) UnplugDisks() {
-	drives := slices.DeleteFunc(slices.Clone(f.pickDrives()), func(d *drive) bool { return d.node.busy || f.node(d.node.id) == nil })
+func (f Fault) UnplugDisks() { f.unplug(f.pickDrives()) }
+
+func (f Fault) unplug(drives []*drive) {
+	drives = slices.DeleteFunc(slices.Clone(drives), func(d *drive) bool { return d.node.busy || f.node(d.node.id) == nil })
 	never := time.Now().AddDate(1, 0, 0)
 	for _, d := range drives {
 		d.node.busy, d.hasRestarted = true, true

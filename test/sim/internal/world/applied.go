@@ -35,7 +35,9 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 			w.noteVersion(op, &reply.Tx.Results[i].Attr)
 			w.noteEffect(op, &reply.Tx.Results[i])
 			w.noteDeletion(op, &reply.Tx.Results[i])
+			w.noteMoved(op, &reply.Tx.Results[i])
 		}
+		w.checkSharing(cmd)
 		if m := w.sessions[cmd.ID.Session]; m != nil && w.plan.Has(audited) {
 			go m.audit()
 		}
@@ -54,9 +56,10 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 	case *command.Suspend:
 		w.suspended(cmd)
 	case *command.SetQuota, *command.SetPolicy:
-		w.limited = time.Now().Add(limitLag)
+		w.limited, w.treesChanged = time.Now().Add(limitLag), w.moment
 		w.limits.update(w.View())
 	case *command.QuotaScan:
+		w.treesChanged = w.moment
 		w.limits.update(w.View())
 	case *command.MakeSnapshot:
 		w.noteSnapshot(cmd.Name, cmd.Time)

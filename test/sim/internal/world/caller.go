@@ -54,6 +54,7 @@ type call struct {
 	atQuota     bool        // at some moment, a quota had no room for it
 	missesMount bool        // its snapshot may lack the work of a silent mount
 	linked      fs.Ino      // the file to which it adds a name
+	blobBytes   uint64      // that the log has mapped to blobs with the time of this call
 	effect      effect      // of its committed operations
 	applied     func(fs.Op) // gets the committed operations of a call that makes several transactions
 	cleanup     func()

@@ -199,7 +199,7 @@ func Expected() []string {
 		cluster.Denied, jobTold, suspendedSession, resumedWork, rescued, auditedRecord, auditedPin, oneMoment, chained}
 	list = append(list, storage.Expected...)
 	list = append(list, cachedName, cachedMissing, cachedAttr, severalLocks, expiredInTrash, purgedForSpace, checkedLease,
-		checkedOrphan)
+		checkedOrphan, checkedSharedBlob, checkedSmallSync, strandedRead)
 	list = append(list, rules.Expected()...)
 	for _, f := range slices.Concat(features, nodeFeatures, turnFeatures) {
 		list = append(list, "feature "+string(f.Feature))

@@ -40,7 +40,8 @@ func (c *caller) classify(k *call) {
 		code == fs.CodeFenced && (c.hasLostSession(k) || c.hasRiskedLock(k)),
 		isTimeout(k.err) && (c.excuse("time-out", c.mayTimeOut(k)) || c.excuse("unreachable blob", c.mayLackBlob(k))):
 		k.Unknown = true
-	case errors.Is(k.err, vfs.ErrJobLost), c.isAboutLoss(k), c.isRefusedByFeature(k):
+	case errors.Is(k.err, vfs.ErrJobLost), c.isAboutLoss(k), c.isRefusedByFeature(k),
+		code == fs.CodeCorrupt && c.excuse("stranded copy", c.needsStrandedCopy(k)):
 		k.Refusal = model.Other
 	case refusals[code] != 0 && k.ino == 0:
 		k.Refusal = refusals[code]
@@ -90,6 +91,16 @@ func (m *mount) mayLackBlob(k *call) bool {
 	since := k.began.Add(-longStallMax)
 	return strings.Contains(k.err.Error(), " blob ") && m.link.BlobFailedAt.After(since) &&
 		m.Delayed(&m.link, since.Add(-either(m.world, manyNodes, avoidedMax, 0))) > 0
+}
+
+const strandedRead = Excused + "stranded copy"
+
+// needsStrandedCopy reports whether a call has failed for a blob whose sound copy is unlisted, and on a
+// disk that is away. Its listed copies are damaged then, and no node can know of the other one.
+func (w *world) needsStrandedCopy(k *call) bool {
+	return w.nodes != nil && slices.ContainsFunc(w.nodes.Stranded(k.began.Add(-longStallMax)), func(id fs.BlobID) bool {
+		return strings.Contains(k.err.Error(), "get blob "+id.String()+" (")
+	})
 }
 
 // aftermath is for how long after a fault the leader may still give up on a session.

@@ -116,10 +116,12 @@ func (c *caller) closeIn(slot **handle) {
 }
 
 func (c *caller) fsync() {
-	h := c.pickHandle()
-	if h == nil {
-		return
+	if h := c.pickHandle(); h != nil {
+		c.fsyncOf(h)
 	}
+}
+
+func (c *caller) fsyncOf(h *handle) {
 	k := c.beginOn(h, "fsync %d", h.Ino()).reporting()
 	if c.end(k, h.Fsync(k.ctx, false)) && !c.isLostFile(k.ino) {
 		c.sawCommitted(&k.Call, c.image(k.ino))

@@ -70,12 +70,14 @@ func (m *mount) isSubtree() bool { return m.plan.Has(subtree) && m.link.Name == 
 
 func (m *mount) isWriteThrough() bool { return m.plan.Has(writeThrough) && m.link.Name != "c" }
 
+const earlyFlushAge = 60 * time.Millisecond
+
 func (m *mount) config() vfs.Config {
 	w, block := m.world, int(m.blocks)
 	cfg := vfs.Config{
 		Mount:        fs.Mount{Path: "/" + m.link.Name, Courteous: w.plan.Has(courteous)},
 		DirtyMax:     either(w, littleMemory, int64(6*block), 0),
-		FlushAge:     either(w, earlyFlush, 60*time.Millisecond, 0),
+		FlushAge:     either(w, earlyFlush, earlyFlushAge, 0),
 		BlobSize:     either(w, smallBlobs, 3*block, 0),
 		InlineMax:    either(w, noInline, -1, 0),
 		CacheSize:    either(w, smallCaches, 4*block, 0),

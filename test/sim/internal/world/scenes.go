@@ -2,6 +2,7 @@ package world
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -19,13 +20,14 @@ import (
 var scenes = []kind{
 	{"contested-return", 0, (*caller).contestedReturn}, {"deep-snapshot", 0, (*caller).deepSnapshot},
 	{"rotation", 0, (*caller).rotation}, {"revoked-stores", 0, (*caller).revokedStores},
+	{"syncing-crowd", 0, (*caller).syncingCrowd}, {"bulk-job", 0, (*caller).bulkJob}, {"stranded-copy", 0, (*caller).strandedCopy},
 }
 
 // drawScenes returns some of the scenes that can work with the features of a plan.
 func drawScenes(p *plan.Plan) (steps []plan.Step) {
 	d, buffers := rand.New(rand.NewPCG(p.Seed, 1)), !p.Has(writeThrough)
 	add := func(name string, isPossible bool) {
-		if !isPossible || p.Has(manyNodes) || d.IntN(2) == 0 {
+		if !isPossible || p.Has(manyNodes) != (name == "stranded-copy") || d.IntN(2) == 0 {
 			return
 		}
 		s := plan.Step{Caller: 2 * d.IntN(2), Kind: name}
@@ -38,6 +40,9 @@ func drawScenes(p *plan.Plan) (steps []plan.Step) {
 	add("deep-snapshot", buffers && p.Has(smallLimits))
 	add("rotation", buffers && p.Has(flakyLog))
 	add("contested-return", buffers && p.Has(courteous) && p.Has(shortSessions))
+	add("bulk-job", buffers && p.Has(smallLimits))
+	add("syncing-crowd", buffers)
+	add("stranded-copy", p.Has(noInline) && !p.Has(coding))
 	return steps
 }
 
@@ -166,4 +171,42 @@ func (c *caller) revokedStores() {
 	if stored && isLate {
 		c.failf("lease: #%d has written to the mapped file before mount %s had committed its store", write.ID, c.link.Name)
 	}
+}
+
+// bulkJob writes new files while another mount syncs, so that their data overflows a small batch.
+func (c *caller) bulkJob() {
+	dir, other := c.mkdirAt(fs.Name{Dir: c.home, Name: "bulk"}), c.neighbour()
+	h := other.writeNew(fs.Name{Dir: other.home, Name: "log"})
+	if dir == 0 || h == nil || other.mount == c.mount {
+		return
+	}
+	for round := range 8 { // the mount hears of the other one with its next event
+		other.writeTo(h)
+		other.fsyncOf(h)
+		time.Sleep(c.sessionTimeout() / 16)
+		if round < 5 {
+			continue
+		}
+		for i := range 5 {
+			c.writeNew(fs.Name{Dir: dir, Name: fmt.Sprint(round, "-", i)})
+		}
+		c.sync()
+	}
+}
+
+// strandedCopy reads a file whose only sound copy is on an unplugged disk. The disk then returns, and the
+// checks at rest demand the data.
+func (c *caller) strandedCopy() {
+	other := c.neighbour()
+	h := c.writeNew(fs.Name{Dir: c.home, Name: "stranded"})
+	if h == nil || c.nodes == nil {
+		return
+	}
+	c.fsyncOf(h)
+	layout, err := c.View().Layout(h.Ino(), 0, fs.SizeMax)
+	if other.openIn(&other.slots[0], h.Ino(), syscall.O_RDWR); err != nil || len(layout.Blobs) == 0 || other.slots[0] == nil {
+		return
+	}
+	defer c.NoteDelay(nil, 24*time.Hour).End()
+	c.nodes.Strand(layout.Blobs[0].ID, func() { other.readUncached(other.slots[0]) })
 }

@@ -63,6 +63,9 @@ type world struct {
 	exiles       []exile // one for each inode
 	mayHaveMoved bool    // this log entry has changed names, or deleted inodes
 
+	treesChanged model.Moment            // when the log last changed a policy, or the files of a quota tree
+	moved        map[fs.Ino]model.Moment // when each file last got a name in another directory
+
 	faults      sync.WaitGroup
 	limits      limitWatch
 	limited     time.Time                     // until when a mount may be unaware of a new quota or policy
@@ -137,6 +140,7 @@ func (w *world) form(env *cluster.Env) {
 	w.writes, w.unproven, w.suspensions = map[fs.Ino]int{}, map[fs.Ino]bool{}, map[fs.SessionID]*suspension{}
 	w.versions, w.sessions, w.ended = map[fs.Ino]uint64{}, map[fs.SessionID]*mount{}, map[fs.SessionID]model.Moment{}
 	w.claims, w.committedTxs, w.orphaned = map[fs.Ino][]*claim{}, map[fs.TxID]bool{}, map[fs.Ino]model.Moment{}
+	w.moved = map[fs.Ino]model.Moment{}
 	for _, f := range w.plan.Features {
 		if env.Reached["feature "+string(f)]++; f != stalls && f != plan.Timed {
 			w.timed.Features = append(w.timed.Features, f)
