@@ -124,18 +124,15 @@ func TestOpenFileThatHasMoved_SharesNoBlobWithItsOldDirectory(t *testing.T) {
 	}
 }
 
-// The kernel writes the pages of a mapping without a reservation, so the mount does not learn their policy.
+// During a quota scan, the leader cannot say which tree a file belongs to.
 func TestFilesOfUnknownPolicy_ShareNoBlob(t *testing.T) {
-	withSlowLog(t, func(t *testing.T, w *world, m *mount, _ *slowLog) {
-		files := m.filesIn(t, w.policyDirs(t, m, zonePolicies), 2)
+	withSlowLog(t, func(t *testing.T, w *world, first *mount, _ *slowLog) {
+		dirs := w.policyDirs(t, first, zonePolicies)
+		w.wrap = func(m fs.Meta) fs.Meta { return countingMeta{m} }
+		m := w.leased(t, Config{})
+		files := m.filesIn(t, dirs, 2)
 		for _, h := range files {
-			must.Get(m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 100_000}))
-		}
-		time.Sleep(5 * time.Second)
-		for _, h := range files {
-			must.Succeed(t, h.n.WriteStores(ctxT(t), 0, func(bool) ([]byte, []fs.Range, error) {
-				return pattern(1, 100_000), []fs.Range{{To: 100_000}}, nil
-			}))
+			h.mustWrite(t, pattern(1, 100_000), 0)
 		}
 		must.Succeed(t, m.Sync(ctxT(t)))
 		w.mustHaveOwnPolicies(t, files)
