@@ -76,8 +76,10 @@ func (c *caller) statfs() {
 	}
 }
 
-func (c *caller) setattr() {
-	ino, which := c.pickInode(), c.pick(3)
+func (c *caller) setattr() { c.setattrOf(c.pickInode(), c.pick(3)) }
+
+// setattrOf sets the mode, the owner or the mtime, if which is 0, 1 or 2.
+func (c *caller) setattrOf(ino fs.Ino, which int) {
 	k := c.begin(ino, "%s %d", []string{"chmod", "chown", "utimes"}[which], ino).changing()
 	v, setuid := k.value(), fs.ModeSetuid*uint32(c.pick(2))
 	a, err := c.proc.Setattr(k.ctx, ino, fs.Setattr{Set: []fs.SetMask{fs.SetMode, fs.SetUID, fs.SetMtime}[which],

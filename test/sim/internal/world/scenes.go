@@ -173,7 +173,8 @@ func (c *caller) revokedStores() {
 	}
 }
 
-// bulkJob writes new files while another mount syncs, so that their data overflows a small batch.
+// bulkJob unpacks files as tar does, while another mount syncs. So their data and attributes overflow the
+// small batches that have their creations.
 func (c *caller) bulkJob() {
 	dir, other := c.mkdirAt(fs.Name{Dir: c.home, Name: "bulk"}), c.neighbour()
 	h := other.writeNew(fs.Name{Dir: other.home, Name: "log"})
@@ -188,7 +189,9 @@ func (c *caller) bulkJob() {
 			continue
 		}
 		for i := range 5 {
-			c.writeNew(fs.Name{Dir: dir, Name: fmt.Sprint(round, "-", i)})
+			if h := c.writeNew(fs.Name{Dir: dir, Name: fmt.Sprint(round, "-", i)}); h != nil {
+				c.setattrOf(h.Ino(), c.pick(3))
+			}
 		}
 		c.sync()
 	}
