@@ -253,4 +253,8 @@ var rareFaults = []fault{
 	{"the checks demand a blob whose only sound copy is unplugged", storedPlan("only-sound-copy-is-unplugged"), []edit{
 		{"test/sim/internal/world/excuses.go", "c.needsStrandedCopy(k)", "false"},
 	}},
+	{"small fsyncs get a blob if their group is large", storedPlan("small-fsyncs-in-a-large-group"), []edit{
+		{"fs/vfs/writeback/build.go", "fl.storage.inline ||", "fl.storage.inline && fl.bytes <= c.inlineSyncMax() ||"},
+		{"fs/vfs/writeback/pack.go", "if p.sharing.inline {", "if false {"},
+	}},
 }

@@ -66,10 +66,6 @@ var pastFaults = []fault{
 	{"files with different policies share a blob", inVFS("TestFilesWithDifferentPolicies"), []edit{
 		{"fs/vfs/writeback/sharing.go", "tree: n.tree, ", ""},
 	}},
-	{"small fsyncs get a blob if their group is large", inVFS("TestSmallSyncs_NeedNoStorageNode"), []edit{
-		{"fs/vfs/writeback/build.go", "fl.storage.inline ||", "fl.storage.inline && fl.bytes <= c.inlineSyncMax() ||"},
-		{"fs/vfs/writeback/pack.go", "if p.sharing.inline {", "if false {"},
-	}},
 	{"data that overflows a small batch overtakes its file's creation", inVFS("TestBulkJob_DataThatOverflows"), []edit{
 		{"fs/vfs/writeback/pack.go", "if pending != nil && !slices.Contains(fl.after, pending) {",
 			"if pending != nil && !(small && f.isBatch(pending.ops)) && !slices.Contains(fl.after, pending) {"},
