@@ -247,3 +247,17 @@ func TestFullQuotaOfOneFile_FailsNoOtherFileOfItsGroup(t *testing.T) {
 		}
 	})
 }
+
+func TestSmallSync_NeedsNoStorageNodeIfABackgroundFlushOvertakesItsGroup(t *testing.T) {
+	withSlowLog(t, func(t *testing.T, _ *world, m *mount, _ *slowLog) {
+		files := m.storedFiles(8)
+		defer m.stopStaging()()
+		time.AfterFunc(commitTime/2, m.writer.StartFlush)
+		inThreads(len(files), func(i int) {
+			files[i].mustWrite(t, pattern(1, 5000), 0)
+			if err := files[i].Fsync(ctxT(t), false); err != nil {
+				t.Errorf("fsync of file %d: %v", i, err)
+			}
+		})
+	})
+}

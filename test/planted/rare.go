@@ -250,6 +250,9 @@ var rareFaults = []fault{
 	{"a small fsync waits for an earlier blob of another file", inVFS("TestSmallSync_DoesNotWaitForTheBlob"), []edit{
 		{"fs/vfs/writeback/sharing.go", "s.previous = n.inFlight[last].flush", ""},
 	}},
+	{"a background flush gives a waiting fsync a blob", inVFS("TestSmallSync_NeedsNoStorageNodeIf"), []edit{
+		{"fs/vfs/writeback/sharing.go", "p.sync || n.fsyncs.Load() > 0", "p.sync"},
+	}},
 	{"the checks demand a blob whose only sound copy is unplugged", storedPlan("only-sound-copy-is-unplugged"), []edit{
 		{"test/sim/internal/world/excuses.go", "c.needsStrandedCopy(k)", "false"},
 	}},

@@ -68,6 +68,8 @@ func newSyncQueues(f *flusher) map[syncKind]*syncQueue {
 // Fsync is Flush for fsync(2). If other programs wait for flushes, it may share one with them. Like a
 // flush in the background, a shared one may have a part of a write that has not returned yet.
 func (n *Inode) Fsync(ctx context.Context) error {
+	n.fsyncs.Add(1)
+	defer n.fsyncs.Add(-1)
 	earlierLoss := n.lastLoss.Load()
 	q := n.syncQueue()
 	if q == nil {

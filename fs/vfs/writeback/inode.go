@@ -27,6 +27,8 @@ type Inode struct {
 
 	stalePages atomic.Bool // pages of a mapping were flushed, and other mounts may still cache the old ones
 
+	fsyncs atomic.Int32 // how many calls of Fsync are running
+
 	lastLoss atomic.Pointer[error] // each loss of data or attributes stores a new pointer
 
 	mu sync.Mutex // never held during I/O

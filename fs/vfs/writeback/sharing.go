@@ -23,10 +23,11 @@ type sharing struct {
 func (p *packer) sharingOf(n *Inode) sharing {
 	s, bytes := sharing{storage: n.blobStorage()}, n.dirty.Bytes()
 	needsNoBlob := p.f.staysInline(n.size(), bytes)
-	if p.sync && bytes <= p.f.inlineSyncMax() || needsNoBlob && (p.sync || n.tree == n.ino) {
+	isAwaited := p.sync || n.fsyncs.Load() > 0 // a flush in the background may take the data of a waiting group
+	if isAwaited && bytes <= p.f.inlineSyncMax() || needsNoBlob && (isAwaited || n.tree == n.ino) {
 		s.storage = storage{inline: true}
 	}
-	if p.sync {
+	if isAwaited {
 		s.journal = p.f.pendingFlush(n.ino)
 		if last := len(n.inFlight) - 1; last >= 0 {
 			s.previous = n.inFlight[last].flush

@@ -111,7 +111,8 @@ func (c *caller) writeAndSync(n fs.Name, calmSince time.Time) {
 // checkSmallSync demands that a small write has needed no storage node, if its fsync has flushed it.
 func (c *caller) checkSmallSync(write *call, calmSince time.Time) {
 	if slices.ContainsFunc([]plan.Feature{noInline, oldLevel, smallBlobs, littleMemory}, c.plan.Has) ||
-		time.Since(write.began) >= earlyFlushAge || c.Delayed(&c.link, calmSince) >= c.sessionTimeout()/3 {
+		time.Since(write.began) >= earlyFlushAge/either[time.Duration](c.world, fastClock, 1+fastClockGain, 1) ||
+		c.Delayed(&c.link, calmSince) >= c.sessionTimeout()/3 {
 		return
 	}
 	c.Reached[checkedSmallSync]++

@@ -224,10 +224,13 @@ func (w *world) tick() model.Moment {
 	return w.moment
 }
 
+// fastClockGain is how many seconds a fast clock gains in each second.
+const fastClockGain = 50
+
 // now is the wall clock of all mounts. No time is returned twice, so the time in an operation tells
 // which call has made it.
 func (w *world) now() time.Time {
-	if t := time.Now().Add(w.Elapsed() * either[time.Duration](w, fastClock, 50, 0)); t.After(w.wall) {
+	if t := time.Now().Add(w.Elapsed() * either[time.Duration](w, fastClock, fastClockGain, 0)); t.After(w.wall) {
 		w.wall = t
 	} else {
 		w.wall = w.wall.Add(1)
