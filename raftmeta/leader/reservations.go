@@ -75,6 +75,9 @@ func (l *Leader) decideReservation(ctx context.Context, s fs.Session, add *fs.Ad
 	if l.lacksMargin(list) {
 		r.Bytes, r.Inodes = 0, 0
 	}
+	if r.Wait && (r.Bytes < want.Bytes || r.Inodes < want.Inodes) {
+		l.sessions.extendOnce(s.ID) // other calls of the mount may wait behind this one, and keep their leases
+	}
 	return r, err
 }
 

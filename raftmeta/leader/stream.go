@@ -164,6 +164,15 @@ func (t *sessionTable) excuseDelay(id fs.SessionID) {
 	}
 }
 
+// extendOnce lets the time in which a session must release revoked leases begin anew.
+func (t *sessionTable) extendOnce(id fs.SessionID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.sessions[id]; e != nil && e.stream != nil {
+		e.stream.noteFlushing(e)
+	}
+}
+
 // extendEvery is much less than the shortest time-out of a session.
 const extendEvery = 250 * time.Millisecond
 

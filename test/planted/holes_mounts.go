@@ -40,6 +40,9 @@ var mountFaults = []fault{
 	{"a mount loses its session while the leader frees a quota for it", storedPlan("full-quota-beside-an-absent-mount"), []edit{
 		{"raftmeta/leader/commit.go", "defer l.sessions.extendUntil(tx.ID.Session)()", ""},
 	}},
+	{"a mount loses its session while it waits for a reservation", storedPlan("full-quota-beside-an-absent-mount"), []edit{
+		{"raftmeta/leader/reservations.go", "l.sessions.extendOnce(s.ID)", ""},
+	}},
 	{"locks: an unlock hides that the lock was lost", inVFS("TestUnlock_OfAMountThatIsAway"), []edit{
 		{"fs/vfs/locks/unlock.go", "if m.cfg.Cache.Valid() || !m.table.Holds(o, l.Start, l.End) {", "if true {"},
 	}},
