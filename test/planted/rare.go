@@ -155,7 +155,7 @@ var rareFaults = []fault{
 	{"parity does not learn of a node that has become free", storedPlan("parity-takes-the-node-that-its-data-has-left"), []edit{
 		{"raftmeta/state/internal/machine/stripeclasses.go", "len(b.wasOn) == 1", "len(b.wasOn) < 0"},
 	}},
-	{"a copy that is intact again stays on its disk", storedPlan("copy-returns-on-the-wrong-class"), []edit{
+	{"a copy that is intact again stays on its disk", test{"./blob/replica/internal/reconcile", "TestCopyThatIsIntactAgain"}, []edit{
 		{"blob/replica/internal/reconcile/heal.go", "defer in.settler.compressor.backlog.add(anyTime, id)", ""},
 	}},
 	{"a mount keeps the quota tree of a file without its lease", storedPlan("write-after-a-move-under-a-quota"), []edit{
