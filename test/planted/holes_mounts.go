@@ -37,7 +37,7 @@ var mountFaults = []fault{
 	{"locks: a mount relies on a lock that has left its subtree", storedPlan("locked-file-leaves-the-subtree"), []edit{
 		{"fs/vfs/client/keepalive.go", "c.cfg.Locks.LoseFile(ino)", ""},
 	}},
-	{"a mount loses its session while the leader frees a quota for it", storedPlan("full-quota-beside-an-absent-mount"), []edit{
+	{"a mount loses its session while the leader frees a quota for it", inVFS("TestCallThatWaitsForAQuota"), []edit{
 		{"raftmeta/leader/commit.go", "defer l.sessions.extendUntil(tx.ID.Session)()", ""},
 	}},
 	{"a mount loses its session while it waits for a reservation", storedPlan("full-quota-beside-an-absent-mount"), []edit{
