@@ -48,3 +48,34 @@ func TestCallThatWaitsForAQuota_KeepsItsSessionAlthoughItsLeaseIsWanted(t *testi
 		}
 	})
 }
+
+// The rename waits for the write, and keeps the lease on the directory meanwhile.
+func TestWriteThatWaitsForAReservation_KeepsItsSessionAlthoughALeaseIsWanted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}, Expires: true, TimeoutMillis: 2000})
+		w.setQuota(t, "", 7, fs.Limits{Bytes: 100_000})
+		m, other := w.mount(t, Config{}).knows(), w.mount(t, Config{}).knows()
+		mine, theirs := m.create("mine"), other.create("theirs")
+		for _, h := range []*Handle{mine, theirs} {
+			must.Get(h.f.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetUID, UID: 7}))
+			must.Do(h.f.Sync(ctxT(t)))
+		}
+		theirs.mustWrite(t, make([]byte, 40_000), 0)
+
+		session, attr := m.Session(), must.Get(m.Lookup(ctxT(t), fs.RootIno, "mine"))
+		inThreads(3, func(i int) {
+			switch time.Sleep(time.Duration(i) * 100 * time.Millisecond); i {
+			case 0:
+				_, _ = mine.Write(t.Context(), make([]byte, 70_000), 0) // the session tells the outcome
+			case 1:
+				_, _, _ = m.RenameWith(t.Context(), Entry{Parent: fs.RootIno, Name: "mine", Attr: attr},
+					NewName{Parent: fs.RootIno, Name: "new"}, Metadata{})
+			case 2:
+				other.mkdir(fs.RootIno, "d")
+			}
+		})
+		if time.Sleep(time.Second); m.Session() != session {
+			t.Error("the mount has lost its session")
+		}
+	})
+}

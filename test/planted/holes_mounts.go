@@ -40,7 +40,7 @@ var mountFaults = []fault{
 	{"a mount loses its session while the leader frees a quota for it", inVFS("TestCallThatWaitsForAQuota"), []edit{
 		{"raftmeta/leader/commit.go", "defer l.sessions.extendUntil(tx.ID.Session)()", ""},
 	}},
-	{"a mount loses its session while it waits for a reservation", storedPlan("full-quota-beside-an-absent-mount"), []edit{
+	{"a mount loses its session while it waits for a reservation", inVFS("TestWriteThatWaitsForAReservation"), []edit{
 		{"raftmeta/leader/reservations.go", "l.sessions.extendOnce(s.ID)", ""},
 	}},
 	{"locks: an unlock hides that the lock was lost", inVFS("TestUnlock_OfAMountThatIsAway"), []edit{
