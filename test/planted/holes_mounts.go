@@ -37,8 +37,11 @@ var mountFaults = []fault{
 	{"locks: a mount relies on a lock that has left its subtree", storedPlan("locked-file-leaves-the-subtree"), []edit{
 		{"fs/vfs/client/keepalive.go", "c.cfg.Locks.LoseFile(ino)", ""},
 	}},
-	{"a mount loses its session while the leader frees a quota for it", storedPlan("full-quota-beside-an-absent-mount"), []edit{
+	{"a mount loses its session while the leader frees a quota for it", inVFS("TestCallThatWaitsForAQuota"), []edit{
 		{"raftmeta/leader/commit.go", "defer l.sessions.extendUntil(tx.ID.Session)()", ""},
+	}},
+	{"a mount loses its session while it waits for a reservation", inVFS("TestWriteThatWaitsForAReservation"), []edit{
+		{"raftmeta/leader/reservations.go", "l.sessions.extendOnce(s.ID)", ""},
 	}},
 	{"locks: an unlock hides that the lock was lost", inVFS("TestUnlock_OfAMountThatIsAway"), []edit{
 		{"fs/vfs/locks/unlock.go", "if m.cfg.Cache.Valid() || !m.table.Holds(o, l.Start, l.End) {", "if true {"},

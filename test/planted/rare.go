@@ -155,7 +155,7 @@ var rareFaults = []fault{
 	{"parity does not learn of a node that has become free", storedPlan("parity-takes-the-node-that-its-data-has-left"), []edit{
 		{"raftmeta/state/internal/machine/stripeclasses.go", "len(b.wasOn) == 1", "len(b.wasOn) < 0"},
 	}},
-	{"a copy that is intact again stays on its disk", storedPlan("copy-returns-on-the-wrong-class"), []edit{
+	{"a copy that is intact again stays on its disk", test{"./blob/replica/internal/reconcile", "TestCopyThatIsIntactAgain"}, []edit{
 		{"blob/replica/internal/reconcile/heal.go", "defer in.settler.compressor.backlog.add(anyTime, id)", ""},
 	}},
 	{"a mount keeps the quota tree of a file without its lease", storedPlan("write-after-a-move-under-a-quota"), []edit{
@@ -237,5 +237,27 @@ var rareFaults = []fault{
 		}},
 	{"a copy that only old metadata lists counts as healed", test{"./blob/replica", "TestCopyThatHasMovedAway"}, []edit{
 		{"blob/replica/internal/reconcile/current.go", "at.Index >= committed", "at.Index > 0"},
+	}},
+	{"a file that has moved shares blobs with its old directory", inVFS("TestOpenFileThatHasMoved"), []edit{
+		{"fs/vfs/writeback/do.go", "w.forgetTreesOfMoved(ops, results)", ""},
+	}},
+	{"files of unknown policy share a blob", inVFS("TestFilesOfUnknownPolicy"), []edit{
+		{"fs/vfs/writeback/sharing.go", "return n.ino", "return 0"},
+	}},
+	{"renamed files with different policies share a blob", inVFS("TestFilesWithDifferentPolicies"), []edit{
+		{"fs/vfs/writeback/naming.go", "q.open.storage != storage", "q.open.storage.class != storage.class"},
+	}},
+	{"a small fsync waits for an earlier blob of another file", inVFS("TestSmallSync_DoesNotWaitForTheBlob"), []edit{
+		{"fs/vfs/writeback/sharing.go", "s.previous = n.inFlight[last].flush", ""},
+	}},
+	{"a background flush gives a waiting fsync a blob", inVFS("TestSmallSync_NeedsNoStorageNodeIf"), []edit{
+		{"fs/vfs/writeback/sharing.go", "p.sync || n.fsyncs.Load() > 0", "p.sync"},
+	}},
+	{"the checks demand a blob whose only sound copy is unplugged", storedPlan("only-sound-copy-is-unplugged"), []edit{
+		{"test/sim/internal/world/excuses.go", "c.needsStrandedCopy(k)", "false"},
+	}},
+	{"small fsyncs get a blob if their group is large", storedPlan("small-fsyncs-in-a-large-group"), []edit{
+		{"fs/vfs/writeback/build.go", "fl.storage.inline ||", "fl.storage.inline && fl.bytes <= c.inlineSyncMax() ||"},
+		{"fs/vfs/writeback/pack.go", "if p.sharing.inline {", "if false {"},
 	}},
 }
