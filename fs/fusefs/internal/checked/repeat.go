@@ -53,7 +53,7 @@ func (n *Names) joinRepeat(r *protocol.Request) *repeat {
 	if len(p.kept) > 0 {
 		p.lookups++
 	}
-	// Such a rename has no victim, so the directory of its source is enough.
+	// A rename that replaces nothing has no victim, so the directory of its source is enough.
 	isKept := slices.Contains(p.kept, r.Ino()) || len(p.kept) > 0 && p.call.RenamesWithoutReplacing()
 	n.mu.Unlock()
 	if isKept || !n.isChangedBy(p, r) {
