@@ -39,6 +39,7 @@ var allowed = map[pki.Role]string{
 		/dfs.meta.v1.Meta/Readdir /dfs.meta.v1.Meta/Readlink /dfs.meta.v1.Meta/Layout /dfs.meta.v1.Meta/Getxattr
 		/dfs.meta.v1.Meta/Listxattr /dfs.meta.v1.Meta/Statfs /dfs.meta.v1.Meta/OpenSession /dfs.meta.v1.Meta/CloseSession
 		/dfs.meta.v1.Meta/Attach /dfs.meta.v1.Meta/Pin /dfs.meta.v1.Meta/AllocInos /dfs.meta.v1.Meta/Lock /dfs.meta.v1.Meta/Room
+		/dfs.meta.v1.Writers/Check
 		/dfs.blob.v1.Blobs/Stage /dfs.blob.v1.Blobs/Get /dfs.blob.v1.Blobs/Usage
 		/dfs.blob.v1.Chain/Announce /dfs.blob.v1.Chain/Stage /dfs.blob.v1.Chain/Fetch /dfs.blob.v1.Work/Do
 		/dfs.blob.v1.Blobs/Commit /dfs.blob.v1.Blobs/Drop /dfs.blob.v1.Blobs/Delete /dfs.blob.v1.Blobs/Compress /dfs.blob.v1.Blobs/List
@@ -53,6 +54,7 @@ var allowed = map[pki.Role]string{
 		/dfs.meta.v1.Meta/Readdir /dfs.meta.v1.Meta/Readlink /dfs.meta.v1.Meta/Layout /dfs.meta.v1.Meta/Getxattr
 		/dfs.meta.v1.Meta/Listxattr /dfs.meta.v1.Meta/Statfs /dfs.meta.v1.Meta/OpenSession /dfs.meta.v1.Meta/CloseSession
 		/dfs.meta.v1.Meta/Attach /dfs.meta.v1.Meta/Pin /dfs.meta.v1.Meta/AllocInos /dfs.meta.v1.Meta/Lock /dfs.meta.v1.Meta/Room
+		/dfs.meta.v1.Writers/Check
 		/dfs.blob.v1.Blobs/Stage /dfs.blob.v1.Blobs/Get /dfs.blob.v1.Blobs/Usage
 		/dfs.blob.v1.Chain/Announce /dfs.blob.v1.Chain/Stage`,
 	pki.RoleAdmin: `
