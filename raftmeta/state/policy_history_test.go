@@ -115,6 +115,7 @@ func TestPolicies_ReachEveryBlobOfEverySnapshot(t *testing.T) {
 		g.EnableQuotas, g.Remaps, g.QuotaScanInodes = true, true, 8
 		c := &cluster{t: t, kv: state.NewMemory()}
 		var scan *state.PolicyScan
+		var linked []fs.Ino
 		for n := range 600 {
 			cmd := g.Next()
 			switch k := chance(48); {
@@ -133,7 +134,9 @@ func TestPolicies_ReachEveryBlobOfEverySnapshot(t *testing.T) {
 			case k < 22:
 				cmd = &command.QuotaScan{Inodes: 1 + chance(20)}
 			}
-			g.Observe(cmd, c.send(cmd))
+			reply := c.send(cmd)
+			g.Observe(cmd, reply)
+			linked = append(linked, linkedFiles(reply.Tx)...)
 			for range chance(12) {
 				if scan == nil {
 					if busy, err := c.view().QuotaScanning(); err != nil || busy || n <= 8 {
@@ -150,7 +153,7 @@ func TestPolicies_ReachEveryBlobOfEverySnapshot(t *testing.T) {
 				}
 				if err := c.send(results).Err; err != fs.CodeOK || results.Done {
 					if scan = nil; err == fs.CodeOK {
-						checked += c.checkSnapshotReplicas(fmt.Sprintf("seed %d, command %d", seed, n))
+						checked += c.checkSnapshotReplicas(fmt.Sprintf("seed %d, command %d", seed, n), linked...)
 					}
 				}
 			}

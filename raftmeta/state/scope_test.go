@@ -399,7 +399,7 @@ func TestBoundSession_NeverChangesAKeyOutsideItsSubtree(t *testing.T) {
 		confined(t, func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "n") }, 60)
 	})
 	done := 0
-	for seed := range uint64(16) {
+	for seed := range uint64(28) {
 		done += confined(t, rand.New(rand.NewPCG(seed, 7)).IntN, 250)
 	}
 	if done < 40 {

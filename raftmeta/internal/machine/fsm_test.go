@@ -46,7 +46,7 @@ func newTestFSM(t *testing.T, s *storage.StateDB) (*FSM, *error) {
 func entryOf(index uint64, cmds ...command.Command) *raft.Log {
 	var b command.Batch
 	for _, c := range cmds {
-		b = append(b, command.Encode(c))
+		b = append(b, command.EncodeTagged(c))
 	}
 	return &raft.Log{Index: index, Term: 1, Type: raft.LogCommand, Data: command.EncodeBatch(b)}
 }
