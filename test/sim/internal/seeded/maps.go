@@ -8,7 +8,7 @@ import (
 
 // CheckMaps returns an error if addresses can decide the order of a loop over a map.
 func CheckMaps() error {
-	type inner struct{ p *int }
+	type inner struct{ P *int }
 	if !ignoresAddresses(func() chan int { return make(chan int) }) || !ignoresAddresses(func() *inner { return new(inner) }) {
 		return errors.New("the order of a map depends on addresses")
 	}
