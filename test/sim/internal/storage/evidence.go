@@ -56,7 +56,10 @@ func (p *process) noteRead(ctx context.Context, from *node, id fs.BlobID, of chu
 		}
 		return old.by == now.by || time.Since(old.time) > actMax
 	})
-	if isSound {
+	if !isSound { // the keeper may still use the pieces that it has got
+		now.got &^= of
+	}
+	if now.got != 0 {
 		from.readings[id] = append(from.readings[id], now)
 	}
 }
