@@ -31,6 +31,9 @@ func (c *cluster) interfaces(dfs, dfsmount string) (lines []string) {
 	m.Sh(stepTime, "head -c 1M /dev/urandom >probe; sync probe")
 	node := c.Nodes[0].URL("")
 	lines = strings.Split(c.sh(m, dfs, "URL="+node+requests), "\n")
+	if c.release.Level >= 16 { // a disk has this field only from its second probe on, ten seconds after its start
+		c.sh(m, dfs, "until $DFS node disk ls --json | grep -q SyncTime; do sleep 0.5; done")
+	}
 
 	commands := []string{"status", "node ls", "mount ls", "raft status", "tx ls", "quota ls", "explain /data/large",
 		"explain /data/small/3",
