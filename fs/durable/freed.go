@@ -1,7 +1,6 @@
 package durable
 
 import (
-	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -22,26 +21,6 @@ func AwaitFreed(dir string) {
 		commitBtrfs(dir)
 	case unix.XFS_SUPER_MAGIC:
 		awaitXFS(dir, disk.Bavail)
-	}
-}
-
-// BTRFS_IOC_START_SYNC and BTRFS_IOC_WAIT_SYNC of linux/btrfs.h. Without an argument, they mean the current
-// transaction. They need no privileges.
-const (
-	btrfsStartSync = 0x80089418
-	btrfsWaitSync  = 0x40089416
-)
-
-// commitBtrfs commits the current transaction, which btrfs would do within 30 s. syncfs(2) does that too,
-// but first writes the dirty pages of all other programs.
-func commitBtrfs(dir string) {
-	f, err := os.Open(dir)
-	if err != nil {
-		return
-	}
-	defer f.Close() // it is only read
-	if unix.IoctlSetInt(int(f.Fd()), btrfsStartSync, 0) == nil {
-		_ = unix.IoctlSetInt(int(f.Fd()), btrfsWaitSync, 0) // see AwaitFreed
 	}
 }
 

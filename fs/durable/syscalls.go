@@ -15,7 +15,16 @@ func DiskSpace(dir string) (total, free uint64, err error) {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, 0, fmt.Errorf("statfs %s: %w", dir, err)
 	}
-	return st.Blocks * uint64(st.Frsize), st.Bavail * uint64(st.Frsize), nil // Bsize is only the best size for I/O
+	unit := uint64(st.Frsize) // Bsize is only the best size for I/O
+	free = st.Bavail * unit
+	if st.Type == unix.BTRFS_SUPER_MAGIC {
+		promised := promisedByBtrfs(dir)
+		if unix.Statfs(dir, &st) == nil { // a promise may have become an allocation since the first call
+			free = min(free, st.Bavail*unit)
+		}
+		free -= min(free, promised)
+	}
+	return st.Blocks * unit, free, nil
 }
 
 // Uninterrupted repeats a system call that a signal of the Go runtime has interrupted, as on FUSE and SMB.

@@ -50,6 +50,7 @@ const (
 type Disk struct {
 	dir    string
 	unit   uint64 // all thresholds are multiples of it
+	twice  uint64 // btrfs counts a memtable's log twice until its pages are written back
 	logger *slog.Logger
 	free   func() (uint64, error) // free bytes for this process; tests replace it
 
@@ -71,6 +72,9 @@ func Open(dir string, logger *slog.Logger) (*Disk, error) {
 		return nil, err
 	}
 	d.unit = unitFor(total)
+	if _, isBtrfs := durable.BtrfsInSys(dir); isBtrfs {
+		d.twice = d.unit
+	}
 	d.free = func() (uint64, error) {
 		_, free, err := durable.DiskSpace(dir)
 		return free, err
@@ -111,7 +115,7 @@ func (d *Disk) growthThreshold() uint64 {
 
 func (d *Disk) asideThreshold() uint64   { return d.growthThreshold() - 4*d.unit }
 func (d *Disk) ballastThreshold() uint64 { return 3 * d.unit }
-func (d *Disk) writeThreshold() uint64   { return d.unit + d.unit/2 }
+func (d *Disk) writeThreshold() uint64   { return d.unit + d.unit/2 + d.twice }
 func (d *Disk) ballastSize() uint64      { return 4 * d.unit }
 
 // missingBallast returns by how much the ballast file is too small. The caller holds mu.

@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"dfs/test/loopdisk"
 	"dfs/test/must"
 	"dfs/test/tier"
@@ -41,6 +43,25 @@ func TestSpaceOfADeletedFile_CountsAtOnce(t *testing.T) {
 			if !hasSpace() {
 				t.Errorf("%s takes the disk for full", name)
 			}
+		}
+	})
+}
+
+func TestDirtyPagesOfAMapping_CountAsUsed(t *testing.T) {
+	tier.Slow.Test(t)
+	onEachFilesystem(t, func(t *testing.T, d *Disk) {
+		const size = 32 * mib
+		f := must.Get(os.Create(d.dir + "/table"))
+		defer f.Close()
+		must.Succeed(t, f.Truncate(size))
+		pages := must.Get(unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED))
+		defer func() { must.Succeed(t, unix.Munmap(pages)) }()
+		before := must.Get(d.free())
+		for i := 0; i < size; i += os.Getpagesize() {
+			pages[i] = 1
+		}
+		if after := must.Get(d.free()); after+size > before {
+			t.Errorf("%d bytes were free before %d were written, and now %d are", before, size, after)
 		}
 	})
 }

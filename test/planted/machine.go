@@ -5,6 +5,9 @@ var machineFaults = []fault{
 	{"a node does not wait for the space of deleted files", test{"./raftmeta/space", "TestSpaceOfADeletedFile"}, []edit{
 		{"raftmeta/space/disk.go", "durable.AwaitFreed(d.dir)\n\treturn d.free()", "return d.free()"},
 	}},
+	{"the dirty pages on btrfs count as free space", test{"./raftmeta/space", "TestDirtyPagesOfAMapping"}, []edit{
+		{"fs/durable/syscalls.go", "free -= min(free, promised)", "free -= min(0, promised)"},
+	}},
 	{"a directory that is bound onto itself counts as mounted", test{"./cmd/dfsnode/internal/localfs", "TestDirectoryThatIsBound"}, []edit{
 		{"cmd/dfsnode/internal/localfs/fstab.go", "isOnlyBoundOntoItself(chain) &&", "false &&"},
 	}},

@@ -166,7 +166,7 @@ func TestFullDisk_FilledByAnotherProgram(t *testing.T) {
 	}
 	c.WaitFormed(3)
 	m.Sh(3*time.Minute, "rm -r full")
-	m.Sh(time.Minute, "echo again > again; sync again; setfattr -n user.a -v b again")
+	must.Eventually(t, 10*time.Second, func() error { return writeAgain(m) })
 }
 
 // roomyDiskBytes is for tests in which only one disk may become full. Half of a small disk is the reserve, and
@@ -290,12 +290,16 @@ func expectSpace(t *testing.T, c *harness.Cluster, m *harness.Mount, empty []int
 				return fmt.Errorf("%s still uses %d MiB more than when it was empty", n.Name, lost>>20)
 			}
 		}
-		// The nodes report their free space about once a second.
-		return harness.Command{Dir: m.Dir, Argv: []string{"sh", "-ec",
-			"echo again > again; sync again; setfattr -n user.a -v b again"}}.Exec().Failure()
+		return writeAgain(m)
 	})
 	t.Logf("the space was free again after %s", time.Since(began).Round(time.Second))
 	usage(t, c, "everything removed")
+}
+
+// writeAgain fails until the nodes have reported their free space, which they do about once a second.
+func writeAgain(m *harness.Mount) error {
+	return harness.Command{Dir: m.Dir, Argv: []string{"sh", "-ec",
+		"echo again > again; sync again; setfattr -n user.a -v b again"}}.Exec().Failure()
 }
 
 // usage returns the free space on each node's disk, and logs what uses the rest.

@@ -11,45 +11,23 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
 	"dfs/fs"
+	"dfs/fs/durable"
 )
 
 // Of returns the class of the filesystem that has a directory. It hangs if the disk does.
 func Of(dir string) string {
-	f, err := os.Open(dir)
-	if err != nil {
-		return fs.ClassOther
+	if inSys, ok := durable.BtrfsInSys(dir); ok { // its device numbers belong to no disk
+		return slowest(classesIn(inSys + "/devices"))
 	}
-	defer f.Close() // it is only read
 	var st unix.Stat_t
-	if unix.Fstat(int(f.Fd()), &st) != nil {
+	if unix.Stat(dir, &st) != nil {
 		return fs.ClassOther
-	}
-	if id, ok := btrfsID(int(f.Fd())); ok { // its device numbers belong to no disk
-		return slowest(classesIn("/sys/fs/btrfs/" + id + "/devices"))
 	}
 	return ofDevice(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev)))
-}
-
-// btrfsID returns the UUID of the filesystem with a file, if that is btrfs.
-func btrfsID(fd int) (uuid string, ok bool) {
-	var disk unix.Statfs_t
-	if unix.Fstatfs(fd, &disk) != nil || disk.Type != unix.BTRFS_SUPER_MAGIC {
-		return "", false
-	}
-	const request = 0x8400941f // BTRFS_IOC_FS_INFO of linux/btrfs.h; it needs no privileges
-	var info struct {
-		_  [2]uint64
-		id [16]byte
-		_  [992]byte
-	}
-	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), request, uintptr(unsafe.Pointer(&info)))
-	id := info.id[:]
-	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:]), errno == 0
 }
 
 // ofDevice returns the class of the block device with a directory in /sys. It reads queue/rotational; see

@@ -54,6 +54,8 @@ func (s *StateDB) openDB(name string, verify time.Duration) (*database, error) {
 		return nil, fmt.Errorf("open the state %s: %w", name, err)
 	}
 	d.unverified = !all
+	keepInPlace(s.dir) // a new database inherits that
+	keepInPlace(d.log.dir)
 	if d.db, err = badger.OpenManaged(s.badgerOptions(d)); err != nil {
 		return nil, fmt.Errorf("open the state %s: %w", name, err)
 	}

@@ -36,6 +36,26 @@ const (
 	reserveStep = 256 << 10
 )
 
+// noCopyOnWrite is FS_NOCOW_FL of linux/fs.h.
+const noCopyOnWrite = 0x00800000
+
+// keepInPlace makes btrfs overwrite the future files of a directory in place, as "chattr +C" does. Otherwise a
+// page that was written back needs new space for its next write, and reserve cannot provide that.
+// It reports no error: other filesystems need nothing, and Badger reports a failed disk.
+func keepInPlace(dir string) {
+	if _, isBtrfs := durable.BtrfsInSys(dir); !isBtrfs {
+		return
+	}
+	f, err := os.Open(dir)
+	if err != nil {
+		return
+	}
+	defer f.Close() // it is not written
+	if flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS); err == nil {
+		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite))
+	}
+}
+
 // reserve must be called before a batch of at most n bytes is committed. ErrNoSpace: there is no
 // space for it, and nothing was written.
 func (l *memtableLog) reserve(n int64) error {
