@@ -66,6 +66,23 @@ func (f *FS) KeepNames(ctx context.Context, dirs ...fs.Ino) (release func(), err
 	}
 }
 
+// AwaitHolders returns when each mount that had a lease on the inode of one of the names has given it
+// back, or has lost its session. Call it before KeepNames, which ends sooner than a dead mount's leases.
+// It reports no error: the change that follows does.
+func (f *FS) AwaitHolders(ctx context.Context, names ...fs.Name) {
+	ctx, cancel := context.WithTimeout(f.client.Begin(ctx), f.cfg.OpTimeout)
+	defer cancel()
+	for _, name := range names {
+		a, err := f.Lookup(ctx, name.Dir, name.Name)
+		if err != nil {
+			continue
+		}
+		if done, _, err := f.client.Acquire(ctx, a.Ino); err == nil {
+			done()
+		}
+	}
+}
+
 // doGuarded is Writer.DoAfter with guards.
 func (f *FS) doGuarded(ctx context.Context, needs writeback.Data, g Guards, ops ...fs.Op) ([]fs.Result, error) {
 	ctx = f.client.Begin(ctx)

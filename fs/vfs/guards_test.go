@@ -127,6 +127,27 @@ func TestKeepNames_EndsLongBeforeTheSessionHoweverOftenItIsCalled(t *testing.T) 
 	})
 }
 
+func TestAwaitHolders_LetsKeptNamesOutlastADeadMount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, ctx := newWorld(t, memleader.Config{Expires: true}), ctxT(t)
+		m, other, dead := w.leased(t, Config{OpTimeout: time.Minute}), w.leased(t, Config{}), w.leased(t, Config{})
+		f := m.mustMake(fs.RootIno, "f", fs.TypeRegular)
+		must.Succeed(t, m.Sync(ctx))
+		must.Get(dead.Getattr(ctx, f))
+		dead.sw.set("*", fs.ErrUnavailable)
+		m.AwaitHolders(ctx, fs.Name{Dir: fs.RootIno, Name: "f"}, fs.Name{Dir: fs.RootIno, Name: "g"})
+		release := must.Get(m.KeepNames(ctx, fs.RootIno))
+		made := inBackground(func() error { return errOf(other.Mkdir(ctx, Caller{}, fs.RootIno, "g", 0o755)) })
+		began := time.Now()
+		must.Succeed(t, m.RenameIf(ctx, Guards{guardOfName("f", f), guardOfName("g", 0)}, fs.RootIno, "f", fs.RootIno, "g", 0))
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the directory was kept for %v", took)
+		}
+		release()
+		mustBeErr(t, <-made, fs.ErrExist)
+	})
+}
+
 // A request for the lease on f would wait for the link, which waits for the directory.
 func TestKeepNames_DoesNotWaitForATransactionThatWaitsForIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

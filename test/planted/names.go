@@ -25,6 +25,9 @@ var nameFaults = []fault{
 	{"a repeat waits for a transaction that waits for it", inVFS("TestKeepNames_DoesNotWait"), []edit{
 		{"fs/vfs/cache/apply.go", "obstacle != nil && obstacle.Lease != 0 &&", "false &&"},
 	}},
+	{"a repeat keeps its directory while it waits for a dead mount", inVFS("TestAwaitHolders_"), []edit{
+		{"fs/vfs/guards.go", "f.client.Acquire(ctx, a.Ino)", "f.client.Acquire(ctx, []fs.Ino{a.Ino}[:0]...)"},
+	}},
 	{"each repeat extends the time for which a lease is kept", inVFS("TestKeepNames_EndsLong"), []edit{
 		{"fs/vfs/cache/turns.go", "if !rl.holder.Deferred(ino) { // the revocation has just arrived", "if true {"},
 	}},

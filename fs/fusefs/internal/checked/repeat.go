@@ -50,14 +50,18 @@ func (n *Names) joinRepeat(r *protocol.Request) *repeat {
 		return nil
 	}
 	p.requests++
-	if len(p.kept) > 0 {
+	keepsAny := len(p.kept) > 0
+	if keepsAny {
 		p.lookups++
 	}
 	// A rename that replaces nothing has no victim, so the directory of its source is enough.
-	isKept := slices.Contains(p.kept, r.Ino()) || len(p.kept) > 0 && p.call.RenamesWithoutReplacing()
+	isKept := slices.Contains(p.kept, r.Ino()) || keepsAny && p.call.RenamesWithoutReplacing()
 	n.mu.Unlock()
 	if isKept || !n.isChangedBy(p, r) {
 		return p
+	}
+	if !keepsAny { // otherwise it would wait for a mount that waits for it
+		r.FS().AwaitHolders(r, p.names...)
 	}
 	// A rename gets both directories at once, because two that wait for each other's would time out.
 	dirs := []fs.Ino{r.Ino()}

@@ -32,6 +32,7 @@ func (c *caller) checkedChange() {
 
 func (c *caller) keepNames(names []fs.Name) (release func()) {
 	k := c.begin(0, "keep the directories of %v", names)
+	c.proc.AwaitHolders(k.ctx, names...)
 	release, err := c.proc.KeepNames(k.ctx, names[0].Dir, names[len(names)-1].Dir)
 	c.end(k, nil) // a repeat goes on after any error
 	if err != nil {
