@@ -42,11 +42,16 @@ type stallWorld struct {
 }
 
 func stallTest(t *testing.T, nodes int, test func(*stallWorld)) {
+	stallTestWithTimeout(t, nodes, consensus.TransportTimeout, test)
+}
+
+// stallTestWithTimeout also sets how long a node waits for a reply.
+func stallTestWithTimeout(t *testing.T, nodes int, timeout time.Duration, test func(*stallWorld)) {
 	simnet.Test(t, func(t *testing.T) {
 		w := &stallWorld{testCluster: emptyCluster(t, t.TempDir(), func(cfg *Config) {
 			cfg.Timings, cfg.TrailingEntries = Timings{DiskHang: time.Hour}, 1
 		})}
-		w.net.Route, w.net.Timeout = w.route, consensus.TransportTimeout
+		w.net.Route, w.net.Timeout = w.route, timeout
 		w.mend()
 		init := testInit()
 		init.SessionTimeout = 3_600_000 // the writer sends no keepalives
@@ -500,8 +505,7 @@ func TestHandOver_SucceedsUnderLoad(t *testing.T) {
 }
 
 func TestLeader_StaysWhileCommitsAreSlow(t *testing.T) {
-	stallTest(t, 3, func(w *stallWorld) {
-		w.net.Timeout = stallMax
+	stallTestWithTimeout(t, 3, stallMax, func(w *stallWorld) {
 		for _, n := range w.others {
 			w.onStep(n.cfg.ID, "log.write", func() error { return retry.Sleep(w.ctx(), stallMax-5*time.Second) })
 		}
