@@ -53,7 +53,7 @@ type Config struct {
 	RunsAt  func(ctx context.Context, addr string, node fs.NodeInfo, cluster string) bool
 	Timings Timings
 
-	SnapshotEntries  uint64        // no snapshot is taken before this many log entries; default 65536. See also snapshotDue
+	SnapshotEntries  uint64        // a snapshot is worth it after this many log entries; default 65536. See snapshotDue
 	SnapshotBytes    int64         // … or this many bytes of them; default 256 MiB, less on a small disk
 	SnapshotInterval time.Duration // how often the node checks this; default 20 s
 	TrailingEntries  uint64        // log entries kept after a snapshot for slow followers; default 8192

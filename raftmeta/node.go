@@ -57,6 +57,8 @@ type Node struct {
 
 	leaderChanges atomic.Uint64
 
+	newcomers chan chan struct{} // to the trimmer; see shortenReplay
+
 	notify chan bool // from Raft: whether this node leads now
 	leader *leadership
 

@@ -17,6 +17,9 @@ func (n *Node) Resting() bool { return false }
 // be this node itself.
 func (n *Node) LeaderChanges() uint64 { return n.leaderChanges.Load() }
 
+// MetadataBytes returns the size of all keys and values of the metadata on this node.
+func (n *Node) MetadataBytes() int64 { return n.store.State.Size() }
+
 // quorum reports whether there was a leader with a majority a moment ago. The leader proves that.
 // Another node only checks when it last heard from the leader.
 func (n *Node) quorum(ctx context.Context) bool {

@@ -1,12 +1,15 @@
 package raftmeta
 
 import (
+	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/raftmeta/consensus"
 )
 
@@ -26,6 +29,11 @@ func (t *trimmer) run() {
 			if err := n.store.Disk.Maintain(); err != nil {
 				n.logger.Warn("cannot keep space for the metadata", "err", err)
 			}
+		case done := <-n.newcomers:
+			if t.replayIsLong(newcomerKeysMin) && t.prepare(true) {
+				t.snapshot()
+			}
+			close(done)
 		case <-verify.C:
 			began := time.Now()
 			t.verifySnapshot()
@@ -68,7 +76,13 @@ func (t *trimmer) verifySnapshot() {
 type trimmer struct {
 	n         *Node
 	written   int64     // bytes written to the log before the last snapshot
+	kept      int64     // of these, the bytes that it has left in the log for a member
+	changed   uint64    // keys of the state that were changed before it
 	compacted time.Time // the last attempt to compact the state
+
+	// These say how much of the log the next snapshot leaves.
+	trailing uint64 // entries
+	needed   uint64 // also the entries after this index, for a member that is behind; 0: none is
 }
 
 // catchUpLogs limits the log while a member restores the last snapshot, in sizes of that snapshot. Until
@@ -77,9 +91,11 @@ type trimmer struct {
 // snapshots.
 const catchUpLogs = 2
 
-// snapshotDue reports whether to take a snapshot. If so, it also sets how much of the log Raft
+func (t *trimmer) snapshotDue() bool { return t.prepare(t.replayIsLong(replayKeysMin)) }
+
+// prepare reports whether to take a snapshot. If so, it also decides how much of the log Raft
 // keeps afterwards.
-func (t *trimmer) snapshotDue() bool {
+func (t *trimmer) prepare(replayIsLong bool) bool {
 	n := t.n
 	list, err := n.store.Snapshots.List()
 	if errors.Is(err, fs.ErrCorrupt) {
@@ -90,6 +106,7 @@ func (t *trimmer) snapshotDue() bool {
 		return false
 	}
 	if n.store.Snapshots.Damaged() {
+		t.trailing, t.needed = t.trailingEntries(0, 0), 0
 		return true
 	}
 	var last raft.SnapshotMeta
@@ -98,13 +115,18 @@ func (t *trimmer) snapshotDue() bool {
 	}
 	entries := n.raft.Load().LastIndex() - min(last.Index, n.raft.Load().LastIndex())
 	bytes := n.store.Log.BytesWritten() - t.written
-	if entries == 0 || !n.cfg.snapshotDue(entries, bytes, last.Size) && !t.snapshotFrees(bytes, last.Size) {
+	frees := t.snapshotFrees(bytes, last.Size)
+	if entries == 0 || !n.cfg.snapshotDue(entries, bytes, last.Size) && !frees && !replayIsLong {
 		return false
 	}
 	if bytes < catchUpLogs*last.Size && !n.store.Disk.Low() && n.roster.CatchingUp(last.Index) {
 		return false
 	}
-	t.limitTrailing(entries, bytes)
+	t.trailing, t.needed = t.trailingEntries(entries, bytes), 0
+	if !frees && !n.store.Disk.Low() {
+		// A member that has missed two snapshots gets the new one. That is faster, and bounds the log.
+		t.needed = n.roster.LeastApplied(last.Index)
+	}
 	return true
 }
 
@@ -117,15 +139,25 @@ func (t *trimmer) snapshotFrees(bytes, size int64) bool {
 	if old := max(bytes, size); old > unit && state < old/2 {
 		return true
 	}
-	return t.n.store.Disk.Low() && (bytes > unit/2 || state < size-unit/2)
+	return t.n.store.Disk.Low() && (bytes+t.kept > unit/2 || state < size-unit/2)
 }
 
 func (t *trimmer) snapshot() {
 	n := t.n
-	written := n.store.Log.BytesWritten()
+	written, changed := n.store.Log.BytesWritten(), n.store.State.KeysChanged()
+	t.setTrailing()
+	// Raft counts from the end of the log, which moves on while a large snapshot is written.
+	writing, end := context.WithCancel(n.ctx)
+	var following sync.WaitGroup
+	following.Go(func() { retry.Every(writing, trailingEvery, t.setTrailing) })
 	err := consensus.Await(n.ctx, n.raft.Load().Snapshot())
+	end()
+	following.Wait()
 	if err == nil {
-		t.written = written
+		t.written, t.changed, t.kept = written, changed, 0
+		if t.needed != 0 {
+			t.kept = n.store.Log.BytesAfter(t.needed)
+		}
 	} else if !errors.Is(err, raft.ErrNothingNewToSnapshot) && n.ctx.Err() == nil {
 		n.logger.Warn("cannot take a snapshot", "err", err)
 	}
@@ -173,14 +205,31 @@ func (c *Config) snapshotDue(entries uint64, bytes, size int64) bool {
 	return bytes >= size/2
 }
 
+const (
+	// replayKeysMin is how many changed keys are not worth a snapshot. A node applies them in about a second.
+	replayKeysMin = 1 << 17
+	// newcomerKeysMin takes its place when a new member is about to get the metadata.
+	newcomerKeysMin = 1 << 13
+	// bytesPerKey is how many bytes of large values take as long in a snapshot as one more key.
+	bytesPerKey = 128
+)
+
+// replayIsLong reports whether a new or rebuilt node would spend much longer on the log than on loading a
+// new snapshot. The log's bytes do not tell: a short entry may remove a thousand files.
+func (t *trimmer) replayIsLong(keysMin uint64) bool {
+	state := t.n.store.State
+	keys := max(state.Checkpoint().Keys, uint64(max(state.Size(), 0))/bytesPerKey)
+	return state.KeysChanged()-t.changed >= max(keysMin, keys/2)
+}
+
 // trailingMin is the least number of entries that Raft keeps after a snapshot. Followers that need more
 // get the snapshot.
 const trailingMin = 16
 
-// limitTrailing sets how many entries Raft keeps after a snapshot, so that they have at most about
+// trailingEntries returns how many entries Raft should keep after a snapshot, so that they have at most about
 // TrailingBytes: as few as possible if the disk is nearly full. entries and bytes are those since the
 // last snapshot.
-func (t *trimmer) limitTrailing(entries uint64, bytes int64) {
+func (t *trimmer) trailingEntries(entries uint64, bytes int64) uint64 {
 	n := t.n
 	keep := n.cfg.TrailingEntries
 	if entries > 0 && bytes > 0 {
@@ -190,9 +239,36 @@ func (t *trimmer) limitTrailing(entries uint64, bytes int64) {
 	if n.store.Disk.Low() {
 		keep = min(keep, trailingMin)
 	}
-	if err := n.raft.Load().Reload(func(rc *raft.ReloadableConfig) {
-		rc.TrailingLogs = keep
-	}); err != nil {
-		n.logger.Warn("cannot set how much of the log is kept", "err", err)
+	return keep
+}
+
+const trailingEvery = 100 * time.Millisecond
+
+// setTrailing tells Raft how many entries to keep at the end of the log.
+func (t *trimmer) setTrailing() {
+	rf := t.n.raft.Load()
+	last, keep := max(rf.LastIndex(), 1), t.trailing
+	if t.needed != 0 {
+		keep += last - min(t.needed, last)
+	}
+	keep = min(keep, last-1) // as long as the first entry exists, Raft sends a new member the whole log
+	if err := rf.Reload(func(rc *raft.ReloadableConfig) { rc.TrailingLogs = keep }); err != nil {
+		t.n.logger.Warn("cannot set how much of the log is kept", "err", err)
+	}
+}
+
+// shortenReplay lets the trimmer take a snapshot if that saves a new member time. It waits only as long as a
+// small state takes. For a large one, the regular snapshots are frequent enough.
+func (n *Node) shortenReplay(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timings.Operation/2)
+	defer cancel()
+	done := make(chan struct{})
+	select {
+	case n.newcomers <- done:
+	case <-ctx.Done():
+	}
+	select {
+	case <-done:
+	case <-ctx.Done():
 	}
 }

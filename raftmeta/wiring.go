@@ -47,11 +47,12 @@ func (n *Node) connect() {
 		Timings: consensus.Timings{Heartbeat: t.Heartbeat, Election: t.Election, LeaderLease: t.LeaderLease,
 			ReadLease: t.ReadLease},
 	})
+	n.newcomers = make(chan chan struct{})
 	n.roster = &membership.Roster{
 		ID: c.ID, Server: n.server, Voters: c.Voters, Metadata: c.Metadata, Level: c.newestLevel(),
 		Ctx: n.ctx, State: n.store.State, Adapter: n.adapter, Faults: c.Faults, Logger: n.logger,
 		Raft: n.raft.Load, ClusterID: n.ClusterID, Gossip: c.Gossip, Reach: c.Reach, RunsAt: c.RunsAt, Doubts: c.Doubts,
-		Applied: func(id fs.NodeID) uint64 { return c.Details(id).Applied },
+		Applied: func(id fs.NodeID) uint64 { return c.Details(id).Applied }, ShortenReplay: n.shortenReplay,
 		Timings: membership.Timings{Heartbeat: t.Heartbeat, Operation: t.Operation, Stable: t.Stable, Failed: t.Failed,
 			Forsake: t.Forsake, Release: t.Release},
 	}

@@ -45,6 +45,7 @@ func openBlocks(path string, key *pb.DataKey) (b *blocks, err error) {
 	if b.file, err = mapFile(path); err != nil {
 		return nil, unreadable(path, err)
 	}
+	_ = unix.Madvise(b.file, unix.MADV_RANDOM) // it is only advice; see prefetch.go
 	if err := catchPanics(path, b.readIndex); err != nil {
 		return nil, errors.Join(err, b.close())
 	}
@@ -68,7 +69,8 @@ func (b *blocks) close() error { return unix.Munmap(b.file) }
 
 func (b *blocks) readIndex() error {
 	rest, sum := cutLast(b.file)
-	_, index := cutLast(rest)
+	data, index := cutLast(rest)
+	b.readAhead(len(data), len(b.file))
 	if err := verifySum(index, sum); err != nil {
 		return err
 	}
@@ -108,6 +110,18 @@ type plainBlock [8 << 10]byte
 
 var plainBlocks = sync.Pool{New: func() any { return new(plainBlock) }}
 
+// find returns the number of the block in which a key would be.
+func (b *blocks) find(key []byte) int {
+	var block fb.BlockOffset
+	return max(sort.Search(b.count, func(i int) bool {
+		b.index.Offsets(&block, i)
+		return y.CompareKeys(block.KeyBytes(), key) > 0
+	})-1, 0)
+}
+
+// longBlocks is after how many blocks verify reads ahead. Those of a long scan may have left the page cache.
+const longBlocks = 16
+
 // verify verifies the block in which the key from would be, and the following ones that begin at or
 // before the key to, but no more than limit. The keys have timestamps.
 //
@@ -115,15 +129,16 @@ var plainBlocks = sync.Pool{New: func() any { return new(plainBlock) }}
 // these blocks, and about the next one, with the blocks themselves.
 func (b *blocks) verify(from, to []byte, limit int) error {
 	var block fb.BlockOffset
-	beginsAfter := func(i int, key []byte) bool {
-		b.index.Offsets(&block, i)
-		return y.CompareKeys(block.KeyBytes(), key) > 0
-	}
 	buf := plainBlocks.Get().(*plainBlock)
 	defer plainBlocks.Put(buf)
-	first := max(sort.Search(b.count, func(i int) bool { return beginsAfter(i, from) })-1, 0)
+	first, ahead := b.find(from), 0
 	for i, next := first, uint32(0); i < b.count && i-first < limit; i++ {
-		beyond := beginsAfter(i, to)
+		b.index.Offsets(&block, i)
+		beyond := y.CompareKeys(block.KeyBytes(), to) > 0
+		if at := int(block.Offset()); i-first >= longBlocks && at >= ahead {
+			b.readAhead(at, at+2*aheadBytes)
+			ahead = at + aheadBytes
+		}
 		data := b.file[block.Offset():][:block.Len()]
 		if (i == 0 || i > first) && block.Offset() != next || b.cipher == nil && !bytes.Equal(firstKey(data), block.KeyBytes()) {
 			return errIndex

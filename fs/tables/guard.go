@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"sort"
 	"sync"
 	"sync/atomic"
 
@@ -96,7 +95,7 @@ func (g *Guard) visit(from, to []byte, verify func(*blocks) error) error {
 	}
 	for level, list := range g.levels {
 		if level > 0 { // its tables do not overlap
-			list = list[sort.Search(len(list), func(i int) bool { return y.CompareKeys(list[i].last, from) >= 0 }):]
+			list = list[firstToReach(list, from):]
 		}
 		for _, t := range list {
 			if y.CompareKeys(t.first, to) > 0 {

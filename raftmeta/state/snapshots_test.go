@@ -54,6 +54,9 @@ func TestSnapshots_StayAsTheTreeWas(t *testing.T) {
 			case 2, 3, 4:
 				w.apply(t, &command.ForgetHistory{Records: 1 + random.IntN(20)})
 			}
+			if seed%4 == 0 && step == 10 { // nearly all snapshots are indexed
+				w.apply(t, &command.RaiseLevel{Level: state.NewestLevel})
+			}
 			if seed%2 == 1 && step == steps/2 { // from here on, slots are used again
 				w.apply(t, &command.RaiseLevel{Level: state.NewestLevel})
 				age(t, w.kv, func(n *record.Counters) { n.LastSnapshot = fs.Trash - 3 })

@@ -90,6 +90,45 @@ func (v View) MappedExtents(ino fs.Ino, past uint64, limit int) ([]MappedExtent,
 	return list, err
 }
 
+// writtenScanner is a Reader that knows which log entry has written each key.
+type writtenScanner interface {
+	ScanWrittenAfter(index uint64, from, to []byte, fn func(key, value []byte) bool) error
+}
+
+// ExtentsWrittenAfter is like MappedExtents, but does not set Stored. If the store can, it leaves out the extents
+// that the log entries up to index have written, without reading them.
+func (v View) ExtentsWrittenAfter(index uint64, ino fs.Ino, past uint64, limit int) (list []MappedExtent, err error) {
+	add := func(key, value []byte) (bool, error) {
+		e, err := record.DecodeExtent(key, value)
+		if err != nil {
+			return false, err
+		}
+		of, _ := record.KeyNumber(key, 1) // DecodeExtent has checked the key
+		if kept, err := record.Has(v.r, record.KeptKey(fs.Ino(of))); err != nil || kept {
+			return true, err
+		}
+		list = append(list, MappedExtent{Ino: fs.Ino(of), Extent: e})
+		return len(list) < limit, nil
+	}
+	r := v.r
+	if store, ok := r.(writtenScanner); ok {
+		r = writtenAfter{r, store, index}
+	}
+	err = record.Each(r, record.KeyExtent, record.ExtentKey(ino, past), add)
+	return list, err
+}
+
+// writtenAfter is a Reader whose scans find only the keys that were written after a log entry.
+type writtenAfter struct {
+	Reader
+	store writtenScanner
+	index uint64
+}
+
+func (w writtenAfter) Scan(from, to []byte, fn func(key, value []byte) bool) error {
+	return w.store.ScanWrittenAfter(w.index, from, to, fn)
+}
+
 // CanRemap reports whether the feature level of the cluster allows fs.Remap.
 func (v View) CanRemap() (bool, error) {
 	level, err := v.Level()

@@ -72,7 +72,7 @@ func (v View) mark(a *fs.Attr) {
 }
 
 // Snapshots returns the snapshots, oldest first, apart from temporary ones. With sizes, it reads the
-// history of all of them.
+// history of those that were made below feature level 18.
 func (v clusterView) Snapshots(sizes bool) ([]fs.Snapshot, error) {
 	all, err := record.Snapshots(v.r, 0)
 	if err != nil {
@@ -90,7 +90,7 @@ func (v clusterView) Snapshots(sizes bool) ([]fs.Snapshot, error) {
 		}
 		one := fs.Snapshot{ID: s.ID, Name: s.Name, Time: s.Time, Origin: s.MadeBy(), By: s.By, Held: s.Held}
 		if sizes {
-			if one.Bytes, err = v.ownBytes(s.ID, older); err != nil {
+			if one.Bytes, err = v.ownBytes(&s, older); err != nil {
 				return nil, err
 			}
 		}
@@ -101,8 +101,11 @@ func (v clusterView) Snapshots(sizes bool) ([]fs.Snapshot, error) {
 }
 
 // ownBytes returns the length of the extents that only one snapshot has. older is the snapshot before it.
-func (v clusterView) ownBytes(id, older fs.SnapshotID) (bytes uint64, err error) {
-	from := record.HistoryKey(id, []byte{record.KeyExtent})
+func (v clusterView) ownBytes(s *record.NumberedSnapshot, older fs.SnapshotID) (bytes uint64, err error) {
+	if s.Indexed {
+		return record.BytesSince(v.r, s.ID, older)
+	}
+	from := record.HistoryKey(s.ID, []byte{record.KeyExtent})
 	err = record.Scan(v.r, from, record.PrefixEnd(from), func(history, value []byte) (bool, error) {
 		e, err := record.DecodeExtent(history[9:], value)
 		if era, _ := record.SplitEra(value); era >= older {

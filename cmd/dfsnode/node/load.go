@@ -102,6 +102,7 @@ func (n *Node) metricsState() *nodemetrics.State {
 		return nil
 	}
 	s.Load, s.Keeper, s.IsLeader, s.LeaderChanges = n.load(), n.keeper.counts(), n.meta.IsLeader(), n.meta.LeaderChanges()
+	s.MetadataBytes = n.meta.MetadataBytes()
 	s.Findings, s.HasJudged = n.monitor.Findings()
 	for _, m := range n.peers.Members() {
 		if m.State == fs.NodeAlive {

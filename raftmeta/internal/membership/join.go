@@ -100,10 +100,15 @@ func (r *Manager) putNode(ctx context.Context, node fs.NodeInfo) error {
 // addServer adds a server to Raft as a learner, or changes the address of a member. A voter remains
 // one.
 func (r *Manager) addServer(ctx context.Context, id raft.ServerID, addr string) error {
+	isNew := true
 	for _, s := range r.Adapter.Servers() {
 		if s.ID == id && string(s.Address) == addr {
 			return nil
 		}
+		isNew = isNew && s.ID != id
+	}
+	if isNew && r.ShortenReplay != nil {
+		r.ShortenReplay(ctx)
 	}
 	r.Logger.Info("adding a member, or changing its address", "member", id, "addr", addr)
 	f := r.Raft().AddNonvoter(id, raft.ServerAddress(addr), 0, r.Timings.Operation)

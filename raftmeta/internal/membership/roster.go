@@ -39,6 +39,8 @@ type Roster struct {
 	Reach     func(ctx context.Context, addr string) error
 	Doubts    func(context.Context) (map[fs.NodeID]string, error)
 	RunsAt    func(ctx context.Context, addr string, node fs.NodeInfo, cluster string) bool
+	// ShortenReplay is called before a new member gets the metadata. It may be nil.
+	ShortenReplay func(context.Context)
 }
 
 // Timings are a part of raftmeta.Timings.
@@ -134,6 +136,17 @@ func (r *Roster) CatchingUp(index uint64) bool {
 	return slices.ContainsFunc(r.Gossip(), func(m fs.NodeInfo) bool {
 		return m.State == fs.NodeAlive && m.ID != r.ID && holds[m.ID] && r.Applied(m.ID) < index
 	})
+}
+
+// LeastApplied returns how far the member that is furthest behind has applied the log, by its last report.
+// It includes members that are down, but none that is behind the entry at from. It returns 0 if none is left.
+func (r *Roster) LeastApplied(from uint64) (least uint64) {
+	for id := range r.inRaft() {
+		if applied := r.Applied(id); id != r.ID && applied >= max(from, 1) && (least == 0 || applied < least) {
+			least = applied
+		}
+	}
+	return least
 }
 
 // Holder returns the address of another node that has metadata; "" if gossip knows none.

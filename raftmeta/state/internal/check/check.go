@@ -304,34 +304,3 @@ func (a *audit) revokedCertificate(key, value []byte) error {
 	}
 	return record.Decode(value, &record.RevokedCertificate{})
 }
-
-// checkHistory checks that each value in the history is one that its snapshot has.
-func (a *audit) checkHistory() error {
-	list, err := record.Snapshots(a.r, 0)
-	if err != nil {
-		return err
-	}
-	known := map[fs.SnapshotID]bool{}
-	taken := map[fs.SnapshotID]bool{0: true, fs.SnapshotList: true}
-	newest := fs.SnapshotID(0)
-	for _, s := range list {
-		if taken[s.ID.Slot()] {
-			a.fault("the slot of snapshot %d is not its own", s.ID)
-		}
-		taken[s.ID.Slot()] = true
-		if known[s.ID] = true; !s.Removed {
-			newest = s.ID
-		}
-	}
-	if newest != a.n.Newest || len(list) > 0 && list[len(list)-1].ID > a.n.LastSnapshot {
-		a.fault("the newest snapshot is %d, the counters say %d; the last number was %d", newest, a.n.Newest, a.n.LastSnapshot)
-	}
-	return a.scanAll(record.KeyHistory, func(history, value []byte) error {
-		id, err := record.KeyNumber(history, 1)
-		era, _ := record.SplitEra(value)
-		if s := fs.SnapshotID(id); err == nil && (!known[s] || era >= s || len(history) < 10 || !record.InHistory(history[9:])) {
-			a.fault("the history has a value of era %d under key %x", era, history)
-		}
-		return err
-	})
-}

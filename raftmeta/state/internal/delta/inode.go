@@ -51,10 +51,10 @@ func (d *delta) update(ino fs.Ino) {
 	case now.Type != fs.TypeRegular:
 	case slices.Contains(d.changes.Again, ino):
 		d.out.add(&fs.Setattr{Ino: ino, Set: fs.SetSize})
-		d.after.extentsNotIn(nil, ino, func(x fs.Extent) { d.write(ino, x) })
+		d.after.extentsNotIn(nil, ino, []ends{allEnds}, func(x fs.Extent) { d.write(ino, x) })
 	// Compaction changes neither of these. After "dfs recover", a Version alone can repeat.
 	case old.Version != now.Version || old.Ctime != now.Ctime:
-		d.updateData(ino)
+		d.updateData(ino, d.changedEnds(old, now))
 	}
 	d.setAttributes(old, now)
 	d.setFlags(now)
@@ -62,13 +62,13 @@ func (d *delta) update(ino fs.Ino) {
 
 // updateData makes the new holes, and writes the bytes that the old file does not have. One operation covers
 // one extent at most, because the cluster bounds the work of each.
-func (d *delta) updateData(ino fs.Ino) {
-	d.before.extentsNotIn(d.after.withoutTail(ino), ino, func(x fs.Extent) {
+func (d *delta) updateData(ino fs.Ino, changed []ends) {
+	d.before.extentsNotIn(d.after.withoutTail(ino), ino, changed, func(x fs.Extent) {
 		for _, hole := range d.after.uncovered(ino, x, func(_, _ fs.Extent) bool { return true }) {
 			d.out.add(&fs.Allocate{Ino: ino, Off: hole.Off, Len: hole.Len, Mode: fs.AllocatePunch})
 		}
 	})
-	d.after.extentsNotIn(d.before.withoutTail(ino), ino, func(x fs.Extent) {
+	d.after.extentsNotIn(d.before.withoutTail(ino), ino, changed, func(x fs.Extent) {
 		for _, part := range d.before.uncovered(ino, x, sameBytes) {
 			d.write(ino, part)
 		}

@@ -145,14 +145,17 @@ func (t *tree) withoutTail(ino fs.Ino) record.Reader {
 	return clipped{t.r, record.After(record.ExtentKey(ino, t.inode(ino).Size))}
 }
 
-func (t *tree) extentsNotIn(other record.Reader, ino fs.Ino, fn func(fs.Extent)) {
+func (t *tree) extentsNotIn(other record.Reader, ino fs.Ino, among []ends, fn func(fs.Extent)) {
 	own := *t
 	own.r = t.withoutTail(ino)
-	own.recordsNotIn(other, record.Key1(record.KeyExtent, uint64(ino)), func(key, value []byte) {
-		if x, err := record.DecodeExtent(key, value); t.ok(err) {
-			fn(x)
-		}
-	})
+	for _, e := range among {
+		from, to := record.After(record.ExtentKey(ino, e.From)), record.After(record.ExtentKey(ino, e.To))
+		own.rangeNotIn(other, from, to, func(key, value []byte) {
+			if x, err := record.DecodeExtent(key, value); t.ok(err) {
+				fn(x)
+			}
+		})
+	}
 }
 
 // uncovered returns the parts of x for which a file has no extent that matches. matches gets equal ranges.
@@ -179,9 +182,14 @@ const pageRecords = 256
 // recordsNotIn calls fn for the records with a prefix that another state lacks, or has with other values.
 // other may be nil. fn may scan.
 func (t *tree) recordsNotIn(other record.Reader, prefix []byte, fn func(key, value []byte)) {
-	for from, more := prefix, true; more && t.err == nil; {
+	t.rangeNotIn(other, prefix, record.PrefixEnd(prefix), fn)
+}
+
+// rangeNotIn is recordsNotIn for the keys in [from, to).
+func (t *tree) rangeNotIn(other record.Reader, from, to []byte, fn func(key, value []byte)) {
+	for more := true; more && t.err == nil; {
 		var page []record.Item
-		t.ok(t.r.Scan(from, record.PrefixEnd(prefix), func(key, value []byte) bool {
+		t.ok(t.r.Scan(from, to, func(key, value []byte) bool {
 			page = append(page, record.Item{Key: bytes.Clone(key), Value: record.PlainValue(value)})
 			return len(page) < pageRecords
 		}))

@@ -18,6 +18,7 @@ type history struct {
 	// For the inodes that leave the trash: the newest snapshot that may have them. 0: none.
 	holders   map[fs.Ino]fs.SnapshotID
 	snapshots []record.NumberedSnapshot // set together with holders
+	indexed   map[fs.SnapshotID]bool    // caches isIndexed
 }
 
 // onlyUpTo notes that the snapshots after era do not have an inode. Its extents and attributes are
@@ -47,7 +48,8 @@ func (c *history) keepHistory() error {
 	if c.n.Newest == 0 {
 		return nil
 	}
-	for _, it := range record.Changes(c.KV, record.InHistory) {
+	changes := record.Changes(c.KV, record.InHistory)
+	for _, it := range changes {
 		old, err := c.Stored.Get(it.Key)
 		if err != nil {
 			return fmt.Errorf("read key %x: %w", it.Key, err)
@@ -69,7 +71,7 @@ func (c *history) keepHistory() error {
 			return err
 		}
 	}
-	return nil
+	return c.markWritten(changes)
 }
 
 // keepValue adds the old value of a key to the history of the newest snapshot that has it.
@@ -86,7 +88,7 @@ func (c *history) keepValue(holder fs.SnapshotID, key, old []byte) error {
 			c.n.HistoryBytes += e.Len
 		}
 	}
-	return c.KV.Set(record.HistoryKey(holder, key), bytes.Clone(old))
+	return c.addToHistory(holder, key, bytes.Clone(old))
 }
 
 func (c *history) makeSnapshot(m *command.MakeSnapshot) error {
@@ -125,7 +127,7 @@ func (c *history) addSnapshot(r *record.Snapshot) error {
 	if err := c.advanceNumber(list); err != nil {
 		return err
 	}
-	c.n.Newest = c.n.LastSnapshot
+	c.n.Newest, r.Indexed = c.n.LastSnapshot, c.n.Level >= record.LevelHistoryIndex
 	return c.Put(record.SnapshotKey(c.n.Newest), r)
 }
 
@@ -200,13 +202,22 @@ func (c *history) forgetHistory(m *command.ForgetHistory) error {
 	prefix := record.Key1(record.KeyHistory, uint64(removed))
 	err = c.KV.Scan(prefix, record.PrefixEnd(prefix), func(key, value []byte) bool {
 		found = append(found, record.Item{Key: bytes.Clone(key), Value: bytes.Clone(value)})
-		return len(found) < m.Records
+		return len(found) <= m.Records // one more, for removeFromHistory
 	})
 	if err != nil {
 		return err
 	}
-	for _, it := range found {
-		if err := c.forgetValue(it.Key, it.Value, older); err != nil {
+	for n, it := range found[:min(len(found), m.Records)] {
+		var next []byte
+		if n+1 < len(found) {
+			next = found[n+1].Key[9:]
+		}
+		if it.Key[9] == record.KeyRegion {
+			err = c.forgetRegion(it.Key, older)
+		} else {
+			err = cmp.Or(c.removeFromHistory(removed, it.Key[9:], it.Value, next), c.forgetValue(it.Key[9:], it.Value, older))
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -216,15 +227,11 @@ func (c *history) forgetHistory(m *command.ForgetHistory) error {
 	return nil
 }
 
-// forgetValue deletes a key of the history, or moves its value to the history of an older snapshot that
-// has it, too.
-func (c *history) forgetValue(history, value []byte, older fs.SnapshotID) error {
-	if err := c.KV.Delete(history); err != nil {
-		return err
-	}
-	key := history[9:]
+// forgetValue takes a value that has left the history of a removed snapshot. It moves to the history of an
+// older snapshot if that has it, too.
+func (c *history) forgetValue(key, value []byte, older fs.SnapshotID) error {
 	if era, _ := record.SplitEra(value); era < older {
-		return c.KV.Set(record.HistoryKey(older, key), value)
+		return c.addToHistory(older, key, value)
 	}
 	if key[0] != record.KeyExtent {
 		return nil

@@ -130,7 +130,11 @@ func (c *change) openSnapshot(s fs.SnapshotID) (record.Reader, error) {
 		if s == fs.Trash || c.n.Level < record.LevelSteadySnapshots {
 			c.search.Reader = c.KV
 		}
-		past, err := record.OpenSnapshot(&c.search, s)
+		open := record.OpenSnapshot
+		if c.n.Level < record.LevelHistoryIndex {
+			open = record.OpenSnapshotAfterAll
+		}
+		past, err := open(&c.search, s)
 		if err != nil {
 			return nil, err
 		}

@@ -144,8 +144,13 @@ const (
 	// levelNameChecks adds fs.CheckName.
 	levelNameChecks = 17
 
+	// LevelHistoryIndex sets Snapshot.Indexed in new snapshots.
+	LevelHistoryIndex = 18
+	// LevelPacking changes no rule. From it on, the leader moves small files to blobs.
+	LevelPacking = 18
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
-	NewestLevel = levelNameChecks
+	NewestLevel = LevelHistoryIndex
 )
 
 // ErrTooOld means that the state, or the log, has a feature level that this version of dfs does not

@@ -55,6 +55,7 @@ type Snapshot struct {
 	Origin  fs.SnapshotOrigin // empty: it was not recorded
 	By      string
 	Held    bool // never together with Removed
+	Indexed bool // its history has an index, and so have those of all later snapshots
 }
 
 func (r *Snapshot) wire(c *wire.Coder) {
@@ -64,6 +65,7 @@ func (r *Snapshot) wire(c *wire.Coder) {
 	wire.Required(c, 1, (*string)(&r.Origin), (*wire.Coder).String)
 	wire.Required(c, 2, &r.By, (*wire.Coder).String)
 	wire.Required(c, 3, &r.Held, (*wire.Coder).Bool)
+	wire.Required(c, 4, &r.Indexed, (*wire.Coder).Bool)
 }
 
 // MadeBy returns the origin of the snapshot, whether it was recorded or not.
@@ -85,7 +87,11 @@ type NumberedSnapshot struct {
 }
 
 // Snapshots returns the snapshots from a number on, oldest first, with those that are being removed.
-func Snapshots(r Reader, from fs.SnapshotID) (list []NumberedSnapshot, err error) {
+func Snapshots(r Reader, from fs.SnapshotID) ([]NumberedSnapshot, error) {
+	return snapshotsUntil(r, from, func([]NumberedSnapshot) bool { return false })
+}
+
+func snapshotsUntil(r Reader, from fs.SnapshotID, isEnough func([]NumberedSnapshot) bool) (list []NumberedSnapshot, err error) {
 	err = Scan(r, SnapshotKey(from), PrefixEnd([]byte{KeySnapshot}), func(key, value []byte) (bool, error) {
 		number, err := KeyNumber(key, 1)
 		if err != nil {
@@ -94,7 +100,7 @@ func Snapshots(r Reader, from fs.SnapshotID) (list []NumberedSnapshot, err error
 		s := NumberedSnapshot{ID: fs.SnapshotID(number)}
 		err = Decode(value, &s.Snapshot)
 		list = append(list, s)
-		return true, err
+		return !isEnough(list), err
 	})
 	return list, err
 }

@@ -32,6 +32,7 @@ type batchWriter struct {
 	large bool  // the batch has a value that Badger stores in its value log
 	size  int64 // bytes of all keys and values
 
+	keys    uint64   // written or deleted
 	members *Members // after the changes; nil: unknown
 }
 
@@ -132,6 +133,7 @@ func (w *batchWriter) add(e *badger.Entry) error {
 		}
 		w.batch = db.NewTransactionAt(w.to.Index, true)
 	}
+	w.keys++
 	w.count, w.bytes, w.large = w.count+1, w.bytes+n, w.large || large
 	if e.Value == nil {
 		return w.batch.Delete(e.Key)

@@ -6,6 +6,8 @@ import (
 	"math"
 
 	badger "github.com/dgraph-io/badger/v4"
+
+	"dfs/fs/tables"
 )
 
 const (
@@ -13,6 +15,12 @@ const (
 	stepsPerSeek = 4
 	// deletedRunMin is how many deleted keys in a row are worth remembering.
 	deletedRunMin = 16
+	// deletedRunStep is after how many deleted keys a long run is remembered as far as it is known. By its
+	// end, other programs may have written too much for that.
+	deletedRunStep = 4096
+	// prefetchesMax is how often a cursor prefetches single pages. A longer scan leaves it to the kernel to
+	// read ahead.
+	prefetchesMax = 16
 )
 
 // cursor finds the existing keys in a range. Only one goroutine may use it.
@@ -27,6 +35,9 @@ type cursor struct {
 	deleted *deletedRanges // nil: the cursor looks at each deleted key
 	key     []byte         // the key that skipKey has skipped last
 	steps   int            // how many entries of Badger it has read; for tests
+
+	prefetches int // since the scan began
+	unread     int // bytes that it can pass until the next prefetch
 
 	check *readCheck
 	from  []byte // the key of the last seek; nil: the way from there is verified
@@ -47,7 +58,16 @@ func newCursor(check *readCheck, txn *badger.Txn, prefix []byte, deleted *delete
 func (c *cursor) seek(key []byte) {
 	c.verify(nil)
 	c.from = key
+	c.prefetch(key)
 	c.it.Seek(key)
+}
+
+func (c *cursor) prefetch(key []byte) {
+	if c.prefetches < prefetchesMax && c.check != nil {
+		c.check.guard.PrefetchSeek(key, c.prefix)
+		c.prefetches++
+	}
+	c.unread = tables.PrefetchBytes
 }
 
 // verify checks that the cursor has missed nothing since the last seek, up to its position. end
@@ -75,7 +95,7 @@ func (c *cursor) finish(panicked any, err error, end []byte) error {
 		panic(panicked) // damage does not explain it
 	}
 	c.verify(end)
-	err, c.from, c.err = cmp.Or(c.err, err), nil, nil
+	err, c.from, c.err, c.prefetches = cmp.Or(c.err, err), nil, nil, 0
 	return err
 }
 
@@ -84,6 +104,10 @@ func (c *cursor) skipKey() {
 	c.key = append(c.key[:0], c.it.Item().Key()...)
 	for range stepsPerSeek {
 		c.steps++
+		c.unread -= len(c.key) + int(c.it.Item().ValueSize())
+		if c.unread < 0 {
+			c.prefetch(c.key)
+		}
 		if c.it.Next(); !c.it.Valid() || !bytes.Equal(c.it.Item().Key(), c.key) {
 			return
 		}
@@ -93,24 +117,38 @@ func (c *cursor) skipKey() {
 
 // skipDeleted moves on until it finds an existing key, and reports whether there is one before end.
 func (c *cursor) skipDeleted(end []byte) bool {
-	skipped, run := deletedRange{since: c.at}, 0
-	for ; c.isBefore(end) && c.it.Item().IsDeletedOrExpired(); run++ {
-		if run == 0 {
+	skipped := deletedRange{since: c.at}
+	for c.isBefore(end) && c.it.Item().IsDeletedOrExpired() {
+		if skipped.from == nil {
 			skipped.from = c.it.Item().KeyCopy(nil)
 		}
 		if skipped.to = c.knownDeleted(); skipped.to != nil {
 			c.seek(skipped.to)
-			continue
+		} else {
+			c.skipKey()
+			skipped.to = keyAfter(c.key)
 		}
-		c.skipKey()
-		skipped.to = keyAfter(c.key)
+		skipped.steps++
+		if skipped.steps == deletedRunStep && c.isBefore(end) {
+			c.seek(skipped.to) // so that each block is verified only once
+			c.remember(skipped, end)
+			skipped.steps = 0
+		}
 	}
-	if run >= deletedRunMin && c.deleted != nil {
-		if c.verify(end); c.err == nil { // other readers rely on it at once
-			c.deleted.add(skipped)
-		}
+	if skipped.steps >= deletedRunMin {
+		c.remember(skipped, end)
 	}
 	return c.isBefore(end)
+}
+
+// remember lets later scans jump over deleted keys.
+func (c *cursor) remember(skipped deletedRange, end []byte) {
+	if c.deleted == nil {
+		return
+	}
+	if c.verify(end); c.err == nil { // other readers rely on it at once
+		c.deleted.add(skipped)
+	}
 }
 
 func (c *cursor) isBefore(end []byte) bool {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -27,7 +28,7 @@ func newNumberedState(t *testing.T, keys int) *numberedState {
 	return &numberedState{t, db, make([]string, keys)}
 }
 
-func numberedKey(n int) string { return fmt.Sprintf("k%04d", n) }
+func numberedKey(n int) string { return fmt.Sprintf("k%06d", n) }
 
 // write gives a value to the keys in [from, to), with one log entry. "" deletes them.
 func (s *numberedState) write(from, to int, value string) {
@@ -111,4 +112,93 @@ func TestScan_ReadsManyDeletedKeysOnlyOnce(t *testing.T) {
 			t.Fatalf("%d steps for two keys", steps)
 		}
 	}
+}
+
+func TestScan_ReadsDeletedKeysOnlyOnceWhileOthersWrite(t *testing.T) {
+	const keys = 3 * deletedRunStep
+	s := newNumberedState(t, keys)
+	s.write(0, keys, "old")
+	s.write(0, keys, "")
+	first := s.readView()
+	s.write(keys/3, keys/3+1, "written during the scan")
+	first(0, keys)
+	r := rand.New(rand.NewPCG(1, 2))
+	for range 200 {
+		slow, n := s.readView(), r.IntN(keys)
+		s.write(n, n+1, "comes")
+		s.write(n, n+1, "")
+		if steps, slowSteps := s.readView()(0, keys), slow(0, keys); max(steps, slowSteps) > 100 {
+			t.Fatalf("%d steps for one key, and %d in the state before", steps, slowSteps)
+		}
+	}
+}
+
+func TestScan_OfAnEarlierStateStillJumpsAfterARangeHasGrown(t *testing.T) {
+	const keys = 2000
+	s := newNumberedState(t, keys)
+	s.write(0, keys, "job")
+	s.write(0, keys/2, "")
+	s.readView()(0, keys/2+1)
+	earlier := s.readView()
+	s.write(keys/2, keys/2+2*deletedRunMin, "")
+	s.readView()(0, keys)
+	if steps := earlier(0, keys/2+1); steps > 2*stepsPerSeek {
+		t.Errorf("%d steps for one key", steps)
+	}
+}
+
+func TestScan_ForgetsALongRunOnlyAfterManyShortOnes(t *testing.T) {
+	var d deletedRanges
+	key := func(n int) []byte { return []byte(numberedKey(n)) }
+	const long = 3 * deletedRangesMax * deletedRunMin
+	d.add(deletedRange{from: key(0), to: key(1), steps: long})
+	n := 2
+	addShort := func(count int) {
+		for range count {
+			d.add(deletedRange{from: key(n), to: key(n + 1), steps: deletedRunMin})
+			n += 2
+		}
+	}
+	addShort(2 * deletedRangesMax)
+	if d.end(key(0), 0) == nil {
+		t.Error("short runs have displaced the long one")
+	}
+	addShort(5 * deletedRangesMax)
+	if d.end(key(0), 0) != nil || len(d.newest) > deletedRangesMax {
+		t.Errorf("an unused run stays for ever, or %d ranges are too many", len(d.newest))
+	}
+}
+
+func TestScan_IsNotRememberedIfTheWritesSinceAreUnknown(t *testing.T) {
+	const keys = 100 + 2*storedKeysMin
+	s := newNumberedState(t, keys)
+	s.write(0, 100, "old")
+	s.write(0, 100, "")
+	slow := s.readView()
+	s.write(50, 51, "new")
+	s.write(100, keys, "elsewhere")
+	slow(0, 100)
+	s.readView()(0, 100)
+}
+
+func TestScanWrittenAfter_FindsOnlyLaterKeysThatStillExist(t *testing.T) {
+	s := newNumberedState(t, 100)
+	s.write(0, 100, "old")
+	must.Succeed(t, s.db.Compact(t.Context()))
+	since := s.db.Applied()
+	s.write(10, 50, "new")
+	s.write(11, 49, "")
+	s.write(49, 50, "newer")
+	view := must.Get(s.db.Read())
+	defer view.Close()
+	s.write(60, 61, "after the read view")
+	var got []string
+	must.Succeed(t, view.reader.ScanWrittenAfter(since, []byte("k"), []byte("l"), func(key, value []byte) bool {
+		got = append(got, fmt.Sprintf("%s=%s", key, value))
+		return true
+	}))
+	if want := []string{"k000010=new", "k000049=newer"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	s.readView()(0, 100) // the keys that it has not seen do not count as deleted
 }

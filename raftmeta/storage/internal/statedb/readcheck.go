@@ -30,6 +30,7 @@ func (c *readCheck) get(txn *badger.Txn, key []byte) (item *badger.Item, err err
 	if c != nil {
 		defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a bad sector in a mapped table
 		defer func() { err = c.after(recover(), err, c.guard.Key(key, txn.ReadTs())) }()
+		c.guard.PrefetchKey(key, txn.ReadTs())
 	}
 	if item, err = txn.Get(key); errors.Is(err, badger.ErrKeyNotFound) {
 		return nil, nil

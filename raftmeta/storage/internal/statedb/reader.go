@@ -91,24 +91,28 @@ func (r *txnReader) Scan(from, to []byte, fn func(key, value []byte) bool) (err 
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a bad sector in a mapped table
 	defer func() { err = c.finish(recover(), err, end) }()
 	for c.seek(begin); c.skipDeleted(end); c.skipKey() {
-		item, more := c.it.Item(), true
-		err := item.Value(func(stored []byte) error {
-			value, err := ondisk.DecodeValue(item.Key(), stored)
-			if err != nil {
-				r.onCorrupt(err)
-				return err
-			}
-			if r.checksum != nil {
-				r.checksum.add(ondisk.ChecksumIn(stored))
-			}
-			more = fn(item.Key()[1:], value)
-			return nil
-		})
-		if err != nil || !more {
+		if more, err := r.visit(c.it.Item(), fn); err != nil || !more {
 			return err
 		}
 	}
 	return nil
+}
+
+// visit calls the function of a scan with a verified value.
+func (r *txnReader) visit(item *badger.Item, fn func(key, value []byte) bool) (more bool, err error) {
+	err = item.Value(func(stored []byte) error {
+		value, err := ondisk.DecodeValue(item.Key(), stored)
+		if err != nil {
+			r.onCorrupt(err)
+			return err
+		}
+		if r.checksum != nil {
+			r.checksum.add(ondisk.ChecksumIn(stored))
+		}
+		more = fn(item.Key()[1:], value)
+		return nil
+	})
+	return more, err
 }
 
 // inodePrefixLen is the length of prefixState, a kind of key and an inode number. A cursor with

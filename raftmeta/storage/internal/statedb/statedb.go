@@ -42,6 +42,7 @@ type StateDB struct {
 	unverified bool // the tables were only verified in part when the state was opened
 
 	size    atomic.Int64              // see Size
+	changes atomic.Uint64             // see KeysChanged
 	reading atomic.Pointer[time.Time] // see PendingRead
 
 	mu   sync.Mutex // held briefly, never during I/O
@@ -127,6 +128,10 @@ func (s *StateDB) WriteBytes() int { return int(min(writeBytesMax, s.memtableByt
 // state, it is an estimate until the next ReadView.Dump. DiskUsage returns the size of the files.
 func (s *StateDB) Size() int64 { return s.size.Load() }
 
+// KeysChanged returns how many keys were written or deleted since the state was opened. The time to apply
+// log entries is about proportional to that.
+func (s *StateDB) KeysChanged() uint64 { return s.changes.Load() }
+
 // SetSize sets the estimate that Size returns for a state that an older version of dfs has written.
 func (s *StateDB) SetSize(bytes int64) { s.size.Store(bytes) }
 
@@ -167,6 +172,7 @@ func (s *StateDB) Write(o *state.Overlay, at Position, members *Members) error {
 		}
 	}
 	s.size.Add(w.size - before)
+	s.changes.Add(w.keys)
 	s.publish(d, w.to)
 	if w.torn {
 		s.persistSoon()

@@ -51,6 +51,7 @@ type State struct {
 	Keeper        replica.Counts
 	IsLeader      bool
 	LeaderChanges uint64
+	MetadataBytes int64
 	AliveNodes    int // according to gossip
 	FullQuotas    int // at the leader: how many quotas are more than 90 % full
 	Findings      []diagnosis.Finding
@@ -138,6 +139,8 @@ func nodeValues(s *State, gauge, counter emitter) {
 	gauge("dfs_blob_requests_in_flight", float64(s.Load.InFlight), "Blob requests being served.")
 	gauge("dfs_disk_free_bytes", float64(s.Load.DiskFreeBytes), "Disk space that blobs may still use.")
 	gauge("dfs_disk_total_bytes", float64(s.Load.DiskTotalBytes), "Size of the disks with the blobs.")
+	gauge("dfs_metadata_bytes", float64(s.MetadataBytes),
+		"Size of all records of the metadata; 0 on a node that does not hold it. Their files take several times as much.")
 	gauge("dfs_metadata_full", flag(s.Load.MetaFull),
 		"1 while the disk has no space for more metadata. Writes need that space on a majority of the voters.")
 	gauge("dfs_disk_read_only", flag(s.Load.ReadOnly || space.HasOnlyHeadroom(&s.Load)),

@@ -1,0 +1,31 @@
+package main
+
+const stateDB = "raftmeta/storage/internal/statedb"
+
+// ageFaults make a cluster cost more as it ages, or give wrong answers from what avoids that.
+var ageFaults = []fault{
+	{"a scan hides the keys that were written during it", test{"./" + stateDB, "TestScan_ReadsDeletedKeysOnlyOnceWhile"}, []edit{
+		{stateDB + "/deletedranges.go", "if r.contains(k.key) {", "if false {"},
+	}},
+	{"a scan hides keys whose writes are forgotten", test{"./" + stateDB, "TestScan_IsNotRemembered"}, []edit{
+		{stateDB + "/deletedranges.go", "r.since < d.forgotten", "false"},
+	}},
+	{"a cold look-up reads all pages around its key", test{"./" + stateDB, "TestColdState"}, []edit{
+		{stateDB + "/readcheck.go", "c.guard.PrefetchKey(key, txn.ReadTs())", "_ = key"},
+	}},
+	{"a snapshot drops the entries of a member that reboots", test{"./raftmeta", "TestSnapshot_KeepsTheEntries"}, []edit{
+		{"raftmeta/trimmer.go", "keep += last - min(t.needed, last)", "keep += 0"},
+	}},
+	{"a mirror misses a write into a hole", test{"./raftmeta/state", "TestDelta_ByTheIndex"}, []edit{
+		{"raftmeta/state/internal/machine/historyindex.go", "region == 0 ||", "region != 1 ||"},
+	}},
+	{"a mirror misses a write after a removed snapshot", test{"./raftmeta/state", "TestDelta_ByTheIndex"}, []edit{
+		{"raftmeta/state/internal/machine/historyindex.go", "err != nil || older == 0", "true"},
+	}},
+	{"a policy scan takes a moved file for that of a snapshot", test{"./raftmeta/state", "TestRemovedSnapshot_Shows"}, []edit{
+		{"raftmeta/state/internal/record/past.go", "s.Indexed && !list[0].Removed", "s.Indexed"},
+	}},
+	{"a snapshot loses values while a later one is removed", test{"./raftmeta/state", "TestSnapshots_StayAsTheTreeWas"}, []edit{
+		{"raftmeta/state/internal/machine/historyindex.go", "!bytes.HasPrefix(next, record.InodePrefix(key))", "true"},
+	}},
+}
