@@ -70,7 +70,7 @@ type Page struct {
 	At       Position
 	Blobs    []fs.BlobInfo
 	Last     fs.BlobID // the last blob examined; the next page begins after it
-	Examined uint64    // blobs of all nodes
+	Examined uint64    // records: of this node, or of all nodes until the replica index is complete
 	Total    uint64    // blobs in the whole table
 	End      bool      // there are no further pages
 }

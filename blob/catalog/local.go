@@ -127,9 +127,9 @@ func recompressedOn(v state.View, node fs.NodeID, after uint64) (blobs []fs.Blob
 }
 
 const (
-	pageChunk    = 512  // blobs of all nodes that are read at a time
+	pageChunk    = 512  // records that are read at a time
 	pageBlobs    = 512  // a page with so many blobs ends after the chunk
-	pageExamined = 4096 // so does one for which so many blobs of all nodes were examined
+	pageExamined = 4096 // so does one for which so many records were examined
 )
 
 // Expected implements Catalog.
@@ -141,7 +141,7 @@ func (l *Local) Expected(ctx context.Context, node fs.NodeID, after fs.BlobID) (
 		p.Total = stats.Blobs
 		for err == nil && !p.End && len(p.Blobs) < pageBlobs && p.Examined < pageExamined {
 			var list []state.BlobRecord
-			list, err = v.Blobs(p.Last, pageChunk)
+			list, err = v.BlobsOn(node, p.Last, pageChunk)
 			for i := range list {
 				if r := &list[i]; r.Needed() && slices.Contains(r.Replicas, node) {
 					p.Blobs = append(p.Blobs, r.BlobInfo)

@@ -25,9 +25,9 @@ const (
 	inspectRetryMax = 20 * time.Second
 	// healRetryEvery is the pause between two attempts to heal one copy while no inspection runs.
 	healRetryEvery = 30 * time.Second
-	// InspectRest is the minimum pause after an inspection, per blob examined, up to
-	// inspectRestMax. A node with metadata scans the whole blob table for each other node, in at
-	// most a hundredth of this time. So a hundred nodes together use about half a core for it.
+	// InspectRest is the minimum pause after an inspection, per blob in the cluster, up to
+	// inspectRestMax. The nodes with metadata look up each replica for the others. So all inspections
+	// together take about a tenth of a core, however many nodes there are.
 	InspectRest    = 200 * time.Microsecond
 	inspectRestMax = 6 * time.Hour
 )
@@ -170,11 +170,11 @@ func (in *Inspector) lossCount() uint64 {
 func (in *Inspector) wake() { broadcast.Notify(in.requested) }
 
 // inspectExpected checks that the store has all blobs that the metadata lists on this node, and
-// heals missing ones. It returns how many records of the blob table were examined.
+// heals missing ones. It returns how many blobs the cluster has, or after an error how many were examined.
 func (in *Inspector) inspectExpected(ctx context.Context, losses uint64) (examined uint64, err error) {
 	r, began := &refill{Inspector: in, losses: losses}, uint64(0)
-	unneeded := in.Damage.Snapshot()
-	for page := (&catalog.Page{}); !page.End; {
+	unneeded, page := in.Damage.Snapshot(), &catalog.Page{}
+	for !page.End {
 		var held heldCopies
 		if page, held, err = in.comparablePage(ctx, page.Last); err != nil {
 			return examined, err
@@ -195,7 +195,7 @@ func (in *Inspector) inspectExpected(ctx context.Context, losses uint64) (examin
 	if in.Counters.Missing.Store(r.missing); r.missing == 0 && losses == in.losses {
 		in.Counters.Whole.Store(began)
 	}
-	return examined, nil
+	return max(examined, page.Total), nil
 }
 
 // heldCopies are the copies that the store has in a range of ids.

@@ -56,7 +56,7 @@ type Scrub struct {
 	After fs.BlobID // the copies up to here were checked
 	Done  bool
 	At    catalog.Position // of the metadata that gave the last page
-	// Examined counts the records of the blob table examined so far, out of Total.
+	// Examined counts the copies that were checked so far, out of Total in the store.
 	Examined, Total uint64
 	saved           time.Time
 }
@@ -73,7 +73,7 @@ func (sc *Scrubber) Progress() (began time.Time, done float64) {
 	case s.Done:
 		return s.Began, 1
 	}
-	return s.Began, min(float64(s.Examined)/float64(max(s.Total, 1)), 1)
+	return s.Began, min(float64(s.Examined)/float64(max(s.Total, 1)), 0.99) // the store may lack copies
 }
 
 // Run checks all copies every ScrubEvery. A request interrupts the present scrub, whose page may take
@@ -120,6 +120,7 @@ func (sc *Scrubber) scrubFrom(ctx context.Context, s Scrub, hurry bool) {
 func (sc *Scrubber) continueScrub(ctx context.Context, s *Scrub, hurry bool) {
 	if u, err := sc.Store.Usage(ctx); err == nil {
 		sc.Rate.SetLimit(sc.speed(max(u.UsedBytes, u.Content), hurry))
+		s.Total = u.Blobs
 	}
 	if err := sc.ScrubPage(ctx, s); err != nil && ctx.Err() == nil {
 		sc.Log.Warn("the check of this node's blobs is interrupted; it continues soon", "err", err)
@@ -192,7 +193,7 @@ func (sc *Scrubber) ScrubPage(ctx context.Context, s *Scrub) error {
 		return err
 	}
 	s.After, s.Done = page.Last, page.End
-	s.Examined, s.Total = s.Examined+page.Examined, page.Total
+	s.Examined += uint64(len(page.Blobs))
 	sc.progress.Store(new(*s))
 	return nil
 }
