@@ -58,6 +58,8 @@ type Compactor struct {
 	lanes int                // see laneBytes
 	last  state.MappedExtent // where the last round gave up; the zero value if it did not
 	pass  catalog.Pass       // the last round
+
+	extents func(v state.View, ino fs.Ino, past uint64, limit int) ([]state.MappedExtent, error) // that a round looks at
 }
 
 // New returns a Compactor. Its methods may be called from one goroutine.
@@ -68,7 +70,8 @@ func New(cfg Config) *Compactor {
 	if cfg.NoteSearch == nil {
 		cfg.NoteSearch = func(bool) {}
 	}
-	return &Compactor{cfg: cfg, lanes: 1, rate: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), fs.BlobMax)}
+	return &Compactor{cfg: cfg, lanes: 1, rate: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), fs.BlobMax),
+		extents: state.View.MappedExtents}
 }
 
 // Run runs a round whenever enough has changed, until ctx ends.
@@ -105,15 +108,24 @@ func (c *Compactor) isDue() bool {
 // Round goes on with the rest, and returns the first error at the end. After failuresMax failures it
 // gives up, and the next round begins at that place.
 func (c *Compactor) Round(ctx context.Context) (moved uint64, failed error) {
+	return c.round(ctx, (*plan).add, func() error { return nil })
+}
+
+// round passes each extent to take. It ends if admit fails, which it calls before each batch.
+func (c *Compactor) round(ctx context.Context, take func(*plan, state.MappedExtent) error,
+	admit func() error) (moved uint64, failed error) {
 	b := batches{c: c, ended: make(chan batchResult)}
 	p := plan{full: func(batch []state.MappedExtent) error {
+		if err := admit(); err != nil {
+			return err
+		}
 		b.start(ctx, batch)
 		if b.failures >= failuresMax || ctx.Err() != nil {
 			return cmp.Or(b.failed, ctx.Err())
 		}
 		return nil
 	}}
-	err := c.eachExtent(ctx, c.scanPause, p.add)
+	err := c.eachExtent(ctx, c.scanPause, func(e state.MappedExtent) error { return take(&p, e) })
 	if err == nil {
 		err = p.end()
 	}
@@ -167,7 +179,7 @@ func (c *Compactor) page(ino fs.Ino, past uint64) (list []state.MappedExtent, er
 	err = c.cfg.Meta.Local(func(v state.View, _ uint64) error {
 		can, err := v.CanRemap()
 		if err == nil && can {
-			list, err = v.MappedExtents(ino, past, pageExtents)
+			list, err = c.extents(v, ino, past, pageExtents)
 		}
 		return cmp.Or(err, c.countLanes(v))
 	})

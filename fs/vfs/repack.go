@@ -22,16 +22,22 @@ import (
 // If some of the parts cannot be read, Repack copies the others, and returns an error as well. It
 // returns ErrUnavailable if the new blob would have fewer replicas than the old ones.
 func (f *FS) Repack(ctx context.Context, list []state.MappedExtent) (used uint64, err error) {
+	return f.RepackWith(ctx, list, 0)
+}
+
+// RepackWith is Repack for a new blob that must have at least so many replicas. Otherwise inline data needs only
+// the minimum of a write.
+func (f *FS) RepackWith(ctx context.Context, list []state.MappedExtent, replicas int) (used uint64, err error) {
 	if f.ReadOnly() {
 		return 0, fs.ErrReadOnly
 	}
-	if !f.tasks.Run(func() { used, err = f.repack(ctx, list) }) {
+	if !f.tasks.Run(func() { used, err = f.repack(ctx, list, replicas) }) {
 		return 0, fs.ErrClosed
 	}
 	return used, err
 }
 
-func (f *FS) repack(ctx context.Context, list []state.MappedExtent) (used uint64, err error) {
+func (f *FS) repack(ctx context.Context, list []state.MappedExtent, replicas int) (used uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.OpTimeout)
 	defer cancel()
 	defer context.AfterFunc(f.tasks.Context(), cancel)()
@@ -47,7 +53,7 @@ func (f *FS) repack(ctx context.Context, list []state.MappedExtent) (used uint64
 		return 0, err
 	}
 	b := blob.New(s.NextBlob(), data)
-	b.Copies = mostReplicas(list, s.Replicas)
+	b.Copies = max(replicas, mostReplicas(list, s.Replicas))
 	b.Class = f.classOf(ctx, &list[0])
 	id := s.Begin()
 	nodes, err := f.writer.Stage(ctx, s, id, b, 1)
@@ -60,7 +66,7 @@ func (f *FS) repack(ctx context.Context, list []state.MappedExtent) (used uint64
 		return 0, fmt.Errorf("only %d nodes have stored the copy of data that %d nodes have; is a storage node down or full? %w",
 			len(nodes), b.Copies, fs.ErrUnavailable)
 	}
-	used, err = f.commitCopies(ctx, s, id, b.Info(nodes), list)
+	used, err = f.commitCopies(ctx, s, id, b.Info(nodes), list, replicas)
 	return used, cmp.Or(err, unread)
 }
 
@@ -70,7 +76,7 @@ const remapInlineBytes = 128 << 10
 
 // commitCopies maps parts of files to the blob with their copies, which is staged under id.
 func (f *FS) commitCopies(ctx context.Context, s *session.Session, id fs.TxID, b fs.BlobInfo,
-	list []state.MappedExtent) (used uint64, _ error) {
+	list []state.MappedExtent, replicas int) (used uint64, _ error) {
 	staged, off := []fs.BlobInfo{b}, uint64(0)
 	for {
 		n, bytes := nextStep(list)
@@ -79,7 +85,7 @@ func (f *FS) commitCopies(ctx context.Context, s *session.Session, id fs.TxID, b
 			return used, o.Err
 		}
 		if o.Result.Err == fs.CodeStale && staged == nil { // programs have replaced all that was mapped to the blob
-			return f.repack(ctx, list)
+			return f.repack(ctx, list, replicas)
 		}
 		for _, result := range o.Result.Results {
 			used += result.N

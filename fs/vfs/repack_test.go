@@ -544,3 +544,22 @@ func TestMostReplicas_OfACodedBlobFollowsItsPolicy(t *testing.T) {
 		t.Errorf("%d replicas", got)
 	}
 }
+
+func TestRepackWith_LeavesInlineDataUnlessItGetsAllReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := []fs.NodeID{"n1", "n2", "n3"}
+		w := newWorld(t, memleader.Config{Replicas: 3, MinReplicas: 2, Nodes: []fs.NodeInfo{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}}})
+		up := all[:2]
+		w.votes = func() []fs.NodeID { return up }
+		m := w.leased(t, Config{})
+		h, content := m.create("f"), pattern(1, 2000)
+		h.mustWrite(t, content, 0)
+		h.mustFlush(t)
+		list := []state.MappedExtent{{Ino: h.Ino(), Extent: fs.Extent{Len: 2000, Data: content}}}
+		mustBeErr(t, errOf(m.RepackWith(ctxT(t), list, 3)), fs.ErrUnavailable)
+		up = all
+		if used, err := m.RepackWith(ctxT(t), list, 3); used != 2000 || err != nil {
+			t.Errorf("with all nodes, %d bytes have moved: %v", used, err)
+		}
+	})
+}

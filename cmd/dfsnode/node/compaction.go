@@ -22,13 +22,14 @@ type compaction struct {
 }
 
 // run compacts the data of all files while this node leads, and moves its backlog, until ctx ends.
-// The backlog is in the metadata of this node. Other data is compacted by its holders.
+// The backlog and small files are in the metadata of this node. Other data is compacted by its holders.
 func (c compaction) run(ctx context.Context, holders compact.Files) {
 	cfg := compact.Config{Meta: c.n.meta, Every: c.n.cfg.CompactEvery, BytesPerSecond: int64(c.n.cfg.CompactRate),
 		Logger: c.n.log, Files: func(context.Context) (compact.Files, error) { return c, nil }}
 	var rounds sync.WaitGroup
 	defer rounds.Wait()
 	if cfg.Every > 0 {
+		rounds.Go(func() { packing{c}.run(ctx, cfg) })
 		cfg := cfg
 		cfg.Files = func(context.Context) (compact.Files, error) { return sparingWitness{holders, c.n.meta.Status}, nil }
 		cfg.NoteSearch = c.n.meta.NoteSearch
@@ -38,8 +39,13 @@ func (c compaction) run(ctx context.Context, holders compact.Files) {
 	c.n.backlog.Run(ctx, cfg)
 }
 
-// Repack implements compact.Files. Each call has its own session, so an idle node has none.
+// Repack implements compact.Files.
 func (c compaction) Repack(ctx context.Context, list []state.MappedExtent) (used uint64, err error) {
+	return c.repackWith(ctx, list, 0)
+}
+
+// repackWith calls vfs.FS.RepackWith. Each call has its own session, so an idle node has none.
+func (c compaction) repackWith(ctx context.Context, list []state.MappedExtent, replicas int) (used uint64, err error) {
 	cfg := vfs.Config{Cluster: c.n.ring.Cluster(), OpTimeout: filesOp, WriteThrough: true,
 		Mount:  fs.Mount{Host: string(c.n.dir.ID), Path: fs.CompactorPath, Version: c.n.deps.Version},
 		Logger: slog.New(slog.DiscardHandler)} // the caller logs errors
@@ -50,7 +56,7 @@ func (c compaction) Repack(ctx context.Context, list []state.MappedExtent) (used
 		if err != nil {
 			return fmt.Errorf("open a session to move file data: %w", err)
 		}
-		used, err = files.Repack(ctx, list)
+		used, err = files.RepackWith(ctx, list, replicas)
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
 		_ = files.Close(closing) // nothing is unflushed, and the leader ends a session that is left

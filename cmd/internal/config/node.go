@@ -130,7 +130,7 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 		"how often this node looks for staged data whose transaction has ended")
 	flags.DurationVar(&n.CompactEvery, "compact-every", 10*time.Minute, "how often the leader looks for disk space "+
 		"that overwritten parts of files still take, and for files in many small pieces, "+
-		"and copies what is left of them to new places; 0s: never")
+		"and copies what is left of them to new places; small files leave the metadata every sixth time; 0s: never")
 	flags.Var(&n.CompactRate, "compact-rate", "most bytes that compaction reads in a second, for each node, "+
 		"or for each 8 TiB of file data if that is more; the leader's value applies (default: 16MiB)")
 	flags.Var((*code)(&n.Code), "code", "erasure-code large old file data with so many data and parity blobs, "+

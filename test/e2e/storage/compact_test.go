@@ -2,6 +2,7 @@ package storage
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -82,4 +83,40 @@ func TestSmallSyncs_LeaveTheMetadataAlsoWhenTheLeaderIsStopped(t *testing.T) {
 		})
 	}
 	c.Mount().Sh(time.Minute, "sha256sum -c sum")
+}
+
+func TestSmallFiles_LeaveTheMetadataByTheirPolicyAndNobodyNotices(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 3, "--compact-every", "1s")
+	m, other := c.Mount(), c.Mount()
+	m.Sh(time.Minute, "mkdir kept scratch; sync .")
+	must.Succeed(t, c.Dfs(c.Addrs(), "policy", "set", "/scratch", "--replicas", "1").Failure())
+	const describe = "{ sha256sum kept/* scratch/*; stat -c '%n %s %b %y %z' kept/* scratch/*; }"
+	before := m.Sh(time.Minute, `for i in $(seq 100); do for d in kept scratch; do head -c $((200+i*30)) /dev/urandom > $d/$i; done; done
+		`+describe)
+	must.Succeed(t, c.Dfs(c.Addrs(), "snapshot", "create", "s").Failure())
+	other.Sh(time.Minute, describe) // this mount has the inline data now
+	must.Eventually(t, time.Minute, func() error {
+		for file, replicas := range map[string]int{"/kept/1": 3, "/kept/100": 3, "/scratch/1": 1, "/scratch/100": 1} {
+			var e fs.Explanation
+			r := c.Dfs(c.Addrs(), "explain", file, "--json")
+			if err := errors.Join(r.Failure(), json.Unmarshal([]byte(r.Out), &e)); err != nil {
+				return err
+			}
+			if len(e.Blobs) != 1 || len(e.Blobs[0].Replicas) != replicas {
+				return fmt.Errorf("%s is in the blobs %+v", file, e.Blobs)
+			}
+		}
+		return nil
+	})
+	if blobs := c.WaitSettled(time.Minute).Blobs.Count; blobs > 20 {
+		t.Errorf("200 files are in %d blobs", blobs)
+	}
+	for _, mount := range []*harness.Mount{m, other, c.Mount()} {
+		for _, dir := range []string{".", ".snapshots/s"} {
+			if after := mount.Sh(time.Minute, "cd "+dir+"; "+describe); after != before {
+				t.Errorf("%s was\n%s\nand is\n%s", mount.Path(dir), before, after)
+			}
+		}
+	}
 }

@@ -13,7 +13,7 @@ import (
 // Repack copies parts of files to a new blob; see vfs.FS.Repack.
 type Repack func(context.Context, []state.MappedExtent) (used uint64, err error)
 
-// Compact runs one round of the leader's compactor, unless one is running.
+// Compact runs one round of the leader's compactor and one of its packer, unless one is running.
 func (s *Nodes) Compact(repack Repack) {
 	p := s.leader
 	if p == nil || s.repack != nil {
@@ -21,9 +21,13 @@ func (s *Nodes) Compact(repack Repack) {
 	}
 	s.repack = repack
 	defer func() { s.repack = nil }()
-	moved, err := compact.New(compact.Config{Meta: p, Logger: s.Logger(string(p.id)),
-		Files: func(context.Context) (compact.Files, error) { return p.keeper, nil }}).Round(p.ctx)
+	cfg := compact.Config{Meta: p, Logger: s.Logger(string(p.id)),
+		Files: func(context.Context) (compact.Files, error) { return p.keeper, nil }}
+	moved, err := compact.New(cfg).Round(p.ctx)
 	s.Notef(string(p.id), "has compacted %d bytes: %v", moved, err)
+	if moved, err = compact.NewPacker(cfg, func(context.Context) bool { return true }).Round(p.ctx); moved > 0 || err != nil {
+		s.Notef(string(p.id), "has packed %d bytes of small files: %v", moved, err)
+	}
 }
 
 // Local implements compact.Metadata.
