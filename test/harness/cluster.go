@@ -22,6 +22,7 @@ type Cluster struct {
 	flags  []string
 	env    []string // of all nodes
 	prefix string   // beginning of the nodes' names
+	added  int      // how many nodes were ever created
 	mounts int
 	net    *Fabric // nil: all nodes use the loopback interface
 
@@ -91,7 +92,8 @@ func newCluster(t testing.TB, flags []string) *Cluster {
 func (c *Cluster) add(n int) {
 	c.t.Helper()
 	for range n {
-		node := &Node{cluster: c, Name: fmt.Sprintf("%s%d", c.prefix, len(c.Nodes)+1), host: "127.0.0.1"}
+		c.added++
+		node := &Node{cluster: c, Name: fmt.Sprintf("%s%d", c.prefix, c.added), host: "127.0.0.1"}
 		if c.net == nil {
 			node.ports = [4]int(freePorts(c.t, 4))
 		} else {
@@ -119,6 +121,15 @@ func (c *Cluster) Add() *Node {
 	c.t.Helper()
 	c.add(1)
 	return c.Nodes[len(c.Nodes)-1]
+}
+
+// Remove kills a node, removes it from the cluster and from Nodes, and deletes its data.
+func (c *Cluster) Remove(n *Node) {
+	c.t.Helper()
+	n.Kill()
+	c.Nodes = slices.DeleteFunc(c.Nodes, func(other *Node) bool { return other == n })
+	must.Succeed(c.t, c.Dfs(c.Addrs(), "node", "remove", "--force", n.Name).Failure())
+	Run(c.t, "find", n.Data, "-mindepth", "1", "-delete")
 }
 
 func (n *Node) addr(port int) string { return net.JoinHostPort(n.host, fmt.Sprint(n.ports[port])) }

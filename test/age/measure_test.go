@@ -1,0 +1,117 @@
+package age
+
+import (
+	"errors"
+	"fmt"
+	iofs "io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"dfs/test/age/internal/curve"
+	"dfs/test/harness"
+	"dfs/test/must"
+	"dfs/test/size"
+)
+
+const mib = 1 << 20
+
+func (l *life) nodes() (all []*harness.Process) {
+	for _, n := range l.cluster.Nodes {
+		all = append(all, n.Process)
+	}
+	return all
+}
+
+func (l *life) mounts() []*harness.Process { return []*harness.Process{l.a.Process, l.b.Process} }
+
+// used returns the processor time and the disk traffic of all nodes and mounts so far.
+func (l *life) used() (cpu time.Duration, diskBytes float64) {
+	for _, p := range append(l.nodes(), l.mounts()...) {
+		cpu += p.CPU()
+		diskBytes += size.OfProcess(l.T, p.WorkerPID(), "io", "read_bytes") + size.OfProcess(l.T, p.WorkerPID(), "io", "write_bytes")
+	}
+	return cpu, diskBytes
+}
+
+func (l *life) measure(name string, summary curve.Summary, work func()) {
+	cpuBefore, bytesBefore := l.used()
+	work()
+	cpu, bytes := l.used()
+	l.costs.Add(name+", processor seconds", summary, l.day, (cpu - cpuBefore).Seconds())
+	// Keeping the sessions alone may write some pages, so less than a MiB tells nothing.
+	l.costs.Add(name+", disk MiB", summary, l.day, max(1, (bytes-bytesBefore)/mib))
+}
+
+func (l *life) measureSizes() {
+	l.measureProcesses("nodes", l.nodes())
+	l.measureProcesses("mounts", l.mounts())
+	var metadata, all float64
+	for _, n := range l.cluster.Nodes {
+		metadata += spaceOf(filepath.Join(n.Data, "meta"))
+		all += spaceOf(n.Data)
+	}
+	leader := l.cluster.Leader()
+	status := must.Get(l.cluster.Status(leader))
+	l.costs.Add("metadata, MiB", curve.Mean, l.day, l.metric(leader, "dfs_metadata_bytes")/mib)
+	l.costs.Add("metadata on all disks, MiB", curve.Peak, l.day, metadata/mib)
+	l.costs.Add("blobs, MiB", curve.Mean, l.day, float64(status.Blobs.Bytes)/mib)
+	l.costs.Add("blobs, number", curve.Mean, l.day, float64(status.Blobs.Count))
+	l.costs.Add("blobs on all disks, MiB", curve.Peak, l.day, (all-metadata)/mib)
+	l.costs.Add("snapshots, number", curve.Median, l.day, float64(status.Snapshots.Automatic))
+}
+
+func (l *life) measureProcesses(name string, processes []*harness.Process) {
+	var kib, descriptors float64
+	for _, p := range processes {
+		kib += size.OfProcess(l.T, p.WorkerPID(), "status", "RssAnon")
+		descriptors += float64(len(must.Get(os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.WorkerPID())))))
+	}
+	l.costs.Add(name+", memory MiB", curve.Mean, l.day, kib/1024)
+	l.costs.Add(name+", descriptors", curve.Mean, l.day, descriptors)
+}
+
+// spaceOf returns the bytes that the files in a directory take on their disk.
+func spaceOf(dir string) (bytes float64) {
+	must.Do(filepath.Walk(dir, func(path string, info iofs.FileInfo, err error) error {
+		if path != dir && errors.Is(err, iofs.ErrNotExist) {
+			return nil // the node has just removed it
+		}
+		if err == nil && info.Name() != "ballast" {
+			bytes += float64(info.Sys().(*syscall.Stat_t).Blocks * 512)
+		}
+		return err
+	}))
+	return bytes
+}
+
+func (l *life) metric(n *harness.Node, name string) float64 {
+	page := harness.Run(l, "curl", "-fsS", "--noproxy", "*", n.MetricsURL("/metrics"))
+	_, rest, found := strings.Cut(page, "\n"+name+" ")
+	if !found {
+		l.Fatalf("%s has no metric %s", n.Name, name)
+	}
+	return must.Get(strconv.ParseFloat(strings.Fields(rest)[0], 64))
+}
+
+// measureNewVoter lets a node join until it has all metadata, and removes it. Its reserve leaves no space
+// for blobs, so the others' data stays where it is.
+func (l *life) measureNewVoter() {
+	c := l.cluster
+	wanted := must.Get(c.Status(c.Leader())).Commit
+	n := c.Add()
+	n.Flags = []string{"--reserve", fmt.Sprint(diskBytes)}
+	began := time.Now()
+	n.Start()
+	must.Happen(l, taskTimeout, "a new node has the metadata", func() bool {
+		s, err := c.Status(n)
+		return err == nil && s.Applied >= wanted
+	})
+	l.costs.Add("new voter, seconds", curve.Mean, l.day, time.Since(began).Seconds())
+	l.costs.Add("new voter, processor seconds", curve.Mean, l.day, n.CPU().Seconds())
+	c.Remove(n)
+	c.WaitFormed(3)
+}
