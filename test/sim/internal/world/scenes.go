@@ -207,7 +207,11 @@ func (c *caller) strandedCopy() {
 	}
 	c.fsyncOf(h)
 	layout, err := c.View().Layout(h.Ino(), 0, fs.SizeMax)
-	if other.openIn(&other.slots[0], h.Ino(), syscall.O_RDWR); err != nil || len(layout.Blobs) == 0 || other.slots[0] == nil {
+	if err != nil { // the fsync has failed, so no other mount can know the file's number
+		return
+	}
+	other.openIn(&other.slots[0], h.Ino(), syscall.O_RDWR)
+	if len(layout.Blobs) == 0 || other.slots[0] == nil {
 		return
 	}
 	defer c.NoteDelay(nil, 24*time.Hour).End()
