@@ -262,9 +262,11 @@ func TestReader_KeepsATemporaryFileFromDroppingItsData(t *testing.T) {
 
 func TestReader_RefusesAFileWhoseDataWasDropped(t *testing.T) {
 	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
-		h := m.nameless([]byte("dropped"))
-		h.Release()
-		mustBeErr(t, errorOf(m.OpenReader(ctxT(t), h.Ino())), fs.ErrNotExist)
+		for range 10 { // now and then the leader has deleted the file already, which proves nothing
+			h := m.nameless([]byte("dropped"))
+			h.Release()
+			mustBeErr(t, errorOf(m.OpenReader(ctxT(t), h.Ino())), fs.ErrNotExist)
+		}
 	})
 }
 
