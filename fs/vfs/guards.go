@@ -91,35 +91,60 @@ func (f *FS) doGuarded(ctx context.Context, needs writeback.Data, g Guards, ops 
 	if !mayBeTooOld || !slices.ContainsFunc(g, Guard.isOfName) {
 		return results, err
 	}
-	release, err := f.checkNamesHere(ctx, g)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	return f.writer.DoAfter(ctx, needs, slices.DeleteFunc(slices.Clone(g), Guard.isOfName).before(ops...)...)
+	return f.doWithoutNameChecks(ctx, needs, g, ops)
 }
 
-// checkNamesHere checks the guards of names for a cluster that does not know fs.CheckName. It keeps the
-// names until release is called, if the leader grants leases.
-func (f *FS) checkNamesHere(ctx context.Context, g Guards) (release func(), err error) {
-	g = slices.DeleteFunc(slices.Clone(g), func(one Guard) bool { return !one.isOfName() })
+// doWithoutNameChecks is doGuarded for a cluster that does not know fs.CheckName. The mount checks the names
+// itself, and the leader checks that their directories have not changed since.
+func (f *FS) doWithoutNameChecks(ctx context.Context, needs writeback.Data, g Guards, ops []fs.Op) ([]fs.Result, error) {
 	var dirs []fs.Ino
 	for _, one := range g {
-		dirs = append(dirs, one.Name.Dir)
+		if one.isOfName() {
+			dirs = append(dirs, one.Name.Dir)
+		}
 	}
-	if release, err = f.KeepNames(ctx, dirs...); err != nil {
-		release = func() {} // the change itself reports an error that lasts
+	dirs = journal.Distinct(dirs)
+	if release, err := f.KeepNames(ctx, dirs...); err == nil { // otherwise the change reports an error that lasts
+		defer release()
+	}
+	others := slices.DeleteFunc(slices.Clone(g), Guard.isOfName)
+	var last Guards
+	for {
+		versions, err := f.checkNamesHere(ctx, dirs, g)
+		if err != nil {
+			return nil, err
+		}
+		if slices.Equal(versions, last) { // so the conflict had another cause
+			return nil, fs.ErrConflict
+		}
+		results, err := f.writer.DoAfter(ctx, needs, slices.Concat(versions, others).before(ops...)...)
+		if !errors.Is(err, fs.ErrConflict) {
+			return results, err
+		}
+		last = versions
+	}
+}
+
+// checkNamesHere checks the guards of names. It returns guards for the Versions that their directories had before.
+func (f *FS) checkNamesHere(ctx context.Context, dirs []fs.Ino, g Guards) (versions Guards, err error) {
+	for _, dir := range dirs {
+		a, _, err := f.client.FetchAttr(ctx, dir)
+		if err != nil {
+			return nil, err
+		}
+		versions = append(versions, Guard{Ino: dir, Version: a.Version})
 	}
 	for _, one := range g {
-		a, _, err := f.client.Lookup(ctx, one.Name.Dir, one.Name.Name)
-		if err == nil || errors.Is(err, fs.ErrNotExist) {
-			if a.Ino == one.Ino {
-				continue
-			}
-			err = fs.ErrStale
+		if !one.isOfName() {
+			continue
 		}
-		release()
-		return nil, err
+		a, _, err := f.client.Lookup(ctx, one.Name.Dir, one.Name.Name)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		if a.Ino != one.Ino {
+			return nil, fs.ErrStale
+		}
 	}
-	return release, nil
+	return versions, nil
 }

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -67,6 +68,38 @@ func TestGuardOfAName_RefusesAChangeOfAnotherInode(t *testing.T) {
 					t.Errorf("left: %q", names)
 				}
 			})
+		})
+	}
+}
+
+// overtaker is a leader before name checks. It calls a function once, before it gets a removal.
+type overtaker struct {
+	beforeNameChecks
+	first *func()
+}
+
+func (l overtaker) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
+	_, isNameCheck := tx.Ops[0].(*fs.CheckName)
+	if _, isUnlink := tx.Ops[len(tx.Ops)-1].(*fs.Unlink); isUnlink && !isNameCheck && *l.first != nil {
+		first := *l.first
+		*l.first = nil
+		first()
+	}
+	return l.beforeNameChecks.Commit(ctx, tx)
+}
+
+func TestGuardOfAName_HoldsAtAnOldLevelIfTheNameChangesAfterTheMountsCheck(t *testing.T) {
+	for name, want := range map[string]error{"f": fs.ErrStale, "unrelated": nil} {
+		synctest.Test(t, func(t *testing.T) {
+			w, ctx := newWorld(t, memleader.Config{}), ctxT(t)
+			var first func()
+			w.wrap = func(line fs.Meta) fs.Meta { return overtaker{beforeNameChecks{line, fs.ErrNotSupported}, &first} }
+			m := w.leased(t, Config{WriteThrough: true})
+			f, _ := m.mustMake(fs.RootIno, "f", fs.TypeRegular), m.mustMake(fs.RootIno, "g", fs.TypeRegular)
+			first = func() { must.Succeed(t, m.Rename(ctx, fs.RootIno, "g", fs.RootIno, name, 0)) }
+			if err := m.UnlinkIf(ctx, Guards{guardOfName("f", f)}, fs.RootIno, "f"); !errors.Is(err, want) || first != nil {
+				t.Errorf("after a rename to %s: %v, want %v", name, err, want)
+			}
 		})
 	}
 }

@@ -11,7 +11,7 @@ var nameFaults = []fault{
 		{"fs/vfs/cache/apply.go", "if ino != check.Ino {", "if ino != check.Ino && false {"},
 	}},
 	{"the guard of a name is dropped for an older cluster", inVFS("TestGuardOfAName_Refuses"), []edit{
-		{"fs/vfs/guards.go", "if a.Ino == one.Ino {", "if a.Ino == one.Ino || true {"},
+		{"fs/vfs/guards.go", "if a.Ino != one.Ino {", "if a.Ino != one.Ino && false {"},
 	}},
 	{"the victim of a rename has no guard", inFuse("TestChangeOfAName_IsStaleUnless"), []edit{
 		{"fs/fusefs/internal/checked/names.go", "r.To.Dir == 0 || noReplace", "true"},
@@ -24,6 +24,9 @@ var nameFaults = []fault{
 	}},
 	{"a repeat waits for a transaction that waits for it", inVFS("TestKeepNames_DoesNotWait"), []edit{
 		{"fs/vfs/cache/apply.go", "obstacle != nil && obstacle.Lease != 0 &&", "false &&"},
+	}},
+	{"at an old level, a name changes after the mount's check", inVFS("TestGuardOfAName_HoldsAtAnOld"), []edit{
+		{"fs/vfs/guards.go", "slices.Concat(versions, others)", "others"},
 	}},
 	{"a repeat keeps its directory while it waits for a dead mount", inVFS("TestAwaitHolders_"), []edit{
 		{"fs/vfs/guards.go", "f.client.Acquire(ctx, a.Ino)", "f.client.Acquire(ctx, []fs.Ino{a.Ino}[:0]...)"},
