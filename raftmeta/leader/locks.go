@@ -179,13 +179,16 @@ func (ls *lockService) recallDelegation(s fs.SessionID, ino fs.Ino) <-chan struc
 // lock carries out a lock call. mu is held. A session can lock only inodes that it has pinned:
 // others it has not open, or may not see.
 func (ls *lockService) lock(e *session, c *fs.LockCall) (fs.LockAnswer, error) {
-	_, pinned := e.pins[c.Lock.Ino]
+	generation, pinned := e.pins[c.Lock.Ino]
 	releases := c.Action == fs.LockUnlock || c.Action == fs.LockDowngrade || c.Action == fs.LockCancel
 	if !pinned && e.life.HasReported() && !releases {
 		return fs.LockAnswer{}, fmt.Errorf("the session has not pinned it: %w", fs.ErrAccess)
 	}
 	if !pinned && c.Action == fs.LockTest {
 		return fs.LockAnswer{State: fs.LockLater}, nil // it has not told what it has pinned
+	}
+	if pinned && generation < e.generation && !releases {
+		return fs.LockAnswer{State: fs.LockLater}, nil // completePins may remove this pin, and the lock with it
 	}
 	shared := ls.t.pins.counts[c.Lock.Ino] > 1
 	call := *c

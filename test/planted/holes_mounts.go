@@ -37,6 +37,9 @@ var mountFaults = []fault{
 	{"locks: a mount relies on a lock that has left its subtree", storedPlan("locked-file-leaves-the-subtree"), []edit{
 		{"fs/vfs/client/keepalive.go", "c.cfg.Locks.LoseFile(ino)", ""},
 	}},
+	{"locks: one is granted under a pin that a new stream ends", storedPlan("lock-under-a-pin-of-the-old-stream"), []edit{
+		{"raftmeta/leader/locks.go", "pinned && generation < e.generation && !releases", "generation < e.generation && false"},
+	}},
 	{"a mount loses its session while the leader frees a quota for it", inVFS("TestCallThatWaitsForAQuota"), []edit{
 		{"raftmeta/leader/commit.go", "defer l.sessions.extendUntil(tx.ID.Session)()", ""},
 	}},
