@@ -189,16 +189,7 @@ func (s *scale) restart() {
 		added := s.Add()
 		s.until(what, func() { added.Start(); s.caughtUp(added) })
 	}
-	must.Eventually(s.b, scaleWait, func() error {
-		now, err := s.Status()
-		if err != nil {
-			return err
-		}
-		if voters, _ := now.Electorate(); voters < len(s.Nodes) {
-			return fmt.Errorf("%d of %d nodes vote", voters, len(s.Nodes))
-		}
-		return nil
-	})
+	s.awaitVoters()
 	follower := s.Follower()
 	follower.Kill()
 	s.until("follower-s", func() { follower.Restart(); s.caughtUp(follower) })
@@ -214,6 +205,21 @@ func (s *scale) restart() {
 			n.Restart()
 		}
 		s.writes()
+	})
+}
+
+// awaitVoters waits until all nodes vote.
+func (s *scale) awaitVoters() {
+	s.b.Helper()
+	must.Eventually(s.b, scaleWait, func() error {
+		now, err := s.Status()
+		if err != nil {
+			return err
+		}
+		if voters, _ := now.Electorate(); voters < len(s.Nodes) {
+			return fmt.Errorf("%d of %d nodes vote", voters, len(s.Nodes))
+		}
+		return nil
 	})
 }
 

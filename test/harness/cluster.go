@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/test/internal/cgroup"
 	"dfs/test/must"
 )
 
@@ -39,8 +40,9 @@ type Node struct {
 	Data    string // directory
 	Disk    *Disk  // mounted on Data; nil: Data is a plain directory
 	cluster *Cluster
-	program string   // empty: this version's dfsnode
-	Flags   []string // in addition to those of the cluster
+	program string       // empty: this version's dfsnode
+	Flags   []string     // in addition to those of the cluster
+	Group   cgroup.Group // for the next Start; empty: that of the test
 	host    string
 	ports   [4]int // RPC, gossip, HTTP, metrics
 }
@@ -155,6 +157,9 @@ func (n *Node) Start(env ...string) {
 	argv = append(append(argv, n.cluster.flags...), n.Flags...)
 	if n.cluster.net != nil {
 		argv = n.cluster.net.Within(n.Name, append(argv, "--insecure"))
+	}
+	if n.Group != "" {
+		argv = n.Group.Within(argv)
 	}
 	n.Process = start(n.cluster.root, n.Name, filepath.Join(n.cluster.Dir, n.Name+".log"),
 		slices.Concat(n.cluster.env, env), argv...)

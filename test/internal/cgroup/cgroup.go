@@ -73,6 +73,16 @@ func (g Group) Within(argv []string) []string {
 // Add moves a process into the group. What it has allocated before does not count.
 func (g Group) Add(pid int) error { return g.write("cgroup.procs", pid) }
 
+// OwnBytes returns the memory that the processes use, without the kernel's cache.
+func (g Group) OwnBytes() (int64, error) {
+	stat, err := os.ReadFile(filepath.Join(string(g), "memory.stat"))
+	found := regexp.MustCompile(`(?m)^(?:rss|anon) (\d+)$`).FindSubmatch(stat) // version 1 or 2
+	if found == nil {
+		return 0, errors.Join(fmt.Errorf("%s reports no memory", g), err)
+	}
+	return strconv.ParseInt(string(found[1]), 10, 64)
+}
+
 // Remove removes a group whose processes have ended.
 func (g Group) Remove() error { return os.Remove(string(g)) }
 
