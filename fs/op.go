@@ -342,6 +342,10 @@ func (o *Check) Effects() Effects { return Effects{Reads: []Ino{o.Ino}} }
 // same, including Version. Remap needs no lease, and never fails because a file has changed or is
 // gone. The Result has only N, the number of bytes that are mapped to their copies now.
 //
+// From feature level 18 on, snapshots that have the same bytes in a blob use the copies, too,
+// unless a mirror is reading them. For extents that only snapshots have, Ino is the file in the
+// newest of these.
+//
 // Sessions that are bound to a subtree get ErrAccess. Before feature level 2 the error is
 // ErrNotSupported.
 type Remap struct {

@@ -206,7 +206,8 @@ func (c *Config) snapshotDue(entries uint64, bytes, size int64) bool {
 }
 
 const (
-	// replayKeysMin is how many changed keys are not worth a snapshot. A node applies them in about a second.
+	// replayKeysMin is how many changed keys are not worth a snapshot. A node applies them in about
+	// a second.
 	replayKeysMin = 1 << 17
 	// newcomerKeysMin takes its place when a new member is about to get the metadata.
 	newcomerKeysMin = 1 << 13
@@ -214,8 +215,8 @@ const (
 	bytesPerKey = 128
 )
 
-// replayIsLong reports whether a new or rebuilt node would spend much longer on the log than on loading a
-// new snapshot. The log's bytes do not tell: a short entry may remove a thousand files.
+// replayIsLong reports whether a new or rebuilt node would spend much longer on the log than on
+// loading a new snapshot. The log's bytes do not tell: a short entry may remove a thousand files.
 func (t *trimmer) replayIsLong(keysMin uint64) bool {
 	state := t.n.store.State
 	keys := max(state.Checkpoint().Keys, uint64(max(state.Size(), 0))/bytesPerKey)
@@ -226,9 +227,9 @@ func (t *trimmer) replayIsLong(keysMin uint64) bool {
 // get the snapshot.
 const trailingMin = 16
 
-// trailingEntries returns how many entries Raft should keep after a snapshot, so that they have at most about
-// TrailingBytes: as few as possible if the disk is nearly full. entries and bytes are those since the
-// last snapshot.
+// trailingEntries returns how many entries Raft should keep after a snapshot, so that they have at
+// most about TrailingBytes: as few as possible if the disk is nearly full. entries and bytes are
+// those since the last snapshot.
 func (t *trimmer) trailingEntries(entries uint64, bytes int64) uint64 {
 	n := t.n
 	keep := n.cfg.TrailingEntries
@@ -257,8 +258,8 @@ func (t *trimmer) setTrailing() {
 	}
 }
 
-// shortenReplay lets the trimmer take a snapshot if that saves a new member time. It waits only as long as a
-// small state takes. For a large one, the regular snapshots are frequent enough.
+// shortenReplay lets the trimmer take a snapshot if that saves a new member time. It waits only as
+// long as a small state takes. For a large one, the regular snapshots are frequent enough.
 func (n *Node) shortenReplay(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timings.Operation/2)
 	defer cancel()

@@ -3,8 +3,10 @@ package compact
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -16,15 +18,8 @@ import (
 	"dfs/raftmeta/state"
 )
 
-const (
-	// pageExtents is how many extents the compactor reads at a time, and pagePause how long it waits
-	// after that. So it looks at 10,000 extents a second for each lane, up to scanLanesMax of them.
-	pageExtents  = 1000
-	pagePause    = 100 * time.Millisecond
-	scanLanesMax = 5
-	// failuresMax is how many new blobs may fail completely before a round ends.
-	failuresMax = 8
-)
+// failuresMax is how many new blobs may fail completely before a round ends.
+const failuresMax = 8
 
 // Metadata is this node's replica of the metadata; see raftmeta.Node.
 type Metadata interface {
@@ -53,13 +48,13 @@ type Config struct {
 
 // Compactor compacts the data of all files while its node leads.
 type Compactor struct {
-	cfg   Config
-	rate  *rate.Limiter
-	lanes int                // see laneBytes
-	last  state.MappedExtent // where the last round gave up; the zero value if it did not
-	pass  catalog.Pass       // the last round
-
-	extents func(v state.View, ino fs.Ino, past uint64, limit int) ([]state.MappedExtent, error) // that a round looks at
+	cfg     Config
+	rate    *rate.Limiter
+	lanes   int          // see laneBytes
+	last    place        // where the last round gave up; the zero value if it did not
+	pass    catalog.Pass // the last round
+	changes changes
+	admit   func(context.Context) error // is called before each batch; an error ends the round
 }
 
 // New returns a Compactor. Its methods may be called from one goroutine.
@@ -71,16 +66,16 @@ func New(cfg Config) *Compactor {
 		cfg.NoteSearch = func(bool) {}
 	}
 	return &Compactor{cfg: cfg, lanes: 1, rate: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), fs.BlobMax),
-		extents: state.View.MappedExtents}
+		admit: func(context.Context) error { return nil }}
 }
 
-// Run runs a round whenever enough has changed, until ctx ends.
+// Run compacts the files that change, until ctx ends.
 func (c *Compactor) Run(ctx context.Context) {
 	for retry.Sleep(ctx, c.cfg.Every) == nil {
 		if !c.isDue() {
 			continue
 		}
-		moved, err := c.Round(ctx)
+		moved, err := c.roundOfChanges(ctx)
 		switch {
 		case ctx.Err() != nil:
 		case err != nil:
@@ -108,15 +103,14 @@ func (c *Compactor) isDue() bool {
 // Round goes on with the rest, and returns the first error at the end. After failuresMax failures it
 // gives up, and the next round begins at that place.
 func (c *Compactor) Round(ctx context.Context) (moved uint64, failed error) {
-	return c.round(ctx, (*plan).add, func() error { return nil })
+	return c.round(ctx, allFiles{})
 }
 
-// round passes each extent to take. It ends if admit fails, which it calls before each batch.
-func (c *Compactor) round(ctx context.Context, take func(*plan, state.MappedExtent) error,
-	admit func() error) (moved uint64, failed error) {
+// round is Round for any search.
+func (c *Compactor) round(ctx context.Context, s search) (moved uint64, failed error) {
 	b := batches{c: c, ended: make(chan batchResult)}
 	p := plan{full: func(batch []state.MappedExtent) error {
-		if err := admit(); err != nil {
+		if err := c.admit(ctx); err != nil {
 			return err
 		}
 		b.start(ctx, batch)
@@ -125,7 +119,10 @@ func (c *Compactor) round(ctx context.Context, take func(*plan, state.MappedExte
 		}
 		return nil
 	}}
-	err := c.eachExtent(ctx, c.scanPause, func(e state.MappedExtent) error { return take(&p, e) })
+	err := c.eachExtent(ctx, s, c.scanPause, func(e state.MappedExtent) error { return s.take(&p, e) })
+	if err == nil {
+		err = s.end(&p)
+	}
 	if err == nil {
 		err = p.end()
 	}
@@ -133,60 +130,6 @@ func (c *Compactor) round(ctx context.Context, take func(*plan, state.MappedExte
 	failed = cmp.Or(b.failed, err)
 	c.pass.Unfinished = c.pass.Unfinished || failed != nil
 	return b.moved, failed
-}
-
-func (c *Compactor) scanPause() time.Duration {
-	return pagePause / time.Duration(min(c.lanes, scanLanesMax))
-}
-
-// eachExtent calls fn for the extents of all files, while this node leads. If fn fails, the next call
-// begins behind that extent. pause returns the time between two pages.
-func (c *Compactor) eachExtent(ctx context.Context, pause func() time.Duration, fn func(state.MappedExtent) error) error {
-	last := c.last
-	c.last, c.pass.Unfinished = state.MappedExtent{}, last.Ino != 0
-	for {
-		if _, leads := c.cfg.Meta.Leader(); !leads {
-			c.pass.Unfinished = true
-			return nil
-		}
-		page, err := c.page(last.Ino, last.End())
-		if err != nil {
-			return err
-		}
-		c.pass.Records += uint64(len(page))
-		for _, e := range page {
-			if e.Ino == last.Ino && e.Off < last.End() {
-				continue // the file has changed since the last page, which had some of these bytes
-			}
-			if err := fn(e); err != nil {
-				c.last = e
-				return err
-			}
-		}
-		if len(page) < pageExtents {
-			return nil
-		}
-		last = page[len(page)-1]
-		if err := retry.Sleep(ctx, pause()); err != nil {
-			return err
-		}
-	}
-}
-
-// page returns the extents behind the one of a file that ends at past. It returns none while a
-// member of the cluster is too old to know what a Remap is.
-func (c *Compactor) page(ino fs.Ino, past uint64) (list []state.MappedExtent, err error) {
-	err = c.cfg.Meta.Local(func(v state.View, _ uint64) error {
-		can, err := v.CanRemap()
-		if err == nil && can {
-			list, err = c.extents(v, ino, past, pageExtents)
-		}
-		return cmp.Or(err, c.countLanes(v))
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read the extents of files: %w", err)
-	}
-	return list, nil
 }
 
 func (c *Compactor) repack(ctx context.Context, batch []state.MappedExtent) (uint64, error) {
@@ -199,13 +142,16 @@ func (c *Compactor) repack(ctx context.Context, batch []state.MappedExtent) (uin
 	if err != nil || len(batch) == 0 {
 		return 0, err
 	}
+	// A search of changed files finds the history of one file before the next present file.
+	slices.SortStableFunc(batch, func(a, b state.MappedExtent) int { return cmp.Compare(a.Ino, b.Ino) })
 	return repackByPolicy(ctx, c.cfg, batch)
 }
 
 // repackByPolicy moves a batch to one blob for each policy of its files. A shared blob would get the
 // zones of all of them.
 func repackByPolicy(ctx context.Context, cfg Config, batch []state.MappedExtent) (used uint64, err error) {
-	lists := map[fs.Policy][]state.MappedExtent{}
+	type policies struct{ file, inherited fs.Policy }
+	lists := map[policies][]state.MappedExtent{}
 	err = cfg.Meta.Local(func(v state.View, _ uint64) (err error) {
 		var policy fs.Policy
 		for i, e := range batch {
@@ -214,7 +160,8 @@ func repackByPolicy(ctx context.Context, cfg Config, batch []state.MappedExtent)
 					return fmt.Errorf("read the policy of inode %d: %w", e.Ino, err)
 				}
 			}
-			lists[policy] = append(lists[policy], e)
+			both := policies{policy, inheritedPolicy(&e)}
+			lists[both] = append(lists[both], e)
 		}
 		return nil
 	})
@@ -264,7 +211,8 @@ func (c *Compactor) present(batch []state.MappedExtent) (list []state.MappedExte
 			is := e.Inline()
 			if !is {
 				var err error
-				if is, err = v.Maps(e.Ino, e.Off, e.Blob, uint32(e.BlobOff), uint32(e.Len)); err != nil {
+				is, err = v.Maps(e.Ino, e.Off, e.Blob, uint32(e.BlobOff), uint32(e.Len))
+				if err != nil && !errors.Is(err, fs.ErrNotExist) { // its snapshot may be gone
 					return fmt.Errorf("read the extents of inode %d: %w", e.Ino, err)
 				}
 			}

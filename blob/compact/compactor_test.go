@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,18 +21,20 @@ import (
 // cluster is metadata with one node, and the Files that a Compactor gets.
 type cluster struct {
 	t       *testing.T
-	kv      *state.Memory
+	kv      *stampedStore
 	index   uint64
 	session fs.Session
-	follows bool // the node does not lead
-	asked   int  // how often Leader was called
+	mu      sync.Mutex // for Local and Repack
+	follows bool       // the node does not lead
+	asked   int        // how often Leader was called
+	remaps  bool       // Repack changes the files
 	moved   [][]state.MappedExtent
 	fail    func() error // what Repack does
 	paused  func()       // if not nil, it is called before each page but the first
 }
 
 func newCluster(t *testing.T, level uint64) *cluster {
-	c := &cluster{t: t, kv: state.NewMemory(), fail: func() error { return nil }}
+	c := &cluster{t: t, kv: &stampedStore{Memory: state.NewMemory(), written: map[string]uint64{}}, fail: func() error { return nil }}
 	c.do(&command.Init{Cluster: "c", Replicas: 1, MinReplicas: 1, InlineMax: 4096, SessionTimeout: 1,
 		Founders: []fs.NodeInfo{{ID: "n", Addr: "a"}}})
 	c.do(&command.RaiseLevel{Level: level})
@@ -43,6 +46,7 @@ func newCluster(t *testing.T, level uint64) *cluster {
 func (c *cluster) do(cmd command.Command) state.Reply {
 	c.t.Helper()
 	c.index++
+	c.kv.index = c.index
 	a, err := state.Apply(c.kv, c.index, cmd)
 	if err != nil || a.Err != fs.CodeOK || a.Tx != nil && a.Tx.Err != fs.CodeOK {
 		c.t.Fatalf("%T: %+v, %v", cmd, a, err)
@@ -81,13 +85,20 @@ func (c *cluster) Leader() (uint64, bool) {
 }
 
 func (c *cluster) Local(fn func(state.View, uint64) error) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	return fn(state.NewView(c.kv), c.index)
 }
 
 func (c *cluster) Repack(_ context.Context, list []state.MappedExtent) (uint64, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.moved = append(c.moved, list)
 	if err := c.fail(); err != nil {
 		return 0, err
+	}
+	if c.remaps {
+		c.remap(list)
 	}
 	return sizeOf(list).bytes, nil
 }
@@ -138,6 +149,7 @@ func TestRun_WaitsForChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, state.NewestLevel)
 		c.sparse(2)
+		c.remaps = true
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go New(Config{Meta: c, Files: func(context.Context) (Files, error) { return c, nil }, Every: time.Minute,

@@ -5,22 +5,22 @@ import (
 	"errors"
 
 	"dfs/blob/catalog"
-	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/state"
 )
 
 const (
-	// packEvery is how many times Config.Every passes between two rounds of a Packer. A longer pause fills
-	// the blobs better, and fewer files are moved that live only briefly.
+	// A Packer waits packEvery times Config.Every between two rounds. With a longer pause, it fills
+	// its blobs better, and moves fewer short-lived files.
 	packEvery = 6
-	// packedMin is the length from which on inline data is worth a move, bytes. A reference to a blob takes
-	// about 30.
+	// Inline data of less than packedMin bytes stays in the metadata. A move would save too little,
+	// because a reference to a blob takes about 30 bytes.
 	packedMin = 128
 )
 
-// Packer moves the content of small files from the metadata into shared blobs, while its node leads. It reads
-// only the extents that were written since its last complete round. One goroutine may call its methods.
+// Packer moves the content of small files from the metadata into shared blobs, while its node
+// leads. It reads only the extents that were written since its last complete round. One goroutine
+// may call its methods.
 type Packer struct {
 	c       *Compactor
 	mayPack func(context.Context) bool
@@ -31,8 +31,11 @@ type Packer struct {
 // replicas, and without a shortage of space.
 func NewPacker(cfg Config, mayPack func(context.Context) bool) *Packer {
 	p := &Packer{c: New(cfg), mayPack: mayPack}
-	p.c.extents = func(v state.View, ino fs.Ino, past uint64, limit int) ([]state.MappedExtent, error) {
-		return v.ExtentsWrittenAfter(p.packed, ino, past, limit)
+	p.c.admit = func(ctx context.Context) error {
+		if !mayPack(ctx) {
+			return errMayNotPack
+		}
+		return nil
 	}
 	return p
 }
@@ -67,12 +70,7 @@ func (p *Packer) Round(ctx context.Context) (moved uint64, err error) {
 		return 0, err
 	}
 	p.c.pass = catalog.Pass{}
-	moved, err = p.c.round(ctx, takeInline, func() error {
-		if !p.mayPack(ctx) {
-			return errMayNotPack
-		}
-		return nil
-	})
+	moved, err = p.c.round(ctx, inlineData{after: p.packed})
 	if !p.c.pass.Unfinished {
 		p.packed = began
 	}
@@ -82,7 +80,16 @@ func (p *Packer) Round(ctx context.Context) (moved uint64, err error) {
 	return moved, err
 }
 
-func takeInline(p *plan, e state.MappedExtent) error {
+// inlineData is the search for the inline data that was written after a log entry.
+type inlineData struct{ after uint64 }
+
+func (s inlineData) list(v state.View, after place) ([]state.MappedExtent, error) {
+	return v.WrittenAfter(s.after).MappedExtents(after.ino, after.end, pageExtents)
+}
+
+func (inlineData) end(*plan) error { return nil }
+
+func (inlineData) take(p *plan, e state.MappedExtent) error {
 	if !e.Inline() || e.Len < packedMin {
 		return nil
 	}

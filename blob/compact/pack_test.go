@@ -13,39 +13,24 @@ import (
 	"dfs/test/must"
 )
 
-// stampedCluster is a cluster whose store knows which entry has written the extents of each file.
-type stampedCluster struct {
+type packedCluster struct {
 	*cluster
-	state.Reader
-	written map[fs.Ino]uint64
 	hasRoom func() bool
 }
 
-func newStampedCluster(t *testing.T) (*stampedCluster, *Packer) {
-	c := &stampedCluster{cluster: newCluster(t, state.NewestLevel), written: map[fs.Ino]uint64{}, hasRoom: func() bool { return true }}
-	c.Reader = c.kv
+func newPackedCluster(t *testing.T) (*packedCluster, *Packer) {
+	c := &packedCluster{cluster: newCluster(t, state.NewestLevel), hasRoom: func() bool { return true }}
 	files := func(context.Context) (Files, error) { return c, nil }
 	return c, NewPacker(Config{Meta: c, Files: files}, func(context.Context) bool { return c.hasRoom() })
 }
 
-func (c *stampedCluster) Local(fn func(state.View, uint64) error) error {
-	return fn(state.NewView(c), c.index)
-}
-
-func (c *stampedCluster) ScanWrittenAfter(index uint64, from, to []byte, fn func(key, value []byte) bool) error {
-	return c.Scan(from, to, func(key, value []byte) bool {
-		return c.written[fs.Ino(key[7])<<8|fs.Ino(key[8])] <= index || fn(key, value)
-	})
-}
-
-func (c *stampedCluster) small(ino fs.Ino, length int) {
+func (c *packedCluster) small(ino fs.Ino, length int) {
 	c.tx(nil, &fs.Create{Parent: fs.RootIno, Name: fmt.Sprint(ino), Ino: ino, Type: fs.TypeRegular},
 		&fs.Write{Ino: ino, Extents: []fs.Extent{{Len: uint64(length), Data: make([]byte, length)}}})
-	c.written[ino] = c.index
 }
 
 // takeMoved returns the files that were passed to Repack since the last call.
-func (c *stampedCluster) takeMoved() (files []fs.Ino) {
+func (c *packedCluster) takeMoved() (files []fs.Ino) {
 	for _, e := range slices.Concat(c.moved...) {
 		files = append(files, e.Ino)
 	}
@@ -54,7 +39,7 @@ func (c *stampedCluster) takeMoved() (files []fs.Ino) {
 }
 
 func TestPacker_MovesSmallFilesTogetherAndLooksOnlyAtNewOnes(t *testing.T) {
-	c, p := newStampedCluster(t)
+	c, p := newPackedCluster(t)
 	c.small(2, 2000)
 	c.small(3, packedMin-1)
 	c.full(4)
@@ -72,14 +57,14 @@ func TestPacker_MovesSmallFilesTogetherAndLooksOnlyAtNewOnes(t *testing.T) {
 
 func TestPacker_ForgetsNoFileWhenARoundEndsEarly(t *testing.T) {
 	const files = 2 * pageExtents
-	for name, disturb := range map[string]func(c *stampedCluster){
-		"a blob fails":      func(c *stampedCluster) { c.fail = func() error { return errors.New("no node") } },
-		"space runs out":    func(c *stampedCluster) { c.hasRoom = func() bool { return len(c.moved) < 2 } },
-		"the node resigns":  func(c *stampedCluster) { c.paused = func() { c.follows = len(c.moved) > 0 } },
-		"there is no space": func(c *stampedCluster) { c.hasRoom = func() bool { return false } },
+	for name, disturb := range map[string]func(c *packedCluster){
+		"a blob fails":      func(c *packedCluster) { c.fail = func() error { return errors.New("no node") } },
+		"space runs out":    func(c *packedCluster) { c.hasRoom = func() bool { return len(c.moved) < 2 } },
+		"the node resigns":  func(c *packedCluster) { c.paused = func() { c.follows = len(c.moved) > 0 } },
+		"there is no space": func(c *packedCluster) { c.hasRoom = func() bool { return false } },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c, p := newStampedCluster(t)
+			c, p := newPackedCluster(t)
 			for ino := range fs.Ino(files) {
 				c.small(2+ino, 4096)
 			}

@@ -52,18 +52,34 @@ type plan struct {
 
 // add takes the next extent. When there is enough for a blob, it calls full.
 func (p *plan) add(e state.MappedExtent) error {
-	if k := len(p.run) - 1; k >= 0 && (p.run[k].Ino != e.Ino || p.run[k].End() != e.Off ||
-		!p.runSize.fits(sizeOf([]state.MappedExtent{e}))) {
+	one := []state.MappedExtent{e}
+	if k := len(p.run) - 1; k >= 0 && (!canJoin(&p.run[k], &e) || !p.runSize.fits(sizeOf(one))) {
 		if err := p.endRun(); err != nil {
 			return err
 		}
 	}
-	if isShared(&e) || e.Len >= longExtent && !isSparse(&e) {
+	if e.Anchored || isShared(&e) || e.Len >= longExtent && !isSparse(&e) {
 		return p.endRun()
 	}
 	p.run = append(p.run, e)
 	p.runSize.add(&e)
 	return nil
+}
+
+// canJoin reports whether the copies of two extents would become one extent. Those that only
+// snapshots have are never joined.
+func canJoin(a, b *state.MappedExtent) bool {
+	slot, _ := a.Ino.Snapshot()
+	return a.Ino == b.Ino && slot == 0 && a.End() == b.Off && a.Since == b.Since &&
+		inheritedPolicy(a) == inheritedPolicy(b)
+}
+
+// inheritedPolicy returns the policy that the copy of an extent gets for the sake of snapshots.
+func inheritedPolicy(e *state.MappedExtent) fs.Policy {
+	if e.Since == 0 {
+		return fs.Policy{}
+	}
+	return e.Stored.Policy
 }
 
 // end is called after the last extent.
@@ -110,10 +126,11 @@ func isShared(e *state.MappedExtent) bool {
 	return !e.Inline() && e.Stored.LiveBytes > uint64(e.Stored.Length)
 }
 
-// isSparse reports whether at most half of a blob is still in use.
-func isSparse(e *state.MappedExtent) bool {
-	return !e.Inline() && e.Stored.LiveBytes <= uint64(e.Stored.Length)/2
-}
+func isSparse(e *state.MappedExtent) bool { return !e.Inline() && isSparseBlob(e.Stored) }
+
+// isSparseBlob reports whether at most two thirds of a blob are still in use. So the other blobs
+// have at most 1.5 times the bytes that files need.
+func isSparseBlob(b *state.BlobRecord) bool { return 3*b.LiveBytes <= 2*uint64(b.Length) }
 
 // pick calls move for the parts of a run that are worth moving. It moves the whole run if no blob
 // has more than half of its bytes. So each time that bytes are moved to join extents, the extent

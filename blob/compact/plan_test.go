@@ -85,8 +85,8 @@ func TestPlan_MovesWhatIsWorthIt(t *testing.T) {
 	}{
 		{"nothing", newTable(), ""},
 		{"full blobs", newTable().full(4*mib, 4*mib, 4*mib), ""},
-		{"a blob of which half is left", newTable().store(2*mib, 4*mib, 2*mib), "0"},
-		{"a blob of which more is left", newTable().store(2*mib+1, 4*mib, 2*mib+1), ""},
+		{"a blob of which two thirds are left", newTable().store(2*mib, 3*mib, 2*mib), "0"},
+		{"a blob of which more is left", newTable().store(2*mib+1, 3*mib, 2*mib+1), ""},
 		{"what is left of several blobs, in several files", newTable().store(kib, mib, kib).hole().store(kib, mib,
 			kib).full(mib).file().store(kib, mib, kib), "0 1 3"},
 		{"more than a new blob can hold", newTable().store(2*mib, 4*mib, 2*mib).hole().store(2*mib, 4*mib,

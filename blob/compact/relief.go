@@ -59,7 +59,7 @@ func (r *relief) step(ctx context.Context) time.Duration {
 		r.cfg.Logger.Info("compacted file data, because the disks are nearly full", "bytes", moved)
 	}
 	r.exhausted, r.hasMoved = false, r.hasMoved || moved > 0
-	if r.last.Ino == 0 { // otherwise the next round begins behind the batch that has failed
+	if r.last.ino == 0 { // otherwise the next round begins behind the batch that has failed
 		next := r.nextShare()
 		r.share, r.exhausted = max(next, cheapShare), next == 0 && err == nil
 		r.price, r.hasMoved = 0, false
@@ -103,10 +103,10 @@ func (r *relief) round(ctx context.Context) (moved uint64, err error) {
 		moved += used
 		return err
 	}}
-	err = r.eachExtent(ctx, r.endPage, func(e state.MappedExtent) error {
+	err = r.eachExtent(ctx, allFiles{}, r.endPage, func(e state.MappedExtent) error {
 		r.price += searchPrice
 		share := deadShare(&e)
-		if share == 0 {
+		if share == 0 || e.Anchored {
 			return nil
 		}
 		// The extent stands for its part of the blob's dead bytes.

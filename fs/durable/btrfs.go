@@ -34,7 +34,8 @@ func BtrfsInSys(dir string) (path string, ok bool) {
 }
 
 // promisedByBtrfs returns the bytes that btrfs has promised to dirty pages and to running calls of
-// fallocate(2). statfs(2) still shows them as free, unlike on ext4 and XFS. It returns 0 if /sys does not tell.
+// fallocate(2). statfs(2) still shows them as free, unlike on ext4 and XFS. It returns 0 if /sys
+// does not tell.
 func promisedByBtrfs(dir string) uint64 {
 	inSys, ok := BtrfsInSys(dir)
 	if !ok {
@@ -51,15 +52,15 @@ func promisedByBtrfs(dir string) uint64 {
 	return n
 }
 
-// BTRFS_IOC_START_SYNC and BTRFS_IOC_WAIT_SYNC of linux/btrfs.h. Without an argument, they mean the current
-// transaction. They need no privileges.
+// BTRFS_IOC_START_SYNC and BTRFS_IOC_WAIT_SYNC of linux/btrfs.h. Without an argument, they mean the
+// current transaction. They need no privileges.
 const (
 	btrfsStartSync = 0x80089418
 	btrfsWaitSync  = 0x40089416
 )
 
-// commitBtrfs commits the current transaction, which btrfs would do within 30 s. syncfs(2) does that too,
-// but first writes the dirty pages of all other programs.
+// commitBtrfs commits the current transaction, which btrfs would do within 30 s. syncfs(2) does
+// that too, but first writes the dirty pages of all other programs.
 func commitBtrfs(dir string) {
 	f, err := os.Open(dir)
 	if err != nil {

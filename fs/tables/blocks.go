@@ -119,7 +119,8 @@ func (b *blocks) find(key []byte) int {
 	})-1, 0)
 }
 
-// longBlocks is after how many blocks verify reads ahead. Those of a long scan may have left the page cache.
+// longBlocks is after how many blocks verify reads ahead. Those of a long scan may have left the
+// page cache.
 const longBlocks = 16
 
 // verify verifies the block in which the key from would be, and the following ones that begin at or

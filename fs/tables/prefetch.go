@@ -17,8 +17,8 @@ import (
 // mm/filemap.c). That suits scans and compactions, but a look-up needs only a few pages. So the Guard
 // maps the tables with MADV_RANDOM, and touches these pages before Badger does.
 
-// PrefetchKey reads the pages from the disk that Badger needs to look up a key at a timestamp. It reports
-// no error, because the check after the look-up does.
+// PrefetchKey reads the pages from the disk that Badger needs to look up a key at a timestamp. It
+// reports no error, because the check after the look-up does.
 func (g *Guard) PrefetchKey(key []byte, ts uint64) {
 	from, hash := y.KeyWithTs(key, ts), y.Hash(key)
 	_ = g.visit(from, y.KeyWithTs(key, 0), func(b *blocks) error {
@@ -51,7 +51,8 @@ func (g *Guard) PrefetchSeek(key, prefix []byte) {
 // PrefetchBytes is half of one of Badger's blocks.
 const PrefetchBytes = 2 << 10
 
-// firstToReach returns the index of the first table that ends at or after a key. The tables do not overlap.
+// firstToReach returns the index of the first table that ends at or after a key. The tables do not
+// overlap.
 func firstToReach(list []*guarded, key []byte) int {
 	return sort.Search(len(list), func(i int) bool { return y.CompareKeys(list[i].last, key) >= 0 })
 }
@@ -76,7 +77,8 @@ func (b *blocks) touch(key []byte) {
 	runtime.KeepAlive(sum) // or the compiler drops the reads
 }
 
-// aheadBytes is the default of Linux for one request to read ahead. It ignores the rest of a larger one.
+// aheadBytes is the default of Linux for one request to read ahead. It ignores the rest of a larger
+// one.
 const aheadBytes = 128 << 10
 
 // readAhead starts to read the bytes [from, to) of the file in large pieces.

@@ -66,9 +66,9 @@ func (f *FS) KeepNames(ctx context.Context, dirs ...fs.Ino) (release func(), err
 	}
 }
 
-// AwaitHolders returns when each mount that had a lease on the inode of one of the names has given it
-// back, or has lost its session. Call it before KeepNames, which ends sooner than a dead mount's leases.
-// It reports no error: the change that follows does.
+// AwaitHolders returns when each mount that had a lease on the inode of one of the names has given
+// it back, or has lost its session. Call it before KeepNames, which ends sooner than a dead mount's
+// leases. It reports no error: the change that follows does.
 func (f *FS) AwaitHolders(ctx context.Context, names ...fs.Name) {
 	ctx, cancel := context.WithTimeout(f.client.Begin(ctx), f.cfg.OpTimeout)
 	defer cancel()
@@ -94,8 +94,8 @@ func (f *FS) doGuarded(ctx context.Context, needs writeback.Data, g Guards, ops 
 	return f.doWithoutNameChecks(ctx, needs, g, ops)
 }
 
-// doWithoutNameChecks is doGuarded for a cluster that does not know fs.CheckName. The mount checks the names
-// itself, and the leader checks that their directories have not changed since.
+// doWithoutNameChecks is doGuarded for a cluster that does not know fs.CheckName. The mount checks
+// the names itself, and the leader checks that their directories have not changed since.
 func (f *FS) doWithoutNameChecks(ctx context.Context, needs writeback.Data, g Guards, ops []fs.Op) ([]fs.Result, error) {
 	var dirs []fs.Ino
 	for _, one := range g {
@@ -125,7 +125,8 @@ func (f *FS) doWithoutNameChecks(ctx context.Context, needs writeback.Data, g Gu
 	}
 }
 
-// checkNamesHere checks the guards of names. It returns guards for the Versions that their directories had before.
+// checkNamesHere checks the guards of names. It returns guards for the Versions that their
+// directories had before.
 func (f *FS) checkNamesHere(ctx context.Context, dirs []fs.Ino, g Guards) (versions Guards, err error) {
 	for _, dir := range dirs {
 		a, _, err := f.client.FetchAttr(ctx, dir)

@@ -25,8 +25,8 @@ func (f *FS) Repack(ctx context.Context, list []state.MappedExtent) (used uint64
 	return f.RepackWith(ctx, list, 0)
 }
 
-// RepackWith is Repack for a new blob that must have at least so many replicas. Otherwise inline data needs only
-// the minimum of a write.
+// RepackWith is Repack for a new blob that must have at least so many replicas. Otherwise inline
+// data needs only the minimum of a write.
 func (f *FS) RepackWith(ctx context.Context, list []state.MappedExtent, replicas int) (used uint64, err error) {
 	if f.ReadOnly() {
 		return 0, fs.ErrReadOnly

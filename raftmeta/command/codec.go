@@ -308,6 +308,9 @@ func wireCommand(c *wire.Coder, cmd Command) {
 	case *SetSnapshotHold:
 		c.String(&m.Name)
 		c.Bool(&m.Held)
+	case *AnchorSnapshot:
+		c.String(&m.Name)
+		c.String(&m.Base)
 	case *RemoveSnapshot:
 		c.String(&m.Name)
 	case *FreeTail:

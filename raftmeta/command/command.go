@@ -193,6 +193,12 @@ type SetSnapshotHold struct {
 	Held bool
 }
 
+// AnchorSnapshot keeps the extents of a snapshot in their blobs, because a mirror is about to copy
+// these. If the mirror has the older snapshot Base already, that loses its anchor, and only newer
+// extents get one. If the command is repeated, all extents do: the mirror may have missed an older
+// one. It needs feature level 18.
+type AnchorSnapshot struct{ Name, Base string }
+
 // ForgetHistory continues to delete the records that only removed snapshots had. It looks at Records
 // records.
 type ForgetHistory struct{ Records int }
@@ -383,6 +389,7 @@ var commandTypes = []reflect.Type{
 	52: reflect.TypeFor[AgeBlobs](),
 	53: reflect.TypeFor[SetClasses](),
 	54: reflect.TypeFor[IndexUncoded](),
+	55: reflect.TypeFor[AnchorSnapshot](),
 }
 
 func (*Tx) isCommand()                 {}
@@ -427,6 +434,7 @@ func (*VoidVotes) isCommand()          {}
 func (*SetMirror) isCommand()          {}
 func (*FreeTail) isCommand()           {}
 func (*SetRateLimit) isCommand()       {}
+func (*AnchorSnapshot) isCommand()     {}
 func (*SetSnapshotHold) isCommand()    {}
 func (*NoteHistory) isCommand()        {}
 func (*NoteBackup) isCommand()         {}

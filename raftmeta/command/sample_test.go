@@ -108,6 +108,7 @@ func commands() []Command {
 		&AgeBlobs{Blobs: []fs.BlobID{{Session: 1, Counter: 2}}},
 		&SetClasses{Node: "n", Classes: []string{"c"}},
 		&IndexUncoded{BytesMin: 1, Blobs: 2},
+		&AnchorSnapshot{Name: "n", Base: "b"},
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"dfs/fs"
+	"dfs/raftmeta/command"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
 )
@@ -19,10 +20,18 @@ func (c *Cluster) SetMirror(ctx context.Context, m fs.Mirror) error {
 
 // WriteDelta implements fs.Mirrors.
 func (c *Cluster) WriteDelta(ctx context.Context, r fs.DeltaRequest, to io.Writer) error {
-	if r.To == fs.DeltaPresent {
-		if err := c.operate(ctx, func(l *leader.Leader) error { return l.FlushMounts(ctx) }); err != nil {
-			return err
-		}
+	var err error
+	switch r.To {
+	case "":
+	case fs.DeltaPresent:
+		err = c.operate(ctx, func(l *leader.Leader) error { return l.FlushMounts(ctx) })
+	default:
+		c.mu.Lock()
+		_, err = c.apply(&command.AnchorSnapshot{Name: r.To, Base: r.From}) // a missing snapshot is reported below
+		c.mu.Unlock()
+	}
+	if err != nil {
+		return err
 	}
 	return state.NewView(c.clone()).WriteDelta(r, to)
 }

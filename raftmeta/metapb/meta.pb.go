@@ -11094,7 +11094,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\aMirrors\x12.\n" +
 	"\x03Get\x12\x12.dfs.meta.v1.Empty\x1a\x13.dfs.meta.v1.Mirror\x12.\n" +
 	"\x03Set\x12\x13.dfs.meta.v1.Mirror\x1a\x12.dfs.meta.v1.Empty\x12;\n" +
-	"\x05Delta\x12\x19.dfs.meta.v1.DeltaRequest\x1a\x15.dfs.meta.v1.DumpPart0\x012\x82\x01\n" +
+	"\x05Delta\x12\x19.dfs.meta.v1.DeltaRequest\x1a\x15.dfs.meta.v1.DumpPart0\x012?\n" +
+	"\aAnchors\x124\n" +
+	"\x03Set\x12\x19.dfs.meta.v1.DeltaRequest\x1a\x12.dfs.meta.v1.Empty2\x82\x01\n" +
 	"\aHistory\x127\n" +
 	"\x04Note\x12\x1b.dfs.meta.v1.HistoryEntries\x1a\x12.dfs.meta.v1.Empty\x12>\n" +
 	"\x04Read\x12\x19.dfs.meta.v1.HistoryEntry\x1a\x1b.dfs.meta.v1.HistoryEntries2z\n" +
@@ -11432,82 +11434,84 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	0,   // 177: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
 	118, // 178: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
 	121, // 179: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
-	123, // 180: dfs.meta.v1.History.Note:input_type -> dfs.meta.v1.HistoryEntries
-	122, // 181: dfs.meta.v1.History.Read:input_type -> dfs.meta.v1.HistoryEntry
-	124, // 182: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
-	124, // 183: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
-	125, // 184: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
-	38,  // 185: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
-	16,  // 186: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
-	16,  // 187: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
-	22,  // 188: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
-	22,  // 189: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
-	27,  // 190: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
-	28,  // 191: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
-	32,  // 192: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
-	34,  // 193: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
-	35,  // 194: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
-	36,  // 195: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
-	38,  // 196: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
-	0,   // 197: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
-	49,  // 198: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
-	22,  // 199: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
-	44,  // 200: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
-	52,  // 201: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
-	43,  // 202: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
-	61,  // 203: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
-	63,  // 204: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
-	0,   // 205: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
-	0,   // 206: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
-	0,   // 207: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
-	0,   // 208: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
-	3,   // 209: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
-	0,   // 210: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
-	0,   // 211: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
-	0,   // 212: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 213: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 214: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
-	9,   // 215: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
-	9,   // 216: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
-	0,   // 217: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
-	0,   // 218: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
-	12,  // 219: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
-	67,  // 220: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
-	0,   // 221: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
-	0,   // 222: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
-	0,   // 223: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
-	83,  // 224: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
-	84,  // 225: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
-	85,  // 226: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
-	89,  // 227: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
-	55,  // 228: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
-	0,   // 229: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
-	0,   // 230: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
-	99,  // 231: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
-	0,   // 232: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
-	0,   // 233: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
-	0,   // 234: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
-	113, // 235: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
-	0,   // 236: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
-	117, // 237: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
-	102, // 238: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
-	105, // 239: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
-	107, // 240: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
-	109, // 241: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
-	0,   // 242: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
-	0,   // 243: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
-	0,   // 244: dfs.meta.v1.Holds.Set:output_type -> dfs.meta.v1.Empty
-	118, // 245: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
-	0,   // 246: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
-	109, // 247: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
-	0,   // 248: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
-	123, // 249: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
-	0,   // 250: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
-	0,   // 251: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
-	0,   // 252: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
-	0,   // 253: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
-	186, // [186:254] is the sub-list for method output_type
-	118, // [118:186] is the sub-list for method input_type
+	121, // 180: dfs.meta.v1.Anchors.Set:input_type -> dfs.meta.v1.DeltaRequest
+	123, // 181: dfs.meta.v1.History.Note:input_type -> dfs.meta.v1.HistoryEntries
+	122, // 182: dfs.meta.v1.History.Read:input_type -> dfs.meta.v1.HistoryEntry
+	124, // 183: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
+	124, // 184: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
+	125, // 185: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
+	38,  // 186: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
+	16,  // 187: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
+	16,  // 188: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
+	22,  // 189: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
+	22,  // 190: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
+	27,  // 191: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
+	28,  // 192: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
+	32,  // 193: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
+	34,  // 194: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
+	35,  // 195: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
+	36,  // 196: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
+	38,  // 197: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
+	0,   // 198: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
+	49,  // 199: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
+	22,  // 200: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
+	44,  // 201: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
+	52,  // 202: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
+	43,  // 203: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
+	61,  // 204: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
+	63,  // 205: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
+	0,   // 206: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
+	0,   // 207: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
+	0,   // 208: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
+	0,   // 209: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
+	3,   // 210: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
+	0,   // 211: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
+	0,   // 212: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
+	0,   // 213: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 214: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 215: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
+	9,   // 216: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
+	9,   // 217: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
+	0,   // 218: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
+	0,   // 219: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
+	12,  // 220: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
+	67,  // 221: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
+	0,   // 222: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
+	0,   // 223: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
+	0,   // 224: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
+	83,  // 225: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
+	84,  // 226: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
+	85,  // 227: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
+	89,  // 228: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
+	55,  // 229: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
+	0,   // 230: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
+	0,   // 231: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
+	99,  // 232: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
+	0,   // 233: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
+	0,   // 234: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
+	0,   // 235: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
+	113, // 236: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
+	0,   // 237: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
+	117, // 238: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
+	102, // 239: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
+	105, // 240: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
+	107, // 241: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
+	109, // 242: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
+	0,   // 243: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
+	0,   // 244: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
+	0,   // 245: dfs.meta.v1.Holds.Set:output_type -> dfs.meta.v1.Empty
+	118, // 246: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
+	0,   // 247: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
+	109, // 248: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
+	0,   // 249: dfs.meta.v1.Anchors.Set:output_type -> dfs.meta.v1.Empty
+	0,   // 250: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
+	123, // 251: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
+	0,   // 252: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
+	0,   // 253: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
+	0,   // 254: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
+	0,   // 255: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
+	187, // [187:256] is the sub-list for method output_type
+	118, // [118:187] is the sub-list for method input_type
 	118, // [118:118] is the sub-list for extension type_name
 	118, // [118:118] is the sub-list for extension extendee
 	0,   // [0:118] is the sub-list for field type_name
@@ -11532,7 +11536,7 @@ func file_raftmeta_metapb_meta_proto_init() {
 			NumEnums:      0,
 			NumMessages:   129,
 			NumExtensions: 0,
-			NumServices:   9,
+			NumServices:   10,
 		},
 		GoTypes:           file_raftmeta_metapb_meta_proto_goTypes,
 		DependencyIndexes: file_raftmeta_metapb_meta_proto_depIdxs,

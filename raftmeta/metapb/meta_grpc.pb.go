@@ -2788,6 +2788,112 @@ var Mirrors_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	Anchors_Set_FullMethodName = "/dfs.meta.v1.Anchors/Set"
+)
+
+// AnchorsClient is the client API for Anchors service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Anchors is for a node that is about to send a delta; see command.AnchorSnapshot.
+type AnchorsClient interface {
+	Set(ctx context.Context, in *DeltaRequest, opts ...grpc.CallOption) (*Empty, error)
+}
+
+type anchorsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewAnchorsClient(cc grpc.ClientConnInterface) AnchorsClient {
+	return &anchorsClient{cc}
+}
+
+func (c *anchorsClient) Set(ctx context.Context, in *DeltaRequest, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Anchors_Set_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// AnchorsServer is the server API for Anchors service.
+// All implementations must embed UnimplementedAnchorsServer
+// for forward compatibility.
+//
+// Anchors is for a node that is about to send a delta; see command.AnchorSnapshot.
+type AnchorsServer interface {
+	Set(context.Context, *DeltaRequest) (*Empty, error)
+	mustEmbedUnimplementedAnchorsServer()
+}
+
+// UnimplementedAnchorsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedAnchorsServer struct{}
+
+func (UnimplementedAnchorsServer) Set(context.Context, *DeltaRequest) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method Set not implemented")
+}
+func (UnimplementedAnchorsServer) mustEmbedUnimplementedAnchorsServer() {}
+func (UnimplementedAnchorsServer) testEmbeddedByValue()                 {}
+
+// UnsafeAnchorsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to AnchorsServer will
+// result in compilation errors.
+type UnsafeAnchorsServer interface {
+	mustEmbedUnimplementedAnchorsServer()
+}
+
+func RegisterAnchorsServer(s grpc.ServiceRegistrar, srv AnchorsServer) {
+	// If the following call panics, it indicates UnimplementedAnchorsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Anchors_ServiceDesc, srv)
+}
+
+func _Anchors_Set_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeltaRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AnchorsServer).Set(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Anchors_Set_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AnchorsServer).Set(ctx, req.(*DeltaRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Anchors_ServiceDesc is the grpc.ServiceDesc for Anchors service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Anchors_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "dfs.meta.v1.Anchors",
+	HandlerType: (*AnchorsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Set",
+			Handler:    _Anchors_Set_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "raftmeta/metapb/meta.proto",
+}
+
+const (
 	History_Note_FullMethodName = "/dfs.meta.v1.History/Note"
 	History_Read_FullMethodName = "/dfs.meta.v1.History/Read"
 )

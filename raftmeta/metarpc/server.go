@@ -51,6 +51,8 @@ type Services struct {
 	RemovalWithout func(ctx context.Context, node fs.NodeID, without []fs.NodeID) (*fs.Removal, error)
 	// SetSnapshotHold serves Client.SetSnapshotHold.
 	SetSnapshotHold func(ctx context.Context, name string, held bool) error
+	// AnchorSnapshot serves Client.AnchorSnapshot.
+	AnchorSnapshot func(ctx context.Context, name, base string) error
 	// NoteAct is told of each act of an operator that passes through no log entry. It may be nil.
 	NoteAct func(ctx context.Context, event, name string)
 	// NoteBackup serves Client.NoteBackup and Client.UnwatchBackups.
@@ -73,6 +75,7 @@ func Register(r grpc.ServiceRegistrar, s Services) *Server {
 		metapb.RegisterClusterServer(r, cluster)
 		metapb.RegisterRepairServer(r, repairServer{cluster: cluster})
 		metapb.RegisterMirrorsServer(r, mirrorsServer{cluster: cluster})
+		metapb.RegisterAnchorsServer(r, anchorsServer{cluster: cluster})
 		metapb.RegisterBackupsServer(r, backupsServer{cluster: cluster})
 		metapb.RegisterHistoryServer(r, historyServer{cluster: cluster})
 		metapb.RegisterHoldsServer(r, holdsServer{cluster: cluster})

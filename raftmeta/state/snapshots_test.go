@@ -33,7 +33,7 @@ func TestSnapshots_StayAsTheTreeWas(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 2))
 		g := statetest.NewGenerator(random.IntN)
 		g.Remaps = true
-		w := &snapshots{kv: state.NewMemory(), copies: map[string]*state.Memory{}}
+		w := &snapshots{kv: state.NewMemory(), copies: map[string]*state.Memory{}, origin: map[fileByte][]fileByte{}}
 		for step := range steps {
 			cmd := g.Next()
 			reply := w.apply(t, cmd)
@@ -76,11 +76,60 @@ type snapshots struct {
 	kv     *state.Memory
 	index  uint64
 	copies map[string]*state.Memory // by the snapshot's name
+	origin map[fileByte][]fileByte  // of the bytes that a Remap was given
+}
+
+// fileByte is a byte of a file, and its place in a blob. For inline data, at is its value.
+type fileByte struct {
+	off, at uint64
+	blob    fs.BlobID
+}
+
+func bytesOfExtent(e fs.Extent) (list []fileByte) {
+	for n := range e.Len {
+		b := fileByte{e.Off + n, e.BlobOff + n, e.Blob}
+		if e.Inline() {
+			b.at = uint64(e.Data[n])
+		}
+		list = append(list, b)
+	}
+	return list
+}
+
+// fileBytes returns nothing for other inodes than regular files.
+func fileBytes(v state.ScopedView, ino fs.Ino) (list []fileByte) {
+	if l, err := v.Layout(ino, 0, math.MaxUint64); err == nil {
+		for _, e := range l.Extents {
+			list = append(list, bytesOfExtent(e)...)
+		}
+	}
+	return list
+}
+
+func (w *snapshots) noteCopies(tx *command.Tx) {
+	for _, op := range tx.Ops {
+		if o, is := op.(*fs.Remap); is {
+			at := o.BlobOff
+			for _, e := range o.From {
+				for _, b := range bytesOfExtent(e) {
+					to := fileByte{b.off, at, o.Blob}
+					w.origin[to], at = append(w.origin[to], b), at+1
+				}
+			}
+		}
+	}
+}
+
+func (w *snapshots) isCopy(b, of fileByte) bool {
+	return b == of || slices.ContainsFunc(w.origin[b], func(from fileByte) bool { return from.blob != b.blob && w.isCopy(from, of) })
 }
 
 func (w *snapshots) apply(t *testing.T, cmd command.Command) state.Reply {
 	t.Helper()
 	w.index++
+	if tx, is := cmd.(*command.Tx); is {
+		w.noteCopies(tx)
+	}
 	reply, err := state.Apply(w.kv, w.index, cmd)
 	if err == nil {
 		err = state.Check(w.kv)
@@ -110,6 +159,9 @@ func (w *snapshots) compare(t *testing.T) int {
 		for _, ino := range slices.Concat(old, present) {
 			if got, want := describe(now, ino.In(s.ID)), describe(then, ino); got != want {
 				t.Fatalf("after command %d, inode %d in snapshot %s is\n%s\nwant\n%s", w.index, ino, s.Name, got, want)
+			}
+			if got, want := fileBytes(now, ino.In(s.ID)), fileBytes(then, ino); !slices.EqualFunc(got, want, w.isCopy) {
+				t.Fatalf("after command %d, inode %d in snapshot %s has\n%v\nwant\n%v", w.index, ino, s.Name, got, want)
 			}
 		}
 	}
@@ -233,11 +285,8 @@ func describe(v state.ScopedView, ino fs.Ino) string {
 		target, err := v.Readlink(ino)
 		text += fmt.Sprint(target, err)
 	case fs.TypeRegular:
-		l, err := v.Layout(ino, 0, math.MaxUint64)
+		_, err := v.Layout(ino, 0, math.MaxUint64)
 		text += fmt.Sprint(err)
-		if err == nil {
-			text += fmt.Sprintf("%+v", l.Extents)
-		}
 	}
 	return text
 }

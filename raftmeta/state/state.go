@@ -100,6 +100,7 @@ var (
 
 // The feature levels that other packages ask for; see DESIGN.md, "Feature levels".
 const (
+	LevelMovedHistory      = record.LevelMovedHistory
 	LevelPacking           = record.LevelPacking
 	LevelPlacement         = record.LevelPlacement
 	LevelSnapshots         = record.LevelSnapshots

@@ -120,7 +120,8 @@ func (l *life) restart(n *harness.Node) {
 	l.cluster.WaitFormed(3)
 }
 
-// forceElection stops the leader until another node leads. A restart would hide what its process has leaked.
+// forceElection pauses the leader until another node leads. It does not restart the leader, because
+// that would hide a leak of memory or descriptors.
 func (l *life) forceElection() {
 	old := l.cluster.Leader()
 	old.Signal(syscall.SIGSTOP)

@@ -97,8 +97,8 @@ func (l *life) metric(n *harness.Node, name string) float64 {
 	return must.Get(strconv.ParseFloat(strings.Fields(rest)[0], 64))
 }
 
-// measureNewVoter lets a node join until it has all metadata, and removes it. Its reserve leaves no space
-// for blobs, so the others' data stays where it is.
+// measureNewVoter lets a node join until it has all metadata, and removes it. Its reserve leaves no
+// space for blobs, so the others' data stays where it is.
 func (l *life) measureNewVoter() {
 	c := l.cluster
 	wanted := must.Get(c.Status(c.Leader())).Commit

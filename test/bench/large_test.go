@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -34,9 +33,9 @@ const (
 	done`
 )
 
-// BenchmarkLarge gives nodes far more metadata than memory, and times an operator's tasks beside a user who
-// works. It fails if a node dies, or a call of the user fails. It needs root, and -scale.files of two million or
-// more.
+// BenchmarkLarge gives nodes far more metadata than memory, and times an operator's tasks beside a
+// user who works. It fails if a node dies, or a call of the user fails. It needs root, and
+// -scale.files of two million or more.
 func BenchmarkLarge(b *testing.B) {
 	for b.Loop() {
 		l := &large{scale: scale{b: b, Cluster: harness.StartCluster(b, 1)}}
@@ -82,7 +81,7 @@ func (l *large) fill(n *harness.Node) {
 			harness.RunFor(l.b, largeWait, "cp", "-a", n.Data, *largeKeep)
 		}
 	}
-	syscall.Sync()
+	harness.RunFor(l.b, largeWait, "sync", "--file-system", n.Data)
 	harness.RunFor(l.b, largeWait, "find", n.Data, "-type", "f", "-exec",
 		"dd", "if={}", "iflag=nocache", "count=0", "status=none", ";")
 }

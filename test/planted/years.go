@@ -17,7 +17,20 @@ var ageFaults = []fault{
 		{"raftmeta/trimmer.go", "keep += last - min(t.needed, last)", "keep += 0"},
 	}},
 	{"a mirror misses a write into a hole", test{"./raftmeta/state", "TestDelta_ByTheIndex"}, []edit{
-		{"raftmeta/state/internal/machine/historyindex.go", "region == 0 ||", "region != 1 ||"},
+		{"raftmeta/state/internal/machine/historyindex.go", "if bytes.Equal(mark, last) {", "if region != 1 {"},
+	}},
+	{"a mirror misses the first part of an extent that was divided", test{"./raftmeta/state", "TestDelta_ByTheIndex"}, []edit{
+		{"raftmeta/state/internal/machine/historyindex.go", "max(e.Off/record", "max((e.End()-1)/record"},
+	}},
+	{"a snapshot gets bytes that were written after it", test{"./raftmeta/state", "TestImage_"}, []edit{
+		{"raftmeta/state/internal/machine/historyextents.go", "anchors.FirstAfter(p.era) == anchors.FirstAfter(next.era)",
+			"anchors.FirstAfter(p.era) <= anchors.FirstAfter(next.era)"},
+	}},
+	{"compaction moves data that a mirror is copying", test{"./raftmeta/state", "TestImage_"}, []edit{
+		{"raftmeta/state/internal/record/anchors.go", "s.AnchoredFrom <= era", "s.AnchoredFrom < era"},
+	}},
+	{"a copy has fewer replicas than its snapshot wants", test{"./raftmeta/state", "TestRemap_KeepsThePolicy"}, []edit{
+		{"raftmeta/state/internal/machine/policies.go", "p := source.Policy", "p := b.Policy"},
 	}},
 	{"a mirror misses a write after a removed snapshot", test{"./raftmeta/state", "TestDelta_ByTheIndex"}, []edit{
 		{"raftmeta/state/internal/machine/historyindex.go", "err != nil || older == 0", "true"},

@@ -63,6 +63,7 @@ var (
 		"dfs.meta.v1.Holds":      {"Set": forAdmins},
 		"dfs.meta.v1.Repair":     {"Set": forAdmins},
 		"dfs.meta.v1.Mirrors":    {"Get": forAdmins, "Set": forAdmins, "Delta": forClients},
+		"dfs.meta.v1.Anchors":    {"Set": forNodes},
 		"dfs.blob.v1.Work":       {"Do": forNodes},
 		"dfs.meta.v1.Mounts":     {"Flush": forNodes},
 		"dfs.meta.v1.Writers":    {"Check": forClients},

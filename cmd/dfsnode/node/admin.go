@@ -156,14 +156,37 @@ func (a nodeAuditor) flushAndCatchUp(ctx context.Context) error {
 
 // WriteDelta implements that method of fs.Mirrors.
 func (a nodeAuditor) WriteDelta(ctx context.Context, r fs.DeltaRequest, to io.Writer) error {
-	wait := a.catchUp
-	if r.To == fs.DeltaPresent {
-		wait = a.flushAndCatchUp
+	var err error
+	switch r.To {
+	case "":
+		err = a.catchUp(ctx)
+	case fs.DeltaPresent:
+		err = a.flushAndCatchUp(ctx)
+	default:
+		err = a.anchorAndCatchUp(ctx, r)
 	}
-	if err := wait(ctx); err != nil {
+	if err != nil {
 		return err
 	}
 	return a.Node.WriteDelta(ctx, r, to)
+}
+
+// anchorAndCatchUp makes sure that compaction does not move the data of a delta while a mirror
+// copies it.
+func (a nodeAuditor) anchorAndCatchUp(ctx context.Context, r fs.DeltaRequest) error {
+	if err := raftmeta.MayDump(ctx); err != nil {
+		return err
+	}
+	if err := a.catchUp(ctx); err != nil { // for the feature level
+		return err
+	}
+	err := a.atLeader(ctx, state.LevelMovedHistory, metarpc.Config{}, func(c *metarpc.Client) error {
+		return c.AnchorSnapshot(ctx, r.To, r.From)
+	})
+	if err != nil {
+		return err
+	}
+	return a.catchUp(ctx)
 }
 
 // catchUp waits until this node has applied everything that was committed before the call.
@@ -185,21 +208,26 @@ const (
 // flushMounts does nothing while the leader may run an older version. The dump has the feature
 // level, so its reader can tell.
 func (a nodeAuditor) flushMounts(ctx context.Context) error {
+	cfg := metarpc.Config{OpTimeout: flushTimeout, AttemptTimeout: flushAttemptTimeout}
+	return a.atLeader(ctx, state.LevelFlushMounts, cfg, func(c *metarpc.Client) error { return c.FlushMounts(ctx) })
+}
+
+// atLeader calls fn with a client of the voters, unless the cluster is below a feature level.
+func (a nodeAuditor) atLeader(ctx context.Context, level uint64, cfg metarpc.Config, fn func(*metarpc.Client) error) error {
 	s, err := a.Status(ctx)
-	if err != nil || s.Level < state.LevelFlushMounts {
+	if err != nil || s.Level < level {
 		return err
 	}
-	var peers []string
 	for i := range s.Nodes {
 		if s.Nodes[i].Voter {
-			peers = append(peers, s.Nodes[i].Addr)
+			cfg.Peers = append(cfg.Peers, s.Nodes[i].Addr)
 		}
 	}
-	c, err := a.n.peers.Client(metarpc.Config{Peers: peers, OpTimeout: flushTimeout, AttemptTimeout: flushAttemptTimeout})
+	c, err := a.n.peers.Client(cfg)
 	if err != nil {
 		return err
 	}
-	return errors.Join(c.FlushMounts(ctx), c.Close())
+	return errors.Join(fn(c), c.Close())
 }
 
 // ready returns nil if this node can serve mounts, and otherwise the reason why not.

@@ -137,7 +137,7 @@ func (n *Node) serve(context.Context) error {
 		Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta, SetRepair: n.meta.SetRepair,
 		VoidVotes: n.meta.VoidVotes, NoteBackup: n.meta.NoteBackup, SetRateLimit: n.meta.SetRateLimit,
 		EndSession: n.meta.EndSession, NoteHistory: n.meta.NoteHistory, History: n.meta.History,
-		RemovalWithout: n.meta.RemovalWithout, SetSnapshotHold: n.meta.SetSnapshotHold,
+		RemovalWithout: n.meta.RemovalWithout, SetSnapshotHold: n.meta.SetSnapshotHold, AnchorSnapshot: n.meta.AnchorSnapshot,
 		Admin: n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
 		Scrub: n.keeper.scrub, ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
 		Mirrors: nodeAuditor{keeperMeta{n.meta, n}}, NoteAct: n.meta.NoteAct,

@@ -9,8 +9,8 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// packing moves the content of small files from the metadata to blobs; see compact.Packer. Nobody waits for
-// that, so it must cost neither a replica nor space that users need.
+// packing moves the content of small files from the metadata to blobs; see compact.Packer. Nobody
+// waits for that, so it must cost neither a replica nor space that users need.
 type packing struct{ compaction }
 
 func (p packing) run(ctx context.Context, cfg compact.Config) {
@@ -44,8 +44,9 @@ func fullReplicas(s *fs.Status) int {
 // metadataMarginMax is half of the most free space that gossip can report for metadata.
 const metadataMarginMax = 4 << 30
 
-// mayPack reports whether a blob would get all its replicas, on nodes where no trash would have to give way for
-// it. The disks of the metadata need space, too: the data passes through the log, and snapshots keep a copy.
+// mayPack reports whether a blob would get all its replicas, on nodes where no trash would have to
+// give way for it. The disks of the metadata need space, too: the data passes through the log, and
+// snapshots keep a copy.
 func mayPack(s *fs.Status, metadataBytes int64) bool {
 	margin, roomy := uint64(min(metadataBytes/2, metadataMarginMax)), 0
 	for _, n := range s.Nodes {

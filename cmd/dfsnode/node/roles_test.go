@@ -44,7 +44,7 @@ var allowed = map[pki.Role]string{
 		/dfs.blob.v1.Chain/Announce /dfs.blob.v1.Chain/Stage /dfs.blob.v1.Chain/Fetch /dfs.blob.v1.Work/Do
 		/dfs.blob.v1.Blobs/Commit /dfs.blob.v1.Blobs/Drop /dfs.blob.v1.Blobs/Delete /dfs.blob.v1.Blobs/Compress /dfs.blob.v1.Blobs/List
 		/dfs.blob.v1.Catalog/Judge /dfs.blob.v1.Catalog/Expected /dfs.blob.v1.Catalog/Blob /dfs.blob.v1.Catalog/Committed
-		/dfs.blob.v1.Catalog/MayStage /dfs.blob.v1.Catalog/MayGet /dfs.blob.v1.Catalog/Overview`,
+		/dfs.blob.v1.Catalog/MayStage /dfs.blob.v1.Catalog/MayGet /dfs.blob.v1.Catalog/Overview /dfs.meta.v1.Anchors/Set`,
 	pki.RoleMount: `
 		/dfs.meta.v1.Backups/Note
 		/dfs.cluster.v1.Certificates/Renew /dfs.meta.v1.DiskUsage/Count /dfs.meta.v1.Mirrors/Delta

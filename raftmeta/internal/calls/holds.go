@@ -14,3 +14,11 @@ func (a *Admin) SetSnapshotHold(ctx context.Context, name string, held bool) err
 	}
 	return nil
 }
+
+// AnchorSnapshot commits a command.AnchorSnapshot.
+func (a *Admin) AnchorSnapshot(ctx context.Context, name, base string) error {
+	if _, err := a.node.Change(ctx, &command.AnchorSnapshot{Name: name, Base: base}); err != nil {
+		return fmt.Errorf("snapshot %q: %w", name, err)
+	}
+	return nil
+}

@@ -138,8 +138,9 @@ func (r *Roster) CatchingUp(index uint64) bool {
 	})
 }
 
-// LeastApplied returns how far the member that is furthest behind has applied the log, by its last report.
-// It includes members that are down, but none that is behind the entry at from. It returns 0 if none is left.
+// LeastApplied returns how far the member that is furthest behind has applied the log, by its last
+// report. It includes members that are down, but none that is behind the entry at from. It returns
+// 0 if none is left.
 func (r *Roster) LeastApplied(from uint64) (least uint64) {
 	for id := range r.inRaft() {
 		if applied := r.Applied(id); id != r.ID && applied >= max(from, 1) && (least == 0 || applied < least) {

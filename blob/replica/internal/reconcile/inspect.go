@@ -170,7 +170,8 @@ func (in *Inspector) lossCount() uint64 {
 func (in *Inspector) wake() { broadcast.Notify(in.requested) }
 
 // inspectExpected checks that the store has all blobs that the metadata lists on this node, and
-// heals missing ones. It returns how many blobs the cluster has, or after an error how many were examined.
+// heals missing ones. It returns how many blobs the cluster has, or after an error how many were
+// examined.
 func (in *Inspector) inspectExpected(ctx context.Context, losses uint64) (examined uint64, err error) {
 	r, began := &refill{Inspector: in, losses: losses}, uint64(0)
 	unneeded, page := in.Damage.Snapshot(), &catalog.Page{}

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"slices"
 	"strings"
 
@@ -94,25 +95,42 @@ func (t *Tree) xattrs(ctx context.Context, e *fs.Dirent) (map[string]string, err
 
 // contentSum returns a checksum of a file's bytes and holes, however they are divided into extents.
 func (t *Tree) contentSum(ctx context.Context, a *fs.Attr) (string, error) {
-	data, holes, end := sha256.New(), sha256.New(), uint64(0)
+	sum := fileSum{data: sha256.New(), holes: sha256.New()}
+	var unread fs.BlobID
 	for more := a.Size > 0; more; {
-		l, err := t.Layout(ctx, a.Ino, end, a.Size-end)
+		l, err := t.Layout(ctx, a.Ino, sum.end, a.Size-sum.end)
 		if err != nil {
 			return "", err
 		}
-		for _, x := range l.Extents {
-			if n := slices.IndexFunc(l.Blobs, func(b fs.BlobInfo) bool { return b.ID == x.Blob }); n >= 0 {
-				if x.Data, err = t.Read(ctx, &l.Blobs[n], uint32(x.BlobOff), uint32(x.Len)); err != nil {
-					return "", err
-				}
-			}
-			if x.Off > end {
-				holes.Write(fmt.Appendln(nil, end, x.Off))
-			}
-			data.Write(x.Data)
-			end = x.End()
+		failed, err := t.addExtents(ctx, &sum, l)
+		if err != nil && failed == unread { // otherwise compaction may have moved the bytes since the call
+			return "", err
 		}
-		more = l.More != 0
+		unread, more = failed, err != nil || l.More != 0
 	}
-	return string(data.Sum(holes.Sum(nil))), nil
+	return string(sum.data.Sum(sum.holes.Sum(nil))), nil
+}
+
+// fileSum has the checksums of a file up to an offset.
+type fileSum struct {
+	data, holes hash.Hash
+	end         uint64
+}
+
+// addExtents adds the bytes of a layout that the sum lacks. It stops at a blob that it cannot read.
+func (t *Tree) addExtents(ctx context.Context, sum *fileSum, l *fs.Layout) (failed fs.BlobID, err error) {
+	for _, x := range l.Extents {
+		x = x.Slice(sum.end, x.End())
+		if n := slices.IndexFunc(l.Blobs, func(b fs.BlobInfo) bool { return b.ID == x.Blob }); n >= 0 {
+			if x.Data, err = t.Read(ctx, &l.Blobs[n], uint32(x.BlobOff), uint32(x.Len)); err != nil {
+				return x.Blob, err
+			}
+		}
+		if x.Off > sum.end {
+			sum.holes.Write(fmt.Appendln(nil, sum.end, x.Off))
+		}
+		sum.data.Write(x.Data)
+		sum.end = x.End()
+	}
+	return fs.BlobID{}, nil
 }

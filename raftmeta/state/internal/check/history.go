@@ -59,7 +59,8 @@ type historyAudit struct {
 	holder    record.Holder
 }
 
-// checkValue checks that a value in the history is one that its snapshot has, and that the index leads to it.
+// checkValue checks that a value in the history is one that its snapshot has, and that the index
+// leads to it.
 func (h *historyAudit) checkValue(history, value []byte) error {
 	id, err := record.KeyNumber(history, 1)
 	if err != nil {

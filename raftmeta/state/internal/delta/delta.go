@@ -143,7 +143,7 @@ func (d *delta) create(dir fs.Ino, name string, f file) {
 	if f.IsDir() {
 		d.after.entriesNotIn(nil, f.Ino, d.add)
 	} else if f.Used > 0 {
-		d.after.extentsNotIn(nil, f.Ino, []ends{allEnds}, func(x fs.Extent) { d.write(f.Ino, x) })
+		d.writeAll(f.Ino)
 	}
 	d.setAttributes(file{}, f)
 	if !f.IsDir() && f.Nlink > 1 {

@@ -51,7 +51,7 @@ func (d *delta) update(ino fs.Ino) {
 	case now.Type != fs.TypeRegular:
 	case slices.Contains(d.changes.Again, ino):
 		d.out.add(&fs.Setattr{Ino: ino, Set: fs.SetSize})
-		d.after.extentsNotIn(nil, ino, []ends{allEnds}, func(x fs.Extent) { d.write(ino, x) })
+		d.writeAll(ino)
 	// Compaction changes neither of these. After "dfs recover", a Version alone can repeat.
 	case old.Version != now.Version || old.Ctime != now.Ctime:
 		d.updateData(ino, d.changedEnds(old, now))
@@ -63,16 +63,30 @@ func (d *delta) update(ino fs.Ino) {
 // updateData makes the new holes, and writes the bytes that the old file does not have. One operation covers
 // one extent at most, because the cluster bounds the work of each.
 func (d *delta) updateData(ino fs.Ino, changed []ends) {
-	d.before.extentsNotIn(d.after.withoutTail(ino), ino, changed, func(x fs.Extent) {
+	gone := joiner{emit: func(x fs.Extent) {
 		for _, hole := range d.after.uncovered(ino, x, func(_, _ fs.Extent) bool { return true }) {
 			d.out.add(&fs.Allocate{Ino: ino, Off: hole.Off, Len: hole.Len, Mode: fs.AllocatePunch})
 		}
-	})
+	}}
+	d.before.extentsNotIn(d.after.withoutTail(ino), ino, changed, gone.add)
+	gone.end()
+	written := d.writer(ino)
 	d.after.extentsNotIn(d.before.withoutTail(ino), ino, changed, func(x fs.Extent) {
 		for _, part := range d.before.uncovered(ino, x, sameBytes) {
-			d.write(ino, part)
+			written.add(part)
 		}
 	})
+	written.end()
+}
+
+func (d *delta) writeAll(ino fs.Ino) {
+	written := d.writer(ino)
+	d.after.extentsNotIn(nil, ino, []ends{allEnds}, written.add)
+	written.end()
+}
+
+func (d *delta) writer(ino fs.Ino) *joiner {
+	return &joiner{emit: func(x fs.Extent) { d.write(ino, x) }}
 }
 
 func sameBytes(a, b fs.Extent) bool {

@@ -13,8 +13,8 @@ type ends fs.Range
 
 var allEnds = ends{To: math.MaxUint64}
 
-// changedEnds returns, in rising order, where the extents of a file end that only one of the two states has.
-// Without an index of the history, any may differ.
+// changedEnds returns, in rising order, where the extents of a file end that only one of the two
+// states has. Without an index of the history, any may differ.
 func (d *delta) changedEnds(old, now file) []ends {
 	eras := d.changes.Eras
 	if len(eras) == 0 || !eras[0].Indexed || max(old.Size, now.Size) <= record.RegionBytes {

@@ -132,6 +132,8 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		err = c.history.removeSnapshot(m)
 	case *command.SetSnapshotHold:
 		err = c.history.setHold(m)
+	case *command.AnchorSnapshot:
+		err = c.history.anchorSnapshot(m)
 	case *command.ForgetHistory:
 		err = c.history.forgetHistory(m)
 	case *command.ScheduleSnapshots:

@@ -19,6 +19,9 @@ type history struct {
 	holders   map[fs.Ino]fs.SnapshotID
 	snapshots []record.NumberedSnapshot // set together with holders
 	indexed   map[fs.SnapshotID]bool    // caches isIndexed
+
+	knownAnchors *record.Anchors // caches anchors
+	copies       []copiedExtent  // by this command, in present files
 }
 
 // onlyUpTo notes that the snapshots after era do not have an inode. Its extents and attributes are
@@ -49,6 +52,7 @@ func (c *history) keepHistory() error {
 		return nil
 	}
 	changes := record.Changes(c.KV, record.InHistory)
+	var extents []replacedExtent
 	for _, it := range changes {
 		old, err := c.Stored.Get(it.Key)
 		if err != nil {
@@ -60,7 +64,16 @@ func (c *history) keepHistory() error {
 			holder = c.n.Newest
 		}
 		if era, _ := record.SplitEra(old); old != nil && era < holder {
-			if err := c.keepValue(holder, it.Key, old); err != nil {
+			var e fs.Extent
+			if it.Key[0] == record.KeyExtent && c.n.Level >= record.LevelMovedHistory {
+				e, err = record.DecodeExtent(it.Key, old)
+			}
+			if !e.Inline() {
+				extents = append(extents, replacedExtent{fs.Ino(ino), e, era, holder})
+			} else if err == nil {
+				err = c.keepValue(holder, it.Key, old)
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -68,6 +81,12 @@ func (c *history) keepHistory() error {
 			continue
 		}
 		if err := c.KV.Set(it.Key, record.WithEra(c.n.Newest, it.Value)); err != nil {
+			return err
+		}
+	}
+	if len(extents) > 0 {
+		var err error
+		if changes, err = c.keepExtents(extents, changes); err != nil {
 			return err
 		}
 	}
@@ -227,8 +246,9 @@ func (c *history) forgetHistory(m *command.ForgetHistory) error {
 	return nil
 }
 
-// forgetValue takes a value that has left the history of a removed snapshot. It moves to the history of an
-// older snapshot if that has it, too.
+// forgetValue handles a value from the history of a removed snapshot. If the next older snapshot
+// has the value, too, it moves to that history. Otherwise an extent gives up its reference to its
+// blob.
 func (c *history) forgetValue(key, value []byte, older fs.SnapshotID) error {
 	if era, _ := record.SplitEra(value); era < older {
 		return c.addToHistory(older, key, value)

@@ -45,8 +45,8 @@ func (c *history) addToHistory(holder fs.SnapshotID, key, value []byte) error {
 	return c.countExtent(holder, key, value, +1)
 }
 
-// removeFromHistory is the reverse of addToHistory. The values must be removed in the order of their keys. next
-// is the key of the following one, or nil.
+// removeFromHistory is the reverse of addToHistory. The values must be removed in the order of
+// their keys. next is the key of the following one, or nil.
 func (c *history) removeFromHistory(holder fs.SnapshotID, key, value, next []byte) error {
 	if err := c.KV.Delete(record.HistoryKey(holder, key)); err != nil {
 		return err
@@ -62,7 +62,8 @@ func (c *history) removeFromHistory(holder fs.SnapshotID, key, value, next []byt
 	return c.countExtent(holder, key, value, -1)
 }
 
-// countExtent adds the length of an extent to the KeptBytes of its era, or subtracts it. It ignores other records.
+// countExtent adds the length of an extent to the KeptBytes of its era, or subtracts it. It ignores
+// other records.
 func (c *history) countExtent(holder fs.SnapshotID, key, value []byte, sign int64) error {
 	if key[0] != record.KeyExtent {
 		return nil
@@ -84,26 +85,28 @@ func (c *history) countExtent(holder fs.SnapshotID, key, value []byte, sign int6
 	return c.Put(counter, &kept)
 }
 
-// markWritten notes the regions of the extents that this command has written. The history must have the old
-// values already.
+// markWritten notes the regions of the extents that this command has written. The history must have
+// the old values already. It marks all regions of an extent, because a later write may divide that
+// anywhere.
 func (c *history) markWritten(changes []record.Item) error {
 	var last []byte
 	for _, it := range changes {
 		if it.Gone || it.Key[0] != record.KeyExtent {
 			continue
 		}
-		ino, _ := record.KeyNumber(it.Key, 1) // RegionOf checks the length
-		region, err := record.RegionOf(it.Key)
+		ino, e, err := record.DecodeFileExtent(it.Key, it.Value)
 		if err != nil {
 			return err
 		}
-		mark := record.RegionKey(c.n.Newest, fs.Ino(ino), region)
-		if region == 0 || bytes.Equal(mark, last) {
-			continue
-		}
-		last = mark
-		if err := c.markRegion(c.n.Newest, fs.Ino(ino), region); err != nil {
-			return err
+		for region := max(e.Off/record.RegionBytes, 1); region*record.RegionBytes < e.End(); region++ {
+			mark := record.RegionKey(c.n.Newest, ino, region)
+			if bytes.Equal(mark, last) {
+				continue
+			}
+			last = mark
+			if err := c.markRegion(c.n.Newest, ino, region); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

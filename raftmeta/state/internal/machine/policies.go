@@ -50,6 +50,32 @@ func (c *blobTable) coverFile(b *blob, i *record.Inode) error {
 	return c.setBlobPolicy(b, b.Policy.Join(p, c.config.Replicas))
 }
 
+// inheritPolicy gives a copy of bytes that snapshots have at least the policy of their old blob.
+// Only a policy scan can tell what the files in snapshots want.
+func (c *blobTable) inheritPolicy(to, from fs.BlobID) error {
+	b, err1 := c.blob(to)
+	source, err2 := c.blob(from)
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	if b == nil || source == nil {
+		return record.Corrupt("blob %v or its copy %v is not in the blob table", from, to)
+	}
+	p := source.Policy
+	if b.isNew && b.LiveBytes == 0 {
+		b.covered = true
+	} else if p != b.Policy {
+		p = p.Join(b.Policy, c.config.Replicas)
+	}
+	if !b.isNew {
+		b.Mapped, b.dirty = c.index, true
+	}
+	if p != b.Policy && b.LiveBytes > 0 || !c.policies.Settled() { // the copy may get more than its files want
+		c.policies.Lowered, c.policiesChanged = c.index, true
+	}
+	return c.setBlobPolicy(b, p)
+}
+
 // noteUnmapped is called after files of a tree have left the trash. A policy scan lowers no blob
 // that such a file maps. So a scan is due if a blob lives on with another policy than the tree has.
 func (c *blobTable) noteUnmapped(tree fs.Ino) error {

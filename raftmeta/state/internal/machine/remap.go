@@ -18,6 +18,9 @@ func (c *change) remap(o *fs.Remap) (posix.OpResult, error) {
 	if err := c.checkCopies(o); err != nil {
 		return posix.OpResult{}, err
 	}
+	if slot, _ := o.Ino.Snapshot(); slot != 0 && c.n.Level >= record.LevelMovedHistory {
+		return c.remapHistory(o)
+	}
 	i, err := c.Inode(o.Ino)
 	if err != nil || i == nil || i.Type != fs.TypeRegular {
 		return posix.OpResult{}, err
@@ -37,12 +40,36 @@ func (c *change) remap(o *fs.Remap) (posix.OpResult, error) {
 			if err := c.ReplaceRange(i, to, b); err != nil {
 				return posix.OpResult{}, err
 			}
+			c.history.copies = append(c.history.copies, copiedExtent{o.Ino, e, to})
 			c.blobs.inheritAge(o.Blob, e.Blob)
 			n += e.Len
 		}
 		copied += from.Len
 	}
 	return posix.OpResult{N: n}, nil
+}
+
+// remapHistory is remap for extents that only snapshots have.
+func (c *change) remapHistory(o *fs.Remap) (r posix.OpResult, _ error) {
+	c.ExtentsLeft -= len(o.From)
+	if c.ExtentsLeft < 0 {
+		return r, record.Refuse(fs.ErrTooManyExtents)
+	}
+	slot, ino := o.Ino.Snapshot()
+	to := fs.Extent{Blob: o.Blob, BlobOff: o.BlobOff}
+	for _, from := range o.From {
+		to.Off, to.Len = from.Off, from.Len
+		moved, err := c.history.moveKept(slot, copiedExtent{ino, from, to})
+		if err != nil {
+			return r, err
+		}
+		if moved {
+			c.blobs.inheritAge(o.Blob, from.Blob)
+			r.N += from.Len
+		}
+		to.BlobOff += from.Len
+	}
+	return r, nil
 }
 
 // checkCopies refuses a Remap whose extents are malformed or out of order, or whose blob does not

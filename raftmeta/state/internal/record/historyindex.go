@@ -9,19 +9,21 @@ import (
 	"dfs/fs/wire"
 )
 
-// The history of a snapshot with Snapshot.Indexed has three more kinds of records. The first two lie in the
-// history of the number 0, which no snapshot has. So older programs drop them with the history when they
-// trim a dump.
+// The history of a snapshot with Snapshot.Indexed has three more kinds of records. The first two
+// lie in the history of the number 0, which no snapshot has. So older programs drop them with the
+// history when they trim a dump.
 const (
 	historyHolder = 'H' // h<0>H<kind><ino><snapshot>: Holder
 	historyBytes  = 'B' // h<0>B<snapshot><era>: KeptBytes
-	// KeyRegion is the kind of h<snapshot>X<ino><region>, whose value is Empty with the era of the snapshot's
-	// record of that inode. It says that an extent that ends in the region was written after the snapshot, and
-	// before the next one. The other records do not show a write into a hole. Region 0 has no such record.
+	// KeyRegion is the kind of h<snapshot>X<ino><region>, whose value is Empty with the era of the
+	// snapshot's record of that inode. It says that bytes in the region were written after the
+	// snapshot, and before the next one. The other records do not show a write into a hole. Region
+	// 0 has no such record.
 	KeyRegion = 'X'
 )
 
-// inodePrefixLen is the length of the kind and the inode number, with which each key of the tree begins.
+// inodePrefixLen is the length of the kind and the inode number, with which each key of the tree
+// begins.
 const inodePrefixLen = 9
 
 // InodePrefix returns the kind and the inode number in a key of the tree.
@@ -44,8 +46,9 @@ func HolderKey(key []byte, s fs.SnapshotID) []byte {
 	return binary.BigEndian.AppendUint64(HoldersKey(InodePrefix(key)), uint64(s))
 }
 
-// scanHolders calls fn for the holders in a range of their keys that may have a value of the snapshot s.
-// It stops after the inode at which it has read limit holders, and then returns the prefix of the next one.
+// scanHolders calls fn for the holders in a range of their keys that may have a value of the
+// snapshot s. It stops after the inode at which it has read limit holders, and then returns the
+// prefix of the next one.
 func scanHolders(r Reader, from, to []byte, s fs.SnapshotID, limit int,
 	fn func(holder fs.SnapshotID) (more bool, err error)) (next []byte, err error) {
 	skip := len(HoldersKey(nil))
@@ -68,6 +71,17 @@ func scanHolders(r Reader, from, to []byte, s fs.SnapshotID, limit int,
 		return fn(fs.SnapshotID(holder))
 	})
 	return next, err
+}
+
+// ExtentHolders returns the indexed snapshots whose histories have extents of a file.
+func ExtentHolders(r Reader, ino fs.Ino) (list []fs.SnapshotID, err error) {
+	prefix := HoldersKey(Key1(KeyExtent, uint64(ino)))
+	err = Scan(r, prefix, PrefixEnd(prefix), func(key, _ []byte) (bool, error) {
+		holder, err := KeyNumber(key, len(prefix))
+		list = append(list, fs.SnapshotID(holder))
+		return true, err
+	})
+	return list, err
 }
 
 // KeptBytes is the length of all extents of one era in the history of a snapshot. It is never 0.
@@ -106,8 +120,8 @@ func RegionKey(s fs.SnapshotID, ino fs.Ino, region uint64) []byte {
 	return HistoryKey(s, key2(KeyRegion, uint64(ino), region))
 }
 
-// ChangedRegions returns the regions of a file in which an extent ends that was written or deleted while
-// an indexed snapshot was the newest. The snapshot must have the file. It may leave out region 0.
+// ChangedRegions returns the regions of a file in which an extent may end that was written or deleted
+// while an indexed snapshot was the newest. The snapshot must have the file. It may leave out region 0.
 func ChangedRegions(r Reader, s fs.SnapshotID, ino fs.Ino) (regions []uint64, err error) {
 	err = Scan(r, RegionKey(s, ino, 0), RegionKey(s, ino+1, 0), func(history, _ []byte) (bool, error) {
 		region, err := KeyNumber(history, 9+inodePrefixLen)

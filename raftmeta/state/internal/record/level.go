@@ -148,6 +148,9 @@ const (
 	LevelHistoryIndex = 18
 	// LevelPacking changes no rule. From it on, the leader moves small files to blobs.
 	LevelPacking = 18
+	// LevelMovedHistory keeps only the overwritten part of an extent in the history, lets fs.Remap
+	// move the bytes of snapshots, and adds command.AnchorSnapshot.
+	LevelMovedHistory = 18
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelHistoryIndex
@@ -236,6 +239,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelHistory
 	case *command.SetSnapshotHold:
 		needs = LevelHolds
+	case *command.AnchorSnapshot:
+		needs = LevelMovedHistory
 	case *command.NoteBackup:
 		needs = LevelBackups
 	case *command.Suspend:

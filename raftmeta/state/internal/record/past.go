@@ -12,8 +12,9 @@ import (
 
 // past is the tree as it was in a snapshot. Records that do not belong to the tree are the present ones.
 //
-// The state machine counts the records that it scans in a snapshot, and refuses a command with too many. So
-// the order and the ranges of the reads must not change for states without an indexed snapshot.
+// The state machine counts the records that it scans in a snapshot, and refuses a command with too
+// many. So the order and the ranges of the reads must not change for states without an indexed
+// snapshot.
 type past struct {
 	now      Reader
 	snapshot fs.SnapshotID
@@ -100,8 +101,8 @@ func (p *past) Scan(from, to []byte, fn func(key, value []byte) bool) error {
 // windowMax bounds how many records of the history of one snapshot a Scan holds in memory at once.
 const windowMax = 1024
 
-// holders returns the snapshots, oldest first, whose histories may have values of this one in [from, end).
-// end is to, or an earlier key if many inodes have changed.
+// holders returns the snapshots, oldest first, whose histories may have values of this one in
+// [from, end). end is to, or an earlier key if many inodes have changed.
 func (p *past) holders(from, to []byte) (ids []fs.SnapshotID, end []byte, err error) {
 	if !p.indexed {
 		return p.later, to, nil
@@ -124,12 +125,13 @@ func (p *past) holders(from, to []byte) (ids []fs.SnapshotID, end []byte, err er
 	return slices.Concat(p.later, slices.Sorted(maps.Keys(found))), end, err
 }
 
-// PastOf reads the tree of the oldest one of these snapshots. The list must contain all later ones, up to
-// the first that is indexed. If the oldest is removed, it must contain all.
+// PastOf reads the tree of the first snapshot in a list. The later snapshots must follow it. The
+// list may end with the first indexed snapshot, unless the first snapshot is removed.
 func PastOf(now Reader, list []NumberedSnapshot) Reader {
 	p := &past{now: now, snapshot: list[0].ID}
 	for _, s := range list {
-		// Values that were written after the removal have a lower era, so the present must come last then.
+		// Values that were written after the removal have a lower era, so the present must come
+		// last then.
 		p.indexed = s.Indexed && !list[0].Removed
 		if p.indexed {
 			break
@@ -161,8 +163,8 @@ func OpenSnapshot(now Reader, s fs.SnapshotID) (Reader, error) {
 	}
 }
 
-// OpenSnapshotAfterAll is OpenSnapshot for the state machine below LevelHistoryIndex. It scans all snapshots
-// from the slot's number on; see past.
+// OpenSnapshotAfterAll is OpenSnapshot for the state machine below LevelHistoryIndex. It scans all
+// snapshots from the slot's number on; see past.
 func OpenSnapshotAfterAll(now Reader, s fs.SnapshotID) (Reader, error) {
 	if s == fs.Trash {
 		return openTrash(now)

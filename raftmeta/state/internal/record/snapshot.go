@@ -56,6 +56,11 @@ type Snapshot struct {
 	By      string
 	Held    bool // never together with Removed
 	Indexed bool // its history has an index, and so have those of all later snapshots
+
+	// Anchored says that its extents from the era AnchoredFrom on stay in their blobs; see
+	// command.AnchorSnapshot.
+	Anchored     bool
+	AnchoredFrom fs.SnapshotID
 }
 
 func (r *Snapshot) wire(c *wire.Coder) {
@@ -66,6 +71,8 @@ func (r *Snapshot) wire(c *wire.Coder) {
 	wire.Required(c, 2, &r.By, (*wire.Coder).String)
 	wire.Required(c, 3, &r.Held, (*wire.Coder).Bool)
 	wire.Required(c, 4, &r.Indexed, (*wire.Coder).Bool)
+	wire.Required(c, 5, &r.Anchored, (*wire.Coder).Bool)
+	wire.Required(c, 6, &r.AnchoredFrom, wire.Uint)
 }
 
 // MadeBy returns the origin of the snapshot, whether it was recorded or not.

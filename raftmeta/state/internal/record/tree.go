@@ -105,6 +105,18 @@ func DecodeExtent(key, value []byte) (fs.Extent, error) {
 	return r.Extent, err
 }
 
+// DecodeFileExtent is DecodeExtent that also returns the file.
+func DecodeFileExtent(key, value []byte) (fs.Ino, fs.Extent, error) {
+	e, err := DecodeExtent(key, value)
+	ino, _ := KeyNumber(key, 1) // DecodeExtent checks the length
+	return fs.Ino(ino), e, err
+}
+
+// EncodeExtent returns the stored value of an extent of an era.
+func EncodeExtent(era fs.SnapshotID, e fs.Extent) []byte {
+	return WithEra(era, Encode(&Extent{Extent: e}))
+}
+
 type Xattr struct{ Value []byte }
 
 func (r *Xattr) wire(c *wire.Coder) { c.Blob(&r.Value) }

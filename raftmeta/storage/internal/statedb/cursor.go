@@ -15,11 +15,11 @@ const (
 	stepsPerSeek = 4
 	// deletedRunMin is how many deleted keys in a row are worth remembering.
 	deletedRunMin = 16
-	// deletedRunStep is after how many deleted keys a long run is remembered as far as it is known. By its
-	// end, other programs may have written too much for that.
+	// deletedRunStep is after how many deleted keys a long run is remembered as far as it is known.
+	// By its end, other programs may have written too much for that.
 	deletedRunStep = 4096
-	// prefetchesMax is how often a cursor prefetches single pages. A longer scan leaves it to the kernel to
-	// read ahead.
+	// prefetchesMax is how often a cursor prefetches single pages. A longer scan leaves it to the
+	// kernel to read ahead.
 	prefetchesMax = 16
 )
 
@@ -46,11 +46,15 @@ type cursor struct {
 
 // newCursor returns a cursor for the keys with a prefix. The prefix lets Badger leave out most tables.
 func newCursor(check *readCheck, txn *badger.Txn, prefix []byte, deleted *deletedRanges) *cursor {
+	return &cursor{it: txn.NewIterator(cursorOptions(prefix)), prefix: prefix, at: txn.ReadTs(), deleted: deleted, check: check}
+}
+
+func cursorOptions(prefix []byte) badger.IteratorOptions {
 	o := badger.DefaultIteratorOptions
 	o.PrefetchValues = false // almost all values are stored in the tree, beside their keys
 	o.AllVersions = true
 	o.Prefix = prefix
-	return &cursor{it: txn.NewIterator(o), prefix: prefix, at: txn.ReadTs(), deleted: deleted, check: check}
+	return o
 }
 
 // seek moves to the first key at or after key, which it keeps. The caller must call finish in the

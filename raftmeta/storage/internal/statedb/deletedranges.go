@@ -66,7 +66,8 @@ func (d *deletedRanges) end(key []byte, at uint64) []byte {
 	return nil
 }
 
-// add adds a range that a scan has found. r.steps are those that the scan has taken. It retains the slices.
+// add adds a range that a scan has found. r.steps are those that the scan has taken. It retains the
+// slices.
 func (d *deletedRanges) add(r deletedRange) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -132,8 +133,9 @@ func (s *rangeSet) put(r deletedRange) {
 	s.replace(first, len(old), &before, &r, &after)
 }
 
-// split takes a key out of its range, if it is in one. Programs mostly write a file from the beginning to
-// the end. So the part before the key may have no deleted keys, and is worth nothing until a scan uses it.
+// split takes a key out of its range, if it is in one. Programs mostly write a file from the
+// beginning to the end. So the part before the key may have no deleted keys, and is worth nothing
+// until a scan uses it.
 func (s *rangeSet) split(key []byte) {
 	if i, found := s.search(key); found {
 		before, after := *(*s)[i], (*s)[i]

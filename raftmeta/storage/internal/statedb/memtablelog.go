@@ -39,9 +39,10 @@ const (
 // noCopyOnWrite is FS_NOCOW_FL of linux/fs.h.
 const noCopyOnWrite = 0x00800000
 
-// keepInPlace makes btrfs overwrite the future files of a directory in place, as "chattr +C" does. Otherwise a
-// page that was written back needs new space for its next write, and reserve cannot provide that.
-// It reports no error: other filesystems need nothing, and Badger reports a failed disk.
+// keepInPlace makes btrfs overwrite the future files of a directory in place, as "chattr +C" does.
+// Otherwise a page that was written back needs new space for its next write, and reserve cannot
+// provide that. It reports no error: other filesystems need nothing, and Badger reports a failed
+// disk.
 func keepInPlace(dir string) {
 	if _, isBtrfs := durable.BtrfsInSys(dir); !isBtrfs {
 		return

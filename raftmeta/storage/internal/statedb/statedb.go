@@ -128,8 +128,8 @@ func (s *StateDB) WriteBytes() int { return int(min(writeBytesMax, s.memtableByt
 // state, it is an estimate until the next ReadView.Dump. DiskUsage returns the size of the files.
 func (s *StateDB) Size() int64 { return s.size.Load() }
 
-// KeysChanged returns how many keys were written or deleted since the state was opened. The time to apply
-// log entries is about proportional to that.
+// KeysChanged returns how many keys were written or deleted since the state was opened. The time to
+// apply log entries is about proportional to that.
 func (s *StateDB) KeysChanged() uint64 { return s.changes.Load() }
 
 // SetSize sets the estimate that Size returns for a state that an older version of dfs has written.

@@ -190,7 +190,8 @@ func (c *caller) compact() {
 	if c.isSubtree() || !must.Get(c.View().CanRemap()) {
 		return
 	}
-	list := must.Get(c.View().MappedExtents(c.pickFile(), 0, 12))
+	extents := []func(fs.Ino, uint64, int) ([]state.MappedExtent, error){c.View().MovableExtents, c.View().MovableExtentsOfFile}
+	list := must.Get(extents[c.pick(2)](c.pickFile(), 0, 12))
 	if list = slices.DeleteFunc(list, func(state.MappedExtent) bool { return c.pick(4) == 3 }); len(list) > 0 {
 		k := c.begin(0, "compact %d extents, from inode %d on", len(list), list[0].Ino)
 		k.allCopies = true
