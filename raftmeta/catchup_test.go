@@ -114,22 +114,29 @@ func TestSnapshot_IsDueAfterFewEntriesThatChangeManyKeys(t *testing.T) {
 }
 
 func TestNewMember_GetsASnapshotInsteadOfALongReplay(t *testing.T) {
-	simnet.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, nil)
-		n := c.leader()
-		for n.store.State.KeysChanged() < newcomerKeysMin {
-			s := c.session()
-			var creates []fs.Op
-			for i := range 1000 {
-				creates = append(creates, s.create(fmt.Sprint(s.ID, "-", i)))
+	for _, restarts := range []bool{false, true} {
+		simnet.Test(t, func(t *testing.T) {
+			c := newCluster(t, 1, nil)
+			n := c.leader()
+			for n.store.State.KeysChanged() < 2*newcomerKeysMin {
+				s := c.session()
+				var creates []fs.Op
+				for i := range 1000 {
+					creates = append(creates, s.create(fmt.Sprint(s.ID, "-", i)))
+				}
+				c.must(n, s.tx(creates...))
 			}
-			c.must(n, s.tx(creates...))
-		}
-		added := c.start("n2")
-		c.join("n2", "")
-		c.converge()
-		if changed := added.store.State.KeysChanged(); changed > 100 || digest(t, added) != digest(t, n) {
-			t.Errorf("the new member has replayed the changes of %d keys, or has another state", changed)
-		}
-	})
+			if restarts {
+				c.stop(n.cfg.ID)
+				c.start(n.cfg.ID)
+				n = c.leader()
+			}
+			added := c.start("n2")
+			c.join("n2", "")
+			c.converge()
+			if changed := added.store.State.KeysChanged(); changed > 100 || digest(t, added) != digest(t, n) {
+				t.Errorf("restart %v: the new member has replayed the changes of %d keys, or has another state", restarts, changed)
+			}
+		})
+	}
 }

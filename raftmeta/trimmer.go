@@ -213,6 +213,8 @@ const (
 	newcomerKeysMin = 1 << 13
 	// bytesPerKey is how many bytes of large values take as long in a snapshot as one more key.
 	bytesPerKey = 128
+	// logBytesPerKey estimates the changes from before the start. Small files take 5 to 20.
+	logBytesPerKey = 8
 )
 
 // replayIsLong reports whether a new or rebuilt node would spend much longer on the log than on
@@ -220,7 +222,11 @@ const (
 func (t *trimmer) replayIsLong(keysMin uint64) bool {
 	state := t.n.store.State
 	keys := max(state.Checkpoint().Keys, uint64(max(state.Size(), 0))/bytesPerKey)
-	return state.KeysChanged()-t.changed >= max(keysMin, keys/2)
+	changed := state.KeysChanged() - t.changed
+	if t.written == 0 { // no snapshot since the start
+		changed += uint64(t.n.store.Log.BytesAtOpen()) / logBytesPerKey
+	}
+	return changed >= max(keysMin, keys/2)
 }
 
 // trailingMin is the least number of entries that Raft keeps after a snapshot. Followers that need more

@@ -359,6 +359,9 @@ func (l *Log) SetRaftRunning(running bool) { l.raftRunning.Store(running) }
 // verified, and how many were written since, in one number. Deleted entries are not subtracted.
 func (l *Log) BytesWritten() int64 { return l.bytesBefore.Load() + l.bytesWritten.Load() }
 
+// BytesAtOpen returns the first part of BytesWritten.
+func (l *Log) BytesAtOpen() int64 { return l.bytesBefore.Load() }
+
 // BytesAfter returns about how many bytes the entries after index have.
 func (l *Log) BytesAfter(index uint64) int64 { return l.sizes.bytesAfter(index, l.bytesWritten.Load()) }
 
