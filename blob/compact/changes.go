@@ -1,6 +1,7 @@
 package compact
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -11,20 +12,27 @@ import (
 
 const (
 	// For each written extent, a round reads so many extents of the same file, and one more for each
-	// bytesPerRead. So it has seen a whole image before a 16th of that is overwritten.
+	// bytesPerRead. So it has read all extents of an image by the time a 16th of that is overwritten.
 	readsPerExtent = 64
 	bytesPerRead   = 256
-	// fullSearchPrice is how many bytes must have died in sparse blobs for each extent of the
-	// cluster, before a round reads all extents again.
+	// fullSearchPrice is how many bytes must have died in sparse blobs for each extent of the cluster,
+	// before a round reads all extents again.
 	fullSearchPrice = 256
+	// roundsForSkipped is the least number of rounds after which skipped extents cause a search of all
+	// files. By default, that is a day.
+	roundsForSkipped = 144
 )
 
 // changes says which files the next round looks at.
 type changes struct {
-	after   uint64           // index of the log entry at which the last complete round began; 0: look at all
-	extents uint64           // that the last search of all files has read
-	dead    uint64           // bytes that later rounds have left in sparse blobs
+	after   uint64           // index of the log entry at which the last complete search began; 0: look at all
+	began   uint64           // the same for the present search, which may take several rounds
+	read    uint64           // extents that the present search has read
 	cursors map[fs.Ino]place // where the search goes on, for files with more than a page of extents
+
+	price   uint64 // of the next search of all files, bytes
+	dead    uint64 // bytes that count towards the price
+	skipped uint64 // bytes that were anchored or could not be moved; they count again in each round
 }
 
 // place is the end of an extent; see state.MappedExtent.
@@ -33,28 +41,44 @@ type place struct {
 	end uint64
 }
 
-// roundOfChanges looks at the files that have changed since the last round. It looks at all files
-// the first time, and when enough dead bytes have gathered elsewhere.
-func (c *Compactor) roundOfChanges(ctx context.Context) (moved uint64, err error) {
-	began := c.pass.At.Index
-	if c.changes.after != 0 {
-		if moved, err = c.round(ctx, &changedFiles{c: c, ctx: ctx}); c.pass.Unfinished {
-			return moved, err
+// roundOfChanges looks at the files that have changed since the last round. It looks at all files the
+// first time, and when enough dead bytes have gathered elsewhere.
+func (c *Compactor) roundOfChanges(ctx context.Context) (moved uint64, failed error) {
+	ch := &c.changes
+	defer func() { c.pass.Unfinished = c.pass.Unfinished || ch.skipped > 0 }()
+	if ch.after != 0 {
+		r := c.continueSearch(ctx, &changedFiles{c: c, ctx: ctx})
+		if !r.reachedEnd {
+			return r.moved, r.err
 		}
 		if err := c.countDead(ctx); err != nil {
-			return moved, err
+			return r.moved, cmp.Or(r.err, err)
 		}
-		if c.changes.dead < max(c.changes.extents, 1)*fullSearchPrice {
-			c.changes.after = began
-			return moved, nil
+		ch.after = ch.began
+		ch.dead += min(ch.skipped, ch.price/roundsForSkipped)
+		if ch.dead < ch.price {
+			return r.moved, r.err
 		}
-		c.changes.after, c.pass.Records = 0, 0
+		moved, failed, *ch = r.moved, r.err, changes{}
 	}
-	more, err := c.Round(ctx)
-	if !c.pass.Unfinished {
-		c.changes = changes{after: began, extents: c.pass.Records, cursors: map[fs.Ino]place{}}
+	r := c.continueSearch(ctx, allFiles{})
+	if r.reachedEnd {
+		ch.after, ch.price, ch.cursors = ch.began, max(ch.read, 1)*fullSearchPrice, map[fs.Ino]place{}
 	}
-	return moved + more, err
+	return moved + r.moved, cmp.Or(failed, r.err)
+}
+
+// continueSearch runs a round, and notes what that has left undone.
+func (c *Compactor) continueSearch(ctx context.Context, s search) roundResult {
+	ch, before := &c.changes, c.pass.Records
+	if c.last == (place{}) {
+		ch.began, ch.read = c.pass.At.Index, 0
+	}
+	r := c.round(ctx, s)
+	ch.read += c.pass.Records - before
+	ch.dead += r.failedBytes
+	ch.skipped += r.failedBytes + r.anchoredBytes
+	return r
 }
 
 // countDead adds up the dead bytes in the sparse blobs that have changed since the last round.
@@ -83,7 +107,8 @@ func (c *Compactor) countDead(ctx context.Context) error {
 	}
 }
 
-// changedFiles is a search that goes on through each written file, as far as its written extents pay.
+// changedFiles searches the files that were written since the last round. Each written extent allows
+// some further reads in its file.
 type changedFiles struct {
 	c      *Compactor
 	ctx    context.Context // of the round

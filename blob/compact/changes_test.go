@@ -125,7 +125,7 @@ func TestImage_TakesLittleMoreThanItAndItsSnapshotsNeed(t *testing.T) {
 		}
 		compactor := c.compactor()
 		c.catchUp(compactor)
-		compactor.changes.extents = 1 << 40
+		compactor.changes.price = 1 << 50
 		for round := range 40 {
 			c.do(&command.MakeSnapshot{Name: fmt.Sprint(round), Origin: fs.OriginManual})
 			if round >= kept {
@@ -151,5 +151,63 @@ func TestImage_TakesLittleMoreThanItAndItsSnapshotsNeed(t *testing.T) {
 			}
 		}
 		must.Succeed(t, state.Check(c.kv))
+	})
+}
+
+// catchUpForADay runs rounds without any change, although some may fail.
+func (c *cluster) catchUpForADay(compactor *Compactor) {
+	for range roundsForSkipped + 2 {
+		if compactor.isDue() {
+			_, _ = compactor.roundOfChanges(c.t.Context())
+		}
+	}
+}
+
+func TestRound_ComesBackToExtentsThatWereAnchored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, state.NewestLevel)
+		c.remaps = true
+		c.scattered(2, 2)
+		compactor := c.compactor()
+		c.catchUp(compactor)
+		c.full(3)
+		for n := range uint64(8) {
+			c.write(3, kib, 10+n*kib)
+		}
+		c.do(&command.MakeSnapshot{Name: "s", Origin: fs.OriginManual})
+		c.do(&command.AnchorSnapshot{Name: "s"})
+		if c.catchUp(compactor); len(c.moved) > 0 {
+			t.Fatalf("anchored extents have moved: %+v", c.moved)
+		}
+		c.do(&command.RemoveSnapshot{Name: "s"})
+		if c.catchUpForADay(compactor); len(c.moved) != 1 || compactor.isDue() {
+			t.Errorf("a day after the anchor has ended, %d blobs were made; more is due: %v", len(c.moved), compactor.isDue())
+		}
+	})
+}
+
+func TestRound_IsNotBlockedByABlobThatCannotBeMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, state.NewestLevel)
+		c.remaps = true
+		c.full(2)
+		c.write(2, 2*mib, 4*mib, 8*mib)
+		c.write(2, 2*mib, 12*mib, 16*mib)
+		compactor := c.compactor()
+		c.catchUp(compactor)
+		c.sparse(3)
+		c.fail = func() error {
+			if c.moved[len(c.moved)-1][0].Ino == 3 {
+				return fs.ErrCorrupt
+			}
+			return nil
+		}
+		c.catchUpForADay(compactor)
+		c.tx(nil, &fs.Allocate{Ino: 2, Off: 4 * mib, Len: 2 * mib, Mode: fs.AllocatePunch},
+			&fs.Allocate{Ino: 2, Off: 12 * mib, Len: 2 * mib, Mode: fs.AllocatePunch})
+		c.catchUpForADay(compactor)
+		if stats := must.Get(state.NewView(c.kv).Stats()); stats.Garbage != 2 {
+			t.Errorf("%d of two half-dead blobs are garbage", stats.Garbage)
+		}
 	})
 }

@@ -103,11 +103,21 @@ func (c *Compactor) isDue() bool {
 // Round goes on with the rest, and returns the first error at the end. After failuresMax failures it
 // gives up, and the next round begins at that place.
 func (c *Compactor) Round(ctx context.Context) (moved uint64, failed error) {
-	return c.round(ctx, allFiles{})
+	r := c.round(ctx, allFiles{})
+	return r.moved, r.err
+}
+
+// roundResult describes a round.
+type roundResult struct {
+	moved      uint64
+	err        error // the first one
+	reachedEnd bool  // the search has listed its last extent
+
+	failedBytes, anchoredBytes uint64 // of the extents that should have moved; see heldBytes
 }
 
 // round is Round for any search.
-func (c *Compactor) round(ctx context.Context, s search) (moved uint64, failed error) {
+func (c *Compactor) round(ctx context.Context, s search) roundResult {
 	b := batches{c: c, ended: make(chan batchResult)}
 	p := plan{full: func(batch []state.MappedExtent) error {
 		if err := c.admit(ctx); err != nil {
@@ -119,7 +129,8 @@ func (c *Compactor) round(ctx context.Context, s search) (moved uint64, failed e
 		}
 		return nil
 	}}
-	err := c.eachExtent(ctx, s, c.scanPause, func(e state.MappedExtent) error { return s.take(&p, e) })
+	take := func(e state.MappedExtent) error { return s.take(&p, e) }
+	reachedEnd, err := c.eachExtent(ctx, s, c.scanPause, take)
 	if err == nil {
 		err = s.end(&p)
 	}
@@ -127,9 +138,9 @@ func (c *Compactor) round(ctx context.Context, s search) (moved uint64, failed e
 		err = p.end()
 	}
 	b.await(0)
-	failed = cmp.Or(b.failed, err)
-	c.pass.Unfinished = c.pass.Unfinished || failed != nil
-	return b.moved, failed
+	err = cmp.Or(b.failed, err)
+	c.pass.Unfinished = c.pass.Unfinished || err != nil
+	return roundResult{b.moved, err, reachedEnd, b.failedBytes, p.anchoredBytes}
 }
 
 func (c *Compactor) repack(ctx context.Context, batch []state.MappedExtent) (uint64, error) {

@@ -30,14 +30,15 @@ type batches struct {
 	ended    chan batchResult
 	inFlight int
 
-	moved    uint64 // bytes
-	failed   error  // the first error
-	failures int    // batches of which nothing was moved
+	moved       uint64 // bytes
+	failed      error  // the first error
+	failures    int    // batches of which nothing was moved
+	failedBytes uint64 // of the batches with an error; see heldBytes
 }
 
 type batchResult struct {
-	used uint64
-	err  error
+	used, held uint64
+	err        error
 }
 
 // start begins to move a batch, and waits until a lane is free.
@@ -45,7 +46,7 @@ func (b *batches) start(ctx context.Context, batch []state.MappedExtent) {
 	b.inFlight++
 	go func() {
 		used, err := b.c.repack(ctx, batch)
-		b.ended <- batchResult{used, err}
+		b.ended <- batchResult{used, heldBytes(batch), err}
 	}()
 	b.await(b.c.lanes - 1)
 }
@@ -55,6 +56,9 @@ func (b *batches) await(most int) {
 	for ; b.inFlight > most; b.inFlight-- {
 		r := <-b.ended
 		b.moved, b.failed = b.moved+r.used, cmp.Or(b.failed, r.err)
+		if r.err != nil {
+			b.failedBytes += r.held
+		}
 		if r.err != nil && r.used == 0 {
 			b.failures++
 		}

@@ -70,14 +70,14 @@ func (p *Packer) Round(ctx context.Context) (moved uint64, err error) {
 		return 0, err
 	}
 	p.c.pass = catalog.Pass{}
-	moved, err = p.c.round(ctx, inlineData{after: p.packed})
+	r := p.c.round(ctx, inlineData{after: p.packed})
 	if !p.c.pass.Unfinished {
 		p.packed = began
 	}
-	if errors.Is(err, errMayNotPack) {
-		return moved, nil
+	if errors.Is(r.err, errMayNotPack) {
+		return r.moved, nil
 	}
-	return moved, err
+	return r.moved, r.err
 }
 
 // inlineData is the search for the inline data that was written after a log entry.

@@ -40,6 +40,18 @@ func sizeOf(list []state.MappedExtent) (s sum) {
 	return s
 }
 
+// heldBytes returns the length of some extents, with their share of the dead bytes in their blobs.
+func heldBytes(list []state.MappedExtent) (bytes uint64) {
+	for _, e := range list {
+		if e.Inline() {
+			bytes += e.Len
+		} else {
+			bytes += e.Len * uint64(e.Stored.Length) / max(e.Stored.LiveBytes, 1)
+		}
+	}
+	return bytes
+}
+
 // plan collects extents that are worth moving. It gets all extents in the order of inodes and
 // offsets.
 type plan struct {
@@ -48,6 +60,8 @@ type plan struct {
 	batch   []state.MappedExtent // to be moved into the next new blob
 	size    sum                  // of the batch
 	full    func([]state.MappedExtent) error
+
+	anchoredBytes uint64 // of the extents that are worth moving, but must stay; see heldBytes
 }
 
 // add takes the next extent. When there is enough for a blob, it calls full.
@@ -58,7 +72,7 @@ func (p *plan) add(e state.MappedExtent) error {
 			return err
 		}
 	}
-	if e.Anchored || isShared(&e) || e.Len >= longExtent && !isSparse(&e) {
+	if isShared(&e) || e.Len >= longExtent && !isSparse(&e) {
 		return p.endRun()
 	}
 	p.run = append(p.run, e)
@@ -70,7 +84,7 @@ func (p *plan) add(e state.MappedExtent) error {
 // snapshots have are never joined.
 func canJoin(a, b *state.MappedExtent) bool {
 	slot, _ := a.Ino.Snapshot()
-	return a.Ino == b.Ino && slot == 0 && a.End() == b.Off && a.Since == b.Since &&
+	return a.Ino == b.Ino && slot == 0 && a.End() == b.Off && a.Since == b.Since && a.Anchored == b.Anchored &&
 		inheritedPolicy(a) == inheritedPolicy(b)
 }
 
@@ -98,6 +112,10 @@ func (p *plan) endRun() error {
 
 // move adds extents to the batch. They go into the same blob.
 func (p *plan) move(list []state.MappedExtent) error {
+	if list[0].Anchored {
+		p.anchoredBytes += heldBytes(list)
+		return nil
+	}
 	size := sizeOf(list)
 	if !p.size.fits(size) {
 		if err := p.endBatch(); err != nil {

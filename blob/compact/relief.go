@@ -103,7 +103,7 @@ func (r *relief) round(ctx context.Context) (moved uint64, err error) {
 		moved += used
 		return err
 	}}
-	err = r.eachExtent(ctx, allFiles{}, r.endPage, func(e state.MappedExtent) error {
+	_, err = r.eachExtent(ctx, allFiles{}, r.endPage, func(e state.MappedExtent) error {
 		r.price += searchPrice
 		share := deadShare(&e)
 		if share == 0 || e.Anchored {

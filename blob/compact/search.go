@@ -46,17 +46,17 @@ func (c *Compactor) scanPause() time.Duration {
 // eachExtent calls fn for the extents that a search lists, while this node leads. If fn fails, the
 // next call begins behind that extent. pause returns the time between two pages.
 func (c *Compactor) eachExtent(ctx context.Context, s search, pause func() time.Duration,
-	fn func(state.MappedExtent) error) error {
+	fn func(state.MappedExtent) error) (reachedEnd bool, _ error) {
 	last := c.last
 	c.last, c.pass.Unfinished = place{}, last.ino != 0
 	for {
 		if _, leads := c.cfg.Meta.Leader(); !leads {
 			c.pass.Unfinished = true
-			return nil
+			return false, nil
 		}
 		page, err := c.page(func(v state.View) ([]state.MappedExtent, error) { return s.list(v, last) })
 		if err != nil {
-			return err
+			return false, err
 		}
 		err = eachAfter(page, last, func(e state.MappedExtent) error {
 			err := fn(e)
@@ -66,11 +66,11 @@ func (c *Compactor) eachExtent(ctx context.Context, s search, pause func() time.
 			return err
 		})
 		if err != nil || len(page) < pageExtents {
-			return err
+			return err == nil, err
 		}
 		last = placeOf(&page[len(page)-1])
 		if err := retry.Sleep(ctx, pause()); err != nil {
-			return err
+			return false, err
 		}
 	}
 }

@@ -194,9 +194,9 @@ type SetSnapshotHold struct {
 }
 
 // AnchorSnapshot keeps the extents of a snapshot in their blobs, because a mirror is about to copy
-// these. If the mirror has the older snapshot Base already, that loses its anchor, and only newer
-// extents get one. If the command is repeated, all extents do: the mirror may have missed an older
-// one. It needs feature level 18.
+// them. If Base is an older snapshot, only the extents written after Base are anchored, and the anchor
+// of Base ends. A second command for the same Name anchors all its extents, because the mirror may
+// have missed an older one. It needs feature level 18.
 type AnchorSnapshot struct{ Name, Base string }
 
 // ForgetHistory continues to delete the records that only removed snapshots had. It looks at Records

@@ -252,3 +252,29 @@ func TestRemap_LeavesSnapshotsAloneUntilANewPolicyHasReachedThem(t *testing.T) {
 		t.Error("the bytes have left the blob that the policy scan knows")
 	}
 }
+
+func TestAnchor_CoversTheSnapshotOfABackupWhileThatRuns(t *testing.T) {
+	m := newImage(t, 1)
+	s := m.do(&command.OpenSession{Mount: fs.Mount{Path: fs.BackupPath, ReadOnly: true}}).Session
+	if m.snapshot("monday"); m.movable()[0].Anchored {
+		t.Error("a backup anchors another snapshot")
+	}
+	if m.snapshot("backup-1"); !m.movable()[0].Anchored {
+		t.Error("the backup's snapshot has no anchor")
+	}
+	if m.do(&command.EndSession{Session: s.ID, Epoch: s.Epoch}); m.movable()[0].Anchored {
+		t.Error("the anchor outlasts the backup")
+	}
+}
+
+func TestRemap_OfBytesThatSnapshotsHaveMakesNoPolicyScanDue(t *testing.T) {
+	c := withPolicies(t)
+	m := &image{cluster: c, content: map[fs.BlobID][]int{c.snapshotOfFile(3): make([]int, 10)}}
+	c.do(&command.SetBlobPolicies{Began: c.index, Done: true, Again: true})
+	began := c.index
+	c.do(m.copyOf(m.movable()))
+	c.do(&command.SetBlobPolicies{Began: began, Done: true})
+	if _, due, err := c.view().PolicyScanDue(); due || err != nil {
+		t.Errorf("another scan is due after a Remap during a scan: %v", err)
+	}
+}

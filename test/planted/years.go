@@ -29,6 +29,12 @@ var ageFaults = []fault{
 	{"compaction moves data that a mirror is copying", test{"./raftmeta/state", "TestImage_"}, []edit{
 		{"raftmeta/state/internal/record/anchors.go", "s.AnchoredFrom <= era", "s.AnchoredFrom < era"},
 	}},
+	{"the simulation misses wrong bytes in the copy of a history", fixedSeeds, []edit{
+		{"raftmeta/state/internal/machine/remap.go", "to.BlobOff += from.Len", "to.BlobOff += 0"},
+	}},
+	{"the simulation misses new bytes that get an old era", fixedSeeds, []edit{
+		{"raftmeta/state/internal/machine/historyextents.go", "p.From, max(p.era, next.era)", "p.From, 0"},
+	}},
 	{"a copy has fewer replicas than its snapshot wants", test{"./raftmeta/state", "TestRemap_KeepsThePolicy"}, []edit{
 		{"raftmeta/state/internal/machine/policies.go", "p := source.Policy", "p := b.Policy"},
 	}},

@@ -25,7 +25,8 @@ type copiedExtent struct {
 	from, to fs.Extent
 }
 
-// source is equal for two extents of a file if they would map the same byte at the same offset.
+// source identifies a mapping from the offsets of a file to a blob. Extents with the same source have
+// the same bytes where they overlap.
 type source struct {
 	ino   fs.Ino
 	blob  fs.BlobID
@@ -40,7 +41,7 @@ type eraRange struct {
 	era fs.SnapshotID
 }
 
-// oldBytes has sorted ranges.
+// oldBytes lists, for each source, the ranges of the file that snapshots have, sorted by offset.
 type oldBytes map[source][]eraRange
 
 // within returns the parts of an extent that have old bytes. They are sorted, and do not overlap.

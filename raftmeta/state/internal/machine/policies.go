@@ -70,7 +70,7 @@ func (c *blobTable) inheritPolicy(to, from fs.BlobID) error {
 	if !b.isNew {
 		b.Mapped, b.dirty = c.index, true
 	}
-	if p != b.Policy && b.LiveBytes > 0 || !c.policies.Settled() { // the copy may get more than its files want
+	if p != b.Policy && b.LiveBytes > 0 { // the copy may get more than its files want
 		c.policies.Lowered, c.policiesChanged = c.index, true
 	}
 	return c.setBlobPolicy(b, p)

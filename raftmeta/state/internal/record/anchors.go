@@ -3,6 +3,7 @@ package record
 import (
 	"slices"
 	"sort"
+	"strings"
 
 	"dfs/fs"
 )
@@ -18,10 +19,18 @@ type Anchors struct {
 func ReadAnchors(r Reader, p *Policies) (Anchors, error) {
 	list, err := Snapshots(r, 0)
 	a := Anchors{existing: slices.DeleteFunc(list, func(s NumberedSnapshot) bool { return s.Removed })}
+	isOfBackup := func(s NumberedSnapshot) bool { return strings.HasPrefix(s.Name, backupPrefix) }
+	backupRuns := false
+	if err == nil && slices.ContainsFunc(a.existing, isOfBackup) {
+		err = List(r, KeySession, nil, func(_ []byte, s *SessionRecord) bool {
+			backupRuns = s.Mount.Path == fs.BackupPath && !s.Bound() && !s.Absence.Away()
+			return !backupRuns
+		})
+	}
 	for _, s := range a.existing {
-		// Without an index, a mirror may have begun to copy the snapshot before there were anchors.
-		// And a copy inherits the policy of its source, so that must be up to date.
-		if !s.Indexed || p.Scanned < p.Raised {
+		// Without an index, a mirror may have begun to copy the snapshot before there were anchors. And
+		// a copy inherits the policy of its source, so that must be up to date.
+		if !s.Indexed || p.Scanned < p.Raised || backupRuns && isOfBackup(s) {
 			s.Anchored, s.AnchoredFrom = true, 0
 		}
 		if s.Anchored {
@@ -30,6 +39,9 @@ func ReadAnchors(r Reader, p *Policies) (Anchors, error) {
 	}
 	return a, err
 }
+
+// backupPrefix begins the names of the snapshots that all versions of "dfs backup" make.
+const backupPrefix = "backup-"
 
 // Snapshots returns the existing snapshots, oldest first. The caller must not change the list.
 func (a *Anchors) Snapshots() []NumberedSnapshot { return a.existing }
@@ -43,7 +55,8 @@ func (a *Anchors) FirstAfter(era fs.SnapshotID) fs.SnapshotID {
 	return a.existing[n].ID
 }
 
-// IsAnchored reports that for an extent of an era in the history of a snapshot; 0: in the present.
+// IsAnchored reports whether an extent of an era must stay in its blob. holder is the snapshot whose
+// history has the extent, or 0 for a present extent.
 func (a *Anchors) IsAnchored(era, holder fs.SnapshotID) bool {
 	return slices.ContainsFunc(a.anchoring, func(s NumberedSnapshot) bool {
 		return s.AnchoredFrom <= era && era < s.ID && (holder == 0 || s.ID <= holder)

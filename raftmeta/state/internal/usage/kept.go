@@ -10,9 +10,9 @@ import (
 )
 
 // keptBytes returns, for those of the files that have any, the bytes that only their older versions
-// have. The lengths of the extents in the history would be too much: a small write replaces a whole
-// extent, whose other bytes the file goes on using. It needs no memory for the present extents that
-// share no byte with the history.
+// have. The lengths of the extents in the history may be too much: below feature level 18, a small
+// write moved a whole extent there. It needs no memory for the present extents that share no byte
+// with the history.
 func (c *counter) keptBytes(files numbers) (map[fs.Ino]uint64, error) {
 	kept := map[fs.Ino]uint64{}
 	var old, stillUsed spanSet

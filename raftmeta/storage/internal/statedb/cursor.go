@@ -16,7 +16,8 @@ const (
 	// deletedRunMin is how many deleted keys in a row are worth remembering.
 	deletedRunMin = 16
 	// deletedRunStep is after how many deleted keys a long run is remembered as far as it is known.
-	// By its end, other programs may have written too much for that.
+	// If the scan waited for the run's end, so many keys could be written meanwhile that the range
+	// would be discarded.
 	deletedRunStep = 4096
 	// prefetchesMax is how often a cursor prefetches single pages. A longer scan leaves it to the
 	// kernel to read ahead.
