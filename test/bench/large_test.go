@@ -136,7 +136,7 @@ func (l *large) besideUser(name string, work func()) {
 	if !user.Alive() {
 		l.b.Fatalf("%s: the user has failed:\n%s", name, user.Tail(5))
 	}
-	user.Stop(time.Minute)
+	user.Kill()
 	var rounds, total, longest time.Duration
 	for line := range strings.Lines(user.Output()) {
 		if took, err := time.ParseDuration(strings.TrimSpace(line) + "us"); err == nil {

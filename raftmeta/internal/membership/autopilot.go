@@ -24,7 +24,14 @@ func (r *Manager) newAutopilot() *autopilot.Autopilot {
 		autopilot.WithLogger(hclogger.New(r.Logger, "raft")),
 		autopilot.WithUpdateInterval(period), autopilot.WithReconcileInterval(period/2),
 		autopilot.WithPromoter(&promoter{voters: r.Voters, failed: t.Failed, zone: r.zones, unwilling: r.unwilling,
-			servers: r.Adapter.Servers}))
+			servers: r.Adapter.Servers, applied: r.appliedBy}))
+}
+
+func (r *Manager) appliedBy(id raft.ServerID) uint64 {
+	if id == r.Server {
+		return r.State.Applied()
+	}
+	return r.Applied(consensus.NodeOf(id))
 }
 
 // zones returns the zone of each server.

@@ -25,9 +25,12 @@ type promoter struct {
 	unwilling func(raft.ServerID) bool
 	// servers returns Raft's present configuration. Nil: it is as autopilot has seen it.
 	servers func() []raft.Server
+	// applied returns how far a member has applied the log; 0: unknown. It may be nil.
+	applied func(raft.ServerID) uint64
 
-	members int       // in the last round
-	changed time.Time // when the number of members changed
+	goals   map[raft.ServerID]uint64 // by healthy learner; see hasCaughtUp
+	members int                      // in the last round
+	changed time.Time                // when the number of members changed
 }
 
 var _ autopilot.Promoter = (*promoter)(nil)
@@ -107,10 +110,11 @@ func (p *promoter) isUnwilling(id raft.ServerID) bool { return p.unwilling != ni
 
 func (p *promoter) electorate(c *autopilot.Config, s *autopilot.State) *electorate {
 	e := &electorate{leader: s.Leader, zones: p.zone(), count: map[string]int{}}
+	p.setGoals(s)
 	for id, server := range s.Servers {
 		switch {
 		case !server.HasVotingRights():
-			if server.Health.IsStable(time.Now(), c.ServerStabilizationTime) {
+			if server.Health.IsStable(time.Now(), c.ServerStabilizationTime) && p.hasCaughtUp(id) {
 				e.learners = append(e.learners, id)
 			}
 			continue
@@ -131,6 +135,23 @@ func (p *promoter) electorate(c *autopilot.Config, s *autopilot.State) *electora
 		e.learners = willing
 	}
 	return e
+}
+
+// setGoals notes how far the leader had applied the log when each learner became healthy.
+func (p *promoter) setGoals(s *autopilot.State) {
+	goals := map[raft.ServerID]uint64{}
+	for id, server := range s.Servers {
+		if p.applied != nil && !server.HasVotingRights() && server.Health.Healthy {
+			goals[id] = cmp.Or(p.goals[id], p.applied(s.Leader))
+		}
+	}
+	p.goals = goals
+}
+
+// hasCaughtUp reports whether a learner has applied the log up to its goal. Raft stores no entries
+// while thousands wait for the state machine, so such a voter would delay commits.
+func (p *promoter) hasCaughtUp(id raft.ServerID) bool {
+	return p.applied == nil || p.applied(id) == 0 || p.applied(id) >= p.goals[id]
 }
 
 // bestLearner returns the learner in the zone with the fewest voters; empty if there is none.

@@ -123,3 +123,19 @@ func TestPromoter_ChangesNothingWithAnOutdatedState(t *testing.T) {
 		}
 	}
 }
+
+func TestPromoter_WaitsUntilALearnerHasAppliedWhatItGot(t *testing.T) {
+	healthy := autopilot.ServerHealth{Healthy: true, StableSince: time.Now().Add(-time.Hour)}
+	s := &autopilot.State{Leader: "a", Servers: map[raft.ServerID]*autopilot.ServerState{
+		"a": {State: autopilot.RaftLeader, Health: healthy}, "b": {State: autopilot.RaftNonVoter, Health: healthy}}}
+	applied := map[raft.ServerID]uint64{"a": 9000, "b": 1000}
+	p := &promoter{voters: 3, zone: func() map[raft.ServerID]string { return nil },
+		applied: func(id raft.ServerID) uint64 { return applied[id] }}
+	if got := p.CalculatePromotionsAndDemotions(&autopilot.Config{}, s); len(got.Promotions) > 0 {
+		t.Error("a learner gets a vote while 8000 entries wait for its state machine")
+	}
+	applied["a"], applied["b"] = 9500, 9000 // the leader goes on, and gossip is always late
+	if got := p.CalculatePromotionsAndDemotions(&autopilot.Config{}, s); len(got.Promotions) != 1 {
+		t.Error("a learner that has caught up gets no vote")
+	}
+}
