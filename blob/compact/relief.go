@@ -105,6 +105,9 @@ func (r *relief) round(ctx context.Context) (moved uint64, err error) {
 	}}
 	_, err = r.eachExtent(ctx, allFiles{}, r.endPage, func(e state.MappedExtent) error {
 		r.price += searchPrice
+		// An anchored extent of a present file moves anyway: its automatic snapshot then gives way.
+		slot, _ := e.Ino.Snapshot()
+		e.Anchored = e.Anchored && slot != 0
 		share := deadShare(&e)
 		if share == 0 || e.Anchored {
 			return nil

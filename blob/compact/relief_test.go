@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/test/size"
 )
@@ -64,4 +65,19 @@ func TestSize_DeadBytesPayForTheirSearch(t *testing.T) {
 		})
 		return costs
 	})
+}
+
+func TestRelieve_MovesWhatASnapshotFromBeforeTheUpgradeHas(t *testing.T) {
+	c := newCluster(t, state.LevelMovedHistory-1)
+	c.sparse(2)
+	c.do(&command.MakeSnapshot{Name: "s", Origin: fs.OriginHourly})
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	if moved, err := c.round(); moved != 0 || err != nil {
+		t.Errorf("a regular round has moved %d bytes: %v", moved, err)
+	}
+	r := relief{Compactor: c.compactor(), need: func() (bool, bool) { return true, true }, share: cheapShare,
+		dead: map[uint64]uint64{}}
+	if moved, err := r.round(t.Context()); moved != 1 || err != nil {
+		t.Errorf("on full disks, %d bytes have moved: %v", moved, err)
+	}
 }

@@ -57,7 +57,7 @@ func (l *Leader) CompactionNeed() (needed, hasRoom bool) {
 	}
 	c, err1 := localValue(l, l.space.Recent)
 	snapshots, err2 := localValue(l, func(v state.View) ([]fs.Snapshot, error) { return v.Snapshots(false) })
-	if len(snapshots) > 0 { // they keep the old blobs, and may all have to go: so this is the last resort
+	if len(snapshots) > 0 { // they may keep the old blobs, and then have to go: so this is the last resort
 		lack = -nodes.FreeSoon(space.Tight)
 	}
 	nodes.MinReplicas = nodes.Replicas
