@@ -65,7 +65,11 @@ func (s *space) admit(n int) error {
 	if err != nil {
 		return err
 	}
-	if r.readOnly || r.free < uint64(n) {
+	if r.readOnly && r.free >= uint64(n) {
+		return fmt.Errorf("the disk was full, and takes blobs again when more than the present %d bytes are free "+
+			"besides the reserve of %d: %w", r.free, s.reserveNow(), fs.ErrNoSpace)
+	}
+	if r.free < uint64(n) {
 		return fmt.Errorf("%d bytes needed, but only %d are free besides the reserve of %d: %w",
 			n, r.free, s.reserveNow(), fs.ErrNoSpace)
 	}

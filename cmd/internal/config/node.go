@@ -141,7 +141,7 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 		"how often this node reads all its file data and replaces damaged copies")
 	flags.Var(&n.Memory, "memory", "memory that the node tries not to exceed, with the processes of its disks: at least "+
 		"512MiB, or 0 for no limit; the kernel's cache of its files comes on top (default: two thirds of the limit of its "+
-		"container or unit, if there is one; plan 3GB for ten million files, and more for dfs du)")
+		"container or unit, if there is one; plan 2GiB for 30 million files)")
 	flags.Var(&n.Reserve, "reserve",
 		"disk space that file data never uses (default: 5% of the disk, and at least 1GiB if the disk is large enough)")
 	flags.Var(&n.MaxBytes, "max-bytes", "most disk space that file data may use (default: the whole disk)")
