@@ -17,7 +17,7 @@ var ageFaults = []fault{
 		{"raftmeta/trimmer.go", "keep += last - min(t.needed, last)", "keep += 0"},
 	}},
 	{"a mirror misses a write into a hole", test{"./raftmeta/state", "TestDelta_ByTheIndex"}, []edit{
-		{"raftmeta/state/internal/machine/historyindex.go", "if bytes.Equal(mark, last) {", "if region != 1 {"},
+		{"raftmeta/state/internal/machine/historyindex.go", "if bytes.Equal(mark, last) {", "if region != 1 || bytes.Equal(mark, last) {"},
 	}},
 	{"a mirror misses the first part of an extent that was divided", test{"./raftmeta/state", "TestDelta_ByTheIndex"}, []edit{
 		{"raftmeta/state/internal/machine/historyindex.go", "max(e.Off/record", "max((e.End()-1)/record"},
@@ -29,10 +29,10 @@ var ageFaults = []fault{
 	{"compaction moves data that a mirror is copying", test{"./raftmeta/state", "TestImage_"}, []edit{
 		{"raftmeta/state/internal/record/anchors.go", "s.AnchoredFrom <= era", "s.AnchoredFrom < era"},
 	}},
-	{"the simulation misses wrong bytes in the copy of a history", fixedSeeds, []edit{
+	{"extents in a history all get the first bytes of a copy", fixedSeeds, []edit{
 		{"raftmeta/state/internal/machine/remap.go", "to.BlobOff += from.Len", "to.BlobOff += 0"},
 	}},
-	{"the simulation misses new bytes that get an old era", fixedSeeds, []edit{
+	{"joined bytes get the oldest era", fixedSeeds, []edit{
 		{"raftmeta/state/internal/machine/historyextents.go", "p.From, max(p.era, next.era)", "p.From, 0"},
 	}},
 	{"a copy has fewer replicas than its snapshot wants", test{"./raftmeta/state", "TestRemap_KeepsThePolicy"}, []edit{

@@ -168,8 +168,12 @@ func (m *mount) isRefusedByFeature(k *call) bool {
 	return false
 }
 
-// isBroken reports whether a file has another Version than a precondition demands.
+// isBroken reports whether a file has another Version than a precondition demands, or lacks the name.
 func (w *world) isBroken(g vfs.Guard) bool {
+	if g.Name != (fs.Name{}) {
+		a, err := w.View().Lookup(g.Name.Dir, g.Name.Name)
+		return err != nil || a.Ino != g.Ino
+	}
 	a, err := w.View().Getattr(g.Ino)
 	return err != nil || a.Version != g.Version
 }

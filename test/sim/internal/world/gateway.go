@@ -128,7 +128,7 @@ func (c *caller) replaceFrom() {
 		return
 	}
 	k := c.begin(0, "move the content of %d to %d", src.Ino, dst.Ino).changing().reporting()
-	k.guards = guardsOf(src, dst)
+	k.guards = append(guardsOf(src, dst), vfs.Guard{Name: to, Ino: dst.Ino}, vfs.Guard{Name: n, Ino: src.Ino})
 	_, err := c.proc.MoveOverFrom(k.ctx, vfs.Entry{Parent: to.Dir, Name: to.Name, Attr: dst},
 		vfs.Entry{Parent: n.Dir, Name: n.Name, Attr: src}, n.Name, vfs.Metadata{})
 	c.end(k, err)
