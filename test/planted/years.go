@@ -32,7 +32,10 @@ var ageFaults = []fault{
 	{"extents in a history all get the first bytes of a copy", fixedSeeds, []edit{
 		{"raftmeta/state/internal/machine/remap.go", "to.BlobOff += from.Len", "to.BlobOff += 0"},
 	}},
-	{"joined bytes get the oldest era", fixedSeeds, []edit{
+	{"moved bytes get the oldest era", inWorkout("blobs"), []edit{
+		{"raftmeta/state/internal/machine/historyextents.go", "append(copies[s], part)", "append(copies[s], eraRange{part.Range, 0})"},
+	}},
+	{"joined bytes get the oldest era", test{"./raftmeta/state", "TestImage_"}, []edit{
 		{"raftmeta/state/internal/machine/historyextents.go", "p.From, max(p.era, next.era)", "p.From, 0"},
 	}},
 	{"a copy has fewer replicas than its snapshot wants", test{"./raftmeta/state", "TestRemap_KeepsThePolicy"}, []edit{
