@@ -71,7 +71,10 @@ func begin(t *testing.T) *life {
 		"--compact-every", "20s", "--scrub-interval", "2m", "--garbage-grace", "5s")
 	l := &life{T: t, cluster: c}
 	for _, n := range c.Nodes {
-		l.restart(n)
+		n.Stop(time.Minute)
+		l.separateState(n)
+		n.Restart(hurry)
+		c.WaitFormed(3)
 	}
 	l.a, l.b = c.Mount(smallCache), c.Mount(smallCache)
 	l.dfs("snapshot", "schedule", "--hourly", "24", "--daily", "2")
@@ -81,11 +84,14 @@ func begin(t *testing.T) *life {
 
 func (l *life) liveOneDay() {
 	began := time.Now()
-	l.measure("whole day", curve.Mean, func() {
+	l.measure("whole day", curve.Mean, l.allTraffic, func() {
 		for _, task := range team.Tasks {
-			l.measure(task.Name, curve.Median, func() { l.run("do", task, l.day) })
+			l.measureTask(task.Name, func() {
+				l.run("do", task, l.day)
+				l.dfs("sync", l.a.Dir) // otherwise the next task would pay for unsynced files
+			})
 		}
-		l.measure("looking around", curve.Median, l.lookAround)
+		l.measureTask("looking around", l.lookAround)
 		l.Logf("day %d: the work took %v", l.day, time.Since(began).Round(time.Second/10))
 		time.Sleep(dayLength - time.Since(began)) // the night
 	})

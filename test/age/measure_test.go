@@ -17,7 +17,12 @@ import (
 	"dfs/test/size"
 )
 
-const mib = 1 << 20
+const (
+	mib = 1 << 20
+	// backgroundMiB is what the snapshots' schedule, the trash and garbage collection write during a
+	// task that writes nothing. Less traffic counts as this much.
+	backgroundMiB = 4
+)
 
 func (l *life) nodes() (all []*harness.Process) {
 	for _, n := range l.cluster.Nodes {
@@ -28,22 +33,39 @@ func (l *life) nodes() (all []*harness.Process) {
 
 func (l *life) mounts() []*harness.Process { return []*harness.Process{l.a.Process, l.b.Process} }
 
-// used returns the processor time and the disk traffic of all nodes and mounts so far.
-func (l *life) used() (cpu time.Duration, diskBytes float64) {
+// cpu returns the processor time of all nodes and mounts so far.
+func (l *life) cpu() (sum time.Duration) {
 	for _, p := range append(l.nodes(), l.mounts()...) {
-		cpu += p.CPU()
-		diskBytes += size.OfProcess(l.T, p.WorkerPID(), "io", "read_bytes") + size.OfProcess(l.T, p.WorkerPID(), "io", "write_bytes")
+		sum += p.CPU()
 	}
-	return cpu, diskBytes
+	return sum
 }
 
-func (l *life) measure(name string, summary curve.Summary, work func()) {
-	cpuBefore, bytesBefore := l.used()
+// allTraffic returns the bytes that all nodes and mounts have read from disks and written so far.
+func (l *life) allTraffic() (bytes float64) {
+	for _, p := range append(l.nodes(), l.mounts()...) {
+		bytes += size.OfProcess(l.T, p.WorkerPID(), "io", "read_bytes") + size.OfProcess(l.T, p.WorkerPID(), "io", "write_bytes")
+	}
+	return bytes
+}
+
+// directTraffic is like allTraffic, for the logs and the blobs; see separateState.
+func (l *life) directTraffic() (bytes float64) {
+	for _, n := range l.cluster.Nodes {
+		bytes += trafficOf(n.Data)
+	}
+	return bytes
+}
+
+func (l *life) measureTask(name string, work func()) {
+	l.measure(name, curve.Median, l.directTraffic, work)
+}
+
+func (l *life) measure(name string, summary curve.Summary, traffic func() float64, work func()) {
+	cpu, bytes := l.cpu(), traffic()
 	work()
-	cpu, bytes := l.used()
-	l.costs.Add(name+", processor seconds", summary, l.day, (cpu - cpuBefore).Seconds())
-	// Keeping the sessions alone may write some pages, so less than a MiB tells nothing.
-	l.costs.Add(name+", disk MiB", summary, l.day, max(1, (bytes-bytesBefore)/mib))
+	l.costs.Add(name+", processor seconds", summary, l.day, (l.cpu() - cpu).Seconds())
+	l.costs.Add(name+", disk MiB", summary, l.day, max(backgroundMiB, (traffic()-bytes)/mib))
 }
 
 func (l *life) measureSizes() {
