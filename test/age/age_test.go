@@ -38,8 +38,8 @@ type life struct {
 
 func TestOldCluster_CostsNoMoreThanAYoungOne(t *testing.T) {
 	tenth := *days / 10
-	if tenth < 2 {
-		t.Fatalf("-days is %d, and must be at least 20", *days)
+	if tenth < 6 { // the trash expires only under a leader that stays for a minute
+		t.Fatalf("-days is %d, and must be at least 60", *days)
 	}
 	l := begin(t)
 	l.costs = curve.Set{GrowthMax: growthMax,

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	days = flag.Int("days", 60, "number of days, of half a minute each; at least 20")
+	days = flag.Int("days", 60, "number of days, of half a minute each; at least 60")
 	plot = flag.String("plot", "", "write the plot to this SVG file")
 )
 
