@@ -206,8 +206,8 @@ func (c *Config) snapshotDue(entries uint64, bytes, size int64) bool {
 }
 
 const (
-	// replayKeysMin is how many changed keys are not worth a snapshot. A node applies them in about
-	// a second.
+	// No snapshot is due for fewer than replayKeysMin changed keys. A node replays that many in
+	// about a second.
 	replayKeysMin = 1 << 17
 	// newcomerKeysMin takes its place when a new member is about to get the metadata.
 	newcomerKeysMin = 1 << 13

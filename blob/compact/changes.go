@@ -158,7 +158,8 @@ func (s *changedFiles) end(p *plan) error {
 		if err := eachAfter(page, at, p.add); err != nil {
 			return err
 		}
-		if s.read += len(page); s.read >= pageExtents {
+		s.read += len(page)
+		if s.read >= pageExtents {
 			s.read -= pageExtents
 			if err := retry.Sleep(s.ctx, s.c.scanPause()); err != nil {
 				return err

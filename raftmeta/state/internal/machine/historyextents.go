@@ -51,7 +51,8 @@ func (o oldBytes) within(ino fs.Ino, e *fs.Extent) (parts []eraRange) {
 		if r.From >= e.End() {
 			break
 		}
-		if r.From, r.To = max(r.From, at), min(r.To, e.End()); r.From < r.To {
+		r.From, r.To = max(r.From, at), min(r.To, e.End())
+		if r.From < r.To {
 			parts, at = append(parts, r), r.To
 		}
 	}

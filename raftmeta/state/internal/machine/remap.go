@@ -49,7 +49,8 @@ func (c *change) remap(o *fs.Remap) (posix.OpResult, error) {
 	return posix.OpResult{N: n}, nil
 }
 
-// remapHistory is remap for extents that only snapshots have.
+// remapHistory maps extents in the history of a snapshot to their copies. The present file no
+// longer has these extents.
 func (c *change) remapHistory(o *fs.Remap) (r posix.OpResult, _ error) {
 	c.ExtentsLeft -= len(o.From)
 	if c.ExtentsLeft < 0 {
