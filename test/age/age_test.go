@@ -84,7 +84,7 @@ func begin(t *testing.T) *life {
 
 func (l *life) liveOneDay() {
 	began := time.Now()
-	l.measure("whole day", curve.Mean, l.allTraffic, func() {
+	l.measureDay(func() {
 		for _, task := range team.Tasks {
 			l.measureTask(task.Name, func() {
 				l.run("do", task, l.day)

@@ -58,14 +58,21 @@ func (l *life) directTraffic() (bytes float64) {
 }
 
 func (l *life) measureTask(name string, work func()) {
-	l.measure(name, curve.Median, l.directTraffic, work)
+	seconds, traffic := l.measure(l.directTraffic, work)
+	l.costs.Add(name+", processor seconds", curve.Median, l.day, seconds)
+	l.costs.Add(name+", disk MiB", curve.Least, l.day, max(backgroundMiB, traffic/mib))
 }
 
-func (l *life) measure(name string, summary curve.Summary, traffic func() float64, work func()) {
-	cpu, bytes := l.cpu(), traffic()
+func (l *life) measureDay(work func()) {
+	seconds, traffic := l.measure(l.allTraffic, work)
+	l.costs.Add("whole day, processor seconds", curve.Mean, l.day, seconds)
+	l.costs.Add("whole day, disk MiB", curve.Mean, l.day, traffic/mib)
+}
+
+func (l *life) measure(traffic func() float64, work func()) (cpuSeconds, bytes float64) {
+	cpuBefore, bytesBefore := l.cpu(), traffic()
 	work()
-	l.costs.Add(name+", processor seconds", summary, l.day, (l.cpu() - cpu).Seconds())
-	l.costs.Add(name+", disk MiB", summary, l.day, max(backgroundMiB, (traffic()-bytes)/mib))
+	return (l.cpu() - cpuBefore).Seconds(), traffic() - bytesBefore
 }
 
 func (l *life) measureSizes() {

@@ -20,7 +20,11 @@ func Mean(values []float64) float64 {
 	return sum / float64(len(values))
 }
 
-// Median suits the cost of one task, into which a burst of background work falls now and then.
+// Least suits a cost to which unrelated bursts add on any number of days. These only ever add, so
+// the least value is nearest to the cost itself.
+func Least(values []float64) float64 { return slices.Min(values) }
+
+// Median suits a cost that scatters in both directions.
 func Median(values []float64) float64 {
 	sorted := slices.Sorted(slices.Values(values))
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
