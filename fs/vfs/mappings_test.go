@@ -355,6 +355,41 @@ func TestMapping_ReadDuringATurnIsDroppedAtItsEnd(t *testing.T) {
 	})
 }
 
+// The other mount's open only lowers the lease, because the kernel has no pages yet. It comes after
+// the grant of the lock, and nothing is delegated that the leader could recall.
+func TestMapping_IsWrittenBackAfterAnOpenElsewhere(t *testing.T) {
+	mappers(t, 1, func(t *testing.T, w *world, mounts []*mount, all []*mapper) {
+		m, k := mounts[0], all[0]
+		k.h.mustFlush(t)
+		k.locked(1, 0, func() {
+			m.locks.ReturnDelegations([]fs.Ino{k.h.Ino()})
+			time.Sleep(time.Second)
+			w.leased(t, Config{}).open("f", rw)
+			k.h.mustWrite(t, []byte{1}, mapped.PageSize) // takes the exclusive lease again
+			k.add(0)
+		})
+		if k.pages[0].dirty {
+			t.Error("the store is still in the kernel")
+		}
+	})
+}
+
+// Another mount's stat ends the exclusive lease, under which the leader has said that the file is
+// open only here.
+func TestMapping_OfOneMountCostsNothingAgainAfterAStatElsewhere(t *testing.T) {
+	mappers(t, 1, func(t *testing.T, w *world, mounts []*mount, all []*mapper) {
+		k := all[0]
+		k.locked(1, 0, func() { k.add(0) })
+		must.Get(w.leased(t, Config{}).Getattr(ctxT(t), k.h.Ino()))
+		for range 2 {
+			k.locked(1, 0, func() { k.add(0) })
+		}
+		if calls := mounts[0].asked(func() { k.locked(1, 0, func() { k.add(0) }) }, "lock"); calls > 0 || !k.pages[0].dirty {
+			t.Errorf("%d lock calls; the store is still in the kernel: %v", calls, k.pages[0].dirty)
+		}
+	})
+}
+
 // If only one mount has a file open, locks on it cost nothing: its pages stay in the kernel, and
 // nothing is flushed.
 func TestMapping_OfOneMountIsNotWrittenBackForLocks(t *testing.T) {

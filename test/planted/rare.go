@@ -161,6 +161,12 @@ var rareFaults = []fault{
 	{"a mount keeps the quota tree of a file without its lease", storedPlan("write-after-a-move-under-a-quota"), []edit{
 		{"fs/vfs/writeback/writer.go", "Released: w.space.table.ForgetTree", "Released: nil"},
 	}},
+	{"an unlock trusts an old reply that a file is open only here", storedPlan("unlock-beside-an-unreported-open"), []edit{
+		{"fs/vfs/locks/share.go", "(openElsewhere || !m.cfg.Cache.IsOpenOnlyHere(ino))", "openElsewhere"},
+	}},
+	{"a file counts as open only here after a release of its lease", inVFS("TestMapping_IsWrittenBackAfterAnOpenElsewhere"), []edit{
+		{"fs/vfs/cache/release.go", "e.isOpenOnlyHere = false", ""},
+	}},
 	{"the journal takes a creation that pins its file", storedPlan("pin-after-its-unpin"), []edit{
 		{"fs/vfs/cache/apply.go", "return op.Pin", "return false"},
 	}},

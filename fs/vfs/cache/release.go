@@ -125,6 +125,10 @@ func (rl *releaser) beginRelease(inos []fs.Ino) (begun []fs.Ino) {
 	for _, ino := range inos {
 		if rl.isLeaving(ino) && rl.releasing[ino] == nil {
 			rl.releasing[ino] = &release{}
+			if e := rl.entries[ino]; e != nil {
+				e.releases++
+				e.isOpenOnlyHere = false
+			}
 			begun = append(begun, ino)
 		}
 	}

@@ -57,6 +57,9 @@ type entry struct {
 	located  time.Duration // no extent among the records is older, by Boottime
 	stale    bool          // the records may be wrong, so the lease is being released
 
+	releases       int  // how many releases have begun; all but the last have only lowered the mode
+	isOpenOnlyHere bool // see IsOpenOnlyHere
+
 	keepers   int           // calls of KeepLeases that have not ended
 	keptUntil time.Duration // by Boottime; see keptFor
 

@@ -74,11 +74,17 @@ func (m *Manager) callOnce(ctx context.Context, s *session.Session, generation u
 	}
 	c := m.table.BeginCall(what)
 	defer m.table.EndCall(c)
+	confirmAlone := m.cfg.Cache.BeginOpenersCheck(o.Ino())
 	a, err = m.cfg.Meta.Lock(ctx, s.Session, &c.LockCall)
 	if err != nil || a.State == fs.LockLater || a.State == fs.LockStale || !m.cfg.Cache.Valid() {
 		return a, false, err
 	}
-	return a, m.table.Accept(generation, s, o, c, &a, apply), nil
+	counts = m.table.Accept(generation, s, o, c, &a, apply)
+	isRequest := c.Action == fs.LockTry || c.Action == fs.LockWait // a new leader grants these only after the mounts have reported
+	if counts && isRequest && a.State == fs.LockGranted && !a.OpenElsewhere {
+		confirmAlone()
+	}
+	return a, counts, nil
 }
 
 // ReturnDelegations lets the leader decide about the locks of some files again. That ends in the

@@ -26,6 +26,9 @@ func (m *Manager) shareWritten(ctx context.Context, n *writeback.Inode, o *lockt
 	defer cancel()
 	if isWriteLock && m.othersNeedStores(n.Ino(), openElsewhere) {
 		err = m.cfg.Writer.FlushMappings(ctx, n.Ino())
+		if !m.cfg.Cache.IsOpenOnlyHere(n.Ino()) {
+			m.table.Recalled(n.Ino()) // only a grant by the leader can spare the next unlock this flush
+		}
 	}
 	if err == nil {
 		err = n.Flush(ctx)
@@ -50,9 +53,9 @@ func (m *Manager) hasSharedAll(n *writeback.Inode, o *locktable.Owner, l *fs.Loc
 }
 
 // othersNeedStores reports whether this mount may have stores to mappings of a file that other
-// mounts must see after an unlock. openElsewhere says that another mount has the file open.
+// mounts must see after an unlock. openElsewhere says that another mount is known to have the file open.
 func (m *Manager) othersNeedStores(ino fs.Ino, openElsewhere bool) bool {
-	return m.cfg.Mappings.HasTwins(ino) || openElsewhere && m.mayHaveStores(ino)
+	return m.cfg.Mappings.HasTwins(ino) || m.mayHaveStores(ino) && (openElsewhere || !m.cfg.Cache.IsOpenOnlyHere(ino))
 }
 
 // mayHaveStores reports whether stores to mappings of a file may be in the kernel, or wait for a

@@ -21,6 +21,7 @@ var scenes = []kind{
 	{"contested-return", 0, (*caller).contestedReturn}, {"deep-snapshot", 0, (*caller).deepSnapshot},
 	{"rotation", 0, (*caller).rotation}, {"revoked-stores", 0, (*caller).revokedStores},
 	{"syncing-crowd", 0, (*caller).syncingCrowd}, {"bulk-job", 0, (*caller).bulkJob}, {"stranded-copy", 0, (*caller).strandedCopy},
+	{"locked-stores", 0, (*caller).lockedStores},
 }
 
 // drawScenes returns some of the scenes that can work with the features of a plan.
@@ -36,13 +37,15 @@ func drawScenes(p *plan.Plan) (steps []plan.Step) {
 		}
 		steps = append(steps, s)
 	}
-	add("revoked-stores", slices.ContainsFunc(p.Steps, func(s plan.Step) bool { return s.Kind == "store" }))
+	stores := slices.ContainsFunc(p.Steps, func(s plan.Step) bool { return s.Kind == "store" })
+	add("revoked-stores", stores)
 	add("deep-snapshot", buffers && p.Has(smallLimits))
 	add("rotation", buffers && p.Has(flakyLog))
 	add("contested-return", buffers && p.Has(courteous) && p.Has(shortSessions))
 	add("bulk-job", buffers && p.Has(smallLimits))
 	add("syncing-crowd", buffers)
 	add("stranded-copy", p.Has(noInline) && !p.Has(coding))
+	add("locked-stores", stores)
 	return steps
 }
 
