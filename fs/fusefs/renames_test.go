@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"dfs/fs"
+	"dfs/test/must"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -54,5 +55,28 @@ func TestLookup_OfHardLinksAndOwnRenamesIsNotStale(t *testing.T) {
 	r.ok("rename", r.Rename(nil, &fuse.RenameIn{InHeader: root, Newdir: 1}, "g", "h"))
 	for _, name := range []string{"h", "f", "h"} {
 		r.ok("lookup of "+name, r.Lookup(nil, &root, name, new(fuse.EntryOut)))
+	}
+}
+
+// A repeat keeps its directories only for a limited time. The rig's own renames stand for those of
+// another mount after that.
+func TestRepeat_DoesNotGetOneInodeUnderBothNames(t *testing.T) {
+	t.Parallel()
+	for _, names := range [][2]string{{"a", "b"}, {"b", "a"}} { // the repeat itself, and the thread's next call
+		th, from, to := thread{newRig(t, nil), new(header(1))}, names[0], names[1]
+		th.replace("a")
+		th.lookup("a", "b")
+		th.replace("a")
+		th.want("first attempt", th.rename("a", "b", 0), statusStale)
+		if from == "b" {
+			must.Succeed(t, th.FS.Rename(t.Context(), fs.RootIno, "a", fs.RootIno, "b", 0))
+			th.lookup("a")
+		}
+		var source, target fuse.EntryOut
+		th.ok("lookup of the source", th.Lookup(nil, th.in, from, &source))
+		must.Succeed(t, th.FS.Rename(t.Context(), fs.RootIno, from, fs.RootIno, to, 0))
+		if st := th.Lookup(nil, th.in, to, &target); st == fuse.OK && target.NodeId == source.NodeId {
+			t.Errorf("the kernel takes %s and %s for hard links, and reports a rename that it has not made", from, to)
+		}
 	}
 }

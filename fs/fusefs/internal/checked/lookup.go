@@ -1,6 +1,7 @@
 package checked
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -48,16 +49,32 @@ func (l *Lookup) IsRepeat() bool { return l.repeat != nil }
 // It is called before Found.
 func (l *Lookup) AskForRepeat() { l.refuse = l.repeat == nil }
 
-// IsSettled reports whether the system call has looked up no name that another mount has changed since.
-func (l *Lookup) IsSettled() bool {
+// IsSettled reports whether the LOOKUP is of a repeat that has no outdated name of an inode. The kept
+// directories do not prove that: their leases may have ended since the repeat has looked up its source.
+func (l *Lookup) IsSettled(ino fs.Ino) bool {
 	p := l.repeat
 	if p == nil || len(p.names) == 0 {
 		return false
 	}
 	l.n.mu.Lock()
-	defer l.n.mu.Unlock()
-	_, hasSource := p.found[p.names[0]]
-	return nameOf(l.r) == p.names[0] || hasSource && slices.Contains(p.kept, p.names[0].Dir)
+	found, keepsSource := maps.Clone(p.found), slices.Contains(p.kept, p.names[0].Dir)
+	l.n.mu.Unlock()
+	source, hasSource := found[p.names[0]]
+	for name, had := range found {
+		if had == ino && name != nameOf(l.r) && !l.has(name, ino) {
+			return false
+		}
+	}
+	if nameOf(l.r) == p.names[0] { // with another inode, it may be the target of the thread's next call
+		return !hasSource || source == ino
+	}
+	return hasSource && keepsSource
+}
+
+// has reports whether a name certainly refers to an inode now.
+func (l *Lookup) has(name fs.Name, ino fs.Ino) bool {
+	a, err := l.r.FS().Lookup(l.r, name.Dir, name.Name)
+	return err == nil && a.Ino == ino
 }
 
 // End is called when the LOOKUP has its result.

@@ -46,7 +46,7 @@ func (t *Tracker) CheckRenamed(r *protocol.Request, l *checked.Lookup, name stri
 	if t.spanning.has(r) && t.mayGetStandIn(r, a) {
 		return true, nil
 	}
-	if old == nil || time.Since(old.replaced) > oldNameUse || t.isMover(r) || l.IsSettled() {
+	if old == nil || time.Since(old.replaced) > oldNameUse || t.isMover(r) || l.IsSettled(a.Ino) {
 		return false, nil
 	}
 	if t.names.refusedAt(r.In.Pid) >= old.clock || !procfs.MayRename("/proc", r.In.Pid) {
