@@ -106,7 +106,7 @@ func (g *generator) onNames(dir, toDir, mount int) Op {
 	})}
 	isOld, staysInDir := g.plan.OldMount && mount == 0, g.plan.Absence && mount == g.Victim
 	switch {
-	case isOld && (op.Kind == Rename || op.Kind == Exchange || op.Kind == Bring), staysInDir && (op.Kind == Bring || op.Kind == Take):
+	case isOld && (op.Kind == Rename || op.Kind == Exchange), (isOld || staysInDir) && (op.Kind == Bring || op.Kind == Take):
 		op.Kind = NoReplace
 	case isOld && op.Kind == Peek:
 		op.Kind = Stat

@@ -75,7 +75,8 @@ type Plan struct {
 	AloneFor time.Duration
 	// OldMount says that mount 0 is of a release. Its renames never replace a name, because with the
 	// mounts of 3192d74f two such renames of one file can both succeed. Up to e5486371, a mount may
-	// also act on another inode than its kernel has checked. So it has no users, and lists no directory that moves.
+	// also act on another inode than its kernel has checked. So it has no users, lists no directory that
+	// moves, and makes no rename whose source must be a directory.
 	OldMount bool
 	// Users says that two users change the names, besides root. That needs root, and mounts with allow_other.
 	Users bool
