@@ -18,18 +18,20 @@ func TestGrown_NamesWhatHasGrownOrWasNotMeasured(t *testing.T) {
 	add("filled <early>", Mean, 1, 10, 10, 10, 12, 12, 12)
 	add("one burst in a task", Median, 10, 10, 10, 10, 10, 90, 10)
 	add("one burst in all", Mean, 10, 10, 10, 10, 10, 90, 10)
+	add("bursts on most days", Least, 10, 10, 10, 10, 90, 10, 70)
+	add("grows below its bursts", Least, 10, 10, 90, 90, 14, 90, 14)
 	add("trimmed", Peak, 0, 1, 2, 9, 7, 8, 9)
 	add("grows", Median, 1, 2, 3, 4, 5, 6, 7)
 	add("ends early", Mean, 1, 1, 1, 1)
 	add("zero", Mean, 0, 0, 0, 0, 0, 0, 0)
-	if got, want := s.Grown(), []string{"one burst in all", "grows", "ends early", "zero"}; !slices.Equal(got, want) {
+	if got, want := s.Grown(), []string{"one burst in all", "grows below its bursts", "grows", "ends early", "zero"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	var image struct {
 		Charts []struct{} `xml:"g"`
 	}
 	must.Succeed(t, xml.Unmarshal(s.Plot(), &image))
-	if len(image.Charts) != 7 {
+	if len(image.Charts) != 9 {
 		t.Errorf("the plot has %d charts", len(image.Charts))
 	}
 }
