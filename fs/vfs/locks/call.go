@@ -80,7 +80,8 @@ func (m *Manager) callOnce(ctx context.Context, s *session.Session, generation u
 		return a, false, err
 	}
 	counts = m.table.Accept(generation, s, o, c, &a, apply)
-	isRequest := c.Action == fs.LockTry || c.Action == fs.LockWait // a new leader grants these only after the mounts have reported
+	// A new leader grants requests only after the mounts have reported their pins.
+	isRequest := c.Action == fs.LockTry || c.Action == fs.LockWait
 	if counts && isRequest && a.State == fs.LockGranted && !a.OpenElsewhere {
 		confirmAlone()
 	}
