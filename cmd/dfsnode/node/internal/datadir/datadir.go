@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cmd/dfsnode/internal/localfs"
+	"dfs/cmd/internal/localfs"
 	"dfs/fs"
 	"dfs/fs/durable"
 	"dfs/fs/keyring"
