@@ -102,6 +102,20 @@ func TestSize_DeltaOfALargeFile(t *testing.T) {
 	})
 }
 
+func TestSize_SmallReadOfAnOverwrittenFileInASnapshot(t *testing.T) {
+	growth.Flat(t, growth.N(40, 400), "overwritten extents", func(n int) growth.Costs {
+		c := withImage(t, n)
+		c.snapshot("a")
+		for i := range uint64(n) {
+			c.ok(put(2, 100+i*record.RegionBytes, 3))
+		}
+		return growth.Costs{"records read for the first extent": c.recordsRead(func(r state.Reader) error {
+			_, err := state.NewView(r).Maps(fs.Ino(2).In(1), 100, fs.BlobID{}, 0, 3)
+			return err
+		})}
+	})
+}
+
 // changeAtRandom changes the file 2, often at the border of a region.
 func (c *cluster) changeAtRandom(r *rand.Rand) {
 	off := uint64(1+r.IntN(12))*record.RegionBytes - 4 + uint64(r.IntN(8))

@@ -63,14 +63,18 @@ func (p *past) Scan(from, to []byte, fn func(key, value []byte) bool) error {
 	if !InHistory(from) {
 		return p.now.Scan(from, to, fn)
 	}
-	for more := true; more && bytes.Compare(from, to) < 0; {
+	limit := windowMax
+	if p.indexed {
+		limit = windowMin
+	}
+	for more := true; more && bytes.Compare(from, to) < 0; limit = min(windowGrowth*limit, windowMax) {
 		holders, end, err := p.holders(from, to)
 		if err != nil {
 			return err
 		}
 		window := NewOverlay(presentOf{p})
 		for _, id := range holders {
-			left := windowMax
+			left := limit
 			err := p.now.Scan(HistoryKey(id, from), HistoryKey(id, end), func(history, value []byte) bool {
 				key := bytes.Clone(history[9:])
 				if left--; left < 0 {
@@ -98,8 +102,13 @@ func (p *past) Scan(from, to []byte, fn func(key, value []byte) bool) error {
 	return nil
 }
 
-// windowMax bounds how many records of the history of one snapshot a Scan holds in memory at once.
-const windowMax = 1024
+// A window has a bounded number of records of the history of each snapshot. The first windows of a
+// Scan are small, because most callers want only a few records of a long range.
+const (
+	windowMin    = 4
+	windowGrowth = 4
+	windowMax    = 1024
+)
 
 // holders returns the snapshots, oldest first, whose histories may have values of this one in
 // [from, end). end is to, or an earlier key if many inodes have changed.
