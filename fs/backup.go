@@ -12,6 +12,19 @@ type BackupStatus struct {
 	Complete bool          // a complete backup was made
 	// Time is when the last complete backup ended, or else when the schedule began, by the leader's clock.
 	Time Time
+	// CheckBackups is how many backups it takes until all stored data has been checked once, at the rate
+	// of the last one. 0: unknown, or that backup has checked nothing.
+	CheckBackups uint32 `json:",omitempty"`
+}
+
+// KnownPiecesBytesMax bounds PiecesRequest.Known.
+const KnownPiecesBytesMax = 64 << 20
+
+// PiecesRequest asks a node for the metadata of a backup, cut into pieces; see cmd/internal/pieces.
+type PiecesRequest struct {
+	Snapshot string // whose files are wanted; empty: the present ones
+	Key      []byte // for the ids and the boundaries of the pieces
+	Known    []byte // the sorted ids of the pieces whose content is not wanted
 }
 
 // IsOverdue reports whether a scheduled backup is late by half a period and ten minutes. A Time that is

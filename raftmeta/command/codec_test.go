@@ -81,6 +81,8 @@ func filled(t *testing.T, v reflect.Value, path string) {
 		"*command.OpenSession.Mount.Courteous": true,
 		// TestWitness_IsOnlyInTheTaggedForm has this.
 		"*command.PutNode.Node.Witness": true,
+		// TestFieldsOfLevel18_SurviveTheTaggedForm has this.
+		"*command.NoteBackup.BackupStatus.CheckBackups": true,
 		// TestTaggedForm_KeepsEveryField of package record has this.
 		"*command.SetMirror.Mirror.Policies": true,
 		// TestReasonOfAPurge_IsOnlyInTheTaggedForm has these.

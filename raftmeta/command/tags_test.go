@@ -96,3 +96,13 @@ func TestReasonOfAPurge_IsOnlyInTheTaggedForm(t *testing.T) {
 		t.Errorf("older nodes get %x", data)
 	}
 }
+
+func TestFieldsOfLevel18_SurviveTheTaggedForm(t *testing.T) {
+	for _, want := range []Command{
+		&NoteBackup{BackupStatus: fs.BackupStatus{Place: "p", CheckBackups: 20}, Remove: true},
+	} {
+		if got, err := Decode(EncodeTagged(want)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%+v becomes %+v, %v", want, got, err)
+		}
+	}
+}

@@ -209,6 +209,7 @@ func WireBackup(c *wire.Coder, b *fs.BackupStatus) {
 	wire.Int(c, &b.Every)
 	c.Bool(&b.Complete)
 	wire.Int(c, &b.Time)
+	wire.Skippable(c, 1, &b.CheckBackups, wire.Uint)
 	c.EndTags()
 }
 

@@ -9783,6 +9783,67 @@ func (x *HistoryEntries) GetEntries() []*HistoryEntry {
 	return nil
 }
 
+// See fs.PiecesRequest. The node joins known of all messages, and takes the rest from the first one.
+type PiecesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Snapshot      string                 `protobuf:"bytes,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	Known         []byte                 `protobuf:"bytes,3,opt,name=known,proto3" json:"known,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PiecesRequest) Reset() {
+	*x = PiecesRequest{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PiecesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PiecesRequest) ProtoMessage() {}
+
+func (x *PiecesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PiecesRequest.ProtoReflect.Descriptor instead.
+func (*PiecesRequest) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{124}
+}
+
+func (x *PiecesRequest) GetSnapshot() string {
+	if x != nil {
+		return x.Snapshot
+	}
+	return ""
+}
+
+func (x *PiecesRequest) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *PiecesRequest) GetKnown() []byte {
+	if x != nil {
+		return x.Known
+	}
+	return nil
+}
+
 // See fs.BackupStatus.
 type BackupStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9790,13 +9851,14 @@ type BackupStatus struct {
 	Every         int64                  `protobuf:"varint,2,opt,name=every,proto3" json:"every,omitempty"`
 	Complete      bool                   `protobuf:"varint,3,opt,name=complete,proto3" json:"complete,omitempty"`
 	Time          int64                  `protobuf:"fixed64,4,opt,name=time,proto3" json:"time,omitempty"`
+	CheckBackups  uint32                 `protobuf:"varint,5,opt,name=check_backups,json=checkBackups,proto3" json:"check_backups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9808,7 +9870,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[124]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9821,7 +9883,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{124}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *BackupStatus) GetPlace() []byte {
@@ -9852,6 +9914,13 @@ func (x *BackupStatus) GetTime() int64 {
 	return 0
 }
 
+func (x *BackupStatus) GetCheckBackups() uint32 {
+	if x != nil {
+		return x.CheckBackups
+	}
+	return 0
+}
+
 type RateLimit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Account       []byte                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
@@ -9865,7 +9934,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[125]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9877,7 +9946,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[125]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9890,7 +9959,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{125}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *RateLimit) GetAccount() []byte {
@@ -9943,7 +10012,7 @@ type ConsumerLoad struct {
 
 func (x *ConsumerLoad) Reset() {
 	*x = ConsumerLoad{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[126]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9955,7 +10024,7 @@ func (x *ConsumerLoad) String() string {
 func (*ConsumerLoad) ProtoMessage() {}
 
 func (x *ConsumerLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[126]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9968,7 +10037,7 @@ func (x *ConsumerLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumerLoad.ProtoReflect.Descriptor instead.
 func (*ConsumerLoad) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{126}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ConsumerLoad) GetUid() uint32 {
@@ -10029,7 +10098,7 @@ type LoadReport struct {
 
 func (x *LoadReport) Reset() {
 	*x = LoadReport{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[127]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10041,7 +10110,7 @@ func (x *LoadReport) String() string {
 func (*LoadReport) ProtoMessage() {}
 
 func (x *LoadReport) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[127]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10054,7 +10123,7 @@ func (x *LoadReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReport.ProtoReflect.Descriptor instead.
 func (*LoadReport) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{127}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *LoadReport) GetConsumers() []*ConsumerLoad {
@@ -10076,7 +10145,7 @@ type ActorRun struct {
 
 func (x *ActorRun) Reset() {
 	*x = ActorRun{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[128]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10088,7 +10157,7 @@ func (x *ActorRun) String() string {
 func (*ActorRun) ProtoMessage() {}
 
 func (x *ActorRun) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[128]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10101,7 +10170,7 @@ func (x *ActorRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActorRun.ProtoReflect.Descriptor instead.
 func (*ActorRun) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{128}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ActorRun) GetFrom() uint32 {
@@ -10996,12 +11065,17 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04text\x18\x05 \x01(\fR\x04text\x12\x14\n" +
 	"\x05until\x18\x06 \x01(\x10R\x05until\"E\n" +
 	"\x0eHistoryEntries\x123\n" +
-	"\aentries\x18\x01 \x03(\v2\x19.dfs.meta.v1.HistoryEntryR\aentries\"j\n" +
+	"\aentries\x18\x01 \x03(\v2\x19.dfs.meta.v1.HistoryEntryR\aentries\"S\n" +
+	"\rPiecesRequest\x12\x1a\n" +
+	"\bsnapshot\x18\x01 \x01(\tR\bsnapshot\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
+	"\x05known\x18\x03 \x01(\fR\x05known\"\x8f\x01\n" +
 	"\fBackupStatus\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\fR\x05place\x12\x14\n" +
 	"\x05every\x18\x02 \x01(\x03R\x05every\x12\x1a\n" +
 	"\bcomplete\x18\x03 \x01(\bR\bcomplete\x12\x12\n" +
-	"\x04time\x18\x04 \x01(\x10R\x04time\"y\n" +
+	"\x04time\x18\x04 \x01(\x10R\x04time\x12#\n" +
+	"\rcheck_backups\x18\x05 \x01(\rR\fcheckBackups\"y\n" +
 	"\tRateLimit\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\fR\aaccount\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\fR\x04host\x12\x12\n" +
@@ -11102,7 +11176,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04Read\x12\x19.dfs.meta.v1.HistoryEntry\x1a\x1b.dfs.meta.v1.HistoryEntries2z\n" +
 	"\aBackups\x125\n" +
 	"\x04Note\x12\x19.dfs.meta.v1.BackupStatus\x1a\x12.dfs.meta.v1.Empty\x128\n" +
-	"\aUnwatch\x12\x19.dfs.meta.v1.BackupStatus\x1a\x12.dfs.meta.v1.Empty2\x80\x01\n" +
+	"\aUnwatch\x12\x19.dfs.meta.v1.BackupStatus\x1a\x12.dfs.meta.v1.Empty2G\n" +
+	"\x06Pieces\x12=\n" +
+	"\x04Send\x12\x1a.dfs.meta.v1.PiecesRequest\x1a\x15.dfs.meta.v1.DumpPart(\x010\x012\x80\x01\n" +
 	"\n" +
 	"Restraints\x12:\n" +
 	"\fSetRateLimit\x12\x16.dfs.meta.v1.RateLimit\x1a\x12.dfs.meta.v1.Empty\x126\n" +
@@ -11121,7 +11197,7 @@ func file_raftmeta_metapb_meta_proto_rawDescGZIP() []byte {
 	return file_raftmeta_metapb_meta_proto_rawDescData
 }
 
-var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 129)
+var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 130)
 var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*Empty)(nil),                    // 0: dfs.meta.v1.Empty
 	(*JoinToken)(nil),                // 1: dfs.meta.v1.JoinToken
@@ -11247,11 +11323,12 @@ var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*DeltaRequest)(nil),             // 121: dfs.meta.v1.DeltaRequest
 	(*HistoryEntry)(nil),             // 122: dfs.meta.v1.HistoryEntry
 	(*HistoryEntries)(nil),           // 123: dfs.meta.v1.HistoryEntries
-	(*BackupStatus)(nil),             // 124: dfs.meta.v1.BackupStatus
-	(*RateLimit)(nil),                // 125: dfs.meta.v1.RateLimit
-	(*ConsumerLoad)(nil),             // 126: dfs.meta.v1.ConsumerLoad
-	(*LoadReport)(nil),               // 127: dfs.meta.v1.LoadReport
-	(*ActorRun)(nil),                 // 128: dfs.meta.v1.ActorRun
+	(*PiecesRequest)(nil),            // 124: dfs.meta.v1.PiecesRequest
+	(*BackupStatus)(nil),             // 125: dfs.meta.v1.BackupStatus
+	(*RateLimit)(nil),                // 126: dfs.meta.v1.RateLimit
+	(*ConsumerLoad)(nil),             // 127: dfs.meta.v1.ConsumerLoad
+	(*LoadReport)(nil),               // 128: dfs.meta.v1.LoadReport
+	(*ActorRun)(nil),                 // 129: dfs.meta.v1.ActorRun
 }
 var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	1,   // 0: dfs.meta.v1.PutTokenRequest.token:type_name -> dfs.meta.v1.JoinToken
@@ -11259,7 +11336,7 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	6,   // 2: dfs.meta.v1.AccountsReply.accounts:type_name -> dfs.meta.v1.Account
 	11,  // 3: dfs.meta.v1.RevokedCertificatesReply.certificates:type_name -> dfs.meta.v1.RevokedCertificate
 	17,  // 4: dfs.meta.v1.CommitRequest.wish:type_name -> dfs.meta.v1.Wish
-	128, // 5: dfs.meta.v1.CommitRequest.actors:type_name -> dfs.meta.v1.ActorRun
+	129, // 5: dfs.meta.v1.CommitRequest.actors:type_name -> dfs.meta.v1.ActorRun
 	18,  // 6: dfs.meta.v1.CommitReply.leases:type_name -> dfs.meta.v1.Leases
 	19,  // 7: dfs.meta.v1.Leases.listings:type_name -> dfs.meta.v1.DirListing
 	26,  // 8: dfs.meta.v1.DirListing.entries:type_name -> dfs.meta.v1.Dirent
@@ -11295,11 +11372,11 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	78,  // 38: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
 	18,  // 39: dfs.meta.v1.Beat.acks:type_name -> dfs.meta.v1.Leases
 	53,  // 40: dfs.meta.v1.Beat.locks:type_name -> dfs.meta.v1.LockClaim
-	127, // 41: dfs.meta.v1.Beat.load:type_name -> dfs.meta.v1.LoadReport
+	128, // 41: dfs.meta.v1.Beat.load:type_name -> dfs.meta.v1.LoadReport
 	57,  // 42: dfs.meta.v1.Notice.nodes:type_name -> dfs.meta.v1.NodeInfo
 	18,  // 43: dfs.meta.v1.Notice.recalls:type_name -> dfs.meta.v1.Leases
 	18,  // 44: dfs.meta.v1.Notice.optional_recalls:type_name -> dfs.meta.v1.Leases
-	125, // 45: dfs.meta.v1.Notice.rate_limits:type_name -> dfs.meta.v1.RateLimit
+	126, // 45: dfs.meta.v1.Notice.rate_limits:type_name -> dfs.meta.v1.RateLimit
 	38,  // 46: dfs.meta.v1.LockRequest.session:type_name -> dfs.meta.v1.Session
 	50,  // 47: dfs.meta.v1.LockRequest.lock:type_name -> dfs.meta.v1.Lock
 	50,  // 48: dfs.meta.v1.LockRequest.held:type_name -> dfs.meta.v1.Lock
@@ -11322,9 +11399,9 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	71,  // 65: dfs.meta.v1.StatusReply.snapshots:type_name -> dfs.meta.v1.SnapshotsStatus
 	76,  // 66: dfs.meta.v1.StatusReply.repair:type_name -> dfs.meta.v1.RepairSettings
 	118, // 67: dfs.meta.v1.StatusReply.mirror:type_name -> dfs.meta.v1.Mirror
-	124, // 68: dfs.meta.v1.StatusReply.backups:type_name -> dfs.meta.v1.BackupStatus
-	126, // 69: dfs.meta.v1.StatusReply.consumers:type_name -> dfs.meta.v1.ConsumerLoad
-	125, // 70: dfs.meta.v1.StatusReply.rate_limits:type_name -> dfs.meta.v1.RateLimit
+	125, // 68: dfs.meta.v1.StatusReply.backups:type_name -> dfs.meta.v1.BackupStatus
+	127, // 69: dfs.meta.v1.StatusReply.consumers:type_name -> dfs.meta.v1.ConsumerLoad
+	126, // 70: dfs.meta.v1.StatusReply.rate_limits:type_name -> dfs.meta.v1.RateLimit
 	122, // 71: dfs.meta.v1.StatusReply.standing:type_name -> dfs.meta.v1.HistoryEntry
 	68,  // 72: dfs.meta.v1.StatusReply.ending_certificates:type_name -> dfs.meta.v1.EndingCertificate
 	69,  // 73: dfs.meta.v1.StatusReply.probes:type_name -> dfs.meta.v1.Probe
@@ -11371,7 +11448,7 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	97,  // 114: dfs.meta.v1.SourcePolicy.policy:type_name -> dfs.meta.v1.Policy
 	97,  // 115: dfs.meta.v1.SourcePolicy.adopted:type_name -> dfs.meta.v1.Policy
 	122, // 116: dfs.meta.v1.HistoryEntries.entries:type_name -> dfs.meta.v1.HistoryEntry
-	126, // 117: dfs.meta.v1.LoadReport.consumers:type_name -> dfs.meta.v1.ConsumerLoad
+	127, // 117: dfs.meta.v1.LoadReport.consumers:type_name -> dfs.meta.v1.ConsumerLoad
 	15,  // 118: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
 	20,  // 119: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
 	23,  // 120: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
@@ -11437,81 +11514,83 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	121, // 180: dfs.meta.v1.Anchors.Set:input_type -> dfs.meta.v1.DeltaRequest
 	123, // 181: dfs.meta.v1.History.Note:input_type -> dfs.meta.v1.HistoryEntries
 	122, // 182: dfs.meta.v1.History.Read:input_type -> dfs.meta.v1.HistoryEntry
-	124, // 183: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
-	124, // 184: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
-	125, // 185: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
-	38,  // 186: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
-	16,  // 187: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
-	16,  // 188: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
-	22,  // 189: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
-	22,  // 190: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
-	27,  // 191: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
-	28,  // 192: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
-	32,  // 193: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
-	34,  // 194: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
-	35,  // 195: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
-	36,  // 196: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
-	38,  // 197: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
-	0,   // 198: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
-	49,  // 199: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
-	22,  // 200: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
-	44,  // 201: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
-	52,  // 202: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
-	43,  // 203: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
-	61,  // 204: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
-	63,  // 205: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
-	0,   // 206: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
-	0,   // 207: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
-	0,   // 208: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
-	0,   // 209: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
-	3,   // 210: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
-	0,   // 211: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
-	0,   // 212: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
-	0,   // 213: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 214: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 215: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
-	9,   // 216: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
-	9,   // 217: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
-	0,   // 218: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
-	0,   // 219: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
-	12,  // 220: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
-	67,  // 221: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
-	0,   // 222: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
-	0,   // 223: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
-	0,   // 224: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
-	83,  // 225: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
-	84,  // 226: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
-	85,  // 227: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
-	89,  // 228: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
-	55,  // 229: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
-	0,   // 230: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
-	0,   // 231: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
-	99,  // 232: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
-	0,   // 233: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
-	0,   // 234: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
-	0,   // 235: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
-	113, // 236: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
-	0,   // 237: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
-	117, // 238: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
-	102, // 239: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
-	105, // 240: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
-	107, // 241: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
-	109, // 242: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
-	0,   // 243: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
-	0,   // 244: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
-	0,   // 245: dfs.meta.v1.Holds.Set:output_type -> dfs.meta.v1.Empty
-	118, // 246: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
-	0,   // 247: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
-	109, // 248: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
-	0,   // 249: dfs.meta.v1.Anchors.Set:output_type -> dfs.meta.v1.Empty
-	0,   // 250: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
-	123, // 251: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
-	0,   // 252: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
-	0,   // 253: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
-	0,   // 254: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
-	0,   // 255: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
-	187, // [187:256] is the sub-list for method output_type
-	118, // [118:187] is the sub-list for method input_type
+	125, // 183: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
+	125, // 184: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
+	124, // 185: dfs.meta.v1.Pieces.Send:input_type -> dfs.meta.v1.PiecesRequest
+	126, // 186: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
+	38,  // 187: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
+	16,  // 188: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
+	16,  // 189: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
+	22,  // 190: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
+	22,  // 191: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
+	27,  // 192: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
+	28,  // 193: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
+	32,  // 194: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
+	34,  // 195: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
+	35,  // 196: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
+	36,  // 197: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
+	38,  // 198: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
+	0,   // 199: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
+	49,  // 200: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
+	22,  // 201: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
+	44,  // 202: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
+	52,  // 203: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
+	43,  // 204: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
+	61,  // 205: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
+	63,  // 206: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
+	0,   // 207: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
+	0,   // 208: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
+	0,   // 209: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
+	0,   // 210: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
+	3,   // 211: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
+	0,   // 212: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
+	0,   // 213: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
+	0,   // 214: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 215: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 216: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
+	9,   // 217: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
+	9,   // 218: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
+	0,   // 219: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
+	0,   // 220: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
+	12,  // 221: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
+	67,  // 222: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
+	0,   // 223: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
+	0,   // 224: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
+	0,   // 225: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
+	83,  // 226: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
+	84,  // 227: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
+	85,  // 228: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
+	89,  // 229: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
+	55,  // 230: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
+	0,   // 231: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
+	0,   // 232: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
+	99,  // 233: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
+	0,   // 234: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
+	0,   // 235: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
+	0,   // 236: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
+	113, // 237: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
+	0,   // 238: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
+	117, // 239: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
+	102, // 240: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
+	105, // 241: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
+	107, // 242: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
+	109, // 243: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
+	0,   // 244: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
+	0,   // 245: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
+	0,   // 246: dfs.meta.v1.Holds.Set:output_type -> dfs.meta.v1.Empty
+	118, // 247: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
+	0,   // 248: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
+	109, // 249: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
+	0,   // 250: dfs.meta.v1.Anchors.Set:output_type -> dfs.meta.v1.Empty
+	0,   // 251: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
+	123, // 252: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
+	0,   // 253: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
+	0,   // 254: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
+	109, // 255: dfs.meta.v1.Pieces.Send:output_type -> dfs.meta.v1.DumpPart
+	0,   // 256: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
+	0,   // 257: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
+	188, // [188:258] is the sub-list for method output_type
+	118, // [118:188] is the sub-list for method input_type
 	118, // [118:118] is the sub-list for extension type_name
 	118, // [118:118] is the sub-list for extension extendee
 	0,   // [0:118] is the sub-list for field type_name
@@ -11534,9 +11613,9 @@ func file_raftmeta_metapb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftmeta_metapb_meta_proto_rawDesc), len(file_raftmeta_metapb_meta_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   129,
+			NumMessages:   130,
 			NumExtensions: 0,
-			NumServices:   10,
+			NumServices:   11,
 		},
 		GoTypes:           file_raftmeta_metapb_meta_proto_goTypes,
 		DependencyIndexes: file_raftmeta_metapb_meta_proto_depIdxs,

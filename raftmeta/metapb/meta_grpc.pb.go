@@ -3184,6 +3184,106 @@ var Backups_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	Pieces_Send_FullMethodName = "/dfs.meta.v1.Pieces/Send"
+)
+
+// PiecesClient is the client API for Pieces service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Pieces sends the metadata of a backup.
+type PiecesClient interface {
+	Send(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PiecesRequest, DumpPart], error)
+}
+
+type piecesClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewPiecesClient(cc grpc.ClientConnInterface) PiecesClient {
+	return &piecesClient{cc}
+}
+
+func (c *piecesClient) Send(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PiecesRequest, DumpPart], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Pieces_ServiceDesc.Streams[0], Pieces_Send_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[PiecesRequest, DumpPart]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Pieces_SendClient = grpc.BidiStreamingClient[PiecesRequest, DumpPart]
+
+// PiecesServer is the server API for Pieces service.
+// All implementations must embed UnimplementedPiecesServer
+// for forward compatibility.
+//
+// Pieces sends the metadata of a backup.
+type PiecesServer interface {
+	Send(grpc.BidiStreamingServer[PiecesRequest, DumpPart]) error
+	mustEmbedUnimplementedPiecesServer()
+}
+
+// UnimplementedPiecesServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedPiecesServer struct{}
+
+func (UnimplementedPiecesServer) Send(grpc.BidiStreamingServer[PiecesRequest, DumpPart]) error {
+	return status.Error(codes.Unimplemented, "method Send not implemented")
+}
+func (UnimplementedPiecesServer) mustEmbedUnimplementedPiecesServer() {}
+func (UnimplementedPiecesServer) testEmbeddedByValue()                {}
+
+// UnsafePiecesServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to PiecesServer will
+// result in compilation errors.
+type UnsafePiecesServer interface {
+	mustEmbedUnimplementedPiecesServer()
+}
+
+func RegisterPiecesServer(s grpc.ServiceRegistrar, srv PiecesServer) {
+	// If the following call panics, it indicates UnimplementedPiecesServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Pieces_ServiceDesc, srv)
+}
+
+func _Pieces_Send_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(PiecesServer).Send(&grpc.GenericServerStream[PiecesRequest, DumpPart]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Pieces_SendServer = grpc.BidiStreamingServer[PiecesRequest, DumpPart]
+
+// Pieces_ServiceDesc is the grpc.ServiceDesc for Pieces service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Pieces_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "dfs.meta.v1.Pieces",
+	HandlerType: (*PiecesServer)(nil),
+	Methods:     []grpc.MethodDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Send",
+			Handler:       _Pieces_Send_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+	},
+	Metadata: "raftmeta/metapb/meta.proto",
+}
+
+const (
 	Restraints_SetRateLimit_FullMethodName = "/dfs.meta.v1.Restraints/SetRateLimit"
 	Restraints_EndSession_FullMethodName   = "/dfs.meta.v1.Restraints/EndSession"
 )

@@ -228,12 +228,13 @@ func fromMetadataReport(r *metapb.MetadataReport) *fs.MetadataReport {
 }
 
 func toBackupStatus(b fs.BackupStatus) *metapb.BackupStatus {
-	return &metapb.BackupStatus{Place: []byte(b.Place), Every: int64(b.Every), Complete: b.Complete, Time: int64(b.Time)}
+	return &metapb.BackupStatus{Place: []byte(b.Place), Every: int64(b.Every), Complete: b.Complete, Time: int64(b.Time),
+		CheckBackups: b.CheckBackups}
 }
 
 func fromBackupStatus(b *metapb.BackupStatus) fs.BackupStatus {
 	return fs.BackupStatus{Place: string(b.GetPlace()), Every: time.Duration(b.GetEvery()), Complete: b.GetComplete(),
-		Time: fs.Time(b.GetTime())}
+		Time: fs.Time(b.GetTime()), CheckBackups: b.GetCheckBackups()}
 }
 
 func toRateLimit(l fs.RateLimit) *metapb.RateLimit {

@@ -2,6 +2,7 @@ package metarpc
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"sync"
 
@@ -57,6 +58,8 @@ type Services struct {
 	NoteAct func(ctx context.Context, event, name string)
 	// NoteBackup serves Client.NoteBackup and Client.UnwatchBackups.
 	NoteBackup func(ctx context.Context, b fs.BackupStatus, remove bool) error
+	// WritePieces serves Client.WritePieces.
+	WritePieces func(ctx context.Context, r fs.PiecesRequest, to io.Writer) error
 }
 
 // Register creates a Server and registers its gRPC services. If both Admin and Membership are nil,
@@ -77,6 +80,7 @@ func Register(r grpc.ServiceRegistrar, s Services) *Server {
 		metapb.RegisterMirrorsServer(r, mirrorsServer{cluster: cluster})
 		metapb.RegisterAnchorsServer(r, anchorsServer{cluster: cluster})
 		metapb.RegisterBackupsServer(r, backupsServer{cluster: cluster})
+		metapb.RegisterPiecesServer(r, piecesServer{cluster: cluster})
 		metapb.RegisterHistoryServer(r, historyServer{cluster: cluster})
 		metapb.RegisterHoldsServer(r, holdsServer{cluster: cluster})
 		metapb.RegisterRestraintsServer(r, restraintsServer{cluster: cluster})

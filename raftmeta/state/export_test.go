@@ -116,3 +116,11 @@ func (v View) DiffInParts(from, to string, inodes, bytes int) (all []fs.Snapshot
 		}
 	}
 }
+
+// EachBackupRecordInWindows is EachBackupRecord with memory for so many inodes and blobs.
+func (v View) EachBackupRecordInWindows(window int, snapshot string, fn func(key, value []byte) error) error {
+	return v.eachBackupRecord(window, snapshot, func() error { return nil }, fn)
+}
+
+// Records returns all that the view reads.
+func (v View) Records() Reader { return v.r }

@@ -154,6 +154,9 @@ func TestImage_KeepsItsSnapshotsAndEachByteOnceWhileItIsCompacted(t *testing.T) 
 				list = slices.DeleteFunc(m.movable(), func(state.MappedExtent) bool { return m.IntN(3) == 0 })
 			}
 			m.check(fmt.Sprintf("seed %d, step %d", seed, step))
+			if step%10 == 9 {
+				checkBackups(t, m.view())
+			}
 		}
 		for must.Get(m.view().ForgettingHistory()) {
 			m.do(&command.ForgetHistory{Records: 100})

@@ -270,8 +270,11 @@ func TestTrash_AgreesWithItsModel(t *testing.T) {
 			contents: map[fs.Ino]string{}, seen: seen}
 		g := statetest.NewGenerator(r.IntN)
 		g.EnableQuotas, g.QuotaScanInodes = seed%2 == 0, int(seed%3)
-		for range 400 {
+		for step := range 400 {
 			w.step(g)
+			if step%20 == 19 {
+				checkBackups(t, state.NewView(w.with))
+			}
 		}
 		w.purge(fs.TxOpsMax)
 		w.compareSnapshots()

@@ -59,6 +59,7 @@ func (c *cluster) checkBackup(m *harness.Mount) {
 	must.Succeed(c.t, fresh.Dfs(fresh.Addrs(), "restore", filepath.Join(c.work, "backup")).Failure())
 	c.same("the restored files", fresh.Mount().Sh(stepTime, describe), c.files)
 	c.sh(m, harness.Program(c.t, "dfs"), `$DFS backup "$WORK/backup"; $DFS backup verify "$WORK/backup"`)
+	c.requireRefused(m, `"$WORK/backup"`)
 }
 
 // continueHistory gives the release's backup the names of ten months. A backup without rules deletes none.
@@ -72,7 +73,7 @@ func (c *cluster) continueHistory(m *harness.Mount) {
 const encryptedBackup = `"$WORK/encrypted" --key-file "$WORK/key"`
 
 // continueBackup restores the newest backup at a place of the release, adds one, and restores that.
-// The release must still be able to open the place.
+// Then the release must refuse the place, and leave it as it is.
 func (c *cluster) continueBackup(m *harness.Mount, place string) {
 	c.t.Helper()
 	dfs := harness.Program(c.t, "dfs")
@@ -81,7 +82,21 @@ func (c *cluster) continueBackup(m *harness.Mount, place string) {
 	c.same("the restored files", c.sh(m, dfs, restore), c.files)
 	c.sh(m, dfs, `$DFS backup --keep 1 `+place+` | grep 'deleted backup'`)
 	c.same("the files of the next backup", c.sh(m, dfs, restore), c.files)
-	c.sh(m, c.release.Program(c.t, "dfs"), `$DFS backup verify `+place)
+	c.sh(m, dfs, `$DFS backup --keep 9 `+place)
+	c.requireRefused(m, place)
+}
+
+// requireRefused runs the release's commands at a place with backups of today.
+func (c *cluster) requireRefused(m *harness.Mount, place string) {
+	c.t.Helper()
+	c.sh(m, c.release.Program(c.t, "dfs"), `set -- `+place+`
+		files() { find "$1" -type f -exec cksum {} + | sort; }
+		before=$(files "$1")
+		refuses() { if "$@" >"$WORK/said" 2>&1; then return 1; fi; grep -E 'format version 2|needs a newer dfs' "$WORK/said"; }
+		refuses $DFS backup "$@" --keep 1
+		if $DFS backup --help | grep -q '^  verify'; then refuses $DFS backup verify "$@"; fi
+		if $DFS backup --help | grep -q '^  prune'; then refuses $DFS backup prune "$@" --keep 1; fi
+		test "$before" = "$(files "$1")"`)
 }
 
 // writer makes numbered, synced files until the file stop exists, and prints their number. It ends at

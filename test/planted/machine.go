@@ -8,11 +8,11 @@ var machineFaults = []fault{
 	{"the dirty pages on btrfs count as free space", test{"./raftmeta/space", "TestDirtyPagesOfAMapping"}, []edit{
 		{"fs/durable/syscalls.go", "free -= min(free, promised)", "free -= min(0, promised)"},
 	}},
-	{"a directory that is bound onto itself counts as mounted", test{"./cmd/dfsnode/internal/localfs", "TestDirectoryThatIsBound"}, []edit{
-		{"cmd/dfsnode/internal/localfs/fstab.go", "isOnlyBoundOntoItself(chain) &&", "false &&"},
+	{"a directory that is bound onto itself counts as mounted", test{"./cmd/internal/localfs", "TestDirectoryThatIsBound"}, []edit{
+		{"cmd/internal/localfs/fstab.go", "isOnlyBoundOntoItself(chain) &&", "false &&"},
 	}},
 	{"a subvolume counts as another disk", test{"./cmd/dfsnode/diskprocess", "TestSubvolume"}, []edit{
-		{"cmd/dfsnode/internal/localfs/localfs.go", "len(mounts) > 0", "false"},
+		{"cmd/internal/localfs/localfs.go", "len(mounts) > 0", "false"},
 	}},
 	{"a short name is forgotten while its zone's server is down", test{"./cluster/internal/endpoint", "TestShortName"}, []edit{
 		{"cluster/internal/endpoint/nameservers.go", "StrictErrors: true", "StrictErrors: false"},

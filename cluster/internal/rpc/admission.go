@@ -260,7 +260,7 @@ const (
 // isLongStream reports whether a method is a stream that stays open for as long as the peer wants.
 func isLongStream(method string) bool {
 	switch method {
-	case metaAttach, "/dfs.meta.v1.Cluster/Watch", "/dfs.meta.v1.Mirrors/Delta",
+	case metaAttach, "/dfs.meta.v1.Cluster/Watch", "/dfs.meta.v1.Mirrors/Delta", "/dfs.meta.v1.Pieces/Send",
 		"/dfs.meta.v1.Cluster/CheckMetadata", "/dfs.meta.v1.Cluster/DumpMetadata", chainFetch:
 		return true
 	}

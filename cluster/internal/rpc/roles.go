@@ -58,6 +58,7 @@ var (
 		},
 		"dfs.meta.v1.DiskUsage":  {"Count": forAll}, // it shows less than Readdir
 		"dfs.meta.v1.Backups":    {"Note": forClients, "Unwatch": forAdmins},
+		"dfs.meta.v1.Pieces":     {"Send": forClients}, // like DumpMetadata
 		"dfs.meta.v1.History":    {"Note": forOperators, "Read": forOperators},
 		"dfs.meta.v1.Restraints": {"SetRateLimit": forAdmins, "EndSession": forAdmins},
 		"dfs.meta.v1.Holds":      {"Set": forAdmins},

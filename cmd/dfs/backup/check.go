@@ -7,7 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
+	"math"
 	"os"
+	"path"
 	"syscall"
 	"time"
 
@@ -17,8 +20,11 @@ import (
 )
 
 const (
-	// DefaultCheckPercent is the share of the stored blobs that each backup reads and checks.
+	// DefaultCheckPercent is the share of the stored blobs that each backup reads and checks, up to
+	// checkBytesMax. The same holds for the pieces of the metadata.
 	DefaultCheckPercent = 5
+	// checkBytesMax takes ten minutes at 1 Gbit/s. It does not bound a share that the user has given.
+	checkBytesMax = 64 << 30
 	// checkBytesMin is about how much a backup checks at least. So small repositories are checked
 	// as a whole each time.
 	checkBytesMin = 256 << 20
@@ -32,15 +38,18 @@ const (
 type checks struct {
 	// Next is where the next share begins. Each blob has a fixed position on a ring, by a hash of
 	// its name. So all blobs get their turn, however many are added meanwhile.
-	Next uint32
+	Next      uint32
+	NextPiece uint32 // the same for the pieces of the metadata, whose ids are their positions
 	// Done lets a backup continue an interrupted check: it skips the blobs whose names sort before
 	// Done. DonePercent is the --check of the interrupted backup; another value starts afresh.
 	Done        string `json:",omitempty"`
 	DonePercent int    `json:",omitempty"`
-	// Damaged has the names of blobs that were found damaged, and are not replaced yet.
+	// Damaged has the names of blobs and pieces that were found damaged, and are not replaced yet.
 	Damaged map[string]bool
 	// All says that Damaged is incomplete, so all blobs must be checked.
 	All bool
+	// AllPieces says the same of the pieces alone.
+	AllPieces bool `json:",omitempty"`
 }
 
 // readChecks returns what earlier calls have recorded. If that is damaged itself, any blob may be.
@@ -63,7 +72,12 @@ func (r *Repository) readChecks(ctx context.Context) (*checks, error) {
 }
 
 func (r *Repository) writeChecks(ctx context.Context, c checks) error {
-	if len(c.Damaged) > failuresMax {
+	blobs := maps.Clone(c.Damaged)
+	maps.DeleteFunc(blobs, func(name string, _ bool) bool { return path.Dir(name) == piecesDir })
+	if len(c.Damaged)-len(blobs) > failuresMax {
+		c.Damaged, c.AllPieces = blobs, true
+	}
+	if len(blobs) > failuresMax {
 		c.Damaged, c.All, c.Done = nil, true, ""
 	}
 	text, err := json.Marshal(c)
@@ -80,14 +94,31 @@ func withSum(text []byte) []byte {
 
 // shareSize returns how many positions of the ring a backup of so many bytes checks.
 func (c *checks) shareSize(percent int, bytes uint64) uint64 {
-	switch {
-	case c.All:
+	if c.All {
 		return ringSize
-	case percent < 0:
+	}
+	return usualShare(percent, bytes)
+}
+
+// usualShare is shareSize without known damage. percent is CreateConfig.CheckPercent.
+func usualShare(percent int, bytes uint64) uint64 {
+	if percent < 0 {
 		return 0
 	}
-	share := max(float64(percent)/100, checkBytesMin/float64(max(bytes, 1)))
-	return min(uint64(min(share, 1)*ringSize)+1, ringSize)
+	share, all := float64(percent)/100, float64(max(bytes, 1))
+	if percent == 0 {
+		share = min(DefaultCheckPercent/100.0, checkBytesMax/all)
+	}
+	return min(uint64(min(max(share, checkBytesMin/all), 1)*ringSize)+1, ringSize)
+}
+
+// backupsPerPass returns how many backups it takes to check so many bytes once; 0: they check nothing.
+func backupsPerPass(percent int, bytes uint64) uint32 {
+	share := usualShare(percent, bytes)
+	if share == 0 {
+		return 0
+	}
+	return uint32(min((ringSize+share-1)/share, math.MaxUint32))
 }
 
 // isDue reports whether a blob must be checked, if the share has a size.

@@ -196,3 +196,15 @@ func TestRemove_KeepsASymbolicLinkAboveTheFile(t *testing.T) {
 		t.Errorf("%v are left, %v", left, err)
 	}
 }
+
+func TestDefaultCheck_IsBoundedInBytesAndAGivenOneIsNot(t *testing.T) {
+	for _, c := range []struct {
+		percent int
+		bytes   uint64
+		backups uint32
+	}{{0, 100 << 20, 1}, {0, 1 << 30, 4}, {0, 1 << 40, 20}, {0, 200 << 40, 3200}, {5, 200 << 40, 20}, {100, 200 << 40, 1}, {-1, 1, 0}} {
+		if got := backupsPerPass(c.percent, c.bytes); got != c.backups {
+			t.Errorf("%+v: a pass takes %d backups", c, got)
+		}
+	}
+}

@@ -12,6 +12,26 @@ import (
 	"dfs/raftmeta/state"
 )
 
+// clusterSuffix follows the id in clusterFile. Versions up to 0.4.0 take it for a part of the id, so they
+// make no backup in the place, and delete nothing there.
+const clusterSuffix = ", in a format that needs a newer dfs\n"
+
+// Exists reports whether a backup to the place has ever begun. It needs no key.
+func (r *Repository) Exists(ctx context.Context) (bool, error) {
+	all, err := r.Backups(ctx)
+	if err != nil || len(all) > 0 {
+		return err == nil, err
+	}
+	spares, err := r.sparesOf(ctx, clusterFile)
+	if err != nil || len(spares) > 0 {
+		return err == nil, err
+	}
+	if _, err = r.plain().read(ctx, clusterFile); errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 // claim records the cluster in a new repository, or compares it. ErrWrongCluster: the repository
 // has backups of another cluster, whose blobs have the same ids.
 func (r *Repository) claim(ctx context.Context, cluster string) error {
@@ -40,7 +60,8 @@ func (r *Repository) clusterID(ctx context.Context, temp string) (string, error)
 			return id, err
 		}
 	}
-	return strings.TrimSpace(string(text)), err
+	id, _, _ := strings.Cut(string(text), ",")
+	return strings.TrimSpace(id), err
 }
 
 // dumpedClusterID returns the cluster of the newest readable backup, or "".

@@ -26,24 +26,32 @@ func (c *creation) copyBlobs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.result.CheckBackups = backupsPerPass(c.CheckPercent, max(c.result.Bytes, c.pieces.bytes))
 	share := uint64(0)
-	if percent := cmp.Or(c.CheckPercent, DefaultCheckPercent); !c.checked {
-		share = c.checks.shareSize(percent, c.result.Bytes)
-		if percent != c.checks.DonePercent {
-			c.checks.Done, c.checks.DonePercent = "", percent
+	if !c.checked {
+		share = c.checks.shareSize(c.CheckPercent, c.result.Bytes)
+		if c.CheckPercent != c.checks.DonePercent {
+			c.checks.Done, c.checks.DonePercent = "", c.CheckPercent
 		}
 	}
 	if err := c.copyMissing(ctx, share); err != nil {
 		return err
 	}
-	c.checked, c.checks = true, &checks{Next: c.checks.Next + uint32(share), Damaged: c.checks.Damaged}
+	c.checked = true
+	c.checks = &checks{Next: c.checks.Next + uint32(share), NextPiece: c.checks.NextPiece, Damaged: c.checks.Damaged}
+	if !c.r.isBucket() && c.RenewAfter == 0 { // nothing deletes from a locked directory
+		return nil
+	}
+	if err := c.requirePiecesListed(ctx); err != nil {
+		return err
+	}
 	return c.copyVanished(ctx)
 }
 
 // copyVanished copies the blobs that have left the storage since copyMissing saw them. The lock
 // stops neither a rule of the bucket nor a deletion that tooFullToLock has sent already.
 func (c *creation) copyVanished(ctx context.Context) error {
-	present := newLookup(c.r.list(ctx, blobsDir))
+	present := newLookup(c.r.listBlobs(ctx))
 	defer present.stop()
 	return c.eachBlob(func(info *fs.BlobInfo) error {
 		if _, ok, err := present.find(c.r.blobName(info)); ok || err != nil || c.failed[info.ID] != nil {
@@ -54,12 +62,17 @@ func (c *creation) copyVanished(ctx context.Context) error {
 	})
 }
 
-// copyMissing goes through the blobs of the dump. share is that of checks.isDue.
+// copyMissing goes through the blobs of the new backup and the stored ones. share is that of checks.isDue.
 func (c *creation) copyMissing(ctx context.Context, share uint64) error {
 	copies, ctx := errgroup.WithContext(ctx)
 	copies.SetLimit(copiesMax)
-	present := newLookup(c.r.list(ctx, blobsDir))
+	present := newLookup(c.r.listBlobs(ctx))
 	defer present.stop()
+	c.surplus.close()
+	c.surplus = newSurplusList(c.r.temp)
+	present.passed = c.surplus.add
+	newest := c.newestBlobs(ctx)
+	defer newest.stop()
 	saved := time.Now()
 	err := c.eachBlob(func(info *fs.BlobInfo) error {
 		name := c.r.blobName(info)
@@ -76,16 +89,57 @@ func (c *creation) copyMissing(ctx context.Context, share uint64) error {
 		switch {
 		case !ok:
 			copies.Go(func() error { return c.copy(ctx, info) })
-		case c.RenewAfter > 0 && max(o.age, time.Since(o.modified)) > c.RenewAfter:
+		case o.isOlderThan(c.RenewAfter):
 			copies.Go(func() error { return c.renew(ctx, info) })
 		case c.beginCheck(name, share) || o.size != int64(info.Length):
 			copies.Go(func() error { return c.check(ctx, info, o) })
+		case newest.lacks(name):
+			copies.Go(func() error { return c.copyIfDeleted(ctx, info) })
 		default: // an object appears only after its content was stored
 			c.add(info, func(*Result) {})
 		}
 		return context.Cause(ctx)
 	})
+	if err == nil {
+		_, _, err = present.find(afterAllNames)
+	}
 	return cmp.Or(copies.Wait(), err)
+}
+
+// newestBlobs tells the blobs that an earlier pruning may have deleted. A file that has come back from the
+// trash needs such a blob again, and a late list may still show it.
+type newestBlobs struct {
+	*lookup
+	isFirst bool // there is no backup, so nothing was deleted
+}
+
+func (c *creation) newestBlobs(ctx context.Context) newestBlobs {
+	list := func(func(object, error) bool) {}
+	if n := len(c.earlier); n > 0 {
+		list = c.r.objectsOf(c.r.blobsOf(ctx, c.r.newCache(ctx), c.earlier[n-1].Name))
+	}
+	return newestBlobs{newLookup(list), len(c.earlier) == 0}
+}
+
+// lacks is also true if the newest backup cannot be read.
+func (b newestBlobs) lacks(name string) bool {
+	_, has, _ := b.find(name)
+	return !has && !b.isFirst
+}
+
+// copyIfDeleted opens a blob, but does not read it: an interrupted backup may have left millions.
+func (c *creation) copyIfDeleted(ctx context.Context, info *fs.BlobInfo) error {
+	f, err := c.r.get(ctx, c.r.blobName(info))
+	switch {
+	case isDamage(err):
+		return c.copy(ctx, info)
+	case err == nil:
+		_ = f.Close() // errors do not matter after reading
+	case !errors.Is(err, errArchived):
+		return err
+	}
+	c.add(info, func(*Result) {})
+	return nil
 }
 
 // beginCheck reports whether a stored blob must be checked.
@@ -166,9 +220,13 @@ func (c *creation) renew(ctx context.Context, info *fs.BlobInfo) error {
 		err = c.write(ctx, info, data)
 	}
 	if errors.Is(err, errRefused) {
-		return fmt.Errorf("renew old data; set --renew-after between the bucket's retention and its expiry: %w", err)
+		return cannotRenew(err)
 	}
 	return err
+}
+
+func cannotRenew(err error) error {
+	return fmt.Errorf("renew old data; set --renew-after between the bucket's retention and its expiry: %w", err)
 }
 
 func (c *creation) copy(ctx context.Context, info *fs.BlobInfo) error {

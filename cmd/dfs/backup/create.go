@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -15,11 +14,10 @@ import (
 	"time"
 
 	"dfs/blob"
-	"dfs/cmd/dfs/internal/scratch"
+	"dfs/cmd/internal/pieces"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/state"
-	"dfs/raftmeta/storage"
 )
 
 const (
@@ -58,10 +56,17 @@ type Result struct {
 
 	CheckedBytes uint64 // of blobs that were in the repository already, and were read and checked
 	Mended       uint64 // blobs that were damaged in the repository, and were copied again
+	CheckBackups uint32 // as in fs.BackupStatus
 
-	Deleted      []string // older backups
-	DeletedBlobs uint64
-	Postponed    error // as in Pruned
+	CopiedMetadataBytes uint64 // of the pieces that were not in the repository yet, before compression
+	MendedPieces        uint64 // that had a damaged copy
+	DamagedPieces       uint64 // that still have one; the new backup can be restored nevertheless
+
+	Deleted       []string // older backups
+	DeletedBlobs  uint64
+	DeletedPieces uint64
+	Postponed     error // as in Pruned
+	KeepsVersions bool  // as in Pruned
 
 	Retention Retention // the rules that were applied
 	Unruled   int       // backups of earlier versions, which stay because the place has no rules yet
@@ -89,8 +94,8 @@ type CreateConfig struct {
 	Snapshots Snapshots
 	// Sessions gets the marks by which a mirror notices that the cluster has gone back in time. It may be nil.
 	Sessions Sessions
-	// CheckPercent is the share of the stored blobs that is checked. 0: DefaultCheckPercent;
-	// negative: only those that are known to be damaged.
+	// CheckPercent is the share of the stored blobs that is checked. 0: DefaultCheckPercent, but at most
+	// 64 GiB; negative: only those that are known to be damaged.
 	CheckPercent int
 	// RenewAfter is the age at which a stored blob that is still needed is copied again. 0: half of
 	// Result.Lifetime.
@@ -121,7 +126,7 @@ func (r *Repository) Create(ctx context.Context, cfg CreateConfig) (result *Resu
 	if err := r.claim(ctx, cfg.Cluster); err != nil {
 		return nil, err
 	}
-	c := &creation{CreateConfig: cfg, r: r, checking: map[string]bool{}}
+	c := &creation{CreateConfig: cfg, r: r, checking: map[string]bool{}, cache: r.newCache(ctx)}
 	if c.earlier, err = r.Backups(ctx); err != nil {
 		return nil, err
 	}
@@ -135,11 +140,11 @@ func (r *Repository) Create(ctx context.Context, cfg CreateConfig) (result *Resu
 	if c.checks, err = r.readChecks(ctx); err != nil {
 		return nil, err
 	}
-	if c.result.Lifetime, _, err = r.blobLifetime(ctx); err != nil {
+	if c.result.Lifetime, _, err = r.dataLifetime(ctx); err != nil {
 		return nil, err
 	}
 	c.RenewAfter = cmp.Or(c.RenewAfter, c.result.Lifetime/2)
-	defer c.closeDump()
+	defer func() { c.surplus.close() }()
 	if err := c.storeOrMakeSpace(ctx); err != nil {
 		return nil, err
 	}
@@ -159,9 +164,16 @@ type creation struct {
 	earlier []Backup // as listed at the beginning
 	rules   rules    // for the earlier backups
 	next    Backup   // the new one
-	checked bool     // a round has checked its whole share
-	dump    *os.File // the newest dump; the file has no name
-	size    int64    // of the dump
+	checked bool     // a round has checked its whole share of the blobs
+
+	checkedPieces bool // the same for the pieces
+	doubtsPieces  bool // the new backup has built on an unreadable piece, so all must be checked
+
+	// Each round sets these.
+	pieces  *pieceList   // as listed before the round; those of the new backup are marked as needed
+	root    *pieces.ID   // of the last dump whose pieces are all stored; nil: there is none yet
+	surplus *surplusList // may be nil
+	cache   *pieces.Cache
 
 	mu       sync.Mutex
 	result   Result
@@ -172,19 +184,11 @@ type creation struct {
 }
 
 // store is one attempt to make the backup.
-func (c *creation) store(ctx context.Context) (err error) {
-	c.closeDump()
-	if c.dump, err = scratch.File(c.r.temp); err != nil {
-		return err
-	}
+func (c *creation) store(ctx context.Context) error {
 	if err := c.copyAll(ctx); err != nil {
 		return errors.Join(err, c.removeAttempts(ctx))
 	}
 	return c.finish(ctx)
-}
-
-func (c *creation) closeDump() {
-	_ = c.dump.Close() // the content is not needed any more, and a nil file only returns an error
 }
 
 // copyAll dumps the metadata and copies all blobs that the dump needs. Blobs may be deleted before
@@ -204,6 +208,8 @@ func (c *creation) copyAll(ctx context.Context) error {
 			c.result.Missing = slices.Collect(maps.Keys(c.failed))
 			return nil
 		case err == nil: // a newer dump may not need the blobs that are missing
+		case errors.Is(err, pieces.ErrUnreadable) && !c.doubtsPieces:
+			c.doubtsPieces = true
 		case !isTemporary(err):
 			return err
 		}
@@ -235,47 +241,38 @@ func (c *creation) onlyLost(before map[fs.BlobID]error) bool {
 
 func isLost(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrCorrupt) }
 
-// writeDump replaces the dump, and names the backup after the time at which the new one began.
-func (c *creation) writeDump(ctx context.Context) (err error) {
+// writeDump stores the metadata as it is now, and names the backup after this time.
+func (c *creation) writeDump(ctx context.Context) error {
+	if err := c.checkPieces(ctx); err != nil {
+		return err
+	}
 	all, err := c.r.Backups(ctx)
 	if err != nil {
 		return err
 	}
 	c.next = nextBackup(all, time.Now(), c.ClusterAhead)
 	c.result.Name, c.result.Made, c.result.DateInDoubt = c.next.Name, c.next.Made, c.doubtDate()
-	whole, err := scratch.File(c.r.temp)
-	if err != nil {
-		return err
-	}
-	defer whole.Close() // the content is not needed any more
-	if err := c.dump.Truncate(0); err != nil {
-		return err
-	}
-	trim := storage.TrimDump
 	if c.Snapshots != nil {
 		if err := c.makeSnapshot(ctx); err != nil {
 			return err
 		}
-		trim = c.trimToSnapshot
 	}
-	if err := c.dumpBetweenMarks(ctx, io.NewOffsetWriter(whole, 0)); err != nil {
-		return err
-	}
-	level, err := trim(io.NewOffsetWriter(c.dump, 0), whole)
+	root, err := c.copyBetweenMarks(ctx)
 	if err != nil {
 		return err
 	}
-	c.result.Unflushed = level < state.LevelFlushMounts
-	c.size, err = c.dump.Seek(0, io.SeekEnd)
+	tree := c.cache.Tree(root)
+	if err := c.pieces.markNeeded(tree); err != nil {
+		return err
+	}
+	level, err := state.NewView(tree).Level()
+	c.root, c.result.Unflushed = &root, level < state.LevelFlushMounts
 	return err
 }
 
-// readDump returns a new reader of the dump.
-func (c *creation) readDump() *io.SectionReader { return io.NewSectionReader(c.dump, 0, c.size) }
-
-// eachBlob calls fn for each blob that the new dump needs.
+// eachBlob calls fn for each blob that the new backup needs.
 func (c *creation) eachBlob(fn func(info *fs.BlobInfo) error) error {
-	for b, err := range storage.DumpedBlobs(c.readDump()) {
+	for b, err := range liveBlobs(c.cache.Tree(*c.root)) {
 		if err == nil {
 			err = fn(&b.BlobInfo)
 		}
@@ -286,17 +283,23 @@ func (c *creation) eachBlob(fn func(info *fs.BlobInfo) error) error {
 	return nil
 }
 
-// finish verifies the dump, and stores it when everything that it needs is stored for good. That
+// finish stores the manifest when everything that it needs is stored for good. That
 // includes the mark of an incomplete backup, the names of damaged blobs, and new copies of the
 // shared objects and the rules.
 func (c *creation) finish(ctx context.Context) (err error) {
-	if _, err := storage.VerifyDump(c.readDump()); err != nil {
-		return err
+	if exists, err := c.r.Exists(ctx); !exists { // otherwise a new place would begin below the mount point
+		return cmp.Or(err, errPlaceGone)
+	}
+	c.result.DamagedPieces = 0
+	for name := range c.checks.Damaged {
+		if path.Dir(name) == piecesDir {
+			c.result.DamagedPieces++
+		}
 	}
 	if err := c.r.writeChecks(ctx, *c.checks); unlessRefused(err) != nil {
 		return err
 	}
-	if err := c.r.writeShared(ctx, clusterFile, []byte(c.Cluster+"\n")); err != nil {
+	if err := c.r.writeShared(ctx, clusterFile, []byte(c.Cluster+clusterSuffix)); err != nil {
 		return err
 	}
 	if c.result.DoubtfulKeys, err = c.r.renewKeys(ctx); err != nil {
@@ -323,7 +326,7 @@ func (c *creation) finish(ctx context.Context) (err error) {
 	if err := c.r.sync(); err != nil {
 		return err
 	}
-	if err := c.r.put(ctx, name, c.readDump()); err != nil {
+	if err := c.r.writeManifest(ctx, c.result.Name, *c.root); err != nil {
 		return err
 	}
 	return c.r.sync()

@@ -27,17 +27,6 @@ func (d dir) String() string { return string(d) }
 
 func (d dir) in(name string) string { return filepath.Join(string(d), filepath.FromSlash(name)) }
 
-func (d dir) lock(ctx context.Context) (context.Context, func() error, error) {
-	if err := os.MkdirAll(string(d), 0o700); err != nil {
-		return nil, nil, err
-	}
-	f, err := durable.Lock(string(d))
-	if err != nil {
-		return nil, nil, err
-	}
-	return ctx, func() error { return durable.Unlock(f) }, nil
-}
-
 func (d dir) lifetime(context.Context, object) (time.Duration, error) { return 0, nil }
 
 func (d dir) put(_ context.Context, name string, content io.Reader) error {
@@ -96,13 +85,16 @@ func (d dir) giveToOwner(f *os.File, name string) {
 func (d dir) get(_ context.Context, name string) (io.ReadCloser, error) { return os.Open(d.in(name)) }
 
 // list sorts the entries of each directory, but not whole paths. That makes no difference, because
-// the names in a directory of blobs have the same length.
+// the names in a directory of blobs have the same length, and listBlobs leaves out all others.
 func (d dir) list(_ context.Context, below string) iter.Seq2[object, error] {
 	return func(yield func(object, error) bool) {
 		// The slash makes WalkDir follow a symbolic link.
 		err := filepath.WalkDir(d.in(below)+"/", func(path string, e iofs.DirEntry, err error) error {
-			if path == d.in("lost+found") { // a new disk has this directory
+			switch path {
+			case d.in("lost+found"): // a new disk has this directory
 				return iofs.SkipDir
+			case d.in(lockFile):
+				return nil
 			}
 			var info iofs.FileInfo
 			if err == nil && !e.IsDir() {
@@ -142,4 +134,14 @@ func (d dir) remove(_ context.Context, name string) error {
 	return nil
 }
 
-func (d dir) sync() error { return durable.SyncDirs(string(d)) }
+// sync also covers data that a mount or a symbolic link has put on another filesystem.
+func (d dir) sync() error {
+	var top, below unix.Stat_t
+	err := errors.Join(durable.SyncDirs(string(d)), unix.Stat(string(d), &top))
+	for _, name := range []string{blobsDir, piecesDir} {
+		if err == nil && unix.Stat(d.in(name), &below) == nil && below.Dev != top.Dev {
+			err = durable.SyncDirs(d.in(name))
+		}
+	}
+	return err
+}

@@ -15,6 +15,7 @@ import (
 
 	"filippo.io/age"
 
+	"dfs/cmd/internal/pieces"
 	"dfs/fs"
 )
 
@@ -34,7 +35,8 @@ type encrypted struct {
 	master      *age.X25519Identity
 	opener      storedKey // the key that has opened the master key
 	nameKey     []byte
-	headerBytes int64 // before the first chunk
+	pieceKey    pieces.Key // the nodes learn it
+	headerBytes int64      // before the first chunk
 }
 
 func newEncrypted(o objects, master *age.X25519Identity, opener storedKey) (*encrypted, error) {
@@ -42,11 +44,15 @@ func newEncrypted(o objects, master *age.X25519Identity, opener storedKey) (*enc
 	if err != nil {
 		return nil, err
 	}
+	pieceKey, err := hkdf.Key(sha256.New, []byte(master.String()), nil, "dfs backup: pieces", sha256.Size)
+	if err != nil {
+		return nil, err
+	}
 	var header bytes.Buffer
 	if _, err := age.Encrypt(&header, master.Recipient()); err != nil {
 		return nil, err
 	}
-	return &encrypted{o, master, opener, nameKey, int64(header.Len())}, nil
+	return &encrypted{o, master, opener, nameKey, pieceKey, int64(header.Len())}, nil
 }
 
 // hideSum returns a keyed hash that replaces the checksum in a blob's name. With the checksum, the

@@ -27,7 +27,7 @@ func (d repository) encrypted(t *testing.T, secret string) repository {
 func (d repository) stored(t *testing.T) map[string]string {
 	files := map[string]string{}
 	err := filepath.WalkDir(d.path, func(path string, e iofs.DirEntry, err error) error {
-		if err == nil && !e.IsDir() {
+		if err == nil && !e.IsDir() && e.Name() != lockFile {
 			files[path] = string(must.Get(os.ReadFile(path)))
 		}
 		return err

@@ -17,7 +17,6 @@ import (
 
 	"dfs/blob"
 	"dfs/fs"
-	"dfs/raftmeta/storage"
 	"dfs/test/must"
 	"dfs/test/tier"
 )
@@ -96,23 +95,16 @@ func (f *faulty) list(ctx context.Context, dir string) iter.Seq2[object, error] 
 func requireWhole(t *testing.T, d repository) {
 	t.Helper()
 	for _, b := range must.Get(d.Backups(t.Context())) {
-		dump, err := os.Open(filepath.Join(d.path, dumpsDir, b.Name))
-		if err != nil {
-			t.Fatal(err)
+		if _, err := d.newMetadataCheck().backup(t.Context(), b.Name); err != nil {
+			t.Error(err)
 		}
-		if _, err := storage.VerifyDump(dump); err != nil {
-			t.Errorf("backup %s: %v", b.Name, err)
-		}
-		for r, err := range storage.DumpedBlobs(io.NewSectionReader(dump, 0, 1<<40)) {
-			if err != nil {
-				t.Fatal(err)
-			}
-			data, err := os.ReadFile(filepath.Join(d.path, blobName(&r.BlobInfo)))
-			if !b.Incomplete && (err != nil || blob.SumsOf(data).Root() != r.Sum) {
-				t.Errorf("backup %s lacks the blob %s: %v", b.Name, r.ID, err)
+		for needed, err := range d.blobsOf(t.Context(), d.newCache(t.Context()), b.Name) {
+			must.Succeed(t, err)
+			data, err := os.ReadFile(filepath.Join(d.path, blobName(needed.info())))
+			if !b.Incomplete && (err != nil || blob.SumsOf(data).Root() != needed.Sum) {
+				t.Errorf("backup %s lacks the blob %s: %v", b.Name, needed.ID, err)
 			}
 		}
-		_ = dump.Close() // it was only read
 	}
 }
 
@@ -127,8 +119,13 @@ func TestFaultInAnyStep_LeavesAllBackupsWhole(t *testing.T) {
 		old := w.fs.Root()
 		w.write(old, "stays", 0o644, 0, make([]byte, 100_000))
 		w.write(old, "goes", 0o644, 0, append(make([]byte, 100_000), 1))
+		top := must.Get(Open(t.Context(), place))
 		open := func(name string) repository {
-			return repository{must.Get(Open(t.Context(), place+"/"+name)), filepath.Join(files, name)}
+			r := must.Get(Open(t.Context(), place+"/"+name))
+			if b, ok := top.objects.(*bucket); ok { // the idle connections of hundreds of clients would fill the server
+				r.objects = &bucket{client: b.client, uploads: b.uploads, name: b.name, prefix: b.prefix + name + "/"}
+			}
+			return repository{r, filepath.Join(files, name)}
 		}
 		first := open("first")
 		create(t, first, w, 1)
@@ -157,6 +154,7 @@ func TestFaultInAnyStep_LeavesAllBackupsWhole(t *testing.T) {
 				if n := len(backups(t, d)); n != 1 || len(blobFiles(t, d)) != 2 {
 					t.Errorf("%s: after another backup, there are %d, with the blobs %q", name, n, blobFiles(t, d))
 				}
+				requireNoUnneededPiece(t, d)
 				if t.Failed() {
 					return
 				}

@@ -23,10 +23,10 @@ func (c *creation) storeOrMakeSpace(ctx context.Context) error {
 		return err
 	}
 	p := c.newPruning(c.rules)
-	p.pending = c.readDump
+	p.pending, p.sparesUnfinished = c.root, c.root == nil
 	failed := p.withoutNewBackup(ctx, c.earlier)
-	c.result.Deleted, c.result.DeletedBlobs = p.Deleted, p.DeletedBlobs
-	if failed != nil || len(p.Deleted) == 0 && p.DeletedBlobs == 0 {
+	c.result.Deleted, c.result.DeletedBlobs, c.result.DeletedPieces = p.Deleted, p.DeletedBlobs, p.DeletedPieces
+	if failed != nil || len(p.Deleted) == 0 && !p.hasDeletedData() {
 		err = errors.Join(err, failed, p.Postponed)
 	} else {
 		c.earlier = without(c.earlier, p.Deleted)

@@ -79,7 +79,7 @@ func TestPruneWithoutALock_ReportsABackupThatOvertakesIt(t *testing.T) {
 			m.setQuota(1 << 30)
 			create(t, d, w, 2)
 		}}}
-		if _, err := slow.Prune(t.Context(), Retention{}); !errors.Is(err, fs.ErrBusy) {
+		if _, err := slow.Prune(t.Context(), Retention{Last: 1}); !errors.Is(err, fs.ErrBusy) {
 			t.Errorf("%v, want %v", err, fs.ErrBusy)
 		}
 	})
@@ -130,6 +130,13 @@ func TestBackupWhoseDataHasExpired_IsToldFromAWholeOne(t *testing.T) {
 		for _, name := range backups(t, d) {
 			if lacks := must.Get(d.LacksData(t.Context(), name)); lacks == (name == whole) {
 				t.Errorf("%s lacks data: %v", name, lacks)
+			}
+		}
+		all := piecesOf(t, d, whole)
+		for number := range pieceCopies {
+			m.lose(pieceName(all[len(all)-1], number))
+			if lacks := must.Get(d.LacksData(t.Context(), whole)); lacks != (number == pieceCopies-1) {
+				t.Errorf("without %d copies of a piece, it lacks data: %v", number+1, lacks)
 			}
 		}
 	})

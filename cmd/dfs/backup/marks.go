@@ -3,9 +3,9 @@ package backup
 import (
 	"context"
 	"fmt"
-	"io"
 	"time"
 
+	"dfs/cmd/internal/pieces"
 	"dfs/fs"
 	"dfs/raftmeta/state"
 )
@@ -19,18 +19,18 @@ type Sessions interface {
 	CloseSession(context.Context, fs.Session) error
 }
 
-// dumpBetweenMarks dumps the metadata. A cluster that lists the second mark has all changes that the dump
-// has. The first mark is in the dump, and tells a mirror to demand the second; see state.View.BackupMark.
-func (c *creation) dumpBetweenMarks(ctx context.Context, to io.Writer) error {
+// copyBetweenMarks is copyMetadata. A cluster that lists the second mark has all changes that the backup
+// has. The first mark is in the backup, and tells a mirror to demand the second; see state.View.BackupMark.
+func (c *creation) copyBetweenMarks(ctx context.Context) (root pieces.ID, err error) {
 	b := Backup{Name: c.result.Name}
 	at := fs.TimeOf(b.Time())
 	if err := c.mark(ctx, at); err != nil {
-		return err
+		return root, err
 	}
-	if err := c.From.DumpMetadata(ctx, to); err != nil {
-		return err
+	if root, err = c.copyMetadata(ctx); err != nil {
+		return root, err
 	}
-	return c.mark(ctx, state.MarkAfterDump(at))
+	return root, c.mark(ctx, state.MarkAfterDump(at))
 }
 
 // mark opens a session, because the cluster lists when the sessions of backups were opened.

@@ -16,7 +16,9 @@ import (
 	"slices"
 
 	"dfs/cmd/dfs/internal/scratch"
+	"dfs/cmd/internal/pieces"
 	"dfs/fs"
+	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
 
@@ -38,7 +40,7 @@ type blobList = iter.Seq2[neededBlob, error]
 
 // neededBy lists each blob that any of the backups needs, once. It merges the dumps in groups, and
 // keeps the result so far in a file in temp, or else in the system's directory.
-func (r *Repository) neededBy(ctx context.Context, backups []string, temp string) blobList {
+func (r *Repository) neededBy(ctx context.Context, cache *pieces.Cache, backups []string, temp string) blobList {
 	return func(yield func(neededBlob, error) bool) {
 		var merged *os.File
 		defer func() { _ = merged.Close() }() // a nil file only returns an error
@@ -56,15 +58,70 @@ func (r *Repository) neededBy(ctx context.Context, backups []string, temp string
 				_ = merged.Close() // next has its content
 				merged, lists = next, []blobList{savedBlobs(next)}
 			}
-			lists = append(lists, r.blobsOf(ctx, name))
+			lists = append(lists, r.blobsOf(ctx, cache, name))
 		}
 		r.union(lists)(yield)
 	}
 }
 
-func (r *Repository) blobsOf(ctx context.Context, backup string) blobList {
+func (r *Repository) blobsOf(ctx context.Context, cache *pieces.Cache, backup string) blobList {
 	return func(yield func(neededBlob, error) bool) {
-		fail := func(err error) { yield(neededBlob{}, fmt.Errorf("the metadata of backup %s: %w", backup, err)) }
+		root, err := r.readManifest(ctx, backup)
+		switch {
+		case err != nil:
+			yield(neededBlob{}, err)
+		case root == nil:
+			r.blobsOfDump(ctx, backup)(yield)
+		default:
+			for b, err := range blobsOfTree(cache.Tree(*root)) {
+				if !yield(b, inMetadata(backup, err)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func blobsOfTree(tree *pieces.Tree) blobList {
+	return func(yield func(neededBlob, error) bool) {
+		for b, err := range liveBlobs(tree) {
+			if !yield(neededBlob{b.ID, b.Length, b.Sum}, err) {
+				return
+			}
+		}
+	}
+}
+
+// liveBlobs returns the blobs that the files of a backup need, by id. After an error there are no more.
+func liveBlobs(tree *pieces.Tree) iter.Seq2[state.BlobRecord, error] {
+	return func(yield func(state.BlobRecord, error) bool) {
+		var malformed error
+		first, end := state.BlobKeys()
+		err := tree.Scan(first, end, func(_, value []byte) bool {
+			var b state.BlobRecord
+			b, malformed = state.DecodeBlob(value)
+			return malformed == nil && (b.LiveBytes == 0 || yield(b, nil))
+		})
+		if err = cmp.Or(err, malformed); err != nil {
+			yield(state.BlobRecord{}, err)
+		}
+	}
+}
+
+// objectsOf returns the names of blobs.
+func (r *Repository) objectsOf(blobs blobList) iter.Seq2[object, error] {
+	return func(yield func(object, error) bool) {
+		for b, err := range blobs {
+			if !yield(object{name: r.blobName(b.info())}, err) {
+				return
+			}
+		}
+	}
+}
+
+func (r *Repository) blobsOfDump(ctx context.Context, backup string) blobList {
+	return func(yield func(neededBlob, error) bool) {
+		fail := func(err error) { yield(neededBlob{}, inMetadata(backup, err)) }
 		f, err := r.get(ctx, path.Join(dumpsDir, backup))
 		if err != nil {
 			fail(err)

@@ -48,11 +48,11 @@ func TestManyBackups_ArePrunedAndVerifiedWithFewOpenDumps(t *testing.T) {
 		d.Repository = &Repository{fewDescriptors{d.objects, new(int)}, "/does/not/exist"}
 		for range 4 { // each has a blob of its own, and so many names that groups differ
 			w.replaceFile()
-			made := create(t, repository{Repository: &Repository{d.objects, d.path}}, w, Unlimited)
+			made := w.backUpAsDump(repository{Repository: &Repository{d.objects, d.path}})
 			for range openDumpsMax * 2 / 3 {
 				all := must.Get(d.Backups(t.Context()))
 				dumps := d.path + "/" + dumpsDir + "/"
-				must.Succeed(t, os.Link(dumps+made.Name, dumps+nextBackup(all, all[len(all)-1].Time(), 0).Name))
+				must.Succeed(t, os.Link(dumps+made, dumps+nextBackup(all, all[len(all)-1].Time(), 0).Name))
 			}
 		}
 		if p := must.Get(d.Prune(t.Context(), Retention{Last: len(backups(t, d)) - 1})); p.DeletedBlobs != 1 {

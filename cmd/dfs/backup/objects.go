@@ -16,9 +16,10 @@ import (
 var (
 	errFull = errors.New(`the place is full; enlarge it, or see what ` +
 		`"dfs backup prune --dry-run" with a lower --keep would delete`)
-	errRefused  = fmt.Errorf("%w", os.ErrPermission) // by a bucket's policy or retention
-	errDenied   = fmt.Errorf("%w", errRefused)       // by its policy
-	errArchived = errors.New("a lifecycle rule has archived the object")
+	errRefused   = fmt.Errorf("%w", os.ErrPermission) // by a bucket's policy or retention
+	errDenied    = fmt.Errorf("%w", errRefused)       // by its policy
+	errPlaceGone = errors.New("the place has vanished while it was in use; check that its disk is mounted")
+	errArchived  = errors.New("a lifecycle rule has archived the object")
 )
 
 func isNoSpace(err error) bool {
@@ -79,6 +80,13 @@ type object struct {
 	size     int64
 	modified time.Time     // by the clock of the storage
 	age      time.Duration // when it was listed, by that clock; 0 if the storage does not tell its time
+
+	isArchived bool // the list says that it cannot be read
+}
+
+// isOlderThan is false for a limit of 0.
+func (o object) isOlderThan(limit time.Duration) bool {
+	return limit > 0 && max(o.age, time.Since(o.modified)) > limit
 }
 
 // listByAge returns the objects of a small directory, the oldest first.
@@ -111,6 +119,8 @@ type lookup struct {
 	at    object // the present entry; the zero object before the first one
 	end   bool
 	asked string
+	// passed gets each entry that was not asked for, once a later name is. It may be nil.
+	passed func(object)
 }
 
 func newLookup(list iter.Seq2[object, error]) *lookup {
@@ -126,6 +136,9 @@ func (l *lookup) find(name string) (found object, ok bool, err error) {
 	if name <= l.asked {
 		return object{}, false, notSorted(name, l.asked)
 	}
+	if !l.end && l.asked < l.at.name && l.at.name < name && l.passed != nil {
+		l.passed(l.at)
+	}
 	l.asked = name
 	for !l.end && l.at.name < name {
 		o, err, ok := l.next()
@@ -136,9 +149,15 @@ func (l *lookup) find(name string) (found object, ok bool, err error) {
 			return object{}, false, notSorted(o.name, l.at.name)
 		}
 		l.at, l.end = o, !ok
+		if ok && o.name < name && l.passed != nil {
+			l.passed(o)
+		}
 	}
 	return l.at, !l.end && l.at.name == name, nil
 }
+
+// afterAllNames makes find go through the rest of a list.
+const afterAllNames = "\xff"
 
 func notSorted(name, after string) error {
 	return fmt.Errorf("cannot compare lists that are not sorted: %q follows %q", name, after)

@@ -30,7 +30,10 @@ func (r *Repository) Preview(ctx context.Context, keep Retention, withNew bool) 
 	if err != nil {
 		return Preview{}, err
 	}
-	next := stored.forRun(keep, all)
+	next := stored.forPrune(keep, all)
+	if withNew {
+		next = stored.forRun(keep, all)
+	}
 	p := Preview{Stored: stored.Keep, Tighter: len(next.old(all)) > 0} // unknown rules have kept all that is there
 	if withNew {
 		b := nextBackup(all, time.Now(), 0)

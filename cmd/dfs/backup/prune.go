@@ -5,25 +5,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"iter"
 	"maps"
 	"path"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"dfs/cmd/internal/pieces"
 	"dfs/fs"
-	"dfs/raftmeta/storage"
 )
 
 // Pruned says what was deleted.
 type Pruned struct {
-	Deleted      []string // backups
-	DeletedBlobs uint64
+	Deleted       []string // backups
+	DeletedBlobs  uint64
+	DeletedPieces uint64 // of the metadata
+	// KeepsVersions says that the bucket keeps deleted objects as old versions, which still take space.
+	KeepsVersions bool
 	// Postponed is why more is left than the retention asks for, or nil. A backup is being read, the
 	// bucket protects or archives its objects, or the rules or the date are in doubt.
 	Postponed error
@@ -31,7 +29,7 @@ type Pruned struct {
 
 // Prune deletes the backups that keep does not ask for, and then all blobs that no backup needs. It
 // needs neither a cluster nor free space. The result is valid after an error, too. The stored rules
-// stay as they are.
+// stay as they are. A zero keep stands for them, and deletes no backup if there are none.
 func (r *Repository) Prune(ctx context.Context, keep Retention) (Pruned, error) {
 	return r.PruneWithProgress(ctx, keep, nil)
 }
@@ -47,12 +45,11 @@ func (r *Repository) PruneWithProgress(ctx context.Context, keep Retention, prog
 	if err != nil {
 		return Pruned{}, err
 	}
-	keep.Last = max(keep.Last, 1)
-	p := &pruning{r: r, rules: stored.forRun(keep, all), progress: progress}
+	p := &pruning{r: r, rules: stored.forPrune(keep, all), progress: progress}
 	if err = p.withLock(ctx); errors.Is(err, errFull) {
 		p.r = r.withoutLock(all)
 		err = p.withoutNewBackup(ctx, all)
-		if busy := r.requireIdle(ctx, all); busy != nil && p.DeletedBlobs > 0 {
+		if busy := r.requireIdle(ctx, all); busy != nil && p.hasDeletedData() {
 			return p.Pruned, fmt.Errorf("a backup that has begun meanwhile may lack deleted data, so make another one: %w", busy)
 		}
 	}
@@ -60,10 +57,11 @@ func (r *Repository) PruneWithProgress(ctx context.Context, keep Retention, prog
 		p.r = r
 		err = p.withLock(ctx)
 	}
+	p.KeepsVersions = r.keepsVersions()
 	return p.Pruned, err
 }
 
-// prune deletes nothing unless the storage lists what it must have, and returns the new dump intact.
+// prune deletes nothing unless the storage lists what it must have, and returns the new manifest intact.
 func (c *creation) prune(ctx context.Context) error {
 	if err := c.dropExpired(ctx); err != nil {
 		return err
@@ -72,12 +70,14 @@ func (c *creation) prune(ctx context.Context) error {
 	if err := c.r.requireListed(ctx, all); err != nil {
 		return err
 	}
-	if err := c.r.verifyDump(ctx, c.result.Name); err != nil {
-		return err
+	if root, err := c.r.readManifest(ctx, c.result.Name); err != nil || root == nil || *root != *c.root {
+		return cmp.Or(err, inMetadata(c.result.Name, fs.ErrCorrupt))
 	}
 	p := c.newPruning(c.rules.after(c.earlier, c.next))
+	p.pieces, p.surplus = c.pieces, c.surplus
 	err := p.run(ctx, all, c.result.Name)
 	c.result.Deleted, c.result.DeletedBlobs, c.result.Postponed = p.Deleted, p.DeletedBlobs, p.Postponed
+	c.result.DeletedPieces, c.result.KeepsVersions = p.DeletedPieces, c.r.keepsVersions()
 	// A retention ends by itself. Without the permission, the place would grow for ever.
 	if len(p.rules.old(all)) > 0 && errors.Is(p.Postponed, errDenied) {
 		c.result.Postponed = nil
@@ -88,7 +88,8 @@ func (c *creation) prune(ctx context.Context) error {
 
 // newPruning returns a pruning that deletes no backup if its rules, or a date that they need, are in doubt.
 func (c *creation) newPruning(k rules) *pruning {
-	p := &pruning{r: c.r, rules: k, Pruned: Pruned{Deleted: c.result.Deleted, DeletedBlobs: c.result.DeletedBlobs}}
+	p := &pruning{r: c.r, rules: k,
+		Pruned: Pruned{Deleted: c.result.Deleted, DeletedBlobs: c.result.DeletedBlobs, DeletedPieces: c.result.DeletedPieces}}
 	if k.unreadable {
 		p.Postponed = errRulesUnreadable
 	} else if c.result.DateInDoubt != nil && k.Keep.usesCalendar() {
@@ -126,10 +127,20 @@ type pruning struct {
 	Pruned
 	r       *Repository
 	rules   rules
-	pending func() *io.SectionReader // reads the dump of an unfinished backup, whose blobs stay; may be nil
+	pending *pieces.ID // the root of an unfinished backup, whose pieces and blobs stay; may be nil
+	// sparesUnfinished keeps the blobs that are newer than the last backup, because it is unknown which of
+	// them an unfinished one needs.
+	sparesUnfinished bool
+	newestStored     time.Time // of the last backup, by the clock of the storage; set only for sparesUnfinished
+
+	// A backup passes on what it has listed under the same lock. Without these, the place is listed.
+	pieces  *pieceList
+	surplus *surplusList
 
 	progress func(done, all uint64) // may be nil
 }
+
+func (p *pruning) hasDeletedData() bool { return p.DeletedBlobs > 0 || p.DeletedPieces > 0 }
 
 func (p *pruning) withLock(ctx context.Context) (err error) {
 	ctx, unlock, err := p.r.hold(ctx)
@@ -150,8 +161,13 @@ func (p *pruning) withoutNewBackup(ctx context.Context, all []Backup) error {
 	if err := p.r.requireListed(ctx, all); err != nil {
 		return err
 	}
+	metadata := p.r.newMetadataCheck()
 	for _, b := range slices.Backward(all) {
-		if err := p.r.requireObjects(ctx, b.Name); err == nil {
+		_, err := metadata.backup(ctx, b.Name)
+		if err == nil {
+			err = p.r.requireBlobs(ctx, b.Name)
+		}
+		if err == nil {
 			return p.run(ctx, all, b.Name)
 		} else if !isUnreadable(err) {
 			return err
@@ -164,25 +180,21 @@ func (p *pruning) withoutNewBackup(ctx context.Context, all []Backup) error {
 	return p.run(ctx, all, allBackups)
 }
 
-// requireObjects checks that a backup's dump is intact, and that its blobs are listed and not known
-// to be damaged.
-func (r *Repository) requireObjects(ctx context.Context, backup string) error {
+// requireBlobs checks that the blobs of a backup are listed, and not known to be damaged.
+func (r *Repository) requireBlobs(ctx context.Context, backup string) error {
 	known, err := r.readChecks(ctx)
 	if err != nil {
 		return err
 	}
-	if err := r.verifyDump(ctx, backup); err != nil {
-		return err
-	}
-	return r.readDump(ctx, backup, func(dump io.Reader) error {
-		present := newLookup(r.list(ctx, blobsDir))
+	return confirmDamage(ctx, func() error {
+		present := newLookup(r.listBlobs(ctx))
 		defer present.stop()
-		for needed, err := range r.dumpedObjects(dump) {
+		for needed, err := range r.objectsOf(r.blobsOf(ctx, r.newCache(ctx), backup)) {
 			if err != nil {
 				return err
 			}
 			if _, ok, err := present.find(needed.name); !ok || known.Damaged[needed.name] {
-				return cmp.Or[error](err, fs.ErrCorrupt)
+				return cmp.Or[error](err, inMetadata(backup, fs.ErrCorrupt))
 			}
 		}
 		return nil
@@ -191,8 +203,11 @@ func (r *Repository) requireObjects(ctx context.Context, backup string) error {
 
 // run prunes. stays is a backup that is kept in any case, or allBackups.
 func (p *pruning) run(ctx context.Context, all []Backup, stays string) error {
-	old := slices.DeleteFunc(p.rules.old(all), func(b Backup) bool { return stays == allBackups || stays == b.Name })
-	err := p.deleteDumps(ctx, old)
+	old, err := p.replaced(ctx, all)
+	if err != nil {
+		return err
+	}
+	err = p.deleteDumps(ctx, slices.DeleteFunc(old, func(b Backup) bool { return stays == allBackups || stays == b.Name }))
 	if err == nil || errors.Is(err, errRefused) && len(p.Deleted) > 0 { // the oldest are no longer retained
 		err = cmp.Or(p.deleteData(ctx, all), err)
 	}
@@ -200,6 +215,24 @@ func (p *pruning) run(ctx context.Context, all []Backup, stays string) error {
 		p.Postponed, err = err, nil
 	}
 	return err
+}
+
+// replaced returns the backups that the rules do not keep. A backup with a damaged manifest displaces no other.
+func (p *pruning) replaced(ctx context.Context, all []Backup) ([]Backup, error) {
+	old := p.rules.old(all)
+	if len(old) == 0 {
+		return nil, nil
+	}
+	var damaged []string
+	for _, b := range without(all, namesOf(old)) {
+		if _, err := p.r.readManifest(ctx, b.Name); isDamage(err) {
+			damaged = append(damaged, b.Name)
+		} else if err != nil && !errors.Is(err, errArchived) {
+			return nil, err
+		}
+	}
+	spared := without(old, namesOf(p.rules.old(without(all, damaged))))
+	return without(old, namesOf(spared)), nil
 }
 
 func (p *pruning) deleteDumps(ctx context.Context, old []Backup) error {
@@ -233,9 +266,9 @@ func (p *pruning) deleteData(ctx context.Context, all []Backup) error {
 	if err := p.r.deleteLeftovers(ctx, kept); err != nil {
 		return err
 	}
-	err := confirmDamage(ctx, func() error { return p.deleteUnneeded(ctx, kept) })
+	err := p.sweep(ctx, slices.Sorted(maps.Keys(kept)))
 	if isDamage(err) {
-		return fmt.Errorf("%w; if \"dfs backup verify\" finds a backup of which no file can be restored, delete it from %s/%s",
+		return fmt.Errorf("%w; if \"dfs backup verify\" finds a backup whose metadata is damaged, delete it from %s/%s",
 			err, p.r, dumpsDir)
 	}
 	return err
@@ -271,85 +304,4 @@ func isNeeded(name string, kept map[string]bool) bool {
 		return name != oldUnfinished
 	}
 	return kept[backup] && !strings.HasSuffix(name, tempSuffix)
-}
-
-// deleteUnneeded deletes the blobs that none of the given backups needs, and counts them. It goes
-// through the stored blobs and the lists of blobs in the dumps at the same time, all in the order
-// of their names. If a dump is damaged, it stops.
-func (p *pruning) deleteUnneeded(ctx context.Context, backups map[string]bool) error {
-	var begun, all uint64
-	if p.progress != nil {
-		_ = p.eachUnneeded(ctx, backups, func(string) error { all++; return nil }) // the next pass meets the error, too
-	}
-	removals, ctx := errgroup.WithContext(ctx)
-	removals.SetLimit(copiesMax)
-	var deleted atomic.Uint64
-	err := p.eachUnneeded(ctx, backups, func(name string) error {
-		if begun++; p.progress != nil {
-			p.progress(begun, all)
-		}
-		removals.Go(func() error {
-			err := p.r.remove(ctx, name)
-			if err == nil {
-				deleted.Add(1)
-			}
-			return err
-		})
-		return context.Cause(ctx)
-	})
-	err = cmp.Or(removals.Wait(), err)
-	p.DeletedBlobs += deleted.Load()
-	return err
-}
-
-func (p *pruning) eachUnneeded(ctx context.Context, backups map[string]bool, fn func(name string) error) error {
-	r := p.r
-	var lists []*lookup
-	if p.pending != nil {
-		needed := newLookup(r.dumpedObjects(p.pending()))
-		defer needed.stop()
-		lists = append(lists, needed)
-	}
-	kept := newLookup(func(yield func(object, error) bool) {
-		for b, err := range r.neededBy(ctx, slices.Sorted(maps.Keys(backups)), r.temp) {
-			if !yield(object{name: r.blobName(b.info())}, err) {
-				return
-			}
-		}
-	})
-	defer kept.stop()
-	lists = append(lists, kept)
-	for o, err := range r.list(ctx, blobsDir) {
-		if err != nil {
-			return err
-		}
-		if !blobNames.MatchString(o.name) {
-			continue // somebody else has put it there
-		}
-		needed := false
-		for _, l := range lists {
-			_, ok, err := l.find(o.name)
-			if err != nil {
-				return err
-			}
-			needed = needed || ok
-		}
-		if !needed {
-			if err := fn(o.name); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// dumpedObjects returns the names of the blobs that a dump needs.
-func (r *Repository) dumpedObjects(dump io.Reader) iter.Seq2[object, error] {
-	return func(yield func(object, error) bool) {
-		for b, err := range storage.DumpedBlobs(dump) {
-			if !yield(object{name: r.blobName(&b.BlobInfo)}, err) {
-				return
-			}
-		}
-	}
 }

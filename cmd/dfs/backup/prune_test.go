@@ -164,3 +164,20 @@ func TestOneFalseAnswerAboutADump_DoesNotFailABackup(t *testing.T) {
 		requireWhole(t, d)
 	}
 }
+
+func TestPruneWithoutRules_DeletesWhatPreviewSays(t *testing.T) {
+	w, d := newWorld(t), openDir(t)
+	for range 5 {
+		create(t, d, w, 9)
+	}
+	for _, c := range []struct {
+		stored  rules
+		deleted int
+	}{{rules{Keep: Retention{Last: 9}}, 0}, {rules{}, 0}, {rules{Keep: Retention{Last: 3}}, 2}} {
+		must.Succeed(t, d.writeRules(t.Context(), c.stored))
+		preview, pruned := must.Get(d.Preview(t.Context(), Retention{}, false)), must.Get(d.Prune(t.Context(), Retention{}))
+		if !slices.Equal(pruned.Deleted, preview.Old) || len(pruned.Deleted) != c.deleted {
+			t.Errorf("the place keeps %v; Preview names %v, and Prune deletes %v", preview.Stored, preview.Old, pruned.Deleted)
+		}
+	}
+}

@@ -2,22 +2,20 @@ package backup
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
-	"dfs/cmd/dfs/internal/scratch"
 	"dfs/cmd/internal/manage"
 	"dfs/fs"
-	"dfs/raftmeta/state"
-	"dfs/raftmeta/storage"
 )
 
 // Names in a repository; see DESIGN.md.
@@ -37,7 +35,7 @@ const (
 // Repository has the backups of one cluster. Calls that write lock it against other processes.
 type Repository struct {
 	objects
-	temp string // directory for a dump while its backup is made; empty: the system's
+	temp string // directory for temporary files while a backup is made; empty: the system's
 }
 
 // Open returns the repository at a place: the path of a directory, or s3://BUCKET/PREFIX. It need
@@ -139,54 +137,12 @@ func isName(text string) bool {
 	return err == nil
 }
 
-// withMetadata calls fn with the metadata of a backup, which it loads into a file in temp. The
-// backup is pinned meanwhile.
-func (r *Repository) withMetadata(ctx context.Context, name, temp string, fn func(state.View) error) error {
-	unpin := r.pin(ctx, name)
-	defer unpin()
-	var records *scratch.Table
-	err := r.readDump(ctx, name, func(from io.Reader) (err error) {
-		if records, err = scratch.NewTable(temp); err != nil {
-			return err
-		}
-		if err = storage.ReadDump(from, records.Set); err != nil {
-			records.Close()
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	defer records.Close()
-	view := state.NewView(records)
-	if _, err := view.Level(); err != nil { // it is too new
-		return fmt.Errorf("backup %s: %w", name, err)
-	}
-	return fn(view)
-}
-
-// readDump calls read with the stored dump of a backup, and again if that finds it damaged.
-func (r *Repository) readDump(ctx context.Context, name string, read func(io.Reader) error) error {
-	return confirmDamage(ctx, func() error {
-		f, err := r.get(ctx, path.Join(dumpsDir, name))
-		if err != nil {
-			return fmt.Errorf("the metadata of backup %s: %w", name, err)
-		}
-		defer f.Close() // errors do not matter after reading
-		from := &watchedReader{Reader: f}
-		if err := read(from); err != nil {
-			return fmt.Errorf("the metadata of backup %s: %w", name, cmp.Or(from.failure, err))
-		}
-		return nil
-	})
-}
-
 // begin makes an empty place a repository.
 func (r *Repository) begin(ctx context.Context, cluster string) error {
 	if err := r.requireUnused(ctx); err != nil {
 		return err
 	}
-	if err := putText(ctx, r, clusterFile, cluster+"\n"); err != nil {
+	if err := putText(ctx, r, clusterFile, cluster+clusterSuffix); err != nil {
 		return err
 	}
 	return r.sync()
@@ -201,6 +157,7 @@ func (r *Repository) requireUnused(ctx context.Context) error {
 		case err != nil:
 			return err
 		case path.Dir(name) == locksDir, path.Dir(name) == pinsDir, name == clusterFile && unfinished:
+		case slices.Contains([]string{".DS_Store", "Thumbs.db", "desktop.ini"}, name): // a file manager has shown it
 		case keyNames.MatchString(originalOf(name)) && (unfinished || r.encryption() != nil):
 		default:
 			return fmt.Errorf("%s contains %q, but no record of a cluster; name a new or an empty place: %w",
@@ -244,6 +201,17 @@ func blobName(info *fs.BlobInfo) string {
 	const perDir = 12 // bits of the counter
 	return fmt.Sprintf("%s/%016x/%013x/%016x-%08x",
 		blobsDir, uint64(info.ID.Session), info.ID.Counter>>perDir, info.ID.Counter, info.Sum)
+}
+
+// listBlobs leaves out the objects that somebody else has put among the blobs.
+func (r *Repository) listBlobs(ctx context.Context) iter.Seq2[object, error] {
+	return func(yield func(object, error) bool) {
+		for o, err := range r.list(ctx, blobsDir) {
+			if (err != nil || blobNames.MatchString(o.name)) && !yield(o, err) {
+				return
+			}
+		}
+	}
 }
 
 // blobNames matches what blobName returns, and the names of blobs that are being written.

@@ -25,7 +25,7 @@ type RestoreConfig struct {
 	// Revoke gets the names whose certificates were revoked, before the first file is restored. It is
 	// not called if only a part is restored, and may be nil.
 	Revoke func(context.Context, []fs.RevokedCertificate) error
-	Temp   string      // directory for a copy of the metadata; empty: the system's
+	Temp   string      // directory for temporary files; empty: the system's
 	Report func(error) // gets the error of each file that cannot be restored; called often if there are many
 	Logger *slog.Logger
 	// A restore first copies the data, and then makes the files. DataProgress is called often with the

@@ -77,6 +77,14 @@ func (k rules) forRun(given Retention, all []Backup) rules {
 	return k.with(all...)
 }
 
+// forPrune is forRun for a command that makes no backup. Without any rules, it deletes none.
+func (k rules) forPrune(given Retention, all []Backup) rules {
+	if given == (Retention{}) && !k.areSet() {
+		return rules{}
+	}
+	return k.forRun(given, all)
+}
+
 // after returns the rules once the next backup has joined the earlier ones.
 func (k rules) after(earlier []Backup, next Backup) rules {
 	k.pauses = k.pauses.after(earlier, next)

@@ -8,7 +8,10 @@ import (
 	"iter"
 	"net/http"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"dfs/cmd/dfs/internal/bulk"
@@ -21,6 +24,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
@@ -38,6 +42,8 @@ type bucket struct {
 	uploads *transfermanager.Client
 	name    string
 	prefix  string // of the keys; empty, or ends with a slash
+
+	isVersioned atomic.Bool // a reply has shown that the bucket keeps replaced and deleted objects
 }
 
 // openBucket takes the address, the region and the credentials from where all programs of AWS look
@@ -78,7 +84,7 @@ func openBucket(ctx context.Context, url string) (*bucket, error) {
 		o.RequestChecksumCalculation = client.Options().RequestChecksumCalculation
 		o.FailTimeout = s3AbortTimeout
 	})
-	return &bucket{client, uploads, name, prefix}, nil
+	return &bucket{client: client, uploads: uploads, name: name, prefix: prefix}, nil
 }
 
 func (b *bucket) String() string { return s3Scheme + b.name + "/" + strings.TrimSuffix(b.prefix, "/") }
@@ -120,7 +126,10 @@ func (b *bucket) put(ctx context.Context, name string, content io.Reader) error 
 	if s, ok := content.(sized); ok {
 		in.ContentLength = aws.Int64(s.Size())
 	}
-	_, err := b.uploads.UploadObject(ctx, in)
+	out, err := b.uploads.UploadObject(ctx, in)
+	if err == nil && out.VersionID != nil && *out.VersionID != "" && *out.VersionID != "null" {
+		b.isVersioned.Store(true)
+	}
 	return b.explain("write", name, err)
 }
 
@@ -163,7 +172,8 @@ func (b *bucket) list(ctx context.Context, below string) iter.Seq2[object, error
 				if strings.HasSuffix(name, "/") || name == "" {
 					continue // some programs make such objects to show a directory
 				}
-				listed := object{name: name, size: aws.ToInt64(o.Size), modified: aws.ToTime(o.LastModified)}
+				listed := object{name: name, size: aws.ToInt64(o.Size), modified: aws.ToTime(o.LastModified),
+					isArchived: slices.Contains(archiveClasses, o.StorageClass)}
 				if now, ok := awsmiddleware.GetServerTime(page.ResultMetadata); ok {
 					listed.age = now.Sub(listed.modified)
 				}
@@ -174,6 +184,8 @@ func (b *bucket) list(ctx context.Context, below string) iter.Seq2[object, error
 		}
 	}
 }
+
+var archiveClasses = []types.ObjectStorageClass{types.ObjectStorageClassGlacier, types.ObjectStorageClassDeepArchive}
 
 // checkPage fails for a page that cannot be a part of the list of a prefix. A server or a proxy may
 // reply "200 OK" without a list, which the client of AWS takes for an empty one.
@@ -193,27 +205,50 @@ func checkPage(page *s3.ListObjectsV2Output, prefix string) error {
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {
-	_, err := b.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b.name, Key: b.key(name)})
+	out, err := b.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b.name, Key: b.key(name)})
+	if err == nil && aws.ToBool(out.DeleteMarker) {
+		b.isVersioned.Store(true)
+	}
 	if err = b.explain("delete", name, err); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	return err
 }
 
+func (r *Repository) isBucket() bool {
+	_, is := r.plain().objects.(*bucket)
+	return is
+}
+
+func (r *Repository) keepsVersions() bool {
+	b, isBucket := r.plain().objects.(*bucket)
+	return isBucket && b.isVersioned.Load()
+}
+
 // sync has nothing to do: S3 responds when the object is stored.
 func (b *bucket) sync() error { return nil }
+
+// fullMessages matches how Garage and Backblaze B2 say that a bucket is full. Both reply with the code for
+// missing rights. B2 also has caps on reads and lists, so only the reply to a write counts.
+var fullMessages = regexp.MustCompile(`(?i)quota is reached|cap exceeded`)
 
 // explain adds to an error what the user can do about it.
 func (b *bucket) explain(what, name string, err error) error {
 	if err == nil {
 		return nil
 	}
-	code, status := "", statusOf(err)
+	code, message, status := "", "", statusOf(err)
 	if e := smithy.APIError(nil); errors.As(err, &e) {
-		code, err = e.ErrorCode(), e // without the layers of the client, which say nothing more
+		code, message, err = e.ErrorCode(), e.ErrorMessage(), e // without the layers of the client, which say nothing more
 	}
+	isFull := status == http.StatusInsufficientStorage || strings.HasSuffix(code, "QuotaExceeded") ||
+		what == "write" && fullMessages.MatchString(message)
 	what = fmt.Sprintf("%s %s%s/%s%s", what, s3Scheme, b.name, b.prefix, name)
-	if status == http.StatusInsufficientStorage || strings.HasSuffix(code, "QuotaExceeded") {
+	if isFull {
+		if b.isVersioned.Load() {
+			return fmt.Errorf("%s: %w: %w; the bucket also keeps deleted objects as old versions, "+
+				"so give it a lifecycle rule that expires these", what, err, errFull)
+		}
 		return fmt.Errorf("%s: %w: %w", what, err, errFull)
 	}
 	switch code {

@@ -65,8 +65,7 @@ func TestS3_DumpLargerThanOnePartIsStoredWhole(t *testing.T) {
 			must.Succeed(w.t, w.fs.Setxattr(t.Context(), ino, "user."+strconv.Itoa(j), value, 0))
 		}
 	}
-	r := create(t, d, w, 1)
-	if info, err := os.Stat(filepath.Join(path, dumpsDir, r.Name)); err != nil || info.Size() < 20<<20 {
+	if info, err := os.Stat(filepath.Join(path, dumpsDir, w.backUpAsDump(d))); err != nil || info.Size() < 20<<20 {
 		t.Errorf("the dump: %+v, %v", info, err)
 	}
 	fresh := newWorld(t)

@@ -1,17 +1,12 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"io"
 	"strings"
 
-	"dfs/cmd/dfs/internal/scratch"
 	"dfs/fs"
-	"dfs/raftmeta/state"
-	"dfs/raftmeta/storage"
 )
 
 // Snapshots has methods of fs.Snapshots.
@@ -61,28 +56,4 @@ func (c *creation) keepOnlySnapshot(ctx context.Context, backup string) error {
 		}
 	}
 	return err
-}
-
-// trimToSnapshot is storage.TrimDump for the files of the new backup's snapshot.
-func (c *creation) trimToSnapshot(to io.Writer, whole io.ReadSeeker) (level uint64, err error) {
-	records, err := scratch.NewTable(c.r.temp)
-	if err != nil {
-		return 0, err
-	}
-	defer records.Close()
-	if err := storage.ReadDump(whole, records.Set); err != nil {
-		return 0, err
-	}
-	v := state.NewView(records)
-	if m, err := v.Mirror(); err != nil || m.Active() { // the snapshot could have half of a round
-		return 0, cmp.Or(err, fmt.Errorf("back up a mirror without --snapshot: %w", fs.ErrNotSupported))
-	}
-	files, err := v.SnapshotFiles(c.r.snapshotName(c.result.Name))
-	if err == nil {
-		err = storage.WriteDump(to, files, storage.Position{})
-	}
-	if err != nil {
-		return 0, err
-	}
-	return v.Level()
 }

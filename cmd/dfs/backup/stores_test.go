@@ -75,7 +75,7 @@ func TestSharedObjectThatIsLostOrDamaged_CostsNothingAndIsMended(t *testing.T) {
 		must.Get(plain.encrypted(t, "one").AddKey(t.Context(), "two"))
 		whole := m.objects
 		for key, o := range whole {
-			if strings.HasPrefix(key, blobsDir) || strings.HasPrefix(key, dumpsDir) {
+			if strings.HasPrefix(key, blobsDir) || strings.HasPrefix(key, dumpsDir) || strings.HasPrefix(key, piecesDir) {
 				continue
 			}
 			for _, lost := range []bool{false, true} {
@@ -287,11 +287,11 @@ func TestBucketTooFullForALock_IsRestoredAndPruned(t *testing.T) {
 			must.Succeed(t, err)
 			m.setQuota(quota)
 			w.requireRestored(d)
-			if p, err := d.Prune(t.Context(), Retention{}); !errors.Is(err, fs.ErrBusy) || p.Deleted != nil {
+			if p, err := d.Prune(t.Context(), Retention{Last: 1}); !errors.Is(err, fs.ErrBusy) || p.Deleted != nil {
 				t.Errorf("during a backup: %+v, %v", p, err)
 			}
 			must.Succeed(t, unlock())
-			if p := must.Get(d.Prune(t.Context(), Retention{})); !slices.Equal(p.Deleted, names[:2]) || p.DeletedBlobs != 2 {
+			if p := must.Get(d.Prune(t.Context(), Retention{Last: 1})); !slices.Equal(p.Deleted, names[:2]) || p.DeletedBlobs != 2 {
 				t.Errorf("%+v", p)
 			}
 			w.requireRestored(d)
@@ -305,7 +305,7 @@ func TestPrune_KeepsTheNewestBackupThatHasAllItsObjects(t *testing.T) {
 		names := w.backUpVersions(d, 3)
 		for _, lost := range []int{2, 0} { // in the end, no backup is whole
 			must.Succeed(t, os.Remove(blobFiles(t, d)[lost]))
-			if p := must.Get(d.Prune(t.Context(), Retention{})); !slices.Equal(backups(t, d), names[1:]) {
+			if p := must.Get(d.Prune(t.Context(), Retention{Last: 1})); !slices.Equal(backups(t, d), names[1:]) {
 				t.Errorf("%+v", p)
 			}
 		}

@@ -14,15 +14,15 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"dfs/cmd/dfs/internal/scratch"
+	"dfs/cmd/internal/pieces"
 	"dfs/fs"
 	"dfs/raftmeta/state"
-	"dfs/raftmeta/storage"
 )
 
 // VerifyConfig is what Verify needs.
 type VerifyConfig struct {
 	Name   string // of the backup; empty: all
-	Temp   string // directory for a copy of the metadata of a damaged backup; empty: the system's
+	Temp   string // directory for temporary files; empty: the system's
 	Logger *slog.Logger
 	// Progress is called often with the bytes of the blobs that were checked.
 	Progress func(done uint64)
@@ -35,7 +35,8 @@ type VerifyConfig struct {
 type Verified struct {
 	Backups []VerifiedBackup // the oldest first
 	Bytes   uint64           // of the blobs that were checked
-	// DamagedCopies names lost or damaged copies of the keys, the rules and the cluster's id.
+	// DamagedCopies names lost or damaged copies of the keys, the rules, the cluster's id, and the pieces
+	// of the metadata.
 	DamagedCopies []string
 	// NotRecorded is why the next backup does not learn of the damaged blobs, or nil.
 	NotRecorded error
@@ -44,9 +45,11 @@ type Verified struct {
 // VerifiedBackup says what a restore of one backup would lack.
 type VerifiedBackup struct {
 	Backup
-	Dump  error    // why its metadata cannot be read; then nothing else is known
-	Blobs uint64   // that are missing or damaged
-	Files []string // that need these; the first ones, if there are many
+	Dump error // why its metadata cannot be read, or not all of it; then its blobs are not checked
+	// LostPieces counts the pieces of its metadata that have no intact copy, and WeakPieces those with only one.
+	LostPieces, WeakPieces uint32
+	Blobs                  uint64   // that are missing or damaged
+	Files                  []string // that need these; the first ones, if there are many
 
 	first []fs.BlobID // of Blobs; at most failuresMax
 }
@@ -67,16 +70,18 @@ func (r *Repository) Verify(ctx context.Context, cfg VerifyConfig) (*Verified, e
 	if err != nil {
 		return nil, err
 	}
-	v := &verification{VerifyConfig: cfg, r: r, damaged: map[string]bool{}}
+	v := &verification{VerifyConfig: cfg, r: r, damaged: map[string]bool{}, cache: r.newCache(ctx)}
 	if v.done.DamagedCopies, err = r.verifyShared(ctx); err != nil {
 		return nil, err
 	}
+	metadata := r.newMetadataCheck()
 	for _, b := range all {
-		err := r.verifyDump(ctx, b.Name)
+		damage, err := metadata.backup(ctx, b.Name)
 		if err != nil && !isDamage(err) {
 			return nil, err
 		}
-		v.done.Backups = append(v.done.Backups, VerifiedBackup{Backup: b, Dump: err})
+		v.done.Backups = append(v.done.Backups,
+			VerifiedBackup{Backup: b, Dump: err, LostPieces: damage.lost, WeakPieces: damage.weak})
 	}
 	if err := v.checkBlobs(ctx); err != nil {
 		return nil, err
@@ -84,7 +89,10 @@ func (r *Repository) Verify(ctx context.Context, cfg VerifyConfig) (*Verified, e
 	if err := v.dropDeleted(ctx); err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(v.done.Backups, func(b VerifiedBackup) bool { return b.Blobs > 0 }) {
+	if slices.ContainsFunc(v.done.Backups, func(b VerifiedBackup) bool { return b.LostPieces+b.WeakPieces > 0 }) {
+		v.notePieces(metadata.damaged)
+	}
+	if slices.ContainsFunc(v.done.Backups, func(b VerifiedBackup) bool { return b.Blobs > 0 || b.LostPieces+b.WeakPieces > 0 }) {
 		v.done.NotRecorded = r.recordDamage(ctx, v.damaged)
 	}
 	if err := v.nameFiles(ctx); err != nil {
@@ -108,17 +116,6 @@ func (r *Repository) recordDamage(ctx context.Context, blobs map[string]bool) (e
 	return errors.Join(r.writeChecks(ctx, *c), r.sync())
 }
 
-// verifyDump reads the stored dump of a backup to its end.
-func (r *Repository) verifyDump(ctx context.Context, name string) error {
-	return r.readDump(ctx, name, func(from io.Reader) error {
-		_, err := storage.VerifyDump(from)
-		if err == nil {
-			_, err = io.Copy(io.Discard, from) // the end of an encrypted object is checked when it is read
-		}
-		return err
-	})
-}
-
 // watchedReader remembers the failure of a read, which the reader of a dump takes for a missing
 // end.
 type watchedReader struct {
@@ -137,7 +134,8 @@ func (r *watchedReader) Read(p []byte) (int, error) {
 // verification is one call of Verify.
 type verification struct {
 	VerifyConfig
-	r *Repository
+	r     *Repository
+	cache *pieces.Cache
 
 	mu      sync.Mutex
 	done    Verified
@@ -147,6 +145,17 @@ type verification struct {
 	tableErr   error // ends the use of allDamaged
 }
 
+func (v *verification) notePieces(damaged map[pieces.ID]copySet) {
+	for _, id := range slices.SortedFunc(maps.Keys(damaged), pieces.ID.Compare) {
+		v.damaged[damagedPiece(id)] = true
+		for number := range pieceCopies {
+			if damaged[id].has(number) {
+				v.done.DamagedCopies = append(v.done.DamagedCopies, pieceName(id, number))
+			}
+		}
+	}
+}
+
 // dropDeleted leaves out the backups that seem damaged because they were deleted meanwhile.
 func (v *verification) dropDeleted(ctx context.Context) error {
 	left, err := v.r.Backups(ctx)
@@ -154,7 +163,7 @@ func (v *verification) dropDeleted(ctx context.Context) error {
 		return err
 	}
 	v.done.Backups = slices.DeleteFunc(v.done.Backups, func(b VerifiedBackup) bool {
-		return !b.Intact() && !slices.Contains(left, b.Backup)
+		return (!b.Intact() || b.WeakPieces > 0) && !slices.Contains(left, b.Backup)
 	})
 	if len(v.done.Backups) == 0 {
 		return fmt.Errorf("the backups of %s were deleted while they were checked; try again: %w", v.r, fs.ErrNotExist)
@@ -175,7 +184,7 @@ func (v *verification) checkBlobs(ctx context.Context) (err error) {
 	}
 	reads, reading := errgroup.WithContext(ctx)
 	reads.SetLimit(copiesMax)
-	for b, failed := range v.r.neededBy(reading, names, v.Temp) {
+	for b, failed := range v.r.neededBy(reading, v.cache, names, v.Temp) {
 		if err = cmp.Or(failed, context.Cause(reading)); err != nil {
 			break
 		}
@@ -198,7 +207,7 @@ func (v *verification) checkBlobs(ctx context.Context) (err error) {
 // bytesOf returns the size of the blobs that some backups need. It returns 0 after an error, which
 // the check meets, too.
 func (v *verification) bytesOf(ctx context.Context, backups []string) (bytes uint64) {
-	for b, err := range v.r.neededBy(ctx, backups, v.Temp) {
+	for b, err := range v.r.neededBy(ctx, v.cache, backups, v.Temp) {
 		if err != nil {
 			return 0
 		}
@@ -209,7 +218,7 @@ func (v *verification) bytesOf(ctx context.Context, backups []string) (bytes uin
 
 func (v *verification) countDamage(ctx context.Context, of *VerifiedBackup) error {
 	of.Blobs, of.first = 0, nil
-	for b, err := range v.r.blobsOf(ctx, of.Name) {
+	for b, err := range v.r.blobsOf(ctx, v.cache, of.Name) {
 		if err != nil {
 			return err
 		}

@@ -280,6 +280,11 @@ func (c *Client) DumpMetadata(ctx context.Context, to io.Writer) error {
 	return c.meta.DumpMetadata(ctx, to)
 }
 
+// WritePieces is that method of metarpc.Client.
+func (c *Client) WritePieces(ctx context.Context, r fs.PiecesRequest, to io.Writer) error {
+	return c.meta.WritePieces(ctx, r, to)
+}
+
 // WriteDelta implements that method of fs.Mirrors.
 func (c *Client) WriteDelta(ctx context.Context, r fs.DeltaRequest, to io.Writer) error {
 	return c.meta.WriteDelta(ctx, r, to)

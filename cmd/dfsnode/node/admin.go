@@ -15,6 +15,7 @@ import (
 
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/pieces"
 	"dfs/fs"
 	"dfs/raftmeta"
 	"dfs/raftmeta/metarpc"
@@ -137,6 +138,16 @@ func (a nodeAuditor) DumpMetadata(ctx context.Context, to io.Writer) error {
 		return err
 	}
 	return a.Node.DumpMetadata(ctx, to)
+}
+
+// writePieces serves metarpc.Client.WritePieces.
+func (a nodeAuditor) writePieces(ctx context.Context, r fs.PiecesRequest, to io.Writer) error {
+	if err := a.flushAndCatchUp(ctx); err != nil {
+		return err
+	}
+	return pieces.Send(to, r.Key, r.Known, func(fn func(key, value []byte) error) error {
+		return a.Node.EachBackupRecord(ctx, r.Snapshot, fn)
+	})
 }
 
 // flushAndCatchUp has the leader flush the mounts, and waits until this node has applied what is

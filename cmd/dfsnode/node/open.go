@@ -141,6 +141,7 @@ func (n *Node) serve(context.Context) error {
 		Admin: n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
 		Scrub: n.keeper.scrub, ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
 		Mirrors: nodeAuditor{keeperMeta{n.meta, n}}, NoteAct: n.meta.NoteAct,
+		WritePieces: nodeAuditor{keeperMeta{n.meta, n}}.writePieces,
 	})
 	metarpc.RegisterDiskUsage(n.grpc, nodeAuditor{keeperMeta{n.meta, n}})
 	blobs := blobrpc.NewServer(n.store, blobrpc.ServerConfig{Node: n.dir.ID, MayStage: n.certs.authorizeStage,

@@ -29,7 +29,7 @@ var allowed = map[pki.Role]string{
 		/dfs.meta.v1.History/Note /dfs.meta.v1.History/Read
 		/dfs.meta.v1.Backups/Note
 		/dfs.cluster.v1.Cluster/Hello /dfs.cluster.v1.Cluster/Promise
-		/dfs.cluster.v1.Certificates/Renew /dfs.meta.v1.DiskUsage/Count /dfs.meta.v1.Mirrors/Delta
+		/dfs.cluster.v1.Certificates/Renew /dfs.meta.v1.DiskUsage/Count /dfs.meta.v1.Mirrors/Delta /dfs.meta.v1.Pieces/Send
 		/dfs.meta.v1.Cluster/DumpMetadata /dfs.meta.v1.Cluster/AccountSecrets
 		/dfs.meta.v1.Cluster/Join /dfs.meta.v1.Cluster/GiveUpReplicas /dfs.meta.v1.Cluster/Status /dfs.meta.v1.Cluster/RedeemToken /dfs.meta.v1.Mounts/Flush
 		/dfs.meta.v1.Cluster/Removal /dfs.meta.v1.Cluster/Transactions /dfs.meta.v1.Cluster/Transaction /dfs.meta.v1.Cluster/Raft
@@ -47,7 +47,7 @@ var allowed = map[pki.Role]string{
 		/dfs.blob.v1.Catalog/MayStage /dfs.blob.v1.Catalog/MayGet /dfs.blob.v1.Catalog/Overview /dfs.meta.v1.Anchors/Set`,
 	pki.RoleMount: `
 		/dfs.meta.v1.Backups/Note
-		/dfs.cluster.v1.Certificates/Renew /dfs.meta.v1.DiskUsage/Count /dfs.meta.v1.Mirrors/Delta
+		/dfs.cluster.v1.Certificates/Renew /dfs.meta.v1.DiskUsage/Count /dfs.meta.v1.Mirrors/Delta /dfs.meta.v1.Pieces/Send
 		/dfs.meta.v1.Cluster/Status /dfs.meta.v1.Cluster/Watch /dfs.meta.v1.Cluster/DumpMetadata /dfs.meta.v1.Cluster/AccountSecrets
 		/grpc.health.v1.Health/Check /grpc.health.v1.Health/List /grpc.health.v1.Health/Watch
 		/dfs.meta.v1.Meta/Commit /dfs.meta.v1.Meta/Abort /dfs.meta.v1.Meta/Lookup /dfs.meta.v1.Meta/Getattr

@@ -106,6 +106,25 @@ func MayDump(ctx context.Context) error {
 // DumpMetadata implements fs.Auditor, but it writes what this node has applied, which may be older
 // than the call. The writer must return an error when ctx ends.
 func (in *Inspector) DumpMetadata(ctx context.Context, to io.Writer) error {
+	return in.readForBackup(ctx, func(snap *storage.ReadView) error {
+		// The secrets of accounts do not belong into backups, and a read-only certificate, with which
+		// one can make backups, must not learn them.
+		return snap.DumpPart(to, state.WithoutAccounts)
+	})
+}
+
+// EachBackupRecord is that method of state.View, with the caveats of DumpMetadata. It returns nil only if
+// the state is complete.
+func (in *Inspector) EachBackupRecord(ctx context.Context, snapshot string, fn func(key, value []byte) error) error {
+	return in.readForBackup(ctx, func(snap *storage.ReadView) error {
+		if err := snap.EachBackupRecord(snapshot, ctx.Err, fn); err != nil {
+			return err
+		}
+		return snap.VerifyComplete(ctx)
+	})
+}
+
+func (in *Inspector) readForBackup(ctx context.Context, read func(*storage.ReadView) error) error {
 	if err := MayDump(ctx); err != nil {
 		return err
 	}
@@ -118,9 +137,7 @@ func (in *Inspector) DumpMetadata(ctx context.Context, to io.Writer) error {
 		if m, err := snap.Mirror(); err != nil || m.Applying {
 			return cmp.Or(err, fmt.Errorf("the cluster is a mirror, and is applying a round: %w", fs.ErrUnavailable))
 		}
-		// The secrets of accounts do not belong into backups, and a read-only certificate, with which
-		// one can make backups, must not learn them.
-		err = snap.DumpPart(to, state.WithoutAccounts)
+		err = read(snap)
 	}
 	if err != nil {
 		return fmt.Errorf("dump the metadata: %w", err)

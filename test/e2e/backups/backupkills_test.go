@@ -56,7 +56,8 @@ func badStorage(t *testing.T, s *harness.S3) string {
 func spoil(r *http.Response) error {
 	body, err := io.ReadAll(r.Body)
 	_ = r.Body.Close() // it was only read
-	isData := strings.Contains(r.Request.URL.Path, "/blobs/") || strings.Contains(r.Request.URL.Path, "/metadata/")
+	isData := slices.ContainsFunc([]string{"/blobs/", "/metadata/", "/pieces/"},
+		func(dir string) bool { return strings.Contains(r.Request.URL.Path, dir) })
 	switch kind := dice.N(4); {
 	case kind == 0 || !isData || r.Request.Method != http.MethodGet || len(body) == 0:
 		time.Sleep(dice.N(time.Second))

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -242,8 +243,21 @@ func writeBackups(out *strings.Builder, s *fs.Status) {
 		if b.Every > 0 {
 			output.Printf(out, "; due every %v", b.Every)
 		}
+		if b.CheckBackups > 0 {
+			output.Printf(out, "; checks all stored data in %s", checkPass(b))
+		}
 		out.WriteString("\n")
 	}
+}
+
+// checkPass says how long it takes until the backups to a place have checked all its data.
+func checkPass(b fs.BackupStatus) string {
+	backups := printable.Plural(int(b.CheckBackups), "backup")
+	days := math.Ceil(float64(b.CheckBackups) * b.Every.Hours() / 24)
+	if b.Every == 0 || b.CheckBackups == 1 {
+		return backups
+	}
+	return fmt.Sprintf("%s (%s)", backups, printable.Plural(int(days), "day"))
 }
 
 // writeSnapshotsStatus counts the snapshots, and names the last ones that the cluster has removed.

@@ -33,7 +33,7 @@ type changes struct {
 	emptyTree bool   // the new tree has no entries
 }
 
-func receiveChanges(ctx context.Context, temp string, write func(io.Writer) error) (c *changes, err error) {
+func receiveChanges(ctx context.Context, temp string, write func(*os.File) error) (c *changes, err error) {
 	c = &changes{damaged: map[fs.Ino]fs.BlobID{}}
 	if c.table, err = scratch.NewTable(temp); err != nil {
 		return nil, err

@@ -3,14 +3,14 @@ package mirror
 import (
 	"context"
 	"fmt"
-	"io"
+	"os"
 
 	"dfs/cmd/dfs/internal/bulk"
 	"dfs/fs"
 )
 
 // copy stores the data and the script of the round in the work directory. Then the round must be applied.
-func (r *round) copy(ctx context.Context, from Source, writeDelta func(io.Writer) error) error {
+func (r *round) copy(ctx context.Context, from Source, writeDelta func(*os.File) error) error {
 	c, err := r.fetch(ctx, from, writeDelta)
 	if err == nil && r.work.hasHoles() {
 		// Before that counts as damage, the source must still have the moment, and say where its
@@ -49,7 +49,7 @@ func (r *round) goesBack() bool {
 }
 
 // fetch gets the changes, and copies the data that the pool lacks.
-func (r *round) fetch(ctx context.Context, from Source, writeDelta func(io.Writer) error) (*changes, error) {
+func (r *round) fetch(ctx context.Context, from Source, writeDelta func(*os.File) error) (*changes, error) {
 	c, err := receiveChanges(ctx, r.Temp, writeDelta)
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -25,7 +26,7 @@ func (r *round) isIdle(ctx context.Context, from Snapshots) (bool, error) {
 	if changed, err := from.changedSince(ctx, m.Moment); err != nil || changed || m.Damaged == nil {
 		return !changed, err
 	}
-	c, err := receiveChanges(ctx, r.Temp, func(to io.Writer) error {
+	c, err := receiveChanges(ctx, r.Temp, func(to *os.File) error {
 		_, err := from.writeDelta(ctx, request{from: m.Moment, to: m.Moment, path: m.Path, again: damagedInos(m)}, to)
 		return err
 	})

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -253,7 +254,7 @@ func TestRound_PassesOverDamagedBackups(t *testing.T) {
 		round := func(from Source) error { _, err := b.process("/").Round(t.Context(), b.link, from); return err }
 		damage := func(from Source) {
 			newest := backup.NameAt(must.Get(from.next(t.Context(), 0)).Std())
-			must.Do(os.Truncate(filepath.Join(place, "metadata", newest), 100))
+			must.Do(os.Truncate(filepath.Join(place, "metadata", newest), 20))
 		}
 		first := a.backUp(place, nil)
 		a.mkdir(fs.RootIno, "new")
@@ -269,6 +270,29 @@ func TestRound_PassesOverDamagedBackups(t *testing.T) {
 		b.want("", a.list("", "/"))
 		must.Get(c.process("/").Round(t.Context(), c.link, both)) // its base is damaged
 		c.want("", a.list("", "/"))
+	})
+}
+
+// lateDamage is a source that finds its base damaged when it has written all changes.
+type lateDamage struct{ Source }
+
+func (s lateDamage) writeDelta(ctx context.Context, q request, w io.Writer) (fs.Time, error) {
+	mark, err := s.Source.writeDelta(ctx, q, w)
+	if err == nil && q.from != 0 {
+		err = errNoBase
+	}
+	return mark, err
+}
+
+func TestRound_DropsTheChangesSinceABaseThatTurnsOutDamaged(t *testing.T) {
+	withSites(t, func(t *testing.T, a, b *site) {
+		place := t.TempDir()
+		a.mkdir(fs.RootIno, "old")
+		must.Get(b.round(a.backUp(place, nil)))
+		a.mkdir(fs.RootIno, "new")
+		a.rename("old", "renamed")
+		must.Get(b.round(lateDamage{a.backUp(place, nil)}))
+		b.want("", a.list("", "/"))
 	})
 }
 

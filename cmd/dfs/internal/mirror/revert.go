@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
 	"slices"
 
 	"dfs/fs"
@@ -53,7 +54,7 @@ func (r *round) revert(ctx context.Context, goal string) error {
 	if err := c.RemoveSnapshot(ctx, unfinished); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	err := r.copy(ctx, r.own, func(to io.Writer) error {
+	err := r.copy(ctx, r.own, func(to *os.File) error {
 		if c.Level >= state.LevelMirrorChecks {
 			return c.Data.WriteDelta(ctx, fs.DeltaRequest{From: fs.DeltaPresent, To: goal, Path: "/"}, to)
 		}

@@ -58,7 +58,7 @@ func (r *round) follow(ctx context.Context, from Source) error {
 			return err
 		}
 	}
-	err = r.copy(ctx, from, func(to io.Writer) error { return r.writeDelta(ctx, from, hasBase, to) })
+	err = r.copy(ctx, from, func(to *os.File) error { return r.writeDelta(ctx, from, hasBase, to) })
 	switch {
 	case errors.Is(err, errWentBack):
 		return r.stop(ctx, from)
@@ -142,7 +142,7 @@ func (r *round) drop(ctx context.Context, from Source) error {
 }
 
 // writeDelta asks the source for its changes. If it cannot tell them, all files are replaced.
-func (r *round) writeDelta(ctx context.Context, from Source, hasBase bool, to io.Writer) error {
+func (r *round) writeDelta(ctx context.Context, from Source, hasBase bool, to *os.File) error {
 	m := &r.state
 	ask := func(q request) (err error) {
 		q.to, q.path, q.policies = m.Next, m.Path, &r.trees
@@ -160,6 +160,13 @@ func (r *round) writeDelta(ctx context.Context, from Source, hasBase bool, to io
 		}
 		if !errors.Is(reason, errNoBase) && !errors.Is(reason, fs.ErrStale) {
 			return reason
+		}
+		// The source may have met damage in its base after it had written some changes.
+		if _, err := to.Seek(0, io.SeekStart); err != nil {
+			return err
+		}
+		if err := to.Truncate(0); err != nil {
+			return err
 		}
 	}
 	if err := r.writeOwnDelta(ctx, r.own.name(m.Moment), m.Moment, "", to); err != nil {
@@ -197,7 +204,7 @@ func (r *round) writeOwnDelta(ctx context.Context, present string, at fs.Time, g
 func (r *round) finish(ctx context.Context) error {
 	m := &r.state
 	if m.Role == fs.MirrorRewinding && !m.Applying {
-		err := r.copy(ctx, r.own, func(to io.Writer) error {
+		err := r.copy(ctx, r.own, func(to *os.File) error {
 			return r.writeOwnDelta(ctx, beforeName(m), m.Since, r.own.name(m.Next), to)
 		})
 		if err != nil {

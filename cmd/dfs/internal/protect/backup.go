@@ -26,15 +26,18 @@ s3://BUCKET/PREFIX. The cluster can be used meanwhile. The backup has everything
 any mount have written before the command began, synced or not; it waits until the mounts have stored
 that. It does not have the snapshots.
 
-The first backup copies all data. Further backups to the same place copy only what is new, and share
-the rest. Old data also counts as new if the cluster has moved it to save disk space (dfsnode
+The first backup copies everything. Further backups to the same place copy only new data and metadata, and
+share the rest. Old data also counts as new if the cluster has moved it to save disk space (dfsnode
 --compact-every). If a backup is interrupted, the earlier ones are still complete, and the next one
 continues it. A directory must be on a local disk or another reliable filesystem, but not in the
 cluster itself.
 
+If PLACE is empty although the cluster has made backups there, the command fails: the disk is probably
+not mounted. Give --new-place once for each new disk.
+
 Each backup also reads a share of the data that PLACE has already (--check), at least 256 MiB, and
-copies damaged data again. With the default, all data is checked within 20 backups. "dfs backup verify"
-checks all of it at once.
+copies damaged data again. By default that is 5 %, but at most 64 GiB. "dfs status" says how long it
+takes until all data was checked. "dfs backup verify" checks all of it at once.
 
 If some data cannot be read from any node, the backup is made without it and marked as incomplete,
 and the exit code is 1. Older backups are not deleted then, because they may have the data.
@@ -67,10 +70,10 @@ programs use:
     AWS_REGION                                 the region of the bucket
     AWS_ENDPOINT_URL                           the address, if the storage is not that of AWS
 
-The metadata is first written to files in $TMPDIR or /tmp. docs/backup-storage.md describes other
-vendors than AWS, and buckets that lock, archive or expire their objects.`
+docs/backup-storage.md describes other vendors than AWS, and buckets that lock, archive or expire their
+objects, or keep their old versions.`
 
-const tempDirHelp = "local directory for a copy of the metadata, which is deleted at the end (default: $TMPDIR or /tmp)"
+const tempDirHelp = "local directory for temporary files, which are deleted at the end (default: $TMPDIR or /var/tmp)"
 
 var (
 	errIncomplete = errors.New("the backup is incomplete")
@@ -82,7 +85,7 @@ func BackupCommand(a *admin.Options) *cobra.Command {
 	var keep *keepFlags
 	var rate config.Bytes
 	var renewAfter time.Duration
-	check, every, snapshot := percentFlag(backup.DefaultCheckPercent), time.Duration(0), false
+	check, every, snapshot, newPlace := percentFlag(backup.DefaultCheckPercent), time.Duration(0), false, false
 	cmd := &cobra.Command{
 		Use:   "backup PLACE",
 		Short: "Copy the whole filesystem to a local directory or to S3",
@@ -103,14 +106,21 @@ func BackupCommand(a *admin.Options) *cobra.Command {
 			if renewAfter < 0 {
 				return admin.UsageError("--renew-after %v: want a positive duration", renewAfter)
 			}
+			if newPlace && every > 0 {
+				return admin.UsageError("--new-place is for one backup; make that without --every, and then start the schedule")
+			}
 			if err := checkPlaceArg(cmd, args[0]); err != nil {
 				return err
 			}
 			if err := a.CheckFileAccess(); err != nil { // --every would only log it
 				return err
 			}
-			cfg := backup.CreateConfig{Retention: retention, CheckPercent: cmp.Or(int(check), -1), RenewAfter: renewAfter}
-			job := &backupJob{cmd: cmd, admin: a, place: args[0], cfg: cfg, period: every, snapshot: snapshot, rate: uint64(rate)}
+			cfg := backup.CreateConfig{Retention: retention, RenewAfter: renewAfter}
+			if cmd.Flags().Changed("check") {
+				cfg.CheckPercent = cmp.Or(int(check), -1)
+			}
+			job := &backupJob{cmd: cmd, admin: a, place: args[0], cfg: cfg, period: every, snapshot: snapshot, rate: uint64(rate),
+				newPlace: newPlace}
 			return job.run(cmd.Context())
 		},
 	}
@@ -118,7 +128,9 @@ func BackupCommand(a *admin.Options) *cobra.Command {
 	cmd.Flags().DurationVar(&every, "every", 0, "keep running, and make a backup whenever the newest one is older than this")
 	cmd.Flags().Var(&rate, "rate", rateHelp)
 	cmd.Flags().Var(&check, "check",
-		"how much of the data that is stored already to read and check; 0: only what is known to be damaged")
+		"how much of the stored data to read and check, by default at most 64 GiB; 0: only what is known to be damaged")
+	cmd.Flags().BoolVar(&newPlace, "new-place", false,
+		"begin anew if PLACE is empty, although the cluster has made backups there; for a new or wiped disk")
 	cmd.Flags().DurationVar(&renewAfter, "renew-after", 0,
 		"copy stored data again at this age (default: half the age at which the bucket says that it expires)")
 	cmd.Flags().BoolVar(&snapshot, "snapshot", false,
@@ -229,6 +241,14 @@ func describeBackup(r *backup.Result) string {
 		output.Printf(out, "DAMAGED and copied again: %s; check the backup's disk, and run \"dfs backup verify\"\n",
 			printable.Plural(r.Mended, "blob"))
 	}
+	if r.MendedPieces > 0 {
+		output.Printf(out, "DAMAGED and stored again: %s of the metadata; check the backup's disk\n",
+			printable.Plural(r.MendedPieces, "piece"))
+	}
+	if r.DamagedPieces > 0 {
+		output.Printf(out, "DAMAGED, and cannot be stored again: %s of the metadata; \"dfs backup verify\" names the backups\n",
+			printable.Plural(r.DamagedPieces, "piece"))
+	}
 	for _, name := range r.DoubtfulKeys {
 		output.Printf(out, "the key %s %s\n", name, onlySpareAdvice)
 	}
@@ -236,7 +256,8 @@ func describeBackup(r *backup.Result) string {
 		output.Printf(out, "the bucket deletes data after %s, whatever --keep says; see --renew-after\n",
 			printable.Plural(int(r.Lifetime.Hours()/24), "day"))
 	}
-	out.WriteString(describeDeleted(r.Deleted, r.DeletedBlobs, r.Retention))
+	out.WriteString(describeDeleted(backup.Pruned{Deleted: r.Deleted, DeletedBlobs: r.DeletedBlobs,
+		DeletedPieces: r.DeletedPieces, KeepsVersions: r.KeepsVersions}, r.Retention))
 	if r.Unruled > 0 {
 		output.Printf(out, "kept %s whose rules are not known; give one backup the --keep flags, and the place stores them\n",
 			printable.Plural(r.Unruled, "earlier backup"))

@@ -19,13 +19,15 @@ type madeBackup struct {
 	Error                            string // why it is not complete
 	Bytes, CopiedBytes, CheckedBytes uint64
 	MissingBlobs, MendedBlobs        uint64
+	CopiedMetadataBytes              uint64
+	MendedPieces, DamagedPieces      uint64 // of the metadata
 	prunedBackups
 }
 
 // madeBackupOf takes the error of the backup, because a backup with a result may still be unusable.
 func madeBackupOf(r *backup.Result, err error) madeBackup {
 	return madeBackup{r.Name, err == nil, output.ErrorText(err), r.Bytes, r.CopiedBytes, r.CheckedBytes,
-		uint64(len(r.Missing)), r.Mended,
+		uint64(len(r.Missing)), r.Mended, r.CopiedMetadataBytes, r.MendedPieces, r.DamagedPieces,
 		prunedBackups{append([]string{}, r.Deleted...), r.DeletedBlobs, output.ErrorText(r.Postponed)}}
 }
 
@@ -56,6 +58,13 @@ type backedUpFile struct {
 	Target           string `json:",omitempty"`
 }
 
+// backedUpVersion is a line of "dfs backup files --versions".
+type backedUpVersion struct {
+	First, Last string        // the backups that have it
+	File        *backedUpFile `json:",omitempty"` // none: they do not have the path
+	Error       string        `json:",omitempty"` // why the backup cannot be read
+}
+
 // typeNames are the words of the HTTP interface, which "dfs ls" prints.
 var typeNames = map[fs.FileType]string{fs.TypeRegular: "file", fs.TypeDir: "directory", fs.TypeSymlink: "symlink",
 	fs.TypeFIFO: "fifo", fs.TypeChar: "char", fs.TypeBlock: "block", fs.TypeSocket: "socket"}
@@ -78,13 +87,16 @@ type verifiedBackup struct {
 	Error              string // why the metadata cannot be read
 	LackingBlobs       uint64
 	Files              []string
+	// These count the pieces of its metadata without an intact copy, and with only one.
+	LostPieces, WeakPieces uint32
 }
 
 func verifiedPlaceOf(v *backup.Verified) verifiedPlace {
 	place := verifiedPlace{Bytes: v.Bytes, DamagedCopies: v.DamagedCopies}
 	for _, b := range v.Backups {
 		place.Backups = append(place.Backups,
-			verifiedBackup{b.Name, b.Intact(), b.Incomplete, output.ErrorText(b.Dump), b.Blobs, b.Files})
+			verifiedBackup{b.Name, b.Intact(), b.Incomplete, output.ErrorText(b.Dump), b.Blobs, b.Files,
+				b.LostPieces, b.WeakPieces})
 	}
 	return place
 }

@@ -66,7 +66,7 @@ func backupPruneCommand() *cobra.Command {
 		bar.Counting()
 		p, err := r.PruneWithProgress(cmd.Context(), keep, bar.Reporter())
 		bar.Clear()
-		text := describeDeleted(p.Deleted, p.DeletedBlobs, keep)
+		text := describeDeleted(p, keep)
 		if p.Postponed != nil {
 			err = errors.Join(err, fmt.Errorf("some old data stays: %w", p.Postponed))
 		}
@@ -91,13 +91,19 @@ func printPreview(to io.Writer, p backup.Preview, keep backup.Retention) error {
 	return err
 }
 
-func describeDeleted(backups []string, blobs uint64, keep backup.Retention) string {
+func describeDeleted(p backup.Pruned, keep backup.Retention) string {
 	out := &strings.Builder{}
-	for _, name := range backups {
+	for _, name := range p.Deleted {
 		output.Printf(out, "deleted backup %s, because of %v\n", name, keep)
 	}
-	if blobs > 0 {
-		output.Printf(out, "deleted %s that no backup needs\n", printable.Plural(int(blobs), "blob"))
+	if p.DeletedBlobs > 0 {
+		output.Printf(out, "deleted %s that no backup needs\n", printable.Plural(p.DeletedBlobs, "blob"))
+	}
+	if p.DeletedPieces > 0 {
+		output.Printf(out, "deleted %s of metadata that no backup needs\n", printable.Plural(p.DeletedPieces, "piece"))
+	}
+	if p.KeepsVersions && out.Len() > 0 {
+		out.WriteString("the bucket keeps deleted objects as old versions; they take space until a lifecycle rule expires them\n")
 	}
 	return out.String()
 }

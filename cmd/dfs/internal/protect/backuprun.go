@@ -28,6 +28,7 @@ type backupJob struct {
 	cfg      backup.CreateConfig
 	period   time.Duration
 	snapshot bool
+	newPlace bool
 	rate     uint64 // bytes a second; 0: no limit
 
 	log     *slog.Logger
@@ -50,7 +51,7 @@ func (j *backupJob) run(ctx context.Context) error {
 	defer j.admin.KeepRenewed(ctx)()
 	backup.Schedule(ctx, j.period, func(ctx context.Context) (*backup.Repository, error) {
 		if !j.watched { // so that a service that never succeeds is noticed, too
-			j.tellCluster(ctx, false)
+			j.tellCluster(ctx, nil)
 		}
 		err := j.open(ctx)
 		return j.to, err
@@ -92,6 +93,9 @@ func (j *backupJob) round(ctx context.Context) error {
 func (j *backupJob) mountAndCreate(ctx context.Context) error {
 	return j.admin.WithMount(ctx, fs.BackupPath, mount.Deps{ReadOnly: true}, j.cmd.ErrOrStderr(),
 		func(c *mount.Client, log *slog.Logger) (err error) {
+			if err := j.requireSamePlace(ctx); err != nil {
+				return err
+			}
 			if err := requireElsewhere(ctx, j.to, j.place, c.FS, log); err != nil {
 				return err
 			}
@@ -152,8 +156,8 @@ func (j *backupJob) create(ctx context.Context, c *mount.Client, to *backup.Repo
 			"\"dfs fsck\" names their files; no backups are deleted until these files are readable again or "+
 			"removed", errIncomplete, len(r.Missing)))
 	}
-	if err == nil { // one of the late errors is that the new dump cannot be read back
-		j.tellCluster(ctx, true)
+	if err == nil { // one of the late errors is that the new manifest cannot be read back
+		j.tellCluster(ctx, r)
 	}
 	printed := output.Write(output.Prose(j.cmd), describeBackup(r)) // JSON lacks its warnings
 	return errors.Join(err, printed, output.ShowLine(j.cmd, madeBackupOf(r, err), ""))

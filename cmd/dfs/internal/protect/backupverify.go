@@ -71,9 +71,16 @@ func showVerified(cmd *cobra.Command, v *backup.Verified) error {
 	out, damaged := &strings.Builder{}, 0
 	for _, b := range v.Backups {
 		switch {
+		case b.Intact() && b.WeakPieces > 0:
+			output.Printf(out, "%s  intact, but one of two copies is DAMAGED for %s of its metadata\n", b.Name,
+				printable.Plural(int(b.WeakPieces), "piece"))
+			continue
 		case b.Intact():
 			output.Printf(out, "%s  intact\n", b.Name)
 			continue
+		case b.LostPieces > 0:
+			output.Printf(out, "%s  DAMAGED, it lacks %s of its metadata; at most some paths can be restored\n", b.Name,
+				printable.Plural(int(b.LostPieces), "piece"))
 		case b.Dump != nil:
 			output.Printf(out, "%s  DAMAGED, no file can be restored: %v\n", b.Name, b.Dump)
 		case b.Incomplete:

@@ -3,28 +3,64 @@ package protect
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/pki"
+	"dfs/cmd/dfs/backup"
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/localfs"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/state"
 )
 
-// tellCluster records the schedule, and perhaps a complete backup. A failure does the backup no harm.
-func (j *backupJob) tellCluster(ctx context.Context, complete bool) {
+// requireSamePlace refuses a place that only looks like the usual one, because its disk is not mounted.
+// Several disks may take turns at one path, so any place that has begun counts as the usual one.
+func (j *backupJob) requireSamePlace(ctx context.Context) error {
+	if place := j.to.String(); filepath.IsAbs(place) {
+		if err := localfs.CheckMounted(place); err != nil {
+			return err
+		}
+	}
+	exists, err := j.to.Exists(ctx)
+	if err != nil || exists || j.newPlace {
+		return err
+	}
+	return j.admin.WithRole(ctx, pki.RoleMount, func(c *metarpc.Client, _ *pki.Credentials) error {
+		s, err := admin.LeaderStatus(ctx, c)
+		if err != nil {
+			return err
+		}
+		for _, b := range s.Backups {
+			if b.Complete && b.Place == publicName(j.to.String()) {
+				return fmt.Errorf("%s has no backups, but the cluster has made one there on %s; check that its disk is "+
+					"mounted; to begin on a new disk, make one backup with --new-place, and give the --keep flags again",
+					b.Place, b.Time.Std().Format(time.DateOnly))
+			}
+		}
+		return nil
+	})
+}
+
+// tellCluster records the schedule, and a complete backup unless made is nil. A failure does the backup no harm.
+func (j *backupJob) tellCluster(ctx context.Context, made *backup.Result) {
 	err := j.admin.WithRole(ctx, pki.RoleMount, func(c *metarpc.Client, _ *pki.Credentials) error {
 		s, err := admin.LeaderStatus(ctx, c)
 		if err != nil || s.Level < state.LevelBackups {
 			return err
 		}
-		err = c.NoteBackup(ctx, fs.BackupStatus{Place: publicName(j.to.String()), Every: j.period, Complete: complete})
+		b := fs.BackupStatus{Place: publicName(j.to.String()), Every: j.period, Complete: made != nil}
+		if made != nil && s.Level >= state.LevelCheckBackups {
+			b.CheckBackups = made.CheckBackups
+		}
+		err = c.NoteBackup(ctx, b)
 		j.watched = err == nil
 		return err
 	})

@@ -13,8 +13,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// File returns a new file in dir, or in the system's temporary directory for "".
+// largeTemp is the usual place of large temporary files. Many systems keep /tmp in memory.
+const largeTemp = "/var/tmp"
+
+// File returns a new file in dir. For "" that is $TMPDIR, or else /var/tmp, or else /tmp.
 func File(dir string) (*os.File, error) {
+	if dir == "" && os.Getenv("TMPDIR") == "" {
+		if f, err := File(largeTemp); err == nil {
+			return f, nil
+		}
+	}
 	f, err := os.OpenFile(cmp.Or(dir, os.TempDir()), os.O_RDWR|unix.O_TMPFILE, 0o600)
 	if err == nil {
 		return f, nil

@@ -18,7 +18,7 @@ func (c *env) noteBackup(m *command.NoteBackup) error {
 	if i := slices.IndexFunc(list, func(old fs.BackupStatus) bool { return old.Place == b.Place }); i >= 0 {
 		b.Every = cmp.Or(b.Every, list[i].Every)
 		if !b.Complete { // a service that restarts all the time must not put off the alarm
-			b.Complete, b.Time = list[i].Complete, list[i].Time
+			b.Complete, b.Time, b.CheckBackups = list[i].Complete, list[i].Time, list[i].CheckBackups
 		}
 		list = slices.Delete(list, i, i+1)
 	}

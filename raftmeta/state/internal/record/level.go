@@ -146,6 +146,8 @@ const (
 
 	// LevelHistoryIndex sets Snapshot.Indexed in new snapshots.
 	LevelHistoryIndex = 18
+	// LevelCheckBackups adds fs.BackupStatus.CheckBackups.
+	LevelCheckBackups = 18
 	// LevelPacking changes no rule. From it on, the leader moves small files to blobs.
 	LevelPacking = 18
 	// LevelMovedHistory keeps only the overwritten part of an extent in the history, lets fs.Remap
@@ -243,6 +245,9 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelMovedHistory
 	case *command.NoteBackup:
 		needs = LevelBackups
+		if m.CheckBackups != 0 {
+			needs = LevelCheckBackups
+		}
 	case *command.Suspend:
 		needs = LevelSuspensions
 	case *command.TendTrash, *command.PruneTree:

@@ -1,6 +1,7 @@
 package statedb
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -73,6 +74,18 @@ func (s *ReadView) DumpPart(to io.Writer, part func(all state.Reader) state.Read
 	}
 	s.owner.size.Add(dump.written - s.sizeEstimate) // replaces the estimate
 	return nil
+}
+
+// VerifyComplete reads the whole state, and verifies it as Dump does.
+func (s *ReadView) VerifyComplete(ctx context.Context) error {
+	var seen StateChecksum
+	reader := s.verifyingReader(&seen)
+	defer reader.close()
+	err := reader.Scan([]byte(snapshot.KeysFrom), []byte(snapshot.KeysTo), func(_, _ []byte) bool { return ctx.Err() == nil })
+	if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+		return err
+	}
+	return s.owner.verifyScan(s, seen)
 }
 
 // verifyingReader returns a reader whose scans look at every key in Badger, and add what they find to

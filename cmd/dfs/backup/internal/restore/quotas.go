@@ -27,8 +27,11 @@ func (j *Job) eachQuota(from *selection, fn func(*fs.Quota) error) error {
 	}
 	page := func(after fs.QuotaID) ([]fs.Quota, error) { return from.Quotas(after, fs.QuotasMax, true) }
 	return eachListedQuota(page, func(q *fs.Quota) error {
-		if q.State == fs.QuotaLeaving || q.ID.IsTree() && q.Path == "" || from.isInWorkDir(q.Path) {
-			return nil // it was removed, or its directory is not restored
+		if q.State == fs.QuotaLeaving || q.ID.IsTree() && q.Path == "" {
+			return nil // it was removed
+		}
+		if isLeftOut, err := from.isInWorkDir(q.Path); isLeftOut || err != nil {
+			return err
 		}
 		if !j.To.isWhole() {
 			if q.Path = j.To.restoredAs(q.Path); !q.ID.IsTree() || q.Path == "" {

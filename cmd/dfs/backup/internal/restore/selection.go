@@ -58,7 +58,9 @@ func (s *selection) eachEntry(dir fs.Ino, fn func(*fs.Dirent) error) error {
 		l, err := s.Readdir(dir, after, page)
 		for i := 0; i < len(l.Entries) && err == nil; i++ {
 			e := &l.Entries[i]
-			if after = e.Cookie; !s.isWorkDir(e) {
+			after = e.Cookie
+			var isWork bool
+			if isWork, err = s.isWorkDir(e); err == nil && !isWork {
 				err = fn(e)
 			}
 		}
@@ -69,24 +71,33 @@ func (s *selection) eachEntry(dir fs.Ino, fn func(*fs.Dirent) error) error {
 }
 
 // isWorkDir reports whether an entry belongs to a restore or a mirror that ran while the backup was made.
-func (s *selection) isWorkDir(e *fs.Dirent) bool {
+func (s *selection) isWorkDir(e *fs.Dirent) (bool, error) {
 	if !strings.HasPrefix(e.Name, bulk.WorkPrefix) {
-		return false
+		return false, nil
 	}
 	_, err := s.Getxattr(e.Attr.Ino, bulk.CheckpointXattr)
-	return err == nil
+	if errors.Is(err, fs.ErrNoXattr) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
-func (s *selection) isInWorkDir(path string) bool {
+func (s *selection) isInWorkDir(path string) (bool, error) {
 	dir := fs.RootIno
 	for _, name := range splitPath(path) {
 		a, err := s.Lookup(dir, name)
-		if err != nil || s.isWorkDir(&fs.Dirent{Name: name, Attr: a}) {
-			return err == nil
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrNotDir) || errors.Is(err, fs.ErrInvalid) {
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		if isWork, err := s.isWorkDir(&fs.Dirent{Name: name, Attr: a}); isWork || err != nil {
+			return isWork, err
 		}
 		dir = a.Ino
 	}
-	return false
+	return false, nil
 }
 
 // nameOf returns the name that an entry gets. A file that lacks data does not get its real one.
