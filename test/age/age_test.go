@@ -27,13 +27,16 @@ const (
 	hurry = "DFS_FAILPOINTS=schedule.hurry=error"
 )
 
+var shortTimes = []string{"--compact-every", "20s", "--scrub-interval", "2m", "--garbage-grace", "5s"}
+
 // life is a cluster, and what it has cost so far.
 type life struct {
 	*testing.T
 	cluster *harness.Cluster
 	a, b    *harness.Mount
-	costs   curve.Set
-	day     int
+	copies
+	costs curve.Set
+	day   int
 }
 
 func TestOldCluster_CostsNoMoreThanAYoungOne(t *testing.T) {
@@ -64,11 +67,11 @@ func TestOldCluster_CostsNoMoreThanAYoungOne(t *testing.T) {
 		t.Errorf("%s: this has grown by more than %v", name, growthMax)
 	}
 	l.checkContent()
+	l.checkCopies()
 }
 
 func begin(t *testing.T) *life {
-	c := harness.StartClusterOnDisks(t, 3, diskBytes,
-		"--compact-every", "20s", "--scrub-interval", "2m", "--garbage-grace", "5s")
+	c := harness.StartClusterOnDisks(t, 3, diskBytes, shortTimes...)
 	l := &life{T: t, cluster: c}
 	for _, n := range c.Nodes {
 		n.Stop(time.Minute)
@@ -79,6 +82,7 @@ func begin(t *testing.T) *life {
 	l.a, l.b = c.Mount(smallCache), c.Mount(smallCache)
 	l.dfs("snapshot", "schedule", "--hourly", "24", "--daily", "2")
 	l.dfs("trash", "set", l.a.Dir, "1m")
+	l.beginCopies()
 	return l
 }
 
@@ -87,15 +91,18 @@ func (l *life) liveOneDay() {
 	l.measureDay(func() {
 		for _, task := range team.Tasks {
 			l.measureTask(task.Name, func() {
-				l.run("do", task, l.day)
+				l.run("do", task, l.day, l.a.Dir, l.b.Dir)
 				l.dfs("sync", l.a.Dir) // otherwise the next task would pay for unsynced files
 			})
 		}
 		l.measureTask("looking around", l.lookAround)
+		l.measureCopy("backup", l.backUp)
+		l.measureCopy("mirror", l.updateMirror)
 		l.Logf("day %d: the work took %v", l.day, time.Since(began).Round(time.Second/10))
 		time.Sleep(dayLength - time.Since(began)) // the night
 	})
 	l.measureSizes()
+	l.measureCopies()
 }
 
 // lookAround does what an administrator and a user do who only want to know something.
@@ -107,8 +114,8 @@ func (l *life) lookAround() {
 	l.b.Sh(taskTimeout, "ls -lR >/dev/null")
 }
 
-func (l *life) run(job string, task team.Task, day int) {
-	argv := []string{must.Get(os.Executable()), task.Name, fmt.Sprint(day), l.a.Dir, l.b.Dir}
+func (l *life) run(job string, task team.Task, day int, a, b string) {
+	argv := []string{must.Get(os.Executable()), task.Name, fmt.Sprint(day), a, b}
 	if err := (harness.Command{Argv: argv, Env: []string{jobEnv + "=" + job}, Timeout: taskTimeout}).Exec().Failure(); err != nil {
 		l.Fatalf("day %d, %s: %v", day, task.Name, err)
 	}
@@ -143,7 +150,7 @@ func (l *life) forceElection() {
 func (l *life) checkContent() {
 	l.b = l.cluster.Mount()
 	for _, task := range team.Tasks {
-		l.run("check", task, l.day-1)
+		l.run("check", task, l.day-1, l.a.Dir, l.b.Dir)
 	}
 	l.dfs("fsck")
 }
