@@ -36,6 +36,7 @@ type life struct {
 	a, b    *harness.Mount
 	copies
 	costs curve.Set
+	pace  pace
 	day   int
 }
 
@@ -98,7 +99,8 @@ func (l *life) liveOneDay() {
 		l.measureTask("looking around", l.lookAround)
 		l.measureCopy("backup", l.backUp)
 		l.measureCopy("mirror", l.updateMirror)
-		l.Logf("day %d: the work took %v", l.day, time.Since(began).Round(time.Second/10))
+		l.Logf("day %d: the work took %v, at a slowness of %.2f", l.day,
+			time.Since(began).Round(time.Second/10), l.pace.slowness())
 		time.Sleep(dayLength - time.Since(began)) // the night
 	})
 	l.measureSizes()

@@ -41,7 +41,7 @@ func (l *life) measureCopy(name string, work func()) {
 	}
 	before := outside()
 	l.measureTask(name, work)
-	l.costs.Add(name+", processor seconds outside", curve.Median, l.day, (outside() - before).Seconds())
+	l.costs.Add(name+", processor seconds outside", curve.Median, l.day, l.pace.scaled(outside()-before))
 }
 
 func (l *life) measureCopies() {

@@ -70,9 +70,10 @@ func (l *life) measureDay(work func()) {
 }
 
 func (l *life) measure(traffic func() float64, work func()) (cpuSeconds, bytes float64) {
+	l.pace.sample()
 	cpuBefore, bytesBefore := l.cpu(), traffic()
 	work()
-	return (l.cpu() - cpuBefore).Seconds(), traffic() - bytesBefore
+	return l.pace.scaled(l.cpu() - cpuBefore), traffic() - bytesBefore
 }
 
 func (l *life) measureSizes() {
@@ -139,8 +140,8 @@ func (l *life) measureNewVoter() {
 		s, err := c.Status(n)
 		return err == nil && s.Applied >= wanted
 	})
-	l.costs.Add("new voter, seconds", curve.Mean, l.day, time.Since(began).Seconds())
-	l.costs.Add("new voter, processor seconds", curve.Mean, l.day, n.CPU().Seconds())
+	l.costs.Add("new voter, seconds", curve.Mean, l.day, l.pace.scaled(time.Since(began)))
+	l.costs.Add("new voter, processor seconds", curve.Mean, l.day, l.pace.scaled(n.CPU()))
 	c.Remove(n)
 	c.WaitFormed(3)
 }
