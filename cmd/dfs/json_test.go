@@ -126,6 +126,7 @@ func scriptBackups(s *scripter) {
 	s.json("backup --snapshot --keep 4"+place, `"Complete":true`, `"CopiedBytes":0`) // other rules print a preview
 	s.json("backup ls"+place, `"State":"complete"`)
 	s.json("backup files"+place, `{"Path":"/d/f","Type":"file"`)
+	s.json("backup files --versions"+place+" /d/f", `"File":{"Path":"/d/f"`)
 	s.json("backup verify"+place, `"Intact":true`)
 	s.json("backup verify --compare"+place, `"Differences":0`)
 	s.json("backup prune --keep 1 --dry-run"+place, `"WouldDelete":["2`)
