@@ -106,6 +106,10 @@ type Load struct {
 	// Degraded says that one of the node's disks does not work, or that the node is restoring its own
 	// copies. These copies take any space that is freed. Older versions do not report it.
 	Degraded bool `json:",omitempty"`
+	// Slow says that the node's link or the disk of its metadata is too slow for a leader. NarrowLink says
+	// that its link drops large packets; then Slow is set, too. Older versions report neither.
+	Slow       bool `json:",omitempty"`
+	NarrowLink bool `json:",omitempty"`
 	// Classes is zero while a disk is being opened. Older versions do not report it.
 	Classes NodeClasses `json:",omitzero"`
 }

@@ -2,6 +2,7 @@ package raftmeta
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -134,7 +135,7 @@ func (r *leaderTerm) leaveWhenFull() {
 			}
 			return
 		}
-		if next := n.space.view(r.term, 0).Successor(); next != "" {
+		if next := n.space.view(r.term, 0).FirstWithRoom(slices.Concat(r.members.Successors())); next != "" {
 			n.logger.Warn("the disk is full: another node should lead", "successor", next)
 			n.HandOverTo(next)
 			_ = retry.Sleep(r.ctx, handOverPause) // it ends with the term

@@ -22,6 +22,17 @@ func (n *Node) HandOverTo(next fs.NodeID) {
 	}
 }
 
+// Successor returns the voter that would be the best next leader. It returns "" if this node does not lead,
+// or if all others are slow, full, behind, or witnesses.
+func (n *Node) Successor() fs.NodeID {
+	if r, _ := n.leader.get(); r != nil {
+		if best, _ := r.members.Successors(); len(best) > 0 {
+			return best[0]
+		}
+	}
+	return ""
+}
+
 // transferLeadership is leaderTerm.TransferLeadership, if this node leads.
 func (n *Node) transferLeadership() {
 	if r, _ := n.leader.get(); r != nil {
@@ -29,8 +40,11 @@ func (n *Node) transferLeadership() {
 	}
 }
 
-// TransferLeadership implements membership.Log. It prefers servers to a witness.
-func (r *leaderTerm) TransferLeadership() { r.handOver(r.members.ServersToLead()) }
+// TransferLeadership implements membership.Log. Without a good successor it takes any.
+func (r *leaderTerm) TransferLeadership() {
+	best, _ := r.members.Successors()
+	r.handOver(best)
+}
 
 // HandOverTo implements membership.Log.
 func (r *leaderTerm) HandOverTo(wanted []fs.NodeID) {

@@ -24,8 +24,9 @@ func (l *Leader) admitAddition(ctx context.Context, s fs.SessionID, add *fs.Addi
 		return false, nil // the write finds out what is wrong
 	}
 	full, bytes := &l.space.Full, int64(min(add.Bytes, fs.BlobMax))
-	if room := nodes.WitnessRoom(space.Writes); bytes > fs.InlineMax && room < bytes+int64(l.recent.bytes()) {
-		if room >= bytes { // as below
+	obstacle := nodes.Obstacle(bytes)
+	if bytes > fs.InlineMax && nodes.WitnessRoom(space.Writes) < bytes+int64(l.recent.bytes()) {
+		if obstacle != space.WitnessFull { // as below
 			return true, nil
 		}
 		return false, fmt.Errorf("a server is away, and the disk of the witness is full: %w", fs.ErrNoSpace)
@@ -50,7 +51,7 @@ func (l *Leader) admitAddition(ctx context.Context, s fs.SessionID, add *fs.Addi
 	}
 	l.tidy(ctx) // a mount may have deleted files a moment ago
 	wait, err = l.awaitsSpace(l.space.Measure)
-	if wait || err != nil || !nodes.IsKnown() {
+	if wait || err != nil || obstacle != space.DisksFull {
 		return wait, err
 	}
 	return false, fmt.Errorf("the disks of the storage nodes are full: %w", fs.ErrNoSpace)

@@ -213,8 +213,8 @@ func (l *Leader) spaceLeft(event fs.Event) uint64 {
 	for i := range event.Nodes {
 		node := &event.Nodes[i]
 		known = known || node.State != fs.NodeUnknown
-		switch load := &node.Load; {
-		case !node.State.Works() || load.ReadOnly:
+		switch can, load := space.Of(node), &node.Load; {
+		case !can.TakesWrites && !can.StandsIn:
 		case load.DiskTotalBytes == 0 && load.DiskFreeBytes == 0: // it takes blobs, and is opening a disk
 			free = append(free, math.MaxUint64)
 		default:

@@ -4517,6 +4517,8 @@ type Load struct {
 	DiskFreeingBytes uint64                 `protobuf:"varint,9,opt,name=disk_freeing_bytes,json=diskFreeingBytes,proto3" json:"disk_freeing_bytes,omitempty"`
 	Degraded         bool                   `protobuf:"varint,10,opt,name=degraded,proto3" json:"degraded,omitempty"`
 	Classes          []*ClassSpace          `protobuf:"bytes,11,rep,name=classes,proto3" json:"classes,omitempty"`
+	Slow             bool                   `protobuf:"varint,12,opt,name=slow,proto3" json:"slow,omitempty"`
+	NarrowLink       bool                   `protobuf:"varint,13,opt,name=narrow_link,json=narrowLink,proto3" json:"narrow_link,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -4626,6 +4628,20 @@ func (x *Load) GetClasses() []*ClassSpace {
 		return x.Classes
 	}
 	return nil
+}
+
+func (x *Load) GetSlow() bool {
+	if x != nil {
+		return x.Slow
+	}
+	return false
+}
+
+func (x *Load) GetNarrowLink() bool {
+	if x != nil {
+		return x.NarrowLink
+	}
+	return false
 }
 
 type ClassSpace struct {
@@ -10591,7 +10607,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04term\x18\t \x01(\x04R\x04term\x12\x1a\n" +
 	"\bmetadata\x18\n" +
 	" \x01(\rR\bmetadata\x12\x18\n" +
-	"\awitness\x18\v \x01(\bR\awitness\"\xfe\x02\n" +
+	"\awitness\x18\v \x01(\bR\awitness\"\xb3\x03\n" +
 	"\x04Load\x12(\n" +
 	"\x10disk_total_bytes\x18\x01 \x01(\x04R\x0ediskTotalBytes\x12&\n" +
 	"\x0fdisk_free_bytes\x18\x02 \x01(\x04R\rdiskFreeBytes\x12\x10\n" +
@@ -10604,7 +10620,10 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x12disk_freeing_bytes\x18\t \x01(\x04R\x10diskFreeingBytes\x12\x1a\n" +
 	"\bdegraded\x18\n" +
 	" \x01(\bR\bdegraded\x121\n" +
-	"\aclasses\x18\v \x03(\v2\x17.dfs.meta.v1.ClassSpaceR\aclasses\"b\n" +
+	"\aclasses\x18\v \x03(\v2\x17.dfs.meta.v1.ClassSpaceR\aclasses\x12\x12\n" +
+	"\x04slow\x18\f \x01(\bR\x04slow\x12\x1f\n" +
+	"\vnarrow_link\x18\r \x01(\bR\n" +
+	"narrowLink\"b\n" +
 	"\n" +
 	"ClassSpace\x12\x14\n" +
 	"\x05class\x18\x01 \x01(\tR\x05class\x12\x1f\n" +

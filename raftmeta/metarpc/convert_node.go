@@ -12,7 +12,7 @@ func toNodeInfo(n fs.NodeInfo) *metapb.NodeInfo {
 		DiskTotalBytes: n.Load.DiskTotalBytes, DiskFreeBytes: n.Load.DiskFreeBytes, Cpu: n.Load.CPU, Memory: n.Load.Memory,
 		DiskFreeingBytes: n.Load.DiskFreeingBytes, Degraded: n.Load.Degraded, Classes: each(n.Load.Classes.List(), toClassSpace),
 		InFlight: n.Load.InFlight, ReadOnly: n.Load.ReadOnly,
-		MetaRoomBytes: n.Load.MetaFreeBytes, MetaFull: n.Load.MetaFull,
+		MetaRoomBytes: n.Load.MetaFreeBytes, MetaFull: n.Load.MetaFull, Slow: n.Load.Slow, NarrowLink: n.Load.NarrowLink,
 	}, Directory: n.Directory, Level: n.Level, Draining: n.Draining, Term: n.Term, Metadata: uint32(n.Metadata),
 		Witness: n.Witness}
 }
@@ -23,6 +23,7 @@ func fromNodeInfo(n *metapb.NodeInfo) fs.NodeInfo {
 		Load: fs.Load{DiskTotalBytes: l.GetDiskTotalBytes(), DiskFreeBytes: l.GetDiskFreeBytes(), CPU: l.GetCpu(),
 			DiskFreeingBytes: l.GetDiskFreeingBytes(), Degraded: l.GetDegraded(), Classes: fromClasses(l.GetClasses()),
 			Memory: l.GetMemory(), InFlight: l.GetInFlight(), ReadOnly: l.GetReadOnly(),
+			Slow: l.GetSlow(), NarrowLink: l.GetNarrowLink(),
 			MetaFreeBytes: l.GetMetaRoomBytes(), MetaFull: l.GetMetaFull()}, Directory: n.GetDirectory(),
 		Level: n.GetLevel(), Draining: n.GetDraining(), Term: n.GetTerm(),
 		Metadata: fs.MetadataWish(n.GetMetadata()), Witness: n.GetWitness()}

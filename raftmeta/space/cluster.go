@@ -50,8 +50,7 @@ func HasOnlyHeadroom(l *fs.Load) bool { return l.DiskFreeBytes < Worthwhile.Byte
 // loads returns the reports of the nodes that take blobs, or would if they had space.
 func (c Cluster) loads() (list []*fs.Load) {
 	for i := range c.Nodes {
-		n := &c.Nodes[i]
-		if n.State.Works() && !n.Draining && n.Load.DiskTotalBytes > 0 && (!n.Load.ReadOnly || IsFull(&n.Load)) {
+		if n := &c.Nodes[i]; Of(n).HasDisks {
 			list = append(list, &n.Load)
 		}
 	}
@@ -61,7 +60,7 @@ func (c Cluster) loads() (list []*fs.Load) {
 // IsKnown reports whether the figures can prove that something does not fit. They cannot while too
 // few nodes work, or while a running node has not measured all its disks.
 func (c Cluster) IsKnown() bool {
-	unmeasured := func(n fs.NodeInfo) bool { return !n.State.IsGone() && !n.Draining && n.Load.DiskTotalBytes == 0 }
+	unmeasured := func(n fs.NodeInfo) bool { return Of(&n).Keeps && !n.State.IsGone() && n.Load.DiskTotalBytes == 0 }
 	return len(c.loads()) >= max(c.MinReplicas, 1) && !slices.ContainsFunc(c.Nodes, unmeasured)
 }
 

@@ -48,7 +48,7 @@ func (r Relief) Shortage(wanted func(totalBytes uint64) uint64) (s Shortage) {
 }
 
 func (r Relief) alive() []fs.NodeInfo {
-	return slices.DeleteFunc(slices.Clone(r.Nodes), func(n fs.NodeInfo) bool { return n.State != fs.NodeAlive || n.Draining })
+	return slices.DeleteFunc(slices.Clone(r.Nodes), func(n fs.NodeInfo) bool { return n.State != fs.NodeAlive || !Of(&n).Keeps })
 }
 
 // owed returns a function that estimates the bytes that the repair has yet to copy to a filling node.
@@ -96,7 +96,8 @@ func (r Relief) forWriters() Cluster {
 // must delete nothing. It is also 0 if too few nodes would leave the space to the writers.
 func (r Relief) lackOfWriters() uint64 {
 	isDown := func(n fs.NodeInfo) bool {
-		return n.State != fs.NodeAlive || n.Load.ReadOnly && !n.Draining && !IsFull(&n.Load)
+		a := Of(&n)
+		return n.State != fs.NodeAlive || a.Keeps && !a.TakesWrites && !a.IsFull
 	}
 	refills := func(n fs.NodeInfo) bool {
 		return n.State.Works() && n.Load.Degraded && lack(&n.Load, Tight.Bytes) > 0

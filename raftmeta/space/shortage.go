@@ -18,11 +18,11 @@ func (c Cluster) Shortage(wanted func(totalBytes uint64) uint64, repairStuck boo
 	var low []fs.NodeInfo
 	others, writable := 0, 0
 	for _, n := range c.Nodes {
-		switch alive := n.State == fs.NodeAlive; {
-		case n.Draining:
-		case alive && lack(&n.Load, wanted) > 0:
+		switch a := Of(&n); {
+		case !a.Keeps:
+		case n.State == fs.NodeAlive && lack(&n.Load, wanted) > 0:
 			low = append(low, n)
-		case alive && !n.Load.ReadOnly:
+		case a.TakesRepairs:
 			others, writable = others+1, writable+1
 		default:
 			others++

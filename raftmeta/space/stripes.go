@@ -6,7 +6,7 @@ package space
 func (c Cluster) ZoneMax(data, parity int) int {
 	zones := map[string]bool{}
 	for i := range c.Nodes {
-		if n := &c.Nodes[i]; !n.Draining {
+		if n := &c.Nodes[i]; Of(n).Keeps {
 			zones[n.Zone] = true
 		}
 	}
@@ -22,8 +22,9 @@ func (c Cluster) CanCode(data, parity int) bool {
 	most, inZone, placed := c.ZoneMax(data, parity), map[string]int{}, 0
 	for i := range c.Nodes {
 		n, l := &c.Nodes[i], &c.Nodes[i].Load
-		hasRoom := lack(l, SmallWrites.Bytes) == 0 && (!l.ReadOnly || IsFull(l) && l.DiskFreeingBytes > 0)
-		if n.State.Works() && !n.Draining && hasRoom && inZone[n.Zone] < most {
+		a := Of(n)
+		hasRoom := lack(l, SmallWrites.Bytes) == 0 && (a.TakesWrites || a.IsFull && l.DiskFreeingBytes > 0)
+		if hasRoom && inZone[n.Zone] < most {
 			inZone[n.Zone]++
 			placed++
 		}

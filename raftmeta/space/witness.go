@@ -25,7 +25,7 @@ func (c Cluster) NeedsWitness() bool {
 func (c Cluster) SteerWriters() {
 	needed := c.NeedsWitness()
 	for i := range c.Nodes {
-		if n := &c.Nodes[i]; n.Draining && n.State != fs.NodeUnknown && !(n.Witness && needed) {
+		if n := &c.Nodes[i]; !Of(n).Keeps && n.State != fs.NodeUnknown && !(n.Witness && needed) {
 			n.Load.ReadOnly = true
 		}
 	}
@@ -41,7 +41,7 @@ func (c Cluster) WitnessRoom(above Level) int64 {
 	witnesses := Cluster{Replicas: lacking, MinReplicas: lacking}
 	for _, n := range c.Nodes {
 		if n.Witness {
-			n.Draining = false
+			n.Draining, n.Witness = false, false
 			witnesses.Nodes = append(witnesses.Nodes, n)
 		}
 	}

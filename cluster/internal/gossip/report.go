@@ -129,10 +129,10 @@ func wireFreeing(c *wire.Coder, l *fs.Load) {
 
 // hasTail reports whether a load has a field that wireFreeing encodes.
 func hasTail(l *fs.Load) bool {
-	return l.DiskFreeingBytes > 0 || l.Degraded || len(l.Classes.List()) > 0
+	return l.DiskFreeingBytes > 0 || l.Degraded || l.Slow || len(l.Classes.List()) > 0
 }
 
-// taggedMax is the most bytes that wireTagged encodes without the classes.
+// taggedMax is the most bytes that wireTagged encodes for one flag.
 const taggedMax = 4
 
 // wireTagged encodes or decodes the end of a report, to which new fields are added.
@@ -144,6 +144,10 @@ func wireTagged(c *wire.Coder, l *fs.Load) {
 	wire.Skippable(c, 1, &l.Degraded, (*wire.Coder).Bool)
 	if c.Decoding() || fitsClasses(len(c.Bytes()), &l.Classes) {
 		wire.Skippable(c, 2, &l.Classes, wireClasses)
+	}
+	if c.Decoding() || len(c.Bytes())+2*taggedMax <= memberlist.MetaMaxSize {
+		wire.Skippable(c, 3, &l.Slow, (*wire.Coder).Bool)
+		wire.Skippable(c, 4, &l.NarrowLink, (*wire.Coder).Bool)
 	}
 	c.EndTags()
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/manage"
 	"dfs/fs"
 )
 
@@ -16,7 +17,7 @@ type overview struct {
 	Findings  []diagnosis.Finding
 	Accepted  []diagnosis.Finding
 	Nodes     []nodeView
-	Consumers []diagnosis.Consumer
+	Consumers []manage.Consumer
 }
 
 // nodeView is what only a node itself knows.
@@ -34,7 +35,7 @@ func (c *Console) examine(ctx context.Context) (overview, error) {
 		return overview{}, err
 	}
 	o := overview{Node: c.cfg.Node, Status: x.Status, Findings: x.Findings(), Accepted: x.Accepted(),
-		Consumers: diagnosis.Consumers(x.Status)}
+		Consumers: manage.Consumers(x.Status)}
 	for i := range x.Nodes {
 		n, v := &x.Nodes[i], nodeView{ID: x.Nodes[i].ID}
 		if n.Err != nil {

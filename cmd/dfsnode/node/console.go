@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/dfsnode/console"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/fs/access"
 	"dfs/fs/rest"
@@ -31,7 +32,7 @@ func (h *httpPorts) newConsole(files *rest.Server, client, patient *metarpc.Clie
 			if err != nil {
 				return nil, err
 			}
-			return diagnosis.FromLeader(ctx, client, s), nil
+			return survey.FromLeader(ctx, client, s), nil
 		},
 		Snapshots: h.snapshots,
 		Cluster:   patient,

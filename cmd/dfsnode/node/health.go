@@ -7,6 +7,7 @@ import (
 
 	"dfs/cmd/dfsnode/node/internal/monitor"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/state"
@@ -18,7 +19,7 @@ func (n *Node) examine(ctx context.Context, c *metarpc.Client) (*diagnosis.Exami
 	if err != nil {
 		return nil, err
 	}
-	x := diagnosis.Examine(ctx, c, s, n.cfg.Insecure)
+	x := survey.Examine(ctx, c, s, n.cfg.Insecure)
 	if n.applied() == 0 && x.Status.Quorum { // this node has no metadata
 		_ = x.ReadQuotas(diagnosis.QuotasOf(ctx, c)) // if the leader fails now, the rest matters more
 		return x, nil
@@ -53,7 +54,7 @@ func (n *Node) doubts(ctx context.Context) (doubts map[fs.NodeID]string, err err
 	err = n.withOwnClient(ctx, func(ctx context.Context, c *metarpc.Client) error {
 		s, err := n.currentStatus(ctx)
 		if err == nil {
-			doubts = diagnosis.Doubts(diagnosis.AskMembers(ctx, c, s))
+			doubts = diagnosis.Doubts(survey.AskMembers(ctx, c, s))
 		}
 		return err
 	})

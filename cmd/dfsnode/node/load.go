@@ -18,6 +18,7 @@ func (n *Node) details(id fs.NodeID) raftmeta.NodeDetails {
 
 func (n *Node) load() fs.Load {
 	l := n.sampler.Load()
+	l.Slow = diagnosis.IsSlow(n.probes())
 	if s := n.blobsNow.Load(); s != nil {
 		l.InFlight = s.InFlight()
 	}

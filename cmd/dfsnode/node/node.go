@@ -119,7 +119,8 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 	n.certs = &certificates{n: n, revoking: make(chan struct{}, 1)}
 	n.backlog, n.losses.Due = compact.NewBacklog(), make(chan struct{}, 1)
 	n.monitor = monitor.New(monitor.Config{Glance: n.glance, Examine: n.examineWithOwnClient, Note: n.noteAtLeader,
-		HandOver: func(next fs.NodeID) { n.meta.HandOverTo(next) }, Log: n.log})
+		Successor: func() fs.NodeID { return n.meta.Successor() }, HandOver: func(next fs.NodeID) { n.meta.HandOverTo(next) },
+		Log: n.log})
 	n.selfChecks = n.newSelfChecks()
 	n.files = &filesSession{n: n, lock: make(chan struct{}, 1)}
 	defer func() {

@@ -54,7 +54,7 @@ func mayPack(s *fs.Status, metadataBytes int64) bool {
 			return false
 		}
 		kept := space.LeftByTrash(n.Load.DiskTotalBytes) + space.Headroom(n.Load.DiskTotalBytes)
-		if n.Member && !n.Draining && n.State == fs.NodeAlive && !n.Load.ReadOnly && n.Load.DiskFreeBytes > kept {
+		if n.Member && space.Of(&n.NodeInfo).TakesRepairs && n.Load.DiskFreeBytes > kept {
 			roomy++
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"dfs/blob/compact"
 	"dfs/fs"
+	"dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
@@ -47,7 +48,7 @@ func (s sparingWitness) Repack(ctx context.Context, list []state.MappedExtent) (
 	if err != nil {
 		return 0, err
 	}
-	if slices.ContainsFunc(status.Nodes, func(n fs.NodeStatus) bool { return n.Witness && n.State.Works() && !n.Load.ReadOnly }) {
+	if slices.ContainsFunc(status.Nodes, func(n fs.NodeStatus) bool { return space.Of(&n.NodeInfo).StandsIn }) {
 		return 0, fmt.Errorf("a server is away, and a witness takes only new data: %w", fs.ErrUnavailable)
 	}
 	return s.Files.Repack(ctx, list)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/space"
@@ -28,15 +29,15 @@ const (
 )
 
 // An alarm adds a finding about one subject. cause is a format for args.
-type alarm func(name, remedy, cause string, args ...any)
+type alarm func(k *kind.Kind, remedy, cause string, args ...any)
 
 // Alarms returns the problems that a node's status shows, the worst first. The most important words of
 // each cause are in capitals.
 func Alarms(s *fs.Status) []Finding {
 	var list []Finding
 	about := func(subject string) alarm {
-		return func(name, remedy, cause string, args ...any) {
-			list = append(list, NewFinding(name, subject, fmt.Sprintf(cause, args...), remedy))
+		return func(k *kind.Kind, remedy, cause string, args ...any) {
+			list = append(list, NewFinding(k, subject, fmt.Sprintf(cause, args...), remedy))
 		}
 	}
 	add := about("")
@@ -44,7 +45,7 @@ func Alarms(s *fs.Status) []Finding {
 		list = append(list, incidentFindings(in, s.Quorum)...)
 	}
 	if !s.Quorum {
-		add("no-quorum", quorumRemedy(s), "NO QUORUM according to node %s: unless other nodes see one, "+
+		add(kind.NoQuorum, quorumRemedy(s), "NO QUORUM according to node %s: unless other nodes see one, "+
 			"nothing can be changed, and this report may be out of date", s.Node)
 	}
 	if len(s.Differing) > 0 {
@@ -52,14 +53,15 @@ func Alarms(s *fs.Status) []Finding {
 		for _, id := range s.Differing {
 			names = append(names, string(id))
 		}
-		add("metadata-differs", "start the nodes that are down: with a majority the cluster finds the damaged node by "+
+		add(kind.MetadataDiffers, "start the nodes that are down: with a majority the cluster finds the damaged node by "+
 			"itself. Otherwise look for damage in the logs and on the disks of these nodes, stop the damaged one, "+
 			"move its metadata directory away, and start it again",
 			"METADATA DIFFERS between the nodes %s, and no majority agrees on one version", shorten(names, 4))
 	}
 	unheard := count(s.Nodes, func(n *fs.NodeStatus) bool { return n.Member && n.State == fs.NodeUnknown })
-	if able := writable(s); able+unheard < s.MinReplicas {
-		add("writes-fail", "start or add nodes, or free space on those that are full",
+	if c := clusterOf(s); c.Writers()+unheard < s.MinReplicas || c.Obstacle(fs.BlobMax) == space.WitnessFull {
+		able := min(c.Writers(), s.MinReplicas-1)
+		add(kind.WritesFail, "start or add nodes, or free space on those that are full",
 			"WRITES OF FILE DATA FAIL: %s space, %s needed",
 			printable.Agree(able, "node is alive and has", "nodes are alive and have"),
 			printable.Agree(s.MinReplicas, "copy is", "copies are"))
@@ -70,19 +72,19 @@ func Alarms(s *fs.Status) []Finding {
 		if !s.Quorum {
 			remedy = "restore the quorum first: without one nothing is copied"
 		}
-		add("under-replicated", remedy,
+		add(kind.UnderReplicated, remedy,
 			"%s REPLICAS: the cluster copies them if there are enough nodes", printable.Agree(u, "BLOB LACKS", "BLOBS LACK"))
 	} else if n := s.Relocation.Stuck; n > 0 {
-		add("no-place", "add nodes, start those that are down, or free space on those that are full",
+		add(kind.NoPlace, "add nodes, start those that are down, or free space on those that are full",
 			"%s FEWER FAILURES than wanted: replicas are on nodes that are dead or being drained, "+
 				"and no other node can take these", printable.Agree(n, "BLOB SURVIVES", "BLOBS SURVIVE"))
 	}
 	if s.Repair.IsPaused(s.Time) {
-		add("repair-paused", "dfs repair set --pause 0", "REPAIR PAUSED for another %s: lost copies are not replaced",
+		add(kind.RepairPaused, "dfs repair set --pause 0", "REPAIR PAUSED for another %s: lost copies are not replaced",
 			s.Repair.PausedUntil.Std().Sub(s.Time.Std()).Round(time.Second))
 	}
 	for _, dir := range s.Restores {
-		about(dir)("restore-unfinished",
+		about(dir)(kind.RestoreUnfinished,
 			"if \"dfs restore\" has stopped, run the same command again; to give up, remove that directory",
 			"RESTORE UNFINISHED: its files are still in %q", dir)
 	}
@@ -93,7 +95,7 @@ func Alarms(s *fs.Status) []Finding {
 		list = append(list, flapping(s, s.Nodes[i].ID)...)
 	}
 	if versions := versions(s); len(versions) > 1 {
-		add("versions", "upgrade all nodes and mounts to the same version, one at a time",
+		add(kind.Versions, "upgrade all nodes and mounts to the same version, one at a time",
 			"VERSIONS DIFFER: %s", strings.Join(versions, "; "))
 	}
 	for i := range s.Sessions {
@@ -111,7 +113,7 @@ func Alarms(s *fs.Status) []Finding {
 				remedy = "check that node; it serves files over HTTP with this session. " +
 					"Uploads that it has acknowledged are not lost"
 			}
-			add("mount-silent", remedy,
+			add(kind.MountSilent, remedy,
 				"MOUNT SILENT: %s on %s, session %d, for %s", m.Mount.Path, m.Mount.Host, m.ID, idle.Round(100*time.Millisecond))
 		}
 	}
@@ -131,7 +133,7 @@ func slowMountAlarm(m *fs.SessionStatus, add alarm) {
 		cause, remedy = "is flushing data",
 			"nothing if its network is slow: it may continue while data arrives; otherwise check that machine's network"
 	}
-	add("mount-slow", remedy, "OTHER MOUNTS WAIT for %s on %s, session %d, %s, for %s",
+	add(kind.MountSlow, remedy, "OTHER MOUNTS WAIT for %s on %s, session %d, %s, for %s",
 		m.Mount.Path, m.Mount.Host, m.ID, cause, waited.Round(100*time.Millisecond))
 }
 
@@ -179,27 +181,27 @@ func redundancyAlarms(s *fs.Status, about func(subject string) alarm) {
 	add, storing := about(""), count(s.Nodes, func(n *fs.NodeStatus) bool { return n.Member && n.State == fs.NodeAlive })
 	switch {
 	case s.CatchingUp():
-		add("catching-up", "wait a moment, or ask another node", "CATCHING UP: node %s has not applied its log yet", s.Node)
+		add(kind.CatchingUp, "wait a moment, or ask another node", "CATCHING UP: node %s has not applied its log yet", s.Node)
 	case s.MinReplicas < s.MinReplicasWanted:
-		add("redundancy", "add nodes",
+		add(kind.Redundancy, "add nodes",
 			"REDUNDANCY BELOW what is wanted: fsync returns with %d of %d copies, because no more nodes store blobs",
 			s.MinReplicas, s.MinReplicasWanted)
 	case storing < s.Replicas && !hasWitness(s): // see diagnoseServers
-		add("redundancy", "start or add nodes", "REDUNDANCY BELOW what is wanted: %s alive for %s",
+		add(kind.Redundancy, "start or add nodes", "REDUNDANCY BELOW what is wanted: %s alive for %s",
 			printable.Agree(storing, "node is", "nodes are"), printable.Plural(s.Replicas, "replica"))
 	}
 	if 0 < s.Replicas && s.Replicas < replicasSafe && !isWitnessedPair(s) {
-		about("replicas")("redundancy", `for more copies, run "dfs policy set / --replicas 3"; `+
+		about("replicas")(kind.Redundancy, `for more copies, run "dfs policy set / --replicas 3"; `+
 			`the default and this finding stay, until "dfs accept redundancy replicas"`,
 			"REDUNDANCY BELOW THREE: the cluster keeps %d replicas of each blob", s.Replicas)
 	}
 	switch voters, alive := s.Electorate(); {
 	case !s.Quorum || voters <= 1:
 	case alive == voters/2+1:
-		add("quorum-margin", marginRemedy(s),
+		add(kind.QuorumMargin, marginRemedy(s),
 			"NO VOTER TO SPARE: %d of %d voters are alive; if one more fails, there is no quorum", alive, voters)
 	case votersWithSpace(s) == voters/2+1 && alive > voters/2:
-		add("quorum-margin", "free space on the disks of the other voters",
+		add(kind.QuorumMargin, "free space on the disks of the other voters",
 			"NO VOTER TO SPARE: %d of %d voters have space; if one more fails, nothing can be written", voters/2+1, voters)
 	}
 }
@@ -220,41 +222,41 @@ func nodeAlarms(s *fs.Status, about func(subject string) alarm) {
 			if n.State == fs.NodeLeft {
 				cause = "NODE %s was stopped"
 			}
-			add(fs.NameNodeDown, downRemedy(s, n), cause, n.ID)
+			add(kind.NodeDown, downRemedy(s, n), cause, n.ID)
 			continue
 		case n.VoteLost && s.Quorum:
-			add("vote-lost", "nothing: within seconds the leader accepts it as a new member, "+
+			add(kind.VoteLost, "nothing: within seconds the leader accepts it as a new member, "+
 				"and its blobs are copied back; if this takes long, see the node's log",
 				"NODE %s HAS A NEW DATA DIRECTORY and does not vote yet", n.ID)
 		case n.VoteLost:
-			add("vote-lost",
+			add(kind.VoteLost,
 				"start the other voters: when a majority of them is alive, the leader accepts this node as a new member",
 				"NODE %s HAS LOST ITS DATA DIRECTORY, and its vote with it", n.ID)
 		case n.State == fs.NodeSuspect:
-			add("node-suspect", "check its machine and network", "NODE %s is suspect: it has not answered for a moment", n.ID)
+			add(kind.NodeSuspect, "check its machine and network", "NODE %s is suspect: it has not answered for a moment", n.ID)
 		case lag > lagMax && !l.MetaFull: // a full node takes no entries
-			add("node-lags", "check its disk and network; if they work, it catches up by itself",
+			add(kind.NodeLags, "check its disk and network; if they work, it catches up by itself",
 				"NODE %s LAGS: it still has to apply %d log entries", n.ID, lag)
 		}
 		if l.MetaFull {
 			effect, _ := effectOfFullMetadata(s)
-			add("metadata-full", "remove files, free space on that node's disk, or enlarge the disk; "+
+			add(kind.MetadataFull, "remove files, free space on that node's disk, or enlarge the disk; "+
 				"if that is impossible, remove the node (dfs node remove "+string(n.ID)+")",
 				"NO SPACE FOR METADATA on the disk of node %s: %s", n.ID, effect)
 		}
 		switch {
 		case l.ReadOnly && l.DiskTotalBytes == 0:
-			add("no-disk", "mount or replace its disks; dfs node disk ls shows what is wrong with them",
+			add(kind.NoDisk, "mount or replace its disks; dfs node disk ls shows what is wrong with them",
 				"NO DISK FOR FILE DATA works on node %s", n.ID)
 		case n.Witness:
 			witnessDiskAlarms(n, add)
 		case n.Draining: // it gets no new blobs in any case
 		case l.ReadOnly:
-			add("disk-full", "free space on its disk or add nodes", "DISK FULL on node %s: it accepts no new blobs", n.ID)
+			add(kind.DiskFull, "free space on its disk or add nodes", "DISK FULL on node %s: it accepts no new blobs", n.ID)
 		case space.HasOnlyHeadroom(&n.Load):
-			add("disk-full", "free space on its disk or add nodes", "DISK FULL on node %s: only small writes still fit", n.ID)
+			add(kind.DiskFull, "free space on its disk or add nodes", "DISK FULL on node %s: only small writes still fit", n.ID)
 		case l.DiskTotalBytes > 0 && float64(l.DiskFreeBytes) < freeShareMin*float64(l.DiskTotalBytes):
-			add("disk-nearly-full", "free space on its disk or add nodes",
+			add(kind.DiskNearlyFull, "free space on its disk or add nodes",
 				"DISK NEARLY FULL on node %s: %.0f%% left for blobs", n.ID,
 				100*float64(l.DiskFreeBytes)/float64(l.DiskTotalBytes))
 		}
@@ -262,7 +264,7 @@ func nodeAlarms(s *fs.Status, about func(subject string) alarm) {
 }
 
 func votersWithSpace(s *fs.Status) int {
-	return count(s.Nodes, func(n *fs.NodeStatus) bool { return n.Member && n.Voter && n.State.Works() && !n.Load.MetaFull })
+	return count(s.Nodes, func(n *fs.NodeStatus) bool { return n.Member && n.Voter && space.Of(&n.NodeInfo).TakesEntries })
 }
 
 func effectOfFullMetadata(s *fs.Status) (string, Severity) {
@@ -287,15 +289,15 @@ func downRemedy(s *fs.Status, n *fs.NodeStatus) string {
 	return remedy
 }
 
-// writable returns how many nodes can store new blobs now. A draining node counts as read-only, but helps
-// out if there are too few others.
-func writable(s *fs.Status) int {
-	return count(s.Nodes, func(n *fs.NodeStatus) bool {
-		if n.Witness {
-			return n.State.Works() && witnessHasRoom(n)
+// clusterOf returns the members, as the leader's admission of writes sees them.
+func clusterOf(s *fs.Status) space.Cluster {
+	c := space.Cluster{Replicas: s.Replicas, MinReplicas: s.MinReplicas}
+	for i := range s.Nodes {
+		if s.Nodes[i].Member {
+			c.Nodes = append(c.Nodes, s.Nodes[i].NodeInfo)
 		}
-		return n.Member && n.State.Works() && (!n.Load.ReadOnly || n.Draining && n.Load.DiskFreeBytes > 0)
-	})
+	}
+	return c
 }
 
 func count(nodes []fs.NodeStatus, matches func(*fs.NodeStatus) bool) (n int) {
@@ -348,7 +350,7 @@ func shorten(names []string, limit int) string {
 func backupAlarms(s *fs.Status, about func(subject string) alarm) {
 	for _, b := range s.Backups {
 		if b.IsOverdue(s.Time) {
-			about(b.Place)("backup-overdue",
+			about(b.Place)(kind.BackupOverdue,
 				`start "dfs backup --every", or read its log; to give the place up, run "dfs backup unwatch"`,
 				"BACKUP OVERDUE: no complete one to %q since %s, with one due every %v",
 				b.Place, b.Time.Std().Format(time.DateTime), b.Every)
@@ -363,18 +365,18 @@ func mirrorAlarms(s *fs.Status, add alarm) {
 		for _, f := range damaged {
 			paths = append(paths, fmt.Sprintf("%q", f.Path))
 		}
-		add("mirror-lacks-data", `replace or remove these files in the source; the log of "dfs mirror follow" names all`,
+		add(kind.MirrorLacksData, `replace or remove these files in the source; the log of "dfs mirror follow" names all`,
 			"MIRROR LACKS DATA that is damaged in its source: %s", shorten(paths, 4))
 	}
 	switch {
 	case m.Role == fs.MirrorStopped:
-		add("mirror-stopped", `to use the mirror's files, run "dfs mirror promote"; to follow again, "dfs mirror resync"`,
+		add(kind.MirrorStopped, `to use the mirror's files, run "dfs mirror promote"; to follow again, "dfs mirror resync"`,
 			"MIRROR STOPPED: its source may have gone back in time, so the mirror may have the only copy of some files")
 	case m.Role == fs.MirrorPromoting || m.Role == fs.MirrorReverting:
-		add("promotion-unfinished", `if "dfs mirror promote" has stopped, run it again`,
+		add(kind.PromotionUnfinished, `if "dfs mirror promote" has stopped, run it again`,
 			"PROMOTION UNFINISHED: the cluster still refuses writers")
 	case m.Lag(s.Time) > m.LagMax():
-		add("mirror-behind", `start "dfs mirror follow", or read its log`,
+		add(kind.MirrorBehind, `start "dfs mirror follow", or read its log`,
 			"MIRROR BEHIND by %v, with a round every %v", m.Lag(s.Time).Round(time.Second), m.Every)
 	}
 }

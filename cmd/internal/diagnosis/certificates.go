@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 )
 
@@ -25,7 +26,7 @@ func diagnoseCertificates(nodes []NodeAnswer, about func(subject string) adder) 
 		for _, c := range n.Status.EndingCertificates {
 			if subject := c.Role + " " + c.Name; !slices.Contains(reported, subject) {
 				reported = append(reported, subject)
-				about(subject)("client-certificate-ends",
+				about(subject)(kind.ClientCertificateEnds,
 					fmt.Sprintf("CERTIFICATE ENDS: that of the %s %q at %s, and a program still uses it", c.Role, c.Name,
 						c.End.Std().Local().Format(timeLayout)),
 					`the log of that mount or command says why it is not renewed; or run "dfs ca renew", and copy the files`)
@@ -33,7 +34,7 @@ func diagnoseCertificates(nodes []NodeAnswer, about func(subject string) adder) 
 		}
 	}
 	if first != nil && time.Duration(first.AuthorityEnd-first.Time) < authorityLeftMin {
-		about("")("authority-ends", fmt.Sprintf("THE CERTIFICATE AUTHORITY ENDS at %s, according to node %s",
+		about("")(kind.AuthorityEnds, fmt.Sprintf("THE CERTIFICATE AUTHORITY ENDS at %s, according to node %s",
 			first.AuthorityEnd.Std().Local().Format(timeLayout), first.Node),
 			`extend it with "dfs ca renew dfs-ca/*/", and copy the files to all machines`)
 	}

@@ -3,8 +3,8 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 	"dfs/raftmeta/space"
 )
@@ -19,12 +19,12 @@ func (x *Examination) diagnoseCode(add adder) {
 	}
 	c, zones := space.Cluster{Replicas: cmp.Or(root.Replicas, s.Replicas)}, root.Zones()
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.Member && !n.Draining && (zones == nil || slices.Contains(zones, n.Zone)) {
+		if n := &s.Nodes[i]; n.Member && space.Of(&n.NodeInfo).Keeps && isInZones(n, zones) {
 			c.Nodes = append(c.Nodes, fs.NodeInfo{Zone: n.Zone, State: fs.NodeAlive})
 		}
 	}
 	if len(c.Nodes) >= data+parity && !c.CanCode(data, parity) {
-		add("code-zones", fmt.Sprintf("THE CODE %s of dfsnode --code would not survive the loss of a zone, as %d replicas do: "+
+		add(kind.CodeZones, fmt.Sprintf("THE CODE %s of dfsnode --code would not survive the loss of a zone, as %d replicas do: "+
 			"one zone would get more than %d of its %d blobs", s.Upkeep.Code, c.Replicas, parity, data+parity),
 			"add nodes in other zones, or set a code with more parity: "+effectOfFewZones(s))
 	}

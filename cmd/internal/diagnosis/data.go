@@ -6,6 +6,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 )
 
@@ -23,23 +24,24 @@ func (x *Examination) diagnoseData(about func(subject string) adder) {
 	switch atRisk := s.Relocation.AtRiskBytes[0]; {
 	case len(needed) > 0:
 		for _, d := range needed {
-			add("data-unavailable", fmt.Sprintf("FILES CANNOT BE READ: %d blobs have a replica on node %s, "+
+			add(kind.DataUnavailable, fmt.Sprintf("FILES CANNOT BE READ: %d blobs have a replica on node %s, "+
 				"which does not work, and on no node that works", d.Last, d.Node),
 				fmt.Sprintf(`start node %s with the data that it had; "dfs fsck" names the files`, d.Node))
 		}
 	case atRisk > 0:
-		add("data-unavailable",
+		add(kind.DataUnavailable,
 			fmt.Sprintf("FILES CANNOT BE READ: %s of data have no copy on a node that works", humanize.IBytes(atRisk)),
 			`start the nodes that are down, with the data that they had; "dfs fsck" names the files`)
 	case len(lacking) > 0 && len(lacking)+gone >= s.Replicas:
-		add("data-uncounted", fmt.Sprintf("some files may have no readable copy: %d nodes are down or lack replicas, such as %s",
+		add(kind.DataUncounted, fmt.Sprintf(
+			"some files may have no readable copy: %d nodes are down or lack replicas, such as %s",
 			len(lacking)+gone, shorten(lacking, 4)), `bring the disks and nodes back; "dfs fsck" says whether files are affected`)
 	case gone > len(x.Down)+len(x.Uncounted) && s.Quorum && s.Leader == s.Node && HasHistory(s) && !s.Relocation.Counted:
-		add("data-uncounted", "the leader has not yet counted which data only the nodes have that are down",
+		add(kind.DataUncounted, "the leader has not yet counted which data only the nodes have that are down",
 			"wait, and stop no other node meanwhile")
 	}
 	for _, id := range x.Uncounted {
-		about(string(id))("data-uncounted",
+		about(string(id))(kind.DataUncounted,
 			fmt.Sprintf("there was too little time to check whether all files can be read without node %s", id),
 			`run "dfs doctor --timeout 30m"`)
 	}

@@ -1,6 +1,7 @@
 // Package diagnosis finds the problems of a cluster, and says what to do about each. Examination.Judge is the
 // one judgement of health: "dfs status", "dfs doctor", the web console, /readyz, the metrics and the history
-// show its result. Examination.Objections says from the same evidence what may stop.
+// show its result. Examination.Objections says from the same evidence what may stop. Package survey
+// collects the evidence.
 package diagnosis
 
 import (
@@ -11,14 +12,25 @@ import (
 	"slices"
 	"time"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
 )
 
+// NodeAnswer is a node's reply to a status request.
+type NodeAnswer struct {
+	ID     fs.NodeID
+	Addr   string
+	Err    error
+	Status *fs.Status
+	Offset time.Duration // its clock minus this machine's
+	Took   time.Duration // time until the reply arrived
+}
+
 // Examination holds everything that is known about a cluster.
 type Examination struct {
 	Unreachable error        // why no node replied; then Status is nil
-	Status      *fs.Status   // of the node that knows most about the cluster, see BestStatus
+	Status      *fs.Status   // of the node that knows most about the cluster, see survey.BestStatus
 	Nodes       []NodeAnswer // one for each member
 	Policies    []fs.Quota   // the directories that have a storage policy
 	FullQuotas  []fs.Quota   // with more than 90 % of their bytes or inodes used, the fullest first
@@ -36,18 +48,18 @@ const CertificateProblem = "PROBLEM: "
 func (x *Examination) all() []Finding {
 	list := []Finding{} // not nil: it must be [] in JSON
 	about := func(subject string) adder {
-		return func(name, cause, remedy string) { list = append(list, NewFinding(name, subject, cause, remedy)) }
+		return func(k *kind.Kind, cause, remedy string) { list = append(list, NewFinding(k, subject, cause, remedy)) }
 	}
 	add := about("")
 	switch {
 	case errors.Is(x.Unreachable, fs.ErrPermission), errors.Is(x.Unreachable, fs.ErrNotExist): // or lacks a certificate
-		add("refused", fmt.Sprintf("this command cannot use the cluster: %v", x.Unreachable),
+		add(kind.Refused, fmt.Sprintf("this command cannot use the cluster: %v", x.Unreachable),
 			"do as this says, or use another certificate with --tls-dir")
 	case x.Unreachable != nil:
-		add("unreachable", fmt.Sprintf("the cluster cannot be reached: %v", x.Unreachable),
+		add(kind.Unreachable, fmt.Sprintf("the cluster cannot be reached: %v", x.Unreachable),
 			"start dfsnode, or name running nodes with --addr")
 	case x.Status.Cluster == "":
-		add("no-cluster", fmt.Sprintf("node %s belongs to no cluster yet", x.Status.Node),
+		add(kind.NoCluster, fmt.Sprintf("node %s belongs to no cluster yet", x.Status.Node),
 			"start the other nodes, or check --join and --bootstrap-expect (dfsnode --help)")
 	default:
 		list = append(list, Alarms(x.mergedStatus())...)
@@ -56,7 +68,7 @@ func (x *Examination) all() []Finding {
 		x.diagnoseCode(add)
 		list = append(list, lossFindings(x.Status)...)
 		if x.quotasErr != nil {
-			add("quotas-unknown", fmt.Sprintf("the quotas and policies could not be read: %v", x.quotasErr),
+			add(kind.QuotasUnknown, fmt.Sprintf("the quotas and policies could not be read: %v", x.quotasErr),
 				"try again, with a longer --timeout")
 		}
 		list = append(list, QuotaAlarms(x.FullQuotas)...)
@@ -71,25 +83,26 @@ func (x *Examination) all() []Finding {
 	blameTrash(list)
 	return slices.DeleteFunc(list, func(f Finding) bool { // gossip cannot tell a disk that opens from a lost one
 		n := x.answer(fs.NodeID(f.Subject))
-		return f.Name == "no-disk" && n != nil && n.Err == nil && len(n.Status.Disks) > 0 && !hasDisk(n.Status, fs.DiskFailed) &&
+		return f.Is(kind.NoDisk) && n != nil && n.Err == nil && len(n.Status.Disks) > 0 && !hasDisk(n.Status, fs.DiskFailed) &&
 			!hasDisk(n.Status, fs.DiskHangs)
 	})
 }
 
 // An adder adds a finding about one subject.
-type adder func(name, cause, remedy string)
+type adder func(k *kind.Kind, cause, remedy string)
 
-func has(list []Finding, names ...string) bool {
-	return slices.ContainsFunc(list, func(f Finding) bool { return slices.Contains(names, f.Name) })
+func hasKind(list []Finding, kinds ...*kind.Kind) bool {
+	return slices.ContainsFunc(list, func(f Finding) bool { return f.Is(kinds...) })
 }
 
 // blameTrash changes the remedy for blobs that lack replicas if no node and no present policy explains that.
 func blameTrash(list []Finding) {
-	if has(list, "no-quorum", fs.NameNodeDown, "node-silent", "policy-replicas", "disk-full", "no-disk", "repair-paused") {
+	if hasKind(list, kind.NoQuorum, kind.NodeDown, kind.NodeSilent, kind.PolicyReplicas, kind.DiskFull, kind.NoDisk,
+		kind.RepairPaused) {
 		return
 	}
 	for i := range list {
-		if list[i].Name == "under-replicated" {
+		if list[i].Is(kind.UnderReplicated) {
 			list[i].Remedy = "nothing while the number falls. Otherwise add nodes; or the blobs are in the trash " +
 				`or a snapshot, which keep the replicas of a removed policy until they expire or are removed`
 		}
@@ -103,28 +116,28 @@ func diagnoseNodes(x *Examination, about func(subject string) adder) {
 		switch {
 		case n.Err == nil:
 			if member != nil && member.State == fs.NodeUnknown {
-				add("node-unheard", fmt.Sprintf("node %s answers, but node %s has no gossip from it", n.ID, x.Status.Node),
+				add(kind.NodeUnheard, fmt.Sprintf("node %s answers, but node %s has no gossip from it", n.ID, x.Status.Node),
 					"nothing after a start; otherwise check that its gossip port is open for TCP and UDP")
 			}
 			diagnoseNode(x.Status, n, about)
 		case member != nil && member.State.IsGone(): // reported already
 		case member != nil && member.State == fs.NodeUnknown:
-			add(fs.NameNodeDown, fmt.Sprintf("NODE %s does not answer, and has not been heard of", n.ID),
+			add(kind.NodeDown, fmt.Sprintf("NODE %s does not answer, and has not been heard of", n.ID),
 				downRemedy(x.Status, member))
 		default:
 			cause := fmt.Sprintf("node %s at %s does not answer", n.ID, n.Addr)
 			if !errors.Is(n.Err, context.DeadlineExceeded) { // its text says no more
 				cause = fmt.Sprintf("%s: %v", cause, n.Err)
 			}
-			add("node-silent", cause, "check its process, its log, and the network between it and this machine")
+			add(kind.NodeSilent, cause, "check its process, its log, and the network between it and this machine")
 		}
 		if x.Insecure && !IsLoopback(n.Addr) {
-			add("no-tls", fmt.Sprintf("traffic with node %s at %s is neither encrypted nor authenticated", n.ID, n.Addr),
+			add(kind.NoTLS, fmt.Sprintf("traffic with node %s at %s is neither encrypted nor authenticated", n.ID, n.Addr),
 				`use TLS; if only the cluster can reach this network, run "dfs accept no-tls"`)
 		}
 	}
 	if a, b := skew(x.Nodes); a != nil {
-		about("")("clock-skew", fmt.Sprintf("the clocks of nodes %s and %s differ by %s",
+		about("")(kind.ClockSkew, fmt.Sprintf("the clocks of nodes %s and %s differ by %s",
 			a.ID, b.ID, (b.Offset-a.Offset).Round(time.Millisecond)),
 			"synchronize the clocks of all machines with NTP (chrony or systemd-timesyncd): "+
 				"otherwise file times differ between mounts and nodes")
@@ -138,7 +151,7 @@ const certificateLeftMin = 7 * 24 * time.Hour
 func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder) {
 	add := about(string(n.ID))
 	if s.Quorum && !n.Status.Quorum && n.Status.Cluster != "" {
-		add("node-cut-off", fmt.Sprintf("node %s sees no quorum, though node %s does: it is cut off from the leader, "+
+		add(kind.NodeCutOff, fmt.Sprintf("node %s sees no quorum, though node %s does: it is cut off from the leader, "+
 			"and its answers may be out of date", n.ID, s.Node),
 			"check the network between it and the other nodes; mounts that can reach only this node fail")
 	}
@@ -150,21 +163,23 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder)
 		diagnoseProbe(n.ID, p, add)
 	}
 	if end := n.Status.CertificateEnd; end != 0 && time.Duration(end-n.Status.Time) < certificateLeftMin {
-		add("certificate-ends", fmt.Sprintf("THE CERTIFICATE OF NODE %s ENDS at %s", n.ID, end.Std().Local().Format(timeLayout)),
+		add(kind.CertificateEnds,
+			fmt.Sprintf("THE CERTIFICATE OF NODE %s ENDS at %s", n.ID, end.Std().Local().Format(timeLayout)),
 			`the node's log says why it is not renewed; or run "dfs ca renew"`)
 	}
 	if why := n.Status.AuditError; why != "" {
-		add("audit-stopped", fmt.Sprintf("THE AUDIT LOG OF NODE %s HAS STOPPED: %s", n.ID, why),
+		add(kind.AuditStopped, fmt.Sprintf("THE AUDIT LOG OF NODE %s HAS STOPPED: %s", n.ID, why),
 			"free space on its disk, or mend the path of --audit-log; the lines wait in memory until there are too many")
 	}
 	u := &n.Status.Upkeep
 	if u.Whole == 0 && u.Missing == 0 && n.Status.Cluster != "" && s.Quorum && !hasDisk(n.Status, fs.DiskOpening) {
-		add("copies-unknown",
+		add(kind.CopiesUnknown,
 			fmt.Sprintf("node %s has not yet checked that it has its copies, since its start or the failure of a disk", n.ID),
 			"wait, and stop no other node meanwhile; if it takes long, see the node's log")
 	}
 	if u.ScrubOverdue {
-		add("scrub-overdue", fmt.Sprintf("the disks of node %s are overdue for their check: it began on %s, and %.0f%% are done",
+		add(kind.ScrubOverdue, fmt.Sprintf(
+			"the disks of node %s are overdue for their check: it began on %s, and %.0f%% are done",
 			n.ID, u.ScrubBegan.Std().Local().Format(time.DateOnly), 100*u.ScrubDone),
 			"keep the node running; if it has been, look for a slow disk and for errors in its log, or raise --scrub-interval")
 	}
@@ -173,19 +188,19 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder)
 		if hasDisk(n.Status, fs.DiskFailed) {
 			remedy = `mount its failed disk, for which the node waits; "dfs fsck" says whether files are at risk`
 		}
-		add("replica-lost",
+		add(kind.ReplicaLost,
 			fmt.Sprintf("node %s has %s that it could not repair", n.ID,
 				printable.Plural(u.Lost, "missing or damaged replica")),
 			remedy)
 	}
 	if u.Missing > u.Lost {
-		add("replicas-missing", fmt.Sprintf("node %s lacks %s that it should have: until it has them, "+
+		add(kind.ReplicasMissing, fmt.Sprintf("node %s lacks %s that it should have: until it has them, "+
 			"files have fewer copies than the status shows", n.ID, printable.Plural(u.Missing-u.Lost, "replica")),
 			"nothing if this passes: the node copies them from other nodes, or waits for its failed disk; "+
 				"do not stop or remove other nodes meanwhile")
 	}
 	if hasHealedLately(u, n.Status.Time) {
-		add("replica-damaged", fmt.Sprintf("node %s has repaired %s since its start that were missing or damaged",
+		add(kind.ReplicaDamaged, fmt.Sprintf("node %s has repaired %s since its start that were missing or damaged",
 			n.ID, printable.Plural(u.Healed, "replica")),
 			"nothing, if its data directory was replaced or a disk has failed; otherwise check its disk (smartctl -a, "+
 				"dmesg) and memory: a healthy machine damages no data")
@@ -195,21 +210,21 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder)
 func diagnoseDisk(node fs.NodeID, d *fs.DiskStatus, now fs.Time, add adder) {
 	switch {
 	case d.State == fs.DiskOpening:
-		add("disk-opening", fmt.Sprintf("disk %s of node %s is being opened, so its copies cannot be read yet", d.Path, node),
+		add(kind.DiskOpening, fmt.Sprintf("disk %s of node %s is being opened, so its copies cannot be read yet", d.Path, node),
 			"wait, and stop no other node meanwhile: a full disk takes minutes")
 	case d.State == fs.DiskFailed:
-		add("disk-failed", fmt.Sprintf("DISK FAILED on node %s: it continues without %s: %s", node, d.Path, d.Error),
+		add(kind.DiskFailed, fmt.Sprintf("DISK FAILED on node %s: it continues without %s: %s", node, d.Path, d.Error),
 			fmt.Sprintf("mount the disk, and the node uses it again. After you have replaced it, run: dfs node disk open %s %s "+
 				"--new. If there will be no disk, start the node without this --store", node, d.Path))
 	case d.State == fs.DiskHangs:
-		add("disk-hangs", fmt.Sprintf("disk %s of node %s does not answer", d.Path, node),
+		add(kind.DiskHangs, fmt.Sprintf("disk %s of node %s does not answer", d.Path, node),
 			"check the disk and its cable (dmesg, smartctl -a); after a minute the node continues without it, "+
 				"until it answers again")
 	case d.SyncTime > syncTimeMax:
-		add("disk-slow", fmt.Sprintf("disk %s of node %s takes %v to sync a small write", d.Path, node,
+		add(kind.DiskSlow, fmt.Sprintf("disk %s of node %s takes %v to sync a small write", d.Path, node,
 			d.SyncTime.Round(time.Millisecond)), checkDisk)
 	case isUnreliable(d, now):
-		add("disk-unreliable", fmt.Sprintf("disk %s of node %s has failed and works again", d.Path, node),
+		add(kind.DiskUnreliable, fmt.Sprintf("disk %s of node %s has failed and works again", d.Path, node),
 			fmt.Sprintf("check the disk (dmesg, smartctl -a) and the node's log; to replace the disk, run: "+
 				"dfs node disk drain %s %s", node, d.Path))
 	}

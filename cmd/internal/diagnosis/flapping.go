@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 )
 
@@ -32,7 +33,7 @@ func flapping(s *fs.Status, node fs.NodeID) []Finding {
 		if name == fs.NameNodeStarted {
 			what = "has started"
 		}
-		return []Finding{NewFinding("node-flaps", string(node),
+		return []Finding{NewFinding(kind.NodeFlaps, string(node),
 			fmt.Sprintf("NODE %s KEEPS FAILING: it %s %d times within an hour", node, what, count),
 			`see "dfs events" and the node's log, and check its memory, power and network`)}
 	}

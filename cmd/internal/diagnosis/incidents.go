@@ -7,6 +7,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 )
 
@@ -19,19 +20,19 @@ func incidentFindings(in fs.Incident, quorum bool) []Finding {
 	at := in.Time.Std().Local().Format(timeLayout)
 	switch {
 	case in.Kind == fs.IncidentDropped:
-		return []Finding{NewFinding("changes-dropped", string(in.Node),
+		return []Finding{NewFinding(kind.ChangesDropped, string(in.Node),
 			fmt.Sprintf("SYNCED CHANGES WERE DROPPED: node %s has committed changes that the cluster lacks, "+
 				"and has stopped to keep them (%s); probably a voter was restored from an old copy", in.Node, at),
 			fmt.Sprintf("stop writing, keep the data directory of node %s, and choose one of the two histories: "+
 				"see DROPPED CHANGES in \"dfsnode --help\"", in.Node))}
 	case in.Kind == fs.IncidentClone:
-		return []Finding{NewFinding("node-cloned", string(in.Node),
+		return []Finding{NewFinding(kind.NodeCloned, string(in.Node),
 			fmt.Sprintf("NODE %s WAS CLONED: a second process with a copy of its data directory was started at %s, "+
 				"and was refused (%s)", in.Node, in.Addr, at),
 			"start the clone with an empty data directory and another --name; or, to move the node, "+
 				"stop it and copy its directory again. This message ends an hour after the clone's last start")}
 	case in.Kind == fs.IncidentRestored && !quorum:
-		return []Finding{NewFinding("voter-restored", string(in.Node),
+		return []Finding{NewFinding(kind.VoterRestored, string(in.Node),
 			fmt.Sprintf("NODE %s RUNS ON A COPY of its data directory, which may be old: until it has met a leader, "+
 				"it votes only while all other voters answer", in.Node),
 			"start all other voters; if some are lost for good, see \"dfs recover\"")}

@@ -1,38 +1,22 @@
 package diagnosis
 
 import (
-	"cmp"
-	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
-	"dfs/raftmeta/metarpc"
+	"dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
 // Severity says how urgent a finding is.
-type Severity string
+type Severity = kind.Severity
 
-// The severities, the worst first.
-const (
-	Critical Severity = "critical" // calls fail, or data cannot be read
-	Warning  Severity = "warning"  // everything works, but less can fail than should
-	Unknown  Severity = "unknown"  // the evidence is missing, so anything may be the case
-)
-
-// severities has the findings that are no Warning.
-var severities = map[string]Severity{
-	"refused": Critical, "unreachable": Critical, "no-cluster": Critical, "no-quorum": Critical, "writes-fail": Critical,
-	"metadata-differs": Critical, "changes-dropped": Critical, "data-unavailable": Critical, "replica-lost": Critical,
-	"metadata-full": Critical, "mirror-stopped": Critical, "mount-dead": Critical, "mount-hangs": Critical,
-
-	"catching-up": Unknown, "node-silent": Unknown, "data-uncounted": Unknown, "disk-opening": Unknown,
-	"copies-unknown": Unknown, "quotas-unknown": Unknown, "node-unheard": Unknown,
-}
+// The severities.
+const Critical, Warning, Unknown = kind.Critical, kind.Warning, kind.Unknown
 
 // Finding is one problem. Its JSON form is public.
 type Finding struct {
@@ -47,23 +31,19 @@ type Finding struct {
 // subjectMax is what the history keeps of a subject, bytes.
 const subjectMax = 128
 
-// NewFinding returns a finding with the severity of its name.
-func NewFinding(name, subject, cause, remedy string) Finding {
-	return Finding{Name: name, Cause: cause, Remedy: remedy, Subject: subject[max(0, len(subject)-subjectMax):],
-		Severity: cmp.Or(severities[name], Warning)}
+// NewFinding returns a finding with the severity of its kind.
+func NewFinding(k *kind.Kind, subject, cause, remedy string) Finding {
+	return Finding{Name: k.Name, Cause: cause, Remedy: remedy, Subject: subject[max(0, len(subject)-subjectMax):],
+		Severity: k.Severity}
+}
+
+// Is reports whether the finding has one of some kinds.
+func (f *Finding) Is(kinds ...*kind.Kind) bool {
+	return slices.ContainsFunc(kinds, func(k *kind.Kind) bool { return k.Name == f.Name })
 }
 
 func (f *Finding) String() string {
 	return fmt.Sprintf("! %s\n  → %s\n", printable.Line(strings.ReplaceAll(f.Cause, "\n", " ")), printable.Line(f.Remedy))
-}
-
-// Examine asks all members for their evidence. first is the status of any node.
-func Examine(ctx context.Context, c *metarpc.Client, first *fs.Status, insecure bool) *Examination {
-	x := &Examination{Nodes: AskMembers(ctx, c, first), Insecure: insecure}
-	if x.Status = BestStatus(first, x.Nodes); !maps.Equal(memberAddrs(first), memberAddrs(x.Status)) {
-		x.Nodes = AskMembers(ctx, c, x.Status)
-	}
-	return x
 }
 
 // Judge is the one judgement of health. It returns all findings, the critical ones first. It does no I/O,
@@ -72,12 +52,11 @@ func (x *Examination) Judge() []Finding {
 	list := x.all()
 	for i := range list {
 		list[i].Accepted = x.Status != nil && isAccepted(x.Status, &list[i])
-		if list[i].Name == "metadata-full" {
+		if list[i].Is(kind.MetadataFull) {
 			_, list[i].Severity = effectOfFullMetadata(x.Status)
 		}
 	}
-	rank := func(f Finding) int { return slices.Index([]Severity{Critical, Warning, Unknown}, f.Severity) }
-	slices.SortStableFunc(list, func(a, b Finding) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(list, func(a, b Finding) int { return a.Severity.Compare(b.Severity) })
 	return list
 }
 
@@ -93,18 +72,18 @@ func (x *Examination) Accepted() []Finding {
 
 // isAccepted also takes the maintenance of a node for an acceptance of its absence, and of its effects.
 func isAccepted(s *fs.Status, f *Finding) bool {
-	if (f.Name == "quorum-margin" || f.Name == "redundancy" || f.Name == "under-replicated") && f.Subject == "" &&
-		lacksOnlyAnnounced(s) {
+	if f.Is(kind.QuorumMargin, kind.Redundancy, kind.UnderReplicated) && f.Subject == "" && lacksOnlyAnnounced(s) {
 		return true
 	}
-	isAbsence := f.Name == fs.NameNodeDown || f.Name == "node-suspect" || f.Name == "node-silent"
+	isAbsence := f.Is(kind.NodeDown, kind.NodeSuspect, kind.NodeSilent)
 	return s.Standing.Accepts(f.Name, f.Subject, s.Time) || isAbsence && s.Standing.Accepts(fs.NameMaintenance, f.Subject, s.Time)
 }
 
 // lacksOnlyAnnounced reports whether some members are away or full, and all of them are in maintenance.
 func lacksOnlyAnnounced(s *fs.Status) bool {
 	isOut := func(n *fs.NodeStatus) bool {
-		return n.Member && (n.State != fs.NodeAlive || n.VoteLost || n.Load.MetaFull || n.Load.ReadOnly && !n.Draining)
+		can := space.Of(&n.NodeInfo)
+		return n.Member && (n.State != fs.NodeAlive || n.VoteLost || !can.TakesEntries || can.Keeps && !can.TakesWrites)
 	}
 	return count(s.Nodes, isOut) > 0 && count(s.Nodes, func(n *fs.NodeStatus) bool {
 		return isOut(n) && !s.Standing.Accepts(fs.NameMaintenance, string(n.ID), s.Time)
@@ -119,7 +98,7 @@ func HasHistory(s *fs.Status) bool { return s.Level >= state.LevelHistory }
 func Ready(s *fs.Status) error {
 	x := Examination{Status: s, Nodes: []NodeAnswer{{ID: s.Node, Status: s}}}
 	for _, f := range x.Judge() {
-		if f.Name == "no-cluster" || f.Name == "no-quorum" || f.Name == "catching-up" || f.Name == "disk-opening" {
+		if f.Is(kind.NoCluster, kind.NoQuorum, kind.CatchingUp, kind.DiskOpening) {
 			return fmt.Errorf("node %s is not ready: %s: %w", s.Node, f.Cause, fs.ErrUnavailable)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 )
 
@@ -16,7 +17,7 @@ func TestMirrorAlarms_ShowAStopAndDamageUntilThePromotion(t *testing.T) {
 	} {
 		var got []string
 		s := &fs.Status{Mirror: fs.Mirror{Role: role, Damaged: &[]fs.UncopiedFile{{Path: "/f"}}}}
-		mirrorAlarms(s, func(name, _, _ string, _ ...any) { got = append(got, name) })
+		mirrorAlarms(s, func(k *kind.Kind, _, _ string, _ ...any) { got = append(got, k.Name) })
 		if !slices.Equal(got, want) {
 			t.Errorf("a mirror that is %s has the alarms %q, want %q", role, got, want)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 )
 
@@ -26,8 +27,8 @@ func LossFinding(m *fs.SessionStatus, lost, rescue string) Finding {
 	if rescue != "" {
 		saved = "says that " + rescue
 	}
-	return Finding{Name: "mount-lost-changes", Subject: fmt.Sprint("session ", m.ID), Severity: Critical,
-		Cause: fmt.Sprintf("the mount at %s on %s has lost %s", m.Mount.Path, m.Mount.Host, lost),
-		Remedy: fmt.Sprintf("write these files again; %s on that machine names them, and %s. This finding ends after "+
-			"a day, or when the filesystem is mounted again", filepath.Join(m.Mount.Path, fs.StatusDir, "status"), saved)}
+	return NewFinding(kind.MountLostChanges, fmt.Sprint("session ", m.ID),
+		fmt.Sprintf("the mount at %s on %s has lost %s", m.Mount.Path, m.Mount.Host, lost),
+		fmt.Sprintf("write these files again; %s on that machine names them, and %s. This finding ends after "+
+			"a day, or when the filesystem is mounted again", filepath.Join(m.Mount.Path, fs.StatusDir, "status"), saved))
 }

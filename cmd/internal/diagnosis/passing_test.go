@@ -71,33 +71,10 @@ func TestMaintenance_QuietsItsEffectsUntilAnotherNodeFails(t *testing.T) {
 	}
 }
 
-func TestSlowLeader_GivesWayOnlyToABetterVoter(t *testing.T) {
-	x := healthy("a", "b", "c")
-	slow, fast := []fs.Probe{{Part: fs.PartLink, Took: time.Second}}, []fs.Probe{{Part: fs.PartMetadataDisk, Took: 1}}
-	for _, c := range []struct {
-		a, b, c []fs.Probe
-		want    fs.NodeID
-	}{{fast, fast, fast, ""}, {slow, slow, fast, "c"}, {slow, slow, slow, ""}, {slow, nil, nil, ""}} {
-		x.Status.Probes, x.Nodes[1].Status.Probes, x.Nodes[2].Status.Probes = c.a, c.b, c.c
-		if got := x.Successor(); got != c.want {
-			t.Errorf("%+v: got %q", c, got)
-		}
-	}
-}
-
 func TestNodesThatAnswer_AreNotCalledDeadBeforeGossipKnowsThem(t *testing.T) {
 	x := healthy("a", "b", "c")
 	x.Status.Nodes[2].State = fs.NodeUnknown
 	if got := names(x.Findings()); !slices.Equal(got, []string{"node-unheard c"}) {
 		t.Error(got)
-	}
-}
-
-func TestStatusOfAFullFollower_MayBeOld(t *testing.T) {
-	x := healthy("a", "b", "c")
-	full := x.Nodes[1].Status
-	full.Nodes[1].Load.MetaFull = true
-	if got := BestStatus(full, x.Nodes[1:]); got.Node != "c" {
-		t.Errorf("the status of node %s counts", got.Node)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"strings"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 	"dfs/raftmeta/space"
 )
@@ -80,6 +81,11 @@ func PolicyAt(trees []fs.Quota, dir string) (p AppliedPolicy) {
 	return p
 }
 
+// isInZones is true for each node if there are no zones.
+func isInZones(n *fs.NodeStatus, zones []string) bool {
+	return zones == nil || slices.Contains(zones, n.Zone)
+}
+
 // UnmetPolicies returns what the nodes that work cannot do for the policy of a directory.
 func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 	p := PolicyAt(trees, dir)
@@ -87,7 +93,7 @@ func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 	var allowed []fs.NodeInfo // without their loads, because other findings tell of full disks
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if n.Member && !n.Draining && (zones == nil || slices.Contains(zones, n.Zone)) {
+		if n.Member && space.Of(&n.NodeInfo).Keeps && isInZones(n, zones) {
 			if allowed = append(allowed, fs.NodeInfo{Zone: n.Zone, State: n.State}); n.State.Works() {
 				nodes++
 			}
@@ -100,7 +106,7 @@ func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 	list := unmetClasses(s, p.Policy, dir)
 	replicas := cmp.Or(p.Replicas, s.Replicas)
 	if nodes < replicas && !p.IsZero() {
-		f := NewFinding("policy-replicas", dir,
+		f := NewFinding(kind.PolicyReplicas, dir,
 			fmt.Sprintf("THE POLICY OF %s wants %d replicas, and %s has %d nodes that work", dir, replicas, where, nodes),
 			"start or add nodes, or change the policy")
 		if zones != nil {
@@ -112,16 +118,16 @@ func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 	switch {
 	case err != nil || data == 0: // the cluster has checked it; without a code there is nothing to say
 	case parity < replicas-1:
-		list = append(list, NewFinding("policy-code", dir,
+		list = append(list, NewFinding(kind.PolicyCode, dir,
 			fmt.Sprintf("THE POLICY OF %s has no effect on its code %s: "+
 				"that survives the loss of fewer nodes than %d replicas", dir, p.Code, replicas),
 			fmt.Sprintf("set a code with at least %d parity blobs, or fewer replicas", replicas-1)))
 	case data+parity > nodes:
-		list = append(list, NewFinding("policy-code", dir,
+		list = append(list, NewFinding(kind.PolicyCode, dir,
 			fmt.Sprintf("THE POLICY OF %s wants the code %s, and %s has %d nodes that work", dir, p.Code, where, nodes),
 			"start or add nodes, or change the policy: until then files stay replicated"))
 	case !space.Cluster{Nodes: allowed, Replicas: replicas}.CanCode(data, parity):
-		list = append(list, NewFinding("policy-code", dir,
+		list = append(list, NewFinding(kind.PolicyCode, dir,
 			fmt.Sprintf("THE POLICY OF %s wants the code %s, which would not survive the loss of a zone, as %d replicas do: "+
 				"on the nodes that work, one zone would get more than %d of its %d blobs",
 				dir, p.Code, replicas, parity, data+parity),

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 )
 
@@ -25,27 +26,27 @@ func diagnoseProbe(node fs.NodeID, p fs.Probe, add adder) {
 	const checkNames = "check each name server in its /etc/resolv.conf, or put the nodes into /etc/hosts"
 	switch hasFailed := p.Error != ""; {
 	case p.Part == fs.PartMetadataDisk && hasFailed:
-		add("metadata-disk-failed", fmt.Sprintf("node %s cannot write to its data directory: %s", node, p.Error),
+		add(kind.MetadataDiskFailed, fmt.Sprintf("node %s cannot write to its data directory: %s", node, p.Error),
 			"check that its disk is mounted and works (dmesg, smartctl -a)")
 	case p.Part == fs.PartMetadataDisk && p.Waiting > hangsAfter:
-		add("metadata-disk-hangs", fmt.Sprintf("the disk with the data directory of node %s has not answered for %v",
+		add(kind.MetadataDiskHangs, fmt.Sprintf("the disk with the data directory of node %s has not answered for %v",
 			node, p.Waiting.Round(time.Second)), checkDisk)
 	case p.Part == fs.PartMetadataDisk && took > syncTimeMax:
-		add("metadata-disk-slow",
+		add(kind.MetadataDiskSlow,
 			fmt.Sprintf("the disk with the data directory of node %s takes %v to sync a small write", node, took), checkDisk)
 	case p.Part == fs.PartLink && took > roundTripMax:
-		add("link-slow", fmt.Sprintf("node %s waits %v or more for each reply of other nodes", node, took),
+		add(kind.LinkSlow, fmt.Sprintf("node %s waits %v or more for each reply of other nodes", node, took),
 			"check the speed and the load of its network link (ethtool, ip -s link), and the load of its processors")
 	case p.Part == fs.PartNames && hasFailed:
-		add("names-fail", fmt.Sprintf("node %s cannot look up names in time, which holds up its next start: %s", node, p.Error),
+		add(kind.NamesFail, fmt.Sprintf("node %s cannot look up names in time, which holds up its next start: %s", node, p.Error),
 			checkNames)
 	case p.Part == fs.PartNames && took > lookupTimeMax:
-		add("names-slow", fmt.Sprintf("node %s takes %v to look up names", node, took), checkNames)
+		add(kind.NamesSlow, fmt.Sprintf("node %s takes %v to look up names", node, took), checkNames)
 	case p.Part == fs.PartCertificate && hasFailed:
-		add("certificate-unusable", fmt.Sprintf("node %s cannot use the files of its certificate: %s", node, p.Error),
+		add(kind.CertificateUnusable, fmt.Sprintf("node %s cannot use the files of its certificate: %s", node, p.Error),
 			`put them back, or run "dfs ca renew", before its next start; the node reads them by itself`)
 	case p.Part == fs.PartMemory && hasFailed:
-		add("memory-short", fmt.Sprintf("node %s has too little memory: %s", node, p.Error),
+		add(kind.MemoryShort, fmt.Sprintf("node %s has too little memory: %s", node, p.Error),
 			"give it more memory, or start it with a --memory that fits")
 	}
 }
@@ -58,29 +59,16 @@ func lacksDataDirectory(s *fs.Status) bool {
 }
 
 // took returns 0 for an older node, and until a node has tried the part twice.
-func took(s *fs.Status, part fs.ProbedPart) time.Duration {
-	if i := slices.IndexFunc(s.Probes, func(p fs.Probe) bool { return p.Part == part }); i >= 0 {
-		return s.Probes[i].Took
+func took(probes []fs.Probe, part fs.ProbedPart) time.Duration {
+	if i := slices.IndexFunc(probes, func(p fs.Probe) bool { return p.Part == part }); i >= 0 {
+		return probes[i].Took
 	}
 	return 0
 }
 
-func hasSlowLink(s *fs.Status) bool { return took(s, fs.PartLink) > roundTripMax }
+func hasSlowLink(probes []fs.Probe) bool { return took(probes, fs.PartLink) > roundTripMax }
 
-func isSlow(s *fs.Status) bool { return hasSlowLink(s) || took(s, fs.PartMetadataDisk) > syncTimeMax }
-
-// Successor returns a voter that should replace a slow leader, which delays all calls. It returns ""
-// if the leader is not slow, or no other voter is known to be better. A witness would only hand back.
-func (x *Examination) Successor() fs.NodeID {
-	if s := x.Status; s.Leader == s.Node && isSlow(s) {
-		for _, id := range votersOf(s) {
-			n := x.member(id)
-			if id != s.Node && x.canVote(id) && !n.Load.MetaFull && !n.Witness && isKnownAsFast(x.answer(id).Status) {
-				return id
-			}
-		}
-	}
-	return ""
+// IsSlow reports whether a node with these results would delay all calls as the leader.
+func IsSlow(probes []fs.Probe) bool {
+	return hasSlowLink(probes) || took(probes, fs.PartMetadataDisk) > syncTimeMax
 }
-
-func isKnownAsFast(s *fs.Status) bool { return took(s, fs.PartMetadataDisk) > 0 && !isSlow(s) }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
 )
@@ -85,40 +86,40 @@ func QuotaAlarms(full []fs.Quota) (list []Finding) {
 	const remedy = "remove files, or raise the limit with \"dfs quota set\" or in the web console"
 	for i := range full[:min(len(full), quotasNamed)] {
 		q := &full[i]
-		name, how := quotaFinding(q)
+		k, how := quotaFinding(q)
 		used := humanize.IBytes(q.Used.Bytes) + " of " + humanize.IBytes(q.Limits.Bytes)
 		if share(q.Used.Bytes, q.Limits.Bytes) < Fullness(q) {
 			used = fmt.Sprintf("%d of %d inodes", q.Used.Inodes, q.Limits.Inodes)
 		}
-		list = append(list, NewFinding(name, quotaSubject(q),
+		list = append(list, NewFinding(k, quotaSubject(q),
 			fmt.Sprintf("QUOTA %s: %s uses %s (%d%%)", how, printable.Name(QuotaOwner(q)), used, uint64(100*Fullness(q))),
 			remedy))
 	}
 	for rest := full[len(list):]; len(rest) > 0; { // the full ones, and then the others
-		name, how := quotaFinding(&rest[0])
+		k, how := quotaFinding(&rest[0])
 		more := len(rest)
 		if i := slices.IndexFunc(rest, func(q fs.Quota) bool { return Fullness(&q) < 1 }); i > 0 {
 			more = i
 		}
-		list = append(list, NewFinding(name, "",
+		list = append(list, NewFinding(k, "",
 			fmt.Sprintf("QUOTAS %s: %d more; \"dfs quota ls\" lists all", how, more), remedy))
 		rest = rest[more:]
 	}
 	return list
 }
 
-func quotaFinding(q *fs.Quota) (name, how string) {
+func quotaFinding(q *fs.Quota) (_ *kind.Kind, how string) {
 	if Fullness(q) >= 1 {
-		return "quota-full", "FULL"
+		return kind.QuotaFull, "FULL"
 	}
-	return "quota-nearly-full", "NEARLY FULL"
+	return kind.QuotaNearlyFull, "NEARLY FULL"
 }
 
 // HasQuotaFinding reports whether a finding about a quota holds, even if QuotaAlarms names only fuller ones.
 func (x *Examination) HasQuotaFinding(name, subject string) bool {
 	return slices.ContainsFunc(x.FullQuotas, func(q fs.Quota) bool {
 		own, _ := quotaFinding(&q)
-		return own == name && quotaSubject(&q) == subject
+		return own.Name == name && quotaSubject(&q) == subject
 	})
 }
 

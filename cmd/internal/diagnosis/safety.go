@@ -7,6 +7,7 @@ import (
 
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
+	"dfs/raftmeta/space"
 )
 
 // Doubts returns the nodes whose copies are not known to be there and readable, each with the reason.
@@ -31,7 +32,7 @@ func doubtOf(n *NodeAnswer) string {
 		return "is still opening a disk"
 	case hasDisk(n.Status, fs.DiskHangs):
 		return "has a disk that hangs"
-	case hasSlowLink(n.Status):
+	case hasSlowLink(n.Status.Probes):
 		return "has a slow link"
 	case lacksDataDirectory(n.Status):
 		return "cannot write to its data directory"
@@ -117,7 +118,8 @@ func (x *Examination) objectVoters(d *Departure) []string {
 		if slices.Contains(d.Nodes, id) || !x.canVote(id) {
 			continue
 		}
-		if able++; !x.member(id).Load.MetaFull {
+		able++
+		if !x.member(id).Load.MetaFull {
 			withSpace++
 		}
 	}
@@ -162,9 +164,13 @@ func (x *Examination) objectWriters(d *Departure) []string {
 					!slices.Contains(d.Disks[n.ID], disk.Path)
 			})
 	})
-	if able := writable(&rest); able < rest.MinReplicas && !d.ForGood {
+	switch c := clusterOf(&rest); {
+	case d.ForGood:
+	case c.Writers() < c.MinReplicas:
 		return []string{fmt.Sprintf("writes would fail: %s would take data, and %d copies are needed",
-			printable.Plural(able, "node"), rest.MinReplicas)}
+			printable.Plural(c.Writers(), "node"), c.MinReplicas)}
+	case c.Obstacle(fs.BlobMax) == space.WitnessFull:
+		return []string{"writes would fail: the witness has no space to stand in for a server"}
 	}
 	return nil
 }

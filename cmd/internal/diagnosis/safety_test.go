@@ -41,6 +41,10 @@ func blobOn(x *Examination, replicas ...fs.NodeID) Counter {
 	}
 }
 
+func has(list []Finding, name string) bool {
+	return slices.ContainsFunc(list, func(f Finding) bool { return f.Name == name })
+}
+
 func names(list []Finding) (all []string) {
 	for _, f := range list {
 		all = append(all, strings.TrimSpace(f.Name+" "+f.Subject))
@@ -134,7 +138,7 @@ func TestAcceptance_QuietsOneSubjectUntilItsEnd(t *testing.T) {
 func TestDrainingNode_CountsForWrites(t *testing.T) {
 	x := healthy("a", "b", "c")
 	x.Status.Nodes[1].State = fs.NodeDead
-	x.Status.Nodes[2].Draining, x.Status.Nodes[2].Load = true, fs.Load{ReadOnly: true, DiskTotalBytes: 2, DiskFreeBytes: 1}
+	x.Status.Nodes[2].Draining, x.Status.Nodes[2].Load = true, fs.Load{ReadOnly: true, DiskTotalBytes: 2 << 30, DiskFreeBytes: 1 << 30}
 	if got := x.Findings(); has(got, "writes-fail") {
 		t.Errorf("the findings are %q", names(got))
 	}

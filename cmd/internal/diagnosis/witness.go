@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/space"
@@ -46,10 +47,10 @@ func (x *Examination) diagnoseServers(add adder) {
 		if servers >= max(s.MinReplicas, 2) {
 			remedy = fmt.Sprintf(`run "dfs policy set / --replicas %d", or add a server`, servers)
 		}
-		add("redundancy", fmt.Sprintf("REDUNDANCY BELOW what is wanted: the cluster has %s for %d replicas, "+
+		add(kind.Redundancy, fmt.Sprintf("REDUNDANCY BELOW what is wanted: the cluster has %s for %d replicas, "+
 			"and a witness keeps none", printable.Plural(servers, "server"), replicas), remedy)
 	case alive < replicas:
-		add("redundancy", fmt.Sprintf("REDUNDANCY BELOW what is wanted: %d of %d servers are alive for %d replicas, "+
+		add(kind.Redundancy, fmt.Sprintf("REDUNDANCY BELOW what is wanted: %d of %d servers are alive for %d replicas, "+
 			"and a witness takes only new data", alive, servers, replicas), "start or add servers")
 	}
 }
@@ -60,9 +61,9 @@ func witnessDiskAlarms(n *fs.NodeStatus, add alarm) {
 	switch l := &n.Load; {
 	case l.DiskTotalBytes == 0:
 	case !witnessHasRoom(n):
-		add("disk-full", remedy, "DISK FULL on witness %s: no file data can be written while a server is away", n.ID)
+		add(kind.DiskFull, remedy, "DISK FULL on witness %s: no file data can be written while a server is away", n.ID)
 	case float64(l.DiskFreeBytes) < freeShareMin*float64(l.DiskTotalBytes):
-		add("disk-nearly-full", remedy, "DISK NEARLY FULL on witness %s: %.0f%% left for the writes while a server is away",
+		add(kind.DiskNearlyFull, remedy, "DISK NEARLY FULL on witness %s: %.0f%% left for the writes while a server is away",
 			n.ID, 100*float64(l.DiskFreeBytes)/float64(l.DiskTotalBytes))
 	}
 }

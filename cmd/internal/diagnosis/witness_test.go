@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"dfs/fs"
 )
@@ -69,17 +68,5 @@ func TestWitness_LetsAnyOneNodeStopWhileItHasRoom(t *testing.T) {
 	}
 	if x.member("w").Load.DiskFreeBytes = 20 << 20; mayStop("a") || !mayStop("w") {
 		t.Errorf("with a full witness, a: %v, w: %v", mayStop("a"), mayStop("w"))
-	}
-}
-
-func TestSlowLeader_HandsOverToAServer(t *testing.T) {
-	x := witnessed()
-	syncsIn := func(d time.Duration) []fs.Probe { return []fs.Probe{{Part: fs.PartMetadataDisk, Took: d}} }
-	x.Status.Probes, x.answer("w").Status.Probes = syncsIn(2*syncTimeMax), syncsIn(time.Millisecond)
-	if next := x.Successor(); next != "" {
-		t.Errorf("while only the witness is known to be fast, the successor is %q", next)
-	}
-	if x.answer("b").Status.Probes = syncsIn(time.Millisecond); x.Successor() != "b" {
-		t.Errorf("the successor is %q", x.Successor())
 	}
 }

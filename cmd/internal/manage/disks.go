@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/printable"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -30,7 +30,7 @@ func NoNode(id fs.NodeID, err error) error {
 
 // ChangeDisk asks a node to change how it uses a disk, and returns the node's address.
 func ChangeDisk(ctx context.Context, c *metarpc.Client, node, path string, change fs.DiskChange) (addr string, err error) {
-	s, err := diagnosis.CurrentStatus(ctx, c)
+	s, err := survey.CurrentStatus(ctx, c)
 	if err != nil {
 		return "", err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/printable"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -61,7 +62,7 @@ func Unmet(ctx context.Context, c *metarpc.Client, dir string) ([]diagnosis.Find
 	if err != nil {
 		return nil, err
 	}
-	s, err := diagnosis.CurrentStatus(ctx, c)
+	s, err := survey.CurrentStatus(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +89,7 @@ func PlanPolicy(ctx context.Context, c *metarpc.Client, dir string,
 		x.after = slices.Insert(x.after, i, fs.Quota{Path: dir})
 	}
 	x.after[i].Policy = edit(x.after[i].Policy)
-	x.status, err = diagnosis.CurrentStatus(ctx, c)
+	x.status, err = survey.CurrentStatus(ctx, c)
 	return x, err
 }
 

@@ -84,12 +84,15 @@ func (ms Members) CanSpare(id fs.NodeID) bool {
 	return ms.count(writes) >= ms.majority()
 }
 
-// Successor returns the voter that should replace a leader whose disk is full. It returns "" if
-// another leader would have to refuse new files, too.
-func (ms Members) Successor() fs.NodeID {
-	best := slices.DeleteFunc(ms.followers(), Member.isShort)
-	if len(best) < ms.majority() || best[0].left() < ampleBytes {
-		return ""
+// FirstWithRoom returns the first of some successors that could replace a leader whose disk is full. It
+// returns "" if they would have to refuse new files, too.
+func (ms Members) FirstWithRoom(successors []fs.NodeID) fs.NodeID {
+	roomy := slices.DeleteFunc(ms.followers(), Member.isShort)
+	for _, id := range successors {
+		isAmple := func(m Member) bool { return m.Node == id && m.left() >= ampleBytes }
+		if len(roomy) >= ms.majority() && slices.ContainsFunc(roomy, isAmple) {
+			return id
+		}
 	}
-	return best[0].Node
+	return ""
 }

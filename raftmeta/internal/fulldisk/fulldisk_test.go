@@ -63,7 +63,11 @@ func TestMembers_AMajorityWithTheLeaderMustHaveSpace(t *testing.T) {
 				spare += string(m.Node)
 			}
 		}
-		if next := string(ms.Successor()); limiting != c.limiting || spare != c.spare || next != c.successor {
+		var bySpace []fs.NodeID
+		for _, m := range ms.followers() {
+			bySpace = append(bySpace, m.Node)
+		}
+		if next := string(ms.FirstWithRoom(bySpace)); limiting != c.limiting || spare != c.spare || next != c.successor {
 			t.Errorf("%+v: got limiting %q, spare %q, successor %q", c, limiting, spare, next)
 		}
 	}

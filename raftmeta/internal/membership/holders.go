@@ -13,6 +13,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/machine"
+	"dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
@@ -178,8 +179,10 @@ func (h *holding) candidate() *fs.NodeInfo {
 	var list []fs.NodeInfo
 	for _, m := range h.r.Members() {
 		c, ok := h.r.callers.get(m.ID)
+		m.State, m.Load = heard[m.ID].State, heard[m.ID].Load
+		can := space.Of(&m)
 		if !ok || time.Since(c.at) > calledMax || c.Metadata == fs.MetadataNo && len(h.servers) >= holdersMin ||
-			heard[m.ID].State != fs.NodeAlive || heard[m.ID].Load.MetaFull || m.Draining || holds[m.ID] {
+			m.State != fs.NodeAlive || !can.TakesEntries || !can.Keeps || holds[m.ID] {
 			continue
 		}
 		list = append(list, c.NodeInfo)

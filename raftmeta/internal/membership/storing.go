@@ -7,6 +7,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/space"
 )
 
 // recordStoring records members that now accept blobs. From then on they count for min-replicas;
@@ -48,7 +49,7 @@ func (r *Manager) recordStoringMember(ctx context.Context, id fs.NodeID) error {
 // stores reports whether a node accepts blobs: gossip says so, and the node replies to this leader,
 // which uses the same port. It may wait for the network, so the caller must not hold mu.
 func (r *Manager) stores(ctx context.Context, n fs.NodeInfo) bool {
-	if n.State != fs.NodeAlive || n.Load.ReadOnly || n.Load.DiskTotalBytes == 0 {
+	if can := space.Of(&n); !can.TakesRepairs || !can.HasDisks {
 		return false
 	}
 	if r.Replies(n.ID) {

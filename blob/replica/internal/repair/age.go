@@ -10,6 +10,7 @@ import (
 	"dfs/blob/replica/internal/task"
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	diskspace "dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
@@ -106,11 +107,11 @@ func (a *Ager) changedClasses(v state.View) (*command.SetClasses, error) {
 	}
 	members := a.Pool.Members()
 	for _, n := range members {
-		has := classNames(&n)
-		if n.Draining { // it takes no replicas
+		has, can := classNames(&n), diskspace.Of(&n)
+		if !can.Keeps {
 			has = nil
 		}
-		if isKnown := n.Draining || has != nil && n.State.Works(); isKnown && !slices.Equal(has, recorded.Of(n.ID)) {
+		if isKnown := !can.Keeps || has != nil && can.Serves; isKnown && !slices.Equal(has, recorded.Of(n.ID)) {
 			return &command.SetClasses{Node: n.ID, Classes: has}, nil
 		}
 	}
@@ -185,7 +186,7 @@ type shortages []shortage
 func shortagesOf(nodes []fs.NodeInfo) (list shortages) {
 	for _, n := range nodes {
 		for _, c := range n.Load.Classes.List() {
-			if n.State.Works() && !n.Draining && c.IsTight() {
+			if diskspace.Of(&n).Serves && c.IsTight() {
 				list = append(list, shortage{n, c.Class, int64(c.TotalBytes/4 - c.FreeBytes)})
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"dfs/fs"
-	diskspace "dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
@@ -76,7 +75,7 @@ func (t Topology) assess(v state.View, b *state.BlobRecord) (n need, err error) 
 			n.stuck = n.noSpace > 0 || !t.restsOnWitness(b)
 		}
 	}
-	n.draining = slices.ContainsFunc(b.Replicas, func(id fs.NodeID) bool { return t[id] != nil && t[id].Draining })
+	n.draining = slices.ContainsFunc(b.Replicas, func(id fs.NodeID) bool { return t[id] != nil && !t[id].can().Keeps })
 	n.urgency = n.rank()
 	return n, nil
 }
@@ -89,7 +88,7 @@ func (t Topology) restsOnWitness(b *state.BlobRecord) bool {
 		return false
 	}
 	for id, n := range t {
-		if !n.Draining && !slices.Contains(b.Replicas, id) {
+		if n.can().Keeps && !slices.Contains(b.Replicas, id) {
 			return true
 		}
 	}
@@ -99,8 +98,7 @@ func (t Topology) restsOnWitness(b *state.BlobRecord) bool {
 // fullTargets counts the nodes that could take a replica if they had space.
 func (t Topology) fullTargets(b *state.BlobRecord, avoid []fs.NodeID) (count int) {
 	for id, n := range t {
-		if n.State.Works() && !n.Draining && diskspace.IsFull(&n.Load) &&
-			!slices.Contains(b.Replicas, id) && !slices.Contains(avoid, id) {
+		if n.can().IsFull && !slices.Contains(b.Replicas, id) && !slices.Contains(avoid, id) {
 			count++
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"dfs/blob/replica/internal/nodeset"
 	"dfs/blob/stripe"
 	"dfs/fs"
+	diskspace "dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
@@ -36,7 +37,7 @@ func (e *Encoder) planStripe(last bool) *stripePlan {
 	members := e.Pool.Members()
 	for _, n := range nodeset.Sorted(e.Pool.WriteOrder, members) {
 		works[n.ID] = n.State == fs.NodeAlive && e.Pool.IsHealthy(n.ID)
-		if works[n.ID] && !n.Draining && !n.Load.ReadOnly {
+		if works[n.ID] && diskspace.Of(&n).TakesRepairs {
 			nodes = append(nodes, n)
 		}
 	}

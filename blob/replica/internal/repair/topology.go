@@ -11,6 +11,7 @@ import (
 
 	"dfs/blob/catalog"
 	"dfs/fs"
+	diskspace "dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
@@ -41,7 +42,9 @@ type member struct {
 	failing          bool      // it has failed recently, as a worker or otherwise
 }
 
-func (n *member) isLeaving() bool { return n.Draining || !n.State.Works() }
+func (n *member) can() diskspace.Abilities { return diskspace.Of(&n.NodeInfo) }
+
+func (n *member) isLeaving() bool { return !n.can().Serves }
 
 func (n *member) update(info fs.NodeInfo, replaceAfter time.Duration, standing fs.Standing) {
 	now, works := time.Now(), info.State.Works()
@@ -51,8 +54,8 @@ func (n *member) update(info fs.NodeInfo, replaceAfter time.Duration, standing f
 		n.downSince = since
 	}
 	n.NodeInfo, n.maintained = info, standing.Accepts(fs.NameMaintenance, string(info.ID), fs.TimeOf(now))
-	n.keeps = !n.Draining && (works || n.maintained || now.Sub(n.downSince) < replaceAfter)
-	n.takes = n.State == fs.NodeAlive && !n.Load.ReadOnly && !n.Draining
+	n.keeps = n.can().Keeps && (works || n.maintained || now.Sub(n.downSince) < replaceAfter)
+	n.takes = n.can().TakesRepairs
 }
 
 // errNodesBehind means that a new leader has only just caught up, and does not know the health of all
@@ -138,7 +141,7 @@ func (t Topology) key() string {
 // again, or dead, so the blob is not stuck yet.
 func (t Topology) hasSuspectTarget(r *state.BlobRecord, avoid []fs.NodeID) bool {
 	for id, n := range t {
-		if n.State == fs.NodeSuspect && !n.Load.ReadOnly && !slices.Contains(r.Replicas, id) && !slices.Contains(avoid, id) {
+		if n.State == fs.NodeSuspect && n.can().TakesWrites && !slices.Contains(r.Replicas, id) && !slices.Contains(avoid, id) {
 			return true
 		}
 	}

@@ -40,7 +40,7 @@ type outages map[fs.NodeID]time.Time
 func (o outages) updated(members []fs.NodeInfo, standing fs.Standing) outages {
 	now, next := time.Now(), outages{}
 	for _, n := range members {
-		if (!n.State.Works() || n.Load.ReadOnly) && !standing.Accepts(fs.NameMaintenance, string(n.ID), fs.TimeOf(now)) {
+		if !diskspace.Of(&n).TakesWrites && !standing.Accepts(fs.NameMaintenance, string(n.ID), fs.TimeOf(now)) {
 			next[n.ID] = cmp.Or(o[n.ID], now)
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/config"
-	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/repeatlog"
+	"dfs/cmd/internal/survey"
 	"dfs/cmd/internal/version"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
@@ -25,11 +25,11 @@ import (
 // LeaderStatus returns the status of the leader, which knows more than other nodes. If there is no
 // leader, or it does not reply, it returns the status of the node that replied first.
 func LeaderStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
-	s, err := diagnosis.CurrentStatus(ctx, c)
+	s, err := survey.CurrentStatus(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	return diagnosis.FromLeader(ctx, c, s), nil
+	return survey.FromLeader(ctx, c, s), nil
 }
 
 // Connect calls fn with a client for the cluster. Its context ends after --timeout.

@@ -23,7 +23,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
-	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/survey"
 	"dfs/cmd/internal/version"
 	"dfs/fs"
 	"dfs/fs/textfile"
@@ -206,7 +206,7 @@ func packCluster(ctx context.Context, a *admin.Options, b *bundle, p *packer) {
 // packNode adds details of one node. It uses at most half of the remaining time, because the other
 // nodes follow.
 func packNode(ctx context.Context, node fs.Admin, id fs.NodeID, p *packer) {
-	ctx, cancel := diagnosis.Half(ctx)
+	ctx, cancel := survey.Half(ctx)
 	defer cancel()
 	raft, err := node.Raft(ctx)
 	p.addJSON(fmt.Sprintf("nodes/%s/raft.json", id), raft, err)

@@ -6,6 +6,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/diagnosis/kind"
 )
 
 // examination holds everything that the doctor has examined.
@@ -28,32 +29,32 @@ func diagnose(x *examination) []diagnosis.Finding {
 	list := nameLosses(x, x.Findings())
 	list = append(list, certificateFindings(x)...)
 	if x.Machine != nil {
-		diagnoseMachine(x.Machine, func(name, cause, remedy string) {
-			list = append(list, diagnosis.NewFinding(name, "", cause, remedy))
+		diagnoseMachine(x.Machine, func(k *kind.Kind, cause, remedy string) {
+			list = append(list, diagnosis.NewFinding(k, "", cause, remedy))
 		})
 	}
 	return list
 }
 
-func diagnoseMachine(m *machine, add func(name, cause, remedy string)) {
+func diagnoseMachine(m *machine, add func(k *kind.Kind, cause, remedy string)) {
 	if m.Device != "" {
-		add("no-fuse", fmt.Sprintf("this machine cannot mount: %s", m.Device), "load the module (modprobe fuse) and "+
+		add(kind.NoFUSE, fmt.Sprintf("this machine cannot mount: %s", m.Device), "load the module (modprobe fuse) and "+
 			"give this user access to /dev/fuse; a machine that only runs dfsnode does not need this")
 	}
 	if m.OpenFiles < openFilesMin {
-		add("open-files", fmt.Sprintf("a process of this user may open only %d files", m.OpenFiles),
+		add(kind.OpenFiles, fmt.Sprintf("a process of this user may open only %d files", m.OpenFiles),
 			fmt.Sprintf("raise the limit to at least %d with LimitNOFILE= in the unit, or with ulimit -n", openFilesMin))
 	}
 	for _, dir := range m.Dead {
-		add("mount-dead", fmt.Sprintf("the dfsmount process of the mount at %s has died",
+		add(kind.MountDead, fmt.Sprintf("the dfsmount process of the mount at %s has died",
 			dir), "mount again, which replaces the dead mount, or unmount it: fusermount3 -u "+dir)
 	}
 	for _, dir := range m.Hung {
-		add("mount-hangs", fmt.Sprintf("the mount at %s does not answer",
+		add(kind.MountHangs, fmt.Sprintf("the mount at %s does not answer",
 			dir), "its cluster does not answer, or is very slow; see cat "+dir+"/.dfs/status")
 	}
 	if m.DataError != "" {
-		add("data-unreadable", "the data directory was not examined: "+m.DataError,
+		add(kind.DataUnreadable, "the data directory was not examined: "+m.DataError,
 			"run this command as the node's user or as root")
 	}
 	if m.DataDir == "" {
@@ -61,14 +62,14 @@ func diagnoseMachine(m *machine, add func(name, cause, remedy string)) {
 	}
 	switch m.DataType {
 	case "tmpfs", "ramfs":
-		add("data-volatile", fmt.Sprintf("the data directory %s is in memory (%s): a power cut loses all of it",
+		add(kind.DataVolatile, fmt.Sprintf("the data directory %s is in memory (%s): a power cut loses all of it",
 			m.DataDir, m.DataType), "choose a directory on a disk with --dir")
 	case "nfs", "cifs", "fuse", "overlay":
-		add("data-indirect", fmt.Sprintf("the data directory %s is on %s, where a sync may not reach a disk",
+		add(kind.DataIndirect, fmt.Sprintf("the data directory %s is on %s, where a sync may not reach a disk",
 			m.DataDir, m.DataType), "choose a directory on a local ext4 or XFS with --dir")
 	}
 	if m.FreeBytes < freeBytesMin {
-		add("data-space", fmt.Sprintf("the disk of the data directory %s has %s left of %s",
+		add(kind.DataSpace, fmt.Sprintf("the disk of the data directory %s has %s left of %s",
 			m.DataDir, humanize.IBytes(m.FreeBytes), humanize.IBytes(m.Total)),
 			"free space on it: the metadata needs space, too, and a node that cannot write its log stops")
 	}

@@ -17,6 +17,7 @@ import (
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/printable"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -82,9 +83,9 @@ func examine(ctx context.Context, a *admin.Options, dir string) (*examination, e
 		if err != nil {
 			return err
 		}
-		x.Examination = *diagnosis.Examine(ctx, c, s, a.Insecure)
+		x.Examination = *survey.Examine(ctx, c, s, a.Insecure)
 		if x.Status.Quorum {
-			x.Down, x.Uncounted = diagnosis.AskDown(ctx, c, x.Status)
+			x.Down, x.Uncounted = survey.AskDown(ctx, c, x.Status)
 			err = x.ReadQuotas(diagnosis.QuotasOf(ctx, c))
 			x.KnowsPolicies = err == nil
 		}

@@ -17,6 +17,7 @@ import (
 	"dfs/cmd/dfs/internal/admintest"
 	"dfs/cmd/dfs/internal/paths"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -234,7 +235,7 @@ func TestDoctor_UsesTheMostInformativeStatus(t *testing.T) {
 			}
 			nodes = append(nodes, n)
 		}
-		if got := diagnosis.BestStatus(c.first, nodes); got != c.want {
+		if got := survey.BestStatus(c.first, nodes); got != c.want {
 			t.Errorf("%+v: took %+v", c.first, got)
 		}
 	}
@@ -302,7 +303,7 @@ func TestNodeThatHangs_LeavesTimeForTheOthers(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second) // shorter than the timeout of one attempt
 		defer cancel()
 		began := time.Now()
-		nodes := diagnosis.AskMembers(ctx, c, admintest.Healthy())
+		nodes := survey.AskMembers(ctx, c, admintest.Healthy())
 		if took := time.Since(began); len(nodes) != 3 || nodes[0].Err == nil || took > 2*time.Second || ctx.Err() != nil {
 			t.Errorf("%d nodes after %v, %v", len(nodes), took, nodes)
 		}

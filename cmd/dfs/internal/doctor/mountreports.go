@@ -11,6 +11,7 @@ import (
 
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 	"dfs/fs/fusefs"
 )
@@ -81,11 +82,9 @@ func nameLosses(x *examination, list []diagnosis.Finding) []diagnosis.Finding {
 func certificateFindings(x *examination) (list []diagnosis.Finding) {
 	for _, dir := range slices.Sorted(maps.Keys(x.Reports)) {
 		if problem := x.Reports[dir].certificate; problem != "" {
-			list = append(list, diagnosis.Finding{Severity: diagnosis.Critical,
-				Name:   "mount-certificate",
-				Cause:  fmt.Sprintf("the mount at %s cannot use its cluster: %s", dir, problem),
-				Remedy: "do as this says; the mount then goes on by itself",
-			})
+			list = append(list, diagnosis.NewFinding(kind.MountCertificate, "",
+				fmt.Sprintf("the mount at %s cannot use its cluster: %s", dir, problem),
+				"do as this says; the mount then goes on by itself"))
 		}
 	}
 	return list

@@ -13,6 +13,7 @@ import (
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/manage"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -38,7 +39,7 @@ func EventsCommand(a *admin.Options) *cobra.Command {
 		if err != nil {
 			return nil, admin.UsageError("--since: %v", err)
 		}
-		s, err := diagnosis.CurrentStatus(ctx, c)
+		s, err := survey.CurrentStatus(ctx, c)
 		if err != nil {
 			return nil, err
 		}

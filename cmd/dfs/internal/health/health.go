@@ -10,6 +10,7 @@ import (
 	"dfs/cluster"
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -19,7 +20,7 @@ func examine(ctx context.Context, a *admin.Options, c *metarpc.Client) (x *diagn
 	err = a.Timed(ctx, func(ctx context.Context) error {
 		s, err := c.Status(ctx)
 		if err == nil {
-			x = diagnosis.Examine(ctx, c, s, a.Insecure)
+			x = survey.Examine(ctx, c, s, a.Insecure)
 		}
 		return err
 	})

@@ -17,6 +17,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/cmd/internal/manage"
 	"dfs/fs"
 	"dfs/fs/retry"
@@ -158,7 +159,7 @@ func (q *question) objections(x *diagnosis.Examination, count diagnosis.Counter)
 // while a node starts, because Kubernetes asks every ten seconds.
 func (q *question) objectionsToAny(x *diagnosis.Examination, count diagnosis.Counter) (list []string) {
 	for _, f := range x.Judge() {
-		if f.Name == "disk-opening" || f.Name == "copies-unknown" {
+		if f.Is(kind.DiskOpening, kind.CopiesUnknown) {
 			list = append(list, f.Cause)
 		}
 	}

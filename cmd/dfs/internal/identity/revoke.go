@@ -23,7 +23,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
-	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/fs/textfile"
 	"dfs/raftmeta/metarpc"
@@ -131,12 +131,12 @@ func restoreName(ctx context.Context, c fs.Certificates, name string, w io.Write
 // knownNames returns the names of the certificates that the nodes have seen, or that are in the
 // subdirectories of dirs. It returns none if the nodes run an older version, which does not tell.
 func knownNames(ctx context.Context, c *metarpc.Client, self *pki.Credentials, dirs ...string) ([]string, error) {
-	s, err := diagnosis.CurrentStatus(ctx, c)
+	s, err := survey.CurrentStatus(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	names := s.Certificates
-	for _, reply := range diagnosis.AskMembers(ctx, c, s) {
+	for _, reply := range survey.AskMembers(ctx, c, s) {
 		if reply.Err == nil {
 			names = append(names, reply.Status.Certificates...)
 		}

@@ -22,8 +22,10 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/printable"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
+	"dfs/raftmeta/space"
 )
 
 // StatusCommand returns the command "dfs status".
@@ -47,10 +49,10 @@ is the last state that the node knows.`,
 		}
 		asking, cancel := context.WithTimeout(ctx, examineMax)
 		defer cancel()
-		x := diagnosis.Examine(asking, c, s, a.Insecure)
+		x := survey.Examine(asking, c, s, a.Insecure)
 		if x.Status.Quorum {
 			// Only the leader lists quotas. If it fails now, the rest of the status matters all the more.
-			ctx, cancel := diagnosis.Half(ctx)
+			ctx, cancel := survey.Half(ctx)
 			defer cancel()
 			_ = x.ReadQuotas(diagnosis.QuotasOf(ctx, c))
 		}
@@ -62,7 +64,7 @@ is the last state that the node knows.`,
 	return cmd
 }
 
-// examineMax bounds the wait for a node that hangs. diagnosis.AskMembers takes half of it.
+// examineMax bounds the wait for a node that hangs. survey.AskMembers takes half of it.
 const examineMax = 6 * time.Second
 
 // statusReport is what "dfs status" shows.
@@ -151,7 +153,7 @@ func writeClasses(out *strings.Builder, s *fs.Status) {
 	sums := map[string]fs.ClassSpace{}
 	for _, n := range s.Nodes {
 		for _, c := range n.Load.Classes.List() {
-			if sum := sums[c.Class]; n.Member && n.State.Works() && !n.Draining {
+			if sum := sums[c.Class]; n.Member && space.Of(&n.NodeInfo).Serves {
 				sums[c.Class] = fs.ClassSpace{TotalBytes: sum.TotalBytes + c.TotalBytes, FreeBytes: sum.FreeBytes + c.FreeBytes}
 			}
 		}

@@ -16,7 +16,9 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/manage"
 	"dfs/cmd/internal/printable"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -110,7 +112,7 @@ func runTop(ctx context.Context, a *admin.Options, t *top, w, errs io.Writer) er
 // sample holds the counters of all nodes and mounts at one time.
 type sample struct {
 	at     time.Time
-	status *fs.Status // see diagnosis.BestStatus
+	status *fs.Status // see survey.BestStatus
 	nodes  []diagnosis.NodeAnswer
 }
 
@@ -120,8 +122,8 @@ func takeSample(ctx context.Context, a *admin.Options) (l *sample, err error) {
 		if err != nil {
 			return err
 		}
-		l = &sample{at: time.Now(), nodes: diagnosis.AskMembers(ctx, c, s)}
-		l.status = diagnosis.BestStatus(s, l.nodes)
+		l = &sample{at: time.Now(), nodes: survey.AskMembers(ctx, c, s)}
+		l.status = survey.BestStatus(s, l.nodes)
 		return nil
 	})
 	return l, err
@@ -136,7 +138,7 @@ type activity struct {
 	Leader    fs.NodeID
 	Nodes     []rate
 	Mounts    []rate
-	Consumers []diagnosis.Consumer
+	Consumers []manage.Consumer
 }
 
 // rate is the activity of one node or mount.
@@ -157,7 +159,7 @@ type rate struct {
 func compare(last, next *sample) *activity {
 	seconds := next.at.Sub(last.at).Seconds()
 	f := &activity{At: next.at, Seconds: seconds, Cluster: next.status.Cluster, Quorum: next.status.Quorum,
-		Leader: next.status.Leader, Consumers: diagnosis.Consumers(next.status)}
+		Leader: next.status.Leader, Consumers: manage.Consumers(next.status)}
 	for i := range next.nodes {
 		n := &next.nodes[i]
 		r := rate{Name: string(n.ID)}

@@ -9,7 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"dfs/cmd/dfs/internal/output"
-	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/manage"
 	"dfs/fs"
 )
 
@@ -17,11 +17,11 @@ import (
 const consumersShown = 20
 
 // groupings has the values of --by, each with the name under which it sums up a consumer.
-var groupings = map[string]func(*diagnosis.Consumer) string{
-	"machine": func(c *diagnosis.Consumer) string { return c.Host },
-	"user":    func(c *diagnosis.Consumer) string { return c.User },
-	"program": func(c *diagnosis.Consumer) string { return output.Dash(c.Program) },
-	"account": func(c *diagnosis.Consumer) string { return output.Dash(c.Account) },
+var groupings = map[string]func(*manage.Consumer) string{
+	"machine": func(c *manage.Consumer) string { return c.Host },
+	"user":    func(c *manage.Consumer) string { return c.User },
+	"program": func(c *manage.Consumer) string { return output.Dash(c.Program) },
+	"account": func(c *manage.Consumer) string { return output.Dash(c.Account) },
 }
 
 // consumerLine is one consumer, or the sum of a group.
@@ -31,13 +31,13 @@ type consumerLine struct {
 }
 
 // writeConsumers writes the busiest consumers, or the busiest groups if by is a key of groupings.
-func writeConsumers(w io.Writer, list []diagnosis.Consumer, by string) {
+func writeConsumers(w io.Writer, list []manage.Consumer, by string) {
 	if len(list) == 0 {
 		return
 	}
 	header, who := "USER\tPROGRAM\tACCOUNT\tSESSION\tMOUNT", describeConsumer
 	if by != "" {
-		header, who = strings.ToUpper(by), func(c *diagnosis.Consumer) output.Verbatim { return output.Cells(groupings[by](c)) }
+		header, who = strings.ToUpper(by), func(c *manage.Consumer) output.Verbatim { return output.Cells(groupings[by](c)) }
 	}
 	var lines []consumerLine
 	for _, c := range list {
@@ -63,7 +63,7 @@ func writeConsumers(w io.Writer, list []diagnosis.Consumer, by string) {
 	output.Printf(w, "\n")
 }
 
-func describeConsumer(c *diagnosis.Consumer) output.Verbatim {
+func describeConsumer(c *manage.Consumer) output.Verbatim {
 	mount := c.Host + ":" + c.Mount
 	if c.Limited {
 		mount += " (limited)"

@@ -23,6 +23,7 @@ import (
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/manage"
 	"dfs/cmd/internal/printable"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -249,7 +250,7 @@ func policyShowCommand(a *admin.Options) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				s, err := diagnosis.CurrentStatus(ctx, c)
+				s, err := survey.CurrentStatus(ctx, c)
 				if err != nil {
 					return err
 				}

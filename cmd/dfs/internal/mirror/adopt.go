@@ -10,6 +10,7 @@ import (
 
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
+	"dfs/raftmeta/space"
 )
 
 // adoptPolicies sets the source's policies for a promotion. It stores its choice first, so that a
@@ -126,7 +127,7 @@ func (a *adoption) fits(zones []string, replicas int, own fs.Policy) bool {
 func (a *adoption) count(zones []string) (nodes, spans int) {
 	seen := map[string]bool{}
 	for _, n := range a.status.Nodes {
-		if n.Member && !n.Draining && !n.Witness && (zones == nil || slices.Contains(zones, n.Zone)) {
+		if n.Member && space.Of(&n.NodeInfo).Keeps && (zones == nil || slices.Contains(zones, n.Zone)) {
 			nodes, seen[n.Zone] = nodes+1, true
 		}
 	}

@@ -13,9 +13,9 @@ import (
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/manage"
 	"dfs/cmd/internal/printable"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -43,7 +43,7 @@ func diskLsCommand(a *admin.Options) *cobra.Command {
 		Short: "List the disks with file data",
 		Args:  cli.Args(cobra.MaximumNArgs(1)),
 	}, writeDisks, func(ctx context.Context, c *metarpc.Client, args []string) ([]nodeDisks, error) {
-		s, err := diagnosis.CurrentStatus(ctx, c)
+		s, err := survey.CurrentStatus(ctx, c)
 		if err != nil {
 			return nil, err
 		}
@@ -53,7 +53,7 @@ func diskLsCommand(a *admin.Options) *cobra.Command {
 			}
 		}
 		list := []nodeDisks{}
-		for _, n := range diagnosis.AskMembers(ctx, c, s) {
+		for _, n := range survey.AskMembers(ctx, c, s) {
 			switch {
 			case len(args) > 0 && string(n.ID) != args[0]:
 			case n.Err != nil:

@@ -14,9 +14,9 @@ import (
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/manage"
 	"dfs/cmd/internal/printable"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -66,7 +66,7 @@ func undrainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID) error {
 	err := c.DrainNode(ctx, id, false)
 	if errors.Is(err, fs.ErrInvalid) {
 		isWitness := func(n fs.NodeStatus) bool { return n.ID == id && n.Witness }
-		if s, failed := diagnosis.CurrentStatus(ctx, c); failed == nil && slices.ContainsFunc(s.Nodes, isWitness) {
+		if s, failed := survey.CurrentStatus(ctx, c); failed == nil && slices.ContainsFunc(s.Nodes, isWitness) {
 			return fmt.Errorf("node %s is a witness; to let it store file data like a server, start it without --witness", id)
 		}
 	}
@@ -94,11 +94,11 @@ type drainedRemoval struct{ *metarpc.Client }
 
 // RemoveNode implements fs.Membership.
 func (c drainedRemoval) RemoveNode(ctx context.Context, id fs.NodeID, force bool) error {
-	s, err := diagnosis.CurrentStatus(ctx, c.Client)
+	s, err := survey.CurrentStatus(ctx, c.Client)
 	if err != nil {
 		return err
 	}
-	if err := checkDraining(diagnosis.FromLeader(ctx, c.Client, s), id); err != nil {
+	if err := checkDraining(survey.FromLeader(ctx, c.Client, s), id); err != nil {
 		return err
 	}
 	return c.Client.RemoveNode(ctx, id, force)
@@ -114,11 +114,11 @@ func checkDraining(s *fs.Status, id fs.NodeID) error {
 
 // drainNode has a node drained, and shows the progress until no blob has a replica on it.
 func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer) error {
-	before, err := diagnosis.CurrentStatus(ctx, c)
+	before, err := survey.CurrentStatus(ctx, c)
 	if err != nil {
 		return err
 	}
-	began := diagnosis.FromLeader(ctx, c, before).Relocation.Began
+	began := survey.FromLeader(ctx, c, before).Relocation.Began
 	if err := c.DrainNode(ctx, id, true); err != nil {
 		return manage.NoNode(id, err)
 	}
@@ -138,11 +138,11 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 		if err := retry.Sleep(ctx, drainPoll); err != nil {
 			return fmt.Errorf("%w; the cluster continues to move the data, see \"dfs status\"", err)
 		}
-		s, err := diagnosis.CurrentStatus(ctx, c)
+		s, err := survey.CurrentStatus(ctx, c)
 		if err != nil {
 			return err
 		}
-		s = diagnosis.FromLeader(ctx, c, s)
+		s = survey.FromLeader(ctx, c, s)
 		if err := checkDraining(s, id); err != nil && s.Leader == s.Node && s.Quorum { // others may be behind
 			line("\n")
 			return err

@@ -21,6 +21,7 @@ import (
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/manage"
 	"dfs/cmd/internal/printable"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/space"
@@ -101,7 +102,7 @@ type confirmedRemoval struct {
 // RemoveNode implements fs.Membership.
 func (c confirmedRemoval) RemoveNode(ctx context.Context, id fs.NodeID, force bool) error {
 	if !force {
-		s, err := diagnosis.CurrentStatus(ctx, c.Client)
+		s, err := survey.CurrentStatus(ctx, c.Client)
 		if err != nil {
 			return err
 		}
@@ -110,7 +111,7 @@ func (c confirmedRemoval) RemoveNode(ctx context.Context, id fs.NodeID, force bo
 		})
 		asking, cancel := context.WithTimeout(ctx, c.timeout)
 		defer cancel()
-		if err := checkNoneLacks(diagnosis.AskMembers(asking, c.Client, s)); err != nil {
+		if err := checkNoneLacks(survey.AskMembers(asking, c.Client, s)); err != nil {
 			return err
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
-	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/printable"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/state"
@@ -101,11 +101,11 @@ func repairSetCommand(a *admin.Options) *cobra.Command {
 
 // leaderStatus fails if the leader does not answer. Only the leader knows of the repair.
 func leaderStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
-	s, err := diagnosis.CurrentStatus(ctx, c)
+	s, err := survey.CurrentStatus(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	if s = diagnosis.FromLeader(ctx, c, s); s.Node != s.Leader || !s.Quorum {
+	if s = survey.FromLeader(ctx, c, s); s.Node != s.Leader || !s.Quorum {
 		return nil, fmt.Errorf(`no leader answers; see "dfs doctor": %w`, fs.ErrUnavailable)
 	}
 	return s, nil

@@ -9,7 +9,7 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/dfs/backup"
 	"dfs/cmd/dfs/internal/admin"
-	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -29,7 +29,7 @@ func clusterAhead(ctx context.Context, a *admin.Options) (ahead time.Duration, e
 		s.Nodes = slices.DeleteFunc(s.Nodes, func(n fs.NodeStatus) bool { return n.ID == s.Node || n.State.IsGone() })
 		ctx, cancel := context.WithTimeout(ctx, clockWaitMax)
 		defer cancel()
-		for _, n := range diagnosis.AskMembers(ctx, c, s) {
+		for _, n := range survey.AskMembers(ctx, c, s) {
 			if n.Err == nil {
 				offsets = append(offsets, n.Offset)
 			}

@@ -17,8 +17,8 @@ import (
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/printable"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -77,7 +77,7 @@ func FsckCommand(a *admin.Options) *cobra.Command {
 // checkFiles checks the cluster, and shows the progress.
 func checkFiles(ctx context.Context, a *admin.Options, c *metarpc.Client, credentials *pki.Credentials, repair bool,
 	stderr io.Writer) (r *fsck.Report, err error) {
-	s, err := diagnosis.CurrentStatus(ctx, c)
+	s, err := survey.CurrentStatus(ctx, c)
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -53,7 +54,7 @@ func RecoverCommand(a *admin.Options) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.WithClient(cmd.Context(), func(c *metarpc.Client, credentials *pki.Credentials) error {
 				ctx, out := cmd.Context(), output.Prose(cmd)
-				s, err := diagnosis.CurrentStatus(ctx, c)
+				s, err := survey.CurrentStatus(ctx, c)
 				if err != nil {
 					return err
 				}
@@ -93,7 +94,7 @@ type survivor struct {
 
 // askRaft asks all members for their view of Raft at the same time.
 func askRaft(ctx context.Context, c *metarpc.Client, s *fs.Status) []survivor {
-	ctx, cancel := diagnosis.Half(ctx)
+	ctx, cancel := survey.Half(ctx)
 	defer cancel()
 	var list []survivor
 	for i := range s.Nodes {

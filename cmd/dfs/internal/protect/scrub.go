@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -33,14 +34,14 @@ func ScrubCommand(a *admin.Options) *cobra.Command {
 		Long:  scrubLong,
 		Args:  cli.NoArgs,
 		RunE: a.Run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, _ []string) error {
-			s, err := diagnosis.CurrentStatus(ctx, c)
+			s, err := survey.CurrentStatus(ctx, c)
 			if err != nil {
 				return err
 			}
 			if now {
 				return scrubNow(ctx, cmd, c, s)
 			}
-			nodes := diagnosis.AskMembers(ctx, c, s)
+			nodes := survey.AskMembers(ctx, c, s)
 			return output.Show(cmd, scrubsOf(nodes), func(w io.Writer) error { return writeScrubs(w, nodes) })
 		}),
 	}

@@ -16,7 +16,7 @@ func OfClasses(all space.Cluster, p fs.Policy) (part space.Cluster, ok bool) {
 	part = space.Cluster{Replicas: all.Replicas, MinReplicas: all.MinReplicas}
 	working, withRoom, hasOthers := 0, 0, false
 	for _, n := range all.Nodes {
-		if !n.State.Works() || n.Draining {
+		if !space.Of(&n).Serves {
 			continue
 		}
 		var named fs.ClassSpace

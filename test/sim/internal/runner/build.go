@@ -114,7 +114,7 @@ func writeOverlay(dir, goroot, planted string) (string, error) {
 		}
 		maps.Copy(files, faulty)
 	}
-	if err := errors.Join(seeded.OpenLimits(files), seeded.LeaveOutRPC(files)); err != nil {
+	if err := seeded.OpenLimits(files); err != nil {
 		return "", err
 	}
 	return files.Write(dir)

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 	"dfs/fs/retry"
 )
@@ -44,6 +45,8 @@ type Config struct {
 	Examine func(context.Context) (*diagnosis.Examination, error)
 	// Note adds at most fs.HistoryBatchMax entries to the history.
 	Note func(context.Context, []fs.HistoryEntry) error
+	// Successor is that of raftmeta.Node.
+	Successor func() fs.NodeID
 	// HandOver tries to make another voter the leader.
 	HandOver func(fs.NodeID)
 	Log      *slog.Logger
@@ -105,7 +108,7 @@ func (m *Monitor) Run(ctx context.Context, self fs.NodeID, version string) {
 		if g.LacksQuorum && !last.LacksQuorum {
 			alone = time.Now()
 		} else if !g.LacksQuorum && last.LacksQuorum && time.Since(alone) > outageMin {
-			tell(alone, "no-quorum", "saw no quorum for %v", time.Since(alone).Round(time.Second))
+			tell(alone, kind.NoQuorum.Name, "saw no quorum for %v", time.Since(alone).Round(time.Second))
 		}
 		if g.Term == 0 && !g.LacksQuorum {
 			m.publish(nil, time.Time{})
@@ -132,14 +135,23 @@ func (m *Monitor) judge(ctx context.Context, self fs.NodeID, changes *tracker) {
 	}
 	list := x.Judge()
 	m.publish(list, time.Now())
-	if next := x.Successor(); next != "" && x.Status.Node == self && m.handOvers.Allow() {
-		m.cfg.Log.Warn("the link or the disk of this node is slow: another node should lead", "successor", next)
-		m.cfg.HandOver(next)
+	if x.Status.Node == self && diagnosis.IsSlow(x.Status.Probes) && m.stepAside() {
 		return
 	}
 	if s := x.Status; s.Node == self && s.Leader == self && s.Quorum && !s.CatchingUp() && diagnosis.HasHistory(s) {
 		m.note(ctx, changes.next(x, list)) // after a failure, the next examination finds them again
 	}
+}
+
+// stepAside tries to replace this slow node, which delays all calls if it leads.
+func (m *Monitor) stepAside() bool {
+	next := m.cfg.Successor()
+	if next == "" || !m.handOvers.Allow() {
+		return false
+	}
+	m.cfg.Log.Warn("the link or the disk of this node is slow: another node should lead", "successor", next)
+	m.cfg.HandOver(next)
+	return true
 }
 
 func (m *Monitor) sendPending(ctx context.Context) {

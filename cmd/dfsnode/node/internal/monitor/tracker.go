@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 )
 
@@ -32,7 +33,7 @@ type tracker struct {
 func (t *tracker) next(x *diagnosis.Examination, list []diagnosis.Finding) (due []fs.HistoryEntry) {
 	now, standing := x.Status.Time, x.Status.Standing
 	differs := map[key]fs.Time{}
-	note := func(kind fs.HistoryKind, k key, text string, after time.Duration) {
+	note := func(change fs.HistoryKind, k key, text string, after time.Duration) {
 		if _, noted := differs[k]; noted {
 			return
 		}
@@ -41,7 +42,7 @@ func (t *tracker) next(x *diagnosis.Examination, list []diagnosis.Finding) (due 
 			since = now
 		}
 		if differs[k] = since; isDue(x.Status, k, time.Duration(now-since) >= after) {
-			due = append(due, fs.HistoryEntry{Time: since, Kind: kind, Name: k.name, Subject: k.subject, Text: text})
+			due = append(due, fs.HistoryEntry{Time: since, Kind: change, Name: k.name, Subject: k.subject, Text: text})
 		}
 	}
 	found, open := map[key]bool{}, map[string]int{}
@@ -87,7 +88,7 @@ func isDue(s *fs.Status, k key, hasLasted bool) bool {
 
 // mayLast reports whether a finding may still hold, although the judgement lacks it.
 func mayLast(x *diagnosis.Examination, k key) bool {
-	if k.name == "data-unavailable" || k.name == "no-place" {
+	if k.name == kind.DataUnavailable.Name || k.name == kind.NoPlace.Name {
 		return !x.Status.Relocation.Counted
 	}
 	isBack := func(n fs.NodeStatus) bool { return string(n.ID) == k.subject && n.State == fs.NodeAlive }

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
 )
 
 func TestTracker_NotesLastingChangesWithTheirFirstTime(t *testing.T) {
 	var changes tracker
 	x := &diagnosis.Examination{Status: &fs.Status{}, Nodes: []diagnosis.NodeAnswer{{ID: "a"}}}
-	failed := []diagnosis.Finding{diagnosis.NewFinding("disk-failed", "a:/1", "why", "")}
+	failed := []diagnosis.Finding{diagnosis.NewFinding(kind.DiskFailed, "a:/1", "why", "")}
 	step := func(second fs.Time, list []diagnosis.Finding, want fs.HistoryKind, since fs.Time) {
 		t.Helper()
 		x.Status.Time = second * fs.Time(time.Second)
@@ -36,7 +37,7 @@ func TestTracker_NotesLastingChangesWithTheirFirstTime(t *testing.T) {
 	step(100, nil, "", 0)
 	step(130, nil, fs.HistoryEnded, 100)
 	x.Status.Standing = nil
-	step(140, []diagnosis.Finding{diagnosis.NewFinding(fs.NameNodeDown, "a", "why", "")}, fs.HistoryBegan, 140)
+	step(140, []diagnosis.Finding{diagnosis.NewFinding(kind.NodeDown, "a", "why", "")}, fs.HistoryBegan, 140)
 }
 
 // dueAfter returns the entries that are due when a judgement has lasted for some time.
@@ -64,9 +65,9 @@ func TestTracker_EndsNothingWithoutEvidence(t *testing.T) {
 func TestTracker_LetsNoKindOfFindingFloodTheHistory(t *testing.T) {
 	var list []diagnosis.Finding
 	for i := range 10_000 {
-		list = append(list, diagnosis.NewFinding("policy-replicas", fmt.Sprint("/", i), "", ""))
+		list = append(list, diagnosis.NewFinding(kind.PolicyReplicas, fmt.Sprint("/", i), "", ""))
 	}
-	list = append(list, diagnosis.NewFinding("disk-failed", "a:/1", "", ""))
+	list = append(list, diagnosis.NewFinding(kind.DiskFailed, "a:/1", "", ""))
 	x := &diagnosis.Examination{Status: &fs.Status{}}
 	due := dueAfter(beginAfter, x, list)
 	if len(due) > 100 || due[len(due)-1].Name != "disk-failed" {

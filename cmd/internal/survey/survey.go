@@ -1,37 +1,39 @@
-package diagnosis
+// Package survey asks the nodes of a cluster for the evidence that package diagnosis judges.
+package survey
 
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
 
-// NodeAnswer is a node's reply to a status request.
-type NodeAnswer struct {
-	ID     fs.NodeID
-	Addr   string
-	Err    error
-	Status *fs.Status
-	Offset time.Duration // its clock minus this machine's
-	Took   time.Duration // time until the reply arrived
+// Examine asks all members for their evidence. first is the status of any node.
+func Examine(ctx context.Context, c *metarpc.Client, first *fs.Status, insecure bool) *diagnosis.Examination {
+	x := &diagnosis.Examination{Nodes: AskMembers(ctx, c, first), Insecure: insecure}
+	if x.Status = BestStatus(first, x.Nodes); !maps.Equal(memberAddrs(first), memberAddrs(x.Status)) {
+		x.Nodes = AskMembers(ctx, c, x.Status)
+	}
+	return x
 }
 
 // AskMembers asks all members in s for their status at the same time. If the node that sent s is
 // new and knows no members, it asks all nodes in s. It uses at most half of the remaining time, so
 // that one node that hangs leaves time for the next requests.
-func AskMembers(ctx context.Context, c *metarpc.Client, s *fs.Status) []NodeAnswer {
+func AskMembers(ctx context.Context, c *metarpc.Client, s *fs.Status) []diagnosis.NodeAnswer {
 	ctx, cancel := Half(ctx)
 	defer cancel()
-	var list []NodeAnswer
+	var list []diagnosis.NodeAnswer
 	knowsMembers := slices.ContainsFunc(s.Nodes, func(n fs.NodeStatus) bool { return n.Member })
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; (n.Member || !knowsMembers) && n.Addr != "" {
-			list = append(list, NodeAnswer{ID: n.ID, Addr: n.Addr})
+			list = append(list, diagnosis.NodeAnswer{ID: n.ID, Addr: n.Addr})
 		}
 	}
 	var requests sync.WaitGroup
@@ -82,7 +84,7 @@ func Half(ctx context.Context) (context.Context, context.CancelFunc) {
 // then a node that sees a quorum, then any other node; among equals the newest term wins. A node
 // that is cut off would report all others as dead, and a node with a new data directory knows no
 // members.
-func BestStatus(first *fs.Status, nodes []NodeAnswer) *fs.Status {
+func BestStatus(first *fs.Status, nodes []diagnosis.NodeAnswer) *fs.Status {
 	best := first
 	for i := range nodes {
 		n := &nodes[i]

@@ -1,4 +1,4 @@
-package diagnosis
+package manage
 
 import (
 	"slices"
