@@ -33,6 +33,8 @@ type DiskStatus struct {
 	WorkedFor time.Duration `json:",omitempty"`
 	// Class is empty until the disk has been opened.
 	Class string `json:",omitempty"`
+	// HasMetadata says that the node's data directory is on this disk, so the node stops with it.
+	HasMetadata bool `json:",omitempty"`
 }
 
 // DiskChange is what an operator wants to change about a disk.

@@ -43,6 +43,15 @@ type HistoryEntry struct {
 	Subject string // a node, "node:disk", or the like; empty: the whole cluster
 	Text    string
 	Until   Time `json:",omitempty"` // the end of an acceptance; 0: for as long as the finding lasts
+	// Seen is the finding that an acceptance covers. It is zero below feature level 18.
+	Seen Gravity `json:",omitzero"`
+}
+
+// Gravity says how bad a finding is at one moment.
+type Gravity struct {
+	Severity string
+	Variant  string `json:",omitempty"` // tells the causes apart that share a name and a subject
+	Size     uint64 `json:",omitempty"` // in the unit of its kind, such as damaged copies
 }
 
 // Standing is the part of the history that still matters: open findings, acceptances, and the starts and

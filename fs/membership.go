@@ -45,6 +45,13 @@ type Joined struct {
 	Recovered uint64
 }
 
+// Doubted names the copies that do not count for a removal.
+type Doubted struct {
+	Nodes []NodeID // all their copies
+	// Copies are single damaged ones. Those of the node that goes are no loss. They need feature level 18.
+	Copies map[NodeID][]BlobID
+}
+
 // Removal describes what the removal of a node would cause, as the leader sees it.
 type Removal struct {
 	Node    NodeID
@@ -57,6 +64,7 @@ type Removal struct {
 	Blobs                   uint64 // live blobs with a replica on the node
 	Bytes                   uint64 // sum of their lengths; 0 from nodes of older versions
 	Last                    uint64 // blobs that the other living nodes can neither read nor compute; at most Blobs
+	Single                  uint64 `json:",omitempty"` // of Last, the blobs that want only one replica; 0 below feature level 18
 	// MinReplicas is how many replicas a commit would need without the node, and MinReplicasNow how
 	// many it needs now.
 	MinReplicas, MinReplicasNow int

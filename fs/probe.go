@@ -9,6 +9,7 @@ type ProbedPart string
 const (
 	PartMetadataDisk ProbedPart = "metadata-disk" // syncs a small write
 	PartLink         ProbedPart = "link"          // calls other nodes
+	PartPackets      ProbedPart = "packets"       // exchanges messages of the full size with other nodes
 	PartNames        ProbedPart = "names"         // looks up the host names that a start needs
 	PartCertificate  ProbedPart = "certificate"   // reads its files
 	PartMemory       ProbedPart = "memory"        // compares the node's need with the limit of its cgroup

@@ -48,6 +48,8 @@ type Relocation struct {
 	BytesPerSecond uint64 // in the last half minute
 	// Unmovable counts the blobs of draining nodes that no working node has intact.
 	Unmovable uint64 `json:",omitempty"`
+	// Stranded counts the Stuck blobs that are on draining nodes.
+	Stranded uint64 `json:",omitempty"`
 	// NoSpaceBytes is the size of the copies that Stuck blobs lack, as far as full nodes could take them.
 	NoSpaceBytes uint64 `json:",omitempty"`
 	// Obstacles says why some of the work waits, with a line for each reason.

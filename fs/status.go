@@ -89,6 +89,29 @@ type Status struct {
 	Incidents []Incident `json:"Incidents"`
 	// Snapshots is zero from nodes of older versions.
 	Snapshots SnapshotsStatus
+	Space     SpaceStatus `json:",omitzero"`
+	// CutOffMounts names mounts that reach the responding node, but have not reached its leader for a while.
+	CutOffMounts []string `json:",omitempty"`
+	// FailingReceivers have not taken their last message. Only the leader knows them.
+	FailingReceivers []FailingReceiver `json:",omitempty"`
+	// OnlyDamaged lists the lost copies of the responding node, if they are few, and it is known to have
+	// all others.
+	OnlyDamaged []BlobID `json:"-"`
+}
+
+// SpaceStatus says what the leader expects of the space for file data. Others know only TrashBytes.
+type SpaceStatus struct {
+	TrashBytes uint64 `json:",omitempty"`
+	// GivesWay says that the disks are full, but writes only wait until deleted data is gone.
+	GivesWay bool `json:",omitempty"`
+	// FullInDays is when the disks will be full, if the data keeps growing; 0: unknown, or never.
+	FullInDays uint32 `json:",omitempty"`
+}
+
+// FailingReceiver is an address for alerts that does not work.
+type FailingReceiver struct {
+	Name  string
+	Error string // without secrets
 }
 
 // EndingCertificate is a certificate that a mount or a command still uses, long after its renewal was due.
@@ -172,6 +195,9 @@ type Activity struct {
 	WriteBytes uint64 // file data
 	// LostFiles counts the files whose unsynced changes a mount has lost in the last 24 hours.
 	LostFiles uint64
+	// FailedCalls counts the recent calls of a mount that the cluster has not served. It is 0 if there
+	// was none in the last 30 s.
+	FailedCalls uint64 `json:",omitempty"`
 }
 
 // Since returns what was counted after before. ok is false if the counters have restarted in between.

@@ -177,6 +177,8 @@ type Counts struct {
 	// Whole is the Raft index at the start of the last inspection that left no copy missing, or 0 if
 	// there was none since the last call of Keeper.Inspect.
 	Whole uint64
+	// Inspected is Whole that allows for the lost copies in the damage list.
+	Inspected uint64
 
 	// When the last scrub began, and the share of the blobs that it has reached.
 	ScrubBegan   time.Time
@@ -191,7 +193,7 @@ func (k *Keeper) Counts() Counts {
 		Repaired: c.Repaired.Load(), Healed: c.Healed.Load(), Lost: c.Lost.Load(), Coded: c.Coded.Load(),
 		Computed: c.Computed.Load(), Unknown: c.Unknown.Load(), Missing: c.Missing.Load(), Whole: c.Whole.Load()}
 	all.LastHealed, all.LastDamaged = fs.Time(c.LastHealed.Load()), fs.Time(c.LastDamaged.Load())
-	all.Damaged = uint64(k.env.Damage.Lost())
+	all.Damaged, all.Inspected = uint64(k.env.Damage.Lost()), c.Inspected.Load()
 	all.Missing = max(all.Missing, uint64(k.env.Damage.Len()))
 	all.ScrubBegan, all.ScrubDone = k.scrubber.Progress()
 	all.ScrubOverdue = k.scrubber.IsOverdue()

@@ -171,7 +171,7 @@ func TestRepair_WithoutATargetIsLeftForLater(t *testing.T) {
 	if got == repair.Progressed || len(w.replicas(p.id)) != 2 {
 		t.Errorf("the result of the last round is %v, and the blob is on %v", got, w.replicas(p.id))
 	}
-	if p := w.nodes["a"].keeper.Relocation(); p.Running || p.Done != 1 || p.Stuck != 1 {
+	if p := w.nodes["a"].keeper.Relocation(); p.Running || p.Done != 1 || p.Stuck != 1 || p.Stranded != 0 {
 		t.Errorf("progress %+v; want one blob for which no node can take a copy", p)
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"dfs/cmd/dfs/internal/nodes"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/protect"
+	"dfs/cmd/dfs/internal/receivers"
 	"dfs/cmd/dfs/internal/trash"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/version"
@@ -52,6 +53,7 @@ func command(env []string) *cobra.Command {
 	a := admin.NewOptions(root, env)
 	addGroup(root, "Check the cluster:",
 		inspect.StatusCommand(a), doctor.Command(a), health.EventsCommand(a), health.AcceptCommand(a),
+		receivers.Command(a), health.GrowthCommand(a),
 		inspect.TopCommand(a), mounts.Command(a),
 		mounts.TraceCommand(a), inspect.RaftCommand(a), inspect.TxCommand(a), doctor.DebugCommand(a))
 	addGroup(root, "Work with files:", append(files.Commands(a),

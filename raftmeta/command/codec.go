@@ -289,6 +289,10 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		WireRateLimit(c, &m.RateLimit)
 	case *NoteHistory:
 		wire.Slice(c, &m.Entries, WireHistoryEntry)
+	case *PutDocument:
+		c.String((*string)(&m.Name))
+		c.Uint64(&m.Version)
+		c.String((*string)(&m.Content))
 	case *NoteBackup:
 		WireBackup(c, &m.BackupStatus)
 		c.Bool(&m.Remove)

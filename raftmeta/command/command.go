@@ -330,6 +330,9 @@ type NoteBackup struct {
 // NoteHistory adds entries to the history of the cluster. It needs feature level 16.
 type NoteHistory struct{ Entries []fs.HistoryEntry }
 
+// PutDocument is that method of fs.Documents. It needs feature level 18.
+type PutDocument struct{ fs.Document }
+
 type kind uint8
 
 // commandTypes has the type of each kind of command. Kinds are stored on disk, so their numbers must
@@ -390,6 +393,7 @@ var commandTypes = []reflect.Type{
 	53: reflect.TypeFor[SetClasses](),
 	54: reflect.TypeFor[IndexUncoded](),
 	55: reflect.TypeFor[AnchorSnapshot](),
+	56: reflect.TypeFor[PutDocument](),
 }
 
 func (*Tx) isCommand()                 {}
@@ -437,6 +441,7 @@ func (*SetRateLimit) isCommand()       {}
 func (*AnchorSnapshot) isCommand()     {}
 func (*SetSnapshotHold) isCommand()    {}
 func (*NoteHistory) isCommand()        {}
+func (*PutDocument) isCommand()        {}
 func (*NoteBackup) isCommand()         {}
 func (*SetRepair) isCommand()          {}
 func (*Suspend) isCommand()            {}

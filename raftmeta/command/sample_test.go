@@ -109,6 +109,7 @@ func commands() []Command {
 		&SetClasses{Node: "n", Classes: []string{"c"}},
 		&IndexUncoded{BytesMin: 1, Blobs: 2},
 		&AnchorSnapshot{Name: "n", Base: "b"},
+		&PutDocument{fs.Document{Name: "n", Version: 1, Content: "c"}},
 	}
 }
 

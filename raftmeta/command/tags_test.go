@@ -100,6 +100,7 @@ func TestReasonOfAPurge_IsOnlyInTheTaggedForm(t *testing.T) {
 func TestFieldsOfLevel18_SurviveTheTaggedForm(t *testing.T) {
 	for _, want := range []Command{
 		&NoteBackup{BackupStatus: fs.BackupStatus{Place: "p", CheckBackups: 20}, Remove: true},
+		&NoteHistory{[]fs.HistoryEntry{{Name: "n", Seen: fs.Gravity{Severity: "s", Variant: "v", Size: 1}}, {Name: "o"}}},
 	} {
 		if got, err := Decode(EncodeTagged(want)); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%+v becomes %+v, %v", want, got, err)

@@ -221,7 +221,14 @@ func WireHistoryEntry(c *wire.Coder, e *fs.HistoryEntry) {
 	c.String(&e.Subject)
 	c.String(&e.Text)
 	wire.Int(c, &e.Until)
+	wire.Required(c, 1, &e.Seen, wireGravity)
 	c.EndTags()
+}
+
+func wireGravity(c *wire.Coder, g *fs.Gravity) {
+	c.String(&g.Severity)
+	c.String(&g.Variant)
+	c.Uint64(&g.Size)
 }
 
 // WireRateLimit codes a rate limit.

@@ -29,6 +29,9 @@ func (l *Leader) admitAddition(ctx context.Context, s fs.SessionID, add *fs.Addi
 		if obstacle != space.WitnessFull { // as below
 			return true, nil
 		}
+		if wait, err := l.witnessGetsRoom(nodes); wait || err != nil {
+			return wait, err
+		}
 		return false, fmt.Errorf("a server is away, and the disk of the witness is full: %w", fs.ErrNoSpace)
 	}
 	writer := freeing.Writer{Session: s, UID: *cmp.Or(add.UID, new(uint32))}

@@ -33,13 +33,39 @@ func (l *Leader) noteTightWrite() {
 	l.tightWrite.Store(&now)
 }
 
+func (l *Leader) isWriting() bool {
+	wrote := l.tightWrite.Load()
+	return wrote != nil && time.Since(*wrote) < writingFor
+}
+
+// GivesWay returns fs.SpaceStatus.GivesWay. It follows admitAddition.
+func (l *Leader) GivesWay() (does bool) {
+	nodes, err := l.disks()
+	switch obstacle := nodes.Obstacle(fs.BlobMax); {
+	case err != nil:
+	case obstacle == space.WitnessFull:
+		does, err = l.witnessGetsRoom(nodes)
+	case obstacle == space.DisksFull:
+		var c freeing.Capacity
+		c, err = localValue(l, l.space.Recent)
+		does = c.Available(space.Worthwhile) > 0
+	}
+	return does && err == nil
+}
+
+// witnessGetsRoom reports whether a full witness is freeing space, or the trash may make it do so.
+func (l *Leader) witnessGetsRoom(nodes space.Cluster) (bool, error) {
+	witnesses, _ := nodes.StandIns()
+	t, err := localValue(l, state.View.Trash)
+	return witnesses.FreeSoon(space.Writes) >= fs.BlobMax || nodes.Writers() > 0 && l.witnessRelief.MayHelp(t), err
+}
+
 // relief gathers the facts that decide whether deleted data gives way.
 func (l *Leader) relief(v state.View) (space.Relief, freeing.Capacity, error) {
 	c, err1 := l.space.Measure(v) // an earlier estimate would lack the garbage of the last removal
 	freeable, err2 := state.Freeable(v, c.Unused)
-	wrote := l.tightWrite.Load()
 	r := space.Relief{Cluster: c.Cluster, Repair: fs.Relocation{Counted: true}, RepairStuck: l.isRepairStuck(),
-		Freeable: freeable + c.Garbage + c.Dead, Writing: wrote != nil && time.Since(*wrote) < writingFor}
+		Freeable: freeable + c.Garbage + c.Dead, Writing: l.isWriting()}
 	r.LastStuck = *cmp.Or(l.lastStuck.Load(), new(time.Time))
 	if l.cfg.Relocation != nil {
 		r.Repair = l.cfg.Relocation()

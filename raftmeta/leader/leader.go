@@ -78,7 +78,8 @@ type Leader struct {
 	space         *freeing.Estimator
 	lastStuck     atomic.Pointer[time.Time] // when isRepairStuck last was true
 	tightWrite    atomic.Pointer[time.Time] // when a write last found the disks too full for a reservation
-	trashSpent    atomic.Uint64             // the last cookie of trash.Keeper.Spent
+	witnessRelief trash.WitnessRelief
+	trashSpent    atomic.Uint64 // the last cookie of trash.Keeper.Spent
 	recent        recentBlobs
 	flushes       *flushes.Table
 	removals      trash.Gate

@@ -43,10 +43,12 @@ func (l *Leader) noteTrashSpent(end fs.Cookie) { l.trashSpent.Store(uint64(end))
 // new files only when it has a third of that.
 const metadataLow = 3 * space.Accepted
 
-// The values of trash.Shortage.Pause: the usual one, and that for when writers are about to wait.
+// The values of trash.Shortage.Pause: the usual one, that for when writers are about to wait, and that in
+// which a witness reports the space of the last purge.
 const (
-	purgePause      = 30 * time.Second
-	purgePauseTight = time.Second
+	purgePause        = 30 * time.Second
+	purgePauseTight   = time.Second
+	purgePauseWitness = 15 * time.Second
 )
 
 // trashShortage implements trash.Keeper.Shortage.
@@ -58,6 +60,10 @@ func (l *Leader) trashShortage() (short trash.Shortage, _ error) {
 			return trash.Shortage{Reason: fmt.Sprintf("node %s has little space for metadata", member.Node), Metadata: true}, err
 		}
 	}
+	if short = l.witnessShortage(nodes); short.Witness != nil {
+		return short, err
+	}
+	l.witnessRelief.Forget()
 	stuck := l.isRepairStuck()
 	if err != nil || nodes.Shortage(space.LeftByTrash, stuck).Bytes == 0 {
 		return short, err
@@ -76,6 +82,22 @@ func (l *Leader) trashShortage() (short trash.Shortage, _ error) {
 		return err
 	})
 	return short, err
+}
+
+// witnessShortage is zero unless a full witness is all that makes writes fail. Without a writer it only has
+// the trash searched.
+func (l *Leader) witnessShortage(nodes space.Cluster) (short trash.Shortage) {
+	witnesses, ok := nodes.StandIns()
+	lack := fs.BlobMax - witnesses.FreeSoon(space.Writes)
+	if !ok || lack <= 0 || nodes.Writers() == 0 {
+		return short
+	}
+	short = trash.Shortage{Reason: "a server is away, and the witness is full", Witness: &l.witnessRelief,
+		WitnessLack: uint64(lack), Pause: purgePauseWitness}
+	if l.isWriting() {
+		short.Bytes = uint64(fs.BlobMax - witnesses.FreeSoon(space.Tight))
+	}
+	return short
 }
 
 // pruneTrees takes removed trees apart until the term ends.

@@ -31,6 +31,8 @@ type Config struct {
 	// CertificateProblem is that method of the cluster.Dialer behind Dial. It may be nil.
 	CertificateProblem func() error
 	Logger             *slog.Logger // nil: no logging
+	// Mount names the mount that uses the client, for fs.Status.CutOffMounts. It may be empty.
+	Mount string
 }
 
 // recheckDelay is how long a call waits for a reply before the client checks whether another node
@@ -104,7 +106,8 @@ func (c *Client) probe(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	_, err = metapb.NewMetaClient(conn).Getattr(ctx, &metapb.InoRequest{Ino: uint64(absentIno)}, callOptions()...)
+	request := &metapb.InoRequest{Ino: uint64(absentIno)}
+	_, err = metapb.NewMetaClient(conn).Getattr(c.withCutOffHeader(ctx), request, callOptions()...)
 	if again, err := retryable(err); again {
 		return err
 	}

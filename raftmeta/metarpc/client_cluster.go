@@ -23,8 +23,13 @@ func (c *Client) Removal(ctx context.Context, node fs.NodeID) (*fs.Removal, erro
 
 // RemovalWithout is Removal, if the copies on some other nodes do not count. Below feature level 16, the
 // leader may ignore these nodes.
-func (c *Client) RemovalWithout(ctx context.Context, node fs.NodeID, without []fs.NodeID) (r *fs.Removal, err error) {
-	req := &metapb.RemovalRequest{Node: string(node), Without: each(without, toNodeID)}
+func (c *Client) RemovalWithout(ctx context.Context, node fs.NodeID, without []fs.NodeID) (*fs.Removal, error) {
+	return c.RemovalDoubting(ctx, node, fs.Doubted{Nodes: without})
+}
+
+// RemovalDoubting is RemovalWithout that can also doubt single copies.
+func (c *Client) RemovalDoubting(ctx context.Context, node fs.NodeID, d fs.Doubted) (r *fs.Removal, err error) {
+	req := toRemovalRequest(node, d)
 	err = longAtLeader(ctx, c, "removal", req, checkRemoval, metapb.ClusterClient.Removal,
 		func(rep *metapb.RemovalReply) { r = fromRemoval(rep) })
 	return r, err

@@ -66,7 +66,24 @@ func joinName(r *metapb.JoinRequest) string { return cmp.Or(r.GetNode().GetId(),
 
 func fromRemoval(r *metapb.RemovalReply) *fs.Removal {
 	return &fs.Removal{Node: fs.NodeID(r.GetNode()), Removed: r.GetRemoved(), Alive: r.GetAlive(), Voter: r.GetVoter(),
+		Single:     r.GetSingle(),
 		VotersLeft: int(r.GetVotersLeft()), VotersAlive: int(r.GetVotersAlive()), Blobs: r.GetBlobs(),
 		Bytes: r.GetBytes(), Last: r.GetLast(), MinReplicas: int(r.GetMinReplicas()),
 		MinReplicasNow: int(r.GetMinReplicasNow())}
+}
+
+func toRemovalRequest(node fs.NodeID, d fs.Doubted) *metapb.RemovalRequest {
+	r := &metapb.RemovalRequest{Node: string(node), Without: each(d.Nodes, toNodeID)}
+	for id, blobs := range d.Copies {
+		r.Damaged = append(r.Damaged, &metapb.DamagedCopies{Node: string(id), Blobs: each(blobs, toBlobID)})
+	}
+	return r
+}
+
+func doubtedOf(r *metapb.RemovalRequest) fs.Doubted {
+	d := fs.Doubted{Nodes: each(r.GetWithout(), fromNodeID), Copies: map[fs.NodeID][]fs.BlobID{}}
+	for _, c := range r.GetDamaged() {
+		d.Copies[fs.NodeID(c.GetNode())] = each(c.GetBlobs(), fromBlobID)
+	}
+	return d
 }

@@ -29,6 +29,9 @@ func toStatus(s *fs.Status) *metapb.StatusReply {
 		Consumers: each(s.Consumers, toConsumerLoad), RateLimits: each(s.RateLimits, toRateLimit),
 		Standing: each(s.Standing, toHistoryEntry), CertificateEnd: int64(s.CertificateEnd), AuditError: []byte(s.AuditError),
 		AuthorityEnd: int64(s.AuthorityEnd), EndingCertificates: each(s.EndingCertificates, toEndingCertificate),
+		TrashBytes: s.Space.TrashBytes, GivesWay: s.Space.GivesWay, FullInDays: s.Space.FullInDays,
+		CutOffMounts: each(s.CutOffMounts, toBytes), FailingReceivers: each(s.FailingReceivers, toFailingReceiver),
+		OnlyDamaged: each(s.OnlyDamaged, toBlobID),
 	}
 }
 
@@ -56,7 +59,18 @@ func fromStatus(s *metapb.StatusReply) *fs.Status {
 		Standing: each(s.GetStanding(), fromHistoryEntry), CertificateEnd: fs.Time(s.GetCertificateEnd()),
 		AuditError: string(s.GetAuditError()), AuthorityEnd: fs.Time(s.GetAuthorityEnd()),
 		EndingCertificates: each(s.GetEndingCertificates(), fromEndingCertificate), Probes: each(s.GetProbes(), fromProbe),
+		Space:        fs.SpaceStatus{TrashBytes: s.GetTrashBytes(), GivesWay: s.GetGivesWay(), FullInDays: s.GetFullInDays()},
+		CutOffMounts: each(s.GetCutOffMounts(), fromBytes), OnlyDamaged: each(s.GetOnlyDamaged(), fromBlobID),
+		FailingReceivers: each(s.GetFailingReceivers(), fromFailingReceiver),
 	}
+}
+
+func toFailingReceiver(r fs.FailingReceiver) *metapb.FailingReceiver {
+	return &metapb.FailingReceiver{Name: []byte(r.Name), Error: []byte(r.Error)}
+}
+
+func fromFailingReceiver(r *metapb.FailingReceiver) fs.FailingReceiver {
+	return fs.FailingReceiver{Name: string(r.GetName()), Error: string(r.GetError())}
 }
 
 func toEndingCertificate(c fs.EndingCertificate) *metapb.EndingCertificate {
@@ -89,12 +103,13 @@ func toDiskStatus(d fs.DiskStatus) *metapb.DiskStatus {
 	return &metapb.DiskStatus{Path: d.Path, State: string(d.State), Draining: d.Draining, Error: d.Error,
 		Failures: uint32(d.Failures), TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes, Blobs: d.Blobs,
 		ReadOnly: d.ReadOnly, Unmovable: d.Unmovable, SyncNanos: int64(d.SyncTime), Opened: int64(d.Opened),
-		WorkedNanos: int64(d.WorkedFor), Class: d.Class}
+		WorkedNanos: int64(d.WorkedFor), Class: d.Class, HasMetadata: d.HasMetadata}
 }
 
 func fromDiskStatus(d *metapb.DiskStatus) fs.DiskStatus {
 	return fs.DiskStatus{Path: d.GetPath(), State: fs.DiskState(d.GetState()), Draining: d.GetDraining(),
-		Error: d.GetError(), Failures: int(d.GetFailures()), TotalBytes: d.GetTotalBytes(), FreeBytes: d.GetFreeBytes(),
+		HasMetadata: d.GetHasMetadata(),
+		Error:       d.GetError(), Failures: int(d.GetFailures()), TotalBytes: d.GetTotalBytes(), FreeBytes: d.GetFreeBytes(),
 		Blobs: d.GetBlobs(), ReadOnly: d.GetReadOnly(), Unmovable: d.GetUnmovable(), Class: d.GetClass(),
 		SyncTime: time.Duration(d.GetSyncNanos()), Opened: fs.Time(d.GetOpened()), WorkedFor: time.Duration(d.GetWorkedNanos())}
 }
@@ -103,14 +118,14 @@ func toRelocation(r fs.Relocation) *metapb.Relocation {
 	return &metapb.Relocation{Running: r.Running, Done: r.Done, Began: int64(r.Began), Copied: r.Copied,
 		CopiedBytes: r.CopiedBytes, Stuck: r.Stuck, AtRiskBytes: r.AtRiskBytes[:], LeftBytes: r.LeftBytes,
 		BytesPerSecond: r.BytesPerSecond, Obstacles: r.Obstacles, Counted: r.Counted, Unmovable: r.Unmovable,
-		NoSpaceBytes: r.NoSpaceBytes}
+		NoSpaceBytes: r.NoSpaceBytes, Stranded: r.Stranded}
 }
 
 func fromRelocation(r *metapb.Relocation) fs.Relocation {
 	out := fs.Relocation{Running: r.GetRunning(), Done: r.GetDone(), Began: fs.Time(r.GetBegan()), Copied: r.GetCopied(),
 		CopiedBytes: r.GetCopiedBytes(), Stuck: r.GetStuck(), LeftBytes: r.GetLeftBytes(),
 		BytesPerSecond: r.GetBytesPerSecond(), Obstacles: r.GetObstacles(), Counted: r.GetCounted(), Unmovable: r.GetUnmovable(),
-		NoSpaceBytes: r.GetNoSpaceBytes()}
+		NoSpaceBytes: r.GetNoSpaceBytes(), Stranded: r.GetStranded()}
 	copy(out.AtRiskBytes[:], r.GetAtRiskBytes())
 	return out
 }
@@ -160,12 +175,13 @@ func fromTxStatus(t *metapb.TxStatus) fs.TxStatus {
 
 func toActivity(a fs.Activity) *metapb.Activity {
 	return &metapb.Activity{Ops: a.Ops, Errors: a.Errors, BusyNanos: a.BusyNanos, InFlight: a.InFlight,
-		ReadBytes: a.ReadBytes, WriteBytes: a.WriteBytes, LostFiles: a.LostFiles}
+		ReadBytes: a.ReadBytes, WriteBytes: a.WriteBytes, LostFiles: a.LostFiles, FailedCalls: a.FailedCalls}
 }
 
 func fromActivity(a *metapb.Activity) fs.Activity {
 	return fs.Activity{Ops: a.GetOps(), Errors: a.GetErrors(), BusyNanos: a.GetBusyNanos(), InFlight: a.GetInFlight(),
-		ReadBytes: a.GetReadBytes(), WriteBytes: a.GetWriteBytes(), LostFiles: a.GetLostFiles()}
+		ReadBytes: a.GetReadBytes(), WriteBytes: a.GetWriteBytes(), LostFiles: a.GetLostFiles(),
+		FailedCalls: a.GetFailedCalls()}
 }
 
 func toRaft(r *fs.RaftStatus) *metapb.RaftReply {
@@ -275,5 +291,5 @@ func fromLoadReport(r *metapb.LoadReport) *fs.LoadReport {
 func toRemoval(r *fs.Removal) *metapb.RemovalReply {
 	return &metapb.RemovalReply{Node: string(r.Node), Removed: r.Removed, Alive: r.Alive, Voter: r.Voter,
 		VotersLeft: uint32(r.VotersLeft), VotersAlive: uint32(r.VotersAlive), Blobs: r.Blobs, Bytes: r.Bytes, Last: r.Last,
-		MinReplicas: uint32(r.MinReplicas), MinReplicasNow: uint32(r.MinReplicasNow)}
+		MinReplicas: uint32(r.MinReplicas), MinReplicasNow: uint32(r.MinReplicasNow), Single: r.Single}
 }

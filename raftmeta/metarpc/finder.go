@@ -37,6 +37,7 @@ type finder struct {
 	moved  broadcast.Change // announced when a leader is found at another address
 	last   string           // address of the last leader
 	hint   string           // where a node said that the leader is; may be empty
+	lostAt time.Time        // when a call has last given up the leader
 	search *search
 	causes map[string]error // the last error of each peer
 	closed bool
@@ -254,7 +255,7 @@ func (f *finder) dropLeader(v leaderRef, hint string, cause error) {
 	defer f.mu.Unlock()
 	if f.leader == v {
 		f.leader.addr = ""
-		f.hint = hint
+		f.hint, f.lostAt = hint, time.Now()
 		f.log.Info("metadata leader lost", "addr", v.addr, "hint", hint, "err", cause)
 	}
 	f.recordCauseLocked(v.addr, cause)

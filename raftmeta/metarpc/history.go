@@ -55,10 +55,12 @@ func toHistoryEntries(list []fs.HistoryEntry) *metapb.HistoryEntries {
 
 func toHistoryEntry(e fs.HistoryEntry) *metapb.HistoryEntry {
 	return &metapb.HistoryEntry{Time: int64(e.Time), Kind: []byte(e.Kind), Name: []byte(e.Name), Subject: []byte(e.Subject),
-		Text: []byte(e.Text), Until: int64(e.Until)}
+		Text: []byte(e.Text), Until: int64(e.Until),
+		Severity: []byte(e.Seen.Severity), Variant: []byte(e.Seen.Variant), Size: e.Seen.Size}
 }
 
 func fromHistoryEntry(e *metapb.HistoryEntry) fs.HistoryEntry {
 	return fs.HistoryEntry{Time: fs.Time(e.GetTime()), Kind: fs.HistoryKind(e.GetKind()), Name: string(e.GetName()),
-		Subject: string(e.GetSubject()), Text: string(e.GetText()), Until: fs.Time(e.GetUntil())}
+		Subject: string(e.GetSubject()), Text: string(e.GetText()), Until: fs.Time(e.GetUntil()),
+		Seen: fs.Gravity{Severity: string(e.GetSeverity()), Variant: string(e.GetVariant()), Size: e.GetSize()}}
 }

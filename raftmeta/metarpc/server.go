@@ -20,6 +20,7 @@ type Server struct {
 	limit   *limiter
 	streams chan struct{} // one token per attached session
 	relays  sync.WaitGroup
+	cutOff  cutOffMounts
 }
 
 // Services are the implementations that a Server calls. All but Meta may be nil.
@@ -56,6 +57,9 @@ type Services struct {
 	AnchorSnapshot func(ctx context.Context, name, base string) error
 	// NoteAct is told of each act of an operator that passes through no log entry. It may be nil.
 	NoteAct func(ctx context.Context, event, name string)
+	// RemovalDoubting serves Client.RemovalDoubting.
+	RemovalDoubting func(ctx context.Context, node fs.NodeID, d fs.Doubted) (*fs.Removal, error)
+	Documents       fs.Documents
 	// NoteBackup serves Client.NoteBackup and Client.UnwatchBackups.
 	NoteBackup func(ctx context.Context, b fs.BackupStatus, remove bool) error
 	// WritePieces serves Client.WritePieces.
@@ -82,6 +86,7 @@ func Register(r grpc.ServiceRegistrar, s Services) *Server {
 		metapb.RegisterBackupsServer(r, backupsServer{cluster: cluster})
 		metapb.RegisterPiecesServer(r, piecesServer{cluster: cluster})
 		metapb.RegisterHistoryServer(r, historyServer{cluster: cluster})
+		metapb.RegisterDocumentsServer(r, documentsServer{cluster: cluster})
 		metapb.RegisterHoldsServer(r, holdsServer{cluster: cluster})
 		metapb.RegisterRestraintsServer(r, restraintsServer{cluster: cluster})
 		metapb.RegisterMountsServer(r, mountsServer{cluster: cluster})

@@ -45,6 +45,11 @@ func (s *clusterServer) Join(ctx context.Context, r *metapb.JoinRequest) (*metap
 }
 
 func (s *clusterServer) Removal(ctx context.Context, r *metapb.RemovalRequest) (*metapb.RemovalReply, error) {
+	if len(r.GetDamaged()) > 0 {
+		return query(ctx, s, checkRemoval(r), s.to.RemovalDoubting != nil, "membership", func() (*fs.Removal, error) {
+			return s.to.RemovalDoubting(ctx, fs.NodeID(r.GetNode()), doubtedOf(r))
+		}, toRemoval)
+	}
 	if len(r.GetWithout()) > 0 {
 		return query(ctx, s, checkRemoval(r), s.to.RemovalWithout != nil, "membership", func() (*fs.Removal, error) {
 			return s.to.RemovalWithout(ctx, fs.NodeID(r.GetNode()), each(r.GetWithout(), fromNodeID))

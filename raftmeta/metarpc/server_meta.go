@@ -55,7 +55,11 @@ func (s *Server) Lookup(ctx context.Context, r *metapb.LookupRequest) (*metapb.A
 // Getattr implements metapb.MetaServer.
 func (s *Server) Getattr(ctx context.Context, r *metapb.InoRequest) (*metapb.AttrReply, error) {
 	return serve(ctx, s.limit, r, checkInoRequest, func(ctx context.Context) (fs.Attr, error) {
-		return s.meta.Getattr(ctx, fs.Ino(r.GetIno()))
+		a, err := s.meta.Getattr(ctx, fs.Ino(r.GetIno()))
+		if fs.Ino(r.GetIno()) == absentIno {
+			s.cutOff.note(ctx, err)
+		}
+		return a, err
 	}, toAttrReply)
 }
 

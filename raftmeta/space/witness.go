@@ -8,7 +8,7 @@ import (
 )
 
 // A witness is draining, so the other results of a Cluster leave it out. Its small disk therefore does not
-// shrink the filesystem, and no deleted data gives way for it.
+// shrink the filesystem. Only deleted data that is on it gives way for it.
 
 // NeedsWitness reports whether the cluster has a witness, and commits need its vote because too few
 // servers work. A full server counts as working.
@@ -34,19 +34,25 @@ func (c Cluster) SteerWriters() {
 // WitnessRoom returns how much fits above a level on the witnesses while they are needed. It returns
 // math.MaxInt64 if they are not needed, or if they fail for another reason than space.
 func (c Cluster) WitnessRoom(above Level) int64 {
+	if witnesses, ok := c.StandIns(); ok {
+		return max(witnesses.Free(above), 0)
+	}
+	return math.MaxInt64
+}
+
+// StandIns returns the witnesses as a cluster of their own, which has to take the copies that the servers
+// cannot. ok is false if they are not needed, or fail for another reason than space.
+func (c Cluster) StandIns() (witnesses Cluster, ok bool) {
 	if !c.NeedsWitness() {
-		return math.MaxInt64
+		return Cluster{}, false
 	}
 	lacking := c.MinReplicas - len(c.loads())
-	witnesses := Cluster{Replicas: lacking, MinReplicas: lacking}
+	witnesses = Cluster{Replicas: lacking, MinReplicas: lacking}
 	for _, n := range c.Nodes {
 		if n.Witness {
 			n.Draining, n.Witness = false, false
 			witnesses.Nodes = append(witnesses.Nodes, n)
 		}
 	}
-	if len(witnesses.loads()) < lacking {
-		return math.MaxInt64
-	}
-	return max(witnesses.Free(above), 0)
+	return witnesses, len(witnesses.loads()) >= lacking
 }

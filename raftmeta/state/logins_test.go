@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 const aliceSecret = "alice-has-a-secret-here"
@@ -103,6 +105,22 @@ func TestWithoutAccounts_HidesOnlyTheAccounts(t *testing.T) {
 	tokens, failed := v.Tokens()
 	if err != nil || failed != nil || len(accounts) != 0 || len(tokens) != 1 {
 		t.Errorf("%d accounts, %d tokens, %v, %v", len(accounts), len(tokens), err, failed)
+	}
+}
+
+func TestWithoutAccounts_HidesTheReceiversOfAlerts(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelAlerts})
+	c.do(&command.PutDocument{Document: fs.Document{Name: fs.DocumentReceivers, Content: "a password"}})
+	hasIt := func(r state.Reader) (has bool) {
+		must.Succeed(t, r.Scan([]byte{0}, []byte{255}, func(_, value []byte) bool {
+			has = bytes.Contains(value, []byte("a password"))
+			return !has
+		}))
+		return has
+	}
+	if !hasIt(c.kv) || hasIt(state.WithoutAccounts(c.kv)) {
+		t.Error("the password should be in the state, and not in its copy")
 	}
 }
 

@@ -102,6 +102,7 @@ var (
 const (
 	LevelMovedHistory      = record.LevelMovedHistory
 	LevelPacking           = record.LevelPacking
+	LevelAlerts            = record.LevelAlerts
 	LevelCheckBackups      = record.LevelCheckBackups
 	LevelPlacement         = record.LevelPlacement
 	LevelSnapshots         = record.LevelSnapshots

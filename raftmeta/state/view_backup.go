@@ -112,7 +112,8 @@ func (b *backupRecords) stays(key []byte) (bool, error) {
 		}
 		return b.hasName(ino)
 	}
-	return string(key) != record.KeyUncodedIndex && !bytes.HasPrefix(key, []byte(record.KeyEvent)), nil
+	isLeftOut := bytes.HasPrefix(key, []byte(record.KeyEvent)) || bytes.HasPrefix(key, []byte(record.KeyDocument))
+	return !isLeftOut && string(key) != record.KeyUncodedIndex, nil
 }
 
 func (b *backupRecords) hasName(ino uint64) (bool, error) {

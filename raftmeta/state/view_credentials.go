@@ -1,6 +1,8 @@
 package state
 
 import (
+	"bytes"
+
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/record"
 )
@@ -23,12 +25,14 @@ func (v clusterView) RevokedCertificates() ([]fs.RevokedCertificate, error) {
 	return record.RevokedCertificates(v.r)
 }
 
-// WithoutAccounts returns a reader that leaves out the accounts, for copies of the state that must
-// not contain their secrets.
+// WithoutAccounts returns a reader that leaves out the accounts and the documents, for copies of the
+// state that must not contain their secrets.
 func WithoutAccounts(r Reader) Reader { return withoutLogins{r} }
 
 type withoutLogins struct{ Reader }
 
 func (r withoutLogins) Scan(from, to []byte, fn func(key, value []byte) bool) error {
-	return r.Reader.Scan(from, to, func(key, value []byte) bool { return key[0] == record.KeyLogin || fn(key, value) })
+	return r.Reader.Scan(from, to, func(key, value []byte) bool {
+		return key[0] == record.KeyLogin || bytes.HasPrefix(key, []byte(record.KeyDocument)) || fn(key, value)
+	})
 }

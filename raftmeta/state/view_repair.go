@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"dfs/fs"
@@ -46,7 +47,17 @@ func (v clusterView) BlobsOn(node fs.NodeID, past fs.BlobID, limit int) ([]BlobR
 // CountRemoval sets Blobs, Bytes and Last of the removal of a node. It reads only the blobs of this
 // node, and their stripes. It ends early if stop returns an error.
 func (v clusterView) CountRemoval(r *fs.Removal, alive func(fs.NodeID) bool, stop func() error) error {
+	return v.CountRemovalDoubting(r, alive, nil, stop)
+}
+
+// CountRemovalDoubting is CountRemoval with fs.Doubted.Copies.
+func (v clusterView) CountRemovalDoubting(r *fs.Removal, alive func(fs.NodeID) bool, damaged map[fs.NodeID][]fs.BlobID,
+	stop func() error) error {
 	const pageBlobs = 1024
+	doubted, err := v.doubtedNodes(damaged)
+	if err != nil {
+		return err
+	}
 	for past := (fs.BlobID{}); ; {
 		page, err := v.BlobsOn(r.Node, past, pageBlobs)
 		if err := cmp.Or(err, stop()); err != nil {
@@ -57,9 +68,16 @@ func (v clusterView) CountRemoval(r *fs.Removal, alive func(fs.NodeID) bool, sto
 			if !b.Needed() || !slices.Contains(b.Replicas, r.Node) {
 				continue
 			}
-			last, err := v.countDependent(b, r.Node, alive)
+			isSound := func(id fs.NodeID) bool { return alive(id) && !slices.Contains(doubted[b.ID], id) }
+			last, err := v.countDependent(b, r.Node, isSound)
 			if err != nil {
 				return err
+			}
+			if slices.Contains(doubted[b.ID], r.Node) && slices.Contains(damaged[r.Node], b.ID) && !b.InStripe() {
+				last = 0 // it cannot be read there now
+			}
+			if b.Wanted == 1 && !b.InStripe() {
+				r.Single += last
 			}
 			r.Blobs, r.Bytes, r.Last = r.Blobs+1, r.Bytes+uint64(b.Length), r.Last+last
 		}
@@ -69,6 +87,31 @@ func (v clusterView) CountRemoval(r *fs.Removal, alive func(fs.NodeID) bool, sto
 		}
 		past = page[len(page)-1].ID
 	}
+}
+
+// doubtedNodes returns for each blob the nodes with a damaged copy of it, or of another blob of its stripe.
+func (v clusterView) doubtedNodes(damaged map[fs.NodeID][]fs.BlobID) (map[fs.BlobID][]fs.NodeID, error) {
+	doubted := map[fs.BlobID][]fs.NodeID{}
+	for _, node := range slices.Sorted(maps.Keys(damaged)) {
+		for _, id := range damaged[node] {
+			b, _, err := v.BlobRecord(id)
+			if err != nil {
+				return nil, err
+			}
+			concerned := []fs.BlobID{id}
+			if b.InStripe() {
+				s, _, err := v.Stripe(b.Stripe)
+				if err != nil {
+					return nil, err
+				}
+				concerned = append(concerned, s.Blobs...)
+			}
+			for _, one := range concerned {
+				doubted[one] = append(doubted[one], node)
+			}
+		}
+	}
+	return doubted, nil
 }
 
 // countDependent returns how many blobs cannot be read without a node's copy of b: b itself, and

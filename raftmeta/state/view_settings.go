@@ -19,5 +19,10 @@ func (v clusterView) History(since fs.Time) ([]fs.HistoryEntry, error) {
 // Backups returns that field of fs.Status.
 func (v clusterView) Backups() ([]fs.BackupStatus, error) { return record.ReadBackups(v.r) }
 
+// Document returns an empty document if there is none.
+func (v clusterView) Document(name fs.DocumentName) (fs.Document, error) {
+	return record.ReadDocument(v.r, name)
+}
+
 // RateLimits returns the limits of mounts and accounts.
 func (v clusterView) RateLimits() ([]fs.RateLimit, error) { return record.ReadRateLimits(v.r) }

@@ -29,6 +29,7 @@ type machine struct {
 	memory         cgroup.Group
 	nameServer     *nameServer
 	isWitness      bool
+	flags          []string // further ones of its node
 
 	process   *harness.Process
 	started   time.Time
@@ -61,6 +62,7 @@ func (m *machine) start() {
 	argv := []string{harness.Program(m.t, "dfsnode"), "--name", m.name, "--dir", m.metadata.Dir, "--store", m.data.Dir,
 		"--tls-dir", m.tlsFile(""), "--advertise", m.name + domain, "--join", allNodes, "--bootstrap-expect", "3",
 		"--replicas", "2", "--log-format", "text"}
+	argv = append(argv, m.flags...)
 	if m.isWitness {
 		argv = append(argv, "--witness")
 	}

@@ -14,12 +14,14 @@ const givingWayMax = 45 * time.Second
 
 func runPacketDrills(t *testing.T) {
 	for name, newSite := range map[string]func(*testing.T) *site{"at-work": newSite, "one-of-two-servers": newWitnessSite} {
-		t.Run("link_narrow_"+name, func(t *testing.T) {
-			t.Parallel()
-			s := newSite(t)
-			(&drill{site: s, fault: fault{part: "link", kind: "narrow", begin: (*machine).dropLargePackets},
-				victim: s.machines[0]}).runWithoutLargePackets()
-		})
+		for victim, role := range []string{"leader", "follower"} {
+			t.Run("link_narrow_"+name+"_"+role, func(t *testing.T) {
+				t.Parallel()
+				s := newSite(t)
+				(&drill{site: s, fault: fault{part: "link", kind: "narrow", begin: (*machine).dropLargePackets},
+					victim: s.machines[victim]}).runWithoutLargePackets()
+			})
+		}
 	}
 }
 
@@ -32,11 +34,12 @@ func (m *machine) dropLargePackets() func() {
 	return func() { m.net.HealHost(m.name) }
 }
 
-// runWithoutLargePackets does not ask for a finding, because none names this fault.
 func (d *drill) runWithoutLargePackets() {
 	defer d.relent()
 	d.strike()
-	d.await("another server leads", givingWayMax, d.anotherServerLeads)
+	began := time.Now()
+	d.awaitNamed(names{"link-narrow"})
+	d.await("another server leads", givingWayMax-time.Since(began), d.anotherServerLeads)
 	d.awaitWrite()
 	for began := time.Now(); time.Since(began) < givingWayMax; d.awaitWrite() {
 		must.Succeed(d.t, d.anotherServerLeads())

@@ -163,7 +163,7 @@ var effects = map[string]names{
 	"ssd":           diskEffects,
 	"hdd":           diskEffects,
 	"metadata-disk": {"metadata-disk-slow", "metadata-disk-hangs", "metadata-disk-failed", "node-down", "node-lags"},
-	"link":          {"node-down", "node-lags", "node-flaps", "link-slow"},
+	"link":          {"node-down", "node-lags", "node-flaps", "link-slow", "link-narrow"},
 	"name-service":  {"names-slow"}, // time-outs count towards the median
 	"memory":        {"node-down", "disk-hangs", "memory-short"},
 }
@@ -175,8 +175,12 @@ func (d *drill) explains(f finding, at time.Time) bool {
 		return true
 	case d.isMendedRot(f), f.Name == "replicas-missing" && d.isAboutRotted(f):
 		return true
+	case f.Name == "mount-calls-fail":
+		return d.files.writer.Logged("dd:")
+	case f.Name == "mount-cut-off":
+		return d.fault.part == "link"
 	case f.Name == "policy-class":
-		return d.fault.kind == "full" && strings.HasSuffix(f.Cause, "class ssd, which are full on "+d.victim.name)
+		return d.fault.kind == "full" && strings.Contains(f.Cause, "class ssd, which are full on "+d.victim.name)
 	case f.Name == "redundancy" && f.Subject == "": // one of two servers must be missing for that
 		return d.machines[2].isWitness && !d.victim.isWitness
 	case f.Name == "data-unavailable": // two nodes must be missing for that
@@ -189,7 +193,10 @@ func (d *drill) explains(f finding, at time.Time) bool {
 }
 
 // finding is an element of the output of "dfs doctor --json".
-type finding struct{ Name, Subject, Cause string }
+type finding struct {
+	Name, Subject, Cause, Remedy, Severity string
+	Command                                []string
+}
 
 func (f finding) node() string {
 	node, _, _ := strings.Cut(f.Subject, ":")

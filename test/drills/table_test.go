@@ -27,6 +27,9 @@ var absent = names{"node-down", "node-silent"}
 // orAbsent is for a fault that may silence the whole node.
 func orAbsent(name string) names { return append(names{name}, absent...) }
 
+// slowLink allows for a link so slow that no message of the full size arrives in time.
+var slowLink = append(orAbsent("link-slow"), "link-narrow")
+
 var faults = []fault{
 	{"data-disk", "gone", onData(pull), names{"disk-failed"}, nil, atTheStart},
 	{"data-disk", "hanging", onData(freeze), names{"disk-hangs", "disk-opening"}, nil, inARollingRestart},
@@ -42,8 +45,8 @@ var faults = []fault{
 
 	{"link", "gone", (*machine).switchLinkOff, absent, nil, atTheStart},
 	{"link", "hanging", (*machine).dropPackets, absent, nil, inADrain},
-	{"link", "slow", (*machine).throttleLink, orAbsent("link-slow"), nil, inARollingRestart},
-	{"link", "full", (*machine).congestLink, orAbsent("link-slow"), nil, inADrain},
+	{"link", "slow", (*machine).throttleLink, slowLink, nil, inARollingRestart},
+	{"link", "full", (*machine).congestLink, slowLink, nil, inADrain},
 	{"link", "flapping", (*machine).dropPackets, names{"node-down"}, names{"node-flaps"}, inARollingRestart},
 
 	{"name-service", "gone", onNames(denying), names{"names-fail"}, nil, atTheStart},
@@ -67,6 +70,7 @@ func TestDrills(t *testing.T) {
 	runWitnessDrills(t)
 	runClassDrills(t)
 	runPacketDrills(t)
+	runRemedyDrills(t)
 }
 
 func TestThreeDrills(t *testing.T) {

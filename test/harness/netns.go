@@ -2,6 +2,7 @@ package harness
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -178,7 +179,18 @@ func (f *Fabric) Unthrottle(host string) {
 }
 
 // ListenUDP opens a socket on a host, for use by this process. It is closed at the end of the test.
-func (f *Fabric) ListenUDP(host, addr string) (conn net.PacketConn) {
+func (f *Fabric) ListenUDP(host, addr string) net.PacketConn {
+	f.t.Helper()
+	return openOn(f, host, func() (net.PacketConn, error) { return net.ListenPacket("udp4", addr) })
+}
+
+// ListenTCP is like ListenUDP.
+func (f *Fabric) ListenTCP(host, addr string) net.Listener {
+	f.t.Helper()
+	return openOn(f, host, func() (net.Listener, error) { return net.Listen("tcp4", addr) })
+}
+
+func openOn[Socket io.Closer](f *Fabric, host string, open func() (Socket, error)) (socket Socket) {
 	f.t.Helper()
 	f.host(host)
 	namespace := must.Get(os.Open("/run/netns/" + f.tag + host))
@@ -188,13 +200,13 @@ func (f *Fabric) ListenUDP(host, addr string) (conn net.PacketConn) {
 		runtime.LockOSThread() // the thread ends with this goroutine
 		err := unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET)
 		if err == nil {
-			conn, err = net.ListenPacket("udp4", addr)
+			socket, err = open()
 		}
 		opened <- err
 	}()
 	must.Succeed(f.t, <-opened)
-	f.t.Cleanup(func() { _ = conn.Close() }) // the test may have closed it
-	return conn
+	f.t.Cleanup(func() { _ = socket.Close() }) // the test may have closed it
+	return socket
 }
 
 func (f *Fabric) nft(host, rules string) {

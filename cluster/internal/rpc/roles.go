@@ -61,6 +61,7 @@ var (
 		"dfs.meta.v1.Pieces":     {"Send": forClients}, // like DumpMetadata
 		"dfs.meta.v1.History":    {"Note": forOperators, "Read": forOperators},
 		"dfs.meta.v1.Restraints": {"SetRateLimit": forAdmins, "EndSession": forAdmins},
+		"dfs.meta.v1.Documents":  {"Get": forAdmins, "Put": forAdmins}, // one has passwords
 		"dfs.meta.v1.Holds":      {"Set": forAdmins},
 		"dfs.meta.v1.Repair":     {"Set": forAdmins},
 		"dfs.meta.v1.Mirrors":    {"Get": forAdmins, "Set": forAdmins, "Delta": forClients},

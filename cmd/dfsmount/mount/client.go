@@ -121,7 +121,7 @@ func Connect(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) 
 		}
 	}()
 	c.meta, err = metarpc.NewClient(metarpc.Config{Peers: addrs, Dial: c.dial, OpTimeout: cfg.OpTimeout,
-		CertificateProblem: c.dialer.CertificateProblem, Logger: deps.Logger})
+		CertificateProblem: c.dialer.CertificateProblem, Logger: deps.Logger, Mount: nameOf(cfg.Dir)})
 	if err != nil {
 		return nil, err
 	}
@@ -358,3 +358,9 @@ func (c *Client) Close(ctx context.Context) error {
 
 // Break closes the connections to an address, as a network failure would.
 func (c *Client) Break(addr string) { c.dialer.Break(addr) }
+
+// nameOf returns what findings call the mount at a directory of this machine.
+func nameOf(dir string) string {
+	host, _ := os.Hostname() // the directory alone still helps
+	return host + ":" + dir
+}

@@ -16,7 +16,11 @@ type drainRequest struct {
 }
 
 func (c *Console) drainNode(ctx context.Context, r *drainRequest) (outcome, error) {
-	return outcome{}, c.cfg.Cluster.DrainNode(ctx, r.Node, r.Drain)
+	if !r.Drain {
+		return outcome{}, c.cfg.Cluster.DrainNode(ctx, r.Node, false)
+	}
+	_, err := manage.BeginDrain(ctx, c.cfg.Cluster, r.Node)
+	return outcome{}, err
 }
 
 type diskRequest struct {

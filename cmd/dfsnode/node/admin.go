@@ -49,7 +49,13 @@ func (a nodeAdmin) Status(ctx context.Context) (*fs.Status, error) {
 	if code := a.n.cfg.Code; !code.IsZero() {
 		s.Upkeep.Code = code.String()
 	}
-	s.AuditError = a.n.meta.AuditError()
+	s.AuditError, s.OnlyDamaged = a.n.meta.AuditError(), a.n.losses.OnlyDamaged(&k, &a.n.keeper.damage)
+	s.CutOffMounts, s.FailingReceivers = nil, a.n.messenger.Failing() // s may be another node's
+	if server := a.n.metaServer.Load(); server != nil {
+		s.CutOffMounts = server.CutOffMounts()
+	}
+	s.Space.FullInDays = a.n.forecast.FullInDays()
+	raftmeta.HideFromCaller(ctx, s)
 	a.addCertificates(s, pki.Role(fs.CallerOf(ctx).Owner.Role))
 	a.addIdentities(s)
 	return s, nil
@@ -261,6 +267,7 @@ func (h *health) Check(ctx context.Context, r *grpc_health_v1.HealthCheckRequest
 	serving := &grpc_health_v1.HealthCheckResponse{Status: grpc_health_v1.HealthCheckResponse_SERVING}
 	switch r.GetService() {
 	case "":
+		serving.ProtoReflect().SetUnknown(r.ProtoReflect().GetUnknown()) // see padding
 		return serving, nil
 	case "ready":
 		if h.n.ready(ctx) != nil {

@@ -120,6 +120,7 @@ func (n *Node) diskOpener() func(context.Context, string, bool) (disks.Store, er
 func (n *Node) diskStatus(ctx context.Context) []fs.DiskStatus {
 	list := n.listDisks(ctx)
 	for i, d := range list {
+		list[i].HasMetadata = d.Path == n.dir.Sub(datadir.Blobs)
 		list[i].Path, list[i].Error = printable.UTF8(d.Path), printable.UTF8(d.Error)
 	}
 	return list

@@ -3,8 +3,11 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 
+	"dfs/cmd/dfsnode/node/internal/messenger"
 	"dfs/cmd/dfsnode/node/internal/monitor"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/survey"
@@ -61,10 +64,25 @@ func (n *Node) doubts(ctx context.Context) (doubts map[fs.NodeID]string, err err
 	return doubts, err
 }
 
-// watchHealth runs the monitor until ctx ends.
+// watchHealth runs the monitor, and what builds on it, until ctx ends.
 func (n *Node) watchHealth(ctx context.Context) error {
-	n.monitor.Run(ctx, n.dir.ID, n.deps.Version)
+	var loops sync.WaitGroup
+	loops.Go(func() { n.monitor.Run(ctx, n.dir.ID, n.deps.Version) })
+	loops.Go(func() { n.forecast.Run(ctx, n.meta, n.log) })
+	loops.Go(func() {
+		n.messenger.Run(ctx, messenger.Config{Node: n.dir.ID, Duty: n.monitor.Duty, Local: n.localDocument, Store: n.meta,
+			Send: messenger.Send, Log: n.log})
+	})
+	loops.Wait()
 	return ctx.Err()
+}
+
+func (n *Node) localDocument(name fs.DocumentName) (d fs.Document, err error) {
+	err = n.meta.Local(func(v state.View, _ uint64) error {
+		d, err = v.Document(name)
+		return err
+	})
+	return d, err
 }
 
 // glance implements monitor.Config.Glance. It asks no other node.
@@ -77,6 +95,9 @@ func (n *Node) glance(ctx context.Context) (g monitor.Glance) {
 	if g.Term, _ = n.meta.Leader(); g.Term == 0 {
 		s, err := n.meta.Raft(ctx)
 		g.LacksQuorum = err == nil && s.Term > 0 && !s.Quorum
+		g.IsLowest = g.LacksQuorum && !slices.ContainsFunc(n.peers.Members(), func(m fs.NodeInfo) bool {
+			return m.ID < n.dir.ID && m.State == fs.NodeAlive && n.peers.Member(m.ID).Applied > 0
+		})
 	}
 	return g
 }

@@ -18,7 +18,9 @@ func (n *Node) details(id fs.NodeID) raftmeta.NodeDetails {
 
 func (n *Node) load() fs.Load {
 	l := n.sampler.Load()
-	l.Slow = diagnosis.IsSlow(n.probes())
+	probes := n.probes()
+	l.NarrowLink = diagnosis.HasNarrowLink(probes)
+	l.Slow = l.NarrowLink || diagnosis.IsSlow(probes)
 	if s := n.blobsNow.Load(); s != nil {
 		l.InFlight = s.InFlight()
 	}

@@ -28,7 +28,9 @@ import (
 	"dfs/cmd/dfsnode/internal/losses"
 	"dfs/cmd/dfsnode/internal/selfcheck"
 	"dfs/cmd/dfsnode/node/internal/datadir"
+	"dfs/cmd/dfsnode/node/internal/forecast"
 	"dfs/cmd/dfsnode/node/internal/incidents"
+	"dfs/cmd/dfsnode/node/internal/messenger"
 	"dfs/cmd/dfsnode/node/internal/monitor"
 	"dfs/cmd/dfsnode/node/internal/nodemetrics"
 	"dfs/cmd/dfsnode/node/internal/peers"
@@ -38,6 +40,7 @@ import (
 	"dfs/fs/spans"
 	"dfs/raftmeta"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/space"
 )
 
@@ -65,34 +68,37 @@ type Node struct {
 	log   *slog.Logger
 	addrs *addresses
 
-	dir       *datadir.Dir
-	keys      *keyring.Keys // nil: the data on disk is not encrypted
-	transport *cluster.Transport
-	raft      *consensus.Transport
-	sampler   *cluster.Sampler
-	space     *space.Disk        // of the disk with the metadata, which the blobs share
-	home      *badgerstore.Store // the blobs on the disk with the metadata; nil: there are none
-	homeClass string             // of that disk
-	disks     *disks.Set         // nil without --store
-	refill    refillWatch
-	store     localStore // disks or home
-	meta      *raftmeta.Node
-	catalog   *catalog.Switch // queries the metadata, of this node or others
-	ring      *cluster.Ring
-	peers     *peers.Peers // has the same ring, for goroutines that run before it is set
-	grpc      *cluster.Server
-	blobsNow  atomic.Pointer[blobrpc.Server] // nil before the node serves
-	metrics   *nodemetrics.Metrics
+	dir        *datadir.Dir
+	keys       *keyring.Keys // nil: the data on disk is not encrypted
+	transport  *cluster.Transport
+	raft       *consensus.Transport
+	sampler    *cluster.Sampler
+	space      *space.Disk        // of the disk with the metadata, which the blobs share
+	home       *badgerstore.Store // the blobs on the disk with the metadata; nil: there are none
+	homeClass  string             // of that disk
+	disks      *disks.Set         // nil without --store
+	refill     refillWatch
+	store      localStore // disks or home
+	meta       *raftmeta.Node
+	catalog    *catalog.Switch // queries the metadata, of this node or others
+	ring       *cluster.Ring
+	peers      *peers.Peers // has the same ring, for goroutines that run before it is set
+	grpc       *cluster.Server
+	metaServer atomic.Pointer[metarpc.Server] // nil before the node serves
+	blobsNow   atomic.Pointer[blobrpc.Server] // nil before the node serves
+	metrics    *nodemetrics.Metrics
 
-	member  *membership
-	keeper  *keeperHost
-	certs   *certificates
-	http    *httpPorts
-	files   *filesSession
-	backlog *compact.Backlog
-	losses  losses.Tracker
-	monitor *monitor.Monitor
-	quotas  monitor.Quotas
+	member    *membership
+	keeper    *keeperHost
+	certs     *certificates
+	http      *httpPorts
+	files     *filesSession
+	backlog   *compact.Backlog
+	losses    losses.Tracker
+	monitor   *monitor.Monitor
+	quotas    monitor.Quotas
+	messenger messenger.Messenger
+	forecast  forecast.Keeper
 
 	selfChecks []*selfcheck.Check
 

@@ -141,8 +141,10 @@ func (n *Node) serve(context.Context) error {
 		Admin: n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
 		Scrub: n.keeper.scrub, ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
 		Mirrors: nodeAuditor{keeperMeta{n.meta, n}}, NoteAct: n.meta.NoteAct,
-		WritePieces: nodeAuditor{keeperMeta{n.meta, n}}.writePieces,
+		WritePieces:     nodeAuditor{keeperMeta{n.meta, n}}.writePieces,
+		RemovalDoubting: n.meta.RemovalDoubting, Documents: n.meta,
 	})
+	n.metaServer.Store(meta)
 	metarpc.RegisterDiskUsage(n.grpc, nodeAuditor{keeperMeta{n.meta, n}})
 	blobs := blobrpc.NewServer(n.store, blobrpc.ServerConfig{Node: n.dir.ID, MayStage: n.certs.authorizeStage,
 		MayGet: n.certs.authorizeGet, Bad: n.keeper.suspect, Compute: n.keeper.compute, Served: n.keeper.served,

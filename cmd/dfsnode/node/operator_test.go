@@ -132,14 +132,15 @@ func TestConsole_LetsAnOperatorDoWhatTheCommandsDo(t *testing.T) {
 		{"snapshots.json", "", 0, `"Schedule":{"Hourly":2,"Daily":3}`},
 
 		{"disk/change", `{"Node": "n1", "Disk": "/x", "Change": "drain"}`, 400, "this node has only the disk"},
-		{"node/drain", `{"Node": "n1", "Drain": true}`, 0, "{}"},
+		{"node/drain", `{"Node": "n1", "Drain": true}`, 409, "no other node can take its data"},
+		{"node/drain", `{"Node": "n1", "Drain": false}`, 0, "{}"},
 	} {
 		if a := ops(step.address, step.body); a.Code != cmp.Or(step.status, 200) || !strings.Contains(a.Body.String(), step.says) {
 			t.Errorf("%s %s: %d %s", step.address, step.body, a.Code, a.Body)
 		}
 	}
-	if s, err := w.node.currentStatus(t.Context()); err != nil || !s.Nodes[0].Draining {
-		t.Errorf("the node is not drained: %+v, %v", s, err)
+	if s, err := w.node.currentStatus(t.Context()); err != nil || s.Nodes[0].Draining {
+		t.Errorf("the only node is drained: %+v, %v", s, err)
 	}
 }
 

@@ -67,7 +67,7 @@ var allowed = map[pki.Role]string{
 		/dfs.meta.v1.Cluster/Removal /dfs.meta.v1.Cluster/RemoveNode /dfs.meta.v1.Cluster/DrainNode /dfs.meta.v1.Cluster/Scrub /dfs.meta.v1.Cluster/ChangeDisk /dfs.meta.v1.Cluster/Recover
 		/dfs.meta.v1.Cluster/SetQuota /dfs.meta.v1.Cluster/RemoveQuota /dfs.meta.v1.Cluster/Quotas /dfs.meta.v1.Cluster/SetPolicy
 		/dfs.meta.v1.Cluster/CreateSnapshot /dfs.meta.v1.Cluster/RemoveSnapshot /dfs.meta.v1.Cluster/Snapshots
-		/dfs.meta.v1.Cluster/ScheduleSnapshots /dfs.meta.v1.Cluster/SnapshotDiff /dfs.meta.v1.Holds/Set
+		/dfs.meta.v1.Cluster/ScheduleSnapshots /dfs.meta.v1.Cluster/SnapshotDiff /dfs.meta.v1.Holds/Set /dfs.meta.v1.Documents/Get /dfs.meta.v1.Documents/Put
 		/dfs.meta.v1.Cluster/Raft /dfs.meta.v1.Cluster/Explain /dfs.meta.v1.Cluster/Locks /dfs.meta.v1.Meta/Getattr
 		/dfs.meta.v1.Meta/Lookup /dfs.meta.v1.Meta/Readdir
 		/dfs.meta.v1.Cluster/Watch /dfs.meta.v1.Cluster/Blobs /dfs.meta.v1.Cluster/CheckMetadata

@@ -27,6 +27,7 @@ func (n *Node) newSelfChecks() []*selfcheck.Check {
 	return []*selfcheck.Check{
 		{Part: fs.PartMetadataDisk, Try: selfcheck.Timed(n.tryMetadataDisk)},
 		{Part: fs.PartLink, Try: n.tryLink},
+		{Part: fs.PartPackets, Try: selfcheck.Timed((&packetCheck{n: n}).try)},
 		{Part: fs.PartNames, Try: selfcheck.Timed(n.tryNames)},
 		{Part: fs.PartCertificate, Try: selfcheck.Timed(n.tryCertificate)},
 		{Part: fs.PartMemory, Try: selfcheck.Timed(n.tryMemory)},

@@ -13,36 +13,31 @@ import (
 )
 
 const (
-	replicasSafe = 3    // with fewer copies, a second failure during a repair can lose data
-	freeShareMin = 0.10 // share of free space below which a disk is nearly full
+	replicasSafe = 3 // with fewer copies, a second failure during a repair can lose data
 	// lagMax is in log entries. Autopilot gives no vote to a node that is further behind.
-	lagMax = 4096
-	// silentMountAfter is the time since a mount's last keepalive. If half of the mount's session
-	// timeout is longer, that counts instead: after that time the mount itself gives up the
-	// cluster.
-	silentMountAfter = 5 * time.Second
-	// slowMountAfter is the time that a mount may take to release leases. A flush over a normal
-	// network is faster.
-	slowMountAfter = 3 * time.Second
-	clockSkewMax   = 2 * time.Second        // between two nodes
-	replyTimeMax   = 500 * time.Millisecond // of a status request whose reply is used to compare clocks
+	lagMax       = 4096
+	clockSkewMax = 2 * time.Second        // between two nodes
+	replyTimeMax = 500 * time.Millisecond // of a status request whose reply is used to compare clocks
 )
 
 // An alarm adds a finding about one subject. cause is a format for args.
-type alarm func(k *kind.Kind, remedy, cause string, args ...any)
+type alarm func(k *kind.Kind, remedy, cause string, args ...any) *Finding
 
 // Alarms returns the problems that a node's status shows, the worst first. The most important words of
 // each cause are in capitals.
-func Alarms(s *fs.Status) []Finding {
-	var list []Finding
+func Alarms(s *fs.Status) []Finding { return alarms(s, s.Replicas) }
+
+// alarms advises for the replicas that the root directory wants, which may be more than those in the status.
+func alarms(s *fs.Status, replicas int) []Finding {
+	var r report
 	about := func(subject string) alarm {
-		return func(k *kind.Kind, remedy, cause string, args ...any) {
-			list = append(list, NewFinding(k, subject, fmt.Sprintf(cause, args...), remedy))
+		return func(k *kind.Kind, remedy, cause string, args ...any) *Finding {
+			return r.add(NewFinding(k, subject, fmt.Sprintf(cause, args...), remedy))
 		}
 	}
 	add := about("")
 	for _, in := range s.Incidents {
-		list = append(list, incidentFindings(in, s.Quorum)...)
+		r.list = append(r.list, incidentFindings(in, s.Quorum)...)
 	}
 	if !s.Quorum {
 		add(kind.NoQuorum, quorumRemedy(s), "NO QUORUM according to node %s: unless other nodes see one, "+
@@ -58,30 +53,25 @@ func Alarms(s *fs.Status) []Finding {
 			"move its metadata directory away, and start it again",
 			"METADATA DIFFERS between the nodes %s, and no majority agrees on one version", shorten(names, 4))
 	}
-	unheard := count(s.Nodes, func(n *fs.NodeStatus) bool { return n.Member && n.State == fs.NodeUnknown })
-	if c := clusterOf(s); c.Writers()+unheard < s.MinReplicas || c.Obstacle(fs.BlobMax) == space.WitnessFull {
-		able := min(c.Writers(), s.MinReplicas-1)
-		add(kind.WritesFail, "start or add nodes, or free space on those that are full",
-			"WRITES OF FILE DATA FAIL: %s space, %s needed",
-			printable.Agree(able, "node is alive and has", "nodes are alive and have"),
-			printable.Agree(s.MinReplicas, "copy is", "copies are"))
-	}
-	redundancyAlarms(s, about)
+	writeAlarms(s, add)
+	redundancyAlarms(s, add)
+	drainAlarms(s, replicas, about)
 	if u := s.Blobs.UnderReplicated; u > 0 {
 		remedy := "nothing while the number falls; otherwise start the dead nodes, or add new ones"
 		if !s.Quorum {
 			remedy = "restore the quorum first: without one nothing is copied"
 		}
 		add(kind.UnderReplicated, remedy,
-			"%s REPLICAS: the cluster copies them if there are enough nodes", printable.Agree(u, "BLOB LACKS", "BLOBS LACK"))
-	} else if n := s.Relocation.Stuck; n > 0 {
+			"%s REPLICAS: the cluster copies them if there are enough nodes", printable.Agree(u, "BLOB LACKS", "BLOBS LACK")).
+			sized(u)
+	} else if n := s.Relocation.Stuck; n > 0 && !r.has(kind.NodeDrained) {
 		add(kind.NoPlace, "add nodes, start those that are down, or free space on those that are full",
 			"%s FEWER FAILURES than wanted: replicas are on nodes that are dead or being drained, "+
-				"and no other node can take these", printable.Agree(n, "BLOB SURVIVES", "BLOBS SURVIVE"))
+				"and no other node can take these", printable.Agree(n, "BLOB SURVIVES", "BLOBS SURVIVE")).sized(n)
 	}
 	if s.Repair.IsPaused(s.Time) {
-		add(kind.RepairPaused, "dfs repair set --pause 0", "REPAIR PAUSED for another %s: lost copies are not replaced",
-			s.Repair.PausedUntil.Std().Sub(s.Time.Std()).Round(time.Second))
+		add(kind.RepairPaused, "run "+theCommand, "REPAIR PAUSED for another %s: lost copies are not replaced",
+			s.Repair.PausedUntil.Std().Sub(s.Time.Std()).Round(time.Second)).curedBy("repair", "set", "--pause", "0")
 	}
 	for _, dir := range s.Restores {
 		about(dir)(kind.RestoreUnfinished,
@@ -90,51 +80,20 @@ func Alarms(s *fs.Status) []Finding {
 	}
 	mirrorAlarms(s, add)
 	backupAlarms(s, about)
-	nodeAlarms(s, about)
+	nodeAlarms(s, replicas, about)
 	for i := range s.Nodes {
-		list = append(list, flapping(s, s.Nodes[i].ID)...)
+		r.list = append(r.list, flapping(s, s.Nodes[i].ID)...)
 	}
 	if versions := versions(s); len(versions) > 1 {
 		add(kind.Versions, "upgrade all nodes and mounts to the same version, one at a time",
 			"VERSIONS DIFFER: %s", strings.Join(versions, "; "))
 	}
-	for i := range s.Sessions {
-		m := &s.Sessions[i]
-		if m.Mount.Courteous && m.Recalls == 0 || m.Away { // nobody waits for it, and its silence costs it nothing
-			continue
-		}
-		add := about(fmt.Sprint("session ", m.ID))
-		slowMountAlarm(m, add)
-		silentAfter := max(silentMountAfter, time.Duration(m.TimeoutMillis)*time.Millisecond/2)
-		if idle := time.Duration(m.IdleMillis) * time.Millisecond; idle > silentAfter {
-			remedy := "check that machine; when the session times out, the mount is fenced and loses the changes that " +
-				"it has not flushed"
-			if strings.HasPrefix(m.Mount.Path, fs.RestPath) {
-				remedy = "check that node; it serves files over HTTP with this session. " +
-					"Uploads that it has acknowledged are not lost"
-			}
-			add(kind.MountSilent, remedy,
-				"MOUNT SILENT: %s on %s, session %d, for %s", m.Mount.Path, m.Mount.Host, m.ID, idle.Round(100*time.Millisecond))
-		}
+	for _, f := range s.FailingReceivers {
+		about(f.Name)(kind.ReceiverFails, "mend that server, or add the receiver again with the right settings; "+
+			theCommand+" tries it at once. The error is: "+f.Error, "ALERTS DO NOT REACH %s", f.Name).curedBy("alerts", "test", f.Name)
 	}
-	return list
-}
-
-// slowMountAlarm reports a mount that other mounts wait for, because it has not released its leases
-// yet.
-func slowMountAlarm(m *fs.SessionStatus, add alarm) {
-	waited := time.Duration(m.RecallMillis) * time.Millisecond
-	if waited <= slowMountAfter {
-		return
-	}
-	cause, remedy := "should release leases and does not",
-		"check that machine; if this continues, the mount is fenced and loses the changes that it has not flushed"
-	if m.Flushing {
-		cause, remedy = "is flushing data",
-			"nothing if its network is slow: it may continue while data arrives; otherwise check that machine's network"
-	}
-	add(kind.MountSlow, remedy, "OTHER MOUNTS WAIT for %s on %s, session %d, %s, for %s",
-		m.Mount.Path, m.Mount.Host, m.ID, cause, waited.Round(100*time.Millisecond))
+	mountAlarms(s, about)
+	return r.list
 }
 
 // quorumRemedy names the missing voters. They must come back with their data, because without a
@@ -177,36 +136,34 @@ func marginRemedy(s *fs.Status) string {
 }
 
 // redundancyAlarms reports too few copies of the data and too few voters.
-func redundancyAlarms(s *fs.Status, about func(subject string) alarm) {
-	add, storing := about(""), count(s.Nodes, func(n *fs.NodeStatus) bool { return n.Member && n.State == fs.NodeAlive })
+func redundancyAlarms(s *fs.Status, add alarm) {
+	storing := count(s.Nodes, func(n *fs.NodeStatus) bool { return n.Member && n.State == fs.NodeAlive })
 	switch {
 	case s.CatchingUp():
 		add(kind.CatchingUp, "wait a moment, or ask another node", "CATCHING UP: node %s has not applied its log yet", s.Node)
 	case s.MinReplicas < s.MinReplicasWanted:
 		add(kind.Redundancy, "add nodes",
 			"REDUNDANCY BELOW what is wanted: fsync returns with %d of %d copies, because no more nodes store blobs",
-			s.MinReplicas, s.MinReplicasWanted)
+			s.MinReplicas, s.MinReplicasWanted).because("fsync").sized(uint64(s.MinReplicasWanted - s.MinReplicas))
 	case storing < s.Replicas && !hasWitness(s): // see diagnoseServers
 		add(kind.Redundancy, "start or add nodes", "REDUNDANCY BELOW what is wanted: %s alive for %s",
-			printable.Agree(storing, "node is", "nodes are"), printable.Plural(s.Replicas, "replica"))
-	}
-	if 0 < s.Replicas && s.Replicas < replicasSafe && !isWitnessedPair(s) {
-		about("replicas")(kind.Redundancy, `for more copies, run "dfs policy set / --replicas 3"; `+
-			`the default and this finding stay, until "dfs accept redundancy replicas"`,
-			"REDUNDANCY BELOW THREE: the cluster keeps %d replicas of each blob", s.Replicas)
+			printable.Agree(storing, "node is", "nodes are"), printable.Plural(s.Replicas, "replica")).
+			sized(uint64(s.Replicas - storing))
 	}
 	switch voters, alive := s.Electorate(); {
 	case !s.Quorum || voters <= 1:
 	case alive == voters/2+1:
 		add(kind.QuorumMargin, marginRemedy(s),
-			"NO VOTER TO SPARE: %d of %d voters are alive; if one more fails, there is no quorum", alive, voters)
+			"NO VOTER TO SPARE: %d of %d voters are alive; if one more fails, there is no quorum", alive, voters).
+			sized(uint64(voters - alive))
 	case votersWithSpace(s) == voters/2+1 && alive > voters/2:
 		add(kind.QuorumMargin, "free space on the disks of the other voters",
-			"NO VOTER TO SPARE: %d of %d voters have space; if one more fails, nothing can be written", voters/2+1, voters)
+			"NO VOTER TO SPARE: %d of %d voters have space; if one more fails, nothing can be written", voters/2+1, voters).
+			because("space")
 	}
 }
 
-func nodeAlarms(s *fs.Status, about func(subject string) alarm) {
+func nodeAlarms(s *fs.Status, replicas int, about func(subject string) alarm) {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if !n.Member {
@@ -222,7 +179,8 @@ func nodeAlarms(s *fs.Status, about func(subject string) alarm) {
 			if n.State == fs.NodeLeft {
 				cause = "NODE %s was stopped"
 			}
-			add(kind.NodeDown, downRemedy(s, n), cause, n.ID)
+			remedy, command := downRemedy(s, n, replicas)
+			add(kind.NodeDown, remedy, cause, n.ID).curedBy(command...)
 			continue
 		case n.VoteLost && s.Quorum:
 			add(kind.VoteLost, "nothing: within seconds the leader accepts it as a new member, "+
@@ -239,27 +197,17 @@ func nodeAlarms(s *fs.Status, about func(subject string) alarm) {
 				"NODE %s LAGS: it still has to apply %d log entries", n.ID, lag)
 		}
 		if l.MetaFull {
-			effect, _ := effectOfFullMetadata(s)
+			effect, severity := effectOfFullMetadata(s)
 			add(kind.MetadataFull, "remove files, free space on that node's disk, or enlarge the disk; "+
-				"if that is impossible, remove the node (dfs node remove "+string(n.ID)+")",
-				"NO SPACE FOR METADATA on the disk of node %s: %s", n.ID, effect)
+				"if that is impossible, stop the node and remove it",
+				"NO SPACE FOR METADATA on the disk of node %s: %s", n.ID, effect).Severity = severity
 		}
-		switch {
-		case l.ReadOnly && l.DiskTotalBytes == 0:
-			add(kind.NoDisk, "mount or replace its disks; dfs node disk ls shows what is wrong with them",
-				"NO DISK FOR FILE DATA works on node %s", n.ID)
-		case n.Witness:
-			witnessDiskAlarms(n, add)
-		case n.Draining: // it gets no new blobs in any case
-		case l.ReadOnly:
-			add(kind.DiskFull, "free space on its disk or add nodes", "DISK FULL on node %s: it accepts no new blobs", n.ID)
-		case space.HasOnlyHeadroom(&n.Load):
-			add(kind.DiskFull, "free space on its disk or add nodes", "DISK FULL on node %s: only small writes still fit", n.ID)
-		case l.DiskTotalBytes > 0 && float64(l.DiskFreeBytes) < freeShareMin*float64(l.DiskTotalBytes):
-			add(kind.DiskNearlyFull, "free space on its disk or add nodes",
-				"DISK NEARLY FULL on node %s: %.0f%% left for blobs", n.ID,
-				100*float64(l.DiskFreeBytes)/float64(l.DiskTotalBytes))
+		if l.NarrowLink {
+			add(kind.LinkNarrow, "give its network card, its switch port and all other nodes the same MTU (ip link); "+
+				"try it with ping -M do -s SIZE. Or the link is extremely slow",
+				"LARGE PACKETS ARE LOST between node %s and the others, although small ones pass", n.ID)
 		}
+		diskAlarms(s, n, add)
 	}
 }
 
@@ -277,16 +225,21 @@ func effectOfFullMetadata(s *fs.Status) (string, Severity) {
 	return "the others go on without it", Warning
 }
 
-func downRemedy(s *fs.Status, n *fs.NodeStatus) string {
-	remedy := fmt.Sprintf("start dfsnode on its machine (%s)", n.Addr)
+// downRemedy advises a removal only if the leader would agree to it.
+func downRemedy(s *fs.Status, n *fs.NodeStatus, replicas int) (remedy string, command []string) {
+	remedy = fmt.Sprintf("start dfsnode on its machine (%s)", n.Addr)
 	if n.Load.MetaFull {
 		remedy = "free space on the disk of its data directory, which was full; if the node does not return then, " + remedy
 	}
-	if s.Quorum {
-		remedy += "; if its disk is lost, with an empty data directory; if the node will not come back: " +
-			"dfs node remove " + string(n.ID)
+	if !s.Quorum || s.Relocation.AtRiskBytes[0] > 0 {
+		return remedy, nil
 	}
-	return remedy
+	remedy += "; if its disk is lost, with an empty data directory; if the node will not come back, "
+	others := count(s.Nodes, func(o *fs.NodeStatus) bool { return o != n && isServer(o) })
+	if n.Witness || others < max(replicas, s.MinReplicas) {
+		remedy += "add another one, and then "
+	}
+	return remedy + "run " + theCommand, []string{"node", "remove", string(n.ID)}
 }
 
 // clusterOf returns the members, as the leader's admission of writes sees them.
@@ -351,9 +304,9 @@ func backupAlarms(s *fs.Status, about func(subject string) alarm) {
 	for _, b := range s.Backups {
 		if b.IsOverdue(s.Time) {
 			about(b.Place)(kind.BackupOverdue,
-				`start "dfs backup --every", or read its log; to give the place up, run "dfs backup unwatch"`,
+				`start "dfs backup --every", or read its log; to give the place up, run `+theCommand,
 				"BACKUP OVERDUE: no complete one to %q since %s, with one due every %v",
-				b.Place, b.Time.Std().Format(time.DateTime), b.Every)
+				b.Place, b.Time.Std().Format(time.DateTime), b.Every).curedBy("backup", "unwatch", b.Place)
 		}
 	}
 }
@@ -366,7 +319,7 @@ func mirrorAlarms(s *fs.Status, add alarm) {
 			paths = append(paths, fmt.Sprintf("%q", f.Path))
 		}
 		add(kind.MirrorLacksData, `replace or remove these files in the source; the log of "dfs mirror follow" names all`,
-			"MIRROR LACKS DATA that is damaged in its source: %s", shorten(paths, 4))
+			"MIRROR LACKS DATA that is damaged in its source: %s", shorten(paths, 4)).sized(uint64(len(paths)))
 	}
 	switch {
 	case m.Role == fs.MirrorStopped:

@@ -15,7 +15,7 @@ import (
 func unmetClasses(s *fs.Status, p fs.Policy, dir string) []Finding {
 	if p.OldClass != "" && p.OldAfter == 0 {
 		return []Finding{NewFinding(kind.PolicyClass, dir,
-			fmt.Sprintf("THE POLICY OF %s has a class for old data, but does not say when data is old", dir),
+			fmt.Sprintf(policyOf+"%s has a class for old data, but does not say when data is old", dir),
 			`set an age, as in "dfs policy set DIR --old-after 30d"`)}
 	}
 	for _, class := range []string{p.ClassOf(false), p.ClassOf(true)} {
@@ -25,13 +25,13 @@ func unmetClasses(s *fs.Status, p fs.Policy, dir string) []Finding {
 		case class == "":
 		case has < replicas:
 			return []Finding{NewFinding(kind.PolicyClass, dir,
-				fmt.Sprintf("THE POLICY OF %s wants %s on disks of class %s, and %d nodes that work have one",
+				fmt.Sprintf(policyOf+"%s wants %s on disks of class %s, and %d nodes have one",
 					dir, printable.Plural(replicas, "replica"), class, has),
 				`add such disks, or change the policy; "dfs node disk ls" shows the classes. `+
 					"Until then some replicas are on other disks")}
 		case len(full) > 0:
 			return []Finding{NewFinding(kind.PolicyClass, dir,
-				fmt.Sprintf("THE POLICY OF %s wants disks of class %s, which are full on %s",
+				fmt.Sprintf(policyOf+"%s wants disks of class %s, which are full on %s",
 					dir, class, strings.Join(full, ", ")),
 				"add such disks, or change the policy. Until then data goes to other disks; it moves back by itself")}
 		}

@@ -46,9 +46,9 @@ const CertificateProblem = "PROBLEM: "
 
 // all returns the findings in the order in which they explain each other.
 func (x *Examination) all() []Finding {
-	list := []Finding{} // not nil: it must be [] in JSON
+	r := &report{list: []Finding{}} // not nil: it must be [] in JSON
 	about := func(subject string) adder {
-		return func(k *kind.Kind, cause, remedy string) { list = append(list, NewFinding(k, subject, cause, remedy)) }
+		return func(k *kind.Kind, cause, remedy string) *Finding { return r.add(NewFinding(k, subject, cause, remedy)) }
 	}
 	add := about("")
 	switch {
@@ -62,26 +62,25 @@ func (x *Examination) all() []Finding {
 		add(kind.NoCluster, fmt.Sprintf("node %s belongs to no cluster yet", x.Status.Node),
 			"start the other nodes, or check --join and --bootstrap-expect (dfsnode --help)")
 	default:
-		list = append(list, Alarms(x.mergedStatus())...)
+		r.list = append(r.list, alarms(x.mergedStatus(), x.rootReplicas())...)
+		x.diagnoseReplicas(about("replicas"))
 		x.diagnoseServers(add)
 		x.diagnoseData(about)
 		x.diagnoseCode(add)
-		list = append(list, lossFindings(x.Status)...)
+		r.list = append(r.list, lossFindings(x.Status)...)
 		if x.quotasErr != nil {
 			add(kind.QuotasUnknown, fmt.Sprintf("the quotas and policies could not be read: %v", x.quotasErr),
 				"try again, with a longer --timeout")
 		}
-		list = append(list, QuotaAlarms(x.FullQuotas)...)
-		for i := range x.Policies {
-			if dir := x.Policies[i].Path; dir != "" {
-				list = append(list, UnmetPolicies(x.Status, x.Policies, dir)...)
-			}
-		}
+		r.list = slices.Concat(r.list, QuotaAlarms(x.FullQuotas), x.policyFindings())
 	}
 	diagnoseNodes(x, about)
 	diagnoseCertificates(x.Nodes, about)
-	blameTrash(list)
-	return slices.DeleteFunc(list, func(f Finding) bool { // gossip cannot tell a disk that opens from a lost one
+	if x.Unreachable == nil {
+		x.diagnoseMounts(r)
+	}
+	blameTrash(r)
+	return slices.DeleteFunc(r.list, func(f Finding) bool { // gossip cannot tell a disk that opens from a lost one
 		n := x.answer(fs.NodeID(f.Subject))
 		return f.Is(kind.NoDisk) && n != nil && n.Err == nil && len(n.Status.Disks) > 0 && !hasDisk(n.Status, fs.DiskFailed) &&
 			!hasDisk(n.Status, fs.DiskHangs)
@@ -89,21 +88,17 @@ func (x *Examination) all() []Finding {
 }
 
 // An adder adds a finding about one subject.
-type adder func(k *kind.Kind, cause, remedy string)
-
-func hasKind(list []Finding, kinds ...*kind.Kind) bool {
-	return slices.ContainsFunc(list, func(f Finding) bool { return f.Is(kinds...) })
-}
+type adder func(k *kind.Kind, cause, remedy string) *Finding
 
 // blameTrash changes the remedy for blobs that lack replicas if no node and no present policy explains that.
-func blameTrash(list []Finding) {
-	if hasKind(list, kind.NoQuorum, kind.NodeDown, kind.NodeSilent, kind.PolicyReplicas, kind.DiskFull, kind.NoDisk,
-		kind.RepairPaused) {
+func blameTrash(r *report) {
+	if r.has(kind.NoQuorum, kind.NodeDown, kind.NodeSilent, kind.PolicyReplicas, kind.DiskFull, kind.NoDisk,
+		kind.RepairPaused, kind.NodeDrained) {
 		return
 	}
-	for i := range list {
-		if list[i].Is(kind.UnderReplicated) {
-			list[i].Remedy = "nothing while the number falls. Otherwise add nodes; or the blobs are in the trash " +
+	for i := range r.list {
+		if r.list[i].Is(kind.UnderReplicated) {
+			r.list[i].Remedy = "nothing while the number falls. Otherwise add nodes; or the blobs are in the trash " +
 				`or a snapshot, which keep the replicas of a removed policy until they expire or are removed`
 		}
 	}
@@ -120,10 +115,7 @@ func diagnoseNodes(x *Examination, about func(subject string) adder) {
 					"nothing after a start; otherwise check that its gossip port is open for TCP and UDP")
 			}
 			diagnoseNode(x.Status, n, about)
-		case member != nil && member.State.IsGone(): // reported already
-		case member != nil && member.State == fs.NodeUnknown:
-			add(kind.NodeDown, fmt.Sprintf("NODE %s does not answer, and has not been heard of", n.ID),
-				downRemedy(x.Status, member))
+		case member != nil && (!member.State.Works() || member.Load.NarrowLink): // reported already
 		default:
 			cause := fmt.Sprintf("node %s at %s does not answer", n.ID, n.Addr)
 			if !errors.Is(n.Err, context.DeadlineExceeded) { // its text says no more
@@ -150,7 +142,7 @@ const certificateLeftMin = 7 * 24 * time.Hour
 
 func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder) {
 	add := about(string(n.ID))
-	if s.Quorum && !n.Status.Quorum && n.Status.Cluster != "" {
+	if s.Quorum && !n.Status.Quorum && n.Status.Cluster != "" && !HasNarrowLink(n.Status.Probes) {
 		add(kind.NodeCutOff, fmt.Sprintf("node %s sees no quorum, though node %s does: it is cut off from the leader, "+
 			"and its answers may be out of date", n.ID, s.Node),
 			"check the network between it and the other nodes; mounts that can reach only this node fail")
@@ -160,7 +152,9 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder)
 		diagnoseDisk(n.ID, d, n.Status.Time, about(string(n.ID)+":"+d.Path))
 	}
 	for _, p := range n.Status.Probes {
-		diagnoseProbe(n.ID, p, add)
+		if p.Part != fs.PartLink || !HasNarrowLink(n.Status.Probes) { // lost packets hold up small calls, too
+			diagnoseProbe(n.ID, p, add)
+		}
 	}
 	if end := n.Status.CertificateEnd; end != 0 && time.Duration(end-n.Status.Time) < certificateLeftMin {
 		add(kind.CertificateEnds,
@@ -191,19 +185,19 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, about func(subject string) adder)
 		add(kind.ReplicaLost,
 			fmt.Sprintf("node %s has %s that it could not repair", n.ID,
 				printable.Plural(u.Lost, "missing or damaged replica")),
-			remedy)
+			remedy).sized(u.Lost)
 	}
 	if u.Missing > u.Lost {
 		add(kind.ReplicasMissing, fmt.Sprintf("node %s lacks %s that it should have: until it has them, "+
 			"files have fewer copies than the status shows", n.ID, printable.Plural(u.Missing-u.Lost, "replica")),
 			"nothing if this passes: the node copies them from other nodes, or waits for its failed disk; "+
-				"do not stop or remove other nodes meanwhile")
+				"do not stop or remove other nodes meanwhile").sized(u.Missing - u.Lost)
 	}
 	if hasHealedLately(u, n.Status.Time) {
 		add(kind.ReplicaDamaged, fmt.Sprintf("node %s has repaired %s since its start that were missing or damaged",
 			n.ID, printable.Plural(u.Healed, "replica")),
 			"nothing, if its data directory was replaced or a disk has failed; otherwise check its disk (smartctl -a, "+
-				"dmesg) and memory: a healthy machine damages no data")
+				"dmesg) and memory: a healthy machine damages no data").sized(u.Healed)
 	}
 }
 
@@ -214,8 +208,9 @@ func diagnoseDisk(node fs.NodeID, d *fs.DiskStatus, now fs.Time, add adder) {
 			"wait, and stop no other node meanwhile: a full disk takes minutes")
 	case d.State == fs.DiskFailed:
 		add(kind.DiskFailed, fmt.Sprintf("DISK FAILED on node %s: it continues without %s: %s", node, d.Path, d.Error),
-			fmt.Sprintf("mount the disk, and the node uses it again. After you have replaced it, run: dfs node disk open %s %s "+
-				"--new. If there will be no disk, start the node without this --store", node, d.Path))
+			"mount the disk, and the node uses it again. After you have replaced it, run "+theCommand+
+				". If there will be no disk, start the node without this --store").
+			curedBy("node", "disk", "open", string(node), d.Path, "--new")
 	case d.State == fs.DiskHangs:
 		add(kind.DiskHangs, fmt.Sprintf("disk %s of node %s does not answer", d.Path, node),
 			"check the disk and its cable (dmesg, smartctl -a); after a minute the node continues without it, "+
@@ -225,8 +220,8 @@ func diagnoseDisk(node fs.NodeID, d *fs.DiskStatus, now fs.Time, add adder) {
 			d.SyncTime.Round(time.Millisecond)), checkDisk)
 	case isUnreliable(d, now):
 		add(kind.DiskUnreliable, fmt.Sprintf("disk %s of node %s has failed and works again", d.Path, node),
-			fmt.Sprintf("check the disk (dmesg, smartctl -a) and the node's log; to replace the disk, run: "+
-				"dfs node disk drain %s %s", node, d.Path))
+			`check the disk (dmesg, smartctl -a) and the node's log; to replace the disk, see "dfs node disk drain --help"`).
+			sized(uint64(d.Failures))
 	}
 }
 

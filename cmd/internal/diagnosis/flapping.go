@@ -33,9 +33,10 @@ func flapping(s *fs.Status, node fs.NodeID) []Finding {
 		if name == fs.NameNodeStarted {
 			what = "has started"
 		}
-		return []Finding{NewFinding(kind.NodeFlaps, string(node),
+		f := NewFinding(kind.NodeFlaps, string(node),
 			fmt.Sprintf("NODE %s KEEPS FAILING: it %s %d times within an hour", node, what, count),
-			`see "dfs events" and the node's log, and check its memory, power and network`)}
+			`see "dfs events" and the node's log, and check its memory, power and network`)
+		return []Finding{*f.sized(uint64(count))}
 	}
 	return nil
 }

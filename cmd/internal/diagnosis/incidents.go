@@ -47,17 +47,23 @@ func keepsDropped(incidents []fs.Incident, id fs.NodeID) bool {
 }
 
 // mergedStatus returns a copy of x.Status with the incidents that any node knows of, each once. A member
-// that has answered is alive there, even if gossip has not heard of it since a restart.
+// that gossip has not heard of since a restart is alive there if it has answered, and otherwise dead. The
+// root's policy may lower the replicas.
 func (x *Examination) mergedStatus() *fs.Status {
 	s := *x.Status
 	s.Incidents, s.Nodes = slices.Clone(s.Incidents), slices.Clone(s.Nodes)
+	s.Replicas = min(s.Replicas, x.rootReplicas())
 	for i := range x.Nodes {
 		n := &x.Nodes[i]
+		isUnheard := func(m fs.NodeStatus) bool { return m.ID == n.ID && m.State == fs.NodeUnknown }
+		j := slices.IndexFunc(s.Nodes, isUnheard)
+		if n.Err != nil && j >= 0 {
+			s.Nodes[j].State = fs.NodeDead
+		}
 		if n.Err != nil || n.Status.Cluster != s.Cluster {
 			continue
 		}
-		isUnheard := func(m fs.NodeStatus) bool { return m.ID == n.ID && m.State == fs.NodeUnknown }
-		if j := slices.IndexFunc(s.Nodes, isUnheard); j >= 0 {
+		if j >= 0 {
 			s.Nodes[j].State = fs.NodeAlive
 		}
 		for _, in := range n.Status.Incidents {

@@ -2,62 +2,39 @@ package diagnosis
 
 import (
 	"fmt"
+	"math"
 	"slices"
-	"strings"
+	"time"
 
 	"dfs/cmd/internal/diagnosis/kind"
-	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
-// Severity says how urgent a finding is.
-type Severity = kind.Severity
-
-// The severities.
-const Critical, Warning, Unknown = kind.Critical, kind.Warning, kind.Unknown
-
-// Finding is one problem. Its JSON form is public.
-type Finding struct {
-	Name     string // identifies the kind of problem for programs
-	Cause    string // one line
-	Remedy   string // one line: what the operator should do
-	Subject  string // tells findings of one name apart: a node, "node:disk", or the like
-	Severity Severity
-	Accepted bool `json:"-"` // by an operator, so it counts as no problem
-}
-
-// subjectMax is what the history keeps of a subject, bytes.
-const subjectMax = 128
-
-// NewFinding returns a finding with the severity of its kind.
-func NewFinding(k *kind.Kind, subject, cause, remedy string) Finding {
-	return Finding{Name: k.Name, Cause: cause, Remedy: remedy, Subject: subject[max(0, len(subject)-subjectMax):],
-		Severity: k.Severity}
-}
-
-// Is reports whether the finding has one of some kinds.
-func (f *Finding) Is(kinds ...*kind.Kind) bool {
-	return slices.ContainsFunc(kinds, func(k *kind.Kind) bool { return k.Name == f.Name })
-}
-
-func (f *Finding) String() string {
-	return fmt.Sprintf("! %s\n  → %s\n", printable.Line(strings.ReplaceAll(f.Cause, "\n", " ")), printable.Line(f.Remedy))
-}
-
 // Judge is the one judgement of health. It returns all findings, the critical ones first. It does no I/O,
 // and takes the time from the evidence.
 func (x *Examination) Judge() []Finding {
-	list := x.all()
+	list := append([]Finding{}, x.all()...)
 	for i := range list {
-		list[i].Accepted = x.Status != nil && isAccepted(x.Status, &list[i])
-		if list[i].Is(kind.MetadataFull) {
-			_, list[i].Severity = effectOfFullMetadata(x.Status)
+		if x.Status != nil {
+			assumeTheWorst(x.Status, &list[i])
+			list[i].Accepted = isAccepted(x.Status, &list[i])
 		}
 	}
 	slices.SortStableFunc(list, func(a, b Finding) int { return a.Severity.Compare(b.Severity) })
 	return list
+}
+
+// unknownMax is how long missing evidence is only Unknown.
+const unknownMax = 10 * time.Minute
+
+func assumeTheWorst(s *fs.Status, f *Finding) {
+	i := s.Standing.Find(fs.HistoryBegan, f.Name, f.Subject)
+	if f.Severity == Unknown && i >= 0 && time.Duration(s.Time-s.Standing[i].Time) >= unknownMax {
+		f.Severity = kind.Named(f.Name).Worst
+		f.Cause += fmt.Sprintf(" (for over %.0f minutes)", unknownMax.Minutes())
+	}
 }
 
 // Findings returns the findings that nobody has accepted. The list is empty, and not nil, if there are none.
@@ -72,11 +49,34 @@ func (x *Examination) Accepted() []Finding {
 
 // isAccepted also takes the maintenance of a node for an acceptance of its absence, and of its effects.
 func isAccepted(s *fs.Status, f *Finding) bool {
-	if f.Is(kind.QuorumMargin, kind.Redundancy, kind.UnderReplicated) && f.Subject == "" && lacksOnlyAnnounced(s) {
+	if f.Is(kind.QuorumMargin, kind.Redundancy, kind.UnderReplicated) && f.Subject == "" && f.variant == "" &&
+		lacksOnlyAnnounced(s) {
 		return true
 	}
 	isAbsence := f.Is(kind.NodeDown, kind.NodeSuspect, kind.NodeSilent)
-	return s.Standing.Accepts(f.Name, f.Subject, s.Time) || isAbsence && s.Standing.Accepts(fs.NameMaintenance, f.Subject, s.Time)
+	if isAbsence && s.Standing.Accepts(fs.NameMaintenance, f.Subject, s.Time) {
+		return true
+	}
+	if !s.Standing.Accepts(f.Name, f.Subject, s.Time) {
+		return false
+	}
+	seen := seenBy(&s.Standing[s.Standing.Find(fs.HistoryAccepted, f.Name, f.Subject)])
+	if s.Level < state.LevelAlerts { // nobody can accept another cause yet
+		seen.Variant = f.variant
+	}
+	return !f.IsWorseThan(seen)
+}
+
+// seenBy returns what an acceptance covers. One of an older version does not say that. It was for a warning
+// unless it has an end, and covers the usual cause at any size.
+func seenBy(acceptance *fs.HistoryEntry) fs.Gravity {
+	switch {
+	case acceptance.Seen.Severity != "":
+		return acceptance.Seen
+	case acceptance.Until != 0:
+		return fs.Gravity{Severity: string(Critical), Size: math.MaxInt64}
+	}
+	return fs.Gravity{Severity: string(Warning), Size: math.MaxInt64}
 }
 
 // lacksOnlyAnnounced reports whether some members are away or full, and all of them are in maintenance.

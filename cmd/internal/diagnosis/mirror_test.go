@@ -17,7 +17,10 @@ func TestMirrorAlarms_ShowAStopAndDamageUntilThePromotion(t *testing.T) {
 	} {
 		var got []string
 		s := &fs.Status{Mirror: fs.Mirror{Role: role, Damaged: &[]fs.UncopiedFile{{Path: "/f"}}}}
-		mirrorAlarms(s, func(k *kind.Kind, _, _ string, _ ...any) { got = append(got, k.Name) })
+		mirrorAlarms(s, func(k *kind.Kind, _, _ string, _ ...any) *Finding {
+			got = append(got, k.Name)
+			return &Finding{}
+		})
 		if !slices.Equal(got, want) {
 			t.Errorf("a mirror that is %s has the alarms %q, want %q", role, got, want)
 		}

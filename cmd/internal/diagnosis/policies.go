@@ -107,7 +107,7 @@ func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 	replicas := cmp.Or(p.Replicas, s.Replicas)
 	if nodes < replicas && !p.IsZero() {
 		f := NewFinding(kind.PolicyReplicas, dir,
-			fmt.Sprintf("THE POLICY OF %s wants %d replicas, and %s has %d nodes that work", dir, replicas, where, nodes),
+			fmt.Sprintf(policyOf+"%s wants %d replicas, and %s has %d nodes for it", dir, replicas, where, nodes),
 			"start or add nodes, or change the policy")
 		if zones != nil {
 			f.Remedy += ": until then some replicas are in other zones"
@@ -119,19 +119,56 @@ func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 	case err != nil || data == 0: // the cluster has checked it; without a code there is nothing to say
 	case parity < replicas-1:
 		list = append(list, NewFinding(kind.PolicyCode, dir,
-			fmt.Sprintf("THE POLICY OF %s has no effect on its code %s: "+
+			fmt.Sprintf(policyOf+"%s has no effect on its code %s: "+
 				"that survives the loss of fewer nodes than %d replicas", dir, p.Code, replicas),
 			fmt.Sprintf("set a code with at least %d parity blobs, or fewer replicas", replicas-1)))
 	case data+parity > nodes:
 		list = append(list, NewFinding(kind.PolicyCode, dir,
-			fmt.Sprintf("THE POLICY OF %s wants the code %s, and %s has %d nodes that work", dir, p.Code, where, nodes),
+			fmt.Sprintf(policyOf+"%s wants the code %s, and %s has %d nodes for it", dir, p.Code, where, nodes),
 			"start or add nodes, or change the policy: until then files stay replicated"))
 	case !space.Cluster{Nodes: allowed, Replicas: replicas}.CanCode(data, parity):
 		list = append(list, NewFinding(kind.PolicyCode, dir,
-			fmt.Sprintf("THE POLICY OF %s wants the code %s, which would not survive the loss of a zone, as %d replicas do: "+
-				"on the nodes that work, one zone would get more than %d of its %d blobs",
+			fmt.Sprintf(policyOf+"%s wants the code %s, which would not survive the loss of a zone, as %d replicas do: "+
+				"one zone would get more than %d of its %d blobs",
 				dir, p.Code, replicas, parity, data+parity),
 			"start or add nodes in other zones, or set a code with more parity: "+effectOfFewZones(s)))
 	}
 	return list
 }
+
+// policyFindings returns one finding for all policies that fail in the same way. It leaves out those that only
+// a node's outage or the cluster's size fails, because these have findings of their own.
+func (x *Examination) policyFindings() (list []Finding) {
+	allAlive := *x.Status
+	allAlive.Nodes = slices.Clone(allAlive.Nodes)
+	for i := range allAlive.Nodes {
+		allAlive.Nodes[i].State = fs.NodeAlive
+	}
+	first, others := map[string]int{}, map[int][]string{} // by the cause without its directory; by the index in list
+	for _, tree := range x.Policies {
+		if tree.Path == "" {
+			continue
+		}
+		p := PolicyAt(x.Policies, tree.Path)
+		for _, f := range UnmetPolicies(&allAlive, x.Policies, tree.Path) {
+			if f.Is(kind.PolicyReplicas) && p.Replicas == 0 && p.Zones() == nil {
+				continue
+			}
+			wish := strings.TrimPrefix(f.Cause, policyOf+tree.Path)
+			if i, known := first[wish]; known {
+				others[i] = append(others[i], tree.Path)
+			} else {
+				first[wish], list = len(list), append(list, f)
+			}
+		}
+	}
+	for i := range list {
+		if dirs := others[i]; len(dirs) > 0 {
+			list[i].Cause += "; the same holds for " + shorten(dirs, 3)
+		}
+	}
+	return list
+}
+
+// policyOf begins the cause of each finding about a policy. The directory follows.
+const policyOf = "THE POLICY OF "

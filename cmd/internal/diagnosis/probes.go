@@ -68,6 +68,11 @@ func took(probes []fs.Probe, part fs.ProbedPart) time.Duration {
 
 func hasSlowLink(probes []fs.Probe) bool { return took(probes, fs.PartLink) > roundTripMax }
 
+// HasNarrowLink returns the value for fs.Load.NarrowLink.
+func HasNarrowLink(probes []fs.Probe) bool {
+	return slices.ContainsFunc(probes, func(p fs.Probe) bool { return p.Part == fs.PartPackets && p.Error != "" })
+}
+
 // IsSlow reports whether a node with these results would delay all calls as the leader.
 func IsSlow(probes []fs.Probe) bool {
 	return hasSlowLink(probes) || took(probes, fs.PartMetadataDisk) > syncTimeMax

@@ -3,11 +3,13 @@ package diagnosis
 import (
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/space"
+	"dfs/raftmeta/state"
 )
 
 // Doubts returns the nodes whose copies are not known to be there and readable, each with the reason.
@@ -23,6 +25,18 @@ func Doubts(nodes []NodeAnswer) map[fs.NodeID]string {
 }
 
 func doubtOf(n *NodeAnswer) string {
+	switch doubt := doubtOfParts(n); {
+	case doubt != "":
+		return doubt
+	case n.Status.Upkeep.Missing > 0:
+		return "lacks " + printable.Plural(n.Status.Upkeep.Missing, "replica")
+	case n.Status.Upkeep.Whole == 0:
+		return "has not yet checked that it has its copies"
+	}
+	return ""
+}
+
+func doubtOfParts(n *NodeAnswer) string {
 	switch {
 	case n.Err != nil:
 		return "does not answer"
@@ -32,14 +46,10 @@ func doubtOf(n *NodeAnswer) string {
 		return "is still opening a disk"
 	case hasDisk(n.Status, fs.DiskHangs):
 		return "has a disk that hangs"
-	case hasSlowLink(n.Status.Probes):
+	case hasSlowLink(n.Status.Probes) || HasNarrowLink(n.Status.Probes):
 		return "has a slow link"
 	case lacksDataDirectory(n.Status):
 		return "cannot write to its data directory"
-	case n.Status.Upkeep.Missing > 0:
-		return "lacks " + printable.Plural(n.Status.Upkeep.Missing, "replica")
-	case n.Status.Upkeep.Whole == 0:
-		return "has not yet checked that it has its copies"
 	}
 	return ""
 }
@@ -53,10 +63,12 @@ type Departure struct {
 	Nodes   []fs.NodeID
 	Disks   map[fs.NodeID][]string // paths; those of Nodes do not matter
 	ForGood bool
+	// AllowsSingle accepts that data is out of reach whose policy asks for one replica. It is not for good.
+	AllowsSingle bool
 }
 
-// Counter returns what the removal of a node would mean if the copies on some other nodes did not count.
-type Counter func(node fs.NodeID, without []fs.NodeID) (*fs.Removal, error)
+// Counter returns what the removal of a node would mean if some copies did not count.
+type Counter func(node fs.NodeID, d fs.Doubted) (*fs.Removal, error)
 
 // Objections returns the reasons against a departure; none if it is safe. It calls count last, because that
 // reads the records of all blobs of a node.
@@ -64,23 +76,30 @@ func (x *Examination) Objections(d *Departure, count Counter) (list []string) {
 	if !x.Status.Quorum || x.Status.CatchingUp() {
 		return []string{"the cluster has no quorum"}
 	}
+	d = x.withMetadataDisks(d)
 	losing := x.losing(d)
 	if list = append(x.objectVoters(d), x.objectWriters(d)...); len(list) > 0 {
 		return list
 	}
-	doubts := Doubts(x.Nodes)
+	doubts, damaged := Doubts(x.Nodes), x.onlyDamaged(d)
 	maps.DeleteFunc(doubts, func(id fs.NodeID, _ string) bool { return slices.Contains(losing, id) })
-	without := slices.Concat(losing, slices.Sorted(maps.Keys(doubts)))
 	reasons := slices.Sorted(maps.Values(doubts))
+	maps.DeleteFunc(doubts, func(id fs.NodeID, _ string) bool { return damaged[id] != nil })
+	without := slices.Concat(losing, slices.Sorted(maps.Keys(doubts)))
 	isWorking := func(id fs.NodeID) bool { n := x.member(id); return n != nil && !n.State.IsGone() }
 	for _, id := range losing {
 		others := slices.DeleteFunc(slices.Clone(without), func(other fs.NodeID) bool { return other == id })
 		if !HasHistory(x.Status) && slices.ContainsFunc(others, isWorking) { // the leader would count their copies
 			return append(reasons, "below feature level 16, only one node can go at a time, and all others must be complete")
 		}
-		switch r, err := count(id, others); {
+		switch r, err := count(id, fs.Doubted{Nodes: others, Copies: damaged}); {
 		case err != nil:
 			list = append(list, fmt.Sprintf("the blobs of node %s were not counted: %v", id, err))
+		case r.Last > 0 && r.Last == r.Single && !d.ForGood:
+			if !d.AllowsSingle {
+				list = append(list, fmt.Sprintf("node %s has the only copy of %s, as %s wants; to do without these "+
+					"meanwhile, give --allow-single-copies", id, printable.Plural(r.Last, "blob"), x.wantsSingleCopies()))
+			}
 		case r.Last > 0:
 			list = append(list, fmt.Sprintf("%s on node %s would have no other copy that is known to be readable",
 				printable.Plural(r.Last, "blob"), id))
@@ -90,6 +109,52 @@ func (x *Examination) Objections(d *Departure, count Counter) (list []string) {
 		list = append(list, reasons...)
 	}
 	return list
+}
+
+// onlyDamaged returns the lost copies of the nodes that are known to have all others. A damaged copy may be
+// readable in parts, so nothing is removed for good on this evidence.
+func (x *Examination) onlyDamaged(d *Departure) map[fs.NodeID][]fs.BlobID {
+	damaged := map[fs.NodeID][]fs.BlobID{}
+	for _, n := range x.Nodes {
+		if n.Err == nil && len(n.Status.OnlyDamaged) > 0 && doubtOfParts(&n) == "" && !d.ForGood &&
+			x.Status.Level >= state.LevelAlerts {
+			damaged[n.ID] = n.Status.OnlyDamaged
+		}
+	}
+	return damaged
+}
+
+// wantsSingleCopies names the settings that ask for one replica.
+func (x *Examination) wantsSingleCopies() string {
+	var dirs []string
+	for _, tree := range x.Policies {
+		if tree.Policy.Replicas == 1 && tree.Path != "" {
+			dirs = append(dirs, tree.Path)
+		}
+	}
+	switch {
+	case len(dirs) > 0:
+		return "the policy of " + shorten(dirs, 4)
+	case x.Status.Replicas == 1:
+		return "the cluster's default"
+	}
+	return "a policy, or a former one in the trash or a snapshot,"
+}
+
+// withMetadataDisks adds the nodes that cannot run without one of the disks. A node of an older version does
+// not say which that is, but calls it "blobs".
+func (x *Examination) withMetadataDisks(d *Departure) *Departure {
+	all := *d
+	all.Nodes = slices.Clone(d.Nodes)
+	for id, paths := range d.Disks {
+		if n := x.answer(id); n != nil && n.Err == nil && slices.ContainsFunc(n.Status.Disks, func(disk fs.DiskStatus) bool {
+			mayHave := x.Status.Level < state.LevelAlerts && path.Base(disk.Path) == "blobs"
+			return slices.Contains(paths, disk.Path) && (disk.HasMetadata || mayHave)
+		}) {
+			all.Nodes = append(all.Nodes, id)
+		}
+	}
+	return &all
 }
 
 // losing returns the nodes whose copies a departure affects. The metadata does not say which disk has a copy,
@@ -140,7 +205,7 @@ func (x *Examination) canVote(id fs.NodeID) bool {
 		return false
 	}
 	s := a.Status
-	return s.Quorum && !s.CatchingUp() && s.Applied > 0 && s.Applied+lagMax >= x.Status.Commit &&
+	return s.Quorum && !HasNarrowLink(s.Probes) && !s.CatchingUp() && s.Applied > 0 && s.Applied+lagMax >= x.Status.Commit &&
 		slices.Equal(votersOf(s), votersOf(x.Status))
 }
 
@@ -171,6 +236,8 @@ func (x *Examination) objectWriters(d *Departure) []string {
 			printable.Plural(c.Writers(), "node"), c.MinReplicas)}
 	case c.Obstacle(fs.BlobMax) == space.WitnessFull:
 		return []string{"writes would fail: the witness has no space to stand in for a server"}
+	case c.Obstacle(fs.BlobMax) == space.DisksFull && clusterOf(x.Status).Obstacle(fs.BlobMax) == space.NoObstacle:
+		return []string{"writes would fail: the disks of the other nodes are full"}
 	}
 	return nil
 }

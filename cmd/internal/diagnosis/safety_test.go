@@ -30,10 +30,10 @@ func healthy(ids ...fs.NodeID) *Examination {
 
 // blobOn is the Counter of a cluster with one blob.
 func blobOn(x *Examination, replicas ...fs.NodeID) Counter {
-	return func(node fs.NodeID, without []fs.NodeID) (*fs.Removal, error) {
+	return func(node fs.NodeID, d fs.Doubted) (*fs.Removal, error) {
 		r := &fs.Removal{Node: node}
 		if slices.Contains(replicas, node) && !slices.ContainsFunc(replicas, func(id fs.NodeID) bool {
-			return id != node && !slices.Contains(without, id) && x.member(id).State.Works()
+			return id != node && !slices.Contains(d.Nodes, id) && x.member(id).State.Works()
 		}) {
 			r.Last = 1
 		}

@@ -124,6 +124,10 @@ func describe(cmd command.Command, hasOperator bool) (event, name, detail string
 		if names != nil {
 			return "accept", strings.Join(names, ", "), detail
 		}
+	case *command.PutDocument:
+		if m.Name == fs.DocumentReceivers {
+			return "alerts-set", "", ""
+		}
 	case *command.NoteBackup:
 		if m.Remove {
 			return "backup-unwatch", m.Place, ""

@@ -40,6 +40,7 @@ func (a *Admin) NoteHistory(ctx context.Context, entries []fs.HistoryEntry) erro
 		}
 		cut := func(s string, limit int) string { return s[:min(len(s), limit)] }
 		e.Kind = fs.HistoryKind(cut(string(e.Kind), nameMax))
+		e.Seen.Severity, e.Seen.Variant = cut(e.Seen.Severity, nameMax), cut(e.Seen.Variant, nameMax)
 		e.Name, e.Subject, e.Text = cut(e.Name, nameMax), cut(e.Subject, subjectMax), cut(e.Text, textMax)
 	}
 	_, err := a.node.Change(ctx, &command.NoteHistory{Entries: entries})

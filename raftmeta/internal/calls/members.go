@@ -84,11 +84,16 @@ func (a *Admin) Removal(ctx context.Context, id fs.NodeID) (*fs.Removal, error) 
 
 // RemovalWithout is Removal, if the copies on some other nodes do not count.
 func (a *Admin) RemovalWithout(ctx context.Context, id fs.NodeID, without []fs.NodeID) (*fs.Removal, error) {
+	return a.RemovalDoubting(ctx, id, fs.Doubted{Nodes: without})
+}
+
+// RemovalDoubting is RemovalWithout that can also doubt single copies.
+func (a *Admin) RemovalDoubting(ctx context.Context, id fs.NodeID, d fs.Doubted) (*fs.Removal, error) {
 	members, err := a.members(ctx)
 	if err != nil {
 		return nil, err
 	}
-	plan, err := members.Removal(ctx, id, without)
+	plan, err := members.Removal(ctx, id, d)
 	if err != nil {
 		return nil, fmt.Errorf("removal of node %s: %w", id, err)
 	}

@@ -69,6 +69,13 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 		if s.Snapshots, err = v.SnapshotsStatus(); err != nil {
 			return err
 		}
+		trash, err := v.Trash()
+		if err != nil {
+			return err
+		}
+		if trash != nil {
+			s.Space.TrashBytes = trash.Bytes
+		}
 		if s.Level == in.n.Level && s.Level < state.NewestLevel {
 			s.LevelHeldBy = []fs.NodeID{in.n.ID}
 		}
@@ -97,6 +104,9 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 	if _, l, members := in.n.Leading(); l != nil && s.Level < state.NewestLevel {
 		s.LevelHeldBy = members.LevelHeldBy(s.Level)
 	}
+	if _, l, _ := in.n.Leading(); l != nil {
+		s.Space.GivesWay = l.GivesWay()
+	}
 	s.Nodes = in.nodeStatuses(s.Applied)
 	return s, nil
 }
@@ -104,11 +114,11 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 // HideFromCaller removes from a status what the caller in ctx may not see.
 func HideFromCaller(ctx context.Context, s *fs.Status) {
 	if role := fs.CallerOf(ctx).Owner.Role; role != "" && role != "admin" && role != "node" {
-		s.Consumers, s.RateLimits = nil, nil // they name users and accounts
+		s.Consumers, s.RateLimits, s.FailingReceivers = nil, nil, nil // they name users, accounts and servers
 	}
 	if fs.CallerOf(ctx).Owner.Scope.HidesFiles() {
 		s.Sessions, s.Restores, s.Mirror.Path = nil, nil, "" // this caller must not see other mounts and paths
-		s.Backups, s.Standing = nil, nil
+		s.Backups, s.Standing, s.CutOffMounts, s.OnlyDamaged = nil, nil, nil, nil
 		s.Mirror.Damaged, s.Mirror.Policies = nil, nil
 	}
 }

@@ -234,7 +234,8 @@ func (r *Manager) countSure(ctx context.Context, id fs.NodeID) (plan *fs.Removal
 	if err != nil {
 		return nil, nil, err
 	}
-	if plan, reliedOn, err = r.count(ctx, id, slices.Collect(maps.Keys(before))); err != nil || plan.Blobs == 0 {
+	doubted := fs.Doubted{Nodes: slices.Collect(maps.Keys(before))}
+	if plan, reliedOn, err = r.count(ctx, id, doubted); err != nil || plan.Blobs == 0 {
 		return plan, reliedOn, err
 	}
 	living := r.living() // the objections of the plan tell of dead nodes
@@ -264,12 +265,12 @@ func (r *Manager) doubts(ctx context.Context, id fs.NodeID) (map[fs.NodeID]strin
 
 // count is removal with the node's blobs, if the copies on some other nodes do not count either. It also
 // returns the nodes on whose copies the result relies. It may take minutes, so the caller must not hold r.mu.
-func (r *Manager) count(ctx context.Context, id fs.NodeID, without []fs.NodeID) (plan *fs.Removal,
+func (r *Manager) count(ctx context.Context, id fs.NodeID, d fs.Doubted) (plan *fs.Removal,
 	living []fs.NodeID, err error) {
 	if plan, err = r.removal(ctx, id); err != nil {
 		return nil, nil, err
 	}
-	living = slices.DeleteFunc(r.living(), func(other fs.NodeID) bool { return slices.Contains(without, other) })
+	living = slices.DeleteFunc(r.living(), func(other fs.NodeID) bool { return slices.Contains(d.Nodes, other) })
 	stop := func() error {
 		if r.ctx.Err() != nil {
 			return r.log.NotLeader()
@@ -277,15 +278,15 @@ func (r *Manager) count(ctx context.Context, id fs.NodeID, without []fs.NodeID) 
 		return cmp.Or(r.Faults.At("remove.count"), context.Cause(ctx))
 	}
 	err = machine.Read(r.State, func(s *storage.ReadView) error {
-		return s.CountRemoval(plan, func(id fs.NodeID) bool { return slices.Contains(living, id) }, stop)
+		return s.CountRemovalDoubting(plan, func(id fs.NodeID) bool { return slices.Contains(living, id) }, d.Copies, stop)
 	})
 	return plan, living, err
 }
 
 // Removal says what the removal of a node would mean, without the copies on some other nodes. It reads
 // the records of all blobs of the node, for as long as ctx allows.
-func (r *Manager) Removal(ctx context.Context, id fs.NodeID, without []fs.NodeID) (*fs.Removal, error) {
-	plan, _, err := r.count(ctx, id, without)
+func (r *Manager) Removal(ctx context.Context, id fs.NodeID, d fs.Doubted) (*fs.Removal, error) {
+	plan, _, err := r.count(ctx, id, d)
 	if err != nil {
 		return nil, err
 	}

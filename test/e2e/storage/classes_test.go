@@ -2,6 +2,7 @@ package storage
 
 import (
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -74,6 +75,30 @@ func TestFullFastClass_FailsNoWriteAndLosesItsOldestDataFirst(t *testing.T) {
 }
 
 // With the upkeep paused, only the mount can have chosen the disks.
+func TestFullFastClass_LosesDeletedDataFirstWhichReturnsWithItsFile(t *testing.T) {
+	harness.Parallel(t)
+	c, _ := mixedCluster(t, 320<<20)
+	m := c.Mount()
+	m.Sh(time.Minute, "mkdir aging pinned; sync .")
+	rig.Operate(t, c, 0, "policy", "set", "/aging", "--class", "ssd", "--old-after", "30d", "--old-class", "hdd")
+	rig.Operate(t, c, 0, "policy", "set", "/pinned", "--class", "ssd")
+	m.Sh(3*time.Minute, `head -c 8M /dev/urandom >aging/oldest; sync aging/oldest
+		for i in $(seq 26); do head -c 8M /dev/urandom >pinned/f$i; sync pinned/f$i; sha256sum pinned/f$i >sum$i; rm pinned/f$i; done`)
+	for _, n := range c.Nodes {
+		rig.AwaitDisk(t, c, n, filepath.Join(n.Data, "blobs"), "has blobs", func(d fs.DiskStatus) bool { return d.Blobs > 0 })
+	}
+	hasClass := func(path, class string) error { return rig.Want(rig.Operate(t, c, 0, "explain", path), "class "+class) }
+	if !slices.ContainsFunc(c.Nodes, func(n *harness.Node) bool { return n.Logged("deleted data leaves a class of disks early") }) {
+		t.Error("no deleted data has moved")
+	}
+	must.Succeed(t, hasClass("/aging/oldest", fs.ClassSSD))
+	rig.Operate(t, c, 0, "undelete", m.Path("pinned/f1"))
+	m.Sh(time.Minute, "sync pinned")
+	must.Eventually(t, time.Minute, func() error { return hasClass("/pinned/f1", fs.ClassSSD) })
+	c.Mount().Sh(time.Minute, "sha256sum -c sum1")
+	rig.Operate(t, c, 0, "fsck")
+}
+
 func TestNewData_GoesStraightToItsClassWhoseSizeDfShows(t *testing.T) {
 	harness.Parallel(t)
 	c, fast := mixedCluster(t, 1<<30)

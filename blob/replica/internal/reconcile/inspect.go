@@ -157,7 +157,8 @@ func (in *Inspector) doubt() (wasWhole bool) {
 	defer in.mu.Unlock()
 	in.losses++
 	in.settler.healsFirst.Store(true)
-	return in.Counters.Whole.Swap(0) != 0
+	wasInspected := in.Counters.Inspected.Swap(0) != 0
+	return in.Counters.Whole.Swap(0) != 0 || wasInspected
 }
 
 func (in *Inspector) lossCount() uint64 {
@@ -193,7 +194,11 @@ func (in *Inspector) inspectExpected(ctx context.Context, losses uint64) (examin
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.settler.healsFirst.Store(losses != in.losses)
-	if in.Counters.Missing.Store(r.missing); r.missing == 0 && losses == in.losses {
+	in.Counters.Missing.Store(r.missing)
+	if r.missing <= uint64(in.Damage.Lost()) && losses == in.losses {
+		in.Counters.Inspected.Store(began)
+	}
+	if r.missing == 0 && losses == in.losses {
 		in.Counters.Whole.Store(began)
 	}
 	return max(examined, page.Total), nil

@@ -31,10 +31,12 @@ const (
 // also records the time, and the classes of the nodes, in the metadata. The nodes then move the copies.
 type Ager struct {
 	*task.Env
-	searched  state.BlobRecord // no young blob up to here frees space in a tight class
-	nextEarly time.Time
-	leaving   departures // the blobs that were made old early
-	servedAt  time.Time  // when the last of them was
+	searched   state.BlobRecord // no young blob up to here frees space in a tight class
+	nextEarly  time.Time
+	nextSearch time.Time  // of the young blobs
+	leaving    departures // the blobs that were made old early
+	deleted    eviction
+	servedAt   time.Time // when the last of them was
 }
 
 // Round proposes the commands that are due.
@@ -81,7 +83,7 @@ func (a *Ager) plan(v state.View, at catalog.Position, mayMark bool) (command.Co
 	case len(due) > 0:
 		return &command.AgeBlobs{Blobs: due}, nil
 	}
-	return a.planEarly(v, ages)
+	return a.planEarly(v, at, ages)
 }
 
 // isMarkDue reports whether entries have waited long enough for a mark. An idle cluster needs marks only
@@ -132,18 +134,25 @@ func classNames(n *fs.NodeInfo) (names []string) {
 	return names
 }
 
-// planEarly chooses the oldest young blobs whose move frees space in a tight class.
-func (a *Ager) planEarly(v state.View, ages []time.Duration) (command.Command, error) {
+// planEarly chooses blobs whose move frees space in a tight class: deleted ones, and then the oldest young ones.
+func (a *Ager) planEarly(v state.View, at catalog.Position, ages []time.Duration) (command.Command, error) {
 	all := shortagesOf(a.Pool.Members())
 	if len(all) == 0 {
-		a.searched = state.BlobRecord{}
+		a.searched, a.deleted = state.BlobRecord{}, eviction{}
 	}
 	if len(all) == 0 || time.Since(a.servedAt) > earlyWaitMax {
 		a.leaving = departures{}
 	}
 	short := all.without(a.leaving)
-	if len(short) == 0 || len(ages) == 0 || a.Pacer.IsPaused() || time.Now().Before(a.nextEarly) {
+	if len(short) == 0 || a.Pacer.IsPaused() || time.Now().Before(a.nextEarly) {
 		return nil, nil
+	}
+	switch cmd, bytes, isDone, err := a.deleted.plan(v, at, short, a.leaving); {
+	case cmd != nil:
+		a.noteServed("deleted data", len(cmd.Blobs), bytes)
+		return cmd, nil
+	case !isDone && time.Since(a.deleted.began) < headStart || len(ages) == 0 || time.Now().Before(a.nextSearch):
+		return nil, err
 	}
 	cmd, bytes := &command.AgeBlobs{}, uint64(0)
 	for page := 0; page < agePages && len(cmd.Blobs) == 0; page++ {
@@ -152,7 +161,7 @@ func (a *Ager) planEarly(v state.View, ages []time.Duration) (command.Command, e
 			return nil, err
 		}
 		for _, b := range young {
-			if short.relieve(&b) {
+			if short.relieve(&b, b.Policy.ClassOf(true)) {
 				cmd.Blobs, bytes = append(cmd.Blobs, b.ID), bytes+uint64(b.Length)
 				a.leaving.add(&b)
 			} else if len(cmd.Blobs) == 0 {
@@ -160,18 +169,21 @@ func (a *Ager) planEarly(v state.View, ages []time.Duration) (command.Command, e
 			}
 		}
 		if len(young) < agePage && len(cmd.Blobs) == 0 { // a class may be full for good, so do not search all the time
-			a.searched, a.nextEarly = state.BlobRecord{}, time.Now().Add(earlyWaitMax)
+			a.searched, a.nextSearch = state.BlobRecord{}, time.Now().Add(earlyWaitMax)
 			break
 		}
 	}
 	if len(cmd.Blobs) == 0 {
 		return nil, nil
 	}
+	a.noteServed("the oldest data", len(cmd.Blobs), bytes)
+	return cmd, nil
+}
+
+func (a *Ager) noteServed(what string, blobs int, bytes uint64) {
 	a.servedAt = time.Now()
 	a.nextEarly = time.Now().Add(max(2*a.SweepEvery, time.Duration(bytes/earlyBytesPerSecond)*time.Second))
-	a.Log.Info("the oldest data leaves a class of disks early, because it is nearly full",
-		"blobs", len(cmd.Blobs), "bytes", bytes)
-	return cmd, nil
+	a.Log.Info(what+" leaves a class of disks early, because it is nearly full", "blobs", blobs, "bytes", bytes)
 }
 
 // shortage is how many bytes should leave a tight class of a node, so that a quarter of it is free.
@@ -220,9 +232,9 @@ func (list shortages) without(d departures) (left shortages) {
 	return left
 }
 
-// relieve reports whether a young blob would leave a class that is short of space, and subtracts its length.
-func (list shortages) relieve(b *state.BlobRecord) (helps bool) {
-	from, to := b.Class(), b.Policy.ClassOf(true)
+// relieve reports whether the move of a blob to a class frees one that is short of space, and subtracts its length.
+func (list shortages) relieve(b *state.BlobRecord, to string) (helps bool) {
+	from := b.Class()
 	for i := range list {
 		s := &list[i]
 		if s.bytes <= 0 || s.class != from || to == from || to == "" || !slices.Contains(b.Replicas, s.node.ID) {

@@ -22,7 +22,7 @@ func TestBlobs_LeaveEarlyOnlyWhereAndAsFarAsThatHelps(t *testing.T) {
 	}{{"roomy", ages, false}, {"full", ages, false}, {"tight", fs.Policy{Class: fs.ClassSSD, OldAfter: time.Hour}, false},
 		{"tight", ages, true}, {"tight", ages, true}, {"tight", ages, false}} {
 		b := state.BlobRecord{BlobInfo: fs.BlobInfo{Length: 10, Replicas: []fs.NodeID{c.on}}, Policy: c.policy}
-		if short.relieve(&b) != c.leaves {
+		if short.relieve(&b, b.Policy.ClassOf(true)) != c.leaves {
 			t.Errorf("blob %d: want %v", i, c.leaves)
 		}
 	}

@@ -175,7 +175,8 @@ func (c *Collector) needsSpace(v state.View, nodes diskspace.Cluster) (bool, err
 }
 
 func (c *Collector) isSpaceTight(minReplicas int) bool {
-	return diskspace.Cluster{Nodes: c.Pool.Members(), MinReplicas: minReplicas}.Free(diskspace.Tight) < 0
+	nodes := diskspace.Cluster{Nodes: c.Pool.Members(), MinReplicas: minReplicas}
+	return nodes.Free(diskspace.Tight) < 0 || nodes.WitnessRoom(diskspace.Tight) == 0
 }
 
 // add records that the leader has applied the entry at index. age is the largest argument of later

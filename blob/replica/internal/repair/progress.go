@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,6 +27,7 @@ type tally struct {
 	stuck, postponed int64 // blobs
 	damaged          int64 // blobs, without balancing
 	unmovable        int64 // those of them on draining nodes
+	stranded         int64 // stuck blobs on draining nodes
 }
 
 // add counts a need, or takes it back if sign is -1.
@@ -41,6 +43,9 @@ func (t *tally) add(n *need, sign int64) {
 	case n.stuck:
 		t.stuck += sign
 		t.noSpaceBytes += bytes * int64(n.noSpace)
+		if n.draining {
+			t.stranded += sign
+		}
 	case n.damaged && n.balances: // other blobs move instead
 	case n.damaged:
 		t.damaged += sign
@@ -108,6 +113,7 @@ func (r *Repairer) publish() {
 		s.NoSpaceBytes += uint64(max(t.noSpaceBytes, 0))
 		postponed += max(t.postponed, 0)
 		damaged += max(t.damaged, 0)
+		s.Stranded += uint64(max(t.stranded, 0))
 		s.Unmovable += uint64(max(t.unmovable, 0))
 		s.Running = s.Running || p.hasWork() || t.ready > 0 && !r.paused
 	}
@@ -145,6 +151,8 @@ func (r *Repairer) obstacles(s *fs.Relocation, postponed, damaged int64) (lines 
 		case !n.keeps || s.AtRiskBytes == [4]uint64{}:
 		case n.maintained:
 			add("node %s is down for maintenance; its data is copied if it has not returned when that ends", id)
+		case r.nodes.serving() < cmp.Or(r.survey.root.Replicas, r.Pool.Replicas):
+			add("node %s is down, and too few servers work to replace its copies; start it, or add a server", id)
 		default:
 			add("node %s is down; its data is copied in %s unless it returns, or at once after \"dfs node drain %[1]s\"",
 				id, max(r.ReplaceAfter-time.Since(n.downSince), 0).Round(time.Second))

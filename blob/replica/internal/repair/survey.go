@@ -22,6 +22,7 @@ type survey struct {
 	rezoned []fs.BlobID // the blobs for that pass, sorted
 	placed  uint64      // Raft index up to which such changes are in rezoned, or dealt with
 
+	root    fs.Policy     // of the root directory
 	classes state.Classes // blobs from before a change of these may be missing in the list of misplaced ones
 
 	key   string // summarizes the inputs of the last survey

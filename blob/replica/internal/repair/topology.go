@@ -72,6 +72,9 @@ func (r *Repairer) readTopology() error {
 			r.survey.classes, err = v.Classes()
 		}
 		if err == nil {
+			r.survey.root, err = v.FilePolicy(fs.RootIno)
+		}
+		if err == nil {
 			members, err = v.Nodes()
 		}
 		if err == nil {
@@ -114,6 +117,16 @@ func (t Topology) working(ids []fs.NodeID) []*member {
 		}
 	}
 	return list
+}
+
+// serving counts the nodes that keep replicas, and work.
+func (t Topology) serving() (count int) {
+	for _, n := range t {
+		if n.can().Serves {
+			count++
+		}
+	}
+	return count
 }
 
 // down returns the nodes that do not work, sorted.

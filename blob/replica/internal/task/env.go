@@ -31,7 +31,7 @@ type Env struct {
 // Counters are the source of replica.Counts, which describes them.
 type Counters struct {
 	Committed, Dropped, Collected, Repaired, Healed, Lost, Coded, Computed atomic.Uint64
-	Unknown, Missing, Whole                                                atomic.Uint64
+	Unknown, Missing, Whole, Inspected                                     atomic.Uint64
 	LastHealed, LastDamaged                                                atomic.Int64 // fs.Time
 }
 

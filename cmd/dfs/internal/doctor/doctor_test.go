@@ -90,7 +90,7 @@ func TestDoctor_FindsEachProblemAndNothingElse(t *testing.T) {
 			"DISK FULL on node b"},
 		"a draining node": {func(x *examination) {
 			x.Status.Nodes[1].Draining, x.Status.Nodes[1].Load.ReadOnly = true, true
-		}, nil, ""},
+		}, []string{"node-drained"}, "dfs node undrain b"},
 		"no place for some": {func(x *examination) { x.Status.Relocation.Stuck = 5 }, []string{"no-place"},
 			"5 BLOBS SURVIVE FEWER FAILURES"},
 		"a nearly full disk": {func(x *examination) { x.Status.Nodes[1].Load.DiskFreeBytes = 5 << 30 },
@@ -146,7 +146,7 @@ func TestDoctor_FindsEachProblemAndNothingElse(t *testing.T) {
 		"a disk that has failed once": {func(x *examination) {
 			x.Nodes[0].Status.Disks = []fs.DiskStatus{{Path: "/mnt/a", State: fs.DiskWorks, Failures: 1}}
 			x.Nodes = x.Nodes[:1]
-		}, []string{"disk-unreliable"}, "dfs node disk drain a /mnt/a"},
+		}, []string{"disk-unreliable"}, "dfs node disk drain --help"},
 		"clocks differ": {func(x *examination) { x.Nodes[0].Offset, x.Nodes[2].Offset = time.Second, -2*time.Second },
 			[]string{"clock-skew"}, "nodes c and a differ by 3s"},
 		"all off alike": {func(x *examination) {

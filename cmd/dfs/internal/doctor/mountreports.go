@@ -70,8 +70,10 @@ func nameLosses(x *examination, list []diagnosis.Finding) []diagnosis.Finding {
 	}
 	for _, s := range x.Status.Sessions {
 		if r := x.Reports[s.Mount.Path]; r.lost != "" && r.pid == fmt.Sprint(s.Mount.PID) {
-			if i := slices.Index(list, diagnosis.LossFinding(&s, "", "")); i >= 0 {
-				list[i] = diagnosis.LossFinding(&s, r.lost, r.rescue)
+			named := diagnosis.LossFinding(&s, r.lost, r.rescue)
+			isSame := func(f diagnosis.Finding) bool { return f.Name == named.Name && f.Subject == named.Subject }
+			if i := slices.IndexFunc(list, isSame); i >= 0 {
+				list[i] = named
 			}
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/internal/manage"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
+	"dfs/raftmeta/state"
 )
 
 const acceptLong = `Accepts a finding that you have chosen, such as two replicas. It then no longer counts as a problem in
@@ -26,7 +27,8 @@ const acceptLong = `Accepts a finding that you have chosen, such as two replicas
 findings of the cluster with their names and subjects. Without a subject, it accepts all present
 findings of that name.
 
-An acceptance ends with its finding, so the next such problem is reported again. A finding that is
+An acceptance covers what you have seen. The finding is reported again if it gets another cause or a
+worse severity, if it grows by more than half, or if it ends and comes back. A finding that is
 critical or unknown can only be accepted for some time. No acceptance makes a node count as safe to
 stop or to remove.`
 
@@ -56,6 +58,9 @@ func AcceptCommand(a *admin.Options) *cobra.Command {
 			entries, err := acceptances(x.Judge(), args, until, undo)
 			if err != nil {
 				return err
+			}
+			for i := 0; i < len(entries) && x.Status.Level < state.LevelAlerts; i++ {
+				entries[i].Seen = fs.Gravity{}
 			}
 			return noteAndPrint(ctx, cmd, c, x.Status, entries)
 		}),
@@ -121,10 +126,11 @@ func acceptances(list []diagnosis.Finding, args []string, until fs.Time, undo bo
 			continue
 		}
 		what := strings.TrimSpace(f.Name + " " + f.Subject)
-		e := fs.HistoryEntry{Kind: fs.HistoryAccepted, Name: f.Name, Subject: f.Subject, Until: until,
+		e := fs.HistoryEntry{Kind: fs.HistoryAccepted, Name: f.Name, Subject: f.Subject, Until: until, Seen: f.Gravity(),
 			Text: what + " is accepted" + describeEnd(until)}
 		switch {
 		case undo:
+			e.Seen = fs.Gravity{}
 			e.Kind, e.Until, e.Text = fs.HistoryUnaccepted, 0, what+" is reported again"
 		case f.Severity != diagnosis.Warning && until == 0:
 			return nil, admin.UsageError("%s is %s, and can only be accepted for some time: give --for", f.Name, f.Severity)
@@ -152,8 +158,9 @@ func noteAndPrint(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, s 
 }
 
 const maintenanceLong = `Announces that nodes will be down for a while. Until the end of that time, the cluster does not copy
-their data to other nodes, and does not report them as down. Their data has fewer copies meanwhile,
-and the findings about that stay. Ask "dfs node ok-to-stop" before you stop a node.`
+their data to other nodes, and does not report them as down. Their data has fewer copies meanwhile.
+That is reported only if another node fails, too, or if files cannot be read or written. Ask "dfs
+node ok-to-stop" before you stop a node.`
 
 // MaintenanceCommand returns the command "dfs node maintenance".
 func MaintenanceCommand(a *admin.Options) *cobra.Command {

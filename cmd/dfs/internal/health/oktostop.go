@@ -30,7 +30,8 @@ command says why. It changes nothing.
 
 Only copies count that are known to be there: not those of a node that is opening a disk, lacks
 replicas, or has not checked its copies since its start. A disk is written NODE:PATH. It counts as all
-disks of its node, unless it is drained, or has failed and was refilled.
+disks of its node, unless it is drained, or has failed and was refilled. The disk with the data
+directory counts as the whole node.
 
 With --each the question is whether any one node may stop, whichever it is. That is for a tool that
 chooses the next node itself, such as Kubernetes.
@@ -79,6 +80,9 @@ func OkToStopCommand(a *admin.Options) *cobra.Command {
 	cmd.Flags().StringSliceVar(&q.zones, "zone", nil, "all nodes of these `zones`")
 	cmd.Flags().BoolVar(&q.each, "each", false, "ask for each node of the cluster whether it alone may stop")
 	cmd.Flags().BoolVar(&q.forGood, "for-good", false, "ask whether they may be removed")
+	cmd.Flags().BoolVar(&q.allowsSingle, "allow-single-copies", false,
+		"do not mind that files with a policy of one replica cannot be read meanwhile")
+	cmd.MarkFlagsMutuallyExclusive("for-good", "allow-single-copies")
 	cmd.Flags().StringVar(&wait, "wait", wait, "ask again until it is safe, for up to this `time`, such as 30m")
 	return output.PrintsJSON[verdict](cmd)
 }
@@ -96,8 +100,8 @@ func (v verdict) write(w io.Writer) error {
 
 // question is what the user has typed.
 type question struct {
-	parts, zones  []string
-	each, forGood bool
+	parts, zones                []string
+	each, forGood, allowsSingle bool
 }
 
 // await asks until there is no objection, or the time is up.
@@ -119,10 +123,10 @@ func mayPass(err error) bool { return fs.MayRetry(err) || errors.Is(err, context
 // ask examines the cluster again after the count, which may take minutes.
 func (q *question) ask(ctx context.Context, a *admin.Options, c *metarpc.Client) (objections []string, err error) {
 	counts := map[string]*fs.Removal{}
-	count := func(node fs.NodeID, without []fs.NodeID) (r *fs.Removal, err error) {
-		key := fmt.Sprintf("%q %q", node, without)
+	count := func(node fs.NodeID, d fs.Doubted) (r *fs.Removal, err error) {
+		key := fmt.Sprintf("%q %q %v", node, d.Nodes, d.Copies)
 		if counts[key] == nil {
-			counts[key], err = c.RemovalWithout(ctx, node, without)
+			counts[key], err = c.RemovalDoubting(ctx, node, d)
 		}
 		return counts[key], err
 	}
@@ -131,6 +135,9 @@ func (q *question) ask(ctx context.Context, a *admin.Options, c *metarpc.Client)
 		x, err := examine(ctx, a, c)
 		if err != nil {
 			return nil, err
+		}
+		if x.Status.Quorum { // only for the names of directories
+			_ = a.Timed(ctx, func(ctx context.Context) error { return x.ReadQuotas(diagnosis.QuotasOf(ctx, c)) })
 		}
 		if objections, err = q.objections(x, count); err != nil {
 			return nil, err
@@ -165,7 +172,8 @@ func (q *question) objectionsToAny(x *diagnosis.Examination, count diagnosis.Cou
 	}
 	for _, n := range x.Status.Nodes {
 		if n.Member && len(list) == 0 {
-			for _, why := range x.Objections(&diagnosis.Departure{Nodes: []fs.NodeID{n.ID}, ForGood: q.forGood}, count) {
+			d := &diagnosis.Departure{Nodes: []fs.NodeID{n.ID}, ForGood: q.forGood, AllowsSingle: q.allowsSingle}
+			for _, why := range x.Objections(d, count) {
 				list = append(list, fmt.Sprintf("without node %s: %s", n.ID, why))
 			}
 		}
@@ -175,7 +183,7 @@ func (q *question) objectionsToAny(x *diagnosis.Examination, count diagnosis.Cou
 
 // departure refuses names that the cluster does not know: a mistyped one must not count as safe.
 func (q *question) departure(x *diagnosis.Examination) (*diagnosis.Departure, error) {
-	d := &diagnosis.Departure{ForGood: q.forGood, Disks: map[fs.NodeID][]string{}}
+	d := &diagnosis.Departure{ForGood: q.forGood, AllowsSingle: q.allowsSingle, Disks: map[fs.NodeID][]string{}}
 	for _, zone := range q.zones {
 		before := len(d.Nodes)
 		for _, n := range x.Status.Nodes {

@@ -56,6 +56,7 @@ is the last state that the node knows.`,
 			defer cancel()
 			_ = x.ReadQuotas(diagnosis.QuotasOf(ctx, c))
 		}
+		r.rootReplicas = diagnosis.PolicyAt(x.Policies, "/").Replicas
 		r.Relocation, r.FullQuotas, r.Findings = x.Status.Relocation, x.FullQuotas, x.Findings()
 		return r, nil
 	})
@@ -73,6 +74,8 @@ type statusReport struct {
 	FullQuotas []fs.Quota          // see diagnosis.FullQuotas; empty without a leader
 	Findings   []diagnosis.Finding `json:",omitempty"`
 	CatchingUp bool                `json:",omitempty"` // see fs.Status.CatchingUp
+
+	rootReplicas int // of the root's policy, or 0
 }
 
 // writeStatus prints r as text.
@@ -87,7 +90,7 @@ func writeStatus(w io.Writer, r *statusReport) error {
 	}
 	writeMaintenance(out, s)
 	writeSessions(out, s.Sessions)
-	writeBlobs(out, s)
+	writeBlobs(out, s, cmp.Or(r.rootReplicas, s.Replicas))
 	writeSnapshotsStatus(out, s)
 	writeMirrorStatus(out, s)
 	writeBackups(out, s)
@@ -201,11 +204,11 @@ func writeSessions(out *strings.Builder, sessions []fs.SessionStatus) {
 	}
 }
 
-func writeBlobs(out *strings.Builder, s *fs.Status) {
+func writeBlobs(out *strings.Builder, s *fs.Status, replicas int) {
 	b := s.Blobs
 	output.Printf(out, "\n%s; %s of %s, %s of it in files; %s, at least %s\n",
 		printable.Plural(s.Inodes, "inode"), printable.Plural(b.Count, "blob"), humanize.IBytes(b.Bytes),
-		humanize.IBytes(b.LiveBytes-s.Snapshots.Bytes), printable.Plural(s.Replicas, "replica"), minReplicas(s))
+		humanize.IBytes(b.LiveBytes-s.Snapshots.Bytes), printable.Plural(replicas, "replica"), minReplicas(s))
 	if b.CodedBytes > 0 {
 		output.Printf(out, "%s are erasure-coded instead of replicated\n", humanize.IBytes(b.CodedBytes))
 	}

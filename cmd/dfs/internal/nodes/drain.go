@@ -20,6 +20,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
+	"dfs/raftmeta/state"
 )
 
 // drainPoll is the time between two questions about the progress.
@@ -41,7 +42,8 @@ func nodeDrainCommand(a *admin.Options) *cobra.Command {
 		RunE: a.RunLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
 			id := fs.NodeID(args[0])
 			if background {
-				return manage.NoNode(id, c.DrainNode(ctx, id, true))
+				_, err := manage.BeginDrain(ctx, c, id)
+				return err
 			}
 			return drainNode(ctx, c, id, cmd.OutOrStdout())
 		}),
@@ -119,9 +121,23 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 		return err
 	}
 	began := survey.FromLeader(ctx, c, before).Relocation.Began
-	if err := c.DrainNode(ctx, id, true); err != nil {
-		return manage.NoNode(id, err)
+	isNew, err := manage.BeginDrain(ctx, c, id)
+	if err != nil {
+		return err
 	}
+	err = awaitDrain(ctx, c, id, began, w)
+	if !isNew || !errors.Is(err, errStranded) {
+		return err
+	}
+	if failed := c.DrainNode(ctx, id, false); failed != nil {
+		return errors.Join(err, failed)
+	}
+	return fmt.Errorf("the drain is taken back, because no other node can take all data of node %s. Start or add "+
+		"a node, or free space; files in the trash count, too. Then run this command again", id)
+}
+
+// awaitDrain follows a drain. began is fs.Relocation.Began from before it.
+func awaitDrain(ctx context.Context, c *metarpc.Client, id fs.NodeID, began fs.Time, w io.Writer) error {
 	line := func(text string) {
 		if printable.IsTerminal(w) {
 			_, _ = fmt.Fprint(w, text) // an error of the terminal does not matter here
@@ -177,6 +193,9 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 	}
 }
 
+// errStranded is errNoPlace for blobs of a draining node.
+var errStranded = fmt.Errorf("%w", errNoPlace)
+
 // checkStuck returns an error if a drain cannot end without the operator. noticed says that the
 // leader's counts in s include the drain.
 func checkStuck(plan *fs.Removal, s *fs.Status, noticed bool) error {
@@ -185,7 +204,9 @@ func checkStuck(plan *fs.Removal, s *fs.Status, noticed bool) error {
 	}
 	var why error
 	switch r := &s.Relocation; {
-	case noticed && r.Stuck > 0:
+	case noticed && r.Stranded > 0:
+		why = errStranded
+	case noticed && r.Stuck > 0 && s.Level < state.LevelAlerts: // an older leader does not say where they are
 		why = errNoPlace
 	case noticed && r.Unmovable >= plan.Blobs:
 		why = errDamaged

@@ -7,7 +7,7 @@ the loss of any one.`
 
 const nodeDrainLong = `Moves all file data of a node to other nodes. The command shows the progress, and returns when the
 node has no data any more. The node stays a member of the cluster and gets no new data until "dfs
-node undrain".`
+node undrain". If the other nodes cannot take the data, the node stays in use.`
 
 const diskLong = `A node can store its file data on several disks ("dfsnode --store"). If one of them fails, the node
 continues without it, and copies the lost data from other nodes to its other disks.`

@@ -4,8 +4,11 @@
 package losses
 
 import (
+	"slices"
 	"sync"
 
+	"dfs/blob/replica"
+	"dfs/fs"
 	"dfs/fs/broadcast"
 )
 
@@ -35,6 +38,17 @@ func (l *Tracker) Whole(inspected uint64) uint64 {
 		return 0
 	}
 	return inspected
+}
+
+// damagedMax bounds fs.Status.OnlyDamaged. With more, the disk is failing, and no copy on it counts.
+const damagedMax = 256
+
+// OnlyDamaged returns the value for fs.Status.OnlyDamaged.
+func (l *Tracker) OnlyDamaged(k *replica.Counts, list *replica.DamageList) []fs.BlobID {
+	if k.Damaged == 0 || k.Damaged > damagedMax || k.Missing > k.Damaged || l.Whole(k.Inspected) == 0 {
+		return nil
+	}
+	return slices.SortedFunc(list.Snapshot().All(), fs.BlobID.Compare)
 }
 
 // Report calls void, which voids the node's votes and returns a Raft index after that.

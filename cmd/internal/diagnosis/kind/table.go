@@ -28,6 +28,8 @@ var (
 		"the node has a new data directory, and cannot vote yet")
 	Versions = row("versions", warning, "",
 		"nodes or mounts run different versions")
+	ReceiverFails = row("receiver-fails", warning, "receiver",
+		"an address for alerts has not taken its last message")
 	ClockSkew = row("clock-skew", warning, "",
 		"the clocks of two nodes differ by more than 2 s")
 )
@@ -52,6 +54,8 @@ var (
 		"a second process was started with a copy of its data directory")
 	LinkSlow = row("link-slow", warning, "node",
 		"even the fastest reply of other nodes takes 250 ms")
+	LinkNarrow = row("link-narrow", warning, "node",
+		"the node's link carries small packets, but no messages of the full size")
 	NamesSlow = row("names-slow", warning, "node",
 		"the node takes a second to look up names")
 	NamesFail = row("names-fail", warning, "node",
@@ -80,6 +84,8 @@ var (
 		"the node takes no new file data, or only small writes")
 	DiskNearlyFull = row("disk-nearly-full", warning, "node",
 		"less than a tenth of the node's space is free")
+	SpaceRunsOut = row("space-runs-out", warning, "",
+		"at the present growth, the disks will be full within six weeks")
 	DiskOpening = row("disk-opening", maybeWarning, "node:disk",
 		"the disk is being opened")
 	DiskFailed = row("disk-failed", warning, "node:disk",
@@ -112,6 +118,8 @@ var (
 		"some blobs have fewer replicas than they should")
 	NoPlace = row("no-place", warning, "",
 		"no node can take the replicas of a dead or drained one")
+	NodeDrained = row("node-drained", warning, "node",
+		"the node is drained, and the others are too few for all replicas")
 	RepairPaused = row("repair-paused", warning, "",
 		"an operator has paused the repair")
 	ScrubOverdue = row("scrub-overdue", warning, "node",
@@ -140,6 +148,10 @@ var (
 var (
 	MountLostChanges = row("mount-lost-changes", critical, "session",
 		"the mount has lost unsynced changes within a day")
+	MountCallsFail = row("mount-calls-fail", critical, "session",
+		"the cluster has not served calls of programs within the last 30 s")
+	MountCutOff = row("mount-cut-off", critical, "host:directory",
+		"the mount reaches a node, but not the leader")
 	MountSilent = row("mount-silent", warning, "session",
 		"the mount has sent no keepalive for some seconds")
 	MountSlow = row("mount-slow", warning, "session",

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"text/tabwriter"
 	"time"
 
@@ -81,17 +82,18 @@ type OpStat struct {
 
 // Stats contains the counters of a mount since it began.
 type Stats struct {
-	Ops        []OpStat // one for each kind
-	Interrupts uint64   // requests that ended early because their process was killed
-	Survived   uint64   // requests that went on after a signal
-	Failures   uint64   // errors other than "no such name" and the like
-	Panics     uint64
-	Uncovered  uint64 // how often pages were dropped because no lease covered them
-	Direct     uint64 // changes without a lease, because other mounts were changing the same inode
-	Read       uint64 // bytes of file data
-	Written    uint64
-	Files      int // open file handles
-	Dirs       int // open directory handles
+	Ops         []OpStat // one for each kind
+	Interrupts  uint64   // requests that ended early because their process was killed
+	Survived    uint64   // requests that went on after a signal
+	Failures    uint64   // errors other than "no such name" and the like
+	FailedCalls uint64   // see fs.Activity
+	Panics      uint64
+	Uncovered   uint64 // how often pages were dropped because no lease covered them
+	Direct      uint64 // changes without a lease, because other mounts were changing the same inode
+	Read        uint64 // bytes of file data
+	Written     uint64
+	Files       int // open file handles
+	Dirs        int // open directory handles
 }
 
 // latencyBounds are the upper bounds of the buckets. They range from cached calls to time-outs.
@@ -114,6 +116,7 @@ type Counters struct {
 	ops                          [opCount]opCounter
 	interrupts, survived, panics atomic.Uint64
 	failures                     atomic.Uint64
+	unserved                     streak
 	Uncovered                    atomic.Uint64
 	Read, Written                atomic.Uint64 // bytes
 }
@@ -132,6 +135,9 @@ func (c *Counters) End(op Op, took time.Duration, status fuse.Status) {
 	if isFailure(status) {
 		c.failures.Add(1)
 	}
+	if errno := syscall.Errno(status); errno == syscall.EIO || errno == syscall.EHOSTUNREACH || errno == syscall.ETIMEDOUT {
+		c.unserved.add()
+	}
 	if !status.Ok() {
 		o.errors.Add(1)
 	}
@@ -139,8 +145,8 @@ func (c *Counters) End(op Op, took time.Duration, status fuse.Status) {
 
 func (c *Counters) Load() Stats {
 	s := Stats{Ops: make([]OpStat, opCount), Interrupts: c.interrupts.Load(), Survived: c.survived.Load(),
-		Failures: c.failures.Load(),
-		Panics:   c.panics.Load(), Uncovered: c.Uncovered.Load(), Read: c.Read.Load(), Written: c.Written.Load()}
+		Failures: c.failures.Load(), FailedCalls: c.unserved.length(),
+		Panics: c.panics.Load(), Uncovered: c.Uncovered.Load(), Read: c.Read.Load(), Written: c.Written.Load()}
 	for i := range s.Ops {
 		o := &c.ops[i]
 		s.Ops[i] = OpStat{
@@ -160,7 +166,7 @@ func (c *Counters) Load() Stats {
 
 // Activity returns the totals of all kinds of requests.
 func (s *Stats) Activity() fs.Activity {
-	a := fs.Activity{ReadBytes: s.Read, WriteBytes: s.Written, Errors: s.Failures}
+	a := fs.Activity{ReadBytes: s.Read, WriteBytes: s.Written, Errors: s.Failures, FailedCalls: s.FailedCalls}
 	for i := range s.Ops {
 		o := &s.Ops[i]
 		a.Ops += o.Count

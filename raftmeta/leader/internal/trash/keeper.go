@@ -148,6 +148,14 @@ func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
 		return nil, err
 	}
 	short := k.short
+	if short.Witness != nil && t.Bytes > 0 {
+		if goesOn, err := short.Witness.search(v, t, short.WitnessLack); goesOn || err != nil {
+			return &round{}, err
+		}
+		if !short.Witness.isEnough() {
+			short.Bytes = 0
+		}
+	}
 	if short.Bytes > 0 && time.Since(k.budgetAt) >= short.Pause {
 		k.budget, k.budgetAt = short.Bytes, time.Now()
 	}
@@ -160,6 +168,12 @@ func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
 			func(r *round) bool { return t.Names-uint64(len(r.Purge)) > most })
 	case short.Metadata:
 		return k.planEarly(v, t, short.Reason, byNames, func(*round) bool { return true })
+	case short.Bytes > 0 && t.Bytes > 0 && short.Witness != nil:
+		r, err := k.planEarly(v, t, short.Reason, onWitness, func(r *round) bool { return r.bytes < short.Bytes })
+		if err == nil {
+			short.Witness.note(r)
+		}
+		return r, err
 	case short.Bytes > 0 && t.Bytes > 0:
 		r, err := k.planEarly(v, t, short.Reason, byBytes, func(r *round) bool { return r.bytes < short.Bytes })
 		if r == nil && err == nil && k.Spent != nil {
@@ -276,4 +290,7 @@ type Shortage struct {
 	Metadata bool          // space for metadata is short
 	Bytes    uint64        // of file data that should go, not multiplied by replicas
 	Pause    time.Duration // before more goes, if that was not enough
+	// Witness is nil, unless only a witness lacks the space. Bytes go only if that frees WitnessLack there.
+	Witness     *WitnessRelief
+	WitnessLack uint64
 }

@@ -45,7 +45,7 @@ func (o *owners) choose(v state.View, list []state.TrashShare, by measure, r *ro
 		*o = owners{by: by, skipped: map[uint32]skipped{}, began: began}
 	}
 	defer func() { o.worked += time.Since(began) }()
-	frees, err := state.PurgeTest(v)
+	frees, err := by.test(v)
 	var left []*candidate
 	for _, s := range list {
 		s.Bytes -= min(s.Bytes, o.skipped[s.UID].bytes)
@@ -68,7 +68,7 @@ func (o *owners) choose(v state.View, list []state.TrashShare, by measure, r *ro
 }
 
 func (o *owners) compare(a, b *candidate) int {
-	if o.by == byBytes && a.Bytes != b.Bytes {
+	if o.by != byNames && a.Bytes != b.Bytes {
 		return cmp.Compare(a.Bytes, b.Bytes)
 	}
 	return cmp.Compare(a.Names, b.Names)

@@ -30,9 +30,17 @@ type shares struct {
 type measure int
 
 const (
-	byNames measure = iota
-	byBytes         // names whose purge frees no data stay
+	byNames   measure = iota
+	byBytes           // names whose purge frees no data stay
+	onWitness         // names whose purge frees no data on a witness stay
 )
+
+func (by measure) test(v state.View) (func(command.TrashedName) (bool, error), error) {
+	if by == onWitness {
+		return state.WitnessPurgeTest(v)
+	}
+	return state.PurgeTest(v)
+}
 
 // helps reports whether the purge of a name that keeps so many bytes frees anything.
 func (by measure) helps(n command.TrashedName, bytes uint64, frees func(command.TrashedName) (bool, error)) (bool, error) {
@@ -57,7 +65,7 @@ func (s *shares) update(v state.View, by measure) (complete bool, err error) {
 	if s.owners == nil || s.by != by || !s.until.IsZero() && time.Now().After(s.until) {
 		*s = shares{by: by, owners: map[uint32]*share{}, began: time.Now()}
 	}
-	frees, err := state.PurgeTest(v)
+	frees, err := by.test(v)
 	if err != nil {
 		return false, err
 	}

@@ -199,6 +199,9 @@ func (a *audit) global(key, value []byte) error {
 	if bytes.HasPrefix(key, []byte(record.KeyRezoned)) || bytes.HasPrefix(key, []byte(record.KeyRecompressed)) {
 		return record.Decode(value, &record.BlobChanges{})
 	}
+	if bytes.HasPrefix(key, []byte(record.KeyDocument)) {
+		return record.Decode(value, &record.Document{})
+	}
 	if bytes.HasPrefix(key, []byte(record.KeyEvent)) {
 		return record.Decode(value, &record.Event{})
 	}

@@ -116,6 +116,8 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		err = c.setRateLimit(m.RateLimit)
 	case *command.NoteHistory:
 		err = c.noteHistory(m)
+	case *command.PutDocument:
+		err = c.putDocument(m.Document)
 	case *command.NoteBackup:
 		err = c.noteBackup(m)
 	case *command.SetMirror:

@@ -58,6 +58,7 @@ const (
 	KeyExpiries     = "!expiries"
 	KeyIndexing     = "!indexing"
 	KeyBackups      = "!backups"
+	KeyDocument     = "!document" // !document<name>
 	KeyMirror       = "!mirror"
 	KeyRateLimits   = "!ratelimits"
 	KeyRepair       = "!repair"

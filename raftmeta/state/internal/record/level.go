@@ -3,6 +3,7 @@ package record
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -148,6 +149,8 @@ const (
 	LevelHistoryIndex = 18
 	// LevelCheckBackups adds fs.BackupStatus.CheckBackups.
 	LevelCheckBackups = 18
+	// LevelAlerts adds fs.HistoryEntry.Seen, command.PutDocument and fs.Doubted.Copies.
+	LevelAlerts = 18
 	// LevelPacking changes no rule. From it on, the leader moves small files to blobs.
 	LevelPacking = 18
 	// LevelMovedHistory keeps only the overwritten part of an extent in the history, lets fs.Remap
@@ -239,6 +242,11 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelRateLimits
 	case *command.NoteHistory:
 		needs = LevelHistory
+		if slices.ContainsFunc(m.Entries, func(e fs.HistoryEntry) bool { return e.Seen != fs.Gravity{} }) {
+			needs = LevelAlerts
+		}
+	case *command.PutDocument:
+		needs = LevelAlerts
 	case *command.SetSnapshotHold:
 		needs = LevelHolds
 	case *command.AnchorSnapshot:

@@ -94,6 +94,7 @@ func (p *process) status(s fs.Status) *fs.Status {
 	s.Node, s.Applied, s.Disks = p.id, p.applied, p.store.Disks(p.ctx)
 	s.Upkeep = fs.Upkeep{Healed: k.Healed, Lost: k.Damaged, Missing: k.Missing, Whole: p.losses.Whole(k.Whole),
 		LastHealed: k.LastHealed, LastDamaged: k.LastDamaged}
+	s.OnlyDamaged = p.losses.OnlyDamaged(&k, &p.damage)
 	return &s
 }
 
@@ -142,12 +143,12 @@ func (s *Nodes) drawDeparture() *healthtest.Departure {
 	return d
 }
 
-func (s *Nodes) countRemoval(id fs.NodeID, without []fs.NodeID) (*fs.Removal, error) {
+func (s *Nodes) countRemoval(id fs.NodeID, d fs.Doubted) (*fs.Removal, error) {
 	r := &fs.Removal{Node: id}
-	return r, s.last().CountRemoval(r, func(other fs.NodeID) bool {
+	return r, s.last().CountRemovalDoubting(r, func(other fs.NodeID) bool {
 		n := s.node(other)
-		return n != nil && n.heard.State == fs.NodeAlive && !slices.Contains(without, other)
-	}, s.life.Err)
+		return n != nil && n.heard.State == fs.NodeAlive && !slices.Contains(d.Nodes, other)
+	}, d.Copies, s.life.Err)
 }
 
 // checkDeparture returns an error if a blob needs a part that may stop or go. What goes for good must not have the

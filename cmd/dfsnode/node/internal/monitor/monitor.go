@@ -1,4 +1,4 @@
-// Package monitor judges the health of the cluster while nobody looks, for the metrics and the history.
+// Package monitor judges the health of the cluster while nobody looks, for the metrics, the history and alerts.
 //
 // Each node has a Monitor. That of the leader examines the cluster, and notes which findings begin and end.
 // Without a quorum, each node with metadata examines it for its own metrics. What a node has to tell waits
@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"dfs/cmd/dfsnode/node/internal/messenger"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/fs"
@@ -36,6 +37,7 @@ const (
 type Glance struct {
 	Term        uint64 // in which this node leads; 0: it does not
 	LacksQuorum bool   // it has metadata, and hears from no leader
+	IsLowest    bool   // no node with metadata that gossip hears has a lower name
 	Members     string // changes with the state of a member
 }
 
@@ -52,7 +54,7 @@ type Config struct {
 	Log      *slog.Logger
 }
 
-// Monitor is described above. Any goroutine may call Add and Findings.
+// Monitor is described above. Any goroutine may call Add, Findings and Duty.
 type Monitor struct {
 	cfg Config
 	// handOvers is limited, because the work of a leader may be what makes each node slow.
@@ -62,6 +64,8 @@ type Monitor struct {
 	pending  []fs.HistoryEntry
 	findings []diagnosis.Finding
 	judgedAt time.Time
+	evidence *diagnosis.Examination // of the findings
+	glance   Glance
 }
 
 // New returns a Monitor that waits for Run.
@@ -89,6 +93,26 @@ func (m *Monitor) Findings() (list []diagnosis.Finding, ok bool) {
 	return m.findings, true
 }
 
+// Duty implements messenger.Config.Duty.
+func (m *Monitor) Duty() messenger.Duty {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	g, x := m.glance, m.evidence
+	d := messenger.Duty{Term: g.Term, TellsOutage: g.LacksQuorum && g.IsLowest, HasQuorum: !g.LacksQuorum}
+	if x != nil && time.Since(m.judgedAt) <= judgementAgeMax &&
+		(g.Term == 0 || x.Status.Term == g.Term && !x.Status.CatchingUp()) {
+		d.Judgement = &messenger.Judgement{At: m.judgedAt, Cluster: x.Status.Cluster, Findings: m.findings,
+			Standing: x.Status.Standing, MayLast: func(name, subject string) bool { return mayLast(x, key{name, subject}) }}
+	}
+	return d
+}
+
+func (m *Monitor) noteGlance(g Glance) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.glance = g
+}
+
 // Run returns when ctx ends.
 func (m *Monitor) Run(ctx context.Context, self fs.NodeID, version string) {
 	tell := func(at time.Time, name, format string, args ...any) {
@@ -110,8 +134,9 @@ func (m *Monitor) Run(ctx context.Context, self fs.NodeID, version string) {
 		} else if !g.LacksQuorum && last.LacksQuorum && time.Since(alone) > outageMin {
 			tell(alone, kind.NoQuorum.Name, "saw no quorum for %v", time.Since(alone).Round(time.Second))
 		}
+		m.noteGlance(g)
 		if g.Term == 0 && !g.LacksQuorum {
-			m.publish(nil, time.Time{})
+			m.publish(nil, nil, time.Time{})
 		} else if g != last || time.Since(examined) >= examineEvery {
 			examined = time.Now()
 			m.judge(ctx, self, &changes)
@@ -121,10 +146,10 @@ func (m *Monitor) Run(ctx context.Context, self fs.NodeID, version string) {
 	}
 }
 
-func (m *Monitor) publish(list []diagnosis.Finding, at time.Time) {
+func (m *Monitor) publish(x *diagnosis.Examination, list []diagnosis.Finding, at time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.findings, m.judgedAt = list, at
+	m.evidence, m.findings, m.judgedAt = x, list, at
 }
 
 func (m *Monitor) judge(ctx context.Context, self fs.NodeID, changes *tracker) {
@@ -134,7 +159,7 @@ func (m *Monitor) judge(ctx context.Context, self fs.NodeID, changes *tracker) {
 		return
 	}
 	list := x.Judge()
-	m.publish(list, time.Now())
+	m.publish(x, list, time.Now())
 	if x.Status.Node == self && diagnosis.IsSlow(x.Status.Probes) && m.stepAside() {
 		return
 	}

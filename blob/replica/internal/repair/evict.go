@@ -1,0 +1,74 @@
+package repair
+
+import (
+	"slices"
+	"time"
+
+	"dfs/blob/catalog"
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+)
+
+// headStart is how long the data of files waits for a search of a large trash that finds nothing.
+const headStart = time.Minute
+
+// eviction searches the trash for data that can leave a tight class, before any file's data has to.
+type eviction struct {
+	at state.TrashCursor
+	// After a whole search, the next one waits until the trash has further names, and for ten times as long
+	// as it took.
+	searchedUpTo fs.Cookie
+	began, next  time.Time
+}
+
+// plan gives deleted blobs a slower class. It returns nil if it has found none, and then isDone says whether
+// it has searched the whole trash. A file that is brought back gives its blobs its own policy again.
+func (e *eviction) plan(v state.View, at catalog.Position, short shortages, leaving departures) (
+	_ *command.SetBlobPolicies, bytes uint64, isDone bool, _ error) {
+	t, err := v.Trash()
+	if t == nil || t.Bytes == 0 || t.NextCookie == e.searchedUpTo || time.Now().Before(e.next) {
+		return nil, 0, true, err
+	}
+	cmd := &command.SetBlobPolicies{Began: at.Index}
+	for page := 0; page < agePages && len(cmd.Blobs) == 0 && !isDone; page++ {
+		if e.at == (state.TrashCursor{}) {
+			e.began = time.Now()
+		}
+		from := e.at
+		var blobs []state.BlobRecord
+		if blobs, isDone, err = state.DeletedBlobs(v, &e.at); err != nil {
+			return nil, 0, false, err
+		}
+		for _, b := range blobs {
+			if to := short.slowerClass(&b); to != "" && len(cmd.Blobs) < agePage && short.relieve(&b, to) {
+				leaving.add(&b)
+				b.Policy.Class, b.Policy.OldClass = to, ""
+				cmd.Blobs, bytes = append(cmd.Blobs, command.BlobPolicy{Blob: b.ID, Policy: b.Policy}), bytes+uint64(b.Length)
+			}
+		}
+		if len(cmd.Blobs) > 0 { // this part may have more
+			e.at = from
+			return cmd, bytes, false, nil
+		}
+	}
+	if isDone {
+		e.searchedUpTo, e.next = t.NextCookie, time.Now().Add(min(10*time.Since(e.began), earlyWaitMax))
+	}
+	return nil, 0, isDone, nil
+}
+
+// slowerClass returns where a deleted blob can go: to the class of its policy for old data, or else to the
+// spinning disks of a node that is short of space. It returns "" if there is no such class.
+func (list shortages) slowerClass(b *state.BlobRecord) string {
+	if old := b.Policy.ClassOf(true); old != b.Class() {
+		return old
+	}
+	if b.Class() != fs.ClassHDD && slices.ContainsFunc(list, func(s shortage) bool {
+		_, has := s.node.Load.Classes.Of(fs.ClassHDD)
+		return has && slices.Contains(b.Replicas, s.node.ID)
+	}) {
+		return fs.ClassHDD
+	}
+	return ""
+}
