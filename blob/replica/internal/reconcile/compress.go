@@ -176,12 +176,12 @@ func (c *Compressor) Pass(ctx context.Context) error {
 	if err == nil && (c.due || !c.hasSeen) {
 		err = c.checkAll(ctx, o.CompressChanged)
 	}
-	if err != nil {
-		c.NextPass = time.Now().Add(max(compressRetry, compressRest*c.took))
-		return err
+	rest := compressRest * c.took
+	if err != nil && !errors.Is(err, fs.ErrUnavailable) { // the opening of a disk, or an election, is soon over
+		rest = max(rest, compressRetry)
 	}
-	c.NextPass = time.Now().Add(compressRest * c.took)
-	return nil
+	c.NextPass = time.Now().Add(rest)
+	return err
 }
 
 // checkChanged checks the next copies whose policy has changed. It sets due if these are unknown.
