@@ -90,7 +90,8 @@ func alarms(s *fs.Status, replicas int) []Finding {
 	}
 	for _, f := range s.FailingReceivers {
 		about(f.Name)(kind.ReceiverFails, "mend that server, or add the receiver again with the right settings; "+
-			theCommand+" tries it at once. The error is: "+f.Error, "ALERTS DO NOT REACH %s", f.Name).curedBy("alerts", "test", f.Name)
+			theCommand+" tries it at once. The error is: "+f.Error, "ALERTS DO NOT REACH %s", f.Name).
+			curedBy("alerts", "test", f.Name)
 	}
 	mountAlarms(s, about)
 	return r.list

@@ -96,7 +96,8 @@ func diskAlarms(s *fs.Status, n *fs.NodeStatus, add alarm) {
 
 func witnessRemedy(s *fs.Status) (remedy string, command []string) {
 	if c := clusterOf(s); c.NeedsWitness() {
-		return spaceRemedy(s, "bring back the server that is away, and the witness gives its data back; or free space on its disk")
+		return spaceRemedy(s, "bring back the server that is away, and the witness gives its data back; "+
+			"or free space on its disk")
 	}
 	return "free space on its disk, or give it a larger one; " +
 		"after a server's return, it gives its data back by itself", nil
