@@ -77,6 +77,7 @@ func (e *engine) awaitSession(ctx context.Context) (*session.Session, error) {
 // from the time when the request came.
 func (h *Handle) readCovered(ctx context.Context, p []byte, off, dropsBegun uint64,
 	reading func(fs.Attr)) (data [][]byte, covered bool, err error) {
+	defer h.f.cache.Contention().BeginRead(h.Ino())()
 	var lent blobreader.Lender
 	began := time.Now()
 	for try := 1; ; try++ {

@@ -31,6 +31,7 @@ func (h *Handle) Read(ctx context.Context, p []byte, off uint64) (int, error) {
 	if err := h.usable(); err != nil {
 		return 0, err
 	}
+	defer h.f.cache.Contention().BeginRead(h.Ino())()
 	if !h.f.cache.Contention().IsDirect(h.Ino()) || h.n.IsUnflushed() { // otherwise the attributes come with the layout
 		if _, err := h.n.Refresh(ctx); err != nil {
 			return 0, fmt.Errorf("read inode %d: %w", h.Ino(), err)

@@ -2,6 +2,7 @@ package cache
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"dfs/fs"
@@ -36,12 +37,14 @@ func (y *yields) allow(r fs.Revocation, now time.Duration) bool {
 }
 
 // sortRevocations separates the revocations that the mount must follow from the optional ones. Of
-// these it leaves out the files that are open or have unflushed data. mu is not held.
+// these it leaves out the files that are open. It also leaves out those with unflushed data, unless
+// another mount waits for a lease: that one would need them next, with a flush for each. mu is not held.
 func (rl *releaser) sortRevocations(list []fs.Revocation) (binding, optional []fs.Revocation) {
+	mayFlush := rl.hooks.IsClean == nil || slices.ContainsFunc(list, func(r fs.Revocation) bool { return !r.Optional })
 	for _, r := range list {
 		if !r.Optional {
 			binding = append(binding, r)
-		} else if !rl.hooks.IsOpen(r.Ino) && (rl.hooks.IsClean == nil || rl.hooks.IsClean(r.Ino)) {
+		} else if !rl.hooks.IsOpen(r.Ino) && (mayFlush || rl.hooks.IsClean(r.Ino)) {
 			optional = append(optional, r)
 		}
 	}

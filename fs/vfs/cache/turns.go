@@ -20,10 +20,17 @@ func (re Reply) BeginTurn(ino fs.Ino, needed time.Time, waited time.Duration) {
 	}
 }
 
+// BeginReadTurn is called with the reply to a request for a shared lease, which has taken some time.
+func (re Reply) BeginReadTurn(ino fs.Ino, waited time.Duration) {
+	if re.granted[ino] && !re.c.isExclusive(ino) {
+		re.c.contention.GrantedShared(ino, waited)
+	}
+}
+
 // noteRevoked is called for each revocation of a lease that the mount holds, before its release
-// begins. It defers the release of an exclusive lease until the end of the turn.
+// begins. It defers the release until the end of the turn.
 func (rl *releaser) noteRevoked(r fs.Revocation) {
-	if rl.isExclusive(r.Ino) && rl.isLeaving(r.Ino) && rl.releasing[r.Ino] == nil {
+	if rl.isLeaving(r.Ino) && rl.releasing[r.Ino] == nil {
 		rl.continueTurn(r.Ino)
 	}
 	if r.To == fs.LeaseNone {
@@ -33,9 +40,12 @@ func (rl *releaser) noteRevoked(r fs.Revocation) {
 
 // continueTurn lets calls use a revoked lease while its turn lasts.
 func (rl *releaser) continueTurn(ino fs.Ino) {
-	left := max(rl.contention.TurnLeft(ino), rl.keptFor(ino))
-	if rl.holder.Defer(ino, left > 0); left == 0 {
-		rl.contention.EndTurn(ino)
+	left := rl.turnLeft(ino)
+	rl.holder.Defer(ino, left > 0)
+	if left == 0 {
+		if rl.isExclusive(ino) {
+			rl.contention.EndTurn(ino)
+		}
 		return
 	}
 	time.AfterFunc(left, func() {
@@ -43,6 +53,13 @@ func (rl *releaser) continueTurn(ino fs.Ino) {
 		defer rl.mu.Unlock()
 		rl.checkTurn(ino)
 	})
+}
+
+func (rl *releaser) turnLeft(ino fs.Ino) time.Duration {
+	if !rl.isExclusive(ino) {
+		return rl.contention.ReadTurnLeft(ino)
+	}
+	return max(rl.contention.TurnLeft(ino), rl.keptFor(ino))
 }
 
 // checkTurn begins to release a revoked lease if its turn is over.

@@ -52,10 +52,12 @@ func (c *Client) LeasedAttr(ctx context.Context, ino fs.Ino) (fs.Attr, cache.Lea
 
 // attrRequest returns a Getattr at the leader. learn is called if it succeeds.
 func attrRequest(call metacall.Getattr, learn func(cache.Reply, fs.Attr)) request[fs.Attr] {
+	asked := time.Now()
 	return request[fs.Attr]{
 		call: call,
 		learn: func(a cache.Reply, replied fs.Attr, err error) {
 			if err == nil {
+				a.BeginReadTurn(call.Ino, time.Since(asked))
 				learn(a, replied)
 			}
 		},

@@ -1,6 +1,9 @@
 package writeback
 
 import (
+	"context"
+	"time"
+
 	"dfs/fs"
 	"dfs/fs/vfs/client"
 )
@@ -18,10 +21,31 @@ func (w *Writer) releaseSoon(inos []fs.Ino) {
 		if len(left) > 0 && w.CommitJournal(Urgent(w.life), left...) == nil { // one transaction for all
 			left = w.releaseClean(left)
 		}
+		if len(left) > 1 {
+			w.flushTogether(left)
+			left = w.releaseClean(left)
+		}
 		for _, ino := range left {
 			w.tasks.Go(func() { w.flushAndRelease(ino) })
 		}
 	})
+}
+
+// togetherWait is how long the files of one revocation wait for each other's flushes. A listing waits
+// twice as long for their leases.
+const togetherWait = 50 * time.Millisecond
+
+// flushTogether lets files share flushes, so that one keepalive can release all their leases.
+// flushAndRelease deals with failures, and with files that take longer.
+func (w *Writer) flushTogether(inos []fs.Ino) {
+	files := make([]*Inode, len(inos))
+	for i, ino := range inos {
+		files[i] = w.Use(ino)
+		defer files[i].Release()
+	}
+	ctx, cancel := context.WithTimeout(w.life, togetherWait)
+	defer cancel()
+	_, _ = awaitParts(ctx, w.launchFor(ctx, files...))
 }
 
 // releaseClean releases the leases that are unused and need no flush. It returns the others.

@@ -21,7 +21,7 @@ var scenes = []kind{
 	{"contested-return", 0, (*caller).contestedReturn}, {"deep-snapshot", 0, (*caller).deepSnapshot},
 	{"rotation", 0, (*caller).rotation}, {"revoked-stores", 0, (*caller).revokedStores},
 	{"syncing-crowd", 0, (*caller).syncingCrowd}, {"bulk-job", 0, (*caller).bulkJob}, {"stranded-copy", 0, (*caller).strandedCopy},
-	{"locked-stores", 0, (*caller).lockedStores},
+	{"locked-stores", 0, (*caller).lockedStores}, {"live-copy", 0, (*caller).liveCopy}, {"fresh-tree", 0, (*caller).freshTree},
 }
 
 // drawScenes returns some of the scenes that can work with the features of a plan.
@@ -46,6 +46,8 @@ func drawScenes(p *plan.Plan) (steps []plan.Step) {
 	add("syncing-crowd", buffers)
 	add("stranded-copy", p.Has(noInline) && !p.Has(coding))
 	add("locked-stores", stores)
+	add("live-copy", buffers)
+	add("fresh-tree", buffers)
 	return steps
 }
 
@@ -184,12 +186,10 @@ func (c *caller) bulkJob() {
 	if dir == 0 || h == nil || other.mount == c.mount {
 		return
 	}
-	for round := range 8 { // the mount hears of the other one with its next event
-		other.writeTo(h)
-		other.fsyncOf(h)
-		time.Sleep(c.sessionTimeout() / 16)
-		if round < 5 {
-			continue
+	for round := range 4 { // the mount hears of the other one after its first batch
+		for range 3 {
+			other.writeTo(h)
+			other.fsyncOf(h)
 		}
 		for i := range 5 {
 			if h := c.writeNew(fs.Name{Dir: dir, Name: fmt.Sprint(round, "-", i)}); h != nil {

@@ -1,9 +1,10 @@
-// Package contention decides how a mount changes an inode that other mounts use at the same time.
+// Package contention decides how a mount uses an inode that other mounts use at the same time.
 //
 // A turn is the time from the grant of an exclusive lease to its release. Mounts that make many
 // small changes take turns: each keeps a revoked lease for a moment while it is busy, and so one
 // hand-over serves many calls. If waiting for turns costs more than they save, the mount asks for no
-// lease for a while, and the leader decides each change. That is a direct change.
+// lease for a while, and the leader decides each change. That is a direct change. Readers have turns,
+// too; see readers.go.
 //
 // Caveat: all of this is about speed. Every answer of a Tracker is safe, and mounts need not agree.
 package contention
@@ -57,7 +58,8 @@ type Tracker struct {
 }
 
 type inode struct {
-	turn        turn      // the present one; zero if there is none
+	turn        turn // the present one; zero if there is none
+	readTurn    readTurn
 	opened      time.Time // when a program has last opened the file to update it
 	revoked     time.Time // when an exclusive lease was last revoked
 	otherWriter time.Time // when another mount was last seen to change the inode
@@ -123,7 +125,11 @@ func (t *Tracker) TurnLeft(ino fs.Ino) time.Duration {
 	if i == nil || i.turn.began.IsZero() {
 		return 0
 	}
-	return max(0, min(t.turnLength()-time.Since(i.turn.began), t.changeCost()-time.Since(i.turn.used)))
+	length := t.turnLength()
+	if time.Since(i.otherWriter) > directMax { // it has waited for readers
+		length = max(length, min(2*(i.turn.waited-handOver), turnAfterReaderMax))
+	}
+	return max(0, min(length-time.Since(i.turn.began), t.changeCost()-time.Since(i.turn.used)))
 }
 
 // EndTurn records that the mount releases an exclusive lease because it was revoked.
