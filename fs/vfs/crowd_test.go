@@ -211,11 +211,20 @@ func TestBulkJob_CommitsSmallBatchesOnlyWhileAnotherMountSyncs(t *testing.T) {
 		time.Sleep(time.Minute)
 		other.mustWrite(t, []byte("x"), 0)
 		other.mustFlush(t)
+		largestBatch("first")
+		if largestBatch("beside one") <= 256 {
+			t.Error("a single fsync makes the batches small")
+		}
+		stop := keepSyncing(t, other)
+		time.Sleep(5 * commitTime)
 		largestBatch("unaware")
 		if n := largestBatch("crowded"); n > 256 {
 			t.Errorf("beside a small job, a batch has %d operations", n)
 		}
-		if time.Sleep(time.Minute); largestBatch("alone") < 500 {
+		stop()
+		time.Sleep(300 * time.Millisecond) // less than the time between two keepalives
+		largestBatch("unaware again")
+		if largestBatch("alone") < 500 {
 			t.Error("the batches stay small")
 		}
 	})

@@ -20,8 +20,9 @@ type stream struct {
 	session   fs.Session
 	mount     fs.Mount // as it was at the Attach
 	out       *outbox.Outbox
-	confirmed bool       // the first keepalive has arrived; guarded by t.mu
-	held      []fs.Lease // what the session has listed in Attach; nil after the first keepalive
+	batchOps  atomic.Uint32 // in the last event
+	confirmed bool          // the first keepalive has arrived; guarded by t.mu
+	held      []fs.Lease    // what the session has listed in Attach; nil after the first keepalive
 
 	// These are guarded by t.mu.
 	checksWriters   bool           // the mount replies to writer checks
@@ -218,6 +219,7 @@ func (s *stream) Recv() (fs.Event, error) {
 	backlog := s.t.l.cfg.Backlog
 	event.Compacts = backlog != nil && s.t.level.Load() >= state.LevelPlacement && backlog.HasRoom()
 	event.BatchOps = uint32(s.t.l.turns.BatchOps(s.session.ID))
+	s.batchOps.Store(event.BatchOps)
 	event.ManyLeases = s.t.level.Load() >= state.LevelManyLeases
 	event.Downgrades = s.t.level.Load() >= state.LevelDowngrades
 	return event, nil

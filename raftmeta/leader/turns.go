@@ -5,18 +5,19 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/turns"
 	"dfs/raftmeta/state"
 )
 
 // takeTurn waits until a transaction may be proposed; see package turns. If the mount has not heard
-// that its batches should be smaller, it gets an event at once.
+// which size its batches should have now, it gets an event at once.
 func (l *Leader) takeTurn(ctx context.Context, tx *fs.Tx) (end func(), err error) {
 	if extents := remapped(tx); extents > 0 { // no program waits for compaction
 		return l.turns.Take(ctx, 0, extents+len(tx.Ops))
 	}
-	// A batch of the journal may have as many operations for data again.
-	if most := l.turns.BatchOps(tx.ID.Session); most > 0 && len(tx.Ops) > 3*most {
-		if s := l.sessions.streamOf(tx.ID.Session); s != nil {
+	if turns.IsBatch(len(tx.Ops)) {
+		s := l.sessions.streamOf(tx.ID.Session)
+		if s != nil && int(s.batchOps.Load()) != l.turns.BatchOps(tx.ID.Session) {
 			l.announcer.greet(s)
 		}
 	}

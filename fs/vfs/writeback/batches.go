@@ -15,7 +15,7 @@ import (
 const (
 	// For ownCrowdTime after an fsync has met a bulk job of the same mount, batches have ownBatchOps
 	// operations.
-	ownCrowdTime = 2 * time.Second
+	ownCrowdTime = 250 * time.Millisecond
 	ownBatchOps  = 40
 	// batchHoldMax is the longest that a batch holds back the next one. It may itself wait for that
 	// one, or for a slow node.

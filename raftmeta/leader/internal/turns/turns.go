@@ -1,15 +1,17 @@
 // Package turns keeps bulk jobs from delaying small transactions.
 //
 // The state machine applies one command after the other, so a small fsync waits for each large batch
-// before it. A session is *crowded* while other sessions commit small transactions. It is then asked
-// for smaller batches, and only one batch of all crowded sessions is in the log at a time. Small
-// transactions never wait here, and neither does a bulk job that runs alone.
+// before it. A session is *crowded* while another one commits a *series* of small transactions. It is
+// then asked for smaller batches, and only one batch of all crowded sessions is in the log at a time.
+// Small transactions never wait here, and neither does a bulk job that runs alone. A single one crowds
+// nobody: it is over before a bulk job could give way.
 //
 // Caveat: mounts of older versions keep their large batches. They only take turns.
 package turns
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -23,15 +25,19 @@ const (
 	// smallOps is the most operations of a small transaction. A full batch has more, so two bulk
 	// jobs do not keep each other's batches small.
 	smallOps = 32
-	// memory is for how long a small transaction makes the other sessions crowded.
-	memory = 2 * time.Second
+	// A series has at least seriesMin small transactions. It ends with a pause of pauseMax.
+	seriesMin = 3
+	pauseMax  = 250 * time.Millisecond
 )
 
 // Table has the turns of one leader term. The zero value is ready, and safe for concurrent use.
 // The leader's own work has the session id 0.
 type Table struct {
 	mu sync.Mutex
-	// latest has the last small transaction, and the last one of any other session.
+	// begun has the series of each session, also those that are too short so far.
+	begun    map[fs.SessionID]series
+	prunedAt time.Time
+	// latest has the last transaction in a series, and the last one of any other session.
 	latest [2]struct {
 		session fs.SessionID
 		at      time.Time
@@ -39,10 +45,18 @@ type Table struct {
 	queue []*batch // the first one has the turn
 }
 
+type series struct {
+	length int
+	last   time.Time // when a transaction last began or ended
+}
+
 type batch struct {
 	session fs.SessionID
 	turn    chan struct{} // closed when the batch is the first
 }
+
+// IsBatch reports whether a command with some operations is not a small one.
+func IsBatch(ops int) bool { return ops > smallOps }
 
 // BatchOps returns how many operations a session should put into one command; 0: any number.
 func (t *Table) BatchOps(s fs.SessionID) int {
@@ -59,12 +73,16 @@ func (t *Table) isCrowded(s fs.SessionID) bool {
 	if other.session == s {
 		other = t.latest[1]
 	}
-	return time.Since(other.at) < memory
+	return time.Since(other.at) < pauseMax
 }
 
 // Take waits until a command with some operations may be proposed. Unless ctx ends first, the caller
 // must call end after the proposal. In between it must not wait for a mount.
 func (t *Table) Take(ctx context.Context, s fs.SessionID, ops int) (end func(), err error) {
+	if !IsBatch(ops) && s != 0 {
+		t.extendSeries(s, true)
+		return func() { t.extendSeries(s, false) }, nil
+	}
 	b := t.enqueue(s, ops)
 	if b == nil {
 		return func() {}, nil
@@ -78,17 +96,45 @@ func (t *Table) Take(ctx context.Context, s fs.SessionID, ops int) (end func(), 
 	}
 }
 
+// extendSeries is called when a small transaction begins, and when it ends. The time in between is no
+// pause, however long the transaction has waited behind batches.
+func (t *Table) extendSeries(s fs.SessionID, begins bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	own, now := t.begun[s], time.Now()
+	if begins {
+		if now.Sub(own.last) >= pauseMax {
+			own.length = 0
+		}
+		own.length++
+	}
+	own.last = now
+	t.prune(now)
+	t.begun[s] = own
+	if own.length >= seriesMin {
+		if t.latest[0].session != s {
+			t.latest[1] = t.latest[0]
+		}
+		t.latest[0].session, t.latest[0].at = s, now
+	}
+}
+
+// prune forgets the series of sessions that have been idle for a minute.
+func (t *Table) prune(now time.Time) {
+	if t.begun == nil {
+		t.begun = map[fs.SessionID]series{}
+	}
+	if now.Sub(t.prunedAt) >= time.Minute {
+		maps.DeleteFunc(t.begun, func(_ fs.SessionID, s series) bool { return s.last.Before(t.prunedAt) })
+		t.prunedAt = now
+	}
+}
+
 // enqueue returns nil if the command needs no turn.
 func (t *Table) enqueue(s fs.SessionID, ops int) *batch {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if ops <= smallOps && s != 0 {
-		if t.latest[0].session != s {
-			t.latest[1] = t.latest[0]
-		}
-		t.latest[0].session, t.latest[0].at = s, time.Now()
-	}
-	if ops <= smallOps || !t.isCrowded(s) {
+	if !IsBatch(ops) || !t.isCrowded(s) {
 		return nil
 	}
 	b := &batch{s, make(chan struct{})}

@@ -11,6 +11,12 @@ import (
 	"dfs/test/must"
 )
 
+func commitSeries(t *testing.T, table *Table, s fs.SessionID) {
+	for range seriesMin {
+		must.Get(table.Take(t.Context(), s, 1))()
+	}
+}
+
 func TestBatches_AreSmallOnlyWhileOthersCommitSmallTransactions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var table Table
@@ -25,20 +31,36 @@ func TestBatches_AreSmallOnlyWhileOthersCommitSmallTransactions(t *testing.T) {
 		commit(2, batchOps)
 		commit(0, 1)
 		want("with two bulk jobs and the leader's own work", 0, 0)
-		commit(2, 1)
-		want("after a small transaction", batchOps, 0)
-		commit(1, 1)
-		commit(1, 1)
-		want("after small ones of both", batchOps, batchOps)
-		time.Sleep(memory)
+		for range 10 {
+			commit(2, 1)
+			commit(2, 1)
+			want("beside an fsync of a new file in each second", 0, 0)
+			time.Sleep(time.Second)
+		}
+		for range seriesMin {
+			end := must.Get(table.Take(t.Context(), 2, 1))
+			time.Sleep(2 * pauseMax)
+			end()
+		}
+		want("after a series that has waited behind large batches", batchOps, 0)
+		commitSeries(t, &table, 1)
+		want("after series of both", batchOps, batchOps)
+		time.Sleep(pauseMax)
 		want("later", 0, 0)
+		for range 2 {
+			time.Sleep(time.Minute)
+			commit(3, 1)
+		}
+		if len(table.begun) != 1 {
+			t.Errorf("the table has the series %v", table.begun)
+		}
 	})
 }
 
 func TestCrowdedSessions_TakeTurnsAndSmallTransactionsPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var table Table
-		must.Get(table.Take(t.Context(), 9, 1))()
+		commitSeries(t, &table, 9)
 		end := must.Get(table.Take(t.Context(), 1, batchOps))
 		var order []fs.SessionID
 		for _, s := range []fs.SessionID{1, 1, 1, 2, 2, 3} {

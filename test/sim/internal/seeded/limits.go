@@ -28,7 +28,7 @@ var limits = []limit{
 	{"fs/vfs/writeback/batches.go", ">= ", "ownBatchOps", 2},
 	{"fs/vfs/writeback/batches.go", "return ", "ownBatchOps", 4},
 	{"raftmeta/leader/internal/turns/turns.go", "return ", "batchOps", 4},
-	{"raftmeta/leader/internal/turns/turns.go", "<= ", "smallOps", 2},
+	{"raftmeta/leader/internal/turns/turns.go", "> ", "smallOps", 2},
 	{"fs/vfs/cache/keepalives.go", ", ", "releasesMax", 2},
 	{"raftmeta/leader/internal/outbox/outbox.go", ", ", "revocationsMax", 2},
 	{"blob/replica/internal/reconcile/reconcile.go", ", ", "listPage", 16},
