@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"math"
 	"slices"
 
 	"dfs/fs"
@@ -222,10 +221,33 @@ func (s *extentSample) addDeleted(orphans []*record.Inode) error {
 		return len(inos) < unusedSample, err
 	})
 	s.left = unusedSample
-	for n := 0; n < len(inos) && s.left > 0 && err == nil; n++ {
-		err = record.ScanExtents(s.r, inos[n], 0, math.MaxUint64, s.add)
+	for _, list := range [][]fs.Ino{inos[:len(orphans)], inos[len(orphans):]} {
+		for len(list) > 0 && s.left > 0 && err == nil {
+			list, err = s.addRun(list)
+		}
 	}
 	return err
+}
+
+// addRun adds the extents of the first of some inodes, which are in rising order, and returns the others.
+// One scan goes on until it meets another file. Files that were made together are mostly deleted together,
+// and a scan for each would take ten times as long.
+func (s *extentSample) addRun(inos []fs.Ino) (rest []fs.Ino, _ error) {
+	from := record.Key1(record.KeyExtent, uint64(inos[0]))
+	to := record.PrefixEnd(record.Key1(record.KeyExtent, uint64(inos[len(inos)-1])))
+	err := record.Scan(s.r, from, to, func(key, value []byte) (bool, error) {
+		ino, e, err := record.DecodeFileExtent(key, value)
+		if err != nil {
+			return false, err
+		}
+		at, isListed := slices.BinarySearch(inos, ino)
+		if !isListed {
+			rest = inos[at:]
+			return false, nil
+		}
+		return s.add(e)
+	})
+	return rest, err
 }
 
 func (s *extentSample) addHistory() error {

@@ -79,14 +79,15 @@ func (w *batchWriter) subtractOld(key, stored []byte) error {
 		}
 		return err
 	}
+	if w.empty.contain(key) {
+		w.d.recent.insert(key, stored)
+		return nil
+	}
 	if old, ok := w.d.recent.replace(key, stored, w.old.ReadTs()); ok {
 		if old == nil {
 			return nil
 		}
 		return subtract(old)
-	}
-	if w.empty.contain(key) {
-		return nil
 	}
 	old, err := w.ahead.get(key)
 	if err != nil {

@@ -70,6 +70,13 @@ func (r *recentValues) replace(key, stored []byte, at uint64) (old []byte, ok bo
 	return old, ok
 }
 
+// insert is replace for a key that did not exist before. It saves the search.
+func (r *recentValues) insert(key, stored []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.add(key, recentValue{r.writing, stored})
+}
+
 // read adds what Badger has returned for the state after the log entry at. If a later write has
 // begun, the value may be out of date, and is not added.
 func (r *recentValues) read(key, stored []byte, at uint64) {
