@@ -56,7 +56,7 @@ func (b *benchmark) run(ctx context.Context) error {
 			if shape.Eager {
 				run = b.runOnNewClusters
 			}
-			if err := run(ctx, table, s.workloads, shape, systems); err != nil {
+			if err := run(ctx, table, s, shape, systems); err != nil {
 				return err
 			}
 		}
@@ -71,15 +71,24 @@ func (b *benchmark) run(ctx context.Context) error {
 
 // runShape starts all systems, and lets them take turns at each workload. Each round starts with
 // another system, so that none always follows the same one.
-func (b *benchmark) runShape(ctx context.Context, table *report.Setting, workloads []workload.Workload, shape testbed.Shape,
-	systems []system,
-) (err error) {
+func (b *benchmark) runShape(ctx context.Context, table *report.Setting, s setting, shape testbed.Shape, systems []system) (err error) {
 	targets := b.start(ctx, table, shape, systems)
 	defer func() {
 		for _, t := range targets {
 			err = errors.Join(err, t.close())
 		}
 	}()
+	blockSize := len(s.workloads)
+	if s.inBlocks {
+		blockSize = 1
+	}
+	for block := range slices.Chunk(s.workloads, blockSize) {
+		b.runRounds(ctx, table, block, targets)
+	}
+	return context.Cause(ctx)
+}
+
+func (b *benchmark) runRounds(ctx context.Context, table *report.Setting, workloads []workload.Workload, targets []*target) {
 	for round := range b.rounds {
 		for _, w := range workloads {
 			for turn := range targets {
@@ -89,15 +98,14 @@ func (b *benchmark) runShape(ctx context.Context, table *report.Setting, workloa
 			}
 		}
 	}
-	return context.Cause(ctx)
 }
 
 // runOnNewClusters is runShape for workloads that damage their cluster.
-func (b *benchmark) runOnNewClusters(ctx context.Context, table *report.Setting, workloads []workload.Workload,
-	shape testbed.Shape, systems []system,
+func (b *benchmark) runOnNewClusters(ctx context.Context, table *report.Setting, s setting, shape testbed.Shape,
+	systems []system,
 ) (err error) {
 	for round := range b.rounds {
-		for _, w := range workloads {
+		for _, w := range s.workloads {
 			for turn := 0; turn < len(systems) && err == nil; turn++ {
 				for _, t := range b.start(ctx, table, shape, []system{systems[(round+turn)%len(systems)]}) {
 					measure(ctx, table, w, t, round)

@@ -15,6 +15,7 @@ type setting struct {
 	shapes      []testbed.Shape // each is a new cluster of each system
 	writerMiB   int             // what each mount writes, if the links are limited
 	workloads   []w.Workload
+	inBlocks    bool // a workload has all its rounds before the next one, so that it meets no after-effects of others
 }
 
 // linkMbit is so low that one machine can fill all links.
@@ -29,6 +30,14 @@ var settings = []setting{{
 	name: "fixed", title: "One mount, fixed work",
 	shapes:    []testbed.Shape{{Nodes: 3, Mounts: 1}},
 	workloads: []w.Workload{w.Idle, w.FixedTree, w.FixedAppends, w.FixedLarge},
+}, {
+	name: "bursts", title: "Two mounts, short bursts of work",
+	shapes:    []testbed.Shape{{Nodes: 3, Mounts: 2}},
+	workloads: w.Bursts, inBlocks: true,
+}, {
+	name: "meeting", title: "A second mount comes near",
+	shapes:    []testbed.Shape{{Nodes: 3, Mounts: 2}},
+	workloads: []w.Workload{w.LiveCopy, w.FreshTree, w.Neighbour},
 }, {
 	name: "parallel", title: "Many programs at once",
 	shapes:    []testbed.Shape{{Nodes: 3, Mounts: 2}},

@@ -39,7 +39,7 @@ func (s *Setting) writeTable(out *strings.Builder) {
 			cells = append(cells, row.cell(system))
 		}
 		for _, other := range others {
-			cells = append(cells, row.ratio(first, other)+row.spread(first, other))
+			cells = append(cells, row.comparison(first, other))
 		}
 		writeLine(out, cells)
 	}
@@ -83,13 +83,9 @@ func (r *Row) ratio(first, other string) string {
 
 // spread returns the lowest and the highest ratio within a round, or "" if the rounds are no pairs.
 func (r *Row) spread(first, other string) string {
-	ours, theirs := r.Rounds[first], r.Rounds[other]
-	if len(ours) < 2 || len(ours) != len(theirs) || slices.Contains(theirs, 0) {
+	ratios := r.pairs(first, other)
+	if len(ratios) < 2 {
 		return ""
-	}
-	ratios := make([]float64, len(ours))
-	for i := range ours {
-		ratios[i] = ours[i] / theirs[i]
 	}
 	return fmt.Sprintf(" (%s–%s)", rough(slices.Min(ratios)), rough(slices.Max(ratios)))
 }

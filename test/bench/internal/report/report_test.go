@@ -60,3 +60,16 @@ func TestFigureOfOneRound_HasOneDecimal(t *testing.T) {
 		t.Errorf("got %q and %q", once, thrice)
 	}
 }
+
+func TestManyRounds_ShowASmallDifferenceOnAMachineWhoseSpeedChanges(t *testing.T) {
+	r := Row{LowerIsBetter: true, Rounds: map[string][]float64{}}
+	for round := range 20 {
+		slowness := float64(1 + round%4)
+		r.Rounds["old"] = append(r.Rounds["old"], slowness)
+		r.Rounds["new"] = append(r.Rounds["new"], slowness*(0.96+float64(round)/100))
+	}
+	r.Rounds["new"][19] *= 5
+	if got := r.comparison("new", "old"); got != "**1.06** (1.01–1.10)" {
+		t.Errorf("got %q", got)
+	}
+}

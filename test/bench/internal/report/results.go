@@ -66,7 +66,7 @@ func (r *Row) median(system string) (float64, bool) {
 	if len(values) == 0 {
 		return 0, false
 	}
-	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2, true
+	return medianOf(values), true
 }
 
 func (r *Row) label() string {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 )
 
 // Usage is what the servers and the mounts of a cluster have used.
@@ -34,14 +35,23 @@ func (c *Cluster) Usage() (u Usage, err error) {
 		}
 		io, ioErr := proc.IO()
 		status, statusErr := proc.NewStatus()
-		if err := errors.Join(statErr, ioErr, statusErr); err != nil {
+		seconds, clockErr := processorSeconds(proc.PID)
+		if err := errors.Join(statErr, ioErr, statusErr, clockErr); err != nil {
 			return u, err
 		}
-		u.CPUSeconds += stat.CPUTime()
+		u.CPUSeconds += seconds
 		u.WrittenBytes += float64(io.WriteBytes)
 		u.MemoryBytes += float64(status.RssAnon)
 	}
 	return u, nil
+}
+
+// processorSeconds reads the clock of clock_getcpuclockid(3). The times in /proc have steps of 10 ms.
+func processorSeconds(pid int) (float64, error) {
+	const scheduledTime = 2 // CPUCLOCK_SCHED
+	var used unix.Timespec
+	err := unix.ClockGettime(int32(^pid<<3|scheduledTime), &used)
+	return float64(used.Nano()) / 1e9, err
 }
 
 // Received returns how many bytes have arrived at the machine of a mount, with all headers. If the

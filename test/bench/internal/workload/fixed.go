@@ -90,17 +90,7 @@ func archiveOf(top string, files []sourceFile) (*bytes.Buffer, error) {
 
 func (j *job) fixedAppends(ctx context.Context) error {
 	b, each, path := blocks{size: 4 << 10, stride: 4 << 10}, times(ctx, max(1000/j.Shrink, 1)), j.path(0, "log")
-	err := j.measure(ctx, "appends with fsync", func() error {
-		f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
-		if err != nil {
-			return err
-		}
-		_, err = each(func(n int) error {
-			_, err := f.Write(content(b.writer, n, b.size))
-			return errors.Join(err, f.Sync())
-		})
-		return errors.Join(err, f.Close())
-	})
+	err := j.measure(ctx, "appends with fsync", func() error { return appendBlocks(path, b, each) })
 	return errors.Join(err, j.Refresh(ctx, 0), b.check(path, each))
 }
 

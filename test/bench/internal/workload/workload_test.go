@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -67,10 +68,11 @@ var (
 
 // The duration is 0, so each loop runs once.
 var checked = []Workload{Handover, Dataset, SharedDirectory, OwnDirectories, Queue, Strided, Segments, Log, Watched, Counter,
-	OneWriter, OwnFiles, Parts, Throughput, Costs, FixedTree, FixedAppends, FixedLarge, Syncs, ColdReads, Crowding, Floor}
+	OneWriter, OwnFiles, Parts, Throughput, Costs, FixedTree, FixedAppends, FixedLarge, Syncs, ColdReads, Crowding, Floor,
+	LiveCopy, FreshTree, Neighbour}
 
 func TestWorkloads_OnACorrectFilesystem_ReportFigures(t *testing.T) {
-	for _, w := range checked {
+	for _, w := range slices.Concat(checked, Bursts) {
 		figures, err := w.Run(t.Context(), localMounts(t, func(string) error { return nil }), tiny)
 		if err != nil || len(figures) == 0 {
 			t.Errorf("%s: %v, %v", w.Name, figures, err)
@@ -91,6 +93,18 @@ func TestWorkloads_NoticeWrongAndLostData(t *testing.T) {
 			}
 			figures, err := w.Run(t.Context(), localMounts(t, damage), tiny)
 			if !errors.Is(err, ErrWrong) || figures != nil {
+				t.Errorf("%s with %s: %v, %v", w.Name, name, figures, err)
+			}
+		}
+	}
+}
+
+func TestBursts_NoticeWrongAndLostData(t *testing.T) {
+	for name, damage := range map[string]func(string) error{"a flipped bit": flipABit, "lost data": loseData} {
+		for _, w := range Bursts {
+			on := localMounts(t, damage)
+			on.Settle = func(ctx context.Context) error { return on.Refresh(ctx, 0) } // bursts replace no mount
+			if figures, err := w.Run(t.Context(), on, tiny); !errors.Is(err, ErrWrong) || figures != nil {
 				t.Errorf("%s with %s: %v, %v", w.Name, name, figures, err)
 			}
 		}
