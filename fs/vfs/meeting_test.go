@@ -18,12 +18,12 @@ import (
 
 // besideAWriter has one mount write rising numbers to a file for two seconds, with pauses. Another mount
 // calls use meanwhile, which must not return an old number.
-func besideAWriter(t *testing.T, pause time.Duration, use func(*Handle) uint64) (writes, uses uint64) {
+func besideAWriter(t *testing.T, commit, pause time.Duration, use func(*Handle) uint64) (writes, uses uint64) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
 		writer, reader := w.leased(t, Config{}), w.leased(t, Config{})
 		h := writer.stored("f", make([]byte, 8))
-		writer.slowDown(2*time.Millisecond, 0)
+		writer.slowDown(commit, 0)
 		other, end := reader.open("f", 0), time.Now().Add(2*time.Second)
 		var written atomic.Uint64
 		var writing sync.WaitGroup
@@ -60,7 +60,9 @@ func TestReader_BesideABusyWriter_GetsTurns(t *testing.T) {
 			return pages[0]
 		},
 	} {
-		writes, reads := besideAWriter(t, usePause, func(h *Handle) uint64 { return binary.BigEndian.Uint64(read(h, make([]byte, 8))) })
+		writes, reads := besideAWriter(t, commitTime, usePause, func(h *Handle) uint64 {
+			return binary.BigEndian.Uint64(read(h, make([]byte, 8)))
+		})
 		if reads < usesAlone/5 || writes < usesAlone/3 {
 			t.Errorf("%s: %d reads and %d writes, and each has %d alone", name, reads, writes, usesAlone)
 		}
@@ -68,7 +70,7 @@ func TestReader_BesideABusyWriter_GetsTurns(t *testing.T) {
 }
 
 func TestWriter_WaitsForNoTurnOfAMountThatPollsTheAttributes(t *testing.T) {
-	writes, _ := besideAWriter(t, usePause, func(h *Handle) uint64 {
+	writes, _ := besideAWriter(t, commitTime, usePause, func(h *Handle) uint64 {
 		must.Get(h.f.Getattr(context.Background(), h.Ino()))
 		return math.MaxUint64
 	})
@@ -78,14 +80,15 @@ func TestWriter_WaitsForNoTurnOfAMountThatPollsTheAttributes(t *testing.T) {
 }
 
 func TestSlowWriter_WaitsForNoTurnOfAReader(t *testing.T) {
-	const pause = 10 * time.Millisecond
-	writes, _ := besideAWriter(t, pause, func(h *Handle) uint64 {
-		p := make([]byte, 8)
-		must.Get(h.Read(context.Background(), p, 0))
-		return binary.BigEndian.Uint64(p)
-	})
-	if alone := uint64(2 * time.Second / pause); writes < alone*9/10 {
-		t.Errorf("%d writes, and %d alone", writes, alone)
+	for commit, pause := range map[time.Duration]time.Duration{commitTime: 5 * commitTime, 15 * commitTime: 45 * commitTime} {
+		writes, _ := besideAWriter(t, commit, pause, func(h *Handle) uint64 {
+			p := make([]byte, 8)
+			must.Get(h.Read(context.Background(), p, 0))
+			return binary.BigEndian.Uint64(p)
+		})
+		if alone := uint64(2 * time.Second / pause); writes < alone*9/10 {
+			t.Errorf("with commits of %v: %d writes, and %d alone", commit, writes, alone)
+		}
 	}
 }
 
@@ -111,6 +114,31 @@ func TestWalk_ThroughUnflushedFiles_HasThemFlushedInBulk(t *testing.T) {
 		}, "commit")
 		if commits > dirs/5 || bytes != 5*dirs*files {
 			t.Errorf("the walk has found %d bytes, with %d transactions", bytes, commits)
+		}
+	})
+}
+
+func TestWalk_OnAFullCluster_DropsNoFileThatItHasNotReached(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newCrampedMount(t, Config{})
+		maker, walker := &guesser{mount: m.mount}, &guesser{mount: m.other}
+		top := maker.mkdir(fs.RootIno, "top")
+		near, far := maker.mkdir(top, "near"), maker.mkdir(top, "far")
+		maker.makeFiles(near, 1)
+		h := m.createAsUser(far, "f", 0o644)
+		must.Succeed(t, m.Sync(t.Context()))
+		m.refuse("stage", fs.CodeNoSpace)
+		m.refuse("result", fs.CodeNoSpace)
+		h.mustWrite(t, m.data, 0)
+		h.Release()
+		walker.list(top)
+		walker.list(near)
+		time.Sleep(time.Minute)
+		m.refuse("result", fs.CodeOK)
+		m.refuse("stage", fs.CodeOK)
+		must.Succeed(t, m.Sync(t.Context()))
+		if a := walker.attr(h.Ino()); a.Size != uint64(len(m.data)) {
+			t.Errorf("the file has %d bytes", a.Size)
 		}
 	})
 }

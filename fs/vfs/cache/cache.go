@@ -82,12 +82,15 @@ func New(cfg Config) *Cache {
 
 // HandleEvent takes in what the leader says about leases. It does not wait for the releases.
 func (c *Cache) HandleEvent(event *fs.Event) {
-	binding, optional := c.sortRevocations(event.Revocations)
+	binding, optional, unflushed := c.sortRevocations(event.Revocations)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.holder.Attached(event.Term)
 	c.manyLeases = event.ManyLeases
 	c.endUnlisted()
+	if len(binding) > 0 { // otherwise the leader only wants to save memory
+		c.unflushedGuesses = unflushed
+	}
 	c.revoke(binding, optional)
 	if event.Extended {
 		c.holder.Extended()

@@ -37,18 +37,21 @@ func (y *yields) allow(r fs.Revocation, now time.Duration) bool {
 }
 
 // sortRevocations separates the revocations that the mount must follow from the optional ones. Of
-// these it leaves out the files that are open. It also leaves out those with unflushed data, unless
-// another mount waits for a lease: that one would need them next, with a flush for each. mu is not held.
-func (rl *releaser) sortRevocations(list []fs.Revocation) (binding, optional []fs.Revocation) {
-	mayFlush := rl.hooks.IsClean == nil || slices.ContainsFunc(list, func(r fs.Revocation) bool { return !r.Optional })
+// these it leaves out the files that are open, and sets apart those with unflushed data. Their release
+// would drop the data if the cluster is full. mu is not held.
+func (rl *releaser) sortRevocations(list []fs.Revocation) (binding, optional, unflushed []fs.Revocation) {
 	for _, r := range list {
-		if !r.Optional {
+		switch {
+		case !r.Optional:
 			binding = append(binding, r)
-		} else if !rl.hooks.IsOpen(r.Ino) && (mayFlush || rl.hooks.IsClean(r.Ino)) {
+		case rl.hooks.IsOpen(r.Ino):
+		case rl.hooks.IsClean == nil || rl.hooks.IsClean(r.Ino):
 			optional = append(optional, r)
+		default:
+			unflushed = append(unflushed, r)
 		}
 	}
-	return binding, optional
+	return binding, optional, unflushed
 }
 
 // yield follows the optional revocations of the leases that the mount has no use for, and returns
@@ -68,4 +71,28 @@ func (rl *releaser) yield(optional []fs.Revocation) (inos []fs.Ino) {
 		}
 	}
 	return inos
+}
+
+// TakeUnflushedGuesses returns the closed files that the last guess of another mount has named, and
+// that had unflushed data. The caller may flush them, and then call follow. That begins to release
+// those that have become clean, and returns them. The caller finishes that as for Hooks.Release.
+func (rl *releaser) TakeUnflushedGuesses() (inos []fs.Ino, follow func() []fs.Ino) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	guesses := rl.unflushedGuesses
+	rl.unflushedGuesses = nil
+	if len(guesses) == 0 {
+		return nil, nil
+	}
+	for _, r := range guesses {
+		inos = append(inos, r.Ino)
+	}
+	return inos, func() []fs.Ino {
+		_, clean, _ := rl.sortRevocations(guesses)
+		rl.mu.Lock()
+		defer rl.mu.Unlock()
+		// The guesses may be from an earlier leader, so none is acknowledged for a lease that is gone.
+		held := slices.DeleteFunc(clean, func(r fs.Revocation) bool { return rl.entries[r.Ino] == nil })
+		return rl.markReleasing(rl.yield(held))
+	}
 }

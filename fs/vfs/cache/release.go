@@ -42,6 +42,8 @@ type releaser struct {
 	yields     yields
 	drops      uint64   // how often the kernel has been told to drop pages
 	frozen     []fs.Ino // see Freeze
+
+	unflushedGuesses []fs.Revocation // see TakeUnflushedGuesses
 }
 
 // SetHooks sets all hooks, once, before other goroutines use the cache.
@@ -122,6 +124,15 @@ func (rl *releaser) revoke(binding, optional []fs.Revocation) {
 // beginRelease begins to release those of some leases that have to be released, and are not being
 // released already. It returns these.
 func (rl *releaser) beginRelease(inos []fs.Ino) (begun []fs.Ino) {
+	begun = rl.markReleasing(inos)
+	if len(begun) > 0 {
+		rl.hooks.Release(begun)
+	}
+	return begun
+}
+
+// markReleasing is beginRelease for a caller that does the work of Hooks.Release itself.
+func (rl *releaser) markReleasing(inos []fs.Ino) (begun []fs.Ino) {
 	for _, ino := range inos {
 		if rl.isLeaving(ino) && rl.releasing[ino] == nil {
 			rl.releasing[ino] = &release{}
@@ -134,7 +145,6 @@ func (rl *releaser) beginRelease(inos []fs.Ino) (begun []fs.Ino) {
 	}
 	if len(begun) > 0 {
 		rl.changed.Announce()
-		rl.hooks.Release(begun)
 	}
 	return begun
 }

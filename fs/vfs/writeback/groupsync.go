@@ -111,7 +111,7 @@ func (n *Inode) syncQueue() *syncQueue {
 	}
 	followsBulk := slices.ContainsFunc(n.inFlight, func(p *part) bool { return p.flush.batch == nil && !p.flush.sync })
 	n.mu.Unlock()
-	if dirty == 0 || followsBulk || unflushed > groupedBytesMax || w.IsRetrying() || w.client.Nodes.Tight() ||
+	if dirty == 0 || followsBulk || unflushed > groupedBytesMax || !w.mayFlushInBulk() ||
 		!w.cache.IsAlone(n.ino) || n.HasHadStores() {
 		return nil
 	}

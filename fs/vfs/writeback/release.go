@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"dfs/fs"
@@ -10,43 +11,84 @@ import (
 
 // This file flushes inodes whose leases have to be released. See cache/DESIGN.md, "Releasing".
 
+// togetherWait is how long a release waits for the flushes of other files. A listing waits a little longer
+// for its leases.
+const togetherWait = 80 * time.Millisecond
+
 // releaseSoon releases leases in the background. If the mount is being closed it does nothing,
 // because all leases end with the session.
 func (w *Writer) releaseSoon(inos []fs.Ino) {
+	w.tasks.Go(func() { w.release(slices.Concat(inos, w.flushAhead(inos))) })
+}
+
+func (w *Writer) release(inos []fs.Ino) {
+	for _, ino := range inos {
+		w.ifInUse(ino, (*Inode).MarkKnown)
+	}
+	left := w.releaseClean(inos)
+	if len(left) > 0 && w.CommitJournal(Urgent(w.life), left...) == nil { // one transaction for all
+		left = w.releaseClean(left)
+	}
+	if len(left) > 1 && w.mayFlushInBulk() {
+		w.awaitBriefly(w.launchSmall(left))
+		left = w.releaseClean(left)
+	}
+	for _, ino := range left {
+		w.tasks.Go(func() { w.flushAndRelease(ino) })
+	}
+}
+
+// flushAhead starts the background flush early for the files that another mount will probably need
+// after those in needed. That mount would otherwise wait for a flush in each directory. flushAhead returns
+// the files whose release has begun, so that one keepalive can have them and the needed ones.
+func (w *Writer) flushAhead(needed []fs.Ino) []fs.Ino {
+	guessed, follow := w.cache.TakeUnflushedGuesses()
+	if len(guessed) == 0 || !w.mayFlushInBulk() {
+		return nil
+	}
+	parts := slices.Concat(w.launchSmall(needed), w.launchAmong(guessed, false, (*Inode).IsUnflushed))
+	if w.awaitBriefly(parts) {
+		return follow()
+	}
 	w.tasks.Go(func() {
-		for _, ino := range inos {
-			w.ifInUse(ino, (*Inode).MarkKnown)
+		if _, err := w.awaitWithProgress(w.life, parts); err == nil {
+			w.release(follow())
 		}
-		left := w.releaseClean(inos)
-		if len(left) > 0 && w.CommitJournal(Urgent(w.life), left...) == nil { // one transaction for all
-			left = w.releaseClean(left)
-		}
-		if len(left) > 1 {
-			w.flushTogether(left)
-			left = w.releaseClean(left)
-		}
-		for _, ino := range left {
-			w.tasks.Go(func() { w.flushAndRelease(ino) })
-		}
+	})
+	return nil
+}
+
+// launchSmall lets the files that need no blob share transactions. flushAndRelease deals with the
+// others, and with failures.
+func (w *Writer) launchSmall(inos []fs.Ino) []*part {
+	return w.launchAmong(inos, true, func(n *Inode) bool {
+		dirty, inFlight, _ := n.backlog()
+		return inFlight == 0 && dirty <= w.inlineSyncMax() && !n.HasHadStores()
 	})
 }
 
-// togetherWait is how long the files of one revocation wait for each other's flushes. A listing waits
-// twice as long for their leases.
-const togetherWait = 50 * time.Millisecond
-
-// flushTogether lets files share flushes, so that one keepalive can release all their leases.
-// flushAndRelease deals with failures, and with files that take longer.
-func (w *Writer) flushTogether(inos []fs.Ino) {
-	files := make([]*Inode, len(inos))
-	for i, ino := range inos {
-		files[i] = w.Use(ino)
-		defer files[i].Release()
+func (w *Writer) launchAmong(inos []fs.Ino, isAwaited bool, selects func(*Inode) bool) []*part {
+	var files []*Inode
+	for _, ino := range inos {
+		n := w.Use(ino)
+		defer n.Release()
+		if selects(n) {
+			files = append(files, n)
+		}
 	}
+	return (&packer{f: w.flusher, sync: isAwaited}).launch(files, takeAll)
+}
+
+// awaitBriefly reports whether the flushes of some parts have ended within togetherWait.
+func (w *Writer) awaitBriefly(parts []*part) bool {
 	ctx, cancel := context.WithTimeout(w.life, togetherWait)
 	defer cancel()
-	_, _ = awaitParts(ctx, w.launchFor(ctx, files...))
+	_, err := awaitParts(ctx, parts)
+	return err == nil
 }
+
+// mayFlushInBulk is false while a flush is likely to fail or to hang, for all files that share it.
+func (w *Writer) mayFlushInBulk() bool { return !w.IsRetrying() && !w.client.Nodes.Tight() }
 
 // releaseClean releases the leases that are unused and need no flush. It returns the others.
 func (w *Writer) releaseClean(inos []fs.Ino) (left []fs.Ino) {

@@ -37,18 +37,19 @@ type Table struct {
 	// begun has the series of each session, also those that are too short so far.
 	begun    map[fs.SessionID]series
 	prunedAt time.Time
-	// latest has the last transaction in a series, and the last one of any other session.
-	latest [2]struct {
-		session fs.SessionID
-		at      time.Time
-	}
-	queue []*batch // the first one has the turn
+	// latest has the last two sessions that were in a series.
+	latest [2]fs.SessionID
+	queue  []*batch // the first one has the turn
 }
 
 type series struct {
-	length int
-	last   time.Time // when a transaction last began or ended
+	length   int
+	inFlight int
+	last     time.Time // when a transaction last ended
 }
+
+// hasEnded does not count the time in which a transaction waits, because that may be behind batches.
+func (s series) hasEnded() bool { return s.inFlight == 0 && time.Since(s.last) >= pauseMax }
 
 type batch struct {
 	session fs.SessionID
@@ -69,11 +70,10 @@ func (t *Table) BatchOps(s fs.SessionID) int {
 }
 
 func (t *Table) isCrowded(s fs.SessionID) bool {
-	other := t.latest[0]
-	if other.session == s {
-		other = t.latest[1]
-	}
-	return time.Since(other.at) < pauseMax
+	return slices.ContainsFunc(t.latest[:], func(other fs.SessionID) bool {
+		theirs := t.begun[other]
+		return other != s && theirs.length >= seriesMin && !theirs.hasEnded()
+	})
 }
 
 // Take waits until a command with some operations may be proposed. Unless ctx ends first, the caller
@@ -96,36 +96,35 @@ func (t *Table) Take(ctx context.Context, s fs.SessionID, ops int) (end func(), 
 	}
 }
 
-// extendSeries is called when a small transaction begins, and when it ends. The time in between is no
-// pause, however long the transaction has waited behind batches.
+// extendSeries is called when a small transaction begins, and when it ends.
 func (t *Table) extendSeries(s fs.SessionID, begins bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	own, now := t.begun[s], time.Now()
 	if begins {
-		if now.Sub(own.last) >= pauseMax {
+		if own.hasEnded() {
 			own.length = 0
 		}
 		own.length++
+		own.inFlight++
+	} else {
+		own.inFlight--
+		own.last = now
 	}
-	own.last = now
 	t.prune(now)
 	t.begun[s] = own
-	if own.length >= seriesMin {
-		if t.latest[0].session != s {
-			t.latest[1] = t.latest[0]
-		}
-		t.latest[0].session, t.latest[0].at = s, now
+	if own.length >= seriesMin && t.latest[0] != s {
+		t.latest = [2]fs.SessionID{s, t.latest[0]}
 	}
 }
 
-// prune forgets the series of sessions that have been idle for a minute.
+// prune forgets the series that have ended, once a minute.
 func (t *Table) prune(now time.Time) {
 	if t.begun == nil {
 		t.begun = map[fs.SessionID]series{}
 	}
 	if now.Sub(t.prunedAt) >= time.Minute {
-		maps.DeleteFunc(t.begun, func(_ fs.SessionID, s series) bool { return s.last.Before(t.prunedAt) })
+		maps.DeleteFunc(t.begun, func(_ fs.SessionID, s series) bool { return s.hasEnded() })
 		t.prunedAt = now
 	}
 }

@@ -37,12 +37,14 @@ func TestBatches_AreSmallOnlyWhileOthersCommitSmallTransactions(t *testing.T) {
 			want("beside an fsync of a new file in each second", 0, 0)
 			time.Sleep(time.Second)
 		}
-		for range seriesMin {
+		for n := range seriesMin {
 			end := must.Get(table.Take(t.Context(), 2, 1))
 			time.Sleep(2 * pauseMax)
+			if n == seriesMin-1 {
+				want("while a series waits behind large batches", batchOps, 0)
+			}
 			end()
 		}
-		want("after a series that has waited behind large batches", batchOps, 0)
 		commitSeries(t, &table, 1)
 		want("after series of both", batchOps, batchOps)
 		time.Sleep(pauseMax)

@@ -114,7 +114,7 @@ func (j *job) freshTree(ctx context.Context) error {
 			return err
 		}
 	}
-	j.report("list a tree at once ÷ when it is stored", took[0].Seconds()/took[1].Seconds(), "")
+	j.report("rate of listing a tree at once ÷ when it is stored", took[0].Seconds()/took[1].Seconds(), "")
 	return nil
 }
 

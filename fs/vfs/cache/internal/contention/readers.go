@@ -10,8 +10,8 @@ import (
 // writer. The length of its turn grows with its wait for the shared lease.
 
 const (
-	// handOver is the part of a wait that earns no turn. A writer that pauses between its writes causes
-	// no longer wait, and would pay for a turn with each of them.
+	// A writer that pauses between its writes would pay for a turn with each of them. So a reader earns
+	// one only by waiting longer than handOver, and only if the writer is back within that time.
 	handOver = 10 * time.Millisecond
 	// Each turn of a reader begins without pages and extents. So it is longer than that of a writer
 	// among writers, and the writer makes up for it, up to turnAfterReaderMax.
@@ -20,6 +20,7 @@ const (
 )
 
 type readTurn struct {
+	granted time.Time // zero after the revocation
 	until   time.Time
 	waited  time.Duration // for the last lease
 	reading int           // reads in progress
@@ -35,7 +36,8 @@ func (t *Tracker) GrantedShared(ino fs.Ino, waited time.Duration) {
 	}
 	r := &t.add(ino).readTurn
 	earned := 2 * (min(waited, r.waited) - handOver) // a single long wait shows no busy writer
-	r.until, r.waited = time.Now().Add(min(earned, readTurnMax)), waited
+	r.granted, r.waited = time.Now(), waited
+	r.until = r.granted.Add(min(earned, readTurnMax))
 }
 
 // BeginRead records that a program reads data of a file, until end is called.
@@ -55,8 +57,8 @@ func (t *Tracker) BeginRead(ino fs.Ino) (end func()) {
 	}
 }
 
-// ReadTurnLeft is TurnLeft for a shared lease. Only reads of data keep a mount busy, so one that polls
-// the attributes has no turn.
+// ReadTurnLeft is TurnLeft for a shared lease. The first call comes with the revocation. Only reads of
+// data keep a mount busy, so one that polls the attributes has no turn.
 func (t *Tracker) ReadTurnLeft(ino fs.Ino) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,9 +66,14 @@ func (t *Tracker) ReadTurnLeft(ino fs.Ino) time.Duration {
 	if i == nil {
 		return 0
 	}
-	untilIdle := t.changeCost()
-	if i.readTurn.reading == 0 {
-		untilIdle -= time.Since(i.readTurn.read)
+	r := &i.readTurn
+	if !r.granted.IsZero() && time.Since(r.granted) > handOver {
+		r.until = time.Time{}
 	}
-	return max(0, min(time.Until(i.readTurn.until), untilIdle))
+	r.granted = time.Time{}
+	untilIdle := t.changeCost()
+	if r.reading == 0 {
+		untilIdle -= time.Since(r.read)
+	}
+	return max(0, min(time.Until(r.until), untilIdle))
 }
