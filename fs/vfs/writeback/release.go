@@ -18,13 +18,21 @@ const togetherWait = 80 * time.Millisecond
 // releaseSoon releases leases in the background. If the mount is being closed it does nothing,
 // because all leases end with the session.
 func (w *Writer) releaseSoon(inos []fs.Ino) {
-	w.tasks.Go(func() { w.release(slices.Concat(inos, w.flushAhead(inos))) })
+	w.tasks.Go(func() {
+		w.markKnown(inos)
+		w.release(slices.Concat(inos, w.flushAhead(inos)))
+	})
 }
 
-func (w *Writer) release(inos []fs.Ino) {
+// markKnown must be called as soon as the release of leases has begun. It returns inos.
+func (w *Writer) markKnown(inos []fs.Ino) []fs.Ino {
 	for _, ino := range inos {
 		w.ifInUse(ino, (*Inode).MarkKnown)
 	}
+	return inos
+}
+
+func (w *Writer) release(inos []fs.Ino) {
 	left := w.releaseClean(inos)
 	if len(left) > 0 && w.CommitJournal(Urgent(w.life), left...) == nil { // one transaction for all
 		left = w.releaseClean(left)
@@ -48,11 +56,11 @@ func (w *Writer) flushAhead(needed []fs.Ino) []fs.Ino {
 	}
 	parts := slices.Concat(w.launchSmall(needed), w.launchAmong(guessed, false, (*Inode).IsUnflushed))
 	if w.awaitBriefly(parts) {
-		return follow()
+		return w.markKnown(follow())
 	}
 	w.tasks.Go(func() {
 		if _, err := w.awaitWithProgress(w.life, parts); err == nil {
-			w.release(follow())
+			w.release(w.markKnown(follow()))
 		}
 	})
 	return nil
