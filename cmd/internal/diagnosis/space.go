@@ -26,7 +26,7 @@ func writeAlarms(s *fs.Status, add alarm) {
 	switch obstacle := c.Obstacle(fs.BlobMax); {
 	case obstacle == space.TooFewNodes && c.Writers()+unheard < s.MinReplicas:
 		add(kind.WritesFail, "start or add nodes, or free space on those that are full", fail+"%s space, %s needed",
-			printable.Agree(c.Writers(), "node is alive and has", "nodes are alive and have"),
+			writersInWords(c),
 			printable.Agree(s.MinReplicas, "copy is", "copies are"))
 	case obstacle == space.WitnessFull && !s.Space.GivesWay:
 		remedy, command := spaceRemedy(s, "start the server that is away, or free space on the disk of the witness")
@@ -114,4 +114,11 @@ func drainAlarms(s *fs.Status, replicas int, about func(subject string) alarm) {
 				printable.Plural(replicas, "replica")).curedBy("node", "undrain", id)
 		}
 	}
+}
+
+func writersInWords(c space.Cluster) string {
+	if c.Writers() == 0 && c.Count(func(a space.Abilities) bool { return a.HelpsOut }) > 0 {
+		return "only a witness or a drained node is alive and has"
+	}
+	return printable.Agree(c.Writers(), "node is alive and has", "nodes are alive and have")
 }

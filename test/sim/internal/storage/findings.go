@@ -8,6 +8,7 @@ import (
 	"dfs/cmd/dfsnode/healthtest"
 	"dfs/fs"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
 )
 
@@ -30,8 +31,8 @@ func (s *Nodes) hasCause(f healthtest.Finding, blobs []state.BlobRecord) bool {
 	case "under-replicated":
 		return slices.ContainsFunc(blobs, func(r state.BlobRecord) bool { return len(s.holders(&r.BlobInfo)) < r.Wanted })
 	case "writes-fail":
-		return len(slices.DeleteFunc(slices.Clone(s.members), func(n *node) bool { return n.wasAbsent() || n.wasFull() })) <
-			cluster.MinReplicas
+		able := slices.DeleteFunc(slices.Clone(s.members), func(n *node) bool { return n.wasAbsent() || n.wasFull() })
+		return len(able) < cluster.MinReplicas || !slices.ContainsFunc(able, (*node).isServer) // others only add copies
 	case "data-unavailable":
 		return s.wasDataUnavailable()
 	}
@@ -62,6 +63,12 @@ func (n *node) hasCause(f healthtest.Finding) bool {
 		return n.hasLackedSince(n.s.at(1).Time)
 	}
 	return f.Severity != healthtest.Critical
+}
+
+func (n *node) isServer() bool {
+	return slices.ContainsFunc(must.Get(n.s.last().Nodes()), func(m fs.NodeInfo) bool {
+		return m.ID == n.id && !m.Witness && !m.Draining
+	})
 }
 
 func (n *node) wasAbsent() bool { return !n.works() || time.Since(n.absentAt) < heardAgeMax }
