@@ -80,7 +80,7 @@ func (m *cutOffMounts) dropOld() {
 
 // CutOffMounts returns fs.Status.CutOffMounts.
 func (s *Server) CutOffMounts() (names []string) {
-	m := &s.cutOff
+	m := s.cutOff
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.dropOld()

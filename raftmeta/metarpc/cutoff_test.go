@@ -13,7 +13,7 @@ import (
 
 func TestMount_IsCutOffOnlyWhileItMissesOneLeaderForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Server{}
+		s := &Server{cutOff: &cutOffMounts{}}
 		ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs(cutOffHeader, "h:/m"))
 		for _, step := range []struct {
 			leader  string

@@ -20,7 +20,7 @@ type Server struct {
 	limit   *limiter
 	streams chan struct{} // one token per attached session
 	relays  sync.WaitGroup
-	cutOff  cutOffMounts
+	cutOff  *cutOffMounts // a pointer keeps Server comparable
 }
 
 // Services are the implementations that a Server calls. All but Meta may be nil.
@@ -69,7 +69,8 @@ type Services struct {
 // Register creates a Server and registers its gRPC services. If both Admin and Membership are nil,
 // the services Cluster and Mounts are not registered.
 func Register(r grpc.ServiceRegistrar, s Services) *Server {
-	srv := &Server{meta: s.Meta, log: s.Logger, limit: newLimiter(), streams: make(chan struct{}, streamsMax)}
+	srv := &Server{meta: s.Meta, log: s.Logger, limit: newLimiter(), streams: make(chan struct{}, streamsMax),
+		cutOff: &cutOffMounts{}}
 	if srv.log == nil {
 		srv.log = slog.New(slog.DiscardHandler)
 	}

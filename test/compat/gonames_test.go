@@ -21,8 +21,10 @@ var (
 	// constant that exists to be raised.
 	unpromised = regexp.MustCompile(`^- (package dfs|\.)/(test/|raftmeta/state/statetest|raftmeta/memleader|blob/(blobtest|memstore))` +
 		`|^- \./raftmeta/state\.NewestLevel: value changed`)
-	changedType = regexp.MustCompile(`^- \./([\w/]+)\..*: changed from (.*) to (.*)$`)
-	typeName    = regexp.MustCompile(`dfs/[\w/]+\.\w+`)
+	// unpromisedName matches the full names in internal packages, and their aliases for the simulation.
+	unpromisedName = regexp.MustCompile(`/internal/|/healthtest\.`)
+	changedType    = regexp.MustCompile(`^- \./([\w/]+)\..*: changed from (.*) to (.*)$`)
+	typeName       = regexp.MustCompile(`dfs/[\w/]+\.\w+`)
 	// bareName matches the name of a type in the package that a report is about.
 	bareName       = regexp.MustCompile(`(^|[^\w./])([A-Z]\w+)`)
 	typeParameters = regexp.MustCompile(`\[[A-Z]( [^]]+)?\]`)
@@ -48,7 +50,7 @@ func TestExportedGoNames_StillCompile(t *testing.T) {
 			}
 		}
 		for name, old := range load(t, r.Source(t)) {
-			if now[name] != nil && old.Exported() && !strings.Contains(name, "/internal/") {
+			if now[name] != nil && old.Exported() && !unpromisedName.MatchString(name) {
 				for _, lost := range now.lost(old, now[name]) {
 					t.Errorf("since %s: %s: %s", r.Commit, name, lost)
 				}
