@@ -87,7 +87,9 @@ func TestFullFastClass_LosesDeletedDataFirstWhichReturnsWithItsFile(t *testing.T
 	for _, n := range c.Nodes {
 		rig.AwaitDisk(t, c, n, filepath.Join(n.Data, "blobs"), "has blobs", func(d fs.DiskStatus) bool { return d.Blobs > 0 })
 	}
-	hasClass := func(path, class string) error { return rig.Want(rig.Operate(t, c, 0, "explain", path), "class "+class) }
+	hasClass := func(path, class string) error { // the node that answers may be behind the leader
+		return rig.Dfs(c, c.Addrs(), 0, []string{"class " + class}, "explain", path)
+	}
 	if !slices.ContainsFunc(c.Nodes, func(n *harness.Node) bool { return n.Logged("deleted data leaves a class of disks early") }) {
 		t.Error("no deleted data has moved")
 	}
