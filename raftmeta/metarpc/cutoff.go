@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// A mount that has lost the leader for a while names itself in its probes. So a follower that it still
-// reaches can tell the operator.
+// A mount that cannot reach the leader sends its name with the calls that search for the leader.
+// A follower that gets these calls reports the mount in its status.
 const (
 	cutOffHeader = "dfs-cut-off-bin"
 	// cutOffAfter is how long the mount waits. The follower waits as long, because its leader may be new.
@@ -39,7 +39,7 @@ func (f *finder) lostFor() time.Duration {
 	return time.Since(f.lostAt)
 }
 
-// cutOffMounts has the mounts that a follower keeps sending to its leader.
+// cutOffMounts has the mounts that keep asking this follower where the leader is.
 type cutOffMounts struct {
 	mu   sync.Mutex
 	seen map[string]redirection

@@ -52,7 +52,7 @@ func deletedSince(v View, at *TrashCursor, snapshot fs.SnapshotID) (blobs []Blob
 	return blobs, atEnd, err
 }
 
-// witnessScope says which data a purge frees on a witness: blobs there that no snapshot and no other file uses.
+// witnessScope selects the blobs on a witness that a purge can free. No snapshot may use them.
 type witnessScope struct {
 	nodes  []fs.NodeInfo
 	newest fs.SnapshotID

@@ -136,7 +136,8 @@ func (s *site) mendReceiver() {
 	s.follow("receiver-fails")
 }
 
-// fillTrash needs a spare server. With fewer, the trash gives way by itself.
+// fillTrash writes and deletes a large file. The cluster needs a spare server; otherwise it purges
+// the file from the trash by itself.
 func (s *site) fillTrash() {
 	harness.Shell(s.t, passingMax, s.files.dir, `dd if=/dev/urandom of=old bs=1M count=600 conv=fsync status=none; rm old`)
 	m := s.machines[otherServer]

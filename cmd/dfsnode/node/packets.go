@@ -13,8 +13,8 @@ import (
 	"dfs/cluster"
 )
 
-// padding makes a health check larger than a jumbo frame. It is a field that the message does not define. A node
-// sends it back, and an older one ignores it.
+// padding makes a health check larger than a jumbo frame. It is an unknown protobuf field, which
+// the called node sends back. Older versions ignore it.
 var padding = protowire.AppendBytes(protowire.AppendTag(nil, 1000, protowire.BytesType), make([]byte, 10<<10))
 
 // quickError is less than the time-out for a new connection.

@@ -20,7 +20,7 @@ import (
 // ReceiversMax bounds the Receivers.
 const ReceiversMax = 16
 
-// Receivers is the content of fs.DocumentReceivers.
+// Receivers lists where alerts go. The cluster stores it as fs.DocumentReceivers.
 type Receivers []Receiver
 
 // Index returns -1 if there is no such receiver.

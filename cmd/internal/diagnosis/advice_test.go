@@ -69,7 +69,8 @@ func TestUnknown_TurnsIntoItsWorstMeaning(t *testing.T) {
 	x.Status.Relocation.Counted = false
 	x.Status.Standing = fs.Standing{{Kind: fs.HistoryBegan, Name: "data-uncounted", Time: x.Status.Time}}
 	for _, want := range []Severity{Unknown, Critical} {
-		if x.Status.Time += fs.Time(unknownMax/2 + time.Second); x.finding(t, "data-uncounted").Severity != want {
+		x.Status.Time += fs.Time(unknownMax/2 + time.Second)
+		if x.finding(t, "data-uncounted").Severity != want {
 			t.Errorf("it is not %s", want)
 		}
 	}

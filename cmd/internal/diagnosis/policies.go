@@ -136,8 +136,8 @@ func UnmetPolicies(s *fs.Status, trees []fs.Quota, dir string) []Finding {
 	return list
 }
 
-// policyFindings returns one finding for all policies that fail in the same way. It leaves out those that only
-// a node's outage or the cluster's size fails, because these have findings of their own.
+// policyFindings returns one finding for all policies that fail in the same way. It omits failures
+// that are only due to a node's outage or the cluster's size, which have their own findings.
 func (x *Examination) policyFindings() (list []Finding) {
 	allAlive := *x.Status
 	allAlive.Nodes = slices.Clone(allAlive.Nodes)

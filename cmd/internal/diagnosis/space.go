@@ -42,7 +42,7 @@ func writeAlarms(s *fs.Status, add alarm) {
 	}
 }
 
-// spaceRemedy adds to a remedy what holds space that is not for files. It names only a command that frees some.
+// spaceRemedy adds a hint on snapshots, drains or the trash. The command, if any, frees space.
 func spaceRemedy(s *fs.Status, remedy string) (_ string, command []string) {
 	lasting, total := s.Snapshots.Manual > 0 || s.Snapshots.Held > 0, s.Blobs.Bytes
 	matters := func(bytes uint64) bool { return bytes > 0 && bytes >= total/100 }

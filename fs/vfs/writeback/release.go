@@ -11,8 +11,8 @@ import (
 
 // This file flushes inodes whose leases have to be released. See cache/DESIGN.md, "Releasing".
 
-// togetherWait is how long a release waits for the flushes of other files. A listing waits a little longer
-// for its leases.
+// togetherWait bounds how long the mount delays the release of a lease to flush other files, too.
+// It is below the 100 ms for which the leader lets a directory listing wait for leases.
 const togetherWait = 80 * time.Millisecond
 
 // releaseSoon releases leases in the background. If the mount is being closed it does nothing,

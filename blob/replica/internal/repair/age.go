@@ -134,7 +134,7 @@ func classNames(n *fs.NodeInfo) (names []string) {
 	return names
 }
 
-// planEarly chooses blobs whose move frees space in a tight class: deleted ones, and then the oldest young ones.
+// planEarly chooses blobs to move out of a nearly full class: deleted data first, then the oldest.
 func (a *Ager) planEarly(v state.View, at catalog.Position, ages []time.Duration) (command.Command, error) {
 	all := shortagesOf(a.Pool.Members())
 	if len(all) == 0 {
@@ -232,7 +232,7 @@ func (list shortages) without(d departures) (left shortages) {
 	return left
 }
 
-// relieve reports whether the move of a blob to a class frees one that is short of space, and subtracts its length.
+// relieve reports whether moving a blob eases a shortage, and if so subtracts the blob's length.
 func (list shortages) relieve(b *state.BlobRecord, to string) (helps bool) {
 	from := b.Class()
 	for i := range list {

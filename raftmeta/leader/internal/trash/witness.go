@@ -79,7 +79,7 @@ func (w *WitnessRelief) isEnough() bool {
 	return w.verdict == enough
 }
 
-// note records the choice of files to purge: a round, or nil if none would help.
+// note records which files the keeper will purge. r is nil if no purge would free space.
 func (w *WitnessRelief) note(r *round) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -90,7 +90,7 @@ func (w *WitnessRelief) note(r *round) {
 	}
 }
 
-// MayHelp reports whether files were just purged, or the trash has some that no search has found too few.
+// MayHelp reports whether writers should wait for a recent or a possible purge of the trash.
 func (w *WitnessRelief) MayHelp(t *state.Trash) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

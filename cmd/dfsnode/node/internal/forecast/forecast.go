@@ -16,7 +16,7 @@ import (
 
 const (
 	stepEvery = 10 * time.Second
-	// settledAfter is how long a node leads until it records a day. By then all nodes have reported their disks.
+	// settledAfter is how long a new leader waits for reports of all disks before it records a day.
 	settledAfter = 10 * time.Minute
 )
 

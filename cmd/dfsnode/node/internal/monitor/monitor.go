@@ -1,4 +1,4 @@
-// Package monitor judges the health of the cluster while nobody looks, for the metrics, the history and alerts.
+// Package monitor checks the cluster's health in the background, for metrics, history and alerts.
 //
 // Each node has a Monitor. That of the leader examines the cluster, and notes which findings begin and end.
 // Without a quorum, each node with metadata examines it for its own metrics. What a node has to tell waits
