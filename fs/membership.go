@@ -68,6 +68,10 @@ type Removal struct {
 	// MinReplicas is how many replicas a commit would need without the node, and MinReplicasNow how
 	// many it needs now.
 	MinReplicas, MinReplicasNow int
+	// A drain of the node cannot end before the cluster has so many more servers, or so much more space on
+	// the others. Older leaders report 0.
+	LacksServers int    `json:",omitempty"`
+	LacksBytes   uint64 `json:",omitempty"`
 }
 
 // Quorum reports whether a majority of the remaining voters responds. Without one, neither the

@@ -148,7 +148,8 @@ func (s *space) stateLocked() (spaceState, error) {
 	}
 	r := spaceState{total: total, free: subtract(uint64(max(free, 0)), s.inFlight), used: s.used + s.written,
 		vlog: subtract(s.vlog+s.written, uint64(max(-free, 0)))}
-	stop := min(2*fs.BlobMax, r.total/16)
+	// On a small store, deleted data gives way only until an eighth is free. That must end the state.
+	stop := min(2*fs.BlobMax, r.total/8/3)
 	if s.readOnly {
 		s.readOnly = r.free < 3*stop
 	} else {

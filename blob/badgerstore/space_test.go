@@ -14,6 +14,7 @@ import (
 	"dfs/blob"
 	"dfs/blob/blobtest"
 	"dfs/fs"
+	diskspace "dfs/raftmeta/space"
 	"dfs/test/loopdisk"
 	"dfs/test/must"
 	"dfs/test/tier"
@@ -143,7 +144,7 @@ func TestSpace_CountsWhatIsInFlight(t *testing.T) {
 }
 
 func TestReadOnly_EndsOnlyWhenThereIsSpaceForManyBlobs(t *testing.T) {
-	s := &space{dir: t.TempDir(), shared: unsharedDisk{}, max: 128 * mib}
+	s := &space{dir: t.TempDir(), shared: unsharedDisk{}, max: 256 * mib}
 	set := func(used uint64) bool {
 		s.used, s.written, s.at = used, 0, time.Now().Add(time.Hour) // prevents a measurement
 		r, err := s.state()
@@ -156,8 +157,13 @@ func TestReadOnly_EndsOnlyWhenThereIsSpaceForManyBlobs(t *testing.T) {
 		freeMiB  uint64
 		readOnly bool
 	}{{128, false}, {9, false}, {7, true}, {9, true}, {20, true}, {25, false}, {9, false}, {0, true}} {
-		if got := set(128*mib - step.freeMiB*mib); got != step.readOnly {
+		if got := set(256*mib - step.freeMiB*mib); got != step.readOnly {
 			t.Fatalf("with %d MiB free, read-only is %v", step.freeMiB, got)
+		}
+	}
+	for s.max = 32 * mib; s.max < 512*mib; s.max += 16 * mib {
+		if free := diskspace.Writes.Bytes(s.max); !set(s.max) || set(s.max-free) {
+			t.Errorf("a full store of %d MiB stays read-only with the %d bytes that the leader frees", s.max/mib, free)
 		}
 	}
 }

@@ -4954,6 +4954,8 @@ type RemovalReply struct {
 	MinReplicasNow uint32                 `protobuf:"varint,10,opt,name=min_replicas_now,json=minReplicasNow,proto3" json:"min_replicas_now,omitempty"`
 	Bytes          uint64                 `protobuf:"varint,11,opt,name=bytes,proto3" json:"bytes,omitempty"` // sum of the lengths of the blobs
 	Single         uint64                 `protobuf:"varint,12,opt,name=single,proto3" json:"single,omitempty"`
+	LacksServers   uint32                 `protobuf:"varint,13,opt,name=lacks_servers,json=lacksServers,proto3" json:"lacks_servers,omitempty"`
+	LacksBytes     uint64                 `protobuf:"varint,14,opt,name=lacks_bytes,json=lacksBytes,proto3" json:"lacks_bytes,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -5068,6 +5070,20 @@ func (x *RemovalReply) GetBytes() uint64 {
 func (x *RemovalReply) GetSingle() uint64 {
 	if x != nil {
 		return x.Single
+	}
+	return 0
+}
+
+func (x *RemovalReply) GetLacksServers() uint32 {
+	if x != nil {
+		return x.LacksServers
+	}
+	return 0
+}
+
+func (x *RemovalReply) GetLacksBytes() uint64 {
+	if x != nil {
+		return x.LacksBytes
 	}
 	return 0
 }
@@ -10921,7 +10937,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\adamaged\x18\x03 \x03(\v2\x1a.dfs.meta.v1.DamagedCopiesR\adamaged\"N\n" +
 	"\rDamagedCopies\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
-	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\xd1\x02\n" +
+	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\x97\x03\n" +
 	"\fRemovalReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aremoved\x18\x02 \x01(\bR\aremoved\x12\x14\n" +
@@ -10936,7 +10952,10 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x10min_replicas_now\x18\n" +
 	" \x01(\rR\x0eminReplicasNow\x12\x14\n" +
 	"\x05bytes\x18\v \x01(\x04R\x05bytes\x12\x16\n" +
-	"\x06single\x18\f \x01(\x04R\x06single\"=\n" +
+	"\x06single\x18\f \x01(\x04R\x06single\x12#\n" +
+	"\rlacks_servers\x18\r \x01(\rR\flacksServers\x12\x1f\n" +
+	"\vlacks_bytes\x18\x0e \x01(\x04R\n" +
+	"lacksBytes\"=\n" +
 	"\x11RemoveNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"<\n" +

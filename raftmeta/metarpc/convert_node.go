@@ -66,7 +66,7 @@ func joinName(r *metapb.JoinRequest) string { return cmp.Or(r.GetNode().GetId(),
 
 func fromRemoval(r *metapb.RemovalReply) *fs.Removal {
 	return &fs.Removal{Node: fs.NodeID(r.GetNode()), Removed: r.GetRemoved(), Alive: r.GetAlive(), Voter: r.GetVoter(),
-		Single:     r.GetSingle(),
+		Single: r.GetSingle(), LacksServers: int(r.GetLacksServers()), LacksBytes: r.GetLacksBytes(),
 		VotersLeft: int(r.GetVotersLeft()), VotersAlive: int(r.GetVotersAlive()), Blobs: r.GetBlobs(),
 		Bytes: r.GetBytes(), Last: r.GetLast(), MinReplicas: int(r.GetMinReplicas()),
 		MinReplicasNow: int(r.GetMinReplicasNow())}

@@ -291,5 +291,6 @@ func fromLoadReport(r *metapb.LoadReport) *fs.LoadReport {
 func toRemoval(r *fs.Removal) *metapb.RemovalReply {
 	return &metapb.RemovalReply{Node: string(r.Node), Removed: r.Removed, Alive: r.Alive, Voter: r.Voter,
 		VotersLeft: uint32(r.VotersLeft), VotersAlive: uint32(r.VotersAlive), Blobs: r.Blobs, Bytes: r.Bytes, Last: r.Last,
-		MinReplicas: uint32(r.MinReplicas), MinReplicasNow: uint32(r.MinReplicasNow), Single: r.Single}
+		MinReplicas: uint32(r.MinReplicas), MinReplicasNow: uint32(r.MinReplicasNow), Single: r.Single,
+		LacksServers: uint32(r.LacksServers), LacksBytes: r.LacksBytes}
 }

@@ -47,12 +47,12 @@ func (v clusterView) BlobsOn(node fs.NodeID, past fs.BlobID, limit int) ([]BlobR
 // CountRemoval sets Blobs, Bytes and Last of the removal of a node. It reads only the blobs of this
 // node, and their stripes. It ends early if stop returns an error.
 func (v clusterView) CountRemoval(r *fs.Removal, alive func(fs.NodeID) bool, stop func() error) error {
-	return v.CountRemovalDoubting(r, alive, nil, stop)
+	return v.CountRemovalDoubting(r, alive, nil, stop, func(*BlobRecord) {})
 }
 
-// CountRemovalDoubting is CountRemoval with fs.Doubted.Copies.
+// CountRemovalDoubting is CountRemoval with fs.Doubted.Copies. It passes each counted blob to visit.
 func (v clusterView) CountRemovalDoubting(r *fs.Removal, alive func(fs.NodeID) bool, damaged map[fs.NodeID][]fs.BlobID,
-	stop func() error) error {
+	stop func() error, visit func(*BlobRecord)) error {
 	const pageBlobs = 1024
 	doubted, err := v.doubtedNodes(damaged)
 	if err != nil {
@@ -68,6 +68,7 @@ func (v clusterView) CountRemovalDoubting(r *fs.Removal, alive func(fs.NodeID) b
 			if !b.Needed() || !slices.Contains(b.Replicas, r.Node) {
 				continue
 			}
+			visit(b)
 			isSound := func(id fs.NodeID) bool { return alive(id) && !slices.Contains(doubted[b.ID], id) }
 			last, err := v.countDependent(b, r.Node, isSound)
 			if err != nil {

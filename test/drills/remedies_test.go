@@ -1,6 +1,7 @@
 package drills
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -162,12 +163,42 @@ func (s *site) drainInVain() {
 	m := s.machines[otherServer]
 	s.must("mkdir", "dfs:/scratch")
 	s.must("policy", "set", "/scratch", "--replicas", "1")
-	for _, args := range [][]string{{"node", "drain", m.name}, {"node", "drain", m.name, "--background"}, {"node", "replace", m.name}} {
-		if r := s.dfs(args...); r.Code == 0 || strings.Contains(s.dfs("node", "ls").Out, "draining") {
-			s.t.Fatalf("%q has changed something: %s%s", args, r.Out, r.Err)
+	harness.Shell(s.t, passingMax, s.files.dir,
+		`for i in $(seq 40); do dd if=/dev/urandom of=scratch/$i bs=256K count=1 conv=fsync status=none; done`)
+	isRefused := func(because string) (err error) {
+		for _, args := range [][]string{{"drain", m.name}, {"drain", m.name, "--background"}, {"replace", m.name}} {
+			r := s.dfs(append([]string{"node"}, args...)...)
+			if r.Code == 0 || strings.Contains(s.dfs("node", "ls").Out, "draining") {
+				s.t.Fatalf("%q has changed something: %s%s", args, r.Out, r.Err)
+			}
+			if !strings.Contains(r.Err, because) {
+				err = errors.New(r.Err)
+			}
+		}
+		return err
+	}
+	s.await("too few servers", pollEvery, func() error { return isRefused("1 more server") })
+
+	s.must("policy", "set", "/", "--replicas", "1")
+	var ends []func()
+	for _, other := range s.machines {
+		if other != m && !other.isWitness {
+			ends = append(ends, fill(other, other.data))
 		}
 	}
-	s.must("policy", "set", "/", "--replicas", "1")
+	s.await("the other servers are full", passingMax, func() error {
+		if full := slices.DeleteFunc(s.findings(), func(f finding) bool { return f.Name != "disk-full" }); len(full) < len(ends) {
+			return fmt.Errorf("only %v", full)
+		}
+		return nil
+	})
+	s.await("too little space", passingMax, func() error { return isRefused("lack at least") })
+	for _, end := range ends {
+		end()
+	}
+	s.await("the disks have space", passingMax, func() error {
+		return asError(slices.DeleteFunc(s.findings(), func(f finding) bool { return f.Name == "redundancy" }))
+	})
 	s.must("node", "drain", m.name, "--background")
 	s.must("policy", "set", "/", "--replicas", fmt.Sprint(s.servers()))
 	s.follow("node-drained")

@@ -212,7 +212,11 @@ func (c *Client) openFS(ctx context.Context, newFS fsMaker) error {
 		WriteOrder: b.WriteOrder, ReadOrder: b.ReadOrder, Observer: b, Faults: deps.Faults, Logger: deps.Logger,
 		Received: c.dialer.Received,
 		Bad: func(node fs.NodeID, id fs.BlobID, err error) {
-			deps.Logger.Warn("damaged or missing replica; reading from another node", "node", node, "blob", id, "err", err)
+			if errors.Is(err, fs.ErrNotExist) { // if the replica is lost, the node reports that itself
+				deps.Logger.Debug("a replica may have moved; reading from another node", "node", node, "blob", id)
+				return
+			}
+			deps.Logger.Warn("damaged replica; reading from another node", "node", node, "blob", id, "err", err)
 		},
 	})
 	if err != nil {

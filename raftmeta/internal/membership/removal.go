@@ -18,6 +18,8 @@ import (
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/machine"
 	"dfs/raftmeta/leader"
+	"dfs/raftmeta/space"
+	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
 
@@ -277,9 +279,12 @@ func (r *Manager) count(ctx context.Context, id fs.NodeID, d fs.Doubted) (plan *
 		}
 		return cmp.Or(r.Faults.At("remove.count"), context.Cause(ctx))
 	}
+	drain := space.NewDrain(r.Nodes(), id)
 	err = machine.Read(r.State, func(s *storage.ReadView) error {
-		return s.CountRemovalDoubting(plan, func(id fs.NodeID) bool { return slices.Contains(living, id) }, d.Copies, stop)
+		return s.CountRemovalDoubting(plan, func(id fs.NodeID) bool { return slices.Contains(living, id) }, d.Copies, stop,
+			func(b *state.BlobRecord) { drain.Add(b.Replicas, b.Wanted, b.Length) })
 	})
+	plan.LacksServers, plan.LacksBytes = drain.Lack()
 	return plan, living, err
 }
 

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -16,10 +17,17 @@ const headStart = time.Minute
 // eviction searches the trash for data that can leave a tight class, before any file's data has to.
 type eviction struct {
 	at state.TrashCursor
-	// After a whole search, the next one waits until the trash has further names, and for ten times as long
-	// as it took.
-	searchedUpTo fs.Cookie
-	began, next  time.Time
+	// After a whole search, the next one waits ten times as long as it took. If its input is unchanged, it
+	// waits for earlyWaitMax: a slower class may have got space.
+	searched           searchInput
+	began, ended, next time.Time
+}
+
+// searchInput summarizes what the result of a search depends on.
+type searchInput struct {
+	nextCookie fs.Cookie // changes with each deletion
+	bytes      uint64    // changes when a deleted file is closed; only then its data counts
+	tight      string    // the nodes and classes
 }
 
 // plan gives deleted blobs a slower class. It returns nil if it has found none, and then isDone says whether
@@ -27,13 +35,20 @@ type eviction struct {
 func (e *eviction) plan(v state.View, at catalog.Position, short shortages, leaving departures) (
 	_ *command.SetBlobPolicies, bytes uint64, isDone bool, _ error) {
 	t, err := v.Trash()
-	if t == nil || t.Bytes == 0 || t.NextCookie == e.searchedUpTo || time.Now().Before(e.next) {
+	if t == nil || t.Bytes == 0 || time.Now().Before(e.next) {
 		return nil, 0, true, err
+	}
+	input := searchInput{nextCookie: t.NextCookie, bytes: t.Bytes}
+	for _, s := range short {
+		input.tight += fmt.Sprintln(s.node.ID, s.class)
+	}
+	if input == e.searched && time.Since(e.ended) < earlyWaitMax {
+		return nil, 0, true, nil
 	}
 	cmd := &command.SetBlobPolicies{Began: at.Index}
 	for page := 0; page < agePages && len(cmd.Blobs) == 0 && !isDone; page++ {
 		if e.at == (state.TrashCursor{}) {
-			e.began = time.Now()
+			e.began, e.ended, e.searched = time.Now(), time.Time{}, input
 		}
 		from := e.at
 		var blobs []state.BlobRecord
@@ -53,7 +68,7 @@ func (e *eviction) plan(v state.View, at catalog.Position, short shortages, leav
 		}
 	}
 	if isDone {
-		e.searchedUpTo, e.next = t.NextCookie, time.Now().Add(min(10*time.Since(e.began), earlyWaitMax))
+		e.ended, e.next = time.Now(), time.Now().Add(min(10*time.Since(e.began), earlyWaitMax))
 	}
 	return nil, 0, isDone, nil
 }

@@ -11,8 +11,8 @@ import (
 const (
 	// freeingMax is how long it may take until a witness reports the space of purged files.
 	freeingMax = time.Minute
-	// A search is repeated after ten times as long as it took, and at least searchPauseMin. If the trash has
-	// no further names, that waits for searchPauseMax: a snapshot may have gone.
+	// A search is repeated after ten times as long as it took, and at least searchPauseMin. If the trash is
+	// unchanged, that waits for searchPauseMax: a snapshot may have gone.
 	searchPauseMin, searchPauseMax = 10 * time.Second, 10 * time.Minute
 )
 
@@ -26,7 +26,13 @@ type WitnessRelief struct {
 	at           state.TrashCursor
 	found        uint64    // bytes, before at
 	began, ended time.Time // the last search
-	searchedUpTo fs.Cookie
+	searched     content
+}
+
+// content changes with each deletion, and when a deleted file is closed: only then its data counts.
+type content struct {
+	nextCookie fs.Cookie
+	bytes      uint64
 }
 
 type verdict uint8
@@ -43,13 +49,13 @@ func (w *WitnessRelief) search(v state.View, t *state.Trash, lack uint64) (goesO
 	defer w.mu.Unlock()
 	if w.at == (state.TrashCursor{}) {
 		pause := max(10*w.ended.Sub(w.began), searchPauseMin)
-		if w.verdict == tooLittle && t.NextCookie == w.searchedUpTo {
+		if w.verdict == tooLittle && w.searched == (content{t.NextCookie, t.Bytes}) {
 			pause = max(pause, searchPauseMax)
 		}
 		if w.verdict != unsearched && time.Since(w.ended) < pause {
 			return false, nil
 		}
-		w.found, w.began, w.searchedUpTo = 0, time.Now(), t.NextCookie
+		w.found, w.began, w.searched = 0, time.Now(), content{t.NextCookie, t.Bytes}
 	}
 	bytes, atEnd, err := state.FreeableOnWitness(v, &w.at)
 	switch w.found += bytes; {

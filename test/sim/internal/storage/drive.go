@@ -28,6 +28,9 @@ type drive struct {
 	isOpen    bool
 	isFailing bool // it has failed, and its process has yet to notice that
 
+	taken   uint64    // by data of others, bytes
+	freedAt time.Time // when that data went
+
 	stalledAt, stalledUntil time.Time
 	fullUntil, flakyUntil   time.Time
 	closedUntil             time.Time // opening it takes so long
@@ -231,6 +234,7 @@ func (o *openDrive) List(ctx context.Context, after fs.BlobID, limit int) ([]blo
 func (o *openDrive) Usage(ctx context.Context) (blob.Usage, error) {
 	u, err := o.Store.Usage(ctx)
 	u.ReadOnly = time.Now().Before(o.d.fullUntil)
+	u.FreeBytes -= min(u.FreeBytes, o.d.taken)
 	return u, err
 }
 

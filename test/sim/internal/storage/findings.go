@@ -76,7 +76,8 @@ func (n *node) wasAbsent() bool { return !n.works() || time.Since(n.absentAt) < 
 // wasFull reports whether each disk has lately been unable to take blobs.
 func (n *node) wasFull() bool {
 	return !slices.ContainsFunc(n.drives, func(d *drive) bool {
-		return min(time.Since(d.fullUntil), time.Since(d.unusedUntil), time.Since(d.closedUntil), time.Since(d.stalledUntil)) > heardAgeMax
+		return d.taken == 0 && min(time.Since(d.freedAt), time.Since(d.fullUntil), time.Since(d.unusedUntil),
+			time.Since(d.closedUntil), time.Since(d.stalledUntil)) > heardAgeMax
 	})
 }
 

@@ -148,7 +148,7 @@ func (s *Nodes) countRemoval(id fs.NodeID, d fs.Doubted) (*fs.Removal, error) {
 	return r, s.last().CountRemovalDoubting(r, func(other fs.NodeID) bool {
 		n := s.node(other)
 		return n != nil && n.heard.State == fs.NodeAlive && !slices.Contains(d.Nodes, other)
-	}, d.Copies, s.life.Err)
+	}, d.Copies, s.life.Err, func(*state.BlobRecord) {})
 }
 
 // checkDeparture returns an error if a blob needs a part that may stop or go. What goes for good must not have the

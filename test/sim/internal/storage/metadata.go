@@ -92,7 +92,7 @@ func (p *process) ProposeIn(ctx context.Context, term uint64, cmd command.Comman
 		defer cancel()
 		ctx = expired
 	}
-	o := p.leads.Propose(ctx, command.Encode(cmd), nil)
+	o := p.leads.Propose(ctx, command.EncodeTagged(cmd), nil)
 	return o.Answer, o.Err
 }
 

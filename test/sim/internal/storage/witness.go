@@ -44,7 +44,9 @@ func WitnessWorkout(r *workout.Run) {
 		r.Add(fmt.Sprint("fault ", i), 2, func() { w.during(workoutFaults[i]) })
 	}
 	r.Repeat(w.checkRoles, func() { r.Pause(12 * time.Second) })
-	w.running.Wait()
+	if w.running.Wait(); r.OneIn(2) {
+		w.fillWitness()
+	}
 	w.nodes.eventually(w.dataOnWitness)
 	w.rest()
 }

@@ -76,6 +76,9 @@ func Workout(r *workout.Run) {
 		})
 	}
 	r.Repeat(func() { r.Pause(12 * time.Second) })
+	if u.faults.Wait(); u.nodes.cfg.Disks > 1 && u.nodes.cfg.BalancedBytes == 0 && r.OneIn(2) {
+		u.fillFastClass()
+	}
 	u.rest()
 }
 
@@ -94,7 +97,7 @@ func (u *upkeep) start() {
 // form starts the nodes and the mount.
 func (u *upkeep) form() {
 	c := cluster.New(u.Ctx, u.Env, cluster.Config{Level: state.NewestLevel, SessionTimeout: 10 * time.Minute, Nodes: u.nodes,
-		Applied: u.checkBackups})
+		Trash: true, Applied: u.checkBackups})
 	u.nodes.Start(c)
 	go retry.Every(u.Ctx, gossipEvery/2, u.watchSpace)
 	link := cluster.NewLink("a")
