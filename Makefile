@@ -250,7 +250,7 @@ bench-compare: build ## time and processor time of this tree, divided by those o
 	git archive -o bin/_release/source.tar '$(RELEASE)'
 	cd bin/_release && tar -xf source.tar && go build -ldflags '-s -w' -o bin/ $(PROGRAMS)
 	go build -o bin/compare ./test/bench/compare
-	bin/compare -systems dfs -settings bursts -rounds 40 $(BENCH) '$(RELEASE)=bin/_release/bin'
+	bin/compare -systems dfs -settings bursts -rounds 80 $(BENCH) '$(RELEASE)=bin/_release/bin'
 
 bench-size: build ## count bytes, records, calls and memory at N and 10 N, and what the disks do; needs root
 	@echo '| cost | N | at N | at 10 N |' && echo '|---|---|---|---|'

@@ -83,7 +83,9 @@ type TxID struct {
 	Seq     uint64    // the session's own sequence number, from 1 up
 }
 
-func (t TxID) String() string { return fmt.Sprintf("%d.%d", t.Session, t.Seq) }
+func (t TxID) String() string {
+	return strconv.FormatUint(uint64(t.Session), 10) + "." + strconv.FormatUint(t.Seq, 10)
+}
 
 // ParseTxID is the inverse of [TxID.String]. It returns [ErrInvalid] for any other text.
 func ParseTxID(s string) (TxID, error) {

@@ -36,7 +36,7 @@ type Coder struct {
 // Encoder returns a Coder that appends to buf, which may be nil.
 func Encoder(buf []byte) *Coder { return &Coder{buf: buf} }
 
-// Decoder returns a Coder that reads data. It returns byte slices as copies.
+// Decoder returns a Coder that reads data. It returns byte slices as copies, except for View.
 func Decoder(data []byte) *Coder { return &Coder{buf: data, decoding: true} }
 
 // Decoding reports whether the Coder decodes.
@@ -143,6 +143,18 @@ func (c *Coder) Blob(v *[]byte) {
 	*v = nil
 	if b := c.take(c.length()); len(b) > 0 {
 		*v = append([]byte(nil), b...)
+	}
+}
+
+// View is Blob, but a decoded value is a part of the input.
+func (c *Coder) View(v *[]byte) {
+	if !c.decoding {
+		c.Blob(v)
+		return
+	}
+	*v = nil
+	if b := c.take(c.length()); len(b) > 0 {
+		*v = b[:len(b):len(b)]
 	}
 }
 

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -124,7 +125,10 @@ func EncodeBatch(b Batch) []byte {
 }
 
 // DecodeBatch is the inverse of EncodeBatch. It does not decode the commands.
-func DecodeBatch(data []byte) (Batch, error) {
+func DecodeBatch(data []byte) (Batch, error) { return ViewBatch(bytes.Clone(data)) }
+
+// ViewBatch is DecodeBatch whose result shares the memory of data.
+func ViewBatch(data []byte) (Batch, error) {
 	c := wire.Decoder(data)
 	var v uint64
 	c.Uint64(&v)
@@ -132,7 +136,7 @@ func DecodeBatch(data []byte) (Batch, error) {
 		return nil, fmt.Errorf("log entry has version %d, this build supports %d: %w", v, Version, ErrUnknown)
 	}
 	var s [][]byte
-	wire.Slice(c, &s, (*wire.Coder).Blob)
+	wire.Slice(c, &s, (*wire.Coder).View)
 	if err := c.End(); err != nil {
 		return nil, fmt.Errorf("decode log entry: %w", err)
 	}

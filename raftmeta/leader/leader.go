@@ -88,6 +88,7 @@ type Leader struct {
 	votes         votewatch.Table
 	longWaits     *semaphore.Weighted // see limitWait
 	levelHolds    *semaphore.Weighted // see RaiseLevel
+	isNewestLevel atomic.Bool         // the level never falls, so commits need not read it any more
 	treeRemoved   chan struct{}       // wakes pruneTrees
 	loops         sync.WaitGroup
 }
@@ -166,10 +167,16 @@ func readValue[T any](ctx context.Context, l *Leader, fn func(*readView) (T, err
 
 // level returns the feature level of the cluster.
 func (l *Leader) level() (level uint64, err error) {
+	if l.isNewestLevel.Load() {
+		return state.NewestLevel, nil
+	}
 	err = l.local(func(s *readView) (err error) {
 		level, err = s.Level()
 		return err
 	})
+	if level == state.NewestLevel {
+		l.isNewestLevel.Store(true)
+	}
 	return level, err
 }
 

@@ -24,6 +24,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -55,6 +56,7 @@ type Disk struct {
 	free   func() (uint64, error) // free bytes for this process; tests replace it
 
 	stateSize atomic.Pointer[func() int64] // see SetState
+	ample     atomic.Pointer[measurement]  // the last one that was far from all thresholds
 
 	mu      sync.Mutex
 	ballast uint64 // size of the ballast file
@@ -75,16 +77,35 @@ func Open(dir string, logger *slog.Logger) (*Disk, error) {
 	if _, isBtrfs := durable.BtrfsInSys(dir); isBtrfs {
 		d.twice = d.unit
 	}
-	d.free = func() (uint64, error) {
-		_, free, err := durable.DiskSpace(dir)
-		return free, err
-	}
+	d.free = d.measure
 	if info, err := os.Stat(d.ballastFile()); err == nil {
 		d.ballast = uint64(info.Size())
 	} else if !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	return d, nil
+}
+
+// measurement is the free space at one time, bytes.
+type measurement struct {
+	free uint64
+	at   time.Time
+}
+
+// Several checks precede one write. They share a measurement of at most this age, if the disk is far
+// from all thresholds.
+const sharedAgeMax = 250 * time.Microsecond
+
+func (d *Disk) measure() (uint64, error) {
+	now := time.Now()
+	if m := d.ample.Load(); m != nil && now.Sub(m.at) < sharedAgeMax {
+		return m.free, nil
+	}
+	_, free, err := durable.DiskSpace(d.dir)
+	if free > d.growthThreshold()+ballastFreeUnits*d.unit {
+		d.ample.Store(&measurement{free, now})
+	}
+	return free, err
 }
 
 // unitFor returns 1/128 of the disk size, rounded down to a power of two and limited to [unitMin,

@@ -13,12 +13,17 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"runtime"
 	"sync"
 
 	"dfs/cmd/internal/peercred"
 )
 
 const socketPrefix = "@dfs-profiles/"
+
+// heapSampleBytes is how many allocated bytes make one sample of the heap profile. With Go's 512 KiB, the
+// samples take 1 to 2 % of the processor time.
+const heapSampleBytes = 4 << 20
 
 type reply struct {
 	Profile []byte
@@ -28,6 +33,7 @@ type reply struct {
 // Serve offers the profiles of this process under a name, until stop is called. A process can do its
 // work without them, so a failure is only logged.
 func Serve(name string, log *slog.Logger) (stop func()) {
+	runtime.MemProfileRate = heapSampleBytes
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: socketPrefix + rand.Text()})
 	if err != nil {
 		log.Warn("this process offers no profiles", "err", err)

@@ -206,7 +206,7 @@ func (f *FSM) applyGroup(logs []*raft.Log, responses []any) (int, error) {
 }
 
 func (f *FSM) applyEntry(g *group, l *raft.Log) (*Applied, error) {
-	batch, err := command.DecodeBatch(l.Data)
+	batch, err := command.ViewBatch(l.Data)
 	if err != nil {
 		return nil, fmt.Errorf("log entry %d: %w", l.Index, err)
 	}

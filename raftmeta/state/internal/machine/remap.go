@@ -37,7 +37,12 @@ func (c *change) remap(o *fs.Remap) (posix.OpResult, error) {
 				continue
 			}
 			to := fs.Extent{Off: e.Off, Len: e.Len, Blob: o.Blob, BlobOff: copied + e.Off - from.Off}
-			if err := c.ReplaceRange(i, to, b); err != nil {
+			if len(now) == 1 && e.Off == from.Off { // the usual case; otherwise merges may have changed now
+				err = c.ReplaceWithin(i, to, now[0], b)
+			} else {
+				err = c.ReplaceRange(i, to, b)
+			}
+			if err != nil {
 				return posix.OpResult{}, err
 			}
 			c.history.copies = append(c.history.copies, copiedExtent{o.Ino, e, to})

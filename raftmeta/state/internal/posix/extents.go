@@ -116,6 +116,19 @@ func (ns *fileData) ReplaceRange(i *record.Inode, e fs.Extent, b *budget) error 
 	if err != nil {
 		return err
 	}
+	return ns.replace(i, e, old)
+}
+
+// ReplaceWithin is ReplaceRange for a range within the extent old. It saves the search, and spends
+// the same budget.
+func (ns *fileData) ReplaceWithin(i *record.Inode, e, old fs.Extent, b *budget) error {
+	if err := b.spend(2); err != nil {
+		return err
+	}
+	return ns.replace(i, e, []fs.Extent{old})
+}
+
+func (ns *fileData) replace(i *record.Inode, e fs.Extent, old []fs.Extent) error {
 	if err := ns.cutOut(i, old, e.Off, e.End()); err != nil {
 		return err
 	}
