@@ -28,8 +28,8 @@ var workloads = []workload{
 	{"unpack", nil, unpackFiles, cost{18, 4, 7, 91_070, 6619, 5040, 183_000, 50_000_000}},
 	{"read", createFiles, readFiles, cost{8, 20, 1, 20_880, 9529, 1002, 145_400, 35_800_000}},
 	{"remove", createFiles, removeFiles, cost{20, 0, 5, 17_800, 19_700, 11_020, 292_700, 26_550_000}},
-	{"append", nil, appendAndSync, cost{1036, 4, 1033, 8_236_000, 18_880, 8193, 275_800, 94_950_000}},
-	{"deliver", nil, deliverMail, cost{1093, 12, 1082, 20_580_000, 24_410, 14_420, 508_600, 205_900_000}},
+	{"append", nil, appendAndSync, cost{1036, 4, 1033, 8_236_000, 15_860, 8193, 263_100, 91_140_000}},
+	{"deliver", nil, deliverMail, cost{1093, 12, 1082, 20_580_000, 21_390, 14_420, 492_100, 195_500_000}},
 	{"stream", nil, stream, cost{21, 16, 18, 941, 771, 151, 15_180, 216_700_000}},
 }
 
