@@ -112,7 +112,7 @@ soak: ## search with new seeds, and run all that check-full has no time for; tak
 	$(MAKE) -j 1 --keep-going TEST_SEED=$(TEST_SEED) CYCLES=30 test test-slow test-encrypted test-core test-e2e compat test-soak \
 		test-filesystems sim torture chaos powercut bitrot deadnode upgrades crashes databases absence kernels fuzz planted
 
-test-systemd: build machines ## follow docs/systemd.md with the package, in three containers and in qemu; needs root and Debian 12
+test-systemd: build machines ## follow docs/three-machines.md and docs/systemd.md with the package, in containers and in qemu; needs root and Debian 12
 	$(GO_TEST) -v -run TestSystemd ./test/install
 
 test-kubernetes: build machines ## follow docs/kubernetes.md with three kubelets; needs root, Debian 12 and micromamba

@@ -33,21 +33,34 @@ func HTTPClient(insecure bool, credentials *pki.Credentials) *http.Client {
 	}
 	if credentials != nil {
 		transport.DialTLSContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return dialHTTPS(ctx, addr, credentials)
+			return dialHTTPS(ctx, addr, credentials.Client())
 		}
 	}
 	return &http.Client{Transport: transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
-func dialHTTPS(ctx context.Context, addr string, credentials *pki.Credentials) (net.Conn, error) {
+// AnonymousHTTPClient is [HTTPClient] with TLS for a user who has no certificate. caFile has that of the authority.
+func AnonymousHTTPClient(caFile string) (*http.Client, error) {
+	config, err := pki.AnonymousClient(caFile)
+	if err != nil {
+		return nil, err
+	}
+	client := HTTPClient(false, nil)
+	client.Transport.(*http.Transport).DialTLSContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return dialHTTPS(ctx, addr, config)
+	}
+	return client, nil
+}
+
+func dialHTTPS(ctx context.Context, addr string, config *tls.Config) (net.Conn, error) {
 	raw, err := endpoint.Names.Dial(ctx, &net.Dialer{Timeout: rpc.ConnectTimeout}, addr)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpc.ConnectTimeout)
 	defer cancel()
-	conn := tls.Client(raw, credentials.Client())
+	conn := tls.Client(raw, config)
 	err = conn.HandshakeContext(ctx)
 	if err == nil {
 		return conn, nil

@@ -5,7 +5,7 @@ import "fmt"
 // Op is one operation on the metadata. Operations are plain data: the sender chooses ids, times and
 // placements, and the state machine applies the operation without asking anybody. Package
 // raftmeta/state implements the POSIX rules of each operation. To add one, see
-// docs/adding-an-operation.md.
+// docs/dev/adding-an-operation.md.
 type Op interface {
 	// Effects says which inodes and names the operation touches, and what it adds.
 	Effects() Effects

@@ -205,7 +205,7 @@ func (w *stallWorld) springTrap() {
 	w.replaceFirst()
 	w.electFirst()
 	if err := rf.Barrier(0).Error(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		w.t.Fatalf("a barrier ends with %v, so hashicorp/raft ends failed transfers now: see docs/workarounds.md", err)
+		w.t.Fatalf("a barrier ends with %v, so hashicorp/raft ends failed transfers now: see docs/dev/workarounds.md", err)
 	}
 }
 

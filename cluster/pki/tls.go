@@ -142,6 +142,16 @@ func (c *Credentials) Client() *tls.Config {
 	}
 }
 
+// AnonymousClient is [Credentials.Client] for a user who has only the authority's certificate.
+func AnonymousClient(caFile string) (*tls.Config, error) {
+	roots, err := readCerts(caFile)
+	if err != nil {
+		return nil, fmt.Errorf("read the certificate authority: %w", err)
+	}
+	return &tls.Config{MinVersion: tls.VersionTLS13, ServerName: ServerName, RootCAs: pool(roots),
+		VerifyConnection: verifyPeerIsNode}, nil
+}
+
 func verifyPeerRole(s tls.ConnectionState) error {
 	_, err := PeerOf(s)
 	return err

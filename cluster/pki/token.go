@@ -3,9 +3,11 @@ package pki
 import (
 	"bytes"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/base32"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 
 	"dfs/fs"
@@ -33,17 +35,16 @@ const (
 )
 
 // tokenRoles maps the byte in a token's text to the role that the token gives.
-var tokenRoles = map[byte]Role{1: RoleNode, 2: RoleMount}
+var tokenRoles = map[byte]Role{1: RoleNode, 2: RoleMount, 3: RoleAdmin}
 
 var tokenEncoding = base32.StdEncoding.WithPadding(base32.NoPadding)
 
-// NewToken makes a token for the authority of c. Only nodes and mounts can enrol by token; another
-// role is fs.ErrInvalid.
+// NewToken makes a token for the authority of c. Accounts cannot enrol by token: that is fs.ErrInvalid.
 func (c *Credentials) NewToken(role Role) (Token, error) {
 	t := Token{Role: role, Root: sha256.Sum256(c.current().root.Raw), ID: hex.EncodeToString(randomBytes(idBytes))}
 	copy(t.secret[:], randomBytes(secretBytes))
 	if t.roleByte() == 0 {
-		return Token{}, fmt.Errorf("a join token is for a node or a mount, not for %q: %w", role, fs.ErrInvalid)
+		return Token{}, fmt.Errorf("a join token is for a node, a mount or an admin, not for %q: %w", role, fs.ErrInvalid)
 	}
 	return t, nil
 }
@@ -75,6 +76,12 @@ func ParseGrants(text string) (Role, fs.Squash, error) {
 		return "", fs.Squash{}, fmt.Errorf("a join token cannot give the role %.64q: %w", text, fs.ErrPermission)
 	}
 	return Role(role), squash, nil
+}
+
+// IsFor reports whether a file has the root certificate of the token's cluster.
+func (t Token) IsFor(caFile string) (bool, error) {
+	roots, err := readCerts(caFile)
+	return slices.ContainsFunc(roots, func(c *x509.Certificate) bool { return sha256.Sum256(c.Raw) == t.Root }), err
 }
 
 // String implements fmt.Stringer. It does not show the secret.

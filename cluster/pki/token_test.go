@@ -29,8 +29,8 @@ func TestParseToken_ReadsTheTextOfAToken(t *testing.T) {
 			}
 		}
 	}
-	if _, err := c.NewToken(RoleAdmin); !errors.Is(err, fs.ErrInvalid) {
-		t.Errorf("token for an admin: %v", err)
+	if _, err := c.NewToken(RoleAccount); !errors.Is(err, fs.ErrInvalid) {
+		t.Errorf("token for an account: %v", err)
 	}
 }
 
@@ -43,7 +43,7 @@ func TestToken_CarriesItsSquash(t *testing.T) {
 	if role != RoleMount || squash != want.Squash || err != nil || len(want.Grants()) > fs.TokenWordMax {
 		t.Errorf("%q means %s with %s, %v", want.Grants(), role, squash, err)
 	}
-	for _, text := range []string{"admin", "mount?", "mount?ro=1", "mount?root-squash=0:1"} {
+	for _, text := range []string{"account", "mount?", "mount?ro=1", "mount?root-squash=0:1"} {
 		if _, _, err := ParseGrants(text); !errors.Is(err, fs.ErrPermission) {
 			t.Errorf("%q: %v", text, err)
 		}

@@ -8,6 +8,7 @@ that show something answer without a majority, too, and say so.
 
 Global options can also be set in the environment (DFS_ADDR for --addr) or in a YAML file named with
 --config ("addr: 10.0.0.1"). Flags override the environment, and the environment overrides the file.
+Without any of them, dfs uses /etc/dfs/dfs.yaml, or else the node or the mounts of this machine.
 Durations have a unit, from 500ms to 7d and 2w. Booleans are yes, no, on, off, true or false.
 
 To let the shell complete commands, flags, nodes, snapshots and accounts, run the line below. It

@@ -12,11 +12,13 @@ import (
 
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/complete"
+	"dfs/cmd/dfs/internal/console"
 	"dfs/cmd/dfs/internal/doctor"
 	"dfs/cmd/dfs/internal/files"
 	"dfs/cmd/dfs/internal/gateways"
 	"dfs/cmd/dfs/internal/health"
 	"dfs/cmd/dfs/internal/identity"
+	"dfs/cmd/dfs/internal/importing"
 	"dfs/cmd/dfs/internal/inspect"
 	"dfs/cmd/dfs/internal/limits"
 	"dfs/cmd/dfs/internal/mounts"
@@ -24,6 +26,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/protect"
 	"dfs/cmd/dfs/internal/receivers"
+	"dfs/cmd/dfs/internal/setup"
 	"dfs/cmd/dfs/internal/trash"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/version"
@@ -51,12 +54,13 @@ func command(env []string) *cobra.Command {
 		RunE:        func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	a := admin.NewOptions(root, env)
+	addGroup(root, "Set up a machine:", setup.InitCommand(a), setup.JoinCommand(a))
 	addGroup(root, "Check the cluster:",
-		inspect.StatusCommand(a), doctor.Command(a), health.EventsCommand(a), health.AcceptCommand(a),
+		inspect.StatusCommand(a), doctor.Command(a), console.Command(a), health.EventsCommand(a), health.AcceptCommand(a),
 		receivers.Command(a), health.GrowthCommand(a),
 		inspect.TopCommand(a), mounts.Command(a),
 		mounts.TraceCommand(a), inspect.RaftCommand(a), inspect.TxCommand(a), doctor.DebugCommand(a))
-	addGroup(root, "Work with files:", append(files.Commands(a),
+	addGroup(root, "Work with files:", append(files.Commands(a), importing.Command(a),
 		inspect.ExplainCommand(a), inspect.WatchCommand(a), inspect.LockCommand(a), gateways.Command(a),
 		mounts.SyncCommand(a), mounts.BenchCommand(a))...)
 	addGroup(root, "Protect the data:",

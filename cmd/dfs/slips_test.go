@@ -79,6 +79,9 @@ func TestSlips_GetTheWordThatLeadsOn(t *testing.T) {
 	for line, want := range map[string]string{
 		"stauts":                   `did you mean "status"?`,
 		"snapshots ls":             `did you mean "snapshot"?`,
+		"snapshot restore monday":  "it has create,",
+		"node restore b":           "it has disk,",
+		"backup prun /b":           `did you mean "prune"?`,
 		"snap ls":                  `did you mean "snapshot"?`,
 		"account create x":         `did you mean "add"?`,
 		"snapshot delete x":        `did you mean "rm"?`,

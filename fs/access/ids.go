@@ -1,15 +1,17 @@
 package access
 
 import (
+	"cmp"
 	"fmt"
-	"os/user"
 	"strconv"
+
+	"dfs/fs/userdb"
 )
 
 // UserID returns the id of a user, given as a number or as a name that this machine knows.
 func UserID(name string) (uint32, error) {
 	return idOf("user", name, func() (string, error) {
-		u, err := user.Lookup(name)
+		u, err := userdb.User(name)
 		if err != nil {
 			return "", err
 		}
@@ -23,10 +25,7 @@ type UserNames map[uint32]string
 // Of returns the name by which this machine knows a user, or else the number.
 func (names UserNames) Of(uid uint32) string {
 	if names[uid] == "" {
-		names[uid] = strconv.FormatUint(uint64(uid), 10)
-		if u, err := user.LookupId(names[uid]); err == nil {
-			names[uid] = u.Username
-		}
+		names[uid] = cmp.Or(userdb.UserName(uid), strconv.FormatUint(uint64(uid), 10))
 	}
 	return names[uid]
 }
@@ -34,7 +33,7 @@ func (names UserNames) Of(uid uint32) string {
 // GroupID is UserID for a group.
 func GroupID(name string) (uint32, error) {
 	return idOf("group", name, func() (string, error) {
-		g, err := user.LookupGroup(name)
+		g, err := userdb.Group(name)
 		if err != nil {
 			return "", err
 		}

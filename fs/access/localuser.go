@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"dfs/cluster"
+	"dfs/fs/userdb"
 	"dfs/fs/vfs"
 )
 
@@ -35,18 +36,17 @@ func LocalUser(r *http.Request, owner vfs.Caller) (User, error) {
 	return u, err
 }
 
-// lookUpUser returns a user with the groups that a new login would have. Programs built without cgo
-// only read /etc/passwd and /etc/group, so a user who is only in LDAP, for example, has no groups.
+// lookUpUser returns a user with the groups that a new login would have. An unknown user has none.
 func lookUpUser(uid uint32) (User, error) {
 	found := User{UID: uid, GID: noGroup}
-	u, err := user.LookupId(strconv.FormatUint(uint64(uid), 10))
+	u, err := userdb.UserWithID(uid)
 	if _, unknown := errors.AsType[user.UnknownUserIdError](err); unknown {
 		return found, nil
 	}
 	if err != nil {
 		return found, fmt.Errorf("look up user %d: %w", uid, err)
 	}
-	groups, err := u.GroupIds()
+	groups, err := userdb.GroupsOf(u)
 	if err != nil {
 		return found, fmt.Errorf("look up the groups of user %d: %w", uid, err)
 	}
@@ -65,7 +65,7 @@ func lookUpUser(uid uint32) (User, error) {
 func NamedUser(name string) (User, error) {
 	uid, err := strconv.ParseUint(name, 10, 32)
 	if err != nil {
-		u, err := user.Lookup(name)
+		u, err := userdb.User(name)
 		if err != nil {
 			return User{}, err
 		}

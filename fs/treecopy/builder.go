@@ -24,10 +24,9 @@ type batch struct {
 
 // builder is the visitor that turns entries into batches.
 type builder struct {
-	to    *vfs.Stage
-	full  chan<- *batch
-	open  *batch
-	links map[fs.Ino]*link // files with further names, by their number in the source
+	to   *vfs.Stage
+	full chan<- *batch
+	open *batch
 }
 
 // enter makes the name of a copy.
@@ -37,26 +36,23 @@ func (b *builder) enter(ctx context.Context, e *Entry) (err error) {
 		parent = e.Dir.made
 	}
 	b.open.names++
-	if l := b.links[a.Ino]; l != nil {
-		if l.names--; l.names == 0 {
-			delete(b.links, a.Ino)
-		}
-		b.add(e, &fs.Link{Ino: l.ino, Parent: parent, Name: e.Name, Time: b.to.Now()})
+	if l := e.link; l != nil && len(l.copies) > 0 {
+		b.add(e, &fs.Link{Ino: l.copies[0], Parent: parent, Name: e.Name, Time: b.to.Now()})
 		return b.sendIfFull(ctx)
 	}
 	if e.made, err = b.to.NewIno(ctx); err != nil {
 		return err
 	}
-	if !a.IsDir() && a.Nlink > 1 {
-		b.links[a.Ino] = &link{e.made, a.Nlink - 1}
+	if e.link != nil {
+		e.link.copies = []fs.Ino{e.made}
 	}
 	mode := a.Mode
 	if a.IsDir() {
 		mode = 0o700 // until leave
 	}
-	b.open.bytes += len(e.target)
+	b.open.bytes += len(e.Target)
 	b.add(e, &fs.Create{Parent: parent, Name: e.Name, Ino: e.made, Type: a.Type, Mode: mode,
-		UID: a.UID, GID: a.GID, Rdev: a.Rdev, Target: e.target, Time: b.to.Now()})
+		UID: a.UID, GID: a.GID, Rdev: a.Rdev, Target: e.Target, Time: b.to.Now()})
 	return b.sendIfFull(ctx)
 }
 

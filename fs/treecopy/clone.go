@@ -3,7 +3,6 @@ package treecopy
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -23,32 +22,6 @@ type Cloner struct {
 	Progress *Progress // may be nil
 }
 
-// Entry is a name in the source.
-type Entry struct {
-	fs.Dirent
-	Dir    *Entry // nil for the top of the tree
-	Xattrs []vfs.Xattr
-	Place  vfs.Place // for Admit to set, and to use for the entries of a directory
-
-	target string // of a symlink
-	made   fs.Ino // the copy
-}
-
-// path returns the path from the top of the tree, for messages.
-func (e *Entry) path() string {
-	if e.Dir.Dir == nil {
-		return e.Name
-	}
-	return e.Dir.path() + "/" + e.Name
-}
-
-func (e *Entry) failed(err error) error {
-	if e.Dir == nil {
-		return err
-	}
-	return fmt.Errorf("%q: %w", e.path(), err)
-}
-
 // StagedName is the name of the copy in the stage.
 const StagedName = "clone"
 
@@ -57,11 +30,6 @@ type Progress struct {
 	Count       bool // read the source a second time, to set Total
 	Done, Total atomic.Uint64
 }
-
-const (
-	pageEntries = 1024 // entries of a directory that are read at once
-	readsAtOnce = 16   // calls for extended attributes and symlinks
-)
 
 // Clone copies a file, or a directory with everything in it, to StagedName in the stage. Its
 // memory grows only with the depth of the tree, and with the files whose other names it has not met.
@@ -72,7 +40,7 @@ func (c *Cloner) Clone(ctx context.Context, top fs.Attr, to *vfs.Stage) error {
 	if c.Progress != nil && c.Progress.Count {
 		group.Go(func() error {
 			var n counter
-			if c.walk(counting, top, &n) == nil { // otherwise the copy meets the same error, or is complete
+			if c.walk(counting, top, n.enter, n.leave) == nil { // otherwise the copy meets the same error, or is complete
 				c.Progress.Total.Store(uint64(n))
 			}
 			return nil
@@ -81,8 +49,8 @@ func (c *Cloner) Clone(ctx context.Context, top fs.Attr, to *vfs.Stage) error {
 	batches := make(chan *batch, 1)
 	group.Go(func() error {
 		defer close(batches)
-		b := &builder{to: to, full: batches, open: &batch{}, links: map[fs.Ino]*link{}}
-		if err := c.walk(ctx, top, b); err != nil {
+		b := &builder{to: to, full: batches, open: &batch{}}
+		if err := c.walk(ctx, top, b.enter, b.leave); err != nil {
 			return err
 		}
 		return b.send(ctx)
@@ -102,83 +70,38 @@ func (c *Cloner) Clone(ctx context.Context, top fs.Attr, to *vfs.Stage) error {
 	return group.Wait()
 }
 
-// visitor gets each entry twice: before and after what is below it.
-type visitor interface {
-	enter(context.Context, *Entry) error
-	leave(context.Context, *Entry) error
-}
-
 type counter uint64
 
 func (n *counter) enter(context.Context, *Entry) error { *n++; return nil }
 func (n *counter) leave(context.Context, *Entry) error { return nil }
 
-func (c *Cloner) walk(ctx context.Context, top fs.Attr, v visitor) error {
-	return c.page(ctx, nil, []fs.Dirent{{Name: StagedName, Attr: top}}, v)
+// admitted is the Visitor that passes the entries which Admit accepts to a counter or a builder.
+type admitted struct {
+	admit        func(context.Context, *Entry) error
+	enter, leave func(context.Context, *Entry) error
 }
 
-// page visits some entries of a directory, and everything below them.
-func (c *Cloner) page(ctx context.Context, dir *Entry, list []fs.Dirent, v visitor) error {
-	entries := make([]Entry, len(list))
-	reads, reading := errgroup.WithContext(ctx)
-	reads.SetLimit(readsAtOnce)
-	for i := range list {
-		e := &entries[i]
-		if e.Dirent, e.Dir = list[i], dir; !e.NoXattrs || e.Attr.Type == fs.TypeSymlink {
-			reads.Go(func() error { return c.read(reading, e) })
-		}
+func (v admitted) Enter(ctx context.Context, e *Entry) (bool, error) {
+	if err := v.admit(ctx, e); err != nil {
+		return false, e.failed(err)
 	}
-	if err := reads.Wait(); err != nil {
-		return err
-	}
-	for i := range entries {
-		if err := c.visit(ctx, &entries[i], v); err != nil {
-			return err
-		}
-	}
-	return nil
+	return true, v.enter(ctx, e)
 }
 
-// read gets what a listing does not say about an entry.
-func (c *Cloner) read(ctx context.Context, e *Entry) (err error) {
-	var names []string
-	if e.Attr.Type == fs.TypeSymlink {
-		e.target, err = c.From.Readlink(ctx, e.Attr.Ino)
-	}
-	if err == nil && !e.NoXattrs {
-		names, err = c.From.Listxattr(ctx, e.Attr.Ino)
-	}
-	for i := 0; err == nil && i < len(names); i++ {
-		x := vfs.Xattr{Name: names[i]}
-		x.Value, err = c.From.Getxattr(ctx, e.Attr.Ino, x.Name)
-		e.Xattrs = append(e.Xattrs, x)
-	}
-	if err != nil {
-		return e.failed(err)
-	}
-	return nil
-}
-
-func (c *Cloner) visit(ctx context.Context, e *Entry, v visitor) error {
-	if err := c.Admit(ctx, e); err != nil {
-		return e.failed(err)
-	}
-	if err := v.enter(ctx, e); err != nil {
-		return err
-	}
-	for after, more := fs.Cookie(0), e.Attr.IsDir(); more; {
-		l, err := c.From.List(ctx, e.Attr.Ino, after, pageEntries)
-		if err != nil {
-			return e.failed(err)
-		}
-		if more = len(l.Entries) == pageEntries; more {
-			after = l.Entries[pageEntries-1].Cookie
-		}
-		if err := c.page(ctx, e, l.Entries, v); err != nil {
-			return err
-		}
+func (v admitted) Leave(ctx context.Context, e *Entry, listing error) error {
+	if listing != nil {
+		return listing
 	}
 	return v.leave(ctx, e)
+}
+
+func (c *Cloner) walk(ctx context.Context, top fs.Attr, enter, leave func(context.Context, *Entry) error) error {
+	tree := sourceTree{c.From, readsAtOnce}
+	e, err := tree.top(ctx, StagedName, &top)
+	if err != nil {
+		return err
+	}
+	return Walk(ctx, tree, e, 0, admitted{c.Admit, enter, leave})
 }
 
 // commit applies operations in order, in as many transactions as the limits of the cluster require.

@@ -12,7 +12,7 @@ var layers = map[string]int{
 	"fs": 0, "fs/spans": 0, "fs/wire": 0, "fs/tables": 0, "fs/retry": 0, "fs/durable": 0, "fs/keyring": 0,
 	"fs/buffers": 0, "fs/lazycontext": 0, "fs/broadcast": 0, "raftmeta/command": 0, "raftmeta/metapb": 0,
 	"raftmeta/hclogger": 0, "blob/blobpb": 0, "cluster/clusterpb": 0, "cluster/sockowner": 0, "fs/textfile": 0,
-	"raftmeta/internal/longlock": 0, "fs/metacall": 0, "fs/mounttable": 0,
+	"raftmeta/internal/longlock": 0, "fs/metacall": 0, "fs/mounttable": 0, "fs/userdb": 0,
 
 	"raftmeta/state": 1, "raftmeta/state/statetest": 1, "raftmeta/metarpc": 1, "raftmeta/reservations": 1,
 	"raftmeta/space": 1, "raftmeta/storage": 1, "fs/lease": 1, "raftmeta/leases": 1, "raftmeta/consensus": 1,

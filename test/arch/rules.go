@@ -48,7 +48,7 @@ var Rules = []Rule{
 	{"only cluster opens sockets", "TLS is then configured in one place", checkSockets},
 	{"the command dfs prints with output.Printf", "it quotes names that could control the terminal", checkPrinting},
 	{"only adapters use fs.LeaseCall", "a signature should show what a call takes; see fs/metacall", checkLeaseCalls},
-	{"only frozen decoders ask whether bytes are left", "a new field gets a tag; see docs/adding-an-operation.md", checkLeft},
+	{"only frozen decoders ask whether bytes are left", "a new field gets a tag; see docs/dev/adding-an-operation.md", checkLeft},
 	{"no init functions", "main shows everything that happens at start", checkInit},
 	{"no catch-all packages", "the name of a package should say what it does", checkNames},
 	{"libraries are used through their public interfaces", "private names change without notice", checkPrivate},

@@ -2,18 +2,11 @@ package bench
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/hanwen/go-fuse/v2/fs"
-	"github.com/hanwen/go-fuse/v2/fuse"
-
 	"dfs/test/harness"
-	"dfs/test/must"
 )
 
 const (
@@ -30,57 +23,10 @@ var storms = []struct{ name, script string }{
 	{"stat", "stat -c %s d*/* > /dev/null"},
 }
 
-// serveLoopback mounts the directory env/below on env/mnt, and serves it until it is unmounted.
-func serveLoopback(env string) error {
-	root, err := fs.NewLoopbackRoot(filepath.Join(env, "below"))
-	if err != nil {
-		return err
-	}
-	hour := time.Hour
-	server, err := fs.Mount(filepath.Join(env, "mnt"), root, &fs.Options{
-		MountOptions: fuse.MountOptions{DirectMount: true}, EntryTimeout: &hour, AttrTimeout: &hour, NegativeTimeout: &hour,
-	})
-	if err != nil {
-		return err
-	}
-	server.Wait()
-	return nil
-}
-
-// loopback mounts a loopback filesystem in a child process and returns its directory.
-func loopback(b *testing.B) string {
-	b.Helper()
-	dir := harness.MountPoint(b) // it is unmounted at the end
-	below, mnt := b.TempDir(), dir
-	base := b.TempDir()
-	for name, target := range map[string]string{"below": below, "mnt": mnt} {
-		if err := os.Symlink(target, filepath.Join(base, name)); err != nil {
-			b.Fatal(err)
-		}
-	}
-	cmd := exec.Command("/proc/self/exe")
-	cmd.Env = append(os.Environ(), loopbackEnv+"="+base)
-	cmd.Stderr = os.Stderr
-	if err := cmd.Start(); err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() {
-		// If this fails, the cleanup of MountPoint detaches it.
-		_ = exec.Command("umount", mnt).Run()
-		_ = cmd.Process.Kill() // fails if the process has ended already
-		_ = cmd.Wait()
-	})
-	must.Eventually(b, 10*time.Second, func() error {
-		r := harness.Command{Argv: []string{"mountpoint", "-q", mnt}}.Exec()
-		return r.Failure()
-	})
-	return mnt
-}
-
 func BenchmarkMetadataStorm(b *testing.B) {
 	harness.NeedProgram(b, "git", "find", "mountpoint")
 	c := harness.StartCluster(b, 3)
-	ours, theirs := c.Mount().Dir, loopback(b)
+	ours, theirs := c.Mount().Dir, loopback(b, b.TempDir(), 0)
 	local := b.TempDir()
 	harness.Shell(b, time.Minute, local, fmt.Sprintf(`git init -q . && for d in $(seq %d); do mkdir d$d; for f in $(seq %d); do echo $d $f > d$d/f$f; done; done
 		git add . && git -c user.name=a -c user.email=a@b commit -qm x && git gc -q`, stormDirs, stormFiles))

@@ -59,13 +59,18 @@ func (c *container) boot() {
 	c.await("systemctl is-active multi-user.target")
 }
 
-// reboot runs a last script, shuts the container down in the orderly way, and boots it again.
 func (c *container) reboot(script string) {
+	c.t.Helper()
+	c.shutDown(script)
+	c.boot()
+}
+
+// shutDown runs a last script, and shuts the container down in the orderly way.
+func (c *container) shutDown(script string) {
 	c.t.Helper()
 	c.try(script + "; systemctl poweroff") // the shutdown may end the shell
 	c.nspawn.Wait(time.Minute)
 	c.removeGroups("1")
-	c.boot()
 }
 
 func (c *container) try(script string) harness.Result {

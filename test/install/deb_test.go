@@ -38,6 +38,11 @@ zcat /usr/share/doc/dfs/changelog.gz | cmp - /usr/share/doc/dfs/docs/changelog.m
 for f in $(zcat /usr/share/man/man?/dfs*.gz | sed 's/\\-/-/g' | grep -o '/usr/share/doc/dfs[a-zA-Z/.-]*[a-z]'); do
 	test -e "$f" || { echo "a help text names $f, which is missing"; exit 1; }
 done
+for page in $(find /usr/share/doc/dfs -name '*.md'); do
+	for f in $(grep -o ']([^):#][^):]*)' $page | sed 's/^](//; s/[#)].*//'); do
+		test -e "$(dirname $page)/$f" || { echo "$page has a dead link to $f"; exit 1; }
+	done
+done
 dpkg-query -W -f '${Conffiles}' dfs | grep -q /etc/dfs/dfsnode.yaml
 test -f /usr/lib/systemd/system/dfs-mirror.service
 test "$(stat -c %a:%U /etc/default/dfs-backup /etc/default/dfs-mirror /etc/default/dfs-s3 /etc/default/dfs-webdav | uniq)" = 600:root # it may contain credentials

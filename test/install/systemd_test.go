@@ -26,7 +26,8 @@ func printed(t *testing.T, page, heading string) (blocks []string) {
 
 func TestSystemd(t *testing.T) {
 	tier.Soak.Test(t)
-	base := newDebian(t, "mount,passwd,systemd,systemd-sysv,dbus,udev,curl")
+	base := newDebian(t, "mount,passwd,systemd,systemd-sysv,dbus,udev,curl,apt")
+	t.Run("EightCommandsMakeACluster", func(t *testing.T) { t.Parallel(); eightCommands(t, base) })
 	t.Run("ThreeMachinesWorkAsPrinted", func(t *testing.T) { t.Parallel(); threeMachines(t, base) })
 	t.Run("WaitingNodeHoldsUpOnlyItsMount", func(t *testing.T) { t.Parallel(); waitingNode(t, base) })
 	t.Run("AutomountWorksInAVirtualMachine", func(t *testing.T) {

@@ -47,7 +47,7 @@ type report struct {
 
 // newNonce makes each report different, so that memberlist passes it on. The encoded length varies, too:
 // memberlist's queue can mistake two messages of one length for the same, and would then drop the
-// reports of one node again and again. See docs/workarounds.md.
+// reports of one node again and again. See docs/dev/workarounds.md.
 func newNonce() uint64 { return rand.Uint64() >> (7 * rand.IntN(8)) }
 
 // permille is the resolution in which shares are sent.

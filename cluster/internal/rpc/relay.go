@@ -24,7 +24,8 @@ var relayedMethods = map[string][]string{
 		"PutAccount", "ResetAccount", "RemoveAccount", "Accounts",
 		"CreateSnapshot", "RemoveSnapshot", "ScheduleSnapshots",
 	},
-	"dfs.meta.v1.Holds": {"Set"},
+	"dfs.meta.v1.History": {"Note"},
+	"dfs.meta.v1.Holds":   {"Set"},
 }
 
 // ForOperator returns a context whose calls count as those of an operator, if a node makes them and

@@ -105,6 +105,9 @@ func Connect(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) 
 	c := &Client{Source: hosts, cfg: cfg, deps: deps, dialer: deps.Dialer, open: deps.OpenStore}
 	addrs = withKnownNodes(addrs, deps.Nodes)
 	if c.dialer == nil {
+		if err := cluster.CheckPlaintext(ctx, addrs, cfg.Insecure || cfg.TLS.Wanted() || deps.Continues != nil); err != nil {
+			return nil, err
+		}
 		if c.tls, err = c.openCertificate(ctx, addrs); err != nil {
 			return nil, err
 		}

@@ -2,11 +2,11 @@ package console
 
 import (
 	"context"
-	"os/user"
 	"strconv"
 
 	"dfs/cmd/internal/manage"
 	"dfs/fs"
+	"dfs/fs/userdb"
 )
 
 // accountView is an account, as "dfs account ls" shows it.
@@ -34,8 +34,8 @@ func userOf(a *fs.Account) string {
 		return "root"
 	}
 	uid := strconv.FormatUint(uint64(a.UID), 10)
-	if u, err := user.LookupId(uid); err == nil {
-		return u.Username + " (" + uid + ")"
+	if name := userdb.UserName(a.UID); name != "" {
+		return name + " (" + uid + ")"
 	}
 	return uid
 }

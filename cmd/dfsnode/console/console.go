@@ -38,6 +38,8 @@ type Config struct {
 	Leader func(context.Context) (*dfs.Status, error)
 	// Snapshots lists the snapshots with their sizes, oldest first.
 	Snapshots func(context.Context) ([]dfs.Snapshot, dfs.SnapshotSchedule, error)
+	// Space returns fs.DocumentSpace. It may be nil.
+	Space func() (dfs.Document, error)
 	// Cluster makes the calls of operators, with the context of their request.
 	Cluster *metarpc.Client
 	// Protect returns a handler that refuses requests of callers who may not see the cluster, and those
@@ -99,6 +101,7 @@ func (c *Console) Register(mux *http.ServeMux) {
 	mux.Handle("GET /console/account.json", c.cfg.Account)
 	mux.Handle("GET /console/overview.json", c.cfg.Protect(data(c.overviewFor)))
 	mux.Handle("GET /console/history.json", c.cfg.Protect(data(c.lastHour)))
+	mux.Handle("GET /console/growth.json", c.cfg.Protect(data(c.yearOfSpace)))
 	mux.Handle("GET /console/snapshots.json", c.cfg.Protect(data(c.snapshots.get)))
 	for pattern, h := range c.operatorRoutes() {
 		mux.Handle(pattern, c.cfg.Protect(c.forOperators(h)))

@@ -32,6 +32,9 @@ func (c *Console) operatorRoutes() map[string]http.Handler {
 		"POST /console/snapshot/remove":   change(log, c.removeSnapshot),
 		"POST /console/snapshot/schedule": change(log, c.scheduleSnapshots),
 		"POST /console/node/drain":        change(log, c.drainNode),
+		"POST /console/node/maintenance":  change(log, c.announceMaintenance),
+		"POST /console/machine/add":       change(log, addMachine),
+		"POST /console/finding/accept":    change(log, c.accept),
 		"POST /console/disk/change":       change(log, c.changeDisk),
 	}
 }
@@ -75,6 +78,8 @@ type outcome struct {
 	Warnings []string `json:",omitempty"` // about a change that was made
 	Name     string   `json:",omitempty"` // of a new snapshot
 	Secret   string   `json:",omitempty"` // of an account; it must not be logged
+	Command  string   `json:",omitempty"` // for the operator to run
+	Advice   string   `json:",omitempty"` // where and how
 }
 
 // requestMax bounds the body of a request, in bytes. It has room for an escaped path.

@@ -18,6 +18,8 @@ type overview struct {
 	Accepted  []diagnosis.Finding
 	Nodes     []nodeView
 	Consumers []manage.Consumer
+	// Maintained has the nodes whose maintenance is announced.
+	Maintained []fs.NodeID
 }
 
 // nodeView is what only a node itself knows.
@@ -36,6 +38,11 @@ func (c *Console) examine(ctx context.Context) (overview, error) {
 	}
 	o := overview{Node: c.cfg.Node, Status: x.Status, Findings: x.Findings(), Accepted: x.Accepted(),
 		Consumers: manage.Consumers(x.Status)}
+	for _, n := range x.Status.Nodes {
+		if x.Status.Standing.Accepts(fs.NameMaintenance, string(n.ID), x.Status.Time) {
+			o.Maintained = append(o.Maintained, n.ID)
+		}
+	}
 	for i := range x.Nodes {
 		n, v := &x.Nodes[i], nodeView{ID: x.Nodes[i].ID}
 		if n.Err != nil {

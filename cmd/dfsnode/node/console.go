@@ -1,13 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os/user"
 	"slices"
-	"strconv"
 
 	"dfs/cluster"
 	"dfs/cluster/pki"
@@ -17,6 +16,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/access"
 	"dfs/fs/rest"
+	"dfs/fs/userdb"
 	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/state"
 )
@@ -35,8 +35,18 @@ func (h *httpPorts) newConsole(files *rest.Server, client, patient *metarpc.Clie
 			return survey.FromLeader(ctx, client, s), nil
 		},
 		Snapshots: h.snapshots,
-		Cluster:   patient,
-		Protect:   func(next http.Handler) http.Handler { return h.forCluster(files, next) },
+		Space: func() (d fs.Document, err error) {
+			if !h.n.opened() || h.n.applied() == 0 { // only a node with the metadata has the figures
+				return d, nil
+			}
+			err = h.n.meta.Local(func(v state.View, _ uint64) (err error) {
+				d, err = v.Document(fs.DocumentSpace)
+				return err
+			})
+			return d, err
+		},
+		Cluster: patient,
+		Protect: func(next http.Handler) http.Handler { return h.forCluster(files, next) },
 		Account: files.Protect(func(w http.ResponseWriter, r *http.Request, a *access.Account) error {
 			w.Header().Set("Content-Type", "application/json")
 			w.Header().Set("Cache-Control", "no-store")
@@ -128,11 +138,7 @@ func nameOf(r *http.Request, a *access.Account) string {
 			return peer.Name
 		}
 	}
-	u, err := user.LookupId(strconv.FormatUint(uint64(a.User.UID), 10))
-	if err != nil {
-		return fmt.Sprintf("user %d", a.User.UID)
-	}
-	return u.Username
+	return cmp.Or(userdb.UserName(a.User.UID), fmt.Sprintf("user %d", a.User.UID))
 }
 
 // recordHistory records the activity of the mounts for the web console, until Close.

@@ -21,6 +21,12 @@ var synonyms = [][]string{
 	{"rm", "remove", "delete", "del", "revoke", "end"},
 }
 
+// destructive are the commands and flags that delete or give up something. A similar word may mean the
+// opposite, as "restore" beside "remove", so they are suggested only for a synonym, or for a single slip.
+var destructive = []string{
+	"rm", "remove", "delete", "empty", "prune", "revoke", "end", "replace", "recover", "--delete", "--force",
+}
+
 // unknownCommand returns the error for a word that is no subcommand of parent.
 func unknownCommand(parent *cobra.Command, word string) error {
 	hint := suggestSubcommand(parent, word)
@@ -82,11 +88,26 @@ func suggest(word string, known []string) string {
 			return didYouMean(swapped)
 		}
 	}
+	known = slices.DeleteFunc(slices.Clone(known), func(name string) bool {
+		return slices.Contains(destructive, name) && !isOneLetterOff(word, name)
+	})
 	longer := slices.DeleteFunc(slices.Clone(known), func(name string) bool { return !strings.HasPrefix(name, word) })
 	if len(longer) == 1 {
 		return didYouMean(longer[0])
 	}
 	return config.Suggest(word, known)
+}
+
+// isOneLetterOff is false for short names, which are near to many words.
+func isOneLetterOff(word, name string) bool {
+	if len(name) <= 3 {
+		return false
+	}
+	for word != "" && name != "" && word[0] == name[0] {
+		word, name = word[1:], name[1:]
+	}
+	wordRest, nameRest := word[min(1, len(word)):], name[min(1, len(name)):]
+	return wordRest == nameRest || wordRest == name || word == nameRest
 }
 
 func didYouMean(name string) string { return fmt.Sprintf(" (did you mean %q?)", name) }

@@ -15,6 +15,9 @@ type Admin struct {
 	TLS      TLS
 }
 
+// MachineFile has the values of --addr and --tls-dir for a machine that "dfs init" or "dfs join" has set up.
+const MachineFile = "/etc/dfs/dfs.yaml"
+
 // DefaultAddr is the node that commands ask without --addr.
 const DefaultAddr = "127.0.0.1:7400"
 
@@ -34,6 +37,9 @@ func (a *Admin) Validate() error {
 	}
 	if a.Timeout <= 0 {
 		return usagef("--timeout %s: want more than 0s", a.Timeout)
+	}
+	if a.TLS == (TLS{CA: a.TLS.CA}) && !a.Insecure { // enough for an account's secret
+		return nil
 	}
 	return a.TLS.validate(a.Insecure)
 }

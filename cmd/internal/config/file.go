@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 
@@ -16,6 +17,22 @@ import (
 type entry struct {
 	name, value string // the value in the form that a flag accepts: a list is comma-separated
 	items       int    // of a list
+}
+
+// ReadFile returns the options in a file for --config, by name. A list has commas. The error of a file that
+// cannot be opened is that of package os.
+func ReadFile(path string) (map[string]string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // nothing was written
+	entries, err := readFile(path)
+	options := map[string]string{}
+	for _, e := range entries {
+		options[e.name] = e.value
+	}
+	return options, err
 }
 
 // readFile reads flat YAML mappings from option names to scalars or lists of scalars. It keeps the

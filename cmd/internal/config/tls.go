@@ -52,6 +52,9 @@ func (t *TLS) Open(role pki.Role, log *slog.Logger) (*pki.Credentials, error) {
 	if !t.Wanted() {
 		return nil, nil
 	}
+	if t.Cert == "" && t.Dir == "" {
+		return nil, usagef("TLS needs --tls-dir, or all of --tls-ca, --tls-cert and --tls-key")
+	}
 	if t.Cert == "" && t.CA == "" {
 		return pki.OpenDir(t.Dir, role, log)
 	}
@@ -63,9 +66,12 @@ func (t *TLS) Open(role pki.Role, log *slog.Logger) (*pki.Credentials, error) {
 		}
 		files.Cert, files.Key = found.Cert, found.Key
 	}
-	files.CA = cmp.Or(files.CA, filepath.Join(t.Dir, pki.CACertFile))
+	files.CA = t.AuthorityFile()
 	return pki.Open(files, role, log)
 }
+
+// AuthorityFile returns the file with the certificate of the authority.
+func (t *TLS) AuthorityFile() string { return cmp.Or(t.CA, filepath.Join(t.Dir, pki.CACertFile)) }
 
 // KeyPair is like tls.LoadX509KeyPair, for files that any editor has saved.
 func KeyPair(certFile, keyFile string) (tls.Certificate, error) {

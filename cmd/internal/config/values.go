@@ -99,16 +99,18 @@ func spellBool(s string) (string, error) {
 const day = 24 * time.Hour
 
 var (
-	// longUnit matches a number of days or weeks at the beginning of a duration.
-	longUnit = regexp.MustCompile(`^([0-9.]+) *(?i:(w)(?:eeks?)?|d(?:ays?)?) *`)
+	// longUnit matches a number of days, weeks or years at the beginning of a duration.
+	longUnit = regexp.MustCompile(`^([0-9.]+) *(?i:(w)(?:eeks?)?|d(?:ays?)?|(y)(?:ears?)?) *`)
+	// unitWord matches the longer names of hours, minutes and seconds.
+	unitWord = regexp.MustCompile(`([0-9.]) *(?:(h)(?:ours?|rs?)|(m)in(?:utes?|s)?|(s)ec(?:onds?|s)?) *`)
 
 	errDuration = errors.New("want a number with a unit, such as 30s, 10m, 12h, 7d, 2w or 1d12h")
 )
 
-// ParseDuration is like time.ParseDuration, and also knows the units d (24 hours) and w (7 days).
-// These come before the other units, as in 1d12h.
+// ParseDuration is like time.ParseDuration, and also knows the units d (24 hours), w (7 days) and y
+// (365 days). These come before the other units, as in 1d12h. Units may be words, as in 90min.
 func ParseDuration(s string) (time.Duration, error) {
-	s = strings.TrimSpace(s)
+	s = unitWord.ReplaceAllString(strings.TrimSpace(s), "$1$2$3$4")
 	if d, err := time.ParseDuration(s); err == nil {
 		return d, nil
 	}
@@ -116,8 +118,11 @@ func ParseDuration(s string) (time.Duration, error) {
 	for {
 		part, factor, rest := s, time.Duration(1), ""
 		if m := longUnit.FindStringSubmatch(s); m != nil {
-			if part, factor, rest = m[1]+"h", 24, s[len(m[0]):]; m[2] != "" {
+			part, factor, rest = m[1]+"h", 24, s[len(m[0]):]
+			if m[2] != "" {
 				factor *= 7
+			} else if m[3] != "" {
+				factor *= 365
 			}
 		}
 		d, err := time.ParseDuration(part)

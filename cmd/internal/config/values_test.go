@@ -15,6 +15,7 @@ import (
 
 func TestDuration_HasDaysAndWeeks(t *testing.T) {
 	for text, want := range map[string]time.Duration{
+		"90min": 90 * time.Minute, "1y": 365 * day, "2 hours": 2 * time.Hour, "1 hour 30sec": 3630 * time.Second,
 		"7d": 7 * day, "2w": 14 * day, "1.5d": 36 * time.Hour, "1w2d3h4m": 9*day + 184*time.Minute, "1d 12h": 36 * time.Hour,
 		" 7 days ": 7 * day, "1 Week": 7 * day, "7D": 7 * day, "0d": 0, "0": 0, "90s": 90 * time.Second, "-1h": -time.Hour,
 	} {
@@ -22,7 +23,7 @@ func TestDuration_HasDaysAndWeeks(t *testing.T) {
 			t.Errorf("%q: %v, %v; want %v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "7", "d", "1d2", "1d-1h", "-1d", "1,5d", "1..d", "1M", "1y", "7dx", "20000w", "106751d24h"} {
+	for _, text := range []string{"", "7", "d", "1d2", "1d-1h", "-1d", "1,5d", "1..d", "1M", "300y", "7dx", "20000w", "106751d24h"} {
 		if got, err := ParseDuration(text); err == nil {
 			t.Errorf("%q: %v", text, got)
 		}

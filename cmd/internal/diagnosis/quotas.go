@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/user"
 	"slices"
 	"strconv"
 
@@ -14,6 +13,7 @@ import (
 	"dfs/cmd/internal/diagnosis/kind"
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
+	"dfs/fs/userdb"
 )
 
 const (
@@ -137,12 +137,12 @@ func QuotaOwner(q *fs.Quota) string {
 	of, id := q.ID.Of(q.Path).String(), strconv.FormatUint(q.ID.Number, 10)
 	switch {
 	case q.ID.User:
-		if u, err := user.LookupId(id); err == nil {
-			return fmt.Sprintf("%s (%s)", of, u.Username)
+		if name := userdb.UserName(uint32(q.ID.Number)); name != "" {
+			return fmt.Sprintf("%s (%s)", of, name)
 		}
 	case q.ID.Group:
-		if g, err := user.LookupGroupId(id); err == nil {
-			return fmt.Sprintf("%s (%s)", of, g.Name)
+		if name := userdb.GroupName(uint32(q.ID.Number)); name != "" {
+			return fmt.Sprintf("%s (%s)", of, name)
 		}
 	case q.Path == "":
 		return "removed directory, inode " + id

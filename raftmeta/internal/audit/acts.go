@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -40,12 +39,7 @@ func IsNews(cmd command.Command) bool {
 
 // ForHistory returns the entry of the history for the line of an act.
 func (l *Line) ForHistory(at fs.Time) fs.HistoryEntry {
-	text := strings.Join(strings.Fields(l.Event+" "+l.Name), " ")
-	if l.Detail != "" {
-		text += ": " + l.Detail
-	}
-	return fs.HistoryEntry{Time: at, Kind: fs.HistoryAct, Name: l.Event, Subject: l.Name,
-		Text: text + " (" + cmp.Or(l.Operator, l.Certificate, "an operator") + ")"}
+	return fs.HistoryEntry{Time: at, Kind: fs.HistoryAct, Name: l.Event, Subject: l.Name, Text: l.sentence()}
 }
 
 // describe names each field that it shows, so that a new one cannot bring a secret into the log.

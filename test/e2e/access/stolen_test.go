@@ -168,7 +168,9 @@ func TestManual_StolenNodeIsReplacedAsPrinted(t *testing.T) {
 func TestManual_InsecureClusterChangesToTLSAsPrinted(t *testing.T) {
 	harness.Parallel(t)
 	s := newServices(manual.NewSite(t), "insecure: true", "export DFS_INSECURE=true DFS_ADDR=a,b,c\n")
-	s.onLaptop(manual.ReadPage(t, "three-machines.md").Next("Mount"), writeData)
+	page := manual.ReadPage(t, "three-machines.md")
+	page.Skip("Without TLS", 2)
+	s.onLaptop(page.Next("Without TLS"), writeData)
 	p := manual.ReadPage(t, "stolen-keys.md")
 	s.replaceAuthority(p, manual.Nodes, func(string) {
 		s.AtAuthority(manual.ReadPage(t, "tls.md").Next("Make the certificates"))

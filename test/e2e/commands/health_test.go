@@ -70,7 +70,7 @@ func TestMaintenance_IsSafeQuietAndRemembered(t *testing.T) {
 	})
 
 	rig.Operate(t, c, 0, "snapshot", "create", "monday")
-	eventuallyDfs(t, c, 0, "snapshot-create monday", "events")
+	eventuallyDfs(t, c, 0, "made the snapshot monday", "events")
 	other.Kill()
 	must.Eventually(t, time.Minute, func() error {
 		r := c.Dfs(c.Addrs(), "events")
@@ -83,7 +83,7 @@ func TestMaintenance_IsSafeQuietAndRemembered(t *testing.T) {
 		n.Restart()
 	}
 	operator := cmp.Or(os.Getenv("SUDO_USER"), must.Get(user.Current()).Username)
-	for _, want := range []string{"is accepted (" + operator + ")", "is under maintenance", "ended NODE " + down.Name + " is dead", "leads, in term", "snapshot-create monday"} {
+	for _, want := range []string{"is accepted (" + operator + ")", "is under maintenance", "ended NODE " + down.Name + " is dead", "leads, in term", "made the snapshot monday"} {
 		must.Eventually(t, time.Minute, func() error {
 			out := strings.Join(strings.Fields(c.Dfs(c.Addrs(), "events").Out), " ")
 			if !strings.Contains(out, want) {

@@ -128,7 +128,7 @@ func TestConsole_ShowsWhatIsWrongAndBringsFilesBack(t *testing.T) {
 	place := filepath.Join(t.TempDir(), nasty)
 	rig.Operate(t, c, 0, "backup", place)
 	do("see the last good backup", chromedp.WaitVisible(with("div[h2='Last good backup']/p", ", to "+place)))
-	do("see what has happened", click(with("nav/a", "Events")), chromedp.WaitVisible(with("td", "snapshot-create monday")),
+	do("see what has happened", click(with("nav/a", "Events")), chromedp.WaitVisible(with("td", "made the snapshot monday")),
 		chromedp.WaitVisible(with("td", "leads, in term")), click(with("nav/a", "Overview")))
 	do("see what makes it slow", chromedp.Evaluate[chromedp.Void](slowness, chromedp.EvalAwaitPromise))
 	do("find the deleted file", click(with("nav/a", "Files")), click(with("th/a", "docs")),

@@ -40,6 +40,9 @@ func (a *Options) Load(cmd *cobra.Command) error {
 	if err := config.Load(cmd.Flags(), a.env); err != nil {
 		return err
 	}
+	if err := a.useMachine(cmd.Flags()); err != nil {
+		return err
+	}
 	return a.Validate()
 }
 

@@ -59,7 +59,7 @@ var flags = map[[2]string]source{
 	{"ca issue", "role"}:        fixed(pki.RoleNode, pki.RoleMount, pki.RoleAdmin, pki.RoleAccount),
 	{"debug profile", "kind"}:   fixed(profiles.CPU, profiles.Heap, profiles.Mutex, profiles.Goroutine),
 	{"du", "sort"}:              fixed(fs.OrderSize, fs.OrderApparent, fs.OrderFiles, fs.OrderSnapshots, fs.OrderTrash),
-	{"join-token", "role"}:      fixed(pki.RoleNode, pki.RoleMount),
+	{"join-token", "role"}:      fixed(pki.RoleNode, pki.RoleMount, pki.RoleAdmin),
 	{"lb simulate", "policy"}:   fixed(placement.Names()...),
 	{"limit rm", "account"}:     accounts,
 	{"limit set", "account"}:    accounts,

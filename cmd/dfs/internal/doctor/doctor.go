@@ -30,8 +30,6 @@ In the cluster it checks the quorum, redundancy, nodes that are dead or behind, 
 quotas, missing and damaged replicas, different versions and clocks, mounts that do not answer or have
 lost unsynced changes, and traffic without TLS.
 
-Without --addr it asks the node of this machine, at whichever address that listens on port 7400.
-
 On this machine it checks /dev/fuse, the limit for open files, dead mounts, mounts whose certificate
 is revoked or has expired, and the filesystem of a node's data directory. Notes at the end say what the
 mounts here lack, because of the kernel or without root. They are not problems.
@@ -74,10 +72,6 @@ func examine(ctx context.Context, a *admin.Options, dir string) (*examination, e
 		return nil, err
 	}
 	x := &examination{Examination: diagnosis.Examination{Insecure: a.Insecure}, Machine: m, Reports: readMountReports(m.Mounts)}
-	if addr, ok := localNode(); ok && a.Addr == config.DefaultAddr {
-		local := *a
-		local.Addr, a = addr, &local
-	}
 	x.Unreachable = a.Connect(ctx, func(ctx context.Context, c *metarpc.Client) error {
 		s, err := c.Status(ctx)
 		if err != nil {

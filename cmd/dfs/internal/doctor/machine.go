@@ -3,6 +3,7 @@ package doctor
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster"
+	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/paths"
 	"dfs/fs/mounttable"
 )
@@ -141,4 +143,10 @@ func rootOnlyMounts() (list []string, err error) {
 		}
 	}
 	return list, err
+}
+
+// isOnlyOnLoopback reports whether a TCP port of this machine is open, but not to other machines.
+func isOnlyOnLoopback(port uint64) bool {
+	ips := admin.Listeners(port)
+	return len(ips) > 0 && !slices.ContainsFunc(ips, func(ip net.IP) bool { return !ip.IsLoopback() })
 }

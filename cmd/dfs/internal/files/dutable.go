@@ -5,7 +5,6 @@ import (
 	"io"
 	"math"
 	"math/big"
-	"os/user"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -15,6 +14,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
+	"dfs/fs/userdb"
 )
 
 // duTable prints the result of "dfs du" for people.
@@ -107,8 +107,8 @@ func withCommas(n uint64) string { return humanize.BigComma(new(big.Int).SetUint
 // userName returns a user's number, and the name if this machine knows it.
 func userName(uid uint32) string {
 	number := strconv.FormatUint(uint64(uid), 10)
-	if u, err := user.LookupId(number); err == nil {
-		return fmt.Sprintf("%s (%s)", u.Username, number)
+	if name := userdb.UserName(uid); name != "" {
+		return fmt.Sprintf("%s (%s)", name, number)
 	}
 	return number
 }

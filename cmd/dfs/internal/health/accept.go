@@ -3,23 +3,18 @@ package health
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"io"
-	"slices"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/manage"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
-	"dfs/raftmeta/state"
 )
 
 const acceptLong = `Accepts a finding that you have chosen, such as two replicas. It then no longer counts as a problem in
@@ -55,12 +50,12 @@ func AcceptCommand(a *admin.Options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			entries, err := acceptances(x.Judge(), args, until, undo)
+			entries, err := manage.Acceptances(x.Judge(), args, until, undo)
+			if errors.Is(err, manage.ErrNeedsEnd) {
+				return admin.UsageError("%v: give --for", err)
+			}
 			if err != nil {
 				return err
-			}
-			for i := 0; i < len(entries) && x.Status.Level < state.LevelAlerts; i++ {
-				entries[i].Seen = fs.Gravity{}
 			}
 			return noteAndPrint(ctx, cmd, c, x.Status, entries)
 		}),
@@ -97,56 +92,16 @@ func writeFindings(w io.Writer, list []diagnosis.Finding) error {
 	return t.Flush()
 }
 
-// endOf parses the value of --for, and adds it to the time of the cluster. It returns 0 for an
-// empty value.
 func endOf(period string, s *fs.Status) (fs.Time, error) {
-	if period == "" {
-		return 0, nil
+	until, err := manage.EndOf(period, s)
+	if err != nil {
+		return 0, admin.UsageError("--for: %v", err)
 	}
-	d, err := config.ParseDuration(period)
-	if err != nil || d <= 0 || d > periodMax {
-		return 0, admin.UsageError("--for: %q is no time of up to a year, such as 2h or 7d", period)
-	}
-	return s.Time + fs.Time(d), nil
-}
-
-const periodMax = 366 * 24 * time.Hour
-
-func describeEnd(until fs.Time) string {
-	if until == 0 {
-		return ""
-	}
-	return " until " + until.Std().Local().Format(time.DateTime+" MST")
-}
-
-// acceptances returns the entries for the findings that args name.
-func acceptances(list []diagnosis.Finding, args []string, until fs.Time, undo bool) (entries []fs.HistoryEntry, err error) {
-	for _, f := range list {
-		if f.Name != args[0] || len(args) > 1 && f.Subject != args[1] {
-			continue
-		}
-		what := strings.TrimSpace(f.Name + " " + f.Subject)
-		e := fs.HistoryEntry{Kind: fs.HistoryAccepted, Name: f.Name, Subject: f.Subject, Until: until, Seen: f.Gravity(),
-			Text: what + " is accepted" + describeEnd(until)}
-		switch {
-		case undo:
-			e.Seen = fs.Gravity{}
-			e.Kind, e.Until, e.Text = fs.HistoryUnaccepted, 0, what+" is reported again"
-		case f.Severity != diagnosis.Warning && until == 0:
-			return nil, admin.UsageError("%s is %s, and can only be accepted for some time: give --for", f.Name, f.Severity)
-		}
-		if !slices.Contains(entries, e) {
-			entries = append(entries, e)
-		}
-	}
-	if entries == nil {
-		return nil, fmt.Errorf(`the cluster has no finding %q; "dfs accept" lists those that it has`, strings.Join(args, " "))
-	}
-	return entries, nil
+	return until, nil
 }
 
 func noteAndPrint(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, s *fs.Status, entries []fs.HistoryEntry) error {
-	if err := note(ctx, c, s, entries); err != nil {
+	if err := manage.Note(ctx, c, s, entries); err != nil {
 		return err
 	}
 	return output.Show(cmd, entries, func(w io.Writer) (err error) {
@@ -179,15 +134,14 @@ func MaintenanceCommand(a *admin.Options) *cobra.Command {
 			if err != nil || until == 0 {
 				return cmp.Or(err, admin.UsageError("--for: give a time, such as 2h"))
 			}
+			if end {
+				until = 0
+			}
 			var entries []fs.HistoryEntry
 			for _, node := range args {
-				if _, err := manage.AddrOf(s, fs.NodeID(node)); err != nil {
+				e, err := manage.Maintenance(s, node, until)
+				if err != nil {
 					return err
-				}
-				e := fs.HistoryEntry{Kind: fs.HistoryAccepted, Name: fs.NameMaintenance, Subject: node, Until: until,
-					Text: "node " + node + " is under maintenance" + describeEnd(until)}
-				if end {
-					e.Kind, e.Until, e.Text = fs.HistoryUnaccepted, 0, "the maintenance of node "+node+" is over"
 				}
 				entries = append(entries, e)
 			}

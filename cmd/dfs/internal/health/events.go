@@ -35,7 +35,7 @@ func EventsCommand(a *admin.Options) *cobra.Command {
 		Long:  eventsLong,
 		Args:  cli.NoArgs,
 	}, writeEvents, func(ctx context.Context, c *metarpc.Client, _ []string) ([]fs.HistoryEntry, error) {
-		age, err := config.ParseDuration(since)
+		age, err := ageOf(since)
 		if err != nil {
 			return nil, admin.UsageError("--since: %v", err)
 		}
@@ -44,15 +44,26 @@ func EventsCommand(a *admin.Options) *cobra.Command {
 			return nil, err
 		}
 		if !s.CatchingUp() && !diagnosis.HasHistory(s) {
-			return nil, errNoHistory
+			return nil, manage.ErrNoHistory
 		}
 		if !s.Quorum {
 			output.Printf(cmd.ErrOrStderr(), "the cluster has no quorum, so the newest events are missing\n")
 		}
 		return manage.History(ctx, c, s, age)
 	})
-	cmd.Flags().StringVar(&since, "since", since, "show the events of this `time`, such as 12h or 30d; 0: all")
+	cmd.Flags().StringVar(&since, "since", since,
+		"show the events of this `time`, such as 12h or 30d, or from a date on, such as 2027-01-31; 0: all")
 	return cmd
+}
+
+// ageOf parses a duration, or returns the time since a moment in the local time zone.
+func ageOf(since string) (time.Duration, error) {
+	for _, layout := range []string{time.DateOnly, time.DateTime, "2006-01-02 15:04", time.RFC3339} {
+		if t, err := time.ParseInLocation(layout, since, time.Local); err == nil {
+			return max(time.Since(t), 1), nil
+		}
+	}
+	return config.ParseDuration(since)
 }
 
 func writeEvents(w io.Writer, list []fs.HistoryEntry) error {

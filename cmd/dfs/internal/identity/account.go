@@ -97,6 +97,9 @@ func accountAddCommand(a *admin.Options) *cobra.Command {
 				if err != nil || !printable.IsTerminal(cmd.ErrOrStderr()) {
 					return err // scripts take all output for the secret
 				}
+				if wanted.User == "" {
+					output.Printf(cmd.ErrOrStderr(), "warning: without --user, the account has the permissions of root\n")
+				}
 				return writeAccounts(cmd.ErrOrStderr(), []fs.Account{account})
 			})
 		},

@@ -52,7 +52,7 @@ func CACommand(a *admin.Options) *cobra.Command {
 		Use:   "ca",
 		Short: "Make and revoke the certificates for TLS",
 		Long:  caLong,
-	}, caInitCommand(), caIssueCommand(a), caRenewCommand(), caRevokeCommand(a), caRevokedCommand(a))
+	}, caInitCommand(), caIssueCommand(a), caRenewCommand(), caRefreshCommand(a), caRevokeCommand(a), caRevokedCommand(a))
 }
 
 // caDir declares the flag --dir.

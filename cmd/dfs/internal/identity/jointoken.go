@@ -15,12 +15,12 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
-	"dfs/raftmeta/state"
 )
 
 const joinTokenLong = `Makes a token with which new machines can join a cluster with TLS, and prints it. A new machine
 sends the token to a node and gets its certificate. The token also lets the new machine check that
-it talks to the right cluster.
+it talks to the right cluster. With --command, it prints the line that sets up the whole machine. The
+token alone also works like this:
 
     dfsnode --join-token TOKEN a,b,c
     dfsmount --join-token TOKEN --tls-dir /etc/dfs/tls a,b,c /mnt/x
@@ -32,12 +32,12 @@ hash of it, so the token cannot be shown again.`
 
 // JoinTokenCommand returns the command "dfs join-token".
 func JoinTokenCommand(a *admin.Options) *cobra.Command {
-	role, uses, ttl, users := "", 1, time.Hour, squashFlags{}
+	role, uses, ttl, users, showsCommand := "", 1, time.Hour, squashFlags{}, false
 	cmd := &cobra.Command{
 		Use:   "join-token",
 		Short: "Make tokens with which new machines can join, list and revoke them",
 		Long:  joinTokenLong,
-		Example: "  dfs join-token\n  dfs join-token --role mount --ttl 24h --uses 20\n" +
+		Example: "  dfs join-token --command\n  dfs join-token --role mount --ttl 24h --uses 20\n" +
 			"  dfs join-token --role mount --root-squash\n  dfs join-token ls\n  dfs join-token revoke 3f0c8a51d2e94b76",
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -47,58 +47,40 @@ func JoinTokenCommand(a *admin.Options) *cobra.Command {
 				return err
 			case squash.On() && role != string(pki.RoleMount):
 				return admin.UsageError("--root-squash and --user need --role mount")
-			case role != string(pki.RoleNode) && role != string(pki.RoleMount):
-				return admin.UsageError("--role %q: want node or mount", role)
+			case role != string(pki.RoleNode) && role != string(pki.RoleMount) && role != string(pki.RoleAdmin):
+				return admin.UsageError("--role %q: want node, mount or admin", role)
 			case uses < 1 || uses > fs.TokenUsesMax:
 				return admin.UsageError("--uses %d: want 1 to %d", uses, fs.TokenUsesMax)
 			case ttl <= 0 || ttl > time.Duration(fs.TokenLifeMax):
 				return admin.UsageError("--ttl %s: want up to %s", ttl, time.Duration(fs.TokenLifeMax))
 			}
-			return makeToken(cmd, a, pki.Role(role), squash, uses, ttl)
+			return makeToken(cmd, a, Invitation{pki.Role(role), squash, uses, ttl}, showsCommand)
 		},
 	}
-	cmd.Flags().StringVar(&role, "role", string(pki.RoleNode), "role of the new machine: node or mount")
+	cmd.Flags().StringVar(&role, "role", string(pki.RoleNode), "role of the new machine: node, mount or admin")
+	cmd.Flags().BoolVar(&showsCommand, "command", false, "print the whole command for the new machine, with \"dfs join\"")
 	cmd.Flags().IntVar(&uses, "uses", uses, "number of machines that can use the token")
 	cmd.Flags().DurationVar(&ttl, "ttl", ttl, "time until the token expires")
 	users.declare(cmd)
 	cmd.AddCommand(admin.ListCommand(a, "ls", "List the tokens that have not expired, without their secrets",
 		(*metarpc.Client).Tokens, writeTokens), joinTokenRevokeCommand(a))
-	return output.PrintsJSON[newToken](cmd)
+	return output.PrintsJSON[NewToken](cmd)
 }
 
-// newToken is a join token with its secret text.
-type newToken struct {
-	fs.JoinToken
-	Token string
-}
-
-// makeToken makes a token, registers it with the cluster and prints it. The cluster only gets a
-// hash of the token's secret.
-func makeToken(cmd *cobra.Command, a *admin.Options, role pki.Role, squash fs.Squash, uses int, ttl time.Duration) error {
+// makeToken makes a token, and prints it or the command that uses it.
+func makeToken(cmd *cobra.Command, a *admin.Options, i Invitation, showsCommand bool) error {
 	return a.ConnectAs(cmd.Context(), func(ctx context.Context, c *metarpc.Client, self *pki.Credentials) error {
 		if self == nil {
 			return admin.UsageError("join tokens need a cluster with TLS: set --tls-dir")
 		}
-		if squash.On() { // the machine would use up the token, and get a certificate that older nodes refuse
-			s, err := c.Status(ctx)
-			if err != nil {
-				return err
-			}
-			if s.Level < state.LevelSquash {
-				return fmt.Errorf("--root-squash and --user need feature level %d, and the cluster has %d: upgrade all nodes",
-					state.LevelSquash, s.Level)
-			}
-		}
-		t, err := self.NewToken(role)
+		t, err := Invite(ctx, c, self, i)
 		if err != nil {
 			return err
 		}
-		t.Squash = squash
-		record := fs.JoinToken{ID: t.ID, Role: t.Grants(), Expires: fs.TimeOf(time.Now().Add(ttl)), Uses: uses}
-		if err := c.PutToken(ctx, record, pki.HashSecret(t.Secret())); err != nil {
-			return err
+		if showsCommand {
+			return output.Showf(cmd, t, "%s\n", t.Command)
 		}
-		return output.Showf(cmd, newToken{record, t.Text()}, "%s\n", t.Text())
+		return output.Showf(cmd, t, "%s\n", t.Token)
 	})
 }
 

@@ -2,7 +2,6 @@ package identity
 
 import (
 	"fmt"
-	"os/user"
 	"strconv"
 	"strings"
 
@@ -46,12 +45,12 @@ func (f *squashFlags) squash() (s fs.Squash, err error) {
 		return s, admin.UsageError("--user: %v", err)
 	}
 	if !hasGroup {
-		u, err := user.LookupId(strconv.FormatUint(uint64(s.UID), 10))
-		if err != nil {
+		u, err := access.NamedUser(name)
+		if err != nil || len(u.Groups) == 0 {
 			return s, admin.UsageError("--user: this machine does not know user %s; give the group too, as in --user %[1]s:%[1]s",
 				name)
 		}
-		group = u.Gid
+		group = strconv.FormatUint(uint64(u.GID), 10)
 	}
 	if s.GID, err = access.GroupID(group); err == nil {
 		err = s.Validate()

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/user"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -20,6 +19,7 @@ import (
 	"dfs/cmd/dfs/internal/paths"
 	"dfs/cmd/dfs/internal/rescue"
 	"dfs/cmd/internal/config"
+	"dfs/fs/access"
 )
 
 const rescueLong = `List or put back the unsynced files that mounts have saved on this machine.
@@ -160,13 +160,8 @@ func (r *rescueRun) createDirsFor(uid uint32, dir string) error {
 // credentialOf gives a user whom this machine does not know the group "nogroup".
 func credentialOf(uid uint32) *syscall.Credential {
 	c := &syscall.Credential{Uid: uid, Gid: 65534}
-	if u, err := user.LookupId(fmt.Sprint(uid)); err == nil {
-		groups, _ := u.GroupIds() // the primary one may be enough
-		for _, group := range append(groups, u.Gid) {
-			if gid, err := strconv.ParseUint(group, 10, 32); err == nil {
-				c.Gid, c.Groups = uint32(gid), append(c.Groups, uint32(gid))
-			}
-		}
+	if u, err := access.NamedUser(fmt.Sprint(uid)); err == nil {
+		c.Gid, c.Groups = u.GID, u.Groups
 	}
 	return c
 }

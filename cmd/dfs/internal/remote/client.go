@@ -35,7 +35,8 @@ type Client struct {
 	Token   string
 	Timeout time.Duration // of requests without file content
 
-	credentials *pki.Credentials // nil: no TLS
+	hasTLS      bool
+	credentials *pki.Credentials // nil: the client shows no certificate
 	header      http.Header      // for each request
 }
 
@@ -47,33 +48,52 @@ func (c *Client) With(header http.Header) *Client {
 	return &with
 }
 
-// Open returns a client as the flags describe it. With TLS it uses a certificate with the role
-// mount, which access to files requires, and renews that if it is due. The caller closes the client.
+// Open returns a client as the flags describe it. The caller closes the client.
 func Open(ctx context.Context, a *admin.Options, flags *pflag.FlagSet, f *config.Files) (*Client, error) {
 	if err := f.Validate(); err != nil {
 		return nil, err
 	}
-	addrs, err := httpAddrs(a, flags, f)
+	addrs, err := HTTPAddrs(a, flags, f)
 	if err != nil {
 		return nil, err
 	}
-	if err := a.CheckFileAccess(); err != nil {
+	c := &Client{Timeout: a.Timeout, hasTLS: a.TLS.Wanted()}
+	if err := c.logIn(ctx, a, f.TokenFile != ""); err != nil {
 		return nil, err
 	}
-	credentials, err := a.OpenCredentials(ctx, pki.RoleMount)
-	if err != nil {
-		return nil, err
-	}
-	c := &Client{HTTP: cluster.HTTPClient(a.Insecure, credentials), Timeout: a.Timeout, credentials: credentials}
 	if err := c.open(ctx, addrs, f.TokenFile); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-// httpAddrs returns the HTTP addresses of the nodes to ask: that of --http, or else those that
+// logIn chooses the certificate: that of a mount, which it renews if that is due, or else that of an account.
+// With an account's secret, the authority's certificate is enough.
+func (c *Client) logIn(ctx context.Context, a *admin.Options, hasSecret bool) (err error) {
+	if err = a.CheckFileAccess(); err == nil {
+		c.credentials, err = a.OpenCredentials(ctx, pki.RoleMount)
+	}
+	if err != nil {
+		if account, failure := a.TLS.Open(pki.RoleAccount, nil); failure == nil {
+			c.credentials, err = account, nil
+		} else if a.Lacks(pki.RoleMount) && !a.Lacks(pki.RoleAccount) {
+			err = failure
+		}
+	}
+	switch {
+	case err == nil:
+		c.HTTP = cluster.HTTPClient(a.Insecure, c.credentials)
+	case hasSecret:
+		c.HTTP, err = cluster.AnonymousHTTPClient(a.TLS.AuthorityFile())
+	case a.Lacks(pki.RoleMount):
+		err = fmt.Errorf("%w. To use an account instead, give its secret with --token-file", err)
+	}
+	return err
+}
+
+// HTTPAddrs returns the HTTP addresses of the nodes to ask: that of --http, or else those that
 // belong to --addr.
-func httpAddrs(a *admin.Options, flags *pflag.FlagSet, f *config.Files) ([]string, error) {
+func HTTPAddrs(a *admin.Options, flags *pflag.FlagSet, f *config.Files) ([]string, error) {
 	if strings.Contains(f.HTTP, "://") {
 		return []string{strings.TrimSuffix(f.HTTP, "/")}, nil
 	}
@@ -104,7 +124,7 @@ func httpAddrs(a *admin.Options, flags *pflag.FlagSet, f *config.Files) ([]strin
 // open sets the client's token, and its URL to the first address that responds, or else the last.
 func (c *Client) open(ctx context.Context, addrs []string, tokenFile string) (err error) {
 	scheme := "http://"
-	if c.credentials != nil {
+	if c.hasTLS {
 		scheme = "https://"
 	}
 	for i, addr := range addrs {

@@ -29,7 +29,7 @@ func TestFileCommands_AskTheNodesOfAddr(t *testing.T) {
 		if err := flags.Parse(strings.Fields(args)); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := httpAddrs(a, flags, f); !slices.Equal(got, want) || (err != nil) != (want == nil) {
+		if got, err := HTTPAddrs(a, flags, f); !slices.Equal(got, want) || (err != nil) != (want == nil) {
 			t.Errorf("%s: %q, %v", args, got, err)
 		}
 	}

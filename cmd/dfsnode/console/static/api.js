@@ -3,6 +3,17 @@ import { draw, html, notice } from './ui.js'
 
 const stored = 'dfs-token' // in sessionStorage: the browser forgets it with the tab
 
+// The link of "dfs console" brings the secret. It must not stay in the address bar, or in the history.
+function takeKey() {
+  const key = /^#key=(\w+)$/.exec(location.hash)?.[1]
+  if (!key) return false
+  sessionStorage.setItem(stored, key)
+  history.replaceState(null, '', '#/')
+  return true
+}
+takeKey()
+addEventListener('hashchange', () => takeKey() && location.reload())
+
 export const hasToken = () => sessionStorage.getItem(stored) !== null
 
 export const setToken = (token) => sessionStorage.setItem(stored, token)

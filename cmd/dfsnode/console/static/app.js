@@ -33,7 +33,7 @@ const allPages = [
 const refusals = {
   Cluster: 'This page is about the whole cluster, and you may see only one folder.',
   Files: 'Your certificate is for managing the cluster. To see files, also log in with an account.',
-  Operator: 'This page is for operators. With TLS, import a certificate with the role admin into the browser. Without TLS, open the console without an account, as root or as the user who runs the node.',
+  Operator: 'This page is for operators. With TLS, run "dfs console" on an operator\'s machine, and open its link. Without TLS, open the console without an account, as root or as the user who runs the node.',
 }
 
 // state is all that the frame knows. account is the answer to /console/account.json, and cluster the last
@@ -111,7 +111,7 @@ function login() {
         <input id="token" name="token" type="password" autocomplete="current-password" required autofocus aria-describedby="token-help" />
         ${state.login && html`<p class="error" role="alert">${state.login}</p>`}
         <button class="primary">Log in</button>
-        <p id="token-help" class="muted">This is the secret of your account. The person who runs this cluster makes accounts with <code>dfs account add</code>.</p>
+        <p id="token-help" class="muted">This is the secret of your account. The person who runs this cluster makes accounts with <code>dfs account add</code>. If you use <code>dfs console</code>, open the link that it has printed.</p>
       </form>
     </main>`
 }

@@ -84,6 +84,7 @@ class Form extends Component {
       const outcome = await action.run(values, confirmed)
       if (outcome.Confirm) return this.setState({ busy: false, risk: { action, text: outcome.Confirm } })
       await this.props.after?.()
+      if (outcome.Command) return this.setState({ busy: false, secret: outcome.Command, advice: outcome.Advice })
       if (outcome.Secret) return this.setState({ busy: false, secret: outcome.Secret, warnings: outcome.Warnings })
       if (this.dialog.current) closeForm() // otherwise the user has gone on
       say(typeof action.done === 'function' ? action.done(outcome) : action.done)
@@ -119,13 +120,13 @@ class Form extends Component {
   }
 
   secretView() {
-    const { secret, copied, warnings } = this.state
+    const { secret, copied, warnings, advice } = this.state
     const copy = () => navigator.clipboard.writeText(secret).then(() => this.setState({ copied: true }), () => {})
     return html`
-      ${notice('warn', 'Copy the secret now. It cannot be shown again.')}
+      ${advice ? html`<p>${advice}</p>` : notice('warn', 'Copy the secret now. It cannot be shown again.')}
       ${warnings?.map((warning) => notice('warn', sentence(warning)))}
       <code class="secret">${secret}</code>
-      <p class="muted">It is the login for this console, the bearer token for REST, the password for WebDAV, and the secret key for S3.</p>
+      ${!advice && html`<p class="muted">It is the login for this console, the bearer token for REST, the password for WebDAV, and the secret key for S3.</p>`}
       <footer>
         ${navigator.clipboard && html`<button type="button" class="primary" onClick=${copy}>${copied ? 'Copied' : 'Copy'}</button>`}
         <button type="button" onClick=${closeForm}>Done</button>

@@ -1,5 +1,5 @@
 // The nodes with their disks, and the forms that drain them.
-import { choice, openForm, post } from './dialog.js'
+import { choice, field, openForm, post } from './dialog.js'
 import { copying, nodeState, role } from './overview.js'
 import { bar, bytes, count, head, html, icon, notice, percent, plural } from './ui.js'
 
@@ -9,22 +9,28 @@ export function nodes(cluster, account) {
   const r = s.Relocation
   return html`
     <section>
-      ${head('Nodes and disks', 'Before you take a node or a disk out of service, drain it: its file data then moves to the others.')}
+      ${head('Nodes and disks', 'Before you take a node or a disk out of service, drain it: its file data then moves to the others.',
+        account.Operator && html`<button onClick=${addMachine}>${icon('plus')}Add a machine</button>`)}
       ${r.Running && r.Copied > 0 && html`<div class="gauge">${bar(r.Done, 'Moving data')}<small><b>${percent(r.Done)}</b> Moving data to its places, ${copying(r)}</small></div>`}
       ${r.Stuck > 0 && notice('warn', `No other node can take ${plural(r.Stuck, 'blob')}`, 'Add a node or free space; the cluster then continues by itself.')}
     </section>
-    ${(s.Nodes ?? []).filter((n) => n.Member).map((n) => node(s, n, answers?.find((a) => a.ID === n.ID), account.Operator))}`
+    ${(s.Nodes ?? []).filter((n) => n.Member).map((n) => node(s, n, answers?.find((a) => a.ID === n.ID), account.Operator, cluster.Maintained?.includes(n.ID)))}`
 }
 
-function node(s, n, answer, operator) {
+function node(s, n, answer, operator, maintained) {
   const disks = answer?.Disks ?? []
   const blobs = disks.reduce((sum, d) => sum + d.Blobs, 0)
   return html`
     <section key=${n.ID} aria-label=${`Node ${n.ID}`}>
       <div class="head">
         <div><h2>${n.ID} ${nodeState(n)}</h2><p class="muted">${role(s, n)}, ${n.Addr}${n.Zone && `, zone ${n.Zone}`}</p></div>
-        ${operator && !n.Witness && html`<button onClick=${() => (n.Draining ? undrainNode(n) : drainNode(s, n))}>${n.Draining ? 'Use the node again' : 'Drain the node'}</button>`}
+        ${operator && html`
+          <div class="tools">
+            <button onClick=${() => (maintained ? endMaintenance(n) : announceMaintenance(n))}>${maintained ? 'End the maintenance' : 'Announce maintenance'}</button>
+            ${!n.Witness && html`<button onClick=${() => (n.Draining ? undrainNode(n) : drainNode(s, n))}>${n.Draining ? 'Use the node again' : 'Drain the node'}</button>`}
+          </div>`}
       </div>
+      ${maintained && html`<p class="muted">The node is under maintenance, so it is neither reported nor replaced while it is down.</p>`}
       ${n.Witness && html`<p class="muted">A witness stores file data only while a server is away.${blobs > 0 && ` It has ${plural(blobs, 'blob')} to give back.`}</p>`}
       ${n.Draining && !n.Witness && disks.length > 0 && html`<p class="muted">${blobs ? `The node gets no new file data. It still has ${plural(blobs, 'blob')}.` : 'The node has no file data any more.'}</p>`}
       ${!disks.length ? html`<p class="muted">The node does not answer, so its disks are unknown.</p>` : html`
@@ -57,10 +63,29 @@ function drainNode(s, n) {
   openForm({
     title: `Drain the node ${n.ID}?`,
     body: html`<p>All its file data moves to other nodes, and it gets no new data. It stays a member of the cluster. You can take this back at any time.</p>
-      ${others < s.Replicas && notice('warn', `Files have ${s.Replicas} copies, and there ${others === 1 ? 'is' : 'are'} only ${plural(others, 'other node')} for them`, 'The data stays on this node until you add one.')}`,
+      ${others < s.Replicas && notice('warn', `Files have ${s.Replicas} copies, and there ${others === 1 ? 'is' : 'are'} only ${plural(others, 'other node')} for them`, 'Add a node first.')}`,
     actions: [{ label: 'Drain', run: () => post('node/drain', { Node: n.ID, Drain: true }), done: `Node ${n.ID} is being drained.` }],
   })
 }
+
+const announceMaintenance = (n) => openForm({
+  title: `Announce maintenance of ${n.ID}`,
+  body: html`<p>Until the end of this time, the cluster neither reports the node as down nor copies its data to others. Before you stop it, run <code>dfs node ok-to-stop ${n.ID}</code>.</p>
+    ${field('For how long', 'For', { defaultValue: '2h', required: true }, 'Such as 90min, 4h or 2d')}`,
+  actions: [{ label: 'Announce', run: (v) => post('node/maintenance', { Node: n.ID, For: v.For }), done: `Node ${n.ID} is under maintenance.` }],
+})
+
+const endMaintenance = (n) => openForm({
+  title: `End the maintenance of ${n.ID}?`,
+  body: html`<p>If the node is down, the cluster reports it again, and replaces its data.</p>`,
+  actions: [{ label: 'End', run: () => post('node/maintenance', { Node: n.ID, End: true }), done: `The maintenance of ${n.ID} is over.` }],
+})
+
+const addMachine = () => openForm({
+  title: 'Add a machine',
+  body: choice('The machine is', 'Role', [['node', 'a node or a witness'], ['mount', 'a client that mounts'], ['admin', "an operator's machine"]], 'node'),
+  actions: [{ label: 'Show the command', run: (v) => post('machine/add', { Role: v.Role }) }],
+})
 
 const undrainNode = (n) => openForm({
   title: `Use the node ${n.ID} again?`,

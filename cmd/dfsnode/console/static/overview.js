@@ -1,6 +1,8 @@
 // The first page: what is wrong and what to do, then nodes, mounts and the work in the background.
 import { busiestMounts, isBusy, mountName, observeActivity, rate, slowNodes, slowness } from './activity.js'
 import { consumers } from './consumers.js'
+import { field, openForm, post } from './dialog.js'
+import { growth } from './growth.js'
 import { plots } from './plots.js'
 import { ago, bar, bytes, count, few, html, icon, millis, moment, percent, plural, std } from './ui.js'
 
@@ -32,14 +34,39 @@ export function observe(cluster) {
   for (const [name, f] of remembered) if (now - f.time > rememberedFor) remembered.delete(name)
 }
 
-export function overview(cluster) {
+export function overview(cluster, account) {
   if (!cluster) return null
   return html`
     <h1 class="hidden">Overview</h1>
-    ${findings(cluster)} ${summary(cluster)} ${plots()} ${nodes(cluster)} ${mounts(cluster.Status)} ${consumers(cluster)} ${upkeep(cluster)}`
+    ${findings(cluster, account.Operator)} ${summary(cluster)} ${plots()} ${nodes(cluster)} ${growth()} ${mounts(cluster.Status)} ${consumers(cluster)} ${upkeep(cluster)}`
 }
 
-function findings(cluster) {
+const accept = (f) => openForm({
+  title: 'Accept this finding?',
+  body: html`<p>${f.Cause}</p><p>It no longer counts as a problem, unless it gets worse or gets another cause.</p>
+    ${field('For how long', 'For', { required: f.Severity !== 'warning' }, f.Severity === 'warning' ? 'Such as 2h or 7d. Empty: until it ends' : 'Such as 2h or 7d')}`,
+  actions: [{ label: 'Accept', run: (v) => post('finding/accept', { Name: f.Name, Subject: f.Subject, For: v.For }), done: 'The finding is accepted.' }],
+})
+
+const reportAgain = (f) => openForm({
+  title: 'Report this finding again?',
+  body: html`<p>${f.Cause}</p>`,
+  actions: [{ label: 'Report', run: () => post('finding/accept', { Name: f.Name, Subject: f.Subject, Undo: true }), done: 'The finding is reported again.' }],
+})
+
+// risk shows the data that has at most one copy left. That is worse than any warning.
+const risk = ({ Relocation: r }) => (r.AtRiskBytes ?? []).slice(0, 2).map((n, left) => n > 0 && html`
+  <div class="notice bad">${icon('problem')}
+    <div><b>${bytes(n)} of data have ${copiesLeft[left]} left</b><p>${left ? 'One more failure would lose this data.' : 'This data cannot be read until a node returns.'}</p></div>
+  </div>`)
+
+function findings(cluster, operator) {
+  const problem = (f) => html`
+    <div class="notice ${isSevere(f) ? 'bad' : 'warn'}">${icon('problem')}
+      <div><b>${f.Cause}</b><p>What to do: ${f.Remedy}${f.Name.startsWith('quota-') && html`. <a href="#/quotas">Open the quotas</a>`}</p>
+        ${f.effects?.length > 0 && html`<p>Until then:</p><ul>${f.effects.map((e) => html`<li>${e.Cause}</li>`)}</ul>`}
+        ${operator && html`<p><button class="link inline" onClick=${() => accept(f)}>Accept this finding</button></p>`}</div>
+    </div>`
   const { Status: s, Findings: all } = cluster
   const slow = slowness(s)
   const over = [...remembered.values()].filter((old) => ![...all, ...(cluster.Accepted ?? [])].some((f) => f.Name === old.Name))
@@ -49,13 +76,12 @@ function findings(cluster) {
         <div class="notice good">${icon('ok')}
           <div><b>Everything works</b><p>${plural(members(s).length, 'node')}, ${plural(s.Sessions?.length ?? 0, 'mount')}, no problems found.</p></div>
         </div>`}
-      ${problems(cluster).map((f) => html`
-        <div class="notice ${isSevere(f) ? 'bad' : 'warn'}">${icon('problem')}
-          <div><b>${f.Cause}</b><p>What to do: ${f.Remedy}${f.Name.startsWith('quota-') && html`. <a href="#/quotas">Open the quotas</a>`}</p>
-            ${f.effects?.length > 0 && html`<p>Until then:</p><ul>${f.effects.map((e) => html`<li>${e.Cause}</li>`)}</ul>`}</div>
-        </div>`)}
+      ${problems(cluster).filter(isSevere).map(problem)}
+      ${all.length > 0 && risk(s)}
+      ${problems(cluster).filter((f) => !isSevere(f)).map(problem)}
       ${cluster.Accepted?.length > 0 && html`
-        <div class="notice past">${icon('ok')}<div><b>Accepted by an operator</b>${cluster.Accepted.map((f) => html`<p>${f.Cause}</p>`)}</div></div>`}
+        <div class="notice past">${icon('ok')}<div><b>Accepted by an operator</b>${cluster.Accepted.map((f) => html`
+          <p>${f.Cause} ${operator && html`<button class="link inline" onClick=${() => reportAgain(f)}>Report it again</button>`}</p>`)}</div></div>`}
       ${slow.length > 0 && html`
         <div class="notice past">${icon('slow')}<div><b>What makes it slow now</b>${slow.map((reason) => html`<p>${reason}</p>`)}</div></div>`}
       ${over.length > 0 && html`

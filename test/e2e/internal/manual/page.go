@@ -44,6 +44,14 @@ func (p *Page) Next(heading string) string {
 	return left[0]
 }
 
+// Skip passes over some blocks below a heading, which another test runs.
+func (p *Page) Skip(heading string, blocks int) {
+	p.t.Helper()
+	for range blocks {
+		p.Next(heading)
+	}
+}
+
 // WantAllUsed fails the test if the page has commands that the test has not run.
 func (p *Page) WantAllUsed() {
 	p.t.Helper()

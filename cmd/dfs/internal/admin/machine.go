@@ -1,0 +1,102 @@
+package admin
+
+import (
+	"cmp"
+	"errors"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/prometheus/procfs"
+	"github.com/spf13/pflag"
+
+	"dfs/cluster"
+	"dfs/cmd/internal/config"
+	"dfs/fs/mounttable"
+)
+
+// usualTLSDir is where the manual puts a machine's certificates.
+const usualTLSDir = "/etc/dfs/tls"
+
+// useMachine sets --addr and --tls-dir from what this machine knows, unless the user has given them. A cluster
+// that the user has named on loopback is another one, so it gets no certificate.
+func (a *Options) useMachine(flags *pflag.FlagSet) error {
+	known, err := config.ReadFile(config.MachineFile)
+	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, os.ErrPermission) {
+		return err
+	}
+	if flags.Changed("http") {
+		return nil
+	}
+	isOwn := !flags.Changed("addr") && known["addr"] != ""
+	if !flags.Changed("addr") {
+		if addr := cmp.Or(known["addr"], nearbyNodes()); addr != "" {
+			if err := flags.Set("addr", addr); err != nil {
+				return err
+			}
+		}
+	}
+	if a.Insecure || a.TLS.Wanted() || !isOwn && isOnLoopback(a.Addr) {
+		return nil
+	}
+	if _, err := os.Stat(usualTLSDir); err == nil || known["tls-dir"] != "" {
+		a.TLS.Dir = cmp.Or(known["tls-dir"], usualTLSDir)
+	}
+	return nil
+}
+
+func isOnLoopback(list string) bool {
+	addrs, _ := cluster.ParseAddrs(list, cluster.PortRPC) // the connection reports a bad address
+	return !slices.ContainsFunc(addrs, func(addr string) bool {
+		return !cluster.IsLoopback(addr) && !strings.HasPrefix(addr, "localhost:")
+	})
+}
+
+// nearbyNodes returns the address of this machine's node, or else the nodes of its mounts. It returns "" if
+// config.DefaultAddr is as good, or if the mounts differ.
+func nearbyNodes() (nodes string) {
+	for _, ip := range Listeners(cluster.PortRPC) {
+		nodes = net.JoinHostPort(ip.String(), strconv.Itoa(cluster.PortRPC))
+		if nodes == config.DefaultAddr || ip.IsUnspecified() {
+			return ""
+		}
+	}
+	if nodes != "" {
+		return nodes
+	}
+	mounts, _ := mounttable.Read(mounttable.Self) // without the table there is no hint
+	for _, m := range mounts {
+		source, _, _ := strings.Cut(m.Source, ":/") // a directory may follow
+		if !m.IsDFS() || isOnLoopback(source) {
+			continue
+		}
+		if nodes != "" && nodes != source {
+			return ""
+		}
+		nodes = source
+	}
+	return nodes
+}
+
+// tcpListen is TCP_LISTEN, the state of a listening socket in /proc/net/tcp.
+const tcpListen = 10
+
+// Listeners returns the addresses at which processes of this machine listen on a TCP port.
+func Listeners(port uint64) (ips []net.IP) {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return nil
+	}
+	//lint:ignore SA1019 netlink is faster, but this runs only twice
+	v4, _ := proc.NetTCP() // empty after an error
+	//lint:ignore SA1019 the same
+	v6, _ := proc.NetTCP6() // a machine may have no IPv6
+	for _, socket := range append(v4, v6...) {
+		if socket.St == tcpListen && socket.LocalPort == port {
+			ips = append(ips, socket.LocalAddr)
+		}
+	}
+	return ips
+}

@@ -1,0 +1,38 @@
+package identity
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/pki"
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/internal/cli"
+)
+
+func caRefreshCommand(a *admin.Options) *cobra.Command {
+	return &cobra.Command{
+		Use:   "refresh",
+		Short: "Have the cluster renew this machine's certificates, if that is due",
+		Long: `Renews the certificates in --tls-dir that have the role admin or mount, in the last third of their life.
+Other commands renew only the one that they use. So run this daily on a machine where dfs is seldom used.
+"dfs init" and "dfs join" enable dfs-refresh.timer for that.`,
+		Args: cli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) (failure error) {
+			if a.TLS.Dir == "" || a.TLS.Cert != "" {
+				return admin.UsageError("give --tls-dir, and no --tls-cert")
+			}
+			for _, role := range []pki.Role{pki.RoleAdmin, pki.RoleMount} {
+				if a.Lacks(role) {
+					continue
+				}
+				credentials, err := a.OpenCredentials(cmd.Context(), role)
+				if err == nil {
+					err = credentials.Close()
+				}
+				failure = errors.Join(failure, err)
+			}
+			return failure
+		},
+	}
+}
