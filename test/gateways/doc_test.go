@@ -4,8 +4,8 @@
 // Every host is a network namespace. Each daemon also has its own mount and PID namespaces, so it
 // finds its files at the usual paths, and changes nothing on this machine.
 //
-// Caveat: the NFS client is libnfs, which has no caches and does not recover its state. So the tests
-// show what the servers do, not what the client of a kernel makes of it.
+// Caveat: most tests use libnfs, which has no caches and does not recover its state. Only those in
+// kernel_test.go show what the client of a kernel makes of the servers' answers.
 package gateways
 
 import (
