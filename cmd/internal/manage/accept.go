@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
@@ -81,7 +80,7 @@ func Maintenance(s *fs.Status, node string, until fs.Time) (fs.HistoryEntry, err
 // ErrNoHistory is the error of a cluster that keeps no events yet.
 var ErrNoHistory = errors.New(`this needs feature level 16; upgrade all nodes, and see "dfs status"`)
 
-// Note adds entries to the history, with the cluster's time and the user's name.
+// Note adds entries to the history, with the cluster's time.
 func Note(ctx context.Context, c *metarpc.Client, s *fs.Status, entries []fs.HistoryEntry) error {
 	if s.Quorum && !s.CatchingUp() && !diagnosis.HasHistory(s) {
 		return ErrNoHistory
@@ -93,7 +92,7 @@ func Note(ctx context.Context, c *metarpc.Client, s *fs.Status, entries []fs.His
 				batch[i].Seen = fs.Gravity{}
 			}
 		}
-		if err := c.NoteHistory(cluster.AsOperator(ctx), batch); errors.Is(err, fs.ErrTooLarge) {
+		if err := c.NoteHistory(ctx, batch); errors.Is(err, fs.ErrTooLarge) {
 			return errors.New(`the cluster can keep no more acceptances; take some back with "dfs accept --undo"`)
 		} else if err != nil {
 			return fmt.Errorf("tell the cluster: %w", err)

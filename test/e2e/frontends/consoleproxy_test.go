@@ -8,6 +8,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"dfs/fs"
 	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
 	"dfs/test/must"
@@ -17,6 +18,10 @@ func TestConsoleCommand_LetsAnOperatorAcceptAndAnnounce(t *testing.T) {
 	harness.Parallel(t)
 	do := browse(t)
 	c := harness.StartCluster(t, 3)
+	year := fs.Document{Name: fs.DocumentSpace, Content: `[{"Date": "2026-01-01T00:00:00Z", "UsedBytes": 1024, "TotalBytes": 8192},
+		{"Date": "2026-01-02T00:00:00Z", "UsedBytes": 2048, "TotalBytes": 8192}]`}
+	meta := harness.DialMeta(t, c.Addrs())
+	must.Eventually(t, time.Minute, func() error { return meta.PutDocument(t.Context(), year) }) // until the level has risen
 	p := c.StartDfs("console", c.Addrs(), "console", "--http", c.Nodes[0].URL(""))
 	p.WaitPrinted(time.Minute, "#key=")
 	link := regexp.MustCompile(`http://\S+`).FindString(p.Output())
@@ -41,5 +46,6 @@ func TestConsoleCommand_LetsAnOperatorAcceptAndAnnounce(t *testing.T) {
 	must.Succeed(t, rig.Want(rig.Operate(t, c, 0, "events"), "is accepted", "is under maintenance"))
 	do("take that back", click(with("button", "Report it again")), click(with("dialog//button", "Report")),
 		chromedp.WaitNotPresent(with("b", "Accepted by an operator")))
-	do("see the year of space", chromedp.Reload(), chromedp.WaitVisible(with("section[h2='The year of space']/p", "were used")))
+	do("see the year of space", chromedp.Reload(), chromedp.WaitVisible(with("section[h2='The year of space']/p", "were used")),
+		chromedp.WaitVisible("//figure[@class='year']"))
 }

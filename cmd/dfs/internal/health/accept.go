@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster"
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
@@ -101,7 +102,7 @@ func endOf(period string, s *fs.Status) (fs.Time, error) {
 }
 
 func noteAndPrint(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, s *fs.Status, entries []fs.HistoryEntry) error {
-	if err := manage.Note(ctx, c, s, entries); err != nil {
+	if err := manage.Note(cluster.AsOperator(ctx), c, s, entries); err != nil {
 		return err
 	}
 	return output.Show(cmd, entries, func(w io.Writer) (err error) {
