@@ -36,6 +36,7 @@ type Ager struct {
 	nextSearch time.Time  // of the young blobs
 	leaving    departures // the blobs that were made old early
 	deleted    eviction
+	late       lateSpace
 	servedAt   time.Time // when the last of them was
 }
 
@@ -147,11 +148,16 @@ func (a *Ager) planEarly(v state.View, at catalog.Position, ages []time.Duration
 	if len(short) == 0 || a.Pacer.IsPaused() || time.Now().Before(a.nextEarly) {
 		return nil, nil
 	}
-	switch cmd, bytes, isDone, err := a.deleted.plan(v, at, short, a.leaving); {
+	found := departures{}
+	switch cmd, bytes, isDone, err := a.deleted.plan(v, at, short, found); {
 	case cmd != nil:
+		a.leaving.addAll(found)
+		a.late.add(found)
 		a.noteServed("deleted data", len(cmd.Blobs), bytes)
 		return cmd, nil
-	case !isDone && time.Since(a.deleted.began) < headStart || len(ages) == 0 || time.Now().Before(a.nextSearch):
+	case !isDone && time.Since(a.deleted.began) < headStart || a.late.covers(all):
+		return nil, err
+	case len(ages) == 0 || time.Now().Before(a.nextSearch):
 		return nil, err
 	}
 	cmd, bytes := &command.AgeBlobs{}, uint64(0)
@@ -218,6 +224,12 @@ type nodeClass struct {
 func (d departures) add(b *state.BlobRecord) {
 	for _, node := range b.Replicas {
 		d[nodeClass{node, b.Class()}] += int64(b.Length)
+	}
+}
+
+func (d departures) addAll(more departures) {
+	for place, bytes := range more {
+		d[place] += bytes
 	}
 }
 

@@ -41,3 +41,30 @@ func TestBlobsThatHaveNotMovedYet_CountOnEachOfTheirNodes(t *testing.T) {
 		t.Errorf("want 5 bytes on the later node and 15 on the other, got %+v", left)
 	}
 }
+
+func TestDataOfFiles_WaitsOnlyForEnoughDeletedDataAndNotForLong(t *testing.T) {
+	fast := nodeClass{"n", fs.ClassSSD}
+	short := shortages{{fs.NodeInfo{ID: fast.node}, fast.class, 20}}
+	var late lateSpace
+	for i, want := range []bool{false, true} {
+		late.add(departures{fast: 10})
+		if late.covers(short) != want {
+			t.Errorf("after %d blobs: want %v", i+1, want)
+		}
+	}
+	late.since = late.since.Add(-headStart)
+	if late.covers(short) {
+		t.Error("it still waits")
+	}
+	late.add(departures{fast: 10})
+	if late.covers(short) {
+		t.Error("old departures count again")
+	}
+}
+
+func TestNewDeletions_CountAsUnsearchedWhileTheSearchRests(t *testing.T) {
+	e := eviction{searched: searchInput{bytes: 1}, ended: time.Now(), next: time.Now().Add(time.Hour)}
+	if rests, isCurrent := e.rests(searchInput{bytes: 2}); !rests || isCurrent {
+		t.Errorf("rests: %v; the last result holds: %v", rests, isCurrent)
+	}
+}

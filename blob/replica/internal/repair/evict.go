@@ -23,6 +23,25 @@ type eviction struct {
 	began, ended, next time.Time
 }
 
+// lateSpace counts the deleted data that has begun to leave within headStart. A class may have had room meanwhile,
+// and still get this space later: a node moves, and its filesystem frees, at their own pace.
+type lateSpace struct {
+	since time.Time
+	bytes departures
+}
+
+func (l *lateSpace) add(d departures) {
+	if time.Since(l.since) >= headStart {
+		l.since, l.bytes = time.Now(), departures{}
+	}
+	l.bytes.addAll(d)
+}
+
+// covers reports whether the data of files should wait for that space.
+func (l *lateSpace) covers(all shortages) bool {
+	return time.Since(l.since) < headStart && len(all.without(l.bytes)) == 0
+}
+
 // searchInput summarizes what the result of a search depends on.
 type searchInput struct {
 	nextCookie fs.Cookie // changes with each deletion
@@ -35,15 +54,15 @@ type searchInput struct {
 func (e *eviction) plan(v state.View, at catalog.Position, short shortages, leaving departures) (
 	_ *command.SetBlobPolicies, bytes uint64, isDone bool, _ error) {
 	t, err := v.Trash()
-	if t == nil || t.Bytes == 0 || time.Now().Before(e.next) {
+	if t == nil || t.Bytes == 0 {
 		return nil, 0, true, err
 	}
 	input := searchInput{nextCookie: t.NextCookie, bytes: t.Bytes}
 	for _, s := range short {
 		input.tight += fmt.Sprintln(s.node.ID, s.class)
 	}
-	if input == e.searched && time.Since(e.ended) < earlyWaitMax {
-		return nil, 0, true, nil
+	if rests, isCurrent := e.rests(input); rests {
+		return nil, 0, isCurrent, nil
 	}
 	cmd := &command.SetBlobPolicies{Began: at.Index}
 	for page := 0; page < agePages && len(cmd.Blobs) == 0 && !isDone; page++ {
@@ -71,6 +90,12 @@ func (e *eviction) plan(v state.View, at catalog.Position, short shortages, leav
 		e.ended, e.next = time.Now(), time.Now().Add(min(10*time.Since(e.began), earlyWaitMax))
 	}
 	return nil, 0, isDone, nil
+}
+
+// rests reports whether no search is due, and whether the result of the last one still holds.
+func (e *eviction) rests(input searchInput) (rests, isCurrent bool) {
+	isCurrent = input == e.searched && time.Since(e.ended) < earlyWaitMax
+	return isCurrent || time.Now().Before(e.next), isCurrent
 }
 
 // slowerClass returns where a deleted blob can go: to the class of its policy for old data, or else to the
