@@ -32,9 +32,10 @@ func eightCommands(t *testing.T, base string) {
 		t.Fatalf("dfs init has printed:\n%s", out)
 	}
 	fill := strings.NewReplacer("NODE-TOKEN", tokens[0][1], "MOUNT-TOKEN", tokens[1][1], "10.0.0.1", fabric.Address(a.name)).Replace
-	client.run(fill(lines[3]) + "\nseq 500000 > /mnt/dfs/early; sync /mnt/dfs/early")
+	a.run("seq 500000 > /root/early; dfs cp /root/early dfs:/early")
 	b.run(fill(lines[2]))
 	c.run(strings.Replace(fill(lines[2]), "#", "--store /srv/disk --mount '/mnt/my files' #", 1))
+	client.run(fill(lines[3]) + "\ntest -e /mnt/dfs/early")
 	a.run(lines[1])
 	b.run(fill(lines[2]))
 	client.run(fill(lines[3]))
@@ -52,6 +53,7 @@ func eightCommands(t *testing.T, base string) {
 	}
 	client.await("seq 500000 | cmp - /mnt/dfs/early; echo late > /mnt/dfs/late; sync /mnt/dfs/late")
 	c.await("grep late '/mnt/my files/late'")
+	b.run("dfs ls /late")
 	a.boot()
 	a.await("test $(dfs node ls | grep -c ' alive ') = 3")
 }

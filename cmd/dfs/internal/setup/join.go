@@ -17,6 +17,7 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/identity"
+	"dfs/cmd/internal/config"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -50,6 +51,7 @@ func (m *machine) planJoin(ctx context.Context, nodes string) (err error) {
 		if err := m.planNode(ctx, ""); err != nil {
 			return err
 		}
+		m.add("", m.addOwnNode)
 		m.planCommon()
 		m.planStart()
 	case pki.RoleAdmin:
@@ -111,11 +113,24 @@ func (m *machine) meetCluster(ctx context.Context) error {
 			servers++
 		}
 	}
+	if m.role != pki.RoleNode && len(m.nodes) < replicasDefault && !exists(config.MachineFile) {
+		m.closing = append(m.closing, "This machine finds its cluster only through "+shortList(m.nodes)+". When more nodes have "+
+			"joined, add\ntheir addresses in "+config.MachineFile+", and in "+fstab+" if it mounts.")
+	}
 	if m.witness && servers < s.Replicas && s.Replicas > 2 {
 		m.closing = append(m.closing, "Two servers cannot keep three copies. If there will be no third one, run:\n\n"+
 			"    dfs policy set / --replicas 2")
 	}
 	return nil
+}
+
+// addOwnNode lets the commands and the mount of a node work while the older nodes are down.
+func (m *machine) addOwnNode(ctx context.Context) error {
+	host, err := cluster.AdvertiseFor(ctx, m.nodes, m.address)
+	if own := net.JoinHostPort(host, strconv.Itoa(cluster.PortRPC)); err == nil && !slices.Contains(m.nodes, own) {
+		m.nodes = append(m.nodes, own)
+	}
+	return err
 }
 
 // enrolForFiles gets an operator's second certificate, with a token that the first one makes.
