@@ -40,7 +40,8 @@ func HTTPClient(insecure bool, credentials *pki.Credentials) *http.Client {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
-// AnonymousHTTPClient is [HTTPClient] with TLS for a user who has no certificate. caFile has that of the authority.
+// AnonymousHTTPClient is [HTTPClient] with TLS for a user who has no certificate.
+// caFile has the authority's certificate.
 func AnonymousHTTPClient(caFile string) (*http.Client, error) {
 	config, err := pki.AnonymousClient(caFile)
 	if err != nil {

@@ -117,10 +117,12 @@ func (w *writer) Leave(ctx context.Context, e *Entry, listing error) error {
 
 func owner(e *Entry) vfs.Caller { return vfs.Caller{UID: e.Attr.UID, GID: e.Attr.GID} }
 
-// firstMode is that of an incomplete copy. It lacks its ACL, so the group's bits may grant too much.
+// firstMode admits only the owner to an incomplete copy. Until the copy has its ACL, the source's group
+// bits could grant too much.
 func firstMode(e *Entry) uint32 { return e.Attr.Mode & 0o700 }
 
-// openDir makes a directory, unless old is one. old is the inode that has its name, or 0.
+// openDir creates the copy of a directory, or reuses the directory that the target has under that name.
+// old is the inode that has the name in the target, or 0.
 func (w *writer) openDir(ctx context.Context, e *Entry, parent, old fs.Ino) (err error) {
 	if e.Name == "" {
 		e.made = parent
@@ -145,7 +147,8 @@ func (w *writer) openDir(ctx context.Context, e *Entry, parent, old fs.Ino) (err
 	return nil
 }
 
-// name makes a name that is no directory. old is the inode that has the name, or 0.
+// name copies an entry that is not a directory, or links it to an earlier copy of the same file.
+// old is the inode that has the name in the target, or 0.
 func (w *writer) name(ctx context.Context, e *Entry, parent, old fs.Ino) (err error) {
 	if e.link == nil {
 		return w.file(ctx, e, parent, old)
@@ -204,7 +207,8 @@ func (w *writer) file(ctx context.Context, e *Entry, parent, old fs.Ino) (err er
 	return w.finish(ctx, e, true)
 }
 
-// regular makes a file under a name, and then gives it that of the entry. An update removes a copy that has failed.
+// regular copies a regular file. If name is a temporary one, it then renames the copy over the old file.
+// During an update, it removes a copy that has failed.
 func (w *writer) regular(ctx context.Context, e *Entry, parent fs.Ino, name string) (fs.Attr, error) {
 	made, h, err := w.to.Create(ctx, owner(e), parent, name, firstMode(e), syscall.O_WRONLY|syscall.O_EXCL)
 	if err != nil {

@@ -1,7 +1,7 @@
 // Package userdb looks up the users and groups of this machine.
 //
-// A static program reads only /etc/passwd and /etc/group. Users and groups from LDAP and the like come through
-// the C library's NSS, so the package asks getent(1) and id(1) for them.
+// A static program reads only /etc/passwd and /etc/group. Users and groups from LDAP and the like come
+// through the C library's NSS, so the package asks getent(1) and id(1) for them.
 package userdb
 
 import (
@@ -17,7 +17,8 @@ import (
 
 const (
 	askTimeout = 5 * time.Second
-	// An answer is used for so long. A server asks for each request, and a new member of a group must not wait.
+	// answerAgeMax is how long an answer is reused. A server looks a user up for each request, but must
+	// also notice soon that the user has joined a group.
 	answerAgeMax = 5 * time.Second
 	answersMax   = 4096
 )

@@ -9,7 +9,7 @@ import (
 	"dfs/test/harness"
 )
 
-// eightCommands follows docs/three-machines.md. Then all machines reboot, and the client is the first to return.
+// eightCommands follows docs/three-machines.md. Then all machines reboot, the client first.
 func eightCommands(t *testing.T, base string) {
 	harness.NeedProgram(t, "systemd-nspawn")
 	page := printed(t, "three-machines.md", "Three nodes and a client")[0]

@@ -23,8 +23,8 @@ type eviction struct {
 	began, ended, next time.Time
 }
 
-// lateSpace counts the deleted data that has begun to leave within headStart. A class may have had room meanwhile,
-// and still get this space later: a node moves, and its filesystem frees, at their own pace.
+// lateSpace counts the deleted data that began to leave a class in the last headStart. Its space may not
+// be free yet, even if the class has had room meanwhile: nodes and filesystems need time for that.
 type lateSpace struct {
 	since time.Time
 	bytes departures

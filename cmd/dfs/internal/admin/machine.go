@@ -20,8 +20,8 @@ import (
 // usualTLSDir is where the manual puts a machine's certificates.
 const usualTLSDir = "/etc/dfs/tls"
 
-// useMachine sets --addr and --tls-dir from what this machine knows, unless the user has given them. A cluster
-// that the user has named on loopback is another one, so it gets no certificate.
+// useMachine sets --addr and --tls-dir from what this machine knows, unless the user has given them.
+// If --addr names only loopback addresses, the user means another cluster, so no certificate is used.
 func (a *Options) useMachine(flags *pflag.FlagSet) error {
 	known, err := config.ReadFile(config.MachineFile)
 	if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, os.ErrPermission) {
@@ -89,7 +89,7 @@ func Listeners(port uint64) (ips []net.IP) {
 	if err != nil {
 		return nil
 	}
-	//lint:ignore SA1019 netlink is faster, but this runs only twice
+	//lint:ignore SA1019 netlink is faster, but a command reads this table at most twice
 	v4, _ := proc.NetTCP() // empty after an error
 	//lint:ignore SA1019 the same
 	v6, _ := proc.NetTCP6() // a machine may have no IPv6

@@ -120,7 +120,8 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request) {
 	}).ServeHTTP(w, r)
 }
 
-// addFiles tells the page that files may be used, although the operator's certificate alone does not allow that.
+// addFiles tells the page that it may show files. The node has seen only the admin certificate, which
+// does not allow that, but the proxy also has one for files.
 func (p *proxy) addFiles(reply *http.Response) error {
 	if reply.Request.URL.Path != "/console/account.json" || reply.StatusCode != http.StatusOK || p.usesFiles == nil {
 		return nil

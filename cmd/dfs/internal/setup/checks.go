@@ -96,8 +96,8 @@ func (m *machine) hasNodeData() bool {
 // freeBytesMin is the space below which a disk gets a warning.
 const freeBytesMin = 4 << 30
 
-// checkDisks checks the directories of a node that has not run yet. The node would take a store on the system's
-// disk, or on that of its data directory, for a disk that is not mounted.
+// checkDisks checks the directories of a node that has not run yet. A store needs its own disk.
+// On the system's disk, or beside the data directory, the node would refuse it as not mounted.
 func (m *machine) checkDisks() error {
 	devices := map[uint64]string{}
 	for _, dir := range []string{"/", "/var"} {

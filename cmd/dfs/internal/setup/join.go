@@ -162,5 +162,5 @@ func hostOf(addr string) string {
 	return host
 }
 
-// shortList joins addresses, without the default port.
+// shortList formats addresses with commas between them, and leaves out the default port.
 func shortList(addrs []string) string { return strings.Join(identity.WithoutDefaultPort(addrs), ",") }

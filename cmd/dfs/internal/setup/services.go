@@ -59,7 +59,7 @@ func (s *services) isNodeActive(ctx context.Context) bool {
 
 func (s *services) leave(command string) { s.left = append(s.left, command) }
 
-// leftToDo returns no paragraph, or one.
+// leftToDo returns a paragraph with the commands that the user must run, or nil if there are none.
 func (s *services) leftToDo() []string {
 	if len(s.left) == 0 {
 		return nil

@@ -18,7 +18,8 @@ import (
 	"dfs/fs/textfile"
 )
 
-// settings are the options in a YAML file. Lists have commas. An empty value is no option.
+// settings maps the options of a YAML file to their values. A list is one string with commas.
+// An empty value counts as not set.
 type settings map[string]string
 
 // checkHas returns an error if the node's file contradicts the flags. isFinal says that it gets no further

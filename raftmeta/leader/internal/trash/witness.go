@@ -29,7 +29,8 @@ type WitnessRelief struct {
 	searched     content
 }
 
-// content changes with each deletion, and when a deleted file is closed: only then its data counts.
+// content summarizes the trash. It changes with each deletion, and again when a deleted file is closed,
+// because the trash counts a file's data only from then on.
 type content struct {
 	nextCookie fs.Cookie
 	bytes      uint64
