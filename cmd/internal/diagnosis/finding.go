@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -75,8 +74,6 @@ func (f *Finding) because(variant string) *Finding {
 // theCommand stands in a remedy for the arguments of curedBy. No name or path contains it.
 const theCommand = "\x00"
 
-var plainWord = regexp.MustCompile(`^[-\w/.:=@+,]+$`)
-
 // curedBy sets Command to dfs with some arguments, and puts it into the remedy as a shell would take it.
 func (f *Finding) curedBy(args ...string) *Finding {
 	if len(args) == 0 {
@@ -85,9 +82,7 @@ func (f *Finding) curedBy(args ...string) *Finding {
 	f.Command = append([]string{"dfs"}, args...)
 	words := slices.Clone(f.Command)
 	for i, word := range words {
-		if !plainWord.MatchString(word) {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
+		words[i] = printable.ShellWord(word)
 	}
 	f.Remedy = strings.Replace(f.Remedy, theCommand, `"`+strings.Join(words, " ")+`"`, 1)
 	return f

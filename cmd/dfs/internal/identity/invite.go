@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/pki"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/state"
@@ -68,10 +69,7 @@ func joinCommand(s *fs.Status, t pki.Token) string {
 	if os.Getenv("SUDO_USER") != "" {
 		sudo = "sudo "
 	}
-	if strings.Trim(nodes, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.:,_-") != "" {
-		nodes = "'" + strings.ReplaceAll(nodes, "'", `'\''`) + "'"
-	}
-	return "echo " + t.Text() + " | " + sudo + "dfs join " + nodes
+	return "echo " + t.Text() + " | " + sudo + "dfs join " + printable.ShellWord(nodes)
 }
 
 // WithoutDefaultPort returns the short form of the RPC addresses of nodes.

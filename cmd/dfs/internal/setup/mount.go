@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/internal/printable"
 	"dfs/fs/textfile"
 )
 
@@ -48,7 +49,7 @@ func (m *machine) planMount() error {
 		return fmt.Errorf("%s has a filesystem of type %s for %s; choose another directory with --mount", fstab, kind, dir)
 	}
 	if !m.services.hasSystemd {
-		m.services.leave("mount " + quoted(dir))
+		m.services.leave("mount " + printable.ShellWord(dir))
 		return nil
 	}
 	m.add("mount "+dir, func(ctx context.Context) error {
@@ -78,12 +79,4 @@ func typeInFstab(dir string) (string, error) {
 		}
 	}
 	return "", nil
-}
-
-// quoted returns a word for a shell.
-func quoted(word string) string {
-	if strings.Trim(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-") == "" {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
