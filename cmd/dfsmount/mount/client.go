@@ -18,6 +18,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"dfs/cmd/internal/knownnodes"
 	"dfs/blob"
 	"dfs/blob/blobrpc"
 	"dfs/blob/diskcache"
@@ -103,7 +104,7 @@ func Connect(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) 
 		return nil, fmt.Errorf("nodes to mount from: %w", err)
 	}
 	c := &Client{Source: hosts, cfg: cfg, deps: deps, dialer: deps.Dialer, open: deps.OpenStore}
-	addrs = withKnownNodes(addrs, deps.Nodes)
+	addrs = withKnownNodes(knownnodes.With(cfg.TLS.Dir, addrs), deps.Nodes)
 	if c.dialer == nil {
 		if err := cluster.CheckPlaintext(ctx, addrs, cfg.Insecure || cfg.TLS.Wanted() || deps.Continues != nil); err != nil {
 			return nil, err

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/test/e2e/internal/manual"
 	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
 	"dfs/test/must"
@@ -153,4 +154,34 @@ func TestInitAndJoin_MakeAClusterWithoutSystemd(t *testing.T) {
 
 	ops.run(`dfs account add alice > /var/secret; mkdir /var/trust; cp /etc/dfs/tls/ca.crt /var/trust; mv /etc/dfs /var/away
 		dfs cp /var/link dfs:/by-account --http ` + fabric.Address("a") + ` --token-file /var/secret --tls-dir /var/trust`)
+}
+
+func TestJoin_MakesAWitness_AndAClientOutlivesTheOnlyNodeThatItKnew(t *testing.T) {
+	harness.Parallel(t)
+	fabric := harness.NewFabric(t)
+	a, b, c := newBareMachine(t, fabric, "a"), newBareMachine(t, fabric, "b"), newBareMachine(t, fabric, "c")
+	client := newBareMachine(t, fabric, "client")
+	commands := manual.ReadPage(t, "two-servers.md").Next("Set up the machines")
+	printed := func(option string) string {
+		must.Succeed(t, rig.Want(commands, option))
+		return option
+	}
+
+	joins := joinCommands.FindAllString(a.setUp(printed("dfs init --replicas 2")), -1)
+	a.await("dfs status --ready")
+	client.setUp(joins[1])
+	b.setUp(joins[0])
+	c.setUp(joins[0] + printed(" --witness"))
+	b.await("dfs status; dfs node ok-to-stop --each", "voter, witness", "2 replicas, at least 2")
+	client.run("seq 500000 > /mnt/dfs/first; sync /mnt/dfs/first; dfs ca refresh; umount /mnt/dfs")
+
+	// A machine that has a certificate keeps it, also if it cannot join.
+	twin := newBareMachine(t, fabric, "twin")
+	twin.run("mkdir -p /etc/dfs/tls; echo " + strings.TrimSpace(b.run("tar -C /etc/dfs/tls -cz . | base64 -w0")) +
+		" | base64 -d | tar -C /etc/dfs/tls -xz")
+	twin.wantRefusal(joins[0]+" --name b", "first move b.crt")
+
+	a.run("pkill -KILL dfsnode") // it sees only the processes of this machine
+	client.run("mount /mnt/dfs; seq 500000 | cmp - /mnt/dfs/first; echo x > /mnt/dfs/second; sync /mnt/dfs/second")
+	client.await("dfs ls /", "second")
 }

@@ -18,7 +18,8 @@ var ErrFindings = errors.New("there are problems")
 // Options are the flags that all commands have: where the cluster is, and how to connect to it.
 type Options struct {
 	config.Admin
-	env []string
+	env      []string
+	ownNodes []string // that config.MachineFile names; nil if the user has given others
 }
 
 // NewOptions declares the options on a root command. They are set before any subcommand runs.

@@ -2,7 +2,9 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"slices"
@@ -13,8 +15,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster"
+	"dfs/cluster/pki"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/knownnodes"
+	"dfs/fs"
 	"dfs/fs/mounttable"
+	"dfs/raftmeta/metarpc"
 )
 
 // usualTLSDir is where the manual puts a machine's certificates.
@@ -44,7 +50,39 @@ func (a *Options) useMachine(flags *pflag.FlagSet) error {
 	if _, err := os.Stat(usualTLSDir); err == nil || known["tls-dir"] != "" {
 		a.TLS.Dir = cmp.Or(known["tls-dir"], usualTLSDir)
 	}
+	if !isOwn {
+		return nil
+	}
+	if a.ownNodes, err = cluster.ParseAddrs(a.Addr, cluster.PortRPC); err != nil {
+		return UsageError("%s: addr: %v", config.MachineFile, err)
+	}
+	if all := knownnodes.With(a.TLS.Dir, a.ownNodes); len(all) > len(a.ownNodes) {
+		return flags.Set("addr", strings.Join(all, ","))
+	}
 	return nil
+}
+
+// RememberNodes saves the addresses of the cluster's members, if the options are those of config.MachineFile.
+func (a *Options) RememberNodes(ctx context.Context, role pki.Role) error {
+	if a.ownNodes == nil {
+		return nil
+	}
+	return a.WithRole(ctx, role, func(c *metarpc.Client, _ *pki.Credentials) error {
+		s, err := c.Status(ctx)
+		if err != nil {
+			return fmt.Errorf("ask for the addresses of the nodes: %w", err)
+		}
+		if !s.Quorum { // the node may have left the cluster long ago
+			return fmt.Errorf("ask for the addresses of the nodes: %w", fs.ErrUnavailable)
+		}
+		var members []string
+		for _, n := range s.Nodes {
+			if n.Member {
+				members = append(members, n.Addr)
+			}
+		}
+		return knownnodes.Save(a.TLS.Dir, members, a.ownNodes)
+	})
 }
 
 func isOnLoopback(list string) bool {

@@ -16,23 +16,30 @@ func caRefreshCommand(a *admin.Options) *cobra.Command {
 		Short: "Have the cluster renew this machine's certificates, if that is due",
 		Long: `Renews the certificates in --tls-dir that have the role admin or mount, in the last third of their life.
 Other commands renew only the one that they use. So run this daily on a machine where dfs is seldom used.
-"dfs init" and "dfs join" enable dfs-refresh.timer for that.`,
+"dfs init" and "dfs join" enable dfs-refresh.timer for that.
+
+On such a machine, it also saves the addresses of all nodes in the file "nodes" beside the certificates.
+dfs and the machine's mounts use them, so they still find the cluster after its nodes were replaced.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (failure error) {
 			if a.TLS.Dir == "" || a.TLS.Cert != "" {
 				return admin.UsageError("give --tls-dir, and no --tls-cert")
 			}
+			var usable pki.Role
 			for _, role := range []pki.Role{pki.RoleAdmin, pki.RoleMount} {
 				if a.Lacks(role) {
 					continue
 				}
 				credentials, err := a.OpenCredentials(cmd.Context(), role)
 				if err == nil {
-					err = credentials.Close()
+					usable, err = role, credentials.Close()
 				}
 				failure = errors.Join(failure, err)
 			}
-			return failure
+			if usable == "" {
+				return failure
+			}
+			return errors.Join(failure, a.RememberNodes(cmd.Context(), usable))
 		},
 	}
 }

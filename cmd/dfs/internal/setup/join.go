@@ -17,7 +17,6 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/identity"
-	"dfs/cmd/internal/config"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -41,7 +40,8 @@ func (m *machine) planJoin(ctx context.Context, nodes string) (err error) {
 			return err
 		}
 	}
-	if !hasCertificate(m.role) {
+	m.hadCertificate = hasCertificate(m.role)
+	if !m.hadCertificate {
 		m.add("get this machine's certificates for "+tlsDir+", and check its name and its clock with the cluster", m.enrol)
 	}
 	m.add("", m.meetCluster)
@@ -103,8 +103,8 @@ func (m *machine) meetCluster(ctx context.Context) error {
 	for _, n := range s.Nodes {
 		isNamesake := n.Member && string(n.ID) == m.name
 		if isNamesake && n.State.Works() && m.role == pki.RoleNode && !m.hasNodeData() {
-			return errors.Join(removeCertificate(m.name),
-				fmt.Errorf("the node at %s has the name %s already; choose another one with --name", n.Addr, m.name))
+			return errors.Join(fmt.Errorf("the node at %s has the name %s already; choose another one with --name", n.Addr, m.name),
+				m.undoEnrolment())
 		}
 		if n.Member && !slices.Contains(m.nodes, n.Addr) {
 			m.nodes = append(m.nodes, n.Addr)
@@ -113,15 +113,19 @@ func (m *machine) meetCluster(ctx context.Context) error {
 			servers++
 		}
 	}
-	if m.role != pki.RoleNode && len(m.nodes) < replicasDefault && !exists(config.MachineFile) {
-		m.closing = append(m.closing, "This machine finds its cluster only through "+shortList(m.nodes)+". When more nodes have "+
-			"joined, add\ntheir addresses in "+config.MachineFile+", and in "+fstab+" if it mounts.")
-	}
 	if m.witness && servers < s.Replicas && s.Replicas > 2 {
 		m.closing = append(m.closing, "Two servers cannot keep three copies. If there will be no third one, run:\n\n"+
 			"    dfs policy set / --replicas 2")
 	}
 	return nil
+}
+
+// undoEnrolment removes the node's certificate, if this run has fetched it. An older one may be in use.
+func (m *machine) undoEnrolment() error {
+	if m.hadCertificate {
+		return fmt.Errorf("first move %s.crt and its key out of %s", m.name, tlsDir)
+	}
+	return removeCertificate(m.name)
 }
 
 // addOwnNode lets the commands and the mount of a node work while the older nodes are down.

@@ -47,6 +47,8 @@ type machine struct {
 	out      io.Writer
 	steps    []step
 	closing  []string // paragraphs that follow the last step
+
+	hadCertificate bool // for its role, before this run
 }
 
 // step is one change of the machine. Repeating it does no harm.
@@ -120,10 +122,10 @@ func (m *machine) planCommon() {
 		})
 	}
 	if m.services.hasSystemd {
-		m.add("enable "+renewalTimer+", which renews this machine's certificates", func(ctx context.Context) error {
+		m.add("enable "+renewalTimer+", which renews certificates and learns of new nodes", func(ctx context.Context) error {
 			return systemctl(ctx, "enable", "--now", renewalTimer)
 		})
-	} else if m.role != pki.RoleMount {
+	} else {
 		m.services.leave(`dfs ca refresh    # daily, as from cron`)
 	}
 }

@@ -1,0 +1,66 @@
+// Package knownnodes keeps the addresses of a cluster's nodes in a file beside a machine's certificates.
+// So the machine finds its cluster also when the nodes that its settings name are down, or were replaced.
+package knownnodes
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"dfs/cluster"
+	"dfs/fs/durable"
+	"dfs/fs/textfile"
+)
+
+// File has one address in each line: the members of the cluster, and then those that the settings name.
+const File = "nodes"
+
+// Save replaces the file in dir, unless it is up to date.
+func Save(dir string, members, named []string) error {
+	all := union(slices.Sorted(slices.Values(members)), named)
+	if slices.Equal(all, load(dir)) {
+		return nil
+	}
+	path := filepath.Join(dir, File)
+	if err := durable.WriteFile(path, []byte(strings.Join(all, "\n")+"\n"), 0o644); err != nil {
+		return fmt.Errorf("save the addresses of the nodes: %w", err)
+	}
+	return os.Chmod(path, 0o644) // whatever the umask is
+}
+
+// With returns the known addresses and the named ones. If it knows none of the named ones, it returns only
+// those: they may belong to another cluster with the same authority.
+func With(dir string, named []string) []string {
+	known := load(dir)
+	if !slices.ContainsFunc(named, func(addr string) bool { return slices.Contains(known, addr) }) {
+		return named
+	}
+	return union(known, named)
+}
+
+// load returns nil if the file is missing or damaged. The next Save mends that.
+func load(dir string) []string {
+	if dir == "" {
+		return nil
+	}
+	text, err := textfile.Read(filepath.Join(dir, File))
+	if err != nil {
+		return nil
+	}
+	addrs, err := cluster.ParseAddrs(strings.Join(strings.Fields(string(text)), ","), cluster.PortRPC)
+	if err != nil {
+		return nil
+	}
+	return addrs
+}
+
+func union(first, second []string) []string {
+	for _, addr := range second {
+		if !slices.Contains(first, addr) {
+			first = append(first, addr)
+		}
+	}
+	return first
+}
