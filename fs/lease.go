@@ -2,7 +2,6 @@ package fs
 
 import (
 	"context"
-	"fmt"
 )
 
 // LeaseMode is the strength of a lease. A stronger mode includes the weaker ones.
@@ -75,7 +74,16 @@ type LeaseRelease struct {
 // ErrStillFlushing is an ErrUnavailable: a call needed a file to which another mount has written,
 // and timed out while that mount was flushing its data. The flush makes progress, so the caller
 // should try again.
-var ErrStillFlushing = fmt.Errorf("another mount is still flushing what it has written: %w", ErrUnavailable)
+var ErrStillFlushing error = stillFlushing{}
+
+// stillFlushing leaves out the text of ErrUnavailable: the cluster has a quorum.
+type stillFlushing struct{}
+
+func (stillFlushing) Error() string {
+	return "another mount is still flushing what it has written, or waits for space to do so"
+}
+
+func (stillFlushing) Unwrap() error { return ErrUnavailable }
 
 // LeaseCall is attached to the context of a call to [Meta]. It tells the leader which session makes
 // the call and which leases the session would like to get with the reply. The call fills in Term,

@@ -34,10 +34,13 @@ func (c *Client) retry(ctx context.Context, what string, try attempt) error {
 	var flushing time.Time
 	ended := func(err error) error {
 		err = c.finalError(ctx, opctx, what, err)
-		if errors.Is(opctx.Err(), context.DeadlineExceeded) && time.Since(flushing) < c.cfg.OpTimeout/2 {
-			err = fmt.Errorf("%w: %w", fs.ErrStillFlushing, err)
+		switch {
+		case !errors.Is(opctx.Err(), context.DeadlineExceeded) || time.Since(flushing) >= c.cfg.OpTimeout/2:
+			return err
+		case errors.Is(err, fs.ErrUnavailable): // its text says that no leader has answered
+			return fmt.Errorf("metadata: %s: gave up after %v: %w", what, c.cfg.OpTimeout, fs.ErrStillFlushing)
 		}
-		return err
+		return fmt.Errorf("%w: %w", fs.ErrStillFlushing, err)
 	}
 	defer context.AfterFunc(c.base, cancel)() // Close ends running calls
 	wait := retry.Backoff{Min: retryDelayMin, Max: retryDelayMax}

@@ -381,8 +381,12 @@ func TestCallThatWaitsForAFlush_KeepsItsLeader(t *testing.T) {
 		n.serve("a", leader(func(context.Context, string, ...any) (any, error) { return nil, fs.ErrStillFlushing }))
 		c := n.client("a")
 		before, _ := c.finder.find(t.Context())
-		if _, err := c.Lookup(t.Context(), 1, "f"); !errors.Is(err, fs.ErrStillFlushing) {
+		_, err := c.Lookup(t.Context(), 1, "f")
+		if !errors.Is(err, fs.ErrStillFlushing) || !errors.Is(err, fs.ErrUnavailable) {
 			t.Fatal(err)
+		}
+		if text := err.Error(); strings.Contains(text, "quorum") || strings.Contains(text, "no leader") {
+			t.Errorf("the leader has answered, and the error says: %s", text)
 		}
 		if after, err := c.finder.find(t.Context()); err != nil || after != before {
 			t.Errorf("the leader was %v, and is %v: %v", before, after, err)
