@@ -16,6 +16,7 @@ import (
 	"dfs/cluster"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/localfs"
 	"dfs/cmd/internal/memlimit"
 	"dfs/cmd/internal/supervisor"
 	"dfs/cmd/internal/version"
@@ -134,7 +135,7 @@ func (m *mounter) run(cmd *cobra.Command, args []string) error {
 
 // configure reads the options from the command line, the environment and the file of --config.
 func (m *mounter) configure(cmd *cobra.Command, args []string) (err error) {
-	if m.Dir, err = filepath.Abs(args[len(args)-1]); err != nil {
+	if m.Dir, err = localfs.Abs(args[len(args)-1]); err != nil {
 		return fmt.Errorf("mount point: %w", err)
 	}
 	if len(args) == 2 {

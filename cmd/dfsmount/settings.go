@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/localfs"
 	"dfs/cmd/internal/memlimit"
 	"dfs/cmd/internal/supervisor"
 )
@@ -67,11 +67,11 @@ func exactValue(f *pflag.Flag) (string, error) {
 		return strconv.FormatUint(uint64(*size), 10), nil
 	}
 	if file, ok := strings.CutPrefix(value, "@"); ok && f.Name == "join-token" {
-		file, err := filepath.Abs(file)
+		file, err := localfs.Abs(file)
 		return "@" + file, err
 	}
 	if value != "" && slices.Contains(pathFlags, f.Name) {
-		return filepath.Abs(value)
+		return localfs.Abs(value)
 	}
 	return value, nil
 }

@@ -18,7 +18,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"dfs/cmd/internal/knownnodes"
 	"dfs/blob"
 	"dfs/blob/blobrpc"
 	"dfs/blob/diskcache"
@@ -27,6 +26,7 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/balance"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/knownnodes"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/fs/spans"

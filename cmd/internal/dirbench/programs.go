@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"dfs/cmd/internal/localfs"
 )
 
 // The workloads in this file run real programs. They measure nothing if the program is missing.
@@ -77,7 +79,7 @@ func (b *bench) build() error {
 	if !isInstalled("go") {
 		return nil
 	}
-	dir, err := filepath.Abs(b.dir)
+	dir, err := localfs.Abs(b.dir)
 	if err != nil {
 		return err
 	}

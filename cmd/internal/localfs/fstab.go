@@ -29,7 +29,7 @@ type fstabLine struct {
 // directory need not exist. LIBMOUNT_FSTAB names another table, as it does for mount(8).
 func CheckMounted(dir string) error {
 	fstab := cmp.Or(os.Getenv("LIBMOUNT_FSTAB"), "/etc/fstab")
-	dir, _ = filepath.Abs(dir) // the later steps report a lost working directory
+	dir, _ = Abs(dir) // the later steps report a path that leads nowhere
 	resolved := resolve(dir)
 	for _, line := range readFstab(fstab) {
 		if !strings.HasPrefix(dir+"/", line.point+"/") && !strings.HasPrefix(resolved+"/", line.point+"/") {

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"golang.org/x/sys/unix"
 
+	"dfs/cmd/internal/localfs"
 	"dfs/fs/mounttable"
 )
 
@@ -47,7 +47,7 @@ func dfsMounts(all []mounttable.Mount) (list []Mount) {
 
 // MountAt returns the dfs filesystem that is mounted on dir, or ErrNotMounted.
 func MountAt(dir string) (Mount, error) {
-	dir, err := filepath.Abs(dir)
+	dir, err := localfs.Abs(dir)
 	if err != nil {
 		return Mount{}, err
 	}

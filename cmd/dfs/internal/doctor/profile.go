@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/localfs"
 	"dfs/cmd/internal/printable"
 	"dfs/cmd/internal/profiles"
 )
@@ -98,7 +98,7 @@ func writeProcesses(w io.Writer, all []profiles.Process) error {
 
 // findProcess does not access a directory that arg names, because its mount may hang.
 func findProcess(all []profiles.Process, arg string) (none profiles.Process, err error) {
-	dir, _ := filepath.Abs(arg) // without a working directory, only names and ids match
+	dir, _ := localfs.Abs(arg) // without a working directory, only names and ids match
 	found := slices.DeleteFunc(slices.Clone(all), func(p profiles.Process) bool {
 		return p.Name != arg && p.Name != dir && strconv.Itoa(p.PID) != arg
 	})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/localfs"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -87,8 +87,8 @@ func nameOf(m *fs.Mount) string { return m.Host + ":" + m.Path }
 
 // isNameOf reports whether an argument means a mount point; see mountHelp.
 func isNameOf(arg, host, path string) bool {
-	here, _ := os.Hostname()      // without it, the argument needs the host
-	local, _ := filepath.Abs(arg) // likewise
+	here, _ := os.Hostname()     // without it, the argument needs the host
+	local, _ := localfs.Abs(arg) // likewise
 	return strings.TrimRight(arg, "/") == host+":"+path || host == here && local == path
 }
 

@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/paths"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/localfs"
 	"dfs/fs"
 	"dfs/fs/durable"
 	"dfs/fs/fusefs"
@@ -95,11 +96,11 @@ type undeleted struct{ Path, From string }
 
 func undelete(cmd *cobra.Command, path, to string, all bool) error {
 	ctx, errs := cmd.Context(), cmd.ErrOrStderr()
-	path, err := filepath.Abs(path)
+	path, err := localfs.Abs(path)
 	if err != nil {
 		return err
 	}
-	if to, err = filepath.Abs(cmp.Or(to, path)); err != nil {
+	if to, err = localfs.Abs(cmp.Or(to, path)); err != nil {
 		return err
 	}
 	switch _, err := os.Lstat(to); {
