@@ -158,17 +158,19 @@ func (r *update) free(ctx context.Context, e *Entry, parent fs.Ino, has *fs.Attr
 	return r.remove(ctx, e.Dir, e.Name)
 }
 
-// relink makes the name of an entry lead to ino instead of old. After ErrCrossDevice, a file stays.
-func (r *update) relink(ctx context.Context, e *Entry, parent, old, ino fs.Ino) error {
+// freeOfDir removes old if it is a directory. It returns the inode that has the entry's name then, or 0.
+func (r *update) freeOfDir(ctx context.Context, e *Entry, parent, old fs.Ino) (fs.Ino, error) {
 	has, err := r.To.Getattr(ctx, old)
-	if err != nil {
-		return err
+	if err != nil || !has.IsDir() {
+		return old, err
 	}
-	if has.IsDir() {
-		return fmt.Errorf("the target has a directory of this name; remove that: %w", fs.ErrIsDir)
-	}
+	return 0, r.free(ctx, e, parent, &has)
+}
+
+// relink makes the name of an entry lead to ino instead of another file. After ErrCrossDevice, that one stays.
+func (r *update) relink(ctx context.Context, e *Entry, parent, ino fs.Ino) error {
 	now := fs.TimeOf(time.Now())
-	_, err = r.To.Transact(ctx, nil, &fs.Unlink{Parent: parent, Name: e.Name, Time: now},
+	_, err := r.To.Transact(ctx, nil, &fs.Unlink{Parent: parent, Name: e.Name, Time: now},
 		&fs.Link{Ino: ino, Parent: parent, Name: e.Name, Time: now})
 	return err
 }

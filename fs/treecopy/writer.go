@@ -153,13 +153,18 @@ func (w *writer) name(ctx context.Context, e *Entry, parent, old fs.Ino) (err er
 	if e.link == nil {
 		return w.file(ctx, e, parent, old)
 	}
+	if old != 0 {
+		if old, err = w.update.freeOfDir(ctx, e, parent, old); err != nil {
+			return err
+		}
+	}
 	e.link.mu.Lock()
 	defer e.link.mu.Unlock()
 	for _, ino := range e.link.copies {
 		if old == 0 {
 			_, err = w.to.Link(ctx, ino, parent, e.Name)
 		} else if old != ino {
-			err = w.update.relink(ctx, e, parent, old, ino)
+			err = w.update.relink(ctx, e, parent, ino)
 		} else {
 			err = nil
 		}

@@ -192,3 +192,30 @@ func TestManual_ImportWorksAsPrinted(t *testing.T) {
 	s.wantEqual()
 	p.WantAllUsed()
 }
+
+func TestImport_FollowsHardLinksThatComeAndGo(t *testing.T) {
+	const old = "; find . -exec touch -d 2001-02-03 {} +"
+	s := newOldServer(t, "mkdir dir sub; echo x > dir/x; echo 1 > a; ln a sub/split; echo 1 > joined"+old)
+	s.run(0, "")
+	for _, c := range []struct{ change, message string }{
+		{"rm sub/split; cp a sub/split", "is a hard link to another file"},
+		{"ln -f a joined", "is a copy instead of a hard link"},
+		{"rm -r dir; ln a dir", "dir has another type"},
+	} {
+		s.change(c.change + old)
+		s.run(1, "--verify", c.message)
+		s.run(0, "--delete")
+		s.run(0, "--verify")
+		s.wantEqual()
+	}
+}
+
+func TestImport_ReadsARelativeSourceAsTheKernelDoes(t *testing.T) {
+	s := newOldServer(t, "mkdir -p disk/app disk/data data; ln -s disk/app app; touch -d 2001-02-03 disk/data/right data/wrong")
+	s.m.Sh(time.Minute, "mkdir -p own/inner; touch own/inner/f")
+	dfs := harness.Program(t, "dfs") + " import --delete --addr " + s.c.Addrs()
+	s.change("cd app; " + dfs + " ../data dfs:/data")
+	refusal := s.change("ln -s " + s.m.Path("own/inner") + " inner; cd inner; ! " + dfs + " . dfs:/own 2>&1")
+	must.Succeed(t, rig.Want(refusal, "within each other"))
+	s.m.Sh(time.Minute, "ls data/right own/inner/f")
+}

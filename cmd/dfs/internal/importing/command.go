@@ -141,9 +141,7 @@ func (o *options) work(ctx context.Context, s *source, f *vfs.FS, target string)
 	r := s.report
 	u := treecopy.Updater{From: s, To: f, Parallel: o.parallel, KeepsXattr: isOwnXattr,
 		Done: r.done, Removed: r.removed, Failed: r.failed,
-		Unlinked: func(e *treecopy.Entry) {
-			r.note(e, "is a copy instead of a hard link, because a link cannot cross the border of a quota or a policy")
-		},
+		Unlinked: func(e *treecopy.Entry) { r.note(e, noLinkAcrossBorder) },
 		MayRemove: func(dir *treecopy.Entry) (bool, error) {
 			if !o.delete {
 				return false, nil

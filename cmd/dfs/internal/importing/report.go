@@ -126,8 +126,9 @@ func (r *Result) write(w io.Writer, isVerification bool) error {
 		return output.Printf(w, "compared %s with %s of data: %s\n", printable.Plural(r.Files, "file"),
 			humanize.IBytes(r.ReadBytes), printable.Plural(r.Differences, "difference"))
 	}
-	return output.Printf(w, "%s up to date; copied %d with %s, removed %d, adapted %d\n",
-		printable.Agree(r.Files, "file is", "files are"), r.Copied, humanize.IBytes(r.ReadBytes), r.Removed, r.Adapted)
+	return output.Printf(w, "copied %s with %s, removed %s, adapted %d; up to date, with directories: %d\n",
+		printable.Plural(r.Copied, "file"), humanize.IBytes(r.ReadBytes), printable.Agree(r.Removed, "file or tree", "files or trees"),
+		r.Adapted, r.Files)
 }
 
 // verdict returns an error unless the target is known to have everything.

@@ -62,9 +62,12 @@ func openSource(dir string, isForRoot bool, parallel int, rate *bulk.Rate, r *re
 	if err := localfs.CheckMounted(dir); err != nil {
 		return nil, err
 	}
-	dir, err := filepath.EvalSymlinks(dir)
+	_, err := os.Stat(dir) // Abs makes something of any path
 	if err == nil {
-		dir, err = filepath.Abs(dir)
+		dir, err = localfs.Abs(dir)
+	}
+	if err == nil {
+		dir, err = filepath.EvalSymlinks(dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("SOURCE: %w", err)

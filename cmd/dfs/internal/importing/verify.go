@@ -26,14 +26,16 @@ type verifier struct {
 	jobs *errgroup.Group
 
 	unseen []map[string]fs.Ino // for each open directory, the names that the source has not shown; nil: it is missing
-	copies map[fs.Ino]fs.Ino   // of the files with several names, by their number in the source
+	dirs   []fs.Ino            // the target's inodes for them
+	links  *links
 }
 
 // listedAhead is the number of directories that are listed before their turn.
 const listedAhead = 16
 
 func verify(ctx context.Context, from *source, top *treecopy.Entry, to *vfs.FS, dir fs.Ino, parallel int) error {
-	v := &verifier{report: from.report, from: from, to: to, top: dir, copies: map[fs.Ino]fs.Ino{}}
+	v := &verifier{report: from.report, from: from, to: to, top: dir,
+		links: &links{report: from.report, to: to, copies: map[fs.Ino][]linkedCopy{}, taken: map[fs.Ino]bool{}}}
 	v.jobs, ctx = errgroup.WithContext(ctx)
 	v.jobs.SetLimit(parallel)
 	err := treecopy.Walk(ctx, from, top, listedAhead, v)
@@ -49,7 +51,7 @@ func (v *verifier) Enter(ctx context.Context, e *treecopy.Entry) (descend bool, 
 		delete(names, e.Name)
 	}
 	var below map[string]fs.Ino
-	defer func() { v.unseen = append(v.unseen, below) }()
+	defer func() { v.unseen, v.dirs = append(v.unseen, below), append(v.dirs, ino) }()
 	if e.Attr.Type == 0 {
 		return false, nil
 	}
@@ -61,12 +63,8 @@ func (v *verifier) Enter(ctx context.Context, e *treecopy.Entry) (descend bool, 
 		if below, err = treecopy.Names(ctx, v.to, ino); err != nil && !errors.Is(err, fs.ErrNotDir) {
 			return false, err
 		}
-	} else if first := v.copies[e.Attr.Ino]; first == ino {
-		return false, nil
-	} else if first != 0 {
-		v.note(e, "is a copy instead of a hard link")
-	} else if e.Attr.Nlink > 1 {
-		v.copies[e.Attr.Ino] = ino
+	} else if isNew, err := v.links.isNew(ctx, e, ino, v.dirs); !isNew {
+		return false, err
 	}
 	v.jobs.Go(func() error {
 		if err := v.compare(ctx, e, ino); err != nil {
@@ -81,7 +79,7 @@ func (v *verifier) Enter(ctx context.Context, e *treecopy.Entry) (descend bool, 
 // Leave implements treecopy.Visitor.
 func (v *verifier) Leave(_ context.Context, e *treecopy.Entry, listing error) error {
 	unseen := v.unseen[len(v.unseen)-1]
-	v.unseen = v.unseen[:len(v.unseen)-1]
+	v.unseen, v.dirs = v.unseen[:len(v.unseen)-1], v.dirs[:len(v.dirs)-1]
 	if listing != nil {
 		return v.failed(e, listing)
 	}
@@ -106,6 +104,7 @@ func (v *verifier) compare(ctx context.Context, e *treecopy.Entry, ino fs.Ino) e
 	if !expect(has.Type == want.Type && has.Rdev == want.Rdev, "type") {
 		return nil
 	}
+	v.links.checkOwn(e, &has)
 	expect(has.UID == want.UID && has.GID == want.GID, "owner or group")
 	expect(has.Mode == want.Mode || has.Type == fs.TypeSymlink, "mode")
 	expect(has.Mtime == want.Mtime, "modification time")
