@@ -97,10 +97,19 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// polledFirst begins each refresh of the page. The node needs no leader to answer it.
+const polledFirst = "/console/account.json"
+
 func (p *proxy) forward(w http.ResponseWriter, r *http.Request) {
 	transport, failures := cmp.Or(p.manages, p.usesFiles), p.failures.Load()
 	if strings.HasPrefix(r.URL.Path, rest.Prefix) {
 		transport = cmp.Or(p.usesFiles, p.manages)
+	}
+	browser := r.Context()
+	if r.URL.Path == polledFirst { // a node that is silent must not freeze the page
+		ctx, cancel := context.WithTimeout(browser, p.admin.Timeout)
+		defer cancel()
+		r = r.WithContext(ctx)
 	}
 	(&httputil.ReverseProxy{
 		Transport: transport, FlushInterval: -1, ModifyResponse: p.addFiles,
@@ -111,8 +120,8 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request) {
 				r.Out.Header.Del(name)
 			}
 		},
-		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
-			if r.Context().Err() == nil {
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
+			if browser.Err() == nil {
 				p.failures.CompareAndSwap(failures, failures+1)
 			}
 			refuse(w, http.StatusBadGateway, "unavailable", err.Error())
@@ -123,7 +132,7 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request) {
 // addFiles tells the page that it may show files. The node has seen only the admin certificate, which
 // does not allow that, but the proxy also has one for files.
 func (p *proxy) addFiles(reply *http.Response) error {
-	if reply.Request.URL.Path != "/console/account.json" || reply.StatusCode != http.StatusOK || p.usesFiles == nil {
+	if reply.Request.URL.Path != polledFirst || reply.StatusCode != http.StatusOK || p.usesFiles == nil {
 		return nil
 	}
 	defer reply.Body.Close() // errors do not matter after reading
