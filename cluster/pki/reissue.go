@@ -89,10 +89,10 @@ type Reissued struct {
 // If the authority is not valid for all of that time, Reissue first extends it, which needs the root's
 // key. It also does that in the authority's last year, if dir has that key. The authority keeps its
 // keys, so the certificates of other machines stay as they are. After an error, Reissue can be
-// repeated.
+// repeated. If out is dir, it need not have the certificate of a machine.
 func Reissue(dir, out string) (done Reissued, err error) {
 	paths, old, err := leavesIn(out)
-	if err != nil {
+	if err != nil && (filepath.Clean(out) != filepath.Clean(dir) || !errors.Is(err, fs.ErrNotExist)) {
 		return done, err
 	}
 	issuer, err := OpenIssuer(dir)

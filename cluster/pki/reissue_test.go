@@ -125,6 +125,18 @@ func TestReissue_ExtendsTheAuthorityInItsLastYear(t *testing.T) {
 	})
 }
 
+// The authority of "dfs init" has no directories of machines.
+func TestReissue_ExtendsAnAuthorityAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca := authorityIn(t)
+		time.Sleep(10*year - 180*day)
+		done, err := Reissue(ca, ca+"/")
+		if left := time.Until(done.AuthorityEnds); err != nil || left < 9*year {
+			t.Errorf("the authority has %v left: %v", left, err)
+		}
+	})
+}
+
 func TestOpenDir_FollowsACertificateWithAnotherNameAndAShorterLife(t *testing.T) {
 	ca := authorityIn(t)
 	dir := issue(t, ca, Request{Role: RoleMount, Name: "old"})

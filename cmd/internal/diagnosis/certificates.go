@@ -36,6 +36,6 @@ func diagnoseCertificates(nodes []NodeAnswer, about func(subject string) adder) 
 	if first != nil && time.Duration(first.AuthorityEnd-first.Time) < authorityLeftMin {
 		about("")(kind.AuthorityEnds, fmt.Sprintf("THE CERTIFICATE AUTHORITY ENDS at %s, according to node %s",
 			first.AuthorityEnd.Std().Local().Format(timeLayout), first.Node),
-			`extend it with "dfs ca renew dfs-ca/*/", and copy the files to all machines`)
+			`extend it with "dfs ca renew dfs-ca"; then copy ca.crt to all machines, and issuer.crt to the nodes`)
 	}
 }

@@ -37,13 +37,17 @@ func caRenewCommand() *cobra.Command {
 		Short: "Replace certificates that have expired",
 		Long:  caRenewLong,
 		Example: `  dfs ca renew dfs-ca/laptop
-  dfs ca renew dfs-ca/*/`,
+  dfs ca renew dfs-ca/*/
+  dfs ca renew dfs-ca    # only extends the authority`,
 		Args: cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, machines []string) error {
 			var errs []error
 			var renewed []renewedCertificate
 			for _, machine := range machines {
 				done, err := pki.Reissue(dir, machine)
+				if err == nil && done.AuthorityEnds.IsZero() && len(done.Certificates) == 0 {
+					output.Printf(output.Prose(cmd), "the certificate authority is valid for more than a year, and stays as it is\n")
+				}
 				errs = append(errs, err, output.Write(output.Prose(cmd), describeReissued(machine, &done)))
 				for _, c := range done.Certificates {
 					renewed = append(renewed, renewedCertificate{c.Subject.CommonName, machine, c.NotAfter, done.AuthorityEnds})
