@@ -93,8 +93,8 @@ func FilesIn(dir string, want Role) (Files, error) {
 	case 1:
 		return filesOf(fit[0]), nil
 	case 0:
-		return Files{}, fmt.Errorf("there is no certificate for the role %q in %s; make one with \"dfs ca issue "+
-			"--role %s\": %w", want, dir, want, fs.ErrNotExist)
+		return Files{}, fmt.Errorf("there is no certificate for the role %q in %s; use a machine that has one, such as a "+
+			"node of \"dfs join\", or make one with \"dfs ca issue --role %s\": %w", want, dir, want, fs.ErrNotExist)
 	}
 	return Files{}, fmt.Errorf("there are several certificates for the role %q in %s (%s); "+
 		"choose one with --tls-cert and --tls-key: %w", want, dir, strings.Join(fit, ", "), fs.ErrInvalid)

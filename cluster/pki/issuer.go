@@ -36,7 +36,8 @@ func OpenIssuer(dir string) (*Issuer, error) {
 	i := &Issuer{}
 	roots, err := readCerts(filepath.Join(dir, CACertFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, markNotExist(fmt.Errorf("no certificate authority in %s, make one with \"dfs ca init\": %w", dir, err))
+		return nil, markNotExist(fmt.Errorf("no certificate authority in %s; give the directory of your cluster's "+
+			"authority with --dir, or make one for a new cluster with \"dfs ca init\": %w", dir, err))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate authority: %w", err)

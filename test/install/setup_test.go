@@ -55,5 +55,11 @@ func eightCommands(t *testing.T, base string) {
 	c.await("grep late '/mnt/my files/late'")
 	b.run("dfs ls /late")
 	a.boot()
+	backup := printed(t, "backup.md", "On a schedule")
+	b.write("/etc/default/dfs-backup", backup[0])
+	b.run(backup[1])
+	b.await("journalctl -u dfs-backup | grep 'is complete'")
+	b.run("dfs restore /backups/dfs --path /late --to /restored")
+	client.run("grep late /mnt/dfs/restored")
 	a.await("test $(dfs node ls | grep -c ' alive ') = 3")
 }

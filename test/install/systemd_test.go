@@ -74,7 +74,7 @@ func startMachines(t *testing.T, base string) (all []*container) {
 	fabric, authority, hosts := harness.NewFabric(t), t.TempDir(), "127.0.0.1 localhost\n"
 	issue, _, _ := strings.Cut(printed(t, "tls.md", "Make the certificates")[0], "for m in") // the rest is scp
 	harness.Shell(t, time.Minute, authority, "PATH="+filepath.Dir(harness.Program(t, "dfs"))+":$PATH\n"+issue+
-		printed(t, "systemd.md", "A mount")[0]+printed(t, "backup.md", "On a schedule")[0]+printed(t, "systemd.md", "A mirror")[0]+
+		printed(t, "systemd.md", "A mount")[0]+printed(t, "backup.md", "On a schedule")[2]+printed(t, "systemd.md", "A mirror")[0]+
 		printed(t, "systemd.md", "S3 and WebDAV")[0])
 	makeDue(t, authority, "c", pki.RoleNode)
 	makeDue(t, authority, "backup", pki.RoleMount)
@@ -131,9 +131,9 @@ func threeMachines(t *testing.T, base string) {
 	c.await(checkRenewed("tls", "c"))
 	c.run("systemctl kill -s STOP dfsnode")
 	backup := printed(t, "backup.md", "On a schedule")
-	b.write("/etc/default/dfs-backup", backup[1])
-	b.run(backup[2])
-	b.await("journalctl -u dfs-backup | grep 'is complete'; dfs backup verify /srv/dfs-backups")
+	b.write("/etc/default/dfs-backup", backup[0]+backup[3])
+	b.run("chown -R dfs: /etc/dfs/tls-backup\n" + backup[1])
+	b.await("journalctl -u dfs-backup | grep 'is complete'; dfs backup verify /backups/dfs")
 	b.run(checkRenewed("tls-backup", "backup"))
 	startMirror(b, printed(t, "systemd.md", "A mirror"))
 	c.await("journalctl -u dfsnode | grep 'Watchdog timeout'; systemctl is-active dfsnode; " + allAlive)

@@ -184,4 +184,14 @@ func TestJoin_MakesAWitness_AndAClientOutlivesTheOnlyNodeThatItKnew(t *testing.T
 	a.run("pkill -KILL dfsnode") // it sees only the processes of this machine
 	client.run("mount /mnt/dfs; seq 500000 | cmp - /mnt/dfs/first; echo x > /mnt/dfs/second; sync /mnt/dfs/second")
 	client.await("dfs ls /", "second")
+
+	b.await("dfs node ls | grep '^a ' | grep -e dead -e left")
+	b.await("dfs node remove a --force --yes")
+	twin.run("rm -r /etc/dfs")
+	join := joinCommands.FindString(b.run("dfs join-token --command --uses 2"))
+	if r := twin.try(join + " --name a"); r.Code == 0 || !strings.Contains(r.Err, "was removed") {
+		t.Errorf("a node with the name of a removed one: %+v", r)
+	}
+	twin.setUp(join)
+	b.await("dfs node ls | grep '^twin '", "alive")
 }

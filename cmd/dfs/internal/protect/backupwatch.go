@@ -41,7 +41,8 @@ func (j *backupJob) requireSamePlace(ctx context.Context) error {
 		for _, b := range s.Backups {
 			if b.Complete && b.Place == publicName(j.to.String()) {
 				return fmt.Errorf("%s has no backups, but the cluster has made one there on %s; check that its disk is "+
-					"mounted; to begin on a new disk, make one backup with --new-place, and give the --keep flags again",
+					"mounted, and that this is the right machine; to begin on a new disk, make one backup with "+
+					"--new-place, and give the --keep flags again",
 					b.Place, b.Time.Std().Format(time.DateOnly))
 			}
 		}

@@ -156,7 +156,11 @@ func restoreBackup(cmd *cobra.Command, restore func(context.Context, backup.Rest
 	if cfg.Path != "" {
 		what = fmt.Sprintf("%s of backup %s is restored as %s", path.Join("/", cfg.Path), r.Name, as)
 	}
-	err = output.Showf(cmd, restoredBackup{*r, as}, "%s: %s files and directories\n", what, output.Count(r.Inodes))
+	things := "files and directories"
+	if r.Inodes == 1 {
+		things = "file or directory"
+	}
+	err = output.Showf(cmd, restoredBackup{*r, as}, "%s: %s %s\n", what, output.Count(r.Inodes), things)
 	if r.Newer != "" {
 		err = errors.Join(err, fmt.Errorf("%w: backup %s is newer, but lacks some data; "+
 			"\"dfs backup verify\" names these files, and --backup restores it", errOlder, r.Newer))

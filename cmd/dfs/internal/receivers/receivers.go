@@ -114,6 +114,9 @@ exit code is 1 if a server has not taken the message. The cluster then keeps try
 						r.Test, names = test, append(names, r.Name)
 					}
 				}
+				if len(*all) == 0 {
+					return errors.New(`the cluster has no receivers; "dfs alerts add" adds one`)
+				}
 				if names == nil {
 					return errUnknown
 				}

@@ -74,10 +74,10 @@ func (m *machine) planInit(ctx context.Context) error {
 	return m.planMount()
 }
 
-const authorityAdvice = "The key of the certificate authority is in " + authorityDir + `. No node needs that directory, but you
-do in ten years, to extend the authority. Copy it to a safe place outside the cluster, and then remove it here:
+const authorityAdvice = "The key of the certificate authority is in " + authorityDir + `. No node needs that directory. You do for
+special certificates, and to extend the authority in ten years. Put it in a safe place outside the cluster:
 
-    tar -C /etc/dfs -cf - ca >/PATH/OF/A/USB-STICK/dfs-ca.tar && rm -r ` + authorityDir
+    tar -C /etc/dfs --transform s/^ca/dfs-ca/ -cf - ca >/PATH/OF/A/USB-STICK/dfs-ca.tar && rm -r ` + authorityDir
 
 // checkFirst refuses a machine that belongs to a cluster which this command has not begun.
 func (m *machine) checkFirst() error {

@@ -86,30 +86,29 @@ const portsAdvice = "open the ports 7400, 7401 (TCP and UDP) and 7480 of all nod
 // meetCluster learns the addresses of all nodes, and makes the checks that need a certificate.
 func (m *machine) meetCluster(ctx context.Context) error {
 	var s *fs.Status
-	asked := time.Now()
 	err := m.cluster().WithRole(ctx, m.role, func(c *metarpc.Client, _ *pki.Credentials) (err error) {
-		asked = time.Now()
-		s, err = c.Status(ctx)
-		return err
+		asked := time.Now()
+		if s, err = c.Status(ctx); err != nil {
+			return err
+		}
+		if off := max(asked.Sub(s.Time.Std()), time.Until(s.Time.Std())); off > clockErrorMax {
+			return fmt.Errorf("the clock of this machine differs from that of node %s by %v; %s", s.Node,
+				off.Round(time.Second), clockAdvice)
+		}
+		if m.role != pki.RoleNode || m.hasNodeData() {
+			return nil
+		}
+		return m.checkNameIsFree(ctx, c, s)
 	})
 	if err != nil {
 		return err
 	}
-	if off := max(asked.Sub(s.Time.Std()), time.Until(s.Time.Std())); off > clockErrorMax {
-		return fmt.Errorf("the clock of this machine differs from that of node %s by %v; %s", s.Node, off.Round(time.Second),
-			clockAdvice)
-	}
 	servers := 0
 	for _, n := range s.Nodes {
-		isNamesake := n.Member && string(n.ID) == m.name
-		if isNamesake && n.State.Works() && m.role == pki.RoleNode && !m.hasNodeData() {
-			return errors.Join(fmt.Errorf("the node at %s has the name %s already; choose another one with --name", n.Addr, m.name),
-				m.undoEnrolment())
-		}
 		if n.Member && !slices.Contains(m.nodes, n.Addr) {
 			m.nodes = append(m.nodes, n.Addr)
 		}
-		if n.Member && !n.Witness && !isNamesake {
+		if n.Member && !n.Witness && string(n.ID) != m.name {
 			servers++
 		}
 	}
@@ -118,6 +117,30 @@ func (m *machine) meetCluster(ctx context.Context) error {
 			"    dfs policy set / --replicas 2")
 	}
 	return nil
+}
+
+// checkNameIsFree allows the name of a member that is down: the new node takes its place.
+func (m *machine) checkNameIsFree(ctx context.Context, c *metarpc.Client, s *fs.Status) error {
+	refuse := func(reason string) error {
+		return errors.Join(errors.New(reason+"; choose another name with --name, and get a new token if this one is used up"),
+			m.undoEnrolment())
+	}
+	for _, n := range s.Nodes {
+		if n.Member && string(n.ID) == m.name {
+			if n.State.Works() {
+				return refuse("the node at " + n.Addr + " has the name " + m.name + " already")
+			}
+			return nil
+		}
+	}
+	removal, err := c.Removal(ctx, fs.NodeID(m.name))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err == nil && removal.Removed:
+		return refuse("a node " + m.name + " was removed from the cluster, and cannot return")
+	}
+	return err
 }
 
 // undoEnrolment removes the node's certificate, if this run has fetched it. An older one may be in use.
