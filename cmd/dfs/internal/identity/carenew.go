@@ -46,7 +46,7 @@ func caRenewCommand() *cobra.Command {
 			for _, machine := range machines {
 				done, err := pki.Reissue(dir, machine)
 				if err == nil && done.AuthorityEnds.IsZero() && len(done.Certificates) == 0 {
-					output.Printf(output.Prose(cmd), "the certificate authority is valid for more than a year, and stays as it is\n")
+					output.Printf(output.Prose(cmd), "the authority is valid for over a year, and stays as it is\n")
 				}
 				errs = append(errs, err, output.Write(output.Prose(cmd), describeReissued(machine, &done)))
 				for _, c := range done.Certificates {

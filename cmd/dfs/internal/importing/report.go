@@ -127,8 +127,8 @@ func (r *Result) write(w io.Writer, isVerification bool) error {
 			humanize.IBytes(r.ReadBytes), printable.Plural(r.Differences, "difference"))
 	}
 	return output.Printf(w, "copied %s with %s, removed %s, adapted %d; up to date, with directories: %d\n",
-		printable.Plural(r.Copied, "file"), humanize.IBytes(r.ReadBytes), printable.Agree(r.Removed, "file or tree", "files or trees"),
-		r.Adapted, r.Files)
+		printable.Plural(r.Copied, "file"), humanize.IBytes(r.ReadBytes),
+		printable.Agree(r.Removed, "file or tree", "files or trees"), r.Adapted, r.Files)
 }
 
 // verdict returns an error unless the target is known to have everything.
