@@ -119,7 +119,7 @@ func processCPU(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkDiskUsage measures what a node does for "dfs du"; see docs/benchmarks.md.
+// BenchmarkDiskUsage measures what a node does for "dfs du"; see docs/dev/measurements.md.
 func BenchmarkDiskUsage(b *testing.B) {
 	config := dbConfig(func(error) {})
 	config.MemtableBytes = 64 << 20
