@@ -466,3 +466,21 @@ func TestBlobThatIsDamagedInMemory_IsReportedInsteadOfRepeated(t *testing.T) {
 		h.mustBe(t, nil)
 	})
 }
+
+// An attempt to store a blob can be silent for longer than a session has to release a lease, for example
+// while it finds out which node of a chain hangs.
+func TestFlushThatWaitsForStorageNodes_KeepsItsSessionAlthoughItsLeaseIsWanted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}, Expires: true, TimeoutMillis: 3000})
+		m, other := w.mount(t, Config{}), w.mount(t, Config{})
+		f := m.create("f")
+		must.Do(m.Sync(ctxT(t)))
+		m.sw.hook("flush.prepare.before", func() error { time.Sleep(8 * time.Second); return nil })
+		const size = 300_000
+		f.mustWrite(t, make([]byte, size), 0)
+		if a := must.Get(other.Getattr(t.Context(), f.Ino())); a.Size != size {
+			t.Errorf("another mount sees %d of %d bytes", a.Size, size)
+		}
+		must.Succeed(t, m.Sync(t.Context()))
+	})
+}

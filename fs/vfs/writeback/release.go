@@ -140,13 +140,13 @@ func (w *Writer) isClean(ino fs.Ino) bool { return !w.IsUnflushed(ino) }
 
 // Progress implements client.Hooks.Flushed. The number grows while data is flushed for other
 // mounts, and is 0 if no lease is being released. It counts all flushes, because older data uses
-// the same link and goes first. It also grows while flushes are tried again, so that the leader
-// does not end the session while storage nodes stall, restart or free space, and with each of Steps.
+// the same link and goes first. It also grows while flushes wait for storage nodes or are tried again,
+// so that the leader does not end the session while those stall, restart or free space, and with each of Steps.
 func (w *Writer) Progress() uint64 {
 	if !w.cache.AnyReleasing() {
 		return 0
 	}
-	if w.IsRetrying() {
+	if w.IsRetrying() || len(w.stages) > 0 {
 		w.ticks.Add(1)
 	}
 	return w.uplink.Progress() + w.ticks.Load()
