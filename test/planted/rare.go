@@ -20,7 +20,13 @@ var rareFaults = []fault{
 		{"fs/vfs/cache/commit.go", "c.records.Has(ino) && c.pending[ino] == nil", "false"},
 	}},
 	{"the reply to a flush sets the ctime of the journal back", inVFS("TestCtime_IsNotSetBack"), []edit{
-		{"fs/vfs/cache/commit.go", "a.Nlink, a.Ctime = old.Nlink, old.Ctime", "a.Nlink = old.Nlink"},
+		{"fs/vfs/cache/commit.go", "max(old.Ctime, a.Ctime)", "a.Ctime"},
+	}},
+	{"a rename that does nothing hides the ctime of a flush", inVFS("TestCtime_OfAFlushOutlasts"), []edit{
+		{"fs/vfs/cache/commit.go", "max(old.Ctime, a.Ctime)", "old.Ctime"},
+	}},
+	{"a session ends while its flush waits for storage nodes", inVFS("TestFlushThatWaitsForStorageNodes"), []edit{
+		{"fs/vfs/writeback/release.go", "len(w.stages) > 0", "false"},
 	}},
 	{"a lapsed lease lets an older batch undo a chmod", inVFS("TestChmod_OutlastsAnOlderBatch"), []edit{
 		{"fs/vfs/writeback/inode.go", "n.w.cache.CachedOrJournaled(n.ino)", "n.w.cache.Cached(n.ino)"},

@@ -102,9 +102,10 @@ func (c *Cache) learnVersion(ino fs.Ino, version uint64) {
 
 // learnAttr takes the leader's attributes after a change that it has decided. Only a flush can have
 // operations of the journal behind it. These change no attributes but the link count and the ctime.
+// A rename between two names of one file leaves the ctime older than that of the flush.
 func (c *Cache) learnAttr(a fs.Attr) {
 	if old, ok := c.records.Attr(a.Ino); ok && slices.Contains(c.batches, c.pending[a.Ino]) {
-		a.Nlink, a.Ctime = old.Nlink, old.Ctime
+		a.Nlink, a.Ctime = old.Nlink, max(old.Ctime, a.Ctime)
 	}
 	c.records.LearnAttr(&a)
 	c.markChanged(a.Ino) // also without a record, which may be on its way
