@@ -374,3 +374,19 @@ func TestCodedWaste_LacksWhatWasDeletedBeforeItsLevel(t *testing.T) {
 		}
 	}
 }
+
+// No other blob of the stripe may go to n1 as long as a is there.
+func TestStripe_OffersTheNodeThatABlobHasLeftToItsOthers(t *testing.T) {
+	c, a, b := striped(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	for node, class := range map[fs.NodeID]string{"n1": fs.ClassHDD, "n2": fs.ClassSSD, "n3": fs.ClassSSD, "n4": fs.ClassSSD} {
+		c.do(&command.SetClasses{Node: node, Classes: []string{class}})
+	}
+	c.do(&command.SetBlobPolicies{Began: c.index, Blobs: []command.BlobPolicy{
+		{Blob: a, Policy: fs.Policy{Class: fs.ClassSSD}}, {Blob: b, Policy: fs.Policy{Class: fs.ClassHDD}}}})
+	before := c.index
+	c.do(&command.SetReplicas{Blob: a, Add: []fs.NodeID{"n4"}, Remove: []fs.NodeID{"n1"}, CheckedAfter: c.index})
+	if got, _, err := c.view().Rezoned(before); err != nil || !slices.Contains(got, b) {
+		t.Errorf("the repair is told of %v, and not of %v: %v", got, b, err)
+	}
+}

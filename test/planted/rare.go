@@ -158,7 +158,7 @@ var rareFaults = []fault{
 	{"the model forgets that a lost link has changed its file", test{"./test/sim/internal/model", "TestLostLink_"}, []edit{
 		{"test/sim/internal/model/names.go", " || e.linked != 0 && besideHidden(e.linked)", ""},
 	}},
-	{"parity does not learn of a node that has become free", storedPlan("parity-takes-the-node-that-its-data-has-left"), []edit{
+	{"parity does not learn of a node that has become free", test{"./raftmeta/state", "TestStripe_OffersTheNode"}, []edit{
 		{"raftmeta/state/internal/machine/stripeclasses.go", "len(b.wasOn) == 1", "len(b.wasOn) < 0"},
 	}},
 	{"a copy that is intact again stays on its disk", test{"./blob/replica/internal/reconcile", "TestCopyThatIsIntactAgain"}, []edit{
