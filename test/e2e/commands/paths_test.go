@@ -39,6 +39,7 @@ var pathCommands = []pathCommand{
 	{line: "mkdir {new/}", then: "test -d new"},
 	{line: "cp /etc/passwd {new/}", then: "cmp new/passwd /etc/passwd", local: true},
 	{line: "clone {new/} {copy/}", then: "test -f copy/passwd"},
+	{line: "import WORK/ca {imported/}", then: "test -f imported/ca.crt"},
 	{line: "mv {copy/} {d/}", then: "test -f d/copy/passwd"},
 	{line: "trash set {d/} 2w", says: "14d"},
 	{line: "rm -r {d/copy/}", then: "test ! -e d/copy"},
