@@ -118,6 +118,8 @@ func scriptFiles(s *scripter) {
 	s.json("policy set /e --compress on", `"Compress":"on"`)
 	s.json("policy show /e/none", `"Exists":false`, `"CompressFrom":"/e"`)
 	s.json("policy ls", `"Compress":"on"`)
+	s.sh("mkdir old; echo o >old/o")
+	s.json("import old dfs:/imported", `"Copied":1,`)
 }
 
 func scriptBackups(s *scripter) {
