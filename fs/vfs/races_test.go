@@ -544,18 +544,16 @@ func TestRenameAside_KeepsItsCtimeIfTheReplyToAnOlderChangeIsLate(t *testing.T) 
 }
 
 func TestCtime_OfAFlushOutlastsARenameThatDoesNothing(t *testing.T) {
-	race(t, Config{}, func(t *testing.T, _ *world, m, other *mount) {
-		f := m.create("f")
-		must.Do(m.Sync(ctxT(t)))
+	race(t, Config{}, func(t *testing.T, _ *world, m, _ *mount) {
+		h := m.createKnown("f")
 		time.Sleep(time.Millisecond)
-		f.mustWrite(t, []byte("data"), 0)
-		deliver := m.holdReply(func() error { return m.Sync(ctxT(t)) })
-		renamed := underWay(func() error { return m.Rename(ctxT(t), fs.RootIno, "f", fs.RootIno, "f", 0) })
-		deliver()
-		must.Succeed(t, errors.Join(<-renamed, m.Sync(ctxT(t))))
-		own := must.Get(m.Getattr(ctxT(t), f.Ino()))
-		if stored := must.Get(other.Getattr(ctxT(t), f.Ino())); own.Ctime != stored.Ctime {
-			t.Errorf("the mount shows the ctime %d, and another one %d", own.Ctime, stored.Ctime)
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		want, stored := m.attr(h.Ino()).Ctime, m.storing()
+		must.Succeed(t, m.Rename(ctxT(t), fs.RootIno, "f", fs.RootIno, "f", 0))
+		stored(nil)
+		synctest.Wait()
+		if cached, ok := m.cache.Cached(h.Ino()); !ok || cached.Ctime != want {
+			t.Errorf("after the flush the cache has the ctime %d, want %d", cached.Ctime, want)
 		}
 	})
 }
