@@ -78,14 +78,15 @@ func (m *cutOffMounts) dropOld() {
 	maps.DeleteFunc(m.seen, func(_ string, r redirection) bool { return time.Since(r.last) > cutOffFor })
 }
 
-// CutOffMounts returns fs.Status.CutOffMounts.
-func (s *Server) CutOffMounts() (names []string) {
+// CutOffMounts returns fs.Status.CutOffMounts, given the leader's address. A mount that has waited for an
+// earlier leader may have found this one at once.
+func (s *Server) CutOffMounts(leader string) (names []string) {
 	m := s.cutOff
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.dropOld()
 	for name, r := range m.seen {
-		if r.last.Sub(r.first) >= cutOffAfter {
+		if r.leader == leader && r.last.Sub(r.first) >= cutOffAfter {
 			names = append(names, name)
 		}
 	}

@@ -24,8 +24,11 @@ func TestMount_IsCutOffOnlyWhileItMissesOneLeaderForLong(t *testing.T) {
 				s.cutOff.note(ctx, &fs.NotLeaderError{Leader: step.leader})
 				time.Sleep(time.Second)
 			}
-			if got := s.CutOffMounts(); !slices.Equal(got, step.want) {
+			if got := s.CutOffMounts("b"); !slices.Equal(got, step.want) {
 				t.Errorf("after %+v: %q", step, got)
+			}
+			if got := s.CutOffMounts("the next leader"); got != nil {
+				t.Errorf("after %+v and an election: %q", step, got)
 			}
 		}
 	})

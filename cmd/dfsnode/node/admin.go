@@ -51,8 +51,9 @@ func (a nodeAdmin) Status(ctx context.Context) (*fs.Status, error) {
 	}
 	s.AuditError, s.OnlyDamaged = a.n.meta.AuditError(), a.n.losses.OnlyDamaged(&k, &a.n.keeper.damage)
 	s.CutOffMounts, s.FailingReceivers = nil, a.n.messenger.Failing() // s may be another node's
-	if server := a.n.metaServer.Load(); server != nil {
-		s.CutOffMounts = server.CutOffMounts()
+	leader := slices.IndexFunc(s.Nodes, func(n fs.NodeStatus) bool { return n.ID == s.Leader })
+	if server := a.n.metaServer.Load(); server != nil && leader >= 0 {
+		s.CutOffMounts = server.CutOffMounts(s.Nodes[leader].Addr)
 	}
 	s.Space.FullInDays = a.n.forecast.FullInDays()
 	raftmeta.HideFromCaller(ctx, s)
