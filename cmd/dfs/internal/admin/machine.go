@@ -38,7 +38,11 @@ func (a *Options) useMachine(flags *pflag.FlagSet) error {
 	}
 	isOwn := !flags.Changed("addr") && known["addr"] != ""
 	if !flags.Changed("addr") {
-		if addr := cmp.Or(known["addr"], nearbyNodes()); addr != "" {
+		addr := known["addr"]
+		if addr == "" {
+			addr = nearbyNodes()
+		}
+		if addr != "" {
 			if err := flags.Set("addr", addr); err != nil {
 				return err
 			}
@@ -93,7 +97,7 @@ func isOnLoopback(list string) bool {
 }
 
 // nearbyNodes returns the address of this machine's node, or else the nodes of its mounts. It returns "" if
-// config.DefaultAddr is as good, or if the mounts differ.
+// config.DefaultAddr reaches that node, or if the mounts name different nodes.
 func nearbyNodes() (nodes string) {
 	for _, ip := range Listeners(cluster.PortRPC) {
 		nodes = net.JoinHostPort(ip.String(), strconv.Itoa(cluster.PortRPC))
