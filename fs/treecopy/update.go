@@ -98,7 +98,7 @@ func Names(ctx context.Context, f *vfs.FS, dir fs.Ino) (map[string]fs.Ino, error
 	}
 }
 
-// draftPrefix begins the name of a new copy until that is complete, and replaces the old one.
+// draftPrefix begins the temporary name of a new copy. When the copy is complete, it replaces the old file.
 const draftPrefix = ".dfs-import-"
 
 // reuse sets e.made to old if that inode can be the copy of an entry. Otherwise it returns a free name for
@@ -167,7 +167,7 @@ func (r *update) freeOfDir(ctx context.Context, e *Entry, parent, old fs.Ino) (f
 	return 0, r.free(ctx, e, parent, &has)
 }
 
-// relink makes the name of an entry lead to ino instead of another file. After ErrCrossDevice, that one stays.
+// relink replaces the file that has an entry's name with a hard link to ino. ErrCrossDevice: the file stays.
 func (r *update) relink(ctx context.Context, e *Entry, parent, ino fs.Ino) error {
 	now := fs.TimeOf(time.Now())
 	_, err := r.To.Transact(ctx, nil, &fs.Unlink{Parent: parent, Name: e.Name, Time: now},
@@ -225,7 +225,7 @@ func (r *update) finishWhenDurable(ctx context.Context, e *Entry) error {
 	return r.finishBatch(ctx, due)
 }
 
-// largeFile is the size from which a file does not wait for others, because the next one may take hours.
+// largeFile is the size from which a copy is synced at once. Its batch could otherwise stay open for hours.
 const largeFile = 256 << 20
 
 // ErrNotDurable means that the cluster has not stored data that an Updater has written. It concerns

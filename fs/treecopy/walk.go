@@ -43,7 +43,7 @@ func (e *Entry) failed(err error) error {
 	return fmt.Errorf("%q: %w", e.Path(), err)
 }
 
-// link is shared by the names of one file.
+// link holds the state that all hard links to one source file share.
 type link struct {
 	names uint32 // that the walk has not met
 

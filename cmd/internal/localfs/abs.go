@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Abs is filepath.Abs, but ".." means what it means to the kernel: after a symlink, it leads to the parent of the
-// link's target. The working directory may have been reached through one, too. Other symlinks stay.
+// Abs is filepath.Abs, but it resolves ".." as the kernel does: after a symlink, also one in the working
+// directory's path, ".." leads to the parent of the link's target. Symlinks after the last ".." stay.
 func Abs(path string) (string, error) {
 	last := strings.LastIndex("/"+path+"/", "/../")
 	if last < 0 {

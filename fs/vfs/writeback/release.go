@@ -141,7 +141,7 @@ func (w *Writer) isClean(ino fs.Ino) bool { return !w.IsUnflushed(ino) }
 // Progress implements client.Hooks.Flushed. The number grows while data is flushed for other
 // mounts, and is 0 if no lease is being released. It counts all flushes, because older data uses
 // the same link and goes first. It also grows while flushes wait for storage nodes or are tried again,
-// so that the leader does not end the session while those stall, restart or free space, and with each of Steps.
+// so that the session survives while those nodes stall, restart or free space. Each of Steps raises it, too.
 func (w *Writer) Progress() uint64 {
 	if !w.cache.AnyReleasing() {
 		return 0

@@ -97,7 +97,7 @@ func (m *machine) hasNodeData() bool {
 const freeBytesMin = 4 << 30
 
 // checkDisks checks the directories of a node that has not run yet. A store needs its own disk.
-// On the system's disk, or beside the data directory, the node would refuse it as not mounted.
+// The node takes a store on the disk of / or of the data directory for a disk that is not mounted.
 func (m *machine) checkDisks() error {
 	devices := map[uint64]string{}
 	for _, dir := range []string{"/", "/var"} {
