@@ -25,9 +25,6 @@ var rareFaults = []fault{
 	{"a rename that does nothing hides the ctime of a flush", inVFS("TestCtime_OfAFlushOutlasts"), []edit{
 		{"fs/vfs/cache/commit.go", "max(old.Ctime, a.Ctime)", "old.Ctime"},
 	}},
-	{"a session ends while its flush waits for storage nodes", inVFS("TestFlushThatWaitsForStorageNodes"), []edit{
-		{"fs/vfs/writeback/release.go", "len(w.stages) > 0", "false"},
-	}},
 	{"a lapsed lease lets an older batch undo a chmod", inVFS("TestChmod_OutlastsAnOlderBatch"), []edit{
 		{"fs/vfs/writeback/inode.go", "n.w.cache.CachedOrJournaled(n.ino)", "n.w.cache.Cached(n.ino)"},
 	}},

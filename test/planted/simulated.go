@@ -18,6 +18,9 @@ var pastFaults = []fault{
 	{"mounts buffer changes between their flush and the snapshot", test{"./raftmeta/leases", "TestPause_"}, []edit{
 		{"raftmeta/leases/read.go", "s.drains+m.pauses == 0", "s.drains == 0"},
 	}},
+	{"a session ends while its flush waits for storage nodes", inVFS("TestFlushThatWaitsForStorageNodes"), []edit{
+		{"fs/vfs/writeback/release.go", "len(w.stages) > 0", "false"},
+	}},
 	{"a rename is committed although the file's data was refused", inVFS("TestLostWrite_"), []edit{
 		{"fs/vfs/writeback/commit.go", "fl.failPart(p, err)\n\tc.dropNamesOfLostData(fl)", "fl.failPart(p, err)"},
 	}},

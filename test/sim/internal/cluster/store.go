@@ -21,6 +21,8 @@ const garbageGrace = 30 * time.Second
 type Store struct {
 	// Before these times the node fails all requests, refuses blobs, or reports little free space.
 	DownUntil, FullUntil, TightUntil time.Time
+	// SilentUntil ends a time in which a Stage waits, as while a mount finds out which node of a chain hangs.
+	SilentUntil time.Time
 	// LowUntil ends a time within TightUntil in which the node reports even less.
 	LowUntil time.Time
 	// Refusals is the share of blobs that the node refuses at other times.
@@ -75,6 +77,12 @@ func atStore[T any](ctx context.Context, n *Conn, name string, id fs.BlobID, ser
 }
 
 func (n *Conn) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
+	if d := time.Until(n.c.Store.SilentUntil); d > 0 {
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+		}
+	}
 	return atStore(ctx, n, "Stage", b.ID, func(s *Store) ([]fs.NodeID, error) {
 		if time.Now().Before(s.FullUntil) || s.c.Dice("store").Float64() < s.Refusals {
 			n.link.Refused()

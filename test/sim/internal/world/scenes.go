@@ -22,6 +22,7 @@ var scenes = []kind{
 	{"rotation", 0, (*caller).rotation}, {"revoked-stores", 0, (*caller).revokedStores},
 	{"syncing-crowd", 0, (*caller).syncingCrowd}, {"bulk-job", 0, (*caller).bulkJob}, {"stranded-copy", 0, (*caller).strandedCopy},
 	{"locked-stores", 0, (*caller).lockedStores}, {"live-copy", 0, (*caller).liveCopy}, {"fresh-tree", 0, (*caller).freshTree},
+	{"silent-store", 0, (*caller).silentStore},
 }
 
 // drawScenes returns some of the scenes that can work with the features of a plan.
@@ -48,6 +49,7 @@ func drawScenes(p *plan.Plan) (steps []plan.Step) {
 	add("locked-stores", stores)
 	add("live-copy", buffers)
 	add("fresh-tree", buffers)
+	add("silent-store", buffers && p.Has(noInline))
 	return steps
 }
 
@@ -219,4 +221,28 @@ func (c *caller) strandedCopy() {
 	}
 	defer c.NoteDelay(nil, 24*time.Hour).End()
 	c.nodes.Strand(layout.Blobs[0].ID, func() { other.readUncached(other.slots[0]) })
+}
+
+// silentStore has another mount want a file whose flush waits for the storage node for longer than a
+// session's time-out. It notes no delay, because that wait excuses no end of a session.
+func (c *caller) silentStore() {
+	name, other := fs.Name{Dir: c.home, Name: "awaited"}, c.neighbour()
+	h := c.writeNew(name)
+	if h == nil {
+		return
+	}
+	c.sync()
+	if a, ok := other.lookupAt(name); !ok || a.Ino != h.Ino() {
+		return
+	}
+	c.openIn(&c.slots[0], h.Ino(), syscall.O_RDWR)
+	if c.slots[0] == nil {
+		return
+	}
+	c.Store.SilentUntil = time.Now().Add(c.sessionTimeout() * 3 / 2)
+	c.Notef(c.name, "FAULT silent store")
+	c.writeTo(c.slots[0])
+	other.statOf(h.Ino())
+	c.Store.SilentUntil = time.Time{}
+	c.sync()
 }
