@@ -105,7 +105,9 @@ func (n *node) serves(info *fs.BlobInfo, without []string) bool {
 		return false
 	}
 	return slices.ContainsFunc(n.drives, func(d *drive) bool {
-		return d.isFailing || d.copies[info.ID] != nil && d.isOpen && !d.hangs() && !slices.Contains(without, d.path)
+		c := d.copies[info.ID] // it may have rotted, while an older one on a failed disk has not
+		isUsable := c != nil && (c.sound == allChunks(info) || !n.damage.Has(info.ID))
+		return d.isFailing || isUsable && d.isOpen && !d.hangs() && !slices.Contains(without, d.path)
 	})
 }
 
