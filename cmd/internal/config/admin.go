@@ -18,6 +18,9 @@ type Admin struct {
 // MachineFile has the values of --addr and --tls-dir for a machine that "dfs init" or "dfs join" has set up.
 const MachineFile = "/etc/dfs/dfs.yaml"
 
+// MachineTLSDir has the certificates of such a machine, and of one that was set up by the manual.
+const MachineTLSDir = "/etc/dfs/tls"
+
 // DefaultAddr is the node that commands ask without --addr.
 const DefaultAddr = "127.0.0.1:7400"
 

@@ -23,9 +23,6 @@ import (
 	"dfs/raftmeta/metarpc"
 )
 
-// usualTLSDir is where the manual puts a machine's certificates.
-const usualTLSDir = "/etc/dfs/tls"
-
 // useMachine sets --addr and --tls-dir from what this machine knows, unless the user has given them.
 // If --addr names only loopback addresses, the user means another cluster, so no certificate is used.
 func (a *Options) useMachine(flags *pflag.FlagSet) error {
@@ -51,8 +48,8 @@ func (a *Options) useMachine(flags *pflag.FlagSet) error {
 	if a.Insecure || a.TLS.Wanted() || !isOwn && isOnLoopback(a.Addr) {
 		return nil
 	}
-	if _, err := os.Stat(usualTLSDir); err == nil || known["tls-dir"] != "" {
-		a.TLS.Dir = cmp.Or(known["tls-dir"], usualTLSDir)
+	if _, err := os.Stat(config.MachineTLSDir); err == nil || known["tls-dir"] != "" {
+		a.TLS.Dir = cmp.Or(known["tls-dir"], config.MachineTLSDir)
 	}
 	if !isOwn {
 		return nil

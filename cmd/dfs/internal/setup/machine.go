@@ -18,7 +18,7 @@ import (
 // The places of the package.
 const (
 	etcDir       = "/etc/dfs"
-	tlsDir       = etcDir + "/tls"
+	tlsDir       = config.MachineTLSDir
 	authorityDir = etcDir + "/ca"
 	nodeFile     = etcDir + "/dfsnode.yaml"
 	dataDir      = "/var/lib/dfs"
