@@ -18,9 +18,7 @@ import (
 
 // BenchmarkFormats compares the costs of compression and encryption. It stores and reads blobs of 4 MiB
 // with each combination, in turns, so that other programs on the machine slow down all of them. It prints
-// a table of medians, which is in DESIGN.md:
-//
-//	go test ./blob/badgerstore -run '^$' -bench Formats -benchtime 9x
+// the medians for docs/benchmarks.md.
 func BenchmarkFormats(b *testing.B) {
 	keys, err := keyring.Open(b.TempDir(), []keyring.Master{{1}})
 	if err != nil {
