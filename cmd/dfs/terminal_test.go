@@ -147,7 +147,8 @@ func TestLongCommands_ShowATotalFromTheStart(t *testing.T) {
 		{":", "du", "1,501", false},
 		{":", "clone dfs:/d dfs:/e", "1,500", false},
 		{"dfs rm -r dfs:/d", "undelete " + m.Path("d"), "1,500", true},
-		{"dfs rm -r dfs:/d dfs:/e; dfs backup ./b", "backup prune ./b --keep 1 --yes", `\d+`, true},
+		// Not with "rm -r": a backup has the files of a removed tree until the cluster has got to them.
+		{"dfs rm dfs:/d/big dfs:/e/big; dfs backup ./b", "backup prune ./b --keep 1 --yes", `\d+`, true},
 	} {
 		o.sh(c.before)
 		out := o.sh("script -qec 'dfs " + c.line + "' /dev/null")
