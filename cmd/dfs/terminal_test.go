@@ -147,7 +147,7 @@ func TestLongCommands_ShowATotalFromTheStart(t *testing.T) {
 		{":", "du", "1,501", false},
 		{":", "clone dfs:/d dfs:/e", "1,500", false},
 		{"dfs rm -r dfs:/d", "undelete " + m.Path("d"), "1,500", true},
-		// Not with "rm -r": a backup has the files of a removed tree until the cluster has got to them.
+		// "dfs rm -r" would delete the files in the background, so the backup could still contain them.
 		{"dfs rm dfs:/d/big dfs:/e/big; dfs backup ./b", "backup prune ./b --keep 1 --yes", `\d+`, true},
 	} {
 		o.sh(c.before)

@@ -167,7 +167,8 @@ func (r *update) freeOfDir(ctx context.Context, e *Entry, parent, old fs.Ino) (f
 	return 0, r.free(ctx, e, parent, &has)
 }
 
-// relink replaces the file that has an entry's name with a hard link to ino. ErrCrossDevice: the file stays.
+// relink replaces the file that has an entry's name with a hard link to ino.
+// If it returns ErrCrossDevice, the old file is still there.
 func (r *update) relink(ctx context.Context, e *Entry, parent, ino fs.Ino) error {
 	now := fs.TimeOf(time.Now())
 	_, err := r.To.Transact(ctx, nil, &fs.Unlink{Parent: parent, Name: e.Name, Time: now},

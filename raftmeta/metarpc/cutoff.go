@@ -78,8 +78,8 @@ func (m *cutOffMounts) dropOld() {
 	maps.DeleteFunc(m.seen, func(_ string, r redirection) bool { return time.Since(r.last) > cutOffFor })
 }
 
-// CutOffMounts returns fs.Status.CutOffMounts, given the leader's address. A mount that has waited for an
-// earlier leader may have found this one at once.
+// CutOffMounts names the mounts that cannot reach the leader at the given address. A mount that has only
+// failed to reach an earlier leader is not listed, because it may reach the present one.
 func (s *Server) CutOffMounts(leader string) (names []string) {
 	m := s.cutOff
 	m.mu.Lock()

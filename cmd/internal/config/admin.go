@@ -18,7 +18,7 @@ type Admin struct {
 // MachineFile has the values of --addr and --tls-dir for a machine that "dfs init" or "dfs join" has set up.
 const MachineFile = "/etc/dfs/dfs.yaml"
 
-// MachineTLSDir has the certificates of such a machine, and of one that was set up by the manual.
+// MachineTLSDir is the usual directory for a machine's certificates. "dfs init" and "dfs join" use it.
 const MachineTLSDir = "/etc/dfs/tls"
 
 // DefaultAddr is the node that commands ask without --addr.

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// Abs is filepath.Abs, but it resolves ".." as the kernel does: after a symlink, also one in the working
-// directory's path, ".." leads to the parent of the link's target. Symlinks after the last ".." stay.
+// Abs returns an absolute path. Unlike filepath.Abs, it treats ".." as the kernel does: "link/.." is the
+// parent of the link's target. That also holds for symlinks in the path of the working directory.
+// Symlinks after the last ".." are not resolved.
 func Abs(path string) (string, error) {
 	last := strings.LastIndex("/"+path+"/", "/../")
 	if last < 0 {

@@ -21,7 +21,7 @@ const garbageGrace = 30 * time.Second
 type Store struct {
 	// Before these times the node fails all requests, refuses blobs, or reports little free space.
 	DownUntil, FullUntil, TightUntil time.Time
-	// SilentUntil ends a time in which a Stage waits, as while a mount finds out which node of a chain hangs.
+	// Until SilentUntil, requests to store a blob get no reply, as if the node hung.
 	SilentUntil time.Time
 	// LowUntil ends a time within TightUntil in which the node reports even less.
 	LowUntil time.Time

@@ -223,8 +223,9 @@ func (c *caller) strandedCopy() {
 	c.nodes.Strand(layout.Blobs[0].ID, func() { other.readUncached(other.slots[0]) })
 }
 
-// silentStore has another mount want a file whose flush waits for the storage node for longer than a
-// session's time-out. It notes no delay, because that wait excuses no end of a session.
+// silentStore makes the storage node hang for longer than a session's time-out. Meanwhile one mount must
+// flush a file that another mount asks for. The writer must keep its session, so the scene does not call
+// NoteDelay, which would make the checks accept the end of the session.
 func (c *caller) silentStore() {
 	name, other := fs.Name{Dir: c.home, Name: "awaited"}, c.neighbour()
 	h := c.writeNew(name)
