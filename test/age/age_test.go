@@ -53,7 +53,7 @@ func TestOldCluster_CostsNoMoreThanAYoungOne(t *testing.T) {
 		if *plot != "" {
 			must.Succeed(t, os.WriteFile(*plot, l.costs.Plot(), 0o644))
 		}
-		if l.costs.Young.Contains(l.day) || l.costs.Old.Contains(l.day) {
+		if l.isCompared() {
 			l.measureNewVoter()
 		}
 		switch (l.day + 1) % tenth { // so both spans have one of each
@@ -73,7 +73,7 @@ func TestOldCluster_CostsNoMoreThanAYoungOne(t *testing.T) {
 
 func begin(t *testing.T) *life {
 	c := harness.StartClusterOnDisks(t, 3, diskBytes, shortTimes...)
-	l := &life{T: t, cluster: c}
+	l := &life{T: t, cluster: c, pace: pace{}}
 	for _, n := range c.Nodes {
 		n.Stop(time.Minute)
 		l.separateState(n)
@@ -87,20 +87,19 @@ func begin(t *testing.T) *life {
 	return l
 }
 
+func (l *life) isCompared() bool { return l.costs.Young.Contains(l.day) || l.costs.Old.Contains(l.day) }
+
 func (l *life) liveOneDay() {
 	began := time.Now()
 	l.measureDay(func() {
 		for _, task := range team.Tasks {
-			l.measureTask(task.Name, func() {
-				l.run("do", task, l.day, l.a.Dir, l.b.Dir)
-				l.dfs("sync", l.a.Dir) // otherwise the next task would pay for unsynced files
-			})
+			l.measureTask(task)
 		}
-		l.measureTask("looking around", l.lookAround)
+		l.measureCommand("looking around", l.lookAround)
 		l.measureCopy("backup", l.backUp)
 		l.measureCopy("mirror", l.updateMirror)
 		l.Logf("day %d: the work took %v, at a slowness of %.2f", l.day,
-			time.Since(began).Round(time.Second/10), l.pace.slowness())
+			time.Since(began).Round(time.Second/10), l.pace.today())
 		time.Sleep(dayLength - time.Since(began)) // the night
 	})
 	l.measureSizes()

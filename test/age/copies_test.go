@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"dfs/test/age/internal/curve"
 	"dfs/test/age/internal/team"
 	"dfs/test/harness"
@@ -32,16 +30,14 @@ func (l *life) updateMirror() {
 	}
 }
 
-// measureCopy is measureTask for a command that does much of the work itself, or has the mirror do it.
+// measureCopy is for a command that does much of the work itself, or has the mirror do it.
 func (l *life) measureCopy(name string, work func()) {
-	outside := func() time.Duration {
-		var commands unix.Rusage
-		must.Do(unix.Getrusage(unix.RUSAGE_CHILDREN, &commands))
-		return time.Duration(commands.Utime.Nano()+commands.Stime.Nano()) + l.mirror.Nodes[0].CPU()
-	}
-	before := outside()
-	l.measureTask(name, work)
-	l.costs.Add(name+", processor seconds outside", curve.Median, l.day, l.pace.scaled(outside()-before))
+	outside := func() time.Duration { return commandsCPU() + l.mirror.Nodes[0].CPU() }
+	l.measureCommand(name, func() {
+		before := outside()
+		work()
+		l.costs.Add(name+", processor seconds outside", curve.Median, l.day, l.pace.scaled(outside()-before))
+	})
 }
 
 func (l *life) measureCopies() {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"dfs/test/age/internal/curve"
+	"dfs/test/age/internal/team"
 	"dfs/test/harness"
 	"dfs/test/must"
 	"dfs/test/size"
@@ -22,6 +23,11 @@ const (
 	// backgroundMiB is what the snapshots' schedule, the trash and garbage collection write during a
 	// task that writes nothing. Less traffic counts as this much.
 	backgroundMiB = 4
+	// backlogAge is how long the leader keeps small synced writes in the metadata, before it moves them
+	// to blobs; see blob/compact.
+	backlogAge = 5 * time.Second
+	// calmSpan is long enough for the kernel's processor times, which have steps of 10 ms.
+	calmSpan = 300 * time.Millisecond
 )
 
 func (l *life) nodes() (all []*harness.Process) {
@@ -57,23 +63,56 @@ func (l *life) directTraffic() (bytes float64) {
 	return bytes
 }
 
-func (l *life) measureTask(name string, work func()) {
-	seconds, traffic := l.measure(l.directTraffic, work)
-	l.costs.Add(name+", processor seconds", curve.Median, l.day, seconds)
+func (l *life) measureTask(task team.Task) {
+	l.awaitCalm()
+	used := l.measureWork(task.Name, func() {
+		before := commandsCPU()
+		l.run("do", task, l.day, l.a.Dir, l.b.Dir)
+		l.pace.note(task.Name, l.day, commandsCPU()-before)
+		l.dfs("sync", l.a.Dir) // otherwise the next task would pay for unsynced files
+	})
+	l.costs.Add(task.Name+", processor seconds", curve.Least, l.day, used.Seconds()/l.pace.during(task.Name))
+	if l.isCompared() && task.SyncsMuch {
+		time.Sleep(backlogAge)
+	}
+}
+
+// measureCommand is for work that scans the metadata. Its cost rises and falls between two compactions
+// of the state, so the least value would be a matter of luck.
+func (l *life) measureCommand(name string, work func()) {
+	l.awaitCalm()
+	l.costs.Add(name+", processor seconds", curve.Median, l.day, l.pace.scaled(l.measureWork(name, work)))
+}
+
+// measureWork records the disk traffic during some work, and returns the processor time.
+func (l *life) measureWork(name string, work func()) time.Duration {
+	used, traffic := l.measure(l.directTraffic, work)
 	l.costs.Add(name+", disk MiB", curve.Least, l.day, max(backgroundMiB, traffic/mib))
+	return used
 }
 
 func (l *life) measureDay(work func()) {
-	seconds, traffic := l.measure(l.allTraffic, work)
-	l.costs.Add("whole day, processor seconds", curve.Mean, l.day, seconds)
+	used, traffic := l.measure(l.allTraffic, work)
+	l.costs.Add("whole day, processor seconds", curve.Mean, l.day, l.pace.scaled(used))
 	l.costs.Add("whole day, disk MiB", curve.Mean, l.day, traffic/mib)
 }
 
-func (l *life) measure(traffic func() float64, work func()) (cpuSeconds, bytes float64) {
-	l.pace.sample()
+func (l *life) measure(traffic func() float64, work func()) (cpu time.Duration, bytes float64) {
 	cpuBefore, bytesBefore := l.cpu(), traffic()
 	work()
-	return l.pace.scaled(l.cpu() - cpuBefore), traffic() - bytesBefore
+	return l.cpu() - cpuBefore, traffic() - bytesBefore
+}
+
+// awaitCalm lets background work end on the compared days, so that the next task does not pay for it.
+func (l *life) awaitCalm() {
+	if !l.isCompared() {
+		return
+	}
+	must.Happen(l, taskTimeout, "the cluster comes to rest", func() bool {
+		before := l.cpu()
+		time.Sleep(calmSpan)
+		return l.cpu()-before <= calmSpan/3
+	})
 }
 
 func (l *life) measureSizes() {

@@ -27,19 +27,21 @@ type Day struct {
 
 // Task is one kind of work. It has a directory of its name.
 type Task struct {
-	Name  string
-	do    func(Day) error
-	check func(Day) error // of all that is left after the day
+	Name string
+	// SyncsMuch says that the task leaves megabytes in small synced writes.
+	SyncsMuch bool
+	do        func(Day) error
+	check     func(Day) error // of all that is left after the day
 }
 
 // Tasks lists the tasks in the order of a day.
 var Tasks = []Task{
-	{"queue", runQueue, checkQueue},
-	{"mail", deliverMail, checkMail},
-	{"build", build, checkBuild},
-	{"log", appendLog, checkLogs},
-	{"database", overwritePages, checkDatabase},
-	{"trees", replaceTree, checkTrees},
+	{Name: "queue", do: runQueue, check: checkQueue},
+	{Name: "mail", SyncsMuch: true, do: deliverMail, check: checkMail},
+	{Name: "build", do: build, check: checkBuild},
+	{Name: "log", do: appendLog, check: checkLogs},
+	{Name: "database", SyncsMuch: true, do: overwritePages, check: checkDatabase},
+	{Name: "trees", do: replaceTree, check: checkTrees},
 }
 
 // Do does a day's task. It returns when the cluster has all changes.
