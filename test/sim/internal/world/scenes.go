@@ -71,15 +71,25 @@ func (c *caller) writeNew(n fs.Name) *handle {
 	return c.slots[0]
 }
 
-// contestedReturn has a mount return with unflushed work on a file that another mount is writing.
-func (c *caller) contestedReturn() {
-	name, other := fs.Name{Dir: c.home, Name: "contested"}, c.neighbour()
-	h := c.writeNew(name)
+// writeShared is like writeNew, and has another caller look the file up. It returns nil if that fails.
+func (c *caller) writeShared(name string, other *caller) *handle {
+	n := fs.Name{Dir: c.home, Name: name}
+	h := c.writeNew(n)
 	if h == nil {
-		return
+		return nil
 	}
 	c.sync()
-	if a, ok := other.lookupAt(name); !ok || a.Ino != h.Ino() {
+	if a, ok := other.lookupAt(n); !ok || a.Ino != h.Ino() {
+		return nil
+	}
+	return h
+}
+
+// contestedReturn has a mount return with unflushed work on a file that another mount is writing.
+func (c *caller) contestedReturn() {
+	other := c.neighbour()
+	h := c.writeShared("contested", other)
+	if h == nil {
 		return
 	}
 	c.writeTo(h)
@@ -227,13 +237,9 @@ func (c *caller) strandedCopy() {
 // flush a file that another mount asks for. The writer must keep its session, so the scene does not call
 // NoteDelay, which would make the checks accept the end of the session.
 func (c *caller) silentStore() {
-	name, other := fs.Name{Dir: c.home, Name: "awaited"}, c.neighbour()
-	h := c.writeNew(name)
+	other := c.neighbour()
+	h := c.writeShared("awaited", other)
 	if h == nil {
-		return
-	}
-	c.sync()
-	if a, ok := other.lookupAt(name); !ok || a.Ino != h.Ino() {
 		return
 	}
 	c.openIn(&c.slots[0], h.Ino(), syscall.O_RDWR)
