@@ -93,8 +93,8 @@ func isOnLoopback(list string) bool {
 	})
 }
 
-// nearbyNodes returns the address of this machine's node, or else the nodes of its mounts. It returns "" if
-// config.DefaultAddr reaches that node, or if the mounts name different nodes.
+// nearbyNodes guesses a value for --addr: the address of this machine's node, or else the nodes that its
+// mounts use. It returns "" if the default address already reaches that node, or if the mounts disagree.
 func nearbyNodes() (nodes string) {
 	for _, ip := range Listeners(cluster.PortRPC) {
 		nodes = net.JoinHostPort(ip.String(), strconv.Itoa(cluster.PortRPC))

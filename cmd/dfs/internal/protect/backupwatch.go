@@ -42,7 +42,8 @@ func (j *backupJob) requireSamePlace(ctx context.Context) error {
 			if b.Complete && b.Place == publicName(j.to.String()) {
 				return fmt.Errorf("%s has no backups, but the cluster has made one there on %s; check that its disk is "+
 					"mounted, and that this is the right machine; to begin on a new disk, make one backup with "+
-					"--new-place, and give the --keep flags again",
+					"--new-place, and give the --keep flags again; for a second backup on another machine, choose "+
+					"another path, because the cluster tells places apart by their paths",
 					b.Place, b.Time.Std().Format(time.DateOnly))
 			}
 		}
