@@ -92,12 +92,14 @@ func (l *life) isCompared() bool { return l.costs.Young.Contains(l.day) || l.cos
 func (l *life) liveOneDay() {
 	began := time.Now()
 	l.measureDay(func() {
-		for _, task := range team.Tasks {
+		for i, task := range team.Tasks {
 			l.measureTask(task)
+			if done := i + 1; done == len(team.Tasks) || l.isCompared() && done%2 == 0 {
+				l.measureCommand("looking around", l.lookAround)
+				l.measureCopy("backup", l.backUp)
+				l.measureCopy("mirror", l.updateMirror)
+			}
 		}
-		l.measureCommand("looking around", l.lookAround)
-		l.measureCopy("backup", l.backUp)
-		l.measureCopy("mirror", l.updateMirror)
 		l.Logf("day %d: the work took %v, at a slowness of %.2f", l.day,
 			time.Since(began).Round(time.Second/10), l.pace.today())
 		time.Sleep(dayLength - time.Since(began)) // the night

@@ -1,4 +1,4 @@
-// Package age lets a cluster grow old in half an hour, and checks that it costs no more than when it
+// Package age lets a cluster grow old in 40 minutes, and checks that it costs no more than when it
 // was young. "make age" runs it, and DESIGN.md explains it.
 package age
 
