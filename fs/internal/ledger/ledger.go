@@ -38,6 +38,7 @@ type Ledger struct {
 	Jobs     Records[Job]
 	Dentries Records[Dentry]
 	Unclosed Records[Unclosed]
+	Access   Records[Access]
 
 	Mount    Note[Mount]
 	Sessions Note[Sessions]
@@ -113,7 +114,7 @@ func (l *Ledger) bind(h *header) {
 	l.Counters = &h.counters
 	l.Handles, l.Leases, l.Changes = new(Table[Handle]), new(Table[Lease]), new(Table[Change])
 	l.Places, l.Helpers, l.Jobs = new(Table[Place]), new(Table[Helper]), new(Table[Job])
-	l.Dentries, l.Unclosed = new(Table[Dentry]), new(Table[Unclosed])
+	l.Dentries, l.Unclosed, l.Access = new(Table[Dentry]), new(Table[Unclosed]), new(Table[Access])
 	for i, t := range l.tables() {
 		t.bind(&l.file, &h.tables[i])
 	}
@@ -132,7 +133,7 @@ type table interface {
 }
 
 func (l *Ledger) tables() []table {
-	return []table{&l.Requests, l.Handles, l.Leases, l.Changes, l.Places, l.Helpers, l.Jobs, l.Dentries, l.Unclosed}
+	return []table{&l.Requests, l.Handles, l.Leases, l.Changes, l.Places, l.Helpers, l.Jobs, l.Dentries, l.Unclosed, l.Access}
 }
 
 // Load reads the tables after the process before has left or died. From then on this process may

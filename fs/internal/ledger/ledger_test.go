@@ -147,6 +147,7 @@ func TestFormat_HasTheseLayouts(t *testing.T) {
 		reflect.TypeFor[Helper]():      "16: PID@0 Start@8",
 		reflect.TypeFor[Job]():         "16: ID@0 Unsynced@8 Lost@12",
 		reflect.TypeFor[Unclosed]():    "296: Ino@0 Writer@8 IfOpen@16 Name@24",
+		reflect.TypeFor[Access]():      "32: Ino@0 Process@8 Mode@16 UID@20 GID@24",
 		reflect.TypeFor[Name]():        "272: Dir@0 IsDir@8 len@9 bytes@10",
 	} {
 		got := fmt.Sprint(typ.Size(), ":")

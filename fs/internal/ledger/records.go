@@ -129,6 +129,21 @@ type Unclosed struct {
 	Name   Name
 }
 
+// Access is the mode and the owner that the kernel has of an open file.
+type Access struct {
+	Ino            fs.Ino
+	Process        uint64 // Counters.Process of the last process that has kept the record current
+	Mode, UID, GID uint32
+}
+
+// AddAccess adds an Access with the values in a.
+func (l *Ledger) AddAccess(a *fs.Attr) *Access {
+	record := l.Access.Reserve()
+	record.Process, record.Mode, record.UID, record.GID = l.Process.Load(), a.Mode, a.UID, a.GID
+	l.Access.Publish(record, uint64(a.Ino))
+	return record
+}
+
 // Name is a name in a directory.
 type Name struct {
 	Dir   fs.Ino // 0: not known

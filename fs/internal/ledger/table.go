@@ -9,7 +9,7 @@ import (
 // Record is the types of which there are tables. They contain no pointers. The first eight bytes of a
 // record are its key, which is not zero.
 type Record interface {
-	Request | Handle | Lease | Change | Place | Helper | Job | Dentry | Unclosed
+	Request | Handle | Lease | Change | Place | Helper | Job | Dentry | Unclosed | Access
 }
 
 // Records is a *Table. Go compiles a generic struct again for each package that can reach it through

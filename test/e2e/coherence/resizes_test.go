@@ -1,6 +1,8 @@
 package coherence
 
 import (
+	"errors"
+	"fmt"
 	"path/filepath"
 	"testing"
 	"time"
@@ -27,12 +29,44 @@ func TestStatAtTheStartOfAResize_SeesTheWriteOfAnotherMount(t *testing.T) {
 			race.remote, race.local = race.open(filepath.Join(a.Dir, name)), race.open(filepath.Join(b.Dir, name))
 			wrong := 0
 			for range 200 {
+				must.Succeed(t, unix.Ftruncate(race.local, 0))
 				if race.smallestSize() < resizedTo {
 					wrong++
 				}
 			}
 			if wrong > 0 {
 				t.Errorf("in %d of 200 rounds, stat has reported less than %d bytes", wrong, resizedTo)
+			}
+		})
+	}
+}
+
+// The same holds for files that an earlier process of the mount has opened. Without the raise, half of
+// them fail.
+func TestStatAtTheStartOfAResize_SeesThatWriteAfterATakeover(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 3)
+	a, b := c.Mount(), c.Mount()
+	for name, takeOver := range map[string]func() error{
+		"upgrades": func() error { return errors.Join(b.Upgrade(), b.Upgrade()) },
+		"crash":    func() error { b.KillWorker(); return nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			races := make([]resizeRace, 30)
+			for i := range races {
+				race, file := &races[i], fmt.Sprint(name, i)
+				race.t, race.resize = t, func(fd int) error { return unix.Ftruncate(fd, resizedTo) }
+				race.remote, race.local = race.open(a.Path(file)), race.open(b.Path(file))
+			}
+			must.Succeed(t, takeOver())
+			wrong := 0
+			for _, race := range races {
+				if race.smallestSize() < resizedTo {
+					wrong++
+				}
+			}
+			if wrong > 0 {
+				t.Errorf("for %d of %d files, stat has reported less than %d bytes", wrong, len(races), resizedTo)
 			}
 		})
 	}
@@ -48,10 +82,9 @@ type resizeRace struct {
 	resize        func(fd int) error
 }
 
-// smallestSize extends the file on the remote mount. Then it resizes the file on the local one, and
-// returns the smallest size that fstat(2) reports there meanwhile.
+// smallestSize extends the empty file on the remote mount. Then it resizes the file on the local one,
+// and returns the smallest size that fstat(2) reports there meanwhile.
 func (r resizeRace) smallestSize() int64 {
-	must.Succeed(r.t, unix.Ftruncate(r.local, 0))
 	must.Succeed(r.t, writeWord(r.remote, resizedTo))
 	must.Succeed(r.t, writeWord(r.local, 0)) // now the kernel has a size of 8 bytes
 	// The second write takes the lease away, so that the resize and fstat wait for it together.

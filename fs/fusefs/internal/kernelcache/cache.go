@@ -38,7 +38,7 @@ type Notifier interface {
 }
 
 func New(conn *protocol.Conn, kernel Notifier) *Cache {
-	c := &Cache{conn: conn, kernel: kernel, growth: newGrowth()}
+	c := &Cache{pages: pages{ledger: conn.FS.Ledger()}, conn: conn, kernel: kernel, growth: newGrowth()}
 	c.Names = dentries.New(conn, c)
 	return c
 }

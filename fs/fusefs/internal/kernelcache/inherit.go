@@ -10,8 +10,7 @@ import (
 // Inherited counts a handle that an earlier process has opened. The kernel may have any pages and
 // attributes of the file, unless Restore says more.
 func (c *Cache) Inherited(ino fs.Ino, reads bool) {
-	c.Opened(&fs.Attr{Ino: ino}, reads)
-	c.withOpen(ino, func(t *fileState) {
+	c.countOpen(&fs.Attr{Ino: ino}, reads, func(t *fileState) {
 		t.cached.filled, t.unknown = true, true
 		// Delay the first size update by followDelayMax. It invalidates the inode, and the kernel would
 		// then ignore the end of file reported by READs that waited for the takeover (DESIGN.md, limit 7).
@@ -34,8 +33,9 @@ func (p *pages) Save() (files []ledger.CachedFile) {
 	return files
 }
 
-// Restore is called after Inherited, with the result of Save.
+// Restore is called after Inherited, with the result of Save. After a crash there is none.
 func (p *pages) Restore(files []ledger.CachedFile) {
+	p.inheritAccess()
 	for _, f := range files {
 		p.withOpen(f.Ino, func(t *fileState) {
 			t.version, t.mtime, t.size, t.unknown = f.Version, f.Mtime, f.Size, false

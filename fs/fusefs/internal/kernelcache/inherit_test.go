@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 )
 
 func TestInherited_TheFirstReplyDropsPagesOnlyIfTheyCanBeOld(t *testing.T) {
@@ -19,7 +20,7 @@ func TestInherited_TheFirstReplyDropsPagesOnlyIfTheyCanBeOld(t *testing.T) {
 	}
 	handOver := func(change func(*fileState)) step {
 		return func(c *Cache, a fs.Attr) {
-			var earlier pages
+			earlier := pages{ledger: ledger.Private()}
 			earlier.Opened(&a, true)
 			earlier.withOpen(a.Ino, change)
 			c.Restore(earlier.Save())

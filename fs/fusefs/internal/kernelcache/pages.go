@@ -5,10 +5,13 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/internal/ledger"
 )
 
 // pages records what the kernel has cached of each open file.
 type pages struct {
+	ledger *ledger.Ledger
+
 	mu   sync.Mutex
 	open map[fs.Ino]*fileState
 }
@@ -32,6 +35,8 @@ type fileState struct {
 	cached  cachedPages
 	follow  sizeFollowing
 	fills   fills
+	// access is what the kernel had at the first open, or got with the last SETATTR; nil: not known.
+	access *ledger.Access
 	// unknown is true after a takeover, while version, mtime and size are not known.
 	unknown bool
 }
@@ -49,6 +54,11 @@ func (p *pages) withOpen(ino fs.Ino, fn func(*fileState)) bool {
 
 // Opened counts an OPEN, after which the kernel has no pages older than a.
 func (p *pages) Opened(a *fs.Attr, reads bool) {
+	p.countOpen(a, reads, func(t *fileState) { p.noteAccess(t, a) })
+}
+
+// countOpen counts a handle. If it is the file's only one, countOpen calls first under the lock.
+func (p *pages) countOpen(a *fs.Attr, reads bool, first func(*fileState)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.open == nil {
@@ -58,8 +68,9 @@ func (p *pages) Opened(a *fs.Attr, reads bool) {
 	if t == nil {
 		t = &fileState{version: a.Version, mtime: a.Mtime, size: a.Size, cached: cachedPages{older: true},
 			attrs: 1, fills: fills{count: 1},
-			kernel: kernelSize{version: a.Version, size: a.Size, sizeMax: a.Size, access: accessOf(a)}}
+			kernel: kernelSize{version: a.Version, size: a.Size, sizeMax: a.Size}}
 		p.open[a.Ino] = t
+		first(t)
 	}
 	t.opens++
 	if reads {
@@ -75,6 +86,7 @@ func (p *pages) Released(ino fs.Ino, reads bool) {
 			t.readers--
 		}
 		if t.opens--; t.opens == 0 {
+			p.ledger.Access.Remove(t.access)
 			delete(p.open, ino)
 		}
 	})

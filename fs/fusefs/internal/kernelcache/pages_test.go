@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -45,7 +46,7 @@ func TestPages_AreDroppedWhenOnlyTheVersionChanged(t *testing.T) {
 }
 
 func TestPages_OfAFileOpenTwiceAreRememberedUntilTheLastClose(t *testing.T) {
-	var p pages
+	p := pages{ledger: ledger.Private()}
 	a := fs.Attr{Ino: 5, Version: 1}
 	p.Opened(&a, true)
 	a.Version = 2

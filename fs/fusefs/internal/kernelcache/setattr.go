@@ -70,7 +70,8 @@ func (p *pages) changed(a *fs.Attr) {
 	p.withOpen(a.Ino, func(t *fileState) {
 		t.kernel.extended = t.kernel.extended || a.Size > t.sizeMin
 		t.mtime, t.size, t.sizeMin = a.Mtime, a.Size, a.Size
-		t.kernel.sizeMax, t.kernel.access = a.Size, accessOf(a)
+		t.kernel.sizeMax = a.Size
+		p.noteAccess(t, a)
 	})
 }
 

@@ -34,21 +34,6 @@ type kernelSize struct {
 
 	raises    int    // how many are in progress
 	raisingTo uint64 // the largest size among them
-
-	access access // what the kernel had at the first open, or got with the last SETATTR
-}
-
-// access is what the kernel checks permissions by.
-type access struct{ mode, uid, gid uint32 }
-
-func accessOf(a *fs.Attr) access { return access{a.Mode, a.UID, a.GID} }
-
-// mayRaiseForStat reports whether a GETATTR without a file handle should raise the size: during a
-// truncation or fallocate(2), Linux 7.3 limits the result of stat(2) to the kernel's size. A raise
-// makes the kernel ignore the reply. So there is none if the kernel needs a new mode or owner.
-func (p *pages) mayRaiseForStat(a *fs.Attr) (may bool) {
-	p.withOpen(a.Ino, func(t *fileState) { may = t.mayBeBehind(a) && t.kernel.access == accessOf(a) })
-	return may
 }
 
 // mayBeBehind reports whether the kernel may not have been told the size in a, or may not have

@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/internal/ledger"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -14,7 +15,7 @@ import (
 
 func TestNoteSize_ARaiseDoesNotUndoATruncation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p pages
+		p := pages{ledger: ledger.Private()}
 		long, short := &fs.Attr{Ino: 42, Version: 1, Size: 100}, &fs.Attr{Ino: 42, Version: 2, Size: 10}
 		waits := func(want time.Duration) {
 			t.Helper()
