@@ -12,6 +12,7 @@ import (
 func (c *Cache) Inherited(ino fs.Ino, reads bool) {
 	c.countOpen(&fs.Attr{Ino: ino}, reads, func(t *fileState) {
 		t.cached.filled, t.unknown = true, true
+		t.kernel.invalidations = 1 // another mount may have changed the file since it was opened
 		// Delay the first size update by followDelayMax. It invalidates the inode, and the kernel would
 		// then ignore the end of file reported by READs that waited for the takeover (DESIGN.md, limit 7).
 		t.follow.last = time.Now()

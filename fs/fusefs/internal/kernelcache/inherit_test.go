@@ -76,6 +76,14 @@ func TestInherited_NoDropOfUncoveredPagesFollowsTheFirstReply(t *testing.T) {
 	})
 }
 
+// A page fault under the earlier process may have read another mount's append, under a lease that was handed on.
+func TestInherited_TheLastPageMayHaveBytesBeyondTheSize(t *testing.T) {
+	c, _, a := inheritedFile(t)
+	if before, _ := c.kernelSize(a.Ino); !c.mayHaveBytesBeyondSize(a.Ino, before) {
+		t.Error("a truncation keeps the last page")
+	}
+}
+
 // inheritedFile returns a Cache that has inherited one file with some bytes, and does not follow its size.
 func inheritedFile(t *testing.T) (*Cache, *kernel, fs.Attr) {
 	t.Helper()
