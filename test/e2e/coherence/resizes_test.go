@@ -46,11 +46,12 @@ func TestStatAtTheStartOfAResize_SeesTheWriteOfAnotherMount(t *testing.T) {
 func TestStatAtTheStartOfAResize_SeesThatWriteAfterATakeover(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
-	a, b := c.Mount(), c.Mount()
-	for name, takeOver := range map[string]func() error{
-		"upgrades": func() error { return errors.Join(b.Upgrade(), b.Upgrade()) },
-		"crash":    func() error { b.KillWorker(); return nil },
+	a := c.Mount()
+	for name, takeOver := range map[string]func(*harness.Mount) error{
+		"upgrades": func(m *harness.Mount) error { return errors.Join(m.Upgrade(), m.Upgrade()) },
+		"crash":    func(m *harness.Mount) error { m.KillWorker(); return nil },
 	} {
+		b := c.Mount() // on a shared mount, the crash would lose the other case's unsynced truncations
 		t.Run(name, func(t *testing.T) {
 			races := make([]resizeRace, 30)
 			for i := range races {
@@ -58,7 +59,7 @@ func TestStatAtTheStartOfAResize_SeesThatWriteAfterATakeover(t *testing.T) {
 				race.t, race.resize = t, func(fd int) error { return unix.Ftruncate(fd, resizedTo) }
 				race.remote, race.local = race.open(a.Path(file)), race.open(b.Path(file))
 			}
-			must.Succeed(t, takeOver())
+			must.Succeed(t, takeOver(b))
 			wrong := 0
 			for _, race := range races {
 				if race.smallestSize() < resizedTo {
