@@ -27,6 +27,7 @@ type fleet struct {
 	counts         sync.Mutex
 	sent, received map[fs.NodeID]int
 	copied         []fs.BlobID // in the order of their tasks
+	workers        []fs.NodeID // one for each task
 	cutOff         fs.NodeID   // reaches no other node
 	onTask         func()      // may be nil
 }
@@ -61,6 +62,7 @@ type watched struct {
 func (w watched) Do(ctx context.Context, t *blob.Task) (*blob.TaskResult, error) {
 	f, result := w.f, &blob.TaskResult{}
 	f.counts.Lock()
+	f.workers = append(f.workers, w.n.id)
 	for _, m := range t.Moves {
 		if m.Target != "" {
 			f.sent[m.Source]++
@@ -84,6 +86,11 @@ func (w watched) Do(ctx context.Context, t *blob.Task) (*blob.TaskResult, error)
 		result.Moves = append(result.Moves, r)
 	}
 	return result, w.send(ctx, false, func(context.Context) error { return nil })
+}
+
+// Verify implements blob.Verifier, like the client of a real node: it transfers no data.
+func (w watched) Verify(ctx context.Context, _ *fs.BlobInfo) (blob.Backoff, error) {
+	return blob.Backoff{}, w.send(ctx, false, func(context.Context) error { return nil })
 }
 
 func (w watched) Get(context.Context, *fs.BlobInfo, uint32, uint32) (*blob.Range, error) {
@@ -316,6 +323,25 @@ func TestPlanner_RemovesSurplusReplicasEvenly(t *testing.T) {
 		for _, id := range f.ids {
 			if list, err := state.NewView(f.truth).BlobsOn(id, fs.BlobID{}, 100); err != nil || len(list) != 30 {
 				t.Errorf("node %s keeps %d blobs: %v", id, len(list), err)
+			}
+		}
+	})
+}
+
+func TestPlanner_KeepsSurplusReplicasIfANodeDiesDuringTheirRemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, 4, 1)
+		f.register(40, fixedOn(f.ids...))
+		time.AfterFunc(time.Second/2, func() { // the tasks end, and find too few copies
+			f.counts.Lock()
+			defer f.counts.Unlock()
+			idle := slices.DeleteFunc(slices.Clone(f.ids[1:]), func(id fs.NodeID) bool { return slices.Contains(f.workers, id) })
+			f.kill(idle[0])
+		})
+		f.rounds(3)
+		for _, r := range f.table() {
+			if f.working(r.Replicas) != 3 {
+				t.Errorf("blob %s is on %v", r.ID, r.Replicas)
 			}
 		}
 	})
