@@ -531,9 +531,11 @@ func TestLookup_AnswersWhatTheNameMeansOnceAllAreLetThrough(t *testing.T) {
 			t.Errorf("recalled: %+v", r)
 		}
 		dir := a.ack(fs.Revocation{Ino: fs.RootIno, Seq: c.seqOf(a.ID, fs.RootIno)})
+		// The lookup has given session a a lease on the directory, which blocks the rename. So release it.
+		// Wait for that call at the end, because it would fail if the node closed first.
 		var acking sync.WaitGroup
-		defer acking.Wait()               // before the node closes
-		acking.Go(func() { a.beat(dir) }) // what the lookup was granted of the directory is in the way
+		defer acking.Wait()
+		acking.Go(func() { a.beat(dir) })
 		// Session b has an exclusive lease on the file "one", and replaces it.
 		c.must(n, b.tx(&fs.Rename{Parent: fs.RootIno, Name: "two", NewParent: fs.RootIno, NewName: "one", Time: 9}))
 		b.beat(b.ack(r))

@@ -27,7 +27,7 @@ type fleet struct {
 	counts         sync.Mutex
 	sent, received map[fs.NodeID]int
 	copied         []fs.BlobID // in the order of their tasks
-	workers        []fs.NodeID // one for each task
+	workers        []fs.NodeID // the node that has got each task
 	cutOff         fs.NodeID   // reaches no other node
 	onTask         func()      // may be nil
 }
@@ -88,7 +88,8 @@ func (w watched) Do(ctx context.Context, t *blob.Task) (*blob.TaskResult, error)
 	return result, w.send(ctx, false, func(context.Context) error { return nil })
 }
 
-// Verify implements blob.Verifier, like the client of a real node: it transfers no data.
+// Verify reports that the node's copy of a blob is intact, and sends no file data. Without this method,
+// blob.Verify would call Get, which fails the test.
 func (w watched) Verify(ctx context.Context, _ *fs.BlobInfo) (blob.Backoff, error) {
 	return blob.Backoff{}, w.send(ctx, false, func(context.Context) error { return nil })
 }
@@ -332,7 +333,8 @@ func TestPlanner_KeepsSurplusReplicasIfANodeDiesDuringTheirRemoval(t *testing.T)
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 4, 1)
 		f.register(40, fixedOn(f.ids...))
-		time.AfterFunc(time.Second/2, func() { // the tasks end, and find too few copies
+		// Kill a node that runs no task. So each task still returns a result, but some find too few copies.
+		time.AfterFunc(time.Second/2, func() {
 			f.counts.Lock()
 			defer f.counts.Unlock()
 			idle := slices.DeleteFunc(slices.Clone(f.ids[1:]), func(id fs.NodeID) bool { return slices.Contains(f.workers, id) })
