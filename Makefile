@@ -183,7 +183,7 @@ drills: build ## each part of a node fails in each way, and the cluster must nam
 	$(GO_TEST) -v -timeout 2h -parallel 3 -run '^TestDrills$$/$(DRILL)' ./test/drills
 
 DAYS ?= 60
-age: build ## a cluster lives through DAYS of a team's work in 40 minutes, and must cost no more at the end; needs root; draws bin/age.svg
+age: build ## a cluster lives through DAYS of a team's work in 40 minutes, and must cost no more than a young one; needs root; draws bin/age.svg
 	$(HARNESS) go test $(TEST_FLAGS) -v -timeout 0 -run . ./test/age -days $(DAYS) -plot '$(CURDIR)/bin/age.svg'
 
 powercut: toolchain ## cut the power of all nodes CYCLES times, and check that nothing synced is lost; needs root

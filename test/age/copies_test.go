@@ -22,42 +22,33 @@ func (l *life) beginCopies() {
 	l.mirror = harness.StartClusterOnDisks(l.T, 1, diskBytes, shortTimes...)
 }
 
-func (l *life) backUp() { l.dfs("backup", l.place, "--keep", "7") }
+func (l *life) backUp() error { return l.dfs("backup", l.place, "--keep", "7") }
 
-func (l *life) updateMirror() {
-	if err := l.mirror.Dfs(l.mirror.Addrs(), "mirror", "follow", "dfs://"+l.cluster.Addrs(), "--once").Failure(); err != nil {
-		l.Fatalf("day %d, the mirror: %v", l.day, err)
-	}
+func (l *life) updateMirror() error {
+	return l.ended("the mirror", l.mirror.Dfs(l.mirror.Addrs(), "mirror", "follow", "dfs://"+l.cluster.Addrs(), "--once"))
 }
 
-// measureCopy is for a command that does much of the work itself, or has the mirror do it.
-func (l *life) measureCopy(name string, work func()) {
-	outside := func() time.Duration { return commandsCPU() + l.mirror.Nodes[0].CPU() }
-	l.measureCommand(name, func() {
-		before := outside()
-		work()
-		l.costs.Add(name+", processor seconds outside", curve.Median, l.day, l.pace.scaled(outside()-before))
-	})
-}
+// outsideCPU returns the processor time of the commands and of the mirror's node so far.
+func (l *life) outsideCPU() time.Duration { return l.commandsCPU + l.mirror.Nodes[0].CPU() }
 
 func (l *life) measureCopies() {
 	files := 0.0
 	must.Do(filepath.WalkDir(l.place, func(_ string, _ fs.DirEntry, err error) error { files++; return err }))
-	l.costs.Add("backups, MiB", curve.Mean, l.day, spaceOf(l.place)/mib)
-	l.costs.Add("backups, files", curve.Mean, l.day, files)
+	l.record("backups, MiB", curve.Mean, spaceOf(l.place)/mib)
+	l.record("backups, files", curve.Mean, files)
 	node := l.mirror.Nodes[0]
-	l.costs.Add("mirror, metadata MiB", curve.Mean, l.day, l.metric(node, "dfs_metadata_bytes")/mib)
-	l.costs.Add("mirror, blobs MiB", curve.Mean, l.day, float64(must.Get(l.mirror.Status(node)).Blobs.Bytes)/mib)
+	l.record("mirror, metadata MiB", curve.Mean, l.metric(node, "dfs_metadata_bytes")/mib)
+	l.record("mirror, blobs MiB", curve.Mean, float64(must.Get(l.mirror.Status(node)).Blobs.Bytes)/mib)
 }
 
 // checkCopies restores the last backup, and reads everything there and in the mirror.
 func (l *life) checkCopies() {
 	restored := filepath.Join(l.cluster.Dir, "restored")
-	l.dfs("backup", "verify", l.place)
-	l.dfs("restore", l.place, "--local", restored)
+	must.Succeed(l, l.dfs("backup", "verify", l.place))
+	must.Succeed(l, l.dfs("restore", l.place, "--local", restored))
 	for _, dir := range []string{restored, l.mirror.Mount().Dir} {
 		for _, task := range team.Tasks {
-			l.run("check", task, l.day-1, dir, dir)
+			must.Succeed(l, l.run("check", task, l.age()-1, dir, dir))
 		}
 	}
 }

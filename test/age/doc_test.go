@@ -1,5 +1,5 @@
-// Package age lets a cluster grow old in 40 minutes, and checks that it costs no more than when it
-// was young. "make age" runs it, and DESIGN.md explains it.
+// Package age lets a cluster grow old in 40 minutes, and checks that it costs no more than a young
+// one beside it. "make age" runs it, and DESIGN.md explains it.
 package age
 
 import (

@@ -28,6 +28,7 @@ type Result struct {
 	Code int    // exit code; -1: killed
 	Hung bool   // killed after its timeout
 	Took time.Duration
+	CPU  time.Duration // processor time, with that of the children for which it has waited
 
 	stacks string // where it hung in the kernel
 }
@@ -59,6 +60,7 @@ func (c Command) Exec() Result {
 	r := Result{Out: out.String(), Err: errOut.String(), Took: time.Since(began), Hung: ctx.Err() != nil, stacks: stacks}
 	if cmd.ProcessState != nil {
 		r.Code = cmd.ProcessState.ExitCode()
+		r.CPU = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	}
 	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
 		r.Code, r.Err = -1, r.Err+err.Error()

@@ -1,4 +1,5 @@
-// Package curve records costs day by day, compares two spans of days, and draws them.
+// Package curve records the costs of an old and a young cluster day by day, compares them, and draws
+// them.
 package curve
 
 import (
@@ -39,6 +40,14 @@ type Span struct{ From, To int }
 // Contains reports whether a day belongs to the span.
 func (s Span) Contains(day int) bool { return s.From <= day && day < s.To }
 
+// Role says to which of the two clusters a value belongs.
+type Role string
+
+const (
+	Young Role = "young"
+	Old   Role = "old"
+)
+
 type point struct {
 	day   int
 	value float64
@@ -47,13 +56,13 @@ type point struct {
 type curve struct {
 	name    string
 	summary Summary
-	points  []point
+	points  map[Role][]point
 }
 
-// during returns NaN if the span has no value.
-func (c *curve) during(s Span) float64 {
+// during reduces the values of some days with a summary. It returns NaN if there is no value.
+func (c *curve) during(s Span, role Role, summary Summary) float64 {
 	var values []float64
-	for _, p := range c.points {
+	for _, p := range c.points[role] {
 		if s.Contains(p.day) {
 			values = append(values, p.value)
 		}
@@ -61,27 +70,30 @@ func (c *curve) during(s Span) float64 {
 	if len(values) == 0 {
 		return math.NaN()
 	}
-	return c.summary(values)
+	return summary(values)
 }
 
-// Set has the curves of one run.
+// Set has the curves of one run. Both clusters count the days from the beginning of the run.
 type Set struct {
-	Young, Old Span    // the days to compare
-	GrowthMax  float64 // of any cost from Young to Old, as a factor
-	curves     []*curve
+	Compared  Span
+	GrowthMax float64 // of any cost from Young to Old, as a factor
+	curves    []*curve
 }
 
 // Add records a cost of one day. The name includes the unit.
-func (s *Set) Add(name string, summary Summary, day int, value float64) {
+func (s *Set) Add(role Role, name string, summary Summary, day int, value float64) {
 	i := slices.IndexFunc(s.curves, func(c *curve) bool { return c.name == name })
 	if i < 0 {
 		i = len(s.curves)
-		s.curves = append(s.curves, &curve{name: name, summary: summary})
+		s.curves = append(s.curves, &curve{name: name, summary: summary, points: map[Role][]point{}})
 	}
-	s.curves[i].points = append(s.curves[i].points, point{day, value})
+	c := s.curves[i]
+	c.points[role] = append(c.points[role], point{day, value})
 }
 
-func (s *Set) growth(c *curve) float64 { return c.during(s.Old) / c.during(s.Young) }
+func (s *Set) growth(c *curve) float64 {
+	return c.during(s.Compared, Old, c.summary) / c.during(s.Compared, Young, c.summary)
+}
 
 // isFlat is false for a cost that was not measured, or that is always zero.
 func (s *Set) isFlat(c *curve) bool { return s.growth(c) <= s.GrowthMax }
@@ -96,13 +108,17 @@ func (s *Set) Grown() (names []string) {
 	return names
 }
 
-// Table returns the comparison in Markdown.
+// Table returns the comparison in Markdown. Each cost is followed by the range of its values.
 func (s *Set) Table() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "| cost | days %d to %d | days %d to %d | factor |\n|---|--:|--:|--:|\n",
-		s.Young.From, s.Young.To-1, s.Old.From, s.Old.To-1)
+	fmt.Fprintf(&b, "| cost on days %d to %d | young | old | factor |\n|---|--:|--:|--:|\n", s.Compared.From, s.Compared.To-1)
 	for _, c := range s.curves {
-		fmt.Fprintf(&b, "| %s | %.4g | %.4g | %.2f |\n", c.name, c.during(s.Young), c.during(s.Old), s.growth(c))
+		fmt.Fprintf(&b, "| %s | %s | %s | %.2f |\n", c.name, s.cell(c, Young), s.cell(c, Old), s.growth(c))
 	}
 	return b.String()
+}
+
+func (s *Set) cell(c *curve, role Role) string {
+	by := func(summary Summary) float64 { return c.during(s.Compared, role, summary) }
+	return fmt.Sprintf("%.4g (%.4g to %.4g)", by(c.summary), by(Least), by(Peak))
 }

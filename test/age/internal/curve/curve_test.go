@@ -3,35 +3,45 @@ package curve
 import (
 	"encoding/xml"
 	"slices"
+	"strings"
 	"testing"
 
 	"dfs/test/must"
 )
 
 func TestGrown_NamesWhatHasGrownOrWasNotMeasured(t *testing.T) {
-	s := Set{Young: Span{1, 4}, Old: Span{4, 7}, GrowthMax: 1.3}
-	add := func(name string, summary Summary, values ...float64) {
-		for day, v := range values {
-			s.Add(name, summary, day, v)
+	s := Set{Compared: Span{1, 4}, GrowthMax: 1.3}
+	type days []float64
+	add := func(name string, summary Summary, young, old days) {
+		for role, values := range map[Role]days{Young: young, Old: old} {
+			for day, v := range values {
+				s.Add(role, name, summary, day, v)
+			}
 		}
 	}
-	add("filled <early>", Mean, 1, 10, 10, 10, 12, 12, 12)
-	add("one burst in a task", Median, 10, 10, 10, 10, 10, 90, 10)
-	add("one burst in all", Mean, 10, 10, 10, 10, 10, 90, 10)
-	add("bursts on most days", Least, 10, 10, 10, 10, 90, 10, 70)
-	add("grows below its bursts", Least, 10, 10, 90, 90, 14, 90, 14)
-	add("trimmed", Peak, 0, 1, 2, 9, 7, 8, 9)
-	add("grows", Median, 1, 2, 3, 4, 5, 6, 7)
-	add("ends early", Mean, 1, 1, 1, 1)
-	add("zero", Mean, 0, 0, 0, 0, 0, 0, 0)
-	if got, want := s.Grown(), []string{"one burst in all", "grows below its bursts", "grows", "ends early", "zero"}; !slices.Equal(got, want) {
+	add("filled <early>", Mean, days{1, 10, 10, 10}, days{12, 12, 12, 12})
+	add("the machine slows down", Mean, days{10, 20, 30, 40}, days{10, 20, 30, 40})
+	add("one burst in a task", Median, days{10, 10, 10, 10}, days{10, 10, 90, 10})
+	add("one burst in all", Mean, days{10, 10, 10, 10}, days{10, 10, 90, 10})
+	add("bursts on most days", Least, days{10, 10, 10, 10}, days{10, 90, 10, 70})
+	add("grows below its bursts", Least, days{10, 10, 90, 90}, days{10, 14, 90, 14})
+	add("trimmed", Peak, days{0, 1, 2, 9}, days{9, 7, 8, 9})
+	add("grows", Median, days{1, 2, 3, 4}, days{4, 5, 6, 7})
+	add("ends early", Mean, days{1, 1, 1, 1}, days{1})
+	add("only when old", Mean, nil, days{1, 1, 1, 1})
+	add("zero", Mean, days{0, 0, 0, 0}, days{0, 0, 0, 0})
+	want := []string{"one burst in all", "grows below its bursts", "grows", "ends early", "only when old", "zero"}
+	if got := s.Grown(); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+	if table := s.Table(); !strings.Contains(table, "| grows | 3 (2 to 4) | 6 (5 to 7) | 2.00 |") {
+		t.Errorf("the table has a wrong row for a cost that grows:\n%s", table)
 	}
 	var image struct {
 		Charts []struct{} `xml:"g"`
 	}
 	must.Succeed(t, xml.Unmarshal(s.Plot(), &image))
-	if len(image.Charts) != 9 {
+	if len(image.Charts) != 11 {
 		t.Errorf("the plot has %d charts", len(image.Charts))
 	}
 }

@@ -1,0 +1,168 @@
+package age
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"dfs/test/age/internal/curve"
+	"dfs/test/age/internal/team"
+	"dfs/test/must"
+)
+
+// This file measures what each piece of work costs.
+
+const (
+	// backgroundMiB is what the snapshots' schedule, the trash and garbage collection write during a
+	// task that writes nothing. Less traffic counts as this much.
+	backgroundMiB = 4
+	// backlogAge is how long the leader keeps small synced writes in the metadata, before it moves them
+	// to blobs; see blob/compact.
+	backlogAge = 5 * time.Second
+	// calmSpan is long enough for the kernel's processor times, which have steps of 10 ms.
+	calmSpan = 300 * time.Millisecond
+)
+
+// usage is what a cluster has used. The methods of life with the same names explain the fields.
+type usage struct {
+	cpu, outsideCPU           time.Duration
+	allTraffic, directTraffic float64
+}
+
+func (l *life) usage() usage {
+	return usage{l.cpu(), l.outsideCPU(), l.allTraffic(), l.directTraffic()}
+}
+
+func (u usage) minus(v usage) usage {
+	return usage{u.cpu - v.cpu, u.outsideCPU - v.outsideCPU, u.allTraffic - v.allTraffic, u.directTraffic - v.directTraffic}
+}
+
+// measure returns what each cluster uses during a call.
+func (r *trial) measure(call func()) map[*life]usage {
+	used := r.usages()
+	call()
+	for l, before := range used {
+		used[l] = l.usage().minus(before)
+	}
+	return used
+}
+
+func (r *trial) usages() map[*life]usage {
+	all := map[*life]usage{}
+	for _, l := range r.lives {
+		all[l] = l.usage()
+	}
+	return all
+}
+
+// job is work in one cluster. It runs on a goroutine of its own, so it must not end the test.
+type job func(*life) error
+
+// together does a job in all clusters at once, and returns what each has used until its own job ended.
+// So a cluster does not pay for the time in which it waits for a slower one.
+func (r *trial) together(work job) map[*life]usage {
+	type result struct {
+		life *life
+		err  error
+	}
+	used := r.usages()
+	results := make(chan result, len(r.lives))
+	for _, l := range r.lives {
+		go func() { results <- result{l, work(l)} }()
+	}
+	var errs []error
+	for range r.lives {
+		ended := <-results
+		errs = append(errs, ended.err)
+		if ended.err == nil {
+			used[ended.life] = ended.life.usage().minus(used[ended.life])
+		}
+	}
+	must.Succeed(r, errs...)
+	return used
+}
+
+func (r *trial) measureDay(day func()) {
+	for l, used := range r.measure(day) {
+		l.record("whole day, processor seconds", curve.Mean, used.cpu.Seconds())
+		l.record("whole day, disk MiB", curve.Mean, used.allTraffic/mib)
+	}
+}
+
+// measureJob records the disk traffic of a job, and its processor time with a summary.
+func (r *trial) measureJob(name string, summary curve.Summary, work job) map[*life]usage {
+	r.awaitCalm()
+	all := r.together(work)
+	for l, used := range all {
+		l.record(name+", disk MiB", curve.Least, max(backgroundMiB, used.directTraffic/mib))
+		l.record(name+", processor seconds", summary, used.cpu.Seconds())
+	}
+	return all
+}
+
+func (r *trial) measureTask(task team.Task) {
+	r.measureJob(task.Name, curve.Least, func(l *life) error { return l.work(task) })
+	if r.isCompared() && task.SyncsMuch {
+		time.Sleep(backlogAge)
+	}
+}
+
+// measureScan is for work that scans the metadata. Its cost rises and falls between two compactions
+// of the state, so the least value would be a matter of luck.
+func (r *trial) measureScan(name string, work job) map[*life]usage {
+	return r.measureJob(name, curve.Median, work)
+}
+
+// measureCopy is for a command that does much of the work itself, or has the mirror do it.
+func (r *trial) measureCopy(name string, work job) {
+	for l, used := range r.measureScan(name, work) {
+		l.record(name+", processor seconds outside", curve.Median, used.outsideCPU.Seconds())
+	}
+}
+
+// awaitCalm lets background work end on the compared days, so that the next job does not pay for it.
+func (r *trial) awaitCalm() {
+	if !r.isCompared() {
+		return
+	}
+	must.Happen(r, taskTimeout, "the clusters come to rest", func() bool {
+		for _, used := range r.measure(func() { time.Sleep(calmSpan) }) {
+			if used.cpu > calmSpan/3 {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// measureNewVoters gives each cluster its turn. At the same moment, two new nodes would share the
+// processors, and a slower one would seem less slow. The order changes each day.
+func (r *trial) measureNewVoters() {
+	lives := slices.Clone(r.lives)
+	if r.day%2 == 1 {
+		slices.Reverse(lives)
+	}
+	for _, l := range lives {
+		r.awaitCalm()
+		l.measureNewVoter()
+	}
+}
+
+// measureNewVoter lets a node join until it has all metadata, and removes it. Its reserve leaves no
+// space for blobs, so the others' data stays where it is.
+func (l *life) measureNewVoter() {
+	c := l.cluster
+	wanted := must.Get(c.Status(c.Leader())).Commit
+	n := c.Add()
+	n.Flags = []string{"--reserve", fmt.Sprint(diskBytes)}
+	began := time.Now()
+	n.Start()
+	must.Happen(l, taskTimeout, fmt.Sprintf("a new node of the %s cluster has the metadata", l.role), func() bool {
+		s, err := c.Status(n)
+		return err == nil && s.Applied >= wanted
+	})
+	l.record("new voter, seconds", curve.Mean, time.Since(began).Seconds())
+	l.record("new voter, processor seconds", curve.Mean, n.CPU().Seconds())
+	c.Remove(n)
+	c.WaitFormed(3)
+}
