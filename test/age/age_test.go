@@ -26,6 +26,7 @@ type trial struct {
 	lives []*life // the old cluster, and from its first day the young one
 	costs curve.Set
 	day   int
+	tenth int // of the run, in days
 }
 
 func TestOldCluster_CostsNoMoreThanAYoungOne(t *testing.T) {
@@ -33,16 +34,14 @@ func TestOldCluster_CostsNoMoreThanAYoungOne(t *testing.T) {
 	if tenth < 6 { // the trash expires only under a leader that stays for a minute
 		t.Fatalf("-days is %d, and must be at least 60", *days)
 	}
-	r := &trial{T: t, costs: curve.Set{GrowthMax: growthMax, Compared: curve.Span{From: *days - tenth, To: *days}}}
+	r := &trial{T: t, tenth: tenth}
+	r.costs = curve.Set{GrowthMax: growthMax, Compared: curve.Span{From: *days - tenth, To: *days}}
 	r.begin(curve.Old)
 	for ; r.day < *days; r.day++ {
 		if r.day == r.costs.Compared.From-filledAfter {
 			r.begin(curve.Young)
 		}
 		r.liveOneDay()
-		if r.isCompared() || r.day%tenth == 0 { // members that have come and gone are a part of age
-			r.measureNewVoters()
-		}
 		if *plot != "" {
 			must.Succeed(t, os.WriteFile(*plot, r.costs.Plot(), 0o644))
 		}
@@ -77,6 +76,9 @@ func (r *trial) liveOneDay() {
 				r.measureScan("looking around", (*life).lookAround)
 				r.measureCopy("backup", (*life).backUp)
 				r.measureCopy("mirror", (*life).updateMirror)
+				if r.isCompared() || r.day%r.tenth == 0 { // an old cluster has seen members come and go
+					r.measureNewVoters()
+				}
 			}
 		}
 		r.Logf("day %d: the work took %v", r.day, time.Since(began).Round(time.Second/10))
