@@ -107,16 +107,16 @@ func (r *trial) measureTask(task team.Task) {
 	}
 }
 
-// measureScan is for work that scans the metadata. Its cost rises and falls between two compactions
-// of the state, so the least value would be a matter of luck.
+// measureScan is for work that scans the metadata. Its rounds of a day follow different tasks, and one
+// costs three times as much as another. The least value or the median would leave that round out.
 func (r *trial) measureScan(name string, work job) map[*life]usage {
-	return r.measureJob(name, curve.Median, work)
+	return r.measureJob(name, curve.Mean, work)
 }
 
 // measureCopy is for a command that does much of the work itself, or has the mirror do it.
 func (r *trial) measureCopy(name string, work job) {
 	for l, used := range r.measureScan(name, work) {
-		l.record(name+", processor seconds outside", curve.Median, used.outsideCPU.Seconds())
+		l.record(name+", processor seconds outside", curve.Mean, used.outsideCPU.Seconds())
 	}
 }
 
