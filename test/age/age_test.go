@@ -72,13 +72,18 @@ func (r *trial) liveOneDay() {
 	r.measureDay(func() {
 		for i, task := range team.Tasks {
 			r.measureTask(task)
-			if done := i + 1; done == len(team.Tasks) || r.isCompared() && done%2 == 0 {
-				r.measureScan("looking around", (*life).lookAround)
-				r.measureCopy("backup", (*life).backUp)
-				r.measureCopy("mirror", (*life).updateMirror)
-				if r.isCompared() || r.day%r.tenth == 0 { // an old cluster has seen members come and go
-					r.measureNewVoters()
-				}
+			done := i + 1
+			last := done == len(team.Tasks)
+			scans := last || r.isCompared() && done%2 == 0
+			if scans {
+				r.measureJob("looking around", curve.Mean, (*life).lookAround)
+				r.measureCopy("backup", curve.Mean, (*life).backUp)
+			}
+			if last || r.isCompared() {
+				r.measureCopy("mirror", curve.Rounds(len(team.Tasks)), (*life).updateMirror)
+			}
+			if scans && (r.isCompared() || r.day%r.tenth == 0) { // an old cluster has seen members come and go
+				r.measureNewVoters()
 			}
 		}
 		r.Logf("day %d: the work took %v", r.day, time.Since(began).Round(time.Second/10))

@@ -107,16 +107,10 @@ func (r *trial) measureTask(task team.Task) {
 	}
 }
 
-// measureScan is for work that scans the metadata. Its rounds of a day follow different tasks, and one
-// costs three times as much as another. The least value or the median would leave that round out.
-func (r *trial) measureScan(name string, work job) map[*life]usage {
-	return r.measureJob(name, curve.Mean, work)
-}
-
 // measureCopy is for a command that does much of the work itself, or has the mirror do it.
-func (r *trial) measureCopy(name string, work job) {
-	for l, used := range r.measureScan(name, work) {
-		l.record(name+", processor seconds outside", curve.Mean, used.outsideCPU.Seconds())
+func (r *trial) measureCopy(name string, summary curve.Summary, work job) {
+	for l, used := range r.measureJob(name, summary, work) {
+		l.record(name+", processor seconds outside", summary, used.outsideCPU.Seconds())
 	}
 }
 

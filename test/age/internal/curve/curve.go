@@ -31,6 +31,21 @@ func Median(values []float64) float64 {
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
+// Rounds suits a cost that is measured in n different rounds each day, and that has bursts. It adds up
+// the median of each round, and so returns the cost of a usual day.
+func Rounds(n int) Summary {
+	return func(values []float64) (sum float64) {
+		rounds := make([][]float64, min(n, len(values)))
+		for i, v := range values {
+			rounds[i%n] = append(rounds[i%n], v)
+		}
+		for _, round := range rounds {
+			sum += Median(round)
+		}
+		return sum
+	}
+}
+
 // Peak suits a size that grows until it is trimmed.
 func Peak(values []float64) float64 { return slices.Max(values) }
 

@@ -45,3 +45,20 @@ func TestGrown_NamesWhatHasGrownOrWasNotMeasured(t *testing.T) {
 		t.Errorf("the plot has %d charts", len(image.Charts))
 	}
 }
+
+func TestRounds_IgnoresBurstsButNotGrowthInOneRound(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		values []float64
+		want   float64
+	}{
+		{"steady", []float64{1, 2, 6, 1, 2, 6, 1, 2, 6}, 9},
+		{"a burst in each round", []float64{40, 2, 6, 1, 40, 6, 1, 2, 40}, 9},
+		{"the largest round has grown", []float64{1, 2, 12, 1, 2, 12, 1, 2, 12}, 15},
+		{"a part of a day", []float64{1, 2}, 3},
+	} {
+		if got := Rounds(3)(c.values); got != c.want {
+			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
+		}
+	}
+}
