@@ -55,8 +55,16 @@ func CheckFor(dir string, key []byte, limit time.Duration) (all bool, err error)
 
 // dataKeys returns the ids of all tables in the manifest, each with the key that it is encrypted
 // with. That is one of those in Badger's key registry, which is encrypted with key. It is nil for a
-// table that is not encrypted.
-func dataKeys(dir string, key []byte) (map[uint64]*pb.DataKey, error) {
+// table that is not encrypted. The database may be open.
+func dataKeys(dir string, key []byte) (keys map[uint64]*pb.DataKey, err error) {
+	err = readSettled(dir, func() (err error) {
+		keys, err = readDataKeys(dir, key)
+		return err
+	})
+	return keys, err
+}
+
+func readDataKeys(dir string, key []byte) (map[uint64]*pb.DataKey, error) {
 	manifest, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
 	if errors.Is(err, iofs.ErrNotExist) {
 		return nil, nil
