@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -67,6 +68,7 @@ func TestDataKeys_FindsNoDamageWhileTheManifestGrows(t *testing.T) {
 		var err error
 		for len(keys) == 0 && err == nil {
 			keys, err = dataKeys(filepath.Dir(path), nil)
+			runtime.Gosched() // for the writer, if there is only one processor
 		}
 		writer.Wait()
 		must.Succeed(t, err)
