@@ -69,6 +69,7 @@ func (r *trial) isCompared() bool { return r.costs.Compared.Contains(r.day) }
 
 func (r *trial) liveOneDay() {
 	began := time.Now()
+	mirrorRounds, scanRounds := curve.Rounds(len(team.Tasks)), curve.Rounds(len(team.Tasks)/2)
 	r.measureDay(func() {
 		for i, task := range team.Tasks {
 			r.measureTask(task)
@@ -76,11 +77,11 @@ func (r *trial) liveOneDay() {
 			last := done == len(team.Tasks)
 			scans := last || r.isCompared() && done%2 == 0
 			if scans {
-				r.measureJob("looking around", curve.Mean, (*life).lookAround)
-				r.measureCopy("backup", curve.Mean, (*life).backUp)
+				r.measureJob("looking around", scanRounds, (*life).lookAround)
+				r.measureCopy("backup", scanRounds, (*life).backUp)
 			}
 			if last || r.isCompared() {
-				r.measureCopy("mirror", curve.Rounds(len(team.Tasks)), (*life).updateMirror)
+				r.measureCopy("mirror", mirrorRounds, (*life).updateMirror)
 			}
 			if scans && (r.isCompared() || r.day%r.tenth == 0) { // an old cluster has seen members come and go
 				r.measureNewVoters()
