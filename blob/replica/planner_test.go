@@ -333,7 +333,8 @@ func TestPlanner_KeepsSurplusReplicasIfANodeDiesDuringTheirRemoval(t *testing.T)
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 4, 1)
 		f.register(40, fixedOn(f.ids...))
-		// Kill a node that runs no task. So each task still returns a result, but some find too few copies.
+		// Kill a node that has not been given a task. Then every task returns a result, but some tasks
+		// find too few replicas of their blob.
 		time.AfterFunc(time.Second/2, func() {
 			f.counts.Lock()
 			defer f.counts.Unlock()

@@ -87,7 +87,8 @@ func TestReadSettled_RepeatsOnlyAFailureDuringAChange(t *testing.T) {
 	} {
 		dir, reads := filepath.Dir(newManifest(t)), 0
 		err := readSettled(dir, func() error {
-			if reads++; reads <= c.changes {
+			reads++
+			if reads <= c.changes {
 				appendTo(filepath.Join(dir, c.file), []byte{0})
 			}
 			return fs.ErrCorrupt
@@ -98,7 +99,7 @@ func TestReadSettled_RepeatsOnlyAFailureDuringAChange(t *testing.T) {
 	}
 }
 
-// newManifest returns the path of the manifest of a closed database without tables.
+// newManifest creates an empty Badger database, closes it, and returns the path of its MANIFEST file.
 func newManifest(t *testing.T) string {
 	dir := t.TempDir()
 	db := must.Get(badger.Open(badger.DefaultOptions(dir).WithLogger(nil).WithMemTableSize(8 << 20).WithValueLogFileSize(1 << 20)))

@@ -45,7 +45,8 @@ func TestOldCluster_CostsNoMoreThanAYoungOne(t *testing.T) {
 		if *plot != "" {
 			must.Succeed(t, os.WriteFile(*plot, r.costs.Plot(), 0o644))
 		}
-		// The old cluster is last, so that all of its recovery counts for the next day.
+		// Disturb the old cluster last. Otherwise it would recover from the restart or election before
+		// the next day's measurement begins, and would look cheaper than the young cluster.
 		for _, l := range slices.Backward(r.lives) {
 			switch (r.day + 1) % tenth {
 			case 0:

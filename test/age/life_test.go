@@ -25,7 +25,7 @@ const (
 
 var shortTimes = []string{"--compact-every", "20s", "--scrub-interval", "2m", "--garbage-grace", "5s"}
 
-// life is one cluster of a trial, with its mounts, its backups and its mirror.
+// life is one of the two compared clusters, with its mounts, its backups and its mirror.
 type life struct {
 	*trial
 	role     curve.Role
@@ -68,7 +68,8 @@ func (l *life) work(task team.Task) error {
 	return l.dfs("sync", l.a.Dir) // otherwise the next task would pay for unsynced files
 }
 
-// lookAround does what an administrator and a user do who only want to know something.
+// lookAround runs read-only commands: the status, the disk usage, and listings of snapshots, the
+// trash and all files.
 func (l *life) lookAround() error {
 	list := harness.Command{Argv: []string{"sh", "-c", "ls -lR >/dev/null"}, Dir: l.b.Dir, Timeout: taskTimeout}
 	return errors.Join(

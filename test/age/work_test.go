@@ -13,13 +13,14 @@ import (
 // This file measures what each piece of work costs.
 
 const (
-	// backgroundMiB is what the snapshots' schedule, the trash and garbage collection write during a
-	// task that writes nothing. Less traffic counts as this much.
+	// backgroundMiB is the least disk traffic that the test records for a task. Automatic snapshots,
+	// the trash and garbage collection can write this much even if the task writes nothing.
 	backgroundMiB = 4
 	// backlogAge is how long the leader keeps small synced writes in the metadata, before it moves them
 	// to blobs; see blob/compact.
 	backlogAge = 5 * time.Second
-	// calmSpan is long enough for the kernel's processor times, which have steps of 10 ms.
+	// calmSpan is how long the test watches a cluster to see whether it is idle. The kernel reports
+	// processor time in steps of 10 ms, so the span must be much longer than that.
 	calmSpan = 300 * time.Millisecond
 )
 
@@ -58,8 +59,9 @@ func (r *trial) usages() map[*life]usage {
 // job is work in one cluster. It runs on a goroutine of its own, so it must not end the test.
 type job func(*life) error
 
-// together does a job in all clusters at once, and returns what each has used until its own job ended.
-// So a cluster does not pay for the time in which it waits for a slower one.
+// together runs a job in all clusters at once, and returns the processor time and disk traffic of
+// each. It reads a cluster's counters as soon as that cluster finishes. So the result leaves out
+// the background work that a fast cluster does while a slower one still runs the job.
 func (r *trial) together(work job) map[*life]usage {
 	type result struct {
 		life *life
@@ -89,7 +91,8 @@ func (r *trial) measureDay(day func()) {
 	}
 }
 
-// measureJob records the disk traffic of a job, and its processor time with a summary.
+// measureJob runs a job in all clusters, and records its disk traffic and processor time. summary
+// says how to reduce the processor times of the compared days to one value.
 func (r *trial) measureJob(name string, summary curve.Summary, work job) map[*life]usage {
 	r.awaitCalm()
 	all := r.together(work)
@@ -129,8 +132,9 @@ func (r *trial) awaitCalm() {
 	})
 }
 
-// measureNewVoters gives each cluster its turn. At the same moment, two new nodes would share the
-// processors, and a slower one would seem less slow. The order changes each day.
+// measureNewVoters lets a new node join each cluster, one cluster after the other. Two nodes that
+// joined at once would compete for the processors, which would shrink the ratio of their times.
+// The order of the clusters changes each day.
 func (r *trial) measureNewVoters() {
 	lives := slices.Clone(r.lives)
 	if r.day%2 == 1 {

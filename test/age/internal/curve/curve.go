@@ -31,8 +31,9 @@ func Median(values []float64) float64 {
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
-// Rounds suits a cost that is measured in n different rounds each day, and that has bursts. It adds up
-// the median of each round, and so returns the cost of a usual day.
+// Rounds suits a job that runs n times a day, with a different amount of work each time. It takes
+// the median of the first runs of all days, then of the second runs, and so on, and adds these
+// medians. So a few runs that met background work do not change the result.
 func Rounds(n int) Summary {
 	return func(values []float64) (sum float64) {
 		rounds := make([][]float64, min(n, len(values)))
