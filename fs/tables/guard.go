@@ -194,9 +194,9 @@ func (g *Guard) pin() (infos []badger.TableInfo, unpin func()) {
 // arrange returns the next value of levels, and the tables that it no longer has.
 func (g *Guard) arrange(infos []badger.TableInfo, depth int) (levels [][]*guarded, replaced []*guarded, err error) {
 	dir, encryption := g.db.Opts().Dir, g.db.Opts().EncryptionKey
-	var keys map[uint64]*pb.DataKey
+	var list listing
 	if len(encryption) > 0 {
-		if keys, err = dataKeys(dir, encryption); err != nil {
+		if list, err = readListing(dir, encryption); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -209,7 +209,10 @@ func (g *Guard) arrange(infos []badger.TableInfo, depth int) (levels [][]*guarde
 		t := known[info.ID]
 		delete(known, info.ID)
 		if t == nil {
-			key, listed := keys[info.ID]
+			key, listed, err := list.keyOf(info.ID)
+			if err != nil {
+				return nil, nil, err
+			}
 			if len(encryption) > 0 && !listed {
 				continue // it was written and replaced since the last read
 			}
@@ -218,8 +221,8 @@ func (g *Guard) arrange(infos []badger.TableInfo, depth int) (levels [][]*guarde
 		}
 		levels[info.Level] = append(levels[info.Level], t)
 	}
-	for _, list := range levels {
-		slices.SortFunc(list, func(a, b *guarded) int { return cmp.Or(y.CompareKeys(a.first, b.first), cmp.Compare(a.id, b.id)) })
+	for _, level := range levels {
+		slices.SortFunc(level, func(a, b *guarded) int { return cmp.Or(y.CompareKeys(a.first, b.first), cmp.Compare(a.id, b.id)) })
 	}
 	for _, t := range known {
 		replaced = append(replaced, t)

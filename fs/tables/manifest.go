@@ -1,68 +1,146 @@
 package tables
 
 import (
-	"encoding/binary"
+	"crypto/aes"
+	"errors"
 	"fmt"
-	"hash/crc32"
-	"io"
-	"math"
+	iofs "io/fs"
 	"os"
 	"path/filepath"
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/pb"
+	"github.com/dgraph-io/badger/v4/y"
+	"google.golang.org/protobuf/proto"
 
 	"dfs/fs"
 )
 
-// manifestHead is the size of a record's header in the manifest, in bytes. The header has the
-// record's length and its CRC32C, both big-endian.
-const manifestHead = 8
+const (
+	manifestHeader = "Bdgr\x00\x00\x00\x08" // a magic number and two versions
+	// The header of the key registry is a nonce, and then this text, encrypted.
+	registryText       = "Hello Badger"
+	registryHeaderSize = aes.BlockSize + len(registryText)
+)
 
-// checkManifestEnd examines the bytes that Badger takes for a torn record, from the offset end on.
-// Badger would cut them off, and delete the tables that they name. A length has no checksum. So if
-// a shorter record matches the stored checksum, that record is whole, and its length is damaged.
-func checkManifestEnd(manifest *os.File, end int64) error {
-	rest, err := io.ReadAll(io.NewSectionReader(manifest, end, math.MaxInt64-end))
-	if err != nil || len(rest) < manifestHead {
-		return err
+// checkOpening returns ErrCorrupt if Badger would refuse the manifest in dir or, if there is a key,
+// the key registry. The database must be closed: Badger's readers can take an append in progress for
+// damage.
+func checkOpening(dir string, key []byte) error {
+	manifest, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
+	if err != nil {
+		return fmt.Errorf("check the tables: %w", err)
 	}
-	want, body := binary.BigEndian.Uint32(rest[4:]), rest[manifestHead:]
-	if int64(binary.BigEndian.Uint32(rest)) <= int64(len(body)) {
-		return nil // not torn: an open database has appended the record since the replay
+	defer func() { _ = manifest.Close() }() // it was only read
+	if _, _, err := badger.ReplayManifestFile(manifest, 0, badger.DefaultOptions(dir)); err != nil {
+		return fmt.Errorf("check the tables: %w", fs.Unreadable(err))
 	}
-	castagnoli := crc32.MakeTable(crc32.Castagnoli)
-	for sum := uint32(0); sum != want; body = body[1:] {
-		if len(body) == 0 {
-			return nil
-		}
-		sum = crc32.Update(sum, castagnoli, body[:1])
+	if len(key) == 0 {
+		return nil
 	}
-	return fmt.Errorf("the length of the record at %d in %s is damaged: %w", end, manifest.Name(), fs.ErrCorrupt)
+	_, err = badger.OpenKeyRegistry(badger.KeyRegistryOptions{Dir: dir, ReadOnly: true, EncryptionKey: key})
+	if err != nil {
+		return fmt.Errorf("read the keys of the tables: %w", fs.Unreadable(err))
+	}
+	return nil
 }
 
-// readsMax bounds the reads of readSettled. Badger appends once for each flush or compaction, and
-// syncs after that. So a second read nearly always finds the files at rest.
-const readsMax = 10
-
-// readSettled calls read, which reads the manifest and the key registry in dir. An open database may
-// append to these meanwhile, and Badger's readers can take that for damage. So if read fails while
-// one of the files has changed its size, readSettled calls it again.
-func readSettled(dir string, read func() error) error {
-	for reads := 1; ; reads++ {
-		before := listSizes(dir)
-		err := read()
-		if err == nil || reads == readsMax || listSizes(dir) == before {
-			return err
-		}
-	}
+// listing is what the manifest and the key registry say about the tables of a database.
+type listing struct {
+	keys   map[uint64]*pb.DataKey // by the ids of all tables; nil for one that is not encrypted
+	newest uint64                 // the highest id that the manifest names, also of a deleted table
+	torn   bool                   // the manifest ends in part of a record
 }
 
-// listSizes returns the sizes of the manifest and of the key registry.
-func listSizes(dir string) (sizes [2]int64) {
-	for i, name := range []string{badger.ManifestFilename, badger.KeyRegistryFileName} {
-		if info, err := os.Stat(filepath.Join(dir, name)); err == nil { // otherwise the read fails, too
-			sizes[i] = info.Size()
-		}
+// keyOf returns the key of a table that an open database had before the listing was read. listed is
+// false if the table has been replaced: Badger removes it from the manifest before its own list.
+//
+// Badger also adds a table to the manifest first. So if a table is newer than all whole records, the
+// rest of the manifest is not torn, but damaged.
+func (l listing) keyOf(id uint64) (key *pb.DataKey, listed bool, err error) {
+	if l.torn && id > l.newest {
+		return nil, false, fmt.Errorf("damage in the manifest hides the table %d: %w", id, fs.ErrCorrupt)
 	}
-	return sizes
+	key, listed = l.keys[id]
+	return key, listed, nil
+}
+
+// readListing reads the listing of the database in dir, which may be open. key is that of the key
+// registry, and nil if the database is not encrypted.
+func readListing(dir string, key []byte) (listing, error) {
+	// The manifest comes first, because Badger stores a key before a table that needs it.
+	changes, torn, err := readManifest(filepath.Join(dir, badger.ManifestFilename))
+	if err != nil {
+		return listing{}, fmt.Errorf("check the tables: %w", err)
+	}
+	var registry map[uint64]*pb.DataKey
+	if len(key) > 0 {
+		registry, err = readRegistry(filepath.Join(dir, badger.KeyRegistryFileName), key)
+	}
+	if err != nil && !errors.Is(err, iofs.ErrNotExist) { // Badger creates the registry after the manifest
+		return listing{}, fmt.Errorf("read the keys of the tables: %w", err)
+	}
+	l := listing{keys: map[uint64]*pb.DataKey{}, torn: torn}
+	for _, change := range changes {
+		l.newest = max(l.newest, change.Id)
+		if change.Op == pb.ManifestChange_DELETE {
+			delete(l.keys, change.Id)
+			continue
+		}
+		if change.KeyId != 0 && registry[change.KeyId] == nil {
+			return listing{}, fmt.Errorf("the key of the table %d is unknown: %w", change.Id, fs.ErrCorrupt)
+		}
+		l.keys[change.Id] = registry[change.KeyId]
+	}
+	return l, nil
+}
+
+// readManifest returns the changes in the whole records of a manifest, oldest first.
+func readManifest(path string) (changes []*pb.ManifestChange, torn bool, err error) {
+	file, err := readRecords(path, len(manifestHeader))
+	if err != nil {
+		return nil, false, err
+	}
+	if string(file.header) != manifestHeader {
+		return nil, false, damagedAt(path, 0)
+	}
+	for _, body := range file.bodies {
+		var set pb.ManifestChangeSet
+		if err := proto.Unmarshal(body, &set); err != nil {
+			return nil, false, fs.Unreadable(err)
+		}
+		changes = append(changes, set.Changes...)
+	}
+	return changes, file.torn, nil
+}
+
+// readRegistry returns the keys in the whole records of a key registry, by their ids and decrypted.
+func readRegistry(path string, key []byte) (map[uint64]*pb.DataKey, error) {
+	file, err := readRecords(path, registryHeaderSize)
+	if err != nil {
+		return nil, err
+	}
+	text, err := y.XORBlockAllocate(file.header[aes.BlockSize:], key, file.header[:aes.BlockSize])
+	if err != nil {
+		return nil, err
+	}
+	if string(text) != registryText {
+		return nil, fs.Unreadable(badger.ErrEncryptionKeyMismatch)
+	}
+	registry := map[uint64]*pb.DataKey{}
+	for _, body := range file.bodies {
+		stored := &pb.DataKey{}
+		if err := proto.Unmarshal(body, stored); err != nil {
+			return nil, fs.Unreadable(err)
+		}
+		if len(stored.Iv) != aes.BlockSize { // zeros pass for empty records, and the cipher would panic
+			return nil, fmt.Errorf("a key in %s has no nonce: %w", path, fs.ErrCorrupt)
+		}
+		stored.Data, err = y.XORBlockAllocate(stored.Data, key, stored.Iv)
+		if err != nil {
+			return nil, err
+		}
+		registry[stored.KeyId] = stored
+	}
+	return registry, nil
 }

@@ -38,62 +38,29 @@ func Check(dir string, key []byte) error {
 // CheckFor is Check with a limit for the time that it takes. It begins with the newest tables. Of
 // those that are left when the time is over, it verifies only the indexes, and then all is false.
 func CheckFor(dir string, key []byte, limit time.Duration) (all bool, err error) {
-	keys, err := dataKeys(dir, key)
+	_, err = os.Stat(filepath.Join(dir, badger.ManifestFilename))
+	if errors.Is(err, iofs.ErrNotExist) {
+		return true, nil
+	}
 	if err != nil {
+		return false, fmt.Errorf("check the tables: %w", err)
+	}
+	list, err := readListing(dir, key) // first, because Badger panics if its key registry ends in zeros
+	if err != nil {
+		return false, err
+	}
+	if err := checkOpening(dir, key); err != nil {
 		return false, err
 	}
 	began := time.Now()
 	all = true
-	for _, id := range slices.Backward(slices.Sorted(maps.Keys(keys))) {
+	for _, id := range slices.Backward(slices.Sorted(maps.Keys(list.keys))) {
 		all = all && time.Since(began) < limit
-		if err := checkTable(table.NewFilename(id, dir), keys[id], all); err != nil {
+		if err := checkTable(table.NewFilename(id, dir), list.keys[id], all); err != nil {
 			return false, err
 		}
 	}
 	return all, nil
-}
-
-// dataKeys returns the ids of all tables in the manifest, each with the key that it is encrypted
-// with. That is one of those in Badger's key registry, which is encrypted with key. It is nil for a
-// table that is not encrypted. The database may be open.
-func dataKeys(dir string, key []byte) (keys map[uint64]*pb.DataKey, err error) {
-	err = readSettled(dir, func() (err error) {
-		keys, err = readDataKeys(dir, key)
-		return err
-	})
-	return keys, err
-}
-
-func readDataKeys(dir string, key []byte) (map[uint64]*pb.DataKey, error) {
-	manifest, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
-	if errors.Is(err, iofs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("check the tables: %w", err)
-	}
-	defer func() { _ = manifest.Close() }() // it was only read
-	m, end, err := badger.ReplayManifestFile(manifest, 0, badger.DefaultOptions(dir))
-	if err != nil {
-		return nil, fmt.Errorf("check the tables: %w", fs.Unreadable(err))
-	}
-	if err := checkManifestEnd(manifest, end); err != nil {
-		return nil, fmt.Errorf("check the tables: %w", err)
-	}
-	registry := &badger.KeyRegistry{} // has no keys
-	if len(key) > 0 {
-		keys := badger.KeyRegistryOptions{Dir: dir, ReadOnly: true, EncryptionKey: key}
-		if registry, err = badger.OpenKeyRegistry(keys); err != nil {
-			return nil, fmt.Errorf("read the keys of the tables: %w", fs.Unreadable(err))
-		}
-	}
-	keys := map[uint64]*pb.DataKey{}
-	for id, t := range m.Tables {
-		if keys[id], err = registry.DataKey(t.KeyID); err != nil {
-			return nil, fmt.Errorf("read the keys of the tables: %w: %w", err, fs.ErrCorrupt)
-		}
-	}
-	return keys, nil
 }
 
 // checkTable verifies one table. OpenTable checks the table's index, and VerifyChecksum its blocks,
@@ -153,14 +120,15 @@ func VerifyFile(db *badger.DB, path string) error {
 	}
 	var key *pb.DataKey
 	if encryption := db.Opts().EncryptionKey; len(encryption) > 0 { // otherwise do not read the manifest for each table
-		keys, err := dataKeys(db.Opts().Dir, encryption)
+		list, err := readListing(db.Opts().Dir, encryption)
 		if err != nil {
 			return err
 		}
 		id, _ := table.ParseFileID(path)
-		listed := false
-		if key, listed = keys[id]; !listed {
-			return nil // Badger removes a table first from the manifest, and then from its own list
+		var listed bool
+		key, listed, err = list.keyOf(id)
+		if !listed {
+			return err
 		}
 	}
 	err := checkTable(path, key, true)
