@@ -222,7 +222,9 @@ func (g *Guard) arrange(infos []badger.TableInfo, depth int) (levels [][]*guarde
 		levels[info.Level] = append(levels[info.Level], t)
 	}
 	for _, level := range levels {
-		slices.SortFunc(level, func(a, b *guarded) int { return cmp.Or(y.CompareKeys(a.first, b.first), cmp.Compare(a.id, b.id)) })
+		slices.SortFunc(level, func(a, b *guarded) int {
+			return cmp.Or(y.CompareKeys(a.first, b.first), cmp.Compare(a.id, b.id))
+		})
 	}
 	for _, t := range known {
 		replaced = append(replaced, t)
