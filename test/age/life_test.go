@@ -32,6 +32,9 @@ type life struct {
 	firstDay int
 	cluster  *harness.Cluster
 	a, b     *harness.Mount
+	// leader gets all commands. A follower would wait up to a second for news of commits, and the
+	// background work of that time would count as the command's.
+	leader *harness.Node
 	copies
 	commandsCPU time.Duration // of the commands that have ended
 }
@@ -46,7 +49,7 @@ func (r *trial) begin(role curve.Role) {
 		n.Restart(hurry)
 		c.WaitFormed(3)
 	}
-	l.a, l.b = c.Mount(smallCache), c.Mount(smallCache)
+	l.a, l.b, l.leader = c.Mount(smallCache), c.Mount(smallCache), c.Leader()
 	must.Succeed(l, l.dfs("snapshot", "schedule", "--hourly", "24", "--daily", "2"), l.dfs("trash", "set", l.a.Dir, "1m"))
 	l.beginCopies()
 	r.lives = append(r.lives, l)
@@ -86,7 +89,7 @@ func (l *life) run(job string, task team.Task, day int, a, b string) error {
 }
 
 func (l *life) dfs(args ...string) error {
-	return l.ended(fmt.Sprint("dfs ", args), l.cluster.Dfs(l.cluster.Addrs(), args...))
+	return l.ended(fmt.Sprint("dfs ", args), l.cluster.Dfs(l.leader.RPC, args...))
 }
 
 // ended counts the processor time of a command, and returns its failure.

@@ -94,6 +94,9 @@ func (r *trial) measureDay(day func()) {
 // measureJob runs a job in all clusters, and records its disk traffic and processor time. summary
 // says how to reduce the processor times of the compared days to one value.
 func (r *trial) measureJob(name string, summary curve.Summary, work job) map[*life]usage {
+	for _, l := range r.lives {
+		l.leader = l.cluster.Leader()
+	}
 	r.awaitCalm()
 	all := r.together(work)
 	for l, used := range all {
