@@ -22,6 +22,21 @@ func (l *life) beginCopies() {
 	l.mirror = harness.StartClusterOnDisks(l.T, 1, diskBytes, shortTimes...)
 }
 
+// alignMirrors restarts the nodes of all mirrors together. A node moves small files out of its metadata
+// every two minutes from its start, which can halve the metadata of a mirror. So mirrors that are out
+// of step differ in size at the end of a day, whatever their age.
+func (r *trial) alignMirrors() {
+	for _, l := range r.lives {
+		l.mirror.Nodes[0].Stop(time.Minute)
+	}
+	for _, l := range r.lives {
+		l.mirror.Nodes[0].Restart()
+	}
+	for _, l := range r.lives {
+		l.mirror.WaitFormed(1)
+	}
+}
+
 func (l *life) backUp() error { return l.dfs("backup", l.place, "--keep", "7") }
 
 func (l *life) updateMirror() error {

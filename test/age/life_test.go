@@ -53,6 +53,7 @@ func (r *trial) begin(role curve.Role) {
 	must.Succeed(l, l.dfs("snapshot", "schedule", "--hourly", "24", "--daily", "2"), l.dfs("trash", "set", l.a.Dir, "1m"))
 	l.beginCopies()
 	r.lives = append(r.lives, l)
+	r.alignMirrors()
 }
 
 // age returns the number of days that the cluster has completed.
