@@ -23,9 +23,9 @@ const (
 	registryHeaderSize = aes.BlockSize + len(registryText)
 )
 
-// checkOpening returns ErrCorrupt if Badger would refuse the manifest in dir or, if there is a key,
-// the key registry. The database must be closed: Badger's readers can take an append in progress for
-// damage.
+// checkOpening returns ErrCorrupt if Badger cannot parse the manifest in dir. For an encrypted
+// database it also checks the key registry. The database must be closed, because Badger's parsers can
+// report a half-written record as damage.
 func checkOpening(dir string, key []byte) error {
 	manifest, err := os.Open(filepath.Join(dir, badger.ManifestFilename))
 	if err != nil {
@@ -53,10 +53,11 @@ type listing struct {
 }
 
 // keyOf returns the key of a table that an open database had before the listing was read. listed is
-// false if the table has been replaced: Badger removes it from the manifest before its own list.
+// false if a compaction has replaced the table meanwhile.
 //
-// Badger also adds a table to the manifest first. So if a table is newer than all whole records, the
-// rest of the manifest is not torn, but damaged.
+// Badger writes a table's record to the manifest before it uses the table. So if the manifest ends in
+// an incomplete record, and the table is newer than all that the complete records name, then damage
+// hides the table's record. keyOf returns ErrCorrupt in that case.
 func (l listing) keyOf(id uint64) (key *pb.DataKey, listed bool, err error) {
 	if l.torn && id > l.newest {
 		return nil, false, fmt.Errorf("damage in the manifest hides the table %d: %w", id, fs.ErrCorrupt)
@@ -95,7 +96,8 @@ func readListing(dir string, key []byte) (listing, error) {
 	return l, nil
 }
 
-// readManifest returns the changes in the whole records of a manifest, oldest first.
+// readManifest returns the creations and deletions of tables that a manifest lists, oldest first.
+// It skips an incomplete last record, and then torn is true.
 func readManifest(path string) (changes []*pb.ManifestChange, torn bool, err error) {
 	file, err := readRecords(path, len(manifestHeader))
 	if err != nil {
@@ -114,7 +116,8 @@ func readManifest(path string) (changes []*pb.ManifestChange, torn bool, err err
 	return changes, file.torn, nil
 }
 
-// readRegistry returns the keys in the whole records of a key registry, by their ids and decrypted.
+// readRegistry returns the decrypted keys of a key registry, by their ids. It skips an incomplete last
+// record.
 func readRegistry(path string, key []byte) (map[uint64]*pb.DataKey, error) {
 	file, err := readRecords(path, registryHeaderSize)
 	if err != nil {

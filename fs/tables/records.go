@@ -19,8 +19,8 @@ const recordHead = 8
 type recordFile struct {
 	header []byte
 	bodies [][]byte // of the whole records
-	// torn says that the file ends in part of a record. A crash has interrupted an append, or an open
-	// database is appending right now, or a record's length and its checksum are both damaged.
+	// torn is true if the last record is incomplete. There are three possible causes: Badger is still
+	// writing the record, a crash interrupted that write, or both its length and checksum are damaged.
 	torn bool
 }
 
