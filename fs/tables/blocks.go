@@ -45,7 +45,6 @@ func openBlocks(path string, key *pb.DataKey) (b *blocks, err error) {
 	if b.file, err = mapFile(path); err != nil {
 		return nil, unreadable(path, err)
 	}
-	_ = unix.Madvise(b.file, unix.MADV_RANDOM) // it is only advice; see prefetch.go
 	if err := catchPanics(path, b.readIndex); err != nil {
 		return nil, errors.Join(err, b.close())
 	}
@@ -62,16 +61,27 @@ func mapFile(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return unix.Mmap(int(f.Fd()), 0, int(info.Size()), unix.PROT_READ, unix.MAP_SHARED)
+	mapped, err := unix.Mmap(int(f.Fd()), 0, int(info.Size()), unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
+		return nil, err
+	}
+	_ = unix.Madvise(mapped, unix.MADV_RANDOM) // it is only advice; see prefetch.go
+	return mapped, nil
 }
 
 func (b *blocks) close() error { return unix.Munmap(b.file) }
 
-func (b *blocks) readIndex() error {
+// storedIndex verifies the index, and returns it as it is in the file.
+func (b *blocks) storedIndex() ([]byte, error) {
 	rest, sum := cutLast(b.file)
 	data, index := cutLast(rest)
 	b.readAhead(len(data), len(b.file))
-	if err := verifySum(index, sum); err != nil {
+	return index, verifySum(index, sum)
+}
+
+func (b *blocks) readIndex() error {
+	index, err := b.storedIndex()
+	if err != nil {
 		return err
 	}
 	b.index = fb.GetRootAsTableIndex(b.decrypt(nil, index), 0)

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 
 	"github.com/dgraph-io/badger/v4"
-	"github.com/dgraph-io/badger/v4/pb"
 	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 
@@ -46,8 +45,8 @@ type levelShape struct {
 type guarded struct {
 	id          uint64
 	path        string
-	first, last []byte      // keys, with timestamps
-	key         *pb.DataKey // nil: it is not encrypted
+	first, last []byte // keys, with timestamps
+	encryption  []byte // the key of the database; empty: it is not encrypted
 
 	opening sync.Mutex
 	blocks  atomic.Pointer[blocks]
@@ -128,7 +127,11 @@ func (t *guarded) open() (*blocks, error) {
 	if b := t.blocks.Load(); b != nil {
 		return b, nil
 	}
-	b, err := openBlocks(t.path, t.key)
+	key, err := findDataKey(t.path, t.first, t.encryption)
+	if err != nil {
+		return nil, err
+	}
+	b, err := openBlocks(t.path, key)
 	t.blocks.Store(b)
 	return b, err
 }
@@ -156,17 +159,14 @@ func (g *Guard) update() error {
 		return nil
 	}
 	infos, unpin := g.pin()
-	levels, replaced, err := g.arrange(infos, len(now))
+	levels, replaced := g.arrange(infos, len(now))
 	for _, t := range replaced {
-		if err == nil {
-			err = t.use(func(b *blocks) error { return b.verify(t.first, t.last, math.MaxInt) })
+		if err := t.use(func(b *blocks) error { return b.verify(t.first, t.last, math.MaxInt) }); err != nil {
+			unpin()
+			return err
 		}
 	}
-	if err != nil {
-		unpin()
-		return err
-	}
-	err = g.release(replaced)
+	err := g.release(replaced)
 	g.levels, g.unpin, g.shape = levels, unpin, nil
 	for _, l := range now {
 		g.shape = append(g.shape, levelShape{l.NumTables, l.Size})
@@ -192,14 +192,8 @@ func (g *Guard) pin() (infos []badger.TableInfo, unpin func()) {
 }
 
 // arrange returns the next value of levels, and the tables that it no longer has.
-func (g *Guard) arrange(infos []badger.TableInfo, depth int) (levels [][]*guarded, replaced []*guarded, err error) {
+func (g *Guard) arrange(infos []badger.TableInfo, depth int) (levels [][]*guarded, replaced []*guarded) {
 	dir, encryption := g.db.Opts().Dir, g.db.Opts().EncryptionKey
-	var list listing
-	if len(encryption) > 0 {
-		if list, err = readListing(dir, encryption); err != nil {
-			return nil, nil, err
-		}
-	}
 	known := map[uint64]*guarded{}
 	for _, t := range slices.Concat(g.levels...) {
 		known[t.id] = t
@@ -209,15 +203,8 @@ func (g *Guard) arrange(infos []badger.TableInfo, depth int) (levels [][]*guarde
 		t := known[info.ID]
 		delete(known, info.ID)
 		if t == nil {
-			key, listed, err := list.keyOf(info.ID)
-			if err != nil {
-				return nil, nil, err
-			}
-			if len(encryption) > 0 && !listed {
-				continue // it was written and replaced since the last read
-			}
 			t = &guarded{id: info.ID, path: table.NewFilename(info.ID, dir), first: slices.Clone(info.Left),
-				last: slices.Clone(info.Right), key: key}
+				last: slices.Clone(info.Right), encryption: encryption}
 		}
 		levels[info.Level] = append(levels[info.Level], t)
 	}
@@ -229,7 +216,7 @@ func (g *Guard) arrange(infos []badger.TableInfo, depth int) (levels [][]*guarde
 	for _, t := range known {
 		replaced = append(replaced, t)
 	}
-	return levels, replaced, nil
+	return levels, replaced
 }
 
 // release closes tables, and ends the pin. The caller holds mu.

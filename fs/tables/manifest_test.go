@@ -2,21 +2,22 @@ package tables
 
 import (
 	"bytes"
+	"crypto/aes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"math"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
-	"sync"
 	"testing"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/options"
 	"github.com/dgraph-io/badger/v4/pb"
+	"github.com/dgraph-io/badger/v4/y"
 	"google.golang.org/protobuf/proto"
 
 	"dfs/fs"
@@ -49,82 +50,68 @@ func TestManifest_AFlippedBitIsDamageAndATornEndIsNot(t *testing.T) {
 	}
 }
 
-func TestReadListing_FindsNoDamageWhileTheManifestGrows(t *testing.T) {
-	path := newManifest(t)
-	empty := must.Get(os.Stat(path)).Size()
-	record := creation(1, 20) // longer than the file was, which Badger's replay takes for damage
-	for range 3000 {
-		must.Do(os.Truncate(path, empty))
-		var writer sync.WaitGroup
-		writer.Go(func() { appendTo(path, record) })
-		var list listing
-		var err error
-		for len(list.keys) == 0 && err == nil {
-			list, err = readListing(filepath.Dir(path), nil)
-			runtime.Gosched() // for the writer, if there is only one processor
-		}
-		writer.Wait()
-		must.Succeed(t, err)
-	}
-}
-
 // Linux shows a write in pieces, and the writer may stall between two of them for any time.
 func TestGuard_TakesNoPartOfAnAppendForDamage(t *testing.T) {
 	db, table := openEncrypted(t)
-	dir := db.Opts().Dir
-	registry := must.Get(os.ReadFile(filepath.Join(dir, badger.KeyRegistryFileName)))
-	for file, record := range map[string][]byte{
-		badger.ManifestFilename:    creation(100, 130), // longer than the file
-		badger.KeyRegistryFileName: registry[registryHeaderSize:],
-	} {
-		for i := range record {
-			appendTo(filepath.Join(dir, file), record[i:i+1])
-			if err := errors.Join(readWithNewGuard(db), VerifyFile(db, table)); err != nil {
-				t.Fatalf("%s with %d of %d new bytes: %v", file, i+1, len(record), err)
-			}
+	path := filepath.Join(db.Opts().Dir, badger.KeyRegistryFileName)
+	record := must.Get(os.ReadFile(path))[registryHeaderSize:]
+	for i := range record {
+		appendTo(path, record[i:i+1])
+		if err := errors.Join(readWithNewGuard(db), VerifyFile(db, table)); err != nil {
+			t.Fatalf("with %d of %d new bytes: %v", i+1, len(record), err)
 		}
 	}
 }
 
-func TestGuard_FindsDamageInTheManifestAndTheKeyRegistryOfAnOpenDatabase(t *testing.T) {
+func TestGuard_FindsDamageInTheKeyRegistryOfAnOpenDatabase(t *testing.T) {
 	db, table := openEncrypted(t)
-	for file, first := range map[string]int{
-		badger.ManifestFilename:    len(manifestHeader),
-		badger.KeyRegistryFileName: registryHeaderSize,
-	} {
-		path := filepath.Join(db.Opts().Dir, file)
-		sound := must.Get(os.ReadFile(path))
-		expectDamage := func(name string) {
-			guarded, verified := readWithNewGuard(db), VerifyFile(db, table)
-			if !errors.Is(guarded, fs.ErrCorrupt) || !errors.Is(verified, fs.ErrCorrupt) {
-				t.Errorf("%s, %s: the guard says %v, and VerifyFile %v", file, name, guarded, verified)
-			}
+	path := filepath.Join(db.Opts().Dir, badger.KeyRegistryFileName)
+	sound := must.Get(os.ReadFile(path))
+	expectDamage := func(name string) {
+		guarded, verified := readWithNewGuard(db), VerifyFile(db, table)
+		if !errors.Is(guarded, fs.ErrCorrupt) || !errors.Is(verified, fs.ErrCorrupt) {
+			t.Errorf("%s: the guard says %v, and VerifyFile %v", name, guarded, verified)
 		}
-		damaged := map[string][]byte{
-			"empty":                    nil,
-			"garbage":                  slices.Concat(sound[:first], bytes.Repeat([]byte{0xa5}, len(sound)-first)),
-			"a record that seems torn": slices.Concat(sound[:first+2], bytes.Repeat([]byte{0xa5}, 6), sound[first+recordHead:]),
-		}
-		for bit := range 8 * len(sound) {
-			flipped := slices.Clone(sound)
-			flipped[bit/8] ^= 1 << (bit % 8)
-			damaged[fmt.Sprint("bit ", bit)] = flipped
-		}
-		for name, content := range damaged {
-			must.Do(os.WriteFile(path, content, 0o600))
-			expectDamage(name)
-		}
-		must.Do(os.Remove(path))
-		expectDamage("missing")
-		must.Do(os.WriteFile(path, sound, 0o600))
 	}
+	const first = registryHeaderSize
+	damaged := map[string][]byte{
+		"empty":                    nil,
+		"only the header":          sound[:first],
+		"garbage":                  slices.Concat(sound[:first], bytes.Repeat([]byte{0xa5}, len(sound)-first)),
+		"a record that seems torn": slices.Concat(sound[:first+2], bytes.Repeat([]byte{0xa5}, 6), sound[first+recordHead:]),
+	}
+	for bit := range 8 * len(sound) {
+		flipped := slices.Clone(sound)
+		flipped[bit/8] ^= 1 << (bit % 8)
+		damaged[fmt.Sprint("bit ", bit)] = flipped
+	}
+	for name, content := range damaged {
+		must.Do(os.WriteFile(path, content, 0o600))
+		expectDamage(name)
+	}
+	must.Do(os.Remove(path))
+	expectDamage("missing")
 }
 
-func TestVerifyFile_SkipsAReplacedTableDuringTheNextAppend(t *testing.T) {
-	db, table := openEncrypted(t)
-	deletion := manifestRecord(&pb.ManifestChange{Id: db.Tables()[0].ID, Op: pb.ManifestChange_DELETE})
-	appendTo(filepath.Join(db.Opts().Dir, badger.ManifestFilename), slices.Concat(deletion, creation(100, 130)[:20]))
-	must.Succeed(t, errors.Join(readWithNewGuard(db), VerifyFile(db, table)))
+func TestGuard_JudgesATableThatTheManifestDoesNotList(t *testing.T) {
+	header := []byte("Bdgr\x00\x00\x00\x08")
+	deletion := manifestRecord(&pb.ManifestChange{Id: 1, Op: pb.ManifestChange_DELETE})
+	for name, manifest := range map[string][]byte{
+		"just replaced":                     slices.Concat(header, creation(1, 1), deletion),
+		"rewritten, during the next append": slices.Concat(header, manifestRecord(), creation(100, 130)[:20]),
+		"cut between two records":           slices.Concat(header, manifestRecord()),
+	} {
+		db, table := openEncrypted(t)
+		must.Do(os.WriteFile(filepath.Join(db.Opts().Dir, badger.ManifestFilename), manifest, 0o600))
+		if err := errors.Join(readWithNewGuard(db), VerifyFile(db, table)); err != nil {
+			t.Errorf("%s, a sound table: %v", name, err)
+		}
+		flip(t, table, 10, must.Get(os.ReadFile(table))[10])
+		guarded, verified := readWithNewGuard(db), VerifyFile(db, table)
+		if !errors.Is(guarded, fs.ErrCorrupt) || !errors.Is(verified, fs.ErrCorrupt) {
+			t.Errorf("%s, a damaged table: the guard says %v, and VerifyFile %v", name, guarded, verified)
+		}
+	}
 }
 
 func TestCheck_RefusesAKeyRegistryThatEndsInZerosOrInPartOfAKey(t *testing.T) {
@@ -140,25 +127,37 @@ func TestCheck_RefusesAKeyRegistryThatEndsInZerosOrInPartOfAKey(t *testing.T) {
 	}
 }
 
-func TestReadListing_AgreesWithBadgerAfterCompactionsAndNewKeys(t *testing.T) {
+func TestFindDataKey_AgreesWithBadgerAfterCompactionsAndNewKeys(t *testing.T) {
 	dir, key := t.TempDir(), testKeys["encrypted"]
 	for round := range 12 {
 		db := must.Get(badger.Open(smallOptions(dir, key).WithEncryptionKeyRotationDuration(0).WithCompactL0OnClose(round%5 == 4)))
 		must.Do(db.Update(func(txn *badger.Txn) error { return txn.Set([]byte{byte(round % 3)}, nil) }))
 		must.Do(db.Close())
 	}
-	file := must.Get(os.Open(filepath.Join(dir, badger.ManifestFilename)))
-	defer file.Close()
-	manifest, _, err := badger.ReplayManifestFile(file, 0, badger.DefaultOptions(dir))
-	must.Succeed(t, err)
-	registry := must.Get(badger.OpenKeyRegistry(badger.KeyRegistryOptions{Dir: dir, ReadOnly: true, EncryptionKey: key}))
-	got := must.Get(readListing(dir, key)).keys
-	if len(got) != len(manifest.Tables) || len(got) < 2 || manifest.Deletions == 0 {
-		t.Fatalf("%d tables; Badger has %d, after %d deletions", len(got), len(manifest.Tables), manifest.Deletions)
+	want := must.Get(listTables(dir, key))
+	db := must.Get(badger.Open(smallOptions(dir, key)))
+	defer db.Close()
+	used := map[uint64]bool{}
+	for i, info := range db.Tables() {
+		got := must.Get(findDataKey(Files(db)[i], info.Left, key))
+		if !proto.Equal(got, want[info.ID]) {
+			t.Errorf("the table %d has the key %d, not %d", info.ID, want[info.ID].KeyId, got.KeyId)
+		}
+		used[got.KeyId] = true
 	}
-	for id, table := range manifest.Tables {
-		if !proto.Equal(got[id], must.Get(registry.DataKey(table.KeyID))) {
-			t.Errorf("the table %d does not have the key %d", id, table.KeyID)
+	if len(used) < 2 {
+		t.Fatalf("the tables use %d keys", len(used))
+	}
+}
+
+func TestDecryptsIndex_RefusesGarbageThatBeginsWithAValidOffset(t *testing.T) {
+	key, random := &pb.DataKey{Data: make([]byte, 32)}, rand.NewChaCha8([32]byte{})
+	plain, nonce := make([]byte, 512), make([]byte, aes.BlockSize)
+	for root := range uint32(len(plain)) {
+		must.Get(random.Read(plain))
+		binary.LittleEndian.PutUint32(plain, root)
+		if decryptsIndex(key, append(must.Get(y.XORBlockAllocate(plain, key.Data, nonce)), nonce...), []byte("first key")) {
+			t.Errorf("the offset %d passes", root)
 		}
 	}
 }
@@ -181,14 +180,6 @@ func readWithNewGuard(db *badger.DB) error {
 func smallOptions(dir string, key []byte) badger.Options {
 	return badger.DefaultOptions(dir).WithLogger(nil).WithMemTableSize(8 << 20).WithValueLogFileSize(1 << 20).
 		WithCompression(options.None).WithEncryptionKey(key).WithIndexCacheSize(1 << 20)
-}
-
-// newManifest creates an empty Badger database, closes it, and returns the path of its MANIFEST file.
-func newManifest(t *testing.T) string {
-	dir := t.TempDir()
-	db := must.Get(badger.Open(smallOptions(dir, nil)))
-	must.Do(db.Close())
-	return filepath.Join(dir, badger.ManifestFilename)
 }
 
 // creation returns a record of the manifest that adds the tables from first to last.

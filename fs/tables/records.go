@@ -19,13 +19,12 @@ const recordHead = 8
 type recordFile struct {
 	header []byte
 	bodies [][]byte // of the whole records
-	// torn is true if the last record is incomplete. There are three possible causes: Badger is still
-	// writing the record, a crash interrupted that write, or both its length and checksum are damaged.
-	torn bool
 }
 
 // readRecords reads a file that has records after a header of headerSize bytes. Badger only appends
 // to such a file, or replaces it whole. So a single read gets a consistent state of an open database.
+// An incomplete last record is skipped: Badger is still writing it, or a crash has interrupted that.
+// A record whose length and checksum are both damaged can look the same.
 func readRecords(path string, headerSize int) (recordFile, error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -47,7 +46,6 @@ func readRecords(path string, headerSize int) (recordFile, error) {
 		}
 		file.bodies, rest = append(file.bodies, body[:length]), body[length:]
 	}
-	file.torn = len(rest) > 0
 	return file, nil
 }
 

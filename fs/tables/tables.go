@@ -45,18 +45,15 @@ func CheckFor(dir string, key []byte, limit time.Duration) (all bool, err error)
 	if err != nil {
 		return false, fmt.Errorf("check the tables: %w", err)
 	}
-	list, err := readListing(dir, key) // first, because Badger panics if its key registry ends in zeros
+	keys, err := listTables(dir, key)
 	if err != nil {
-		return false, err
-	}
-	if err := checkOpening(dir, key); err != nil {
 		return false, err
 	}
 	began := time.Now()
 	all = true
-	for _, id := range slices.Backward(slices.Sorted(maps.Keys(list.keys))) {
+	for _, id := range slices.Backward(slices.Sorted(maps.Keys(keys))) {
 		all = all && time.Since(began) < limit
-		if err := checkTable(table.NewFilename(id, dir), list.keys[id], all); err != nil {
+		if err := checkTable(table.NewFilename(id, dir), keys[id], all); err != nil {
 			return false, err
 		}
 	}
@@ -115,23 +112,15 @@ func Files(db *badger.DB) []string {
 // VerifyFile is Verify for one table. It returns nil if the database no longer has that table: a
 // compaction may remove it at any time, also while it is verified.
 func VerifyFile(db *badger.DB, path string) error {
-	if !slices.Contains(Files(db), path) {
+	infos := db.Tables()
+	i := slices.IndexFunc(infos, func(t badger.TableInfo) bool { return table.NewFilename(t.ID, db.Opts().Dir) == path })
+	if i < 0 {
 		return nil
 	}
-	var key *pb.DataKey
-	if encryption := db.Opts().EncryptionKey; len(encryption) > 0 { // otherwise do not read the manifest for each table
-		list, err := readListing(db.Opts().Dir, encryption)
-		if err != nil {
-			return err
-		}
-		id, _ := table.ParseFileID(path)
-		var listed bool
-		key, listed, err = list.keyOf(id)
-		if !listed {
-			return err
-		}
+	key, err := findDataKey(path, infos[i].Left, db.Opts().EncryptionKey)
+	if err == nil {
+		err = checkTable(path, key, true)
 	}
-	err := checkTable(path, key, true)
 	if err != nil && !slices.Contains(Files(db), path) {
 		return nil
 	}
