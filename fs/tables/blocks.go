@@ -71,7 +71,7 @@ func mapFile(path string) ([]byte, error) {
 
 func (b *blocks) close() error { return unix.Munmap(b.file) }
 
-// storedIndex verifies the index, and returns it as it is in the file.
+// storedIndex verifies the checksum of the table's index, and returns the index without decrypting it.
 func (b *blocks) storedIndex() ([]byte, error) {
 	rest, sum := cutLast(b.file)
 	data, index := cutLast(rest)

@@ -19,18 +19,20 @@ import (
 	"dfs/fs"
 )
 
-// The header of the key registry is a nonce, and then registryText, encrypted.
+// Badger encrypts each table with a data key. It stores these in a file, the key registry, and encrypts
+// them with the database's master key. That file begins with a nonce and the encrypted registryText.
 const (
 	registryText       = "Hello Badger"
 	registryHeaderSize = aes.BlockSize + len(registryText)
 )
 
-// openRegistry opens the key registry of the closed database in dir. It is empty if encryption is.
+// openRegistry opens the key registry of the closed database in dir. encryption is the master key.
+// Without one, openRegistry returns an empty registry.
 func openRegistry(dir string, encryption []byte) (*badger.KeyRegistry, error) {
 	if len(encryption) == 0 {
 		return badger.OpenKeyRegistry(badger.KeyRegistryOptions{InMemory: true})
 	}
-	// This comes first, because Badger panics if the file ends in zeros.
+	// Check the file before Badger reads it, because Badger panics if it ends in zeros.
 	_, err := readDataKeys(dir, encryption)
 	if err != nil && !errors.Is(err, iofs.ErrNotExist) { // Badger creates the registry after the manifest
 		return nil, err
@@ -42,8 +44,9 @@ func openRegistry(dir string, encryption []byte) (*badger.KeyRegistry, error) {
 	return registry, nil
 }
 
-// readDataKeys returns the decrypted keys in the key registry of the database in dir, which may be
-// open. Badger stores a key before a table that needs it, so an incomplete last record is skipped.
+// readDataKeys reads the key registry in dir, and decrypts its data keys with the master key encryption.
+// The database may be open. If Badger is still writing the last key, that key is skipped: no table uses
+// it yet.
 func readDataKeys(dir string, encryption []byte) ([]*pb.DataKey, error) {
 	path := filepath.Join(dir, badger.KeyRegistryFileName)
 	file, err := readRecords(path, registryHeaderSize)
@@ -75,11 +78,11 @@ func readDataKeys(dir string, encryption []byte) ([]*pb.DataKey, error) {
 	return keys, nil
 }
 
-// findDataKey returns the key that encrypts the table at path, or nil if encryption is empty. first
-// is the table's first key, with its timestamp.
+// findDataKey returns the data key that encrypts the table at path, or nil if the database is not
+// encrypted. first identifies the table: it is the key of its first entry, with the timestamp.
 //
-// It tries the keys of the registry, because the manifest of an open database may not list the table:
-// a compaction deletes a table there before the database stops using it.
+// It tries each data key in the registry. The manifest would name the right one, but it may no longer
+// list the table: a compaction removes a table from the manifest while the database still uses it.
 func findDataKey(path string, first, encryption []byte) (key *pb.DataKey, err error) {
 	if len(encryption) == 0 {
 		return nil, nil
@@ -109,12 +112,14 @@ func findDataKey(path string, first, encryption []byte) (key *pb.DataKey, err er
 	return key, err
 }
 
-// decryptsIndex reports whether key turns an encrypted index into that of a table that begins with first.
+// decryptsIndex reports whether key is the right data key for a table's encrypted index. It is right
+// if the decrypted index names first as the table's first entry.
 func decryptsIndex(key *pb.DataKey, index, first []byte) bool {
 	defer func() { _ = recover() }() // a wrong key yields offsets beyond the index; the result is false then
 	data, nonce := index[:len(index)-aes.BlockSize], index[len(index)-aes.BlockSize:]
-	// An index can have megabytes, and Badger adds a key every ten days. The first four bytes are an
-	// offset into the index, so they rule out nearly all wrong keys.
+	// An index can be megabytes long, and there are many keys to try: Badger adds one every ten days.
+	// So decrypt only four bytes first. They are an offset into the index, and with a wrong key that
+	// offset is nearly always too large.
 	root, err := y.XORBlockAllocate(data[:4], key.Data, nonce)
 	if err != nil || int64(binary.LittleEndian.Uint32(root)) >= int64(len(data)) {
 		return false

@@ -13,9 +13,9 @@ import (
 
 const manifestHeaderSize = 8 // a magic number and two versions
 
-// listTables returns the data keys of all tables in dir, by the ids of the tables. The key of a table
-// that is not encrypted is nil. The database must be closed, because Badger's parsers can report a
-// half-written record as damage.
+// listTables maps the id of each table in dir to the data key that encrypts it, or to nil if it is not
+// encrypted. The database must be closed. Otherwise Badger's parsers could report a record that is still
+// being written as damaged.
 func listTables(dir string, encryption []byte) (map[uint64]*pb.DataKey, error) {
 	manifest, err := readManifest(dir)
 	if err != nil {

@@ -23,8 +23,9 @@ type recordFile struct {
 
 // readRecords reads a file that has records after a header of headerSize bytes. Badger only appends
 // to such a file, or replaces it whole. So a single read gets a consistent state of an open database.
-// An incomplete last record is skipped: Badger is still writing it, or a crash has interrupted that.
-// A record whose length and checksum are both damaged can look the same.
+//
+// readRecords skips an incomplete last record, which Badger is still writing or a crash has cut short.
+// It may mistake a record for incomplete if both its length and its checksum are damaged.
 func readRecords(path string, headerSize int) (recordFile, error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
