@@ -6,7 +6,9 @@ import (
 	"crypto/cipher"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"os"
+	"path/filepath"
 	"sort"
 	"sync"
 
@@ -28,24 +30,29 @@ import (
 // follows them. The methods may panic if the file is damaged; see catchPanics.
 type blocks struct {
 	file   []byte         // mapped
-	cipher cipher.Block   // nil: the table is not encrypted
+	key    *pb.DataKey    // nil: the table is not encrypted
+	cipher cipher.Block   // with key, or nil
 	index  *fb.TableIndex // in file, unless that is encrypted
 	count  int            // of blocks
 	filter filter
 }
 
-// openBlocks maps a table, and verifies its index.
-func openBlocks(path string, key *pb.DataKey) (b *blocks, err error) {
+// openBlocks maps a table, and verifies its index. first is the key of the table's first entry, with the
+// timestamp. encryption is the database's master key, and empty if it is not encrypted.
+func openBlocks(path string, first, encryption []byte) (b *blocks, err error) {
 	b = &blocks{}
-	if key != nil {
-		if b.cipher, err = aes.NewCipher(key.GetData()); err != nil {
-			return nil, err
+	read := b.readIndex
+	if len(encryption) > 0 {
+		keys, err := readDataKeys(filepath.Dir(path), encryption)
+		if err != nil {
+			return nil, fmt.Errorf("read the keys of the tables: %w", err)
 		}
+		read = func() error { return b.readEncryptedIndex(keys, first) }
 	}
 	if b.file, err = mapFile(path); err != nil {
 		return nil, unreadable(path, err)
 	}
-	if err := catchPanics(path, b.readIndex); err != nil {
+	if err := catchPanics(path, read); err != nil {
 		return nil, errors.Join(err, b.close())
 	}
 	return b, nil
@@ -81,12 +88,28 @@ func (b *blocks) storedIndex() ([]byte, error) {
 
 func (b *blocks) readIndex() error {
 	index, err := b.storedIndex()
+	if err == nil {
+		b.useIndex(index)
+	}
+	return err
+}
+
+func (b *blocks) readEncryptedIndex(keys []*pb.DataKey, first []byte) error {
+	index, err := b.storedIndex()
 	if err != nil {
 		return err
 	}
-	b.index = fb.GetRootAsTableIndex(b.decrypt(nil, index), 0)
+	if b.key, index, err = decryptIndex(keys, index, first); err != nil {
+		return err
+	}
+	b.useIndex(index)
+	b.cipher, err = aes.NewCipher(b.key.GetData())
+	return err
+}
+
+func (b *blocks) useIndex(plain []byte) {
+	b.index = fb.GetRootAsTableIndex(plain, 0)
 	b.count, b.filter = b.index.OffsetsLength(), newFilter(b.index.BloomFilterBytes())
-	return nil
 }
 
 // cutLast splits data that ends with a field and the length of that field.

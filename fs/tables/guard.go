@@ -127,11 +127,7 @@ func (t *guarded) open() (*blocks, error) {
 	if b := t.blocks.Load(); b != nil {
 		return b, nil
 	}
-	key, err := findDataKey(t.path, t.first, t.encryption)
-	if err != nil {
-		return nil, err
-	}
-	b, err := openBlocks(t.path, key)
+	b, err := openBlocks(t.path, t.first, t.encryption)
 	t.blocks.Store(b)
 	return b, err
 }

@@ -103,7 +103,7 @@ func TestGuard_RefusesEachResultThatADamagedIndexMakesWrong(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	intact, err := openBlocks(path, nil)
+	intact, err := openBlocks(path, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

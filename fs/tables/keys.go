@@ -78,53 +78,49 @@ func readDataKeys(dir string, encryption []byte) ([]*pb.DataKey, error) {
 	return keys, nil
 }
 
-// findDataKey returns the data key that encrypts the table at path, or nil if the database is not
-// encrypted. first identifies the table: it is the key of its first entry, with the timestamp.
+// decryptIndex finds the data key of an encrypted table among keys, and returns it with the table's
+// decrypted index. first identifies the table: it is the key of its first entry, with the timestamp.
 //
-// It tries each data key in the registry. The manifest would name the right one, but it may no longer
-// list the table: a compaction removes a table from the manifest while the database still uses it.
-func findDataKey(path string, first, encryption []byte) (key *pb.DataKey, err error) {
-	if len(encryption) == 0 {
-		return nil, nil
-	}
-	keys, err := readDataKeys(filepath.Dir(path), encryption)
-	if err != nil {
-		return nil, fmt.Errorf("read the keys of the tables: %w", err)
-	}
-	b := &blocks{}
-	if b.file, err = mapFile(path); err != nil {
-		return nil, unreadable(path, err)
-	}
-	defer func() { _ = b.close() }() // it was only read
-	err = catchPanics(path, func() error {
-		index, err := b.storedIndex()
-		if err != nil {
-			return err
+// The manifest would name the right key, but it may no longer list the table: a compaction removes a
+// table from the manifest while the database still uses it.
+func decryptIndex(keys []*pb.DataKey, index, first []byte) (*pb.DataKey, []byte, error) {
+	for _, key := range slices.Backward(keys) { // most tables have the newest
+		if plain := tryKey(key, index, first); plain != nil {
+			return key, plain, nil
 		}
-		for _, candidate := range slices.Backward(keys) { // most tables have the newest
-			if decryptsIndex(candidate, index, first) {
-				key = candidate
-				return nil
-			}
-		}
-		return errors.New("no key in the key registry fits it")
-	})
-	return key, err
+	}
+	return nil, nil, errors.New("no key in the key registry fits it")
 }
 
-// decryptsIndex reports whether key is the right data key for a table's encrypted index. It is right
-// if the decrypted index names first as the table's first entry.
-func decryptsIndex(key *pb.DataKey, index, first []byte) bool {
-	defer func() { _ = recover() }() // a wrong key yields offsets beyond the index; the result is false then
+// tryKey returns the decrypted index if that names first as the table's first entry. Otherwise the key
+// is wrong, and it returns nil.
+func tryKey(key *pb.DataKey, index, first []byte) []byte {
+	defer func() { _ = recover() }() // a wrong key yields offsets beyond the index; the result is nil then
 	data, nonce := index[:len(index)-aes.BlockSize], index[len(index)-aes.BlockSize:]
 	// An index can be megabytes long, and there are many keys to try: Badger adds one every ten days.
 	// So decrypt only four bytes first. They are an offset into the index, and with a wrong key that
 	// offset is nearly always too large.
 	root, err := y.XORBlockAllocate(data[:4], key.Data, nonce)
 	if err != nil || int64(binary.LittleEndian.Uint32(root)) >= int64(len(data)) {
-		return false
+		return nil
 	}
 	plain, err := y.XORBlockAllocate(data, key.Data, nonce)
 	var block fb.BlockOffset
-	return err == nil && fb.GetRootAsTableIndex(plain, 0).Offsets(&block, 0) && bytes.Equal(block.KeyBytes(), first)
+	if err != nil || !fb.GetRootAsTableIndex(plain, 0).Offsets(&block, 0) || !bytes.Equal(block.KeyBytes(), first) {
+		return nil
+	}
+	return plain
+}
+
+// findDataKey returns the data key of the table at path, or nil if the database is not encrypted. The
+// arguments are those of openBlocks.
+func findDataKey(path string, first, encryption []byte) (*pb.DataKey, error) {
+	if len(encryption) == 0 {
+		return nil, nil
+	}
+	b, err := openBlocks(path, first, encryption)
+	if err != nil {
+		return nil, err
+	}
+	return b.key, b.close()
 }

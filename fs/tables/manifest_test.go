@@ -150,13 +150,13 @@ func TestFindDataKey_AgreesWithBadgerAfterCompactionsAndNewKeys(t *testing.T) {
 	}
 }
 
-func TestDecryptsIndex_RefusesGarbageThatBeginsWithAValidOffset(t *testing.T) {
+func TestTryKey_RefusesGarbageThatBeginsWithAValidOffset(t *testing.T) {
 	key, random := &pb.DataKey{Data: make([]byte, 32)}, rand.NewChaCha8([32]byte{})
 	plain, nonce := make([]byte, 512), make([]byte, aes.BlockSize)
 	for root := range uint32(len(plain)) {
 		must.Get(random.Read(plain))
 		binary.LittleEndian.PutUint32(plain, root)
-		if decryptsIndex(key, append(must.Get(y.XORBlockAllocate(plain, key.Data, nonce)), nonce...), []byte("first key")) {
+		if tryKey(key, append(must.Get(y.XORBlockAllocate(plain, key.Data, nonce)), nonce...), []byte("first key")) != nil {
 			t.Errorf("the offset %d passes", root)
 		}
 	}
@@ -171,7 +171,7 @@ func openEncrypted(t *testing.T) (*badger.DB, string) {
 	return db, table
 }
 
-// readWithNewGuard checks a look-up with a Guard that has to read the manifest first.
+// readWithNewGuard checks a look-up with a Guard that has to read the key registry first.
 func readWithNewGuard(db *badger.DB) error {
 	guard := NewGuard(db)
 	return errors.Join(guard.Key([]byte("key-0001"), math.MaxUint64), guard.Close())
