@@ -1,9 +1,12 @@
 package tables
 
 import (
+	"errors"
 	"fmt"
+	iofs "io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/pb"
@@ -36,8 +39,12 @@ func listTables(dir string, encryption []byte) (map[uint64]*pb.DataKey, error) {
 
 func readManifest(dir string) (badger.Manifest, error) {
 	path := filepath.Join(dir, badger.ManifestFilename)
-	if _, err := readRecords(path, manifestHeaderSize); err != nil { // Badger misses a damaged length
+	records, err := readRecords(path, manifestHeaderSize) // Badger misses a damaged length
+	if err != nil {
 		return badger.Manifest{}, err
+	}
+	if len(records.bodies) == 0 { // no crash tears the first record: the file gets its name after that is synced
+		return badger.Manifest{}, damagedAt(path, manifestHeaderSize)
 	}
 	file, err := os.Open(path)
 	if err != nil {
@@ -49,4 +56,17 @@ func readManifest(dir string) (badger.Manifest, error) {
 		return badger.Manifest{}, fs.Unreadable(err)
 	}
 	return manifest, nil
+}
+
+// checkNoTables is for a directory without a manifest. Badger would take that for a new database, and
+// delete all tables in it.
+func checkNoTables(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
+		return fmt.Errorf("check the tables: %w", err)
+	}
+	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return filepath.Ext(e.Name()) == ".sst" }) {
+		return fmt.Errorf("%s is missing: %w", filepath.Join(dir, badger.ManifestFilename), fs.ErrCorrupt)
+	}
+	return nil
 }

@@ -42,12 +42,21 @@ func TestManifest_AFlippedBitIsDamageAndATornEndIsNot(t *testing.T) {
 			t.Errorf("bit %d of byte %d: %v", bit%8, bit/8, err)
 		}
 	}
-	const magicBytes = 8
-	for length := magicBytes; length <= len(sound); length++ {
-		if err := read(sound[:length]); err != nil {
+	const whenCreated = manifestHeaderSize + recordHead // a new manifest has one empty record
+	for length := range len(sound) + 1 {
+		if err := read(sound[:length]); (err == nil) != (length >= whenCreated) || err != nil && !errors.Is(err, fs.ErrCorrupt) {
 			t.Errorf("the first %d bytes: %v", length, err)
 		}
 	}
+}
+
+func TestCheck_RefusesTablesWithoutAManifest(t *testing.T) {
+	dir, table, _ := databaseWithTable(t, nil)
+	must.Do(os.Remove(filepath.Join(dir, badger.ManifestFilename)))
+	if err := Check(dir, nil); !errors.Is(err, fs.ErrCorrupt) {
+		t.Errorf("with a table: %v", err)
+	}
+	must.Succeed(t, os.Remove(table), Check(dir, nil))
 }
 
 // Linux shows a write in pieces, and the writer may stall between two of them for any time.

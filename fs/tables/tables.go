@@ -25,7 +25,10 @@ import (
 
 // Check verifies all tables of the closed database in dir. key is its Options.EncryptionKey, and
 // nil if it is not encrypted. Check returns nil if there is no database yet, and ErrCorrupt if the
-// manifest or a table is damaged, a table is missing, or the database has another key.
+// manifest or a table is damaged or missing, or the database has another key.
+//
+// A manifest that has lost its last records looks like one after a crash, and may pass. Badger then
+// opens the tables that the database had at an earlier time, and deletes the newer ones.
 //
 // The check that Badger itself can make when it opens a database is no replacement: it runs in
 // other goroutines, and panics there for most kinds of damage. Open the database with
@@ -40,7 +43,7 @@ func Check(dir string, key []byte) error {
 func CheckFor(dir string, key []byte, limit time.Duration) (all bool, err error) {
 	_, err = os.Stat(filepath.Join(dir, badger.ManifestFilename))
 	if errors.Is(err, iofs.ErrNotExist) {
-		return true, nil
+		return true, checkNoTables(dir)
 	}
 	if err != nil {
 		return false, fmt.Errorf("check the tables: %w", err)

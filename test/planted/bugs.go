@@ -80,4 +80,8 @@ var bugs = []bug{
 	{"a state is used although it has only a part of a transaction",
 		"raftmeta/storage/internal/statedb/powercut.go", "d.applied.Index+1 < cur.Needed", "cur.Needed == 0",
 		"./raftmeta/storage/internal/statedb", "TestPowerCut"},
+	{"a closed state is used although its manifest has lost tables",
+		"raftmeta/storage/internal/statedb/powercut.go", "d.applied.Index+1 < cur.Needed",
+		"cur.Phase != phaseClosed && d.applied.Index+1 < cur.Needed",
+		"./raftmeta/storage/internal/statedb", "TestManifestCutShort"},
 }

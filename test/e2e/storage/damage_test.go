@@ -54,3 +54,35 @@ func TestUndrain_CancelsAReplace(t *testing.T) {
 	mustDfs(t, c, "node", "undrain", name)
 	rig.MustEnd(t, "dfs node replace", ended, time.Minute)
 }
+
+// Badger takes a manifest that has lost its end for complete, and deletes the tables that it lacks.
+func TestManifestsCutShort_NodeGetsItsDataBackByItself(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 3)
+	m, n := c.Mount(), c.Nodes[2]
+	earlier := map[string]int64{}
+	for _, name := range []string{"first", "second"} {
+		m.Sh(time.Minute, "dd if=/dev/urandom of="+name+" bs=1M count=1 conv=fsync")
+		rig.Operate(t, c, 0, "fsck") // waits for all copies
+		n.Stop(time.Minute)          // writes a table
+		for _, pattern := range []string{"blobs/badger/MANIFEST", "meta/state/db-*/MANIFEST"} {
+			path := must.Get(filepath.Glob(filepath.Join(n.Data, pattern)))[0]
+			size := must.Get(os.Stat(path)).Size()
+			if earlier[pattern] == 0 {
+				earlier[pattern] = size
+			} else if size <= earlier[pattern] {
+				t.Fatalf("%s has not grown", path)
+			}
+			must.Succeed(t, os.Truncate(path, earlier[pattern]))
+		}
+		n.Start()
+		c.WaitFormed(3)
+	}
+	must.Happen(t, time.Minute, "the node replaces its lost copy", func() bool { return must.Get(c.Status(n)).Upkeep.Healed > 0 })
+	rig.Operate(t, c, 0, "fsck")
+	sums := m.Sh(time.Minute, "sha256sum first second")
+	c.Nodes[0].Kill() // now the node's metadata is needed
+	if again := c.Mount().Sh(time.Minute, "sha256sum first second"); again != sums {
+		t.Errorf("the files have the sums %s, and had %s", again, sums)
+	}
+}

@@ -1,6 +1,7 @@
 package statedb
 
 import (
+	"cmp"
 	"errors"
 	"io"
 
@@ -99,44 +100,51 @@ func (f *loader) set(key, value []byte) error {
 		}
 		f.allowed = f.d.size + loadCheckBytes
 	}
-	return f.write(&pb.KV{Key: k, Value: stored, StreamId: 1})
-}
-
-// write passes a key to Badger. There are two streams, whose keys must not be mixed.
-func (f *loader) write(kv *pb.KV) error {
 	if f.refused != nil {
 		return f.refused
 	}
-	kv.Version = max(f.at.Index, 1)
-	badger.KVToBuffer(kv, f.buf)
+	badger.KVToBuffer(&pb.KV{Key: k, Value: stored, Version: f.timestamp(), StreamId: 1}, f.buf)
 	if f.buf.LenNoPadding() < streamBytes {
 		return nil
 	}
 	return f.flush()
 }
 
+func (f *loader) timestamp() uint64 { return max(f.at.Index, 1) }
+
 func (f *loader) flush() error {
 	defer f.buf.Reset()
 	return f.stream.Write(f.buf)
 }
 
-// finish writes the checkpoint and the members, and flushes everything. If err is not nil, the state is
+// finish flushes everything, and writes the checkpoint and the members. If err is not nil, the state is
 // incomplete: then finish drops what is not written yet and returns err.
 func (f *loader) finish(err error) error {
 	defer func() { _ = f.buf.Release() }() // it is memory of Go
-	if err == nil {
-		e := appliedEntry(Checkpoint{f.at, f.StateChecksum}, f.d.size, f.members)
-		err = f.write(&pb.KV{Key: e.Key, Value: e.Value, UserMeta: []byte{e.UserMeta}, StreamId: 2})
-	}
-	if err == nil && f.members != nil {
-		err = f.write(&pb.KV{Key: []byte(keyMembers), Value: f.members.encode(), StreamId: 2})
-	}
-	if err == nil {
+	if err = cmp.Or(err, f.refused); err == nil {
 		err = f.flush()
 	}
 	if err != nil {
 		f.stream.Cancel()
 		return err
 	}
-	return f.stream.Flush()
+	if err := f.stream.Flush(); err != nil {
+		return err
+	}
+	return f.writeCheckpoint()
+}
+
+// writeCheckpoint must come after the stream, whose tables Badger adds to its manifest in any order.
+// Then a manifest that loses its end loses the checkpoint before any of the keys.
+func (f *loader) writeCheckpoint() error {
+	txn := f.d.db.NewTransactionAt(f.timestamp(), true)
+	defer txn.Discard()
+	err := cmp.Or(f.d.log.reserve(ownBytes), txn.SetEntry(appliedEntry(Checkpoint{f.at, f.StateChecksum}, f.d.size, f.members)))
+	if err == nil && f.members != nil {
+		err = txn.Set([]byte(keyMembers), f.members.encode())
+	}
+	if err != nil {
+		return err
+	}
+	return txn.CommitAt(f.timestamp(), nil)
 }

@@ -17,22 +17,13 @@ import (
 // writes in a memtable and its log, and turns one memtable after another into a table, which it
 // syncs. So the tables alone contain the state as it was after some log entry.
 
-// reopen opens a database that was in use before. If it was not closed, it drops the logs of the
-// memtables. After a power cut any part of them may be missing, and Badger would continue with the
-// rest. The same is true if only the disk has failed, and was mounted again.
+// reopen opens a database that was in use before. It checks cur.Needed also after a clean close,
+// because Badger silently goes back to earlier tables if its manifest has lost its end.
 func (s *StateDB) reopen(cur *current, verifyFor time.Duration) (*database, error) {
-	if cur.Phase == phaseClosed {
-		return s.openDB(cur.Name, verifyFor)
-	}
-	if cur.Phase != phaseOpen || cur.Needed == 0 {
-		return nil, fmt.Errorf("the state %s cannot be used: %w", cur.Name, fs.ErrCorrupt)
-	}
-	logs, err := ondisk.NumberedFiles(filepath.Join(s.dir, cur.Name), ".mem")
-	for _, log := range logs {
-		err = errors.Join(err, os.Remove(log))
-	}
-	if err != nil {
-		return nil, fmt.Errorf("remove the logs of memtables: %w", err)
+	if cur.Phase != phaseClosed {
+		if err := s.dropMemtables(cur); err != nil {
+			return nil, err
+		}
 	}
 	d, err := s.openDB(cur.Name, verifyFor)
 	if err == nil && d.applied.Index+1 < cur.Needed {
@@ -42,8 +33,27 @@ func (s *StateDB) reopen(cur *current, verifyFor time.Duration) (*database, erro
 	if err != nil {
 		return nil, err
 	}
-	s.logger.Info("the state was not closed: the last changes are repeated from the log", "after", d.applied.Index)
+	if cur.Phase != phaseClosed {
+		s.logger.Info("the state was not closed: the last changes are repeated from the log", "after", d.applied.Index)
+	}
 	return d, nil
+}
+
+// dropMemtables removes the logs of the memtables of a database that was not closed. After a power cut
+// any part of them may be missing, and Badger would continue with the rest. The same is true if only
+// the disk has failed, and was mounted again.
+func (s *StateDB) dropMemtables(cur *current) error {
+	if cur.Phase != phaseOpen || cur.Needed == 0 {
+		return fmt.Errorf("the state %s cannot be used: %w", cur.Name, fs.ErrCorrupt)
+	}
+	logs, err := ondisk.NumberedFiles(filepath.Join(s.dir, cur.Name), ".mem")
+	for _, log := range logs {
+		err = errors.Join(err, os.Remove(log))
+	}
+	if err != nil {
+		return fmt.Errorf("remove the logs of memtables: %w", err)
+	}
+	return nil
 }
 
 // syncValueLog syncs the file in which Badger has stored large values. It must be called before the

@@ -212,12 +212,12 @@ func (s *StateDB) replace(next *database) error {
 	if err := next.close(); err != nil {
 		return fmt.Errorf("close the new state: %w", err)
 	}
-	if err := s.writeCurrent(next, phaseOpen); err != nil {
-		return err
-	}
 	opened, err := s.openDB(next.name, 0) // Scrub verifies what was just written; now Write waits
 	if err != nil {
 		return err
+	}
+	if err := s.writeCurrent(opened, phaseOpen); err != nil {
+		return errors.Join(err, opened.close())
 	}
 	s.size.Store(next.size)
 	s.mu.Lock()
