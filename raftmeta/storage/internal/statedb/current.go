@@ -28,7 +28,7 @@ type phase string
 
 const (
 	phaseOpen    phase = "open"    // in use; after a crash only its tables are trusted
-	phaseClosed  phase = "closed"  // closed and synced; trusted
+	phaseClosed  phase = "closed"  // closed and synced; trusted if it reaches Needed
 	phaseTorn    phase = "torn"    // a write in several batches has begun; never trusted
 	phaseDamaged phase = "damaged" // a checksum did not match, or Badger has failed; never trusted
 )

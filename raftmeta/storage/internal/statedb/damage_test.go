@@ -19,6 +19,7 @@ import (
 	"dfs/raftmeta/storage/internal/ondisk"
 	"dfs/raftmeta/storage/internal/snapshot"
 	"dfs/raftmeta/storage/internal/storagetest"
+	"dfs/test/must"
 	"dfs/test/tier"
 )
 
@@ -285,4 +286,20 @@ func TestStateChecksum_FollowsEveryWayToWrite(t *testing.T) {
 	if seen := checksumOf(t, view); seen != view.StateChecksum || seen.Keys != uint64(keys-1) {
 		t.Errorf("a scan gives the checksum %v, want %v with %d keys", seen, view.StateChecksum, keys-1)
 	}
+}
+
+func TestInstall_KeepsTheOldStateIfBadgerHasLoggedAnErrorInTheNewOne(t *testing.T) {
+	s, _ := openTestDB(t, t.TempDir())
+	put(t, s, 5, "old", "1")
+	next := must.Get(s.Load(dumpOf(t, storagetest.Memory(t, 100), Position{Index: 9, Term: 2})))
+	next.db.db.Opts().Logger.Errorf("a flush has failed")
+	if err := next.Install(); !errors.Is(err, fs.ErrUnavailable) {
+		t.Errorf("install: %v", err)
+	}
+	must.Succeed(t, s.Close())
+	s, _ = openTestDB(t, s.dir)
+	if s.Applied() != 5 {
+		t.Errorf("the state ends at entry %d, want 5", s.Applied())
+	}
+	must.Succeed(t, s.Close())
 }

@@ -16,7 +16,7 @@ import (
 
 // Badger takes a manifest that has lost its end for complete, and deletes the tables that it lacks.
 func TestManifestCutShort_LeavesAWholeStateOrNone(t *testing.T) {
-	const keys = 1500 // for several tables
+	const keys = 1500 // three memtables
 	all := state.NewMemory()
 	for i := 1; i <= keys; i++ {
 		must.Do(all.Set(fmt.Appendf(nil, "k%06d", i), make([]byte, 2000)))

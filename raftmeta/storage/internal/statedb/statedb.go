@@ -212,6 +212,10 @@ func (s *StateDB) replace(next *database) error {
 	if err := next.close(); err != nil {
 		return fmt.Errorf("close the new state: %w", err)
 	}
+	if next.damaged.Load() { // Config.Fail knows
+		return fmt.Errorf("the new state %s was not written without errors: %w", next.name, fs.ErrUnavailable)
+	}
+	// Open it before CURRENT is written, because that finds the entry that the tables must reach.
 	opened, err := s.openDB(next.name, 0) // Scrub verifies what was just written; now Write waits
 	if err != nil {
 		return err
