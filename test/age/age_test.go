@@ -54,6 +54,7 @@ func TestOldCluster_CostsNoMoreThanAYoungOne(t *testing.T) {
 			case tenth / 2:
 				l.forceElection()
 			}
+			l.letFirstNodeLead()
 		}
 	}
 	fmt.Print(r.costs.Table())

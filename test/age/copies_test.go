@@ -40,7 +40,7 @@ func (r *trial) alignMirrors() {
 func (l *life) backUp() error { return l.dfs("backup", l.place, "--keep", "7") }
 
 func (l *life) updateMirror() error {
-	return l.ended("the mirror", l.mirror.Dfs(l.mirror.Addrs(), "mirror", "follow", "dfs://"+l.leader.RPC, "--once"))
+	return l.ended("the mirror", l.mirror.Dfs(l.mirror.Addrs(), "mirror", "follow", "dfs://"+l.cluster.Addrs(), "--once"))
 }
 
 // outsideCPU returns the processor time of the commands and of the mirror's node so far.

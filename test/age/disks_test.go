@@ -13,12 +13,12 @@ import (
 	"dfs/test/must"
 )
 
-// separateState puts the state and the Raft snapshots of a stopped node on another filesystem. The
-// node rewrites these in bursts that fall into any task. So its own disk has only the log and the
-// blobs, for which an operation waits.
-func (l *life) separateState(n *harness.Node) {
-	for _, name := range []string{"state", "snapshots"} {
-		dir, other := filepath.Join(n.Data, "meta", name), filepath.Join(l.cluster.Dir, n.Name+"-"+name)
+// separateFiles moves the metadata of a stopped node off its disk, which keeps only the blobs. The Raft
+// log gets a disk of its own. The state and the Raft snapshots go to a filesystem whose traffic no task
+// counts: the node rewrites them in bursts, and no operation waits for that.
+func (l *life) separateFiles(n *harness.Node, forLog *harness.Disk) {
+	for name, parent := range map[string]string{"wal": forLog.Dir, "state": l.cluster.Dir, "snapshots": l.cluster.Dir} {
+		dir, other := filepath.Join(n.Data, "meta", name), filepath.Join(parent, n.Name+"-"+name)
 		harness.Run(l, "mv", dir, other)
 		must.Succeed(l, os.Mkdir(dir, 0o700), unix.Mount(other, dir, "", unix.MS_BIND, ""))
 		l.Cleanup(func() { must.Succeed(l, unix.Unmount(dir, unix.MNT_DETACH)) })

@@ -32,24 +32,26 @@ type life struct {
 	firstDay int
 	cluster  *harness.Cluster
 	a, b     *harness.Mount
-	// leader gets all commands. A follower would wait up to a second for news of commits, and the
-	// background work of that time would count as the command's.
-	leader *harness.Node
 	copies
 	commandsCPU time.Duration // of the commands that have ended
 }
 
 // begin adds a cluster to the trial.
 func (r *trial) begin(role curve.Role) {
-	c := harness.StartClusterOnDisks(r.T, 3, diskBytes, shortTimes...)
+	var logDisks [3]*harness.Disk
+	for i := range logDisks { // before the cluster, so that they are removed after it
+		logDisks[i] = harness.NewDisk(r.T, diskBytes)
+	}
+	c := harness.StartClusterOnDisks(r.T, len(logDisks), diskBytes, shortTimes...)
 	l := &life{trial: r, role: role, firstDay: r.day, cluster: c}
-	for _, n := range c.Nodes {
+	for i, n := range c.Nodes {
 		n.Stop(time.Minute)
-		l.separateState(n)
+		l.separateFiles(n, logDisks[i])
 		n.Restart(hurry)
 		c.WaitFormed(3)
 	}
-	l.a, l.b, l.leader = c.Mount(smallCache), c.Mount(smallCache), c.Leader()
+	l.letFirstNodeLead()
+	l.a, l.b = c.Mount(smallCache), c.Mount(smallCache)
 	must.Succeed(l, l.dfs("snapshot", "schedule", "--hourly", "24", "--daily", "2"), l.dfs("trash", "set", l.a.Dir, "1m"))
 	l.beginCopies()
 	r.lives = append(r.lives, l)
@@ -90,7 +92,7 @@ func (l *life) run(job string, task team.Task, day int, a, b string) error {
 }
 
 func (l *life) dfs(args ...string) error {
-	return l.ended(fmt.Sprint("dfs ", args), l.cluster.Dfs(l.leader.RPC, args...))
+	return l.ended(fmt.Sprint("dfs ", args), l.cluster.Dfs(l.cluster.Addrs(), args...))
 }
 
 // ended counts the processor time of a command, and returns its failure.
@@ -119,6 +121,17 @@ func (l *life) forceElection() {
 	})
 	old.Signal(syscall.SIGCONT)
 	l.cluster.WaitFormed(3)
+}
+
+// letFirstNodeLead forces elections until the first node leads. That node computes the changes for the
+// mirror, whichever address the command is given. As a follower it would wait for news of commits, and
+// the background work of that time would count as the mirror's.
+func (l *life) letFirstNodeLead() {
+	for began := time.Now(); l.cluster.Leader() != l.cluster.Nodes[0]; l.forceElection() {
+		if time.Since(began) > taskTimeout {
+			l.Fatalf("the first node of the %s cluster wins no election", l.role)
+		}
+	}
 }
 
 // checkContent reads everything through a mount that has nothing in its caches.

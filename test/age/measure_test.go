@@ -44,10 +44,13 @@ func (l *life) allTraffic() (bytes float64) {
 	return bytes
 }
 
-// directTraffic is like allTraffic, for the logs and the blobs; see separateState.
-func (l *life) directTraffic() (bytes float64) {
+// logTraffic and blobTraffic are like allTraffic, for one kind of disk; see separateFiles.
+func (l *life) logTraffic() float64  { return l.trafficAt("meta/wal") }
+func (l *life) blobTraffic() float64 { return l.trafficAt("blobs") }
+
+func (l *life) trafficAt(dir string) (bytes float64) {
 	for _, n := range l.cluster.Nodes {
-		bytes += trafficOf(n.Data)
+		bytes += trafficOf(filepath.Join(n.Data, dir))
 	}
 	return bytes
 }

@@ -26,16 +26,17 @@ const (
 
 // usage is what a cluster has used. The methods of life with the same names explain the fields.
 type usage struct {
-	cpu, outsideCPU           time.Duration
-	allTraffic, directTraffic float64
+	cpu, outsideCPU                     time.Duration
+	allTraffic, logTraffic, blobTraffic float64
 }
 
 func (l *life) usage() usage {
-	return usage{l.cpu(), l.outsideCPU(), l.allTraffic(), l.directTraffic()}
+	return usage{l.cpu(), l.outsideCPU(), l.allTraffic(), l.logTraffic(), l.blobTraffic()}
 }
 
 func (u usage) minus(v usage) usage {
-	return usage{u.cpu - v.cpu, u.outsideCPU - v.outsideCPU, u.allTraffic - v.allTraffic, u.directTraffic - v.directTraffic}
+	return usage{u.cpu - v.cpu, u.outsideCPU - v.outsideCPU,
+		u.allTraffic - v.allTraffic, u.logTraffic - v.logTraffic, u.blobTraffic - v.blobTraffic}
 }
 
 // measure returns what each cluster uses during a call.
@@ -94,20 +95,28 @@ func (r *trial) measureDay(day func()) {
 // measureJob runs a job in all clusters, and records its disk traffic and processor time. summary
 // says how to reduce the processor times of the compared days to one value.
 func (r *trial) measureJob(name string, summary curve.Summary, work job) map[*life]usage {
-	for _, l := range r.lives {
-		l.leader = l.cluster.Leader()
-	}
 	r.awaitCalm()
 	all := r.together(work)
 	for l, used := range all {
-		l.record(name+", disk MiB", curve.Least, max(backgroundMiB, used.directTraffic/mib))
-		l.record(name+", processor seconds", summary, used.cpu.Seconds())
+		l.recordJob(name, summary, used.cpu, used.logTraffic+used.blobTraffic)
 	}
 	return all
 }
 
+func (l *life) recordJob(name string, summary curve.Summary, cpu time.Duration, traffic float64) {
+	l.record(name+", disk MiB", curve.Least, max(backgroundMiB, traffic/mib))
+	l.record(name+", processor seconds", summary, cpu.Seconds())
+}
+
 func (r *trial) measureTask(task team.Task) {
-	r.measureJob(task.Name, curve.Least, func(l *life) error { return l.work(task) })
+	r.awaitCalm()
+	for l, used := range r.together(func(l *life) error { return l.work(task) }) {
+		traffic := used.logTraffic
+		if !task.OnlyMetadata {
+			traffic += used.blobTraffic
+		}
+		l.recordJob(task.Name, curve.Least, used.cpu, traffic)
+	}
 	if r.isCompared() && task.SyncsMuch {
 		time.Sleep(backlogAge)
 	}

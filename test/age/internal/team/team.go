@@ -30,13 +30,15 @@ type Task struct {
 	Name string
 	// SyncsMuch says that the task leaves megabytes in small synced writes.
 	SyncsMuch bool
-	do        func(Day) error
-	check     func(Day) error // of all that is left after the day
+	// OnlyMetadata says that the task's files are so small and short-lived that none becomes a blob.
+	OnlyMetadata bool
+	do           func(Day) error
+	check        func(Day) error // of all that is left after the day
 }
 
 // Tasks lists the tasks in the order of a day.
 var Tasks = []Task{
-	{Name: "queue", do: runQueue, check: checkQueue},
+	{Name: "queue", OnlyMetadata: true, do: runQueue, check: checkQueue},
 	{Name: "mail", SyncsMuch: true, do: deliverMail, check: checkMail},
 	{Name: "build", do: build, check: checkBuild},
 	{Name: "log", do: appendLog, check: checkLogs},
