@@ -19,7 +19,7 @@ import (
 const Tag = "seeded"
 
 // Toolchain is the version of Go that the edits were made for.
-const Toolchain = "go1.26.8"
+const Toolchain = "go1.26.12"
 
 const refusedLoop = "the order of this map depends on the addresses in its keys; see test/sim/internal/seeded"
 
