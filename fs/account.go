@@ -7,6 +7,7 @@ const (
 	AccountsMax      = 1024 // in one cluster
 	AccountNameMax   = 63   // bytes
 	AccountGroupsMax = 256  // groups of one account's user
+	UserNameMax      = 255  // bytes
 	SecretMin        = 20   // bytes
 	SecretMax        = 128  // bytes
 )
@@ -31,7 +32,10 @@ type Account struct {
 	Root     bool
 	UID, GID uint32
 	Groups   []uint32
-	Expires  Time // 0: never
+	// User is the name of a Unix user. If it is set, gateways look up that user's current ids, and
+	// ignore the fields above. It needs feature level 19.
+	User    string `json:",omitempty"`
+	Expires Time   // 0: never
 	// CertificatesFrom is when an account was last removed before this one was added; 0: never. A
 	// certificate that was issued earlier may be that of the removed account, so it does not count for
 	// this one. The cluster sets the field.
@@ -73,7 +77,8 @@ func (a *Account) Validate() error {
 	if err != nil {
 		return err
 	}
-	if !ValidName(a.Name) || !a.Secret.valid() || directory != a.Directory || len(a.Groups) > AccountGroupsMax || a.Expires < 0 {
+	if !ValidName(a.Name) || !a.Secret.valid() || directory != a.Directory || len(a.Groups) > AccountGroupsMax ||
+		len(a.User) > UserNameMax || a.Expires < 0 {
 		return ErrInvalid
 	}
 	return nil

@@ -83,8 +83,8 @@ func filled(t *testing.T, v reflect.Value, path string) {
 		"*command.PutNode.Node.Witness": true,
 		// TestFieldsOfLevel18_SurviveTheTaggedForm has this.
 		"*command.NoteBackup.BackupStatus.CheckBackups": true,
-		// TestTaggedForm_KeepsEveryField of package record has this.
-		"*command.SetMirror.Mirror.Policies": true,
+		// TestTaggedForm_KeepsEveryField of package record has these.
+		"*command.SetMirror.Mirror.Policies": true, "*command.PutAccount.Account.User": true,
 		// TestReasonOfAPurge_IsOnlyInTheTaggedForm has these.
 		"*command.TendTrash.Reason": true, "*command.TendTrash.Time": true,
 		// TestCommand_OptionalFieldsOnlyExtendTheEncoding has these.

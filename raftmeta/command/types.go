@@ -200,6 +200,7 @@ func WireAccount(c *wire.Coder, a *fs.Account) {
 	wire.Uint(c, &a.GID)
 	wire.Slice(c, &a.Groups, wire.Uint[uint32])
 	wire.Int(c, &a.Expires)
+	wire.Required(c, 1, &a.User, (*wire.Coder).String)
 	c.EndTags()
 }
 

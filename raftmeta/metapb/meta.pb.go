@@ -355,6 +355,7 @@ type Account struct {
 	Groups           []uint32               `protobuf:"varint,8,rep,packed,name=groups,proto3" json:"groups,omitempty"`
 	Expires          int64                  `protobuf:"fixed64,9,opt,name=expires,proto3" json:"expires,omitempty"`                                            // nanoseconds since the Unix epoch; 0: never
 	CertificatesFrom int64                  `protobuf:"fixed64,10,opt,name=certificates_from,json=certificatesFrom,proto3" json:"certificates_from,omitempty"` // only in replies; see fs.Account
+	User             []byte                 `protobuf:"bytes,11,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -457,6 +458,13 @@ func (x *Account) GetCertificatesFrom() int64 {
 		return x.CertificatesFrom
 	}
 	return 0
+}
+
+func (x *Account) GetUser() []byte {
+	if x != nil {
+		return x.User
+	}
+	return nil
 }
 
 type ResetAccountRequest struct {
@@ -10531,7 +10539,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x12\n" +
 	"\x04role\x18\x03 \x01(\tR\x04role\x12\x10\n" +
-	"\x03key\x18\x04 \x01(\fR\x03key\"\x87\x02\n" +
+	"\x03key\x18\x04 \x01(\fR\x03key\"\x9b\x02\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12\x1c\n" +
@@ -10543,7 +10551,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x06groups\x18\b \x03(\rR\x06groups\x12\x18\n" +
 	"\aexpires\x18\t \x01(\x10R\aexpires\x12+\n" +
 	"\x11certificates_from\x18\n" +
-	" \x01(\x10R\x10certificatesFrom\"A\n" +
+	" \x01(\x10R\x10certificatesFrom\x12\x12\n" +
+	"\x04user\x18\v \x01(\fR\x04user\"A\n" +
 	"\x13ResetAccountRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\"!\n" +

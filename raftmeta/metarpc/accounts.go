@@ -80,13 +80,13 @@ func toAccounts(list []fs.Account) *metapb.AccountsReply {
 func toAccount(a fs.Account) *metapb.Account {
 	return &metapb.Account{Name: a.Name, Secret: string(a.Secret), Directory: []byte(a.Directory), ReadOnly: a.ReadOnly,
 		Root: a.Root, Uid: a.UID, Gid: a.GID, Groups: a.Groups, Expires: int64(a.Expires),
-		CertificatesFrom: int64(a.CertificatesFrom)}
+		CertificatesFrom: int64(a.CertificatesFrom), User: []byte(a.User)}
 }
 
 func fromAccount(a *metapb.Account) fs.Account {
 	return fs.Account{Name: a.GetName(), Secret: fs.Secret(a.GetSecret()), Directory: string(a.GetDirectory()),
 		ReadOnly: a.GetReadOnly(), Root: a.GetRoot(), UID: a.GetUid(), GID: a.GetGid(), Groups: a.GetGroups(),
-		Expires: fs.Time(a.GetExpires()), CertificatesFrom: fs.Time(a.GetCertificatesFrom())}
+		Expires: fs.Time(a.GetExpires()), CertificatesFrom: fs.Time(a.GetCertificatesFrom()), User: string(a.GetUser())}
 }
 
 func checkAccount(r *metapb.Account) error {

@@ -157,8 +157,11 @@ const (
 	// move the bytes of snapshots, and adds command.AnchorSnapshot.
 	LevelMovedHistory = 18
 
+	// levelAccountUsers adds fs.Account.User.
+	levelAccountUsers = 19
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
-	NewestLevel = LevelHistoryIndex
+	NewestLevel = levelAccountUsers
 )
 
 // ErrTooOld means that the state, or the log, has a feature level that this version of dfs does not
@@ -201,8 +204,12 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelPlacement
 	case *command.CreateSnapshot, *command.RemoveSnapshot, *command.ScheduleSnapshots:
 		needs = LevelSnapshots
-	case *command.PutAccount, *command.ResetAccount, *command.RemoveAccount, *command.RevokeCertificate,
-		*command.RestoreCertificate:
+	case *command.PutAccount:
+		needs = levelAccounts
+		if m.Account.User != "" {
+			needs = levelAccountUsers
+		}
+	case *command.ResetAccount, *command.RemoveAccount, *command.RevokeCertificate, *command.RestoreCertificate:
 		needs = levelAccounts
 	case *command.MakeStripe, *command.DissolveStripe:
 		needs = LevelStripes
