@@ -2,13 +2,19 @@ package fs
 
 import "sort"
 
-// Actor is who has asked a mount or a gateway for a change. It is that client's word, and decides
-// nothing. The zero value is an unknown actor.
+// Actor is who has asked a mount or a gateway for a change. It is that client's word, and grants
+// no right. The zero value is an unknown actor.
 type Actor struct {
 	Known   bool
 	UID     uint32
 	Account string // on a gateway; it may also name a certificate
+	// Process tells the processes of one machine apart, so that the trash knows which names one of them
+	// has removed. Only removals need it. 0: unknown, as always below feature level 19.
+	Process uint64
 }
+
+// GatewayProcess is the Actor.Process of all requests to a gateway.
+const GatewayProcess = 1
 
 // ActorNameMax bounds each name in an Actor, an Operator and a Deleter, bytes.
 const ActorNameMax = 128
@@ -35,6 +41,15 @@ func (a Actors) Of(op int) Actor {
 		return a[n-1].Actor
 	}
 	return Actor{}
+}
+
+// WithoutProcesses returns the same actors with unknown processes.
+func (a Actors) WithoutProcesses() (plain Actors) {
+	for _, run := range a {
+		run.Process = 0
+		plain.Add(run.From, run.Actor)
+	}
+	return plain
 }
 
 // Under returns the actor as whom the cluster treats a user of a session with a Squash.

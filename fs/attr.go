@@ -38,9 +38,17 @@ const (
 // files about itself. The replicated tree has no such entry.
 const StatusDir = ".dfs"
 
-// SnapshotDir is the name of the virtual directory, in each directory of a mount, that has one entry for
-// each snapshot: the same directory as it was then. Listings do not show it.
+// SnapshotDir is the name of a virtual directory that has one entry for each snapshot of the directory
+// above it. The name is reserved everywhere, but front ends resolve it only where that is safe: a program
+// that serves a directory must not publish its past.
 const SnapshotDir = ".snapshots"
+
+// SnapshotList returns the attributes of the SnapshotDir of a directory.
+func (a *Attr) SnapshotList() Attr {
+	list := *a
+	list.Ino, list.Parent, list.Nlink, list.Mode = a.Ino.In(SnapshotList), a.Ino, 2, a.Mode&^0o222
+	return list
+}
 
 // SnapshotNameValid is how long a mount may cache a name in SnapshotDir, from the start of its lookup.
 const SnapshotNameValid = time.Second

@@ -108,7 +108,7 @@ func (m *mounter) kernelConfig(deps mount.Deps) fusefs.Config {
 func (m *mounter) serverConfig(client *mount.Client, deps mount.Deps) fusefs.Config {
 	cfg := m.kernelConfig(deps)
 	cfg.FS, cfg.ReadOnly, cfg.FsName = client.FS, client.FS.ReadOnly(), cmp.Or(m.source, client.Source)
-	cfg.Inotify, cfg.StatusFiles = m.inotifyReplay(client), m.statusFiles(client)
+	cfg.Inotify, cfg.StatusFiles, cfg.SnapshotDirs = m.inotifyReplay(client), m.statusFiles(client), m.SnapshotDirs
 	return cfg
 }
 

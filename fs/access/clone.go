@@ -49,27 +49,35 @@ func (t *Tree) CloneInode(ctx context.Context, from fs.Ino, to fs.Name, progress
 	if s, _ := from.Snapshot(); s == fs.SnapshotList || s == fs.Trash { // these change
 		return fmt.Errorf("name one of the snapshots in %s: %w", fs.SnapshotDir, fs.ErrInvalid)
 	}
-	dir, err := t.mayAddTo(ctx, to.Dir)
-	if err != nil {
-		return err
-	}
-	rules := &cloneRules{Tree: t, group: t.User.GID, old: IsPast(from)}
-	if dir.Mode&fs.ModeSetgid != 0 && t.FS.Squash().AllowsGroup(dir.GID) { // each copy names its group
-		rules.group, rules.setgid = dir.GID, dir.GID == t.User.GID || slices.Contains(t.User.Groups, dir.GID)
-	}
-	return t.FS.WithStage(ctx, t.Maker(), to.Dir, func(ctx context.Context, stage *vfs.Stage) error {
+	return t.copyByStage(ctx, to, IsPast(from), func(ctx context.Context, stage *vfs.Stage, rules *cloneRules) error {
 		src, err := t.freeze(ctx, stage, from)
 		if err != nil {
 			return err
 		}
 		cloner := treecopy.Cloner{From: treecopy.Past{FS: t.FS}, Admit: rules.admit, Progress: progress}
-		if err := cloner.Clone(ctx, src, stage); err != nil {
+		return cloner.Clone(ctx, src, stage)
+	})
+}
+
+// copyByStage has build make treecopy.StagedName in a stage, and then moves that to a free name.
+func (t *Tree) copyByStage(ctx context.Context, to fs.Name, fromPast bool,
+	build func(context.Context, *vfs.Stage, *cloneRules) error) error {
+	dir, err := t.mayAddTo(ctx, to.Dir)
+	if err != nil {
+		return err
+	}
+	rules := &cloneRules{Tree: t, group: t.User.GID, old: fromPast}
+	if dir.Mode&fs.ModeSetgid != 0 && t.FS.Squash().AllowsGroup(dir.GID) { // each copy names its group
+		rules.group, rules.setgid = dir.GID, dir.GID == t.User.GID || slices.Contains(t.User.Groups, dir.GID)
+	}
+	return t.FS.WithStage(ctx, t.Maker(), to.Dir, func(ctx context.Context, stage *vfs.Stage) error {
+		if err := build(ctx, stage, rules); err != nil {
 			return err
 		}
 		if _, err := t.mayAddTo(ctx, to.Dir); err != nil { // the copy may have taken long
 			return err
 		}
-		err = stage.Publish(ctx, treecopy.StagedName, to)
+		err := stage.Publish(ctx, treecopy.StagedName, to)
 		if errors.Is(err, fs.ErrCrossDevice) {
 			return fmt.Errorf("the destination has got another quota or policy meanwhile; try again: %w", fs.ErrBusy)
 		}
@@ -120,7 +128,7 @@ type cloneRules struct {
 	*Tree
 	group  uint32 // of copies that cannot keep theirs
 	setgid bool   // directories with that group inherit the set-gid bit, which the user may set
-	old    bool   // the user has named a snapshot, so today's permissions apply, too
+	old    bool   // the user has named a snapshot, so the rules for the past apply, too
 }
 
 // admit implements treecopy.Cloner.Admit.
@@ -165,7 +173,7 @@ func (r *cloneRules) may(ctx context.Context, e *treecopy.Entry, want uint32) er
 	} else {
 		e.Place = r.past.of(e.Attr.Ino)
 	}
-	return r.FS.MayToday(ctx, user, &e.Attr, e.Place, want)
+	return r.FS.MayUsePast(ctx, user, &e.Attr, e.Place, want)
 }
 
 // takeOver makes a copy belong to the user, as cp(1) does.
@@ -184,4 +192,9 @@ func (r *cloneRules) takeOver(e *treecopy.Entry) {
 	e.Xattrs = slices.DeleteFunc(e.Xattrs, func(x vfs.Xattr) bool {
 		return !fs.IsACL(x.Name) && !strings.HasPrefix(x.Name, "user.")
 	})
+	for i, x := range e.Xattrs {
+		if x.Name == fs.XattrTrash {
+			e.Xattrs[i].Value = fs.PersonalTrashSetting(x.Value, r.User.UID)
+		}
+	}
 }

@@ -113,7 +113,7 @@ func (w *cloneWorld) many(dir string, n int) {
 }
 
 func (w *cloneWorld) clone(who User, from, to string) error {
-	return (&Tree{FS: w.mount(""), User: who}).Clone(w.Context(), pathOf(from), pathOf(to), nil)
+	return (&Tree{FS: w.mount(""), User: who, ShowsPast: true}).Clone(w.Context(), pathOf(from), pathOf(to), nil)
 }
 
 // describe returns all that a clone keeps, by path.

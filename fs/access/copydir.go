@@ -70,7 +70,10 @@ func (c *dirCopy) catchUp(ctx context.Context, visit func(fs.Dirent) error) erro
 // add copies an entry, unless the listing has had its name before.
 func (c *dirCopy) add(ctx context.Context, e fs.Dirent) error {
 	copied, err := c.t.Resolve(ctx, c.to.Join(e.Name), false)
-	if err == nil && (!copied.Exists() || IsPast(copied.Attr.Ino)) { // the virtual fs.SnapshotDir is not a copy
+	if e.Name == fs.SnapshotDir && (errors.Is(err, fs.ErrNotExist) || IsPast(copied.Attr.Ino)) {
+		err = fmt.Errorf("the name is reserved: %w", fs.ErrReadOnly)
+	}
+	if err == nil && !copied.Exists() {
 		err = c.copyName(ctx, e)
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errSourceGone) { // Copy must not repeat the whole tree

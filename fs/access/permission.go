@@ -32,7 +32,7 @@ func (u *User) permissions() *state.User {
 
 // May returns fs.ErrAccess unless the user has all permissions in want (state.PermRead, …) for an
 // inode. Every change begins with such a check for writing, which fails with fs.ErrReadOnly if the
-// tree is read-only. In a snapshot, today's permissions must allow it, too.
+// tree is read-only. In the past, the rules of vfs.FS.MayUsePast apply, too.
 func (t *Tree) May(ctx context.Context, a *fs.Attr, want uint32) error {
 	if want&state.PermWrite != 0 && IsPast(a.Ino) {
 		return fmt.Errorf("snapshots cannot be changed: %w", fs.ErrReadOnly)
@@ -57,7 +57,7 @@ func (t *Tree) May(ctx context.Context, a *fs.Attr, want uint32) error {
 		err = fmt.Errorf("user %d: %w", t.User.UID, fs.ErrAccess)
 	}
 	if err == nil && IsPast(a.Ino) {
-		err = t.FS.MayToday(ctx, t.User.permissions(), a, t.past.of(a.Ino), want)
+		err = t.FS.MayUsePast(ctx, t.User.permissions(), a, t.past.of(a.Ino), want)
 	}
 	return err
 }

@@ -33,6 +33,9 @@ type Tree struct {
 	User     User
 	Root     fs.Ino // 0: the root of FS
 	ReadOnly bool
+	// ShowsPast resolves fs.SnapshotDir in every directory. Set it only for a request that asks for the past by
+	// other means than its path. Otherwise only root finds that name, in the root of the filesystem.
+	ShowsPast bool
 
 	valid func(context.Context) error // returns an error if the user's account was revoked; may be nil
 	past  pastPlaces                  // where the inodes of snapshots that were looked up would be today

@@ -69,7 +69,7 @@ func (c *controller) fill(ctx context.Context, hidden string, dir fs.Ino, from *
 		}
 		defer func() { err = errors.Join(err, c.removeSnapshot(ctx, snapshot)) }()
 	}
-	whole := access.Tree{FS: c.Files, User: access.User{Root: true}}
+	whole := access.Tree{FS: c.Files, User: access.User{Root: true}, ShowsPast: true}
 	path := access.Path{Names: append([]string{fs.SnapshotDir, snapshot}, strings.Split(c.Directory[1:], "/")...)}
 	path.Names = append(path.Names, from.volume)
 	found, err := whole.Resolve(ctx, path, false)

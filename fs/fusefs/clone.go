@@ -19,6 +19,7 @@ import (
 	"dfs/fs/fusefs/internal/kernelcache"
 	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/vfs"
 
 	"golang.org/x/sys/unix"
 )
@@ -36,7 +37,7 @@ const clonePrefix = "\x01dfs-clone:"
 // cloneMessage is the argument of cloneIoctl, and its reply.
 type cloneMessage struct {
 	Order       uint64
-	Done, Total uint64 // names
+	Done, Total uint64 // names; at the end of a restore, Total is access.Restored.Earlier
 	Token       [32]byte
 	Error       [2048]byte // why cloneRun has failed; an errno could not name the file
 }
@@ -53,6 +54,7 @@ const (
 )
 
 const (
+	progressEvery = 200 * time.Millisecond
 	clonesMax     = 4096        // tokens of one mount
 	cloneRunAfter = time.Minute // how long a token is valid for cloneRun
 )
@@ -76,35 +78,46 @@ func Clone(ctx context.Context, from, to string, progress func(done, total uint6
 		return err
 	}
 	defer src.Close() // nothing was written
-	begun := cloneMessage{Order: cloneBegin}
+	_, err = runClone(ctx, src, "", to, progress)
+	return err
+}
+
+// runClone takes the three steps, and returns the last reply. request is empty, or asks for a restore.
+func runClone(ctx context.Context, src *os.File, request, to string, progress func(done, total uint64)) (*cloneMessage, error) {
+	m := &cloneMessage{Order: cloneBegin}
 	if progress != nil {
-		begun.Order = cloneBeginCounted
+		m.Order = cloneBeginCounted
 	}
-	if err = ioctl(src, cloneIoctl, &begun); errors.Is(err, unix.ENOTTY) {
-		return ErrCannotClone
+	if err := ioctl(src, cloneIoctl, m); errors.Is(err, unix.ENOTTY) {
+		return m, ErrCannotClone
+	} else if err != nil {
+		return m, err
 	}
-	if err != nil {
-		return err
-	}
-	if err := unix.Symlink(clonePrefix+cString(begun.Token[:]), to); !errors.Is(err, unix.EBUSY) {
+	if err := unix.Symlink(clonePrefix+cString(m.Token[:])+request, to); !errors.Is(err, unix.EBUSY) {
 		if err == nil { // another filesystem has made it
 			err = errors.Join(unix.EXDEV, os.Remove(to))
 		}
-		return fmt.Errorf("the destination: %w", err)
+		return m, fmt.Errorf("the destination: %w", err)
 	}
-	return awaitClone(ctx, src, begun, progress)
+	return m, awaitClone(ctx, src, m, progress)
 }
 
-// awaitClone has the mount clone, and gives it the other orders until it has finished.
-func awaitClone(ctx context.Context, src *os.File, begun cloneMessage, progress func(done, total uint64)) error {
-	run, ended := cloneMessage{Order: cloneRun, Token: begun.Token}, make(chan error, 1)
-	go func() { ended <- ioctl(src, cloneIoctl, &run) }()
-	ticker := time.NewTicker(restoreProgress)
+// awaitClone has the mount clone, and gives it the other orders until it has finished. It leaves the last
+// reply in run.
+func awaitClone(ctx context.Context, src *os.File, run *cloneMessage, progress func(done, total uint64)) error {
+	run.Order = cloneRun
+	token, ended := run.Token, make(chan error, 1)
+	go func() { ended <- ioctl(src, cloneIoctl, run) }()
+	ticker := time.NewTicker(progressEvery)
 	defer ticker.Stop()
 	for {
 		select {
 		case err := <-ended:
-			if text := cString(run.Error[:]); text != "" {
+			text := cString(run.Error[:])
+			if why, ok := strings.CutPrefix(text, access.ErrInexact.Error()); ok { // only the text can cross the kernel
+				return fmt.Errorf("%w%s", access.ErrInexact, why)
+			}
+			if text != "" {
 				return errors.New(text)
 			}
 			if err == nil && progress != nil {
@@ -113,7 +126,7 @@ func awaitClone(ctx context.Context, src *os.File, begun cloneMessage, progress 
 			return err
 		case <-ticker.C:
 		}
-		m := cloneMessage{Order: cloneCount, Token: begun.Token}
+		m := cloneMessage{Order: cloneCount, Token: token}
 		if ctx.Err() != nil {
 			m.Order = cloneStop
 		}
@@ -124,7 +137,7 @@ func awaitClone(ctx context.Context, src *os.File, begun cloneMessage, progress 
 }
 
 // ioctl sends a message to the mount of a file, and replaces it with the reply.
-func ioctl[T cloneMessage | warmMessage | replaceMessage | traceMessage](f *os.File, cmd uint32, m *T) error {
+func ioctl[T cloneMessage | warmMessage | replaceMessage | traceMessage | pastNameMessage](f *os.File, cmd uint32, m *T) error {
 	if _, _, e := unix.Syscall(unix.SYS_IOCTL, f.Fd(), uintptr(cmd), uintptr(unsafe.Pointer(m))); e != 0 {
 		return e
 	}
@@ -151,9 +164,10 @@ type cloneJob struct {
 	progress access.Progress
 
 	// cloner.mu protects these. Once stop is set, they do not change.
-	to   fs.Name
-	user access.User
-	stop context.CancelFunc // nil: it does not run yet
+	to      fs.Name
+	user    access.User
+	restore *access.Restoration // nil: it is a clone
+	stop    context.CancelFunc  // nil: it does not run yet
 }
 
 func (c *cloner) ioctl(r *protocol.Request, arg, reply []byte) (err error) {
@@ -211,7 +225,14 @@ func (c *cloner) with(token string, fn func(*cloneJob) error) error {
 }
 
 // setDestination handles a symlink with clonePrefix. It always returns an error.
-func (c *cloner) setDestination(r *protocol.Request, token, name string) error {
+func (c *cloner) setDestination(r *protocol.Request, request, name string) (err error) {
+	var restore *access.Restoration
+	token, request, restores := strings.Cut(request, requestSeparator)
+	if restores {
+		if restore, err = parseRestoration(request); err != nil {
+			return err
+		}
+	}
 	who := r.Caller(0)
 	groups, root := procfs.Privileges(r.Pid, who.UID, who.GID)
 	user := access.User{UID: who.UID, GID: who.GID, Groups: groups, Root: root || c.unchecked}
@@ -227,7 +248,7 @@ func (c *cloner) setDestination(r *protocol.Request, token, name string) error {
 		if j.stop != nil {
 			return fs.ErrInvalid
 		}
-		j.to, j.user = fs.Name{Dir: r.Ino(), Name: strings.Clone(name)}, user
+		j.to, j.user, j.restore = fs.Name{Dir: r.Ino(), Name: strings.Clone(name)}, user, restore
 		return fs.ErrBusy
 	})
 }
@@ -247,11 +268,11 @@ func (c *cloner) run(r *protocol.Request, token string, reply *cloneMessage) err
 		return err
 	}
 	defer context.AfterFunc(r, stop)()
-	tree := access.Tree{FS: r.FS(), User: job.user}
-	if err := tree.CloneInode(ctx, job.from, job.to, &job.progress); err != nil {
+	restored, err := job.copy(ctx, r.FS())
+	if err != nil {
 		copy(reply.Error[:], err.Error())
 	}
-	reply.Done = job.progress.Done.Load()
+	reply.Done, reply.Total = job.progress.Done.Load(), restored.Earlier
 	// The kernel has cached that the name is missing. It may exist after an error, too.
 	r.MayWait()
 	c.cache.DropNames()
@@ -260,4 +281,13 @@ func (c *cloner) run(r *protocol.Request, token string, reply *cloneMessage) err
 	defer c.mu.Unlock()
 	delete(c.jobs, token)
 	return nil
+}
+
+func (j *cloneJob) copy(ctx context.Context, f *vfs.FS) (access.Restored, error) {
+	tree := access.Tree{FS: f, User: j.user}
+	if j.restore == nil {
+		return access.Restored{}, tree.CloneInode(ctx, j.from, j.to, &j.progress)
+	}
+	tree.Root, tree.ShowsPast, j.restore.To = j.from, true, j.to
+	return tree.Restore(ctx, *j.restore, &j.progress)
 }

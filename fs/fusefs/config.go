@@ -31,6 +31,9 @@ type Config struct {
 	AllowOther bool // other users may access the mount; without root, /etc/fuse.conf must allow it
 	// NoPermissionChecks gives every user all permissions (no default_permissions).
 	NoPermissionChecks bool
+	// SnapshotDirs gives each directory an fs.SnapshotDir, for all users. A server on the mount then
+	// publishes the past of the files that it may write.
+	SnapshotDirs bool
 	// Mount options suid, dev and noexec; see mount(8). The defaults are nosuid, nodev and exec.
 	Suid, Dev, NoExec bool
 	// NoAtime and NoDirAtime only appear in /proc/mounts. The configuration of FS decides whether

@@ -2,7 +2,6 @@ package fusefs
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"time"
 
@@ -125,10 +124,7 @@ func allocateMode(mode uint32) (m fs.AllocateMode, keepSize bool, err error) {
 func (f *handler) Lseek(cancel <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
 	return f.doFile(OpLseek, cancel, &in.InHeader, in.Fh, func(r *protocol.Request, file *file) (err error) {
 		out.Offset, err = file.h.Seek(r, in.Offset, vfs.Whence(in.Whence))
-		if errors.Is(err, vfs.ErrNoData) {
-			err = protocol.ErrNoData // ENXIO; the sentinel that vfs.ErrNoData wraps would become EINVAL
-		}
-		return err
+		return protocol.SeekError(err)
 	})
 }
 

@@ -1,6 +1,7 @@
 package fusefs
 
 import (
+	"crypto/rand"
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/checked"
 	"dfs/fs/fusefs/internal/kernelcache"
@@ -28,7 +29,7 @@ type handler struct {
 	dirs     protocol.Handles[*vfs.DirHandle]
 	root     rootCache
 	losses   lossRecord
-	restorer restorer
+	pastName string // see virtual.Config
 	cloner   cloner
 
 	announced announcements
@@ -43,7 +44,7 @@ func newHandler(cfg *Config, conn *protocol.Conn, kernel kernelcache.Notifier) *
 		cache:         cache,
 		checked:       checked.New(conn, cache.DropNamesIn),
 		moves:         moved.New(conn, cache),
-		restorer:      restorer{fs: cfg.FS, cache: cache},
+		pastName:      fs.SnapshotDir + "-" + rand.Text(),
 		cloner:        cloner{cache: cache, unchecked: !conn.ACL, jobs: map[string]*cloneJob{}},
 		root: rootCache{gone: func() bool {
 			_, gone := cfg.FS.SinceContact()

@@ -63,8 +63,12 @@ func (f *handler) Ioctl(cancel <-chan struct{}, in *fuse.IoctlIn, arg []byte, _ 
 			return f.replace(r, in.Fh, arg, reply)
 		case in.Cmd == warmIoctl:
 			return warm(r, arg, reply)
-		case in.Cmd == restoreIoctl && len(arg) >= 8 && len(reply) >= 8:
-			return f.restorer.ioctl(r, arg, reply)
+		case in.Cmd == pastNameIoctl:
+			clear(reply)
+			copy(reply, f.pastName)
+			return nil
+		case in.Cmd == emptyTrashIoctl:
+			return f.emptyTrash(r)
 		}
 		return protocol.ErrNotTTY
 	})

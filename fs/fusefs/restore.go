@@ -1,186 +1,94 @@
 package fusefs
 
 import (
-	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
+	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
-	"time"
 	"unsafe"
 
 	"dfs/fs"
-	"dfs/fs/fusefs/internal/kernelcache"
-	"dfs/fs/fusefs/internal/protocol"
-	"dfs/fs/treecopy"
-	"dfs/fs/vfs"
+	"dfs/fs/access"
 
 	"golang.org/x/sys/unix"
 )
 
-// "dfs undelete" has the mount copy a file or a directory tree from a snapshot. cp(1) would need
-// some fifteen requests for each file.
-//
-// The program creates a directory for the copy, and names what to copy by setting restoreXattr on
-// it, to "INODE/NAME". The kernel allows that only to a process with CAP_SYS_ADMIN, and not through a
-// read-only mount. Both matter in containers, because the mount checks no permissions. The mount
-// copies while the program waits for restoreIoctl. The setting of an attribute must not take long,
-// because the kernel locks the directory meanwhile.
-const restoreXattr = "trusted.dfs.restore"
+// Commands find the past of a directory under a name that they get by pastNameIoctl. "dfs undelete" then
+// has the mount restore a file. That takes the steps of a clone of the directory, with a request
+// after the token.
 
-// restoreIoctl is _IOWR('d', 1, uint64). The argument is one of the orders below, and becomes the
-// number of files that have been copied.
-const restoreIoctl = 3<<30 | 8<<16 | 'd'<<8 | 1
+// pastNameMessage is the reply to pastNameIoctl.
+type pastNameMessage [64]byte
 
-const (
-	restoreRun   = iota // copy, and return when the copy is complete
-	restoreCount        // only return the number
-	restoreStop         // end the other call
-)
+// pastNameIoctl is _IOR('d', 18, pastNameMessage).
+const pastNameIoctl = 2<<30 | uint32(unsafe.Sizeof(pastNameMessage{}))<<16 | 'd'<<8 | 18
 
-// restoredAtOnce is how many files are restored at the same time. Each needs replies from the leader.
-const restoredAtOnce = 16
+// ErrOldMount means that a directory is not served by this version of dfsmount.
+var ErrOldMount = errors.New(`it is not on a mount of this version of dfs; if it is on an older one, run "dfs mount upgrade --all"`)
 
-const restoreProgress = 200 * time.Millisecond
-
-// ErrCannotRestore means that the mount does not restore files itself: it runs an older version, or
-// the caller is not root. Use cp(1).
-var ErrCannotRestore = errors.New("the mount cannot restore files itself")
-
-// Restore copies a file or directory in a snapshot, with everything in it and all attributes, to a
-// new name in a directory on the same mount. The directory must be empty, and have no other use: it
-// may lose attributes. After an error or the end of ctx, it may have a part of the copy. progress is
-// called often with the number of files.
-func Restore(ctx context.Context, from, dir, name string, progress func(files uint64)) error {
-	var stat unix.Stat_t
-	if err := unix.Lstat(from, &stat); err != nil {
-		return fmt.Errorf("stat %s: %w", from, err)
-	}
-	opened, err := os.Open(dir)
+// PastName returns a name that works like fs.SnapshotDir in each directory of the mount that has dir, until
+// the mount's process is replaced.
+func PastName(dir string) (string, error) {
+	opened, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer opened.Close() // nothing was written
-	order := func(arg uint64) (files uint64, err error) {
-		if _, _, e := unix.Syscall(unix.SYS_IOCTL, opened.Fd(), restoreIoctl, uintptr(unsafe.Pointer(&arg))); e != 0 {
-			return 0, e
-		}
-		return arg, nil
-	}
-	err = unix.Setxattr(dir, restoreXattr, fmt.Appendf(nil, "%d/%s", stat.Ino, name), 0)
-	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EOPNOTSUPP) {
-		return ErrCannotRestore
-	}
-	if err == nil {
-		err = await(ctx, order, progress)
-	}
-	if errors.Is(err, unix.ENOTTY) { // an older version only stores the attribute
-		return ErrCannotRestore
+	var name pastNameMessage
+	if err = ioctl(opened, pastNameIoctl, &name); errors.Is(err, unix.ENOTTY) {
+		err = ErrOldMount
 	}
 	if err != nil {
-		return fmt.Errorf("copy %s: %w", from, cmp.Or(ctx.Err(), err))
+		return "", fmt.Errorf("%s: %w", dir, err)
 	}
-	return nil
+	return cString(name[:]), nil
 }
 
-// await has the mount copy, and gives it the other orders until it has finished.
-func await(ctx context.Context, order func(uint64) (uint64, error), progress func(uint64)) error {
-	ended := make(chan error, 1)
-	go func() {
-		_, err := order(restoreRun)
-		ended <- err
-	}()
-	ticker := time.NewTicker(restoreProgress)
-	defer ticker.Stop()
-	for {
-		next := uint64(restoreCount)
-		select {
-		case err := <-ended:
-			return err
-		case <-ticker.C:
-		}
-		if ctx.Err() != nil {
-			next = restoreStop
-		}
-		if files, err := order(next); err == nil { // else it has just finished, or not begun
-			progress(files)
-		}
-	}
+// Restoration is an access.Restoration with paths of this machine.
+type Restoration struct {
+	Dir   string   // whose past has the file
+	From  []string // the path of the file below the fs.SnapshotDir of Dir
+	To    string
+	Below []string
+	All   bool
 }
 
-type restorer struct {
-	fs      *vfs.FS
-	cache   *kernelcache.Cache
-	running sync.Map // a *restoration for each directory to which a snapshot is being copied
-}
-
-// restoration is a copy that is being made.
-type restoration struct {
-	from  fs.Ino
-	name  string
-	files atomic.Uint64
-	ctx   context.Context // of the copying
-	stop  context.CancelFunc
-}
-
-// prepare handles the setting of restoreXattr.
-func (s *restorer) prepare(r *protocol.Request, value string) error {
-	if s.fs.Squash().On() {
-		return fmt.Errorf("only root can restore the owners of files: %w", fs.ErrPermission)
-	}
-	number, name, _ := strings.Cut(value, "/")
-	ino, err := strconv.ParseUint(number, 10, 64)
-	if s, _ := fs.Ino(ino).Snapshot(); err != nil || s == 0 || s == fs.SnapshotList {
-		return fmt.Errorf("inode %q is in no snapshot: %w", number, fs.ErrInvalid)
-	}
-	x := &restoration{from: fs.Ino(ino), name: name}
-	x.ctx, x.stop = context.WithCancel(r.Background())
-	s.running.Store(r.Ino(), x)
-	return nil
-}
-
-func (s *restorer) ioctl(r *protocol.Request, arg, reply []byte) (err error) {
-	v, ok := s.running.Load(r.Ino())
-	if !ok {
-		return protocol.ErrNotTTY
-	}
-	x := v.(*restoration)
-	switch binary.NativeEndian.Uint64(arg) {
-	case restoreRun:
-		defer s.running.CompareAndDelete(r.Ino(), x)
-		defer context.AfterFunc(r, x.stop)()
-		err = s.copyPast(x, r.Ino())
-	case restoreStop:
-		x.stop()
-	}
-	binary.NativeEndian.PutUint64(reply, x.files.Load())
-	return err
-}
-
-func (s *restorer) copyPast(x *restoration, to fs.Ino) error {
-	defer x.stop()
-	a, err := vfs.ReadPast(x.ctx, s.fs, x.from, func(ctx context.Context, m fs.Reader) (fs.Attr, error) {
-		return m.Getattr(ctx, x.from)
-	})
+// Restore has a mount run access.Tree.Restore. progress is as for Clone.
+func Restore(ctx context.Context, r Restoration, progress func(done, total uint64)) (access.Restored, error) {
+	dir, err := os.Open(r.Dir)
 	if err != nil {
-		return err
+		return access.Restored{}, err
 	}
-	// The kernel does not know of these changes. If other programs have looked at the copy, it may
-	// have cached attributes, names and data that were not complete.
-	defer func() {
-		s.cache.DropAttr(to)
-		s.cache.DropNames()
-	}()
-	c := treecopy.Copier{From: treecopy.Past{FS: s.fs}, To: s.fs, Parallel: restoredAtOnce}
-	c.Copied = func(_, to fs.Ino) error {
-		x.files.Add(1)
-		s.cache.Notify(to, 0)
-		return nil
+	defer dir.Close() // nothing was written
+	mode := restoreRemoval
+	if r.All {
+		mode = restoreAll
 	}
-	return c.Name(x.ctx, &a, to, x.name)
+	request := strings.Join([]string{mode, strings.Join(r.From, "/"), strings.Join(r.Below, "/")}, requestSeparator)
+	last, err := runClone(ctx, dir, requestSeparator+request, r.To, progress)
+	return access.Restored{Earlier: last.Total}, err
+}
+
+// The parts of a request to restore: the mode, Restoration.From and Restoration.Below.
+const (
+	requestSeparator = "//" // no path has it
+	restoreRemoval   = "removal"
+	restoreAll       = "all"
+)
+
+// parseRestoration decodes a request, without its destination. Any program may have written it.
+func parseRestoration(request string) (*access.Restoration, error) {
+	parts := strings.Split(strings.Clone(request), requestSeparator)
+	if len(parts) != 3 || parts[0] != restoreRemoval && parts[0] != restoreAll {
+		return nil, fs.ErrInvalid
+	}
+	split := func(path string) []string { return strings.FieldsFunc(path, func(r rune) bool { return r == '/' }) }
+	r := &access.Restoration{From: access.Path{Names: split(fs.SnapshotDir + "/" + parts[1])}, Below: split(parts[2])}
+	r.All = parts[0] == restoreAll
+	if slices.ContainsFunc(slices.Concat(r.From.Names, r.Below), func(name string) bool { return name == "." || name == ".." }) {
+		return nil, fs.ErrInvalid
+	}
+	return r, nil
 }

@@ -96,6 +96,7 @@ func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFil
 	s.handler = newHandler(&s.cfg, conn, conn.Device)
 	raw := virtual.Wrap(conn, s.handler, &virtual.Config{
 		StatusFiles: s.statusFiles(), Sync: s.syncAll, Copy: s.handler.copyRange, Places: past,
+		PastName: s.handler.pastName, SnapshotDirs: s.cfg.SnapshotDirs, Private: !s.cfg.AllowOther,
 		Losses: func(withPaths bool) string { return s.Losses().describe(withPaths) },
 	})
 	if s.cfg.Inotify != nil {

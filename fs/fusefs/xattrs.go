@@ -75,8 +75,11 @@ func (f *handler) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, name str
 		if err := f.supported(name); err != nil {
 			return err
 		}
-		if name == restoreXattr {
-			return f.restorer.prepare(r, string(value))
+		if name == fs.XattrTrash {
+			var err error
+			if value, err = f.permittedTrashSetting(r, value); err != nil {
+				return err
+			}
 		}
 		return protocol.StaleInode(f.FS.SetxattrOp(r, fs.Setxattr{Ino: r.Ino(), Name: name, Value: value,
 			Flags: fs.XattrFlags(in.Flags), KillSetgid: in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0}))
@@ -87,6 +90,11 @@ func (f *handler) RemoveXAttr(cancel <-chan struct{}, in *fuse.InHeader, name st
 	return f.Do(OpRemovexattr, cancel, in, func(r *protocol.Request) error {
 		if err := f.supported(name); err != nil {
 			return err
+		}
+		if name == fs.XattrTrash {
+			if _, err := f.permittedTrashSetting(r, nil); err != nil {
+				return err
+			}
 		}
 		return protocol.StaleInode(f.FS.Removexattr(r, r.Ino(), name))
 	})

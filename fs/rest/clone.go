@@ -31,7 +31,9 @@ func (c *call) clone() error {
 		return newError(http.StatusBadRequest, "invalid", "a clone cannot have preconditions")
 	}
 	if query.Has("progress") {
-		return c.cloneWithProgress(to, query.Get("progress") == "total")
+		return c.reportProgress(query.Get("progress") == "total", func(ctx context.Context, p *access.Progress) error {
+			return c.tree.Clone(ctx, c.path, to, p)
+		})
 	}
 	if err := c.tree.Clone(c.ctx, c.path, to, nil); err != nil {
 		return err
@@ -40,12 +42,12 @@ func (c *call) clone() error {
 	return nil
 }
 
-// cloneWithProgress replies with lines of CloneStatus, so that the connection is never idle.
-func (c *call) cloneWithProgress(to access.Path, total bool) error {
+// reportProgress runs a copy, and replies with lines of CloneStatus, so that the connection is never idle.
+func (c *call) reportProgress(total bool, run func(context.Context, *access.Progress) error) error {
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
 	progress, ended := &access.Progress{Count: total}, make(chan error, 1)
-	go func() { ended <- c.tree.Clone(ctx, c.path, to, progress) }()
+	go func() { ended <- run(ctx, progress) }()
 	ticker := time.NewTicker(cloneStatusEvery)
 	defer ticker.Stop()
 	for {

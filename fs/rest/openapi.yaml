@@ -5,8 +5,11 @@ info:
   description: >
     The files and directories of a dfs cluster. Every node serves them, and changes are visible in all mounts at once. Paths are
     percent-encoded once. The components "." and "..", empty components and NUL are refused. Symlinks are followed inside the tree.
-    Each directory has a directory ".snapshots", which is not listed: it contains the directory as it was in each snapshot,
-    and in ".trash" what was deleted from it lately. An error is an Error object with a stable code, except for answers without a body (HEAD, 304). A request that was answered with
+    The prefix /v1/past leads to the same files as /v1/fs, but each directory also has a directory ".snapshots" there, which is not
+    listed: it contains the directory as it was in each snapshot, and in ".trash" what was deleted from it lately. Such content is
+    only for root, its owner, and users who may write it, and not for read-only accounts. Below /v1/fs, only root finds ".snapshots",
+    in the root of the filesystem.
+    An error is an Error object with a stable code, except for answers without a body (HEAD, 304). A request that was answered with
     503 may be repeated; its change may have been applied already. Users of the node's own machine have the same permissions as on a
     mount and need no account, unless the node has --require-account. 403 means that a permission is missing.
 servers:
@@ -137,6 +140,7 @@ paths:
         - $ref: "#/components/parameters/rename"
         - $ref: "#/components/parameters/overwrite"
         - $ref: "#/components/parameters/restore"
+        - $ref: "#/components/parameters/tree"
         - $ref: "#/components/parameters/clone"
         - $ref: "#/components/parameters/progress"
         - $ref: "#/components/parameters/ifMatch"
@@ -213,7 +217,16 @@ components:
       in: query
       description: >
         The path of the copy, from the root, where nothing may be yet. The URL is that of a file, a symlink or a directory in a snapshot;
-        of a directory, only itself is copied. Mode, time of modification and ACLs stay, with the rights of root also the owner.
+        without tree, a directory comes back empty. Mode, time of modification and ACLs stay, with the rights of root also the owner.
+      schema: {type: string}
+    tree:
+      name: tree
+      in: query
+      allowEmptyValue: true
+      description: >
+        With restore, bring back a directory with everything in it, or else nothing, and make the missing directories above the copy.
+        From the trash come the files that the directory's removal took; if it cannot give exactly these, the error is inexact. The
+        value `all` takes whatever the trash has.
       schema: {type: string}
     clone:
       name: clone
@@ -222,7 +235,7 @@ components:
         The path of the copy, from the root, where nothing may be yet. The copy has one moment of a file or a whole directory, shares its
         data, and appears when it is complete. If the client disconnects before, nothing is left.
       schema: {type: string}
-    progress: {name: progress, in: query, allowEmptyValue: true, description: "With clone, report the number of copied names five times a second; with the value total, also count the source", schema: {type: string}}
+    progress: {name: progress, in: query, allowEmptyValue: true, description: "With clone or restore, report the number of copied names five times a second; with the value total, also count the source", schema: {type: string}}
     range: {name: Range, in: header, description: "One byte range, or a suffix; with If-Range only if the ETag is current", schema: {type: string}}
     ifMatch: {name: If-Match, in: header, description: "ETags, one of which must be current when the change is applied, or * if the file must exist", schema: {type: string}}
     ifNoneMatch: {name: If-None-Match, in: header, description: "ETags, none of which may be current, or * if the file must not exist", schema: {type: string}}
@@ -244,7 +257,7 @@ components:
         code:
           type: string
           description: For programs; does not change between versions
-          enum: [already_exists, bad_digest, busy, corrupt, cross_device, cross_origin, forbidden, incomplete_body, internal, into_itself, invalid,
+          enum: [already_exists, bad_digest, busy, corrupt, cross_device, cross_origin, forbidden, incomplete_body, inexact, internal, into_itself, invalid,
             invalid_path, is_a_directory, method_not_allowed, name_too_long, no_space, not_a_directory, not_a_file, not_empty, not_found,
             not_supported, precondition_failed, quota, range_not_satisfiable, read_only, reserved, symlink_loop, timeout, too_large, too_many_extents, too_many_links,
             unauthorized, unavailable, wrong_host]

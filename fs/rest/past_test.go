@@ -65,9 +65,12 @@ func TestSnapshots_AreReadAndNeverChanged(t *testing.T) {
 		{"POST", "/.snapshots?rename=/x"},
 		{"POST", "/.snapshots/monday/d/f?restore=/.snapshots/monday/x"},
 	} {
-		w.ask(c.method, Prefix+c.path, nil).is(t, 403, "read_only")
+		w.ask(c.method, PastPrefix+c.path, nil).is(t, 403, "read_only")
 	}
 	w.get("/.snapshots/tuesday/d/f").is(t, 404, "not_found")
+	w.ask("GET", Prefix+"/.snapshots/monday/d/f", nil).is(t, 200, "") // root's, in the root
+	w.ask("GET", Prefix+"/d/.snapshots/monday/f", nil).is(t, 404, "not_found")
+	w.ask("PUT", Prefix+"/d/.snapshots?mkdir", nil).is(t, 404, "not_found")
 }
 
 func TestRestore_BringsAFileBackAsItWas(t *testing.T) {
@@ -143,13 +146,29 @@ func TestRestore_KeepsDirectoriesAndSymlinks(t *testing.T) {
 	}
 }
 
+func TestRestore_OfATreeMakesTheMissingDirectories(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, Config{})
+	for _, dir := range []string{"/a", "/a/b"} {
+		w.ask("PUT", Prefix+dir+"?mkdir", nil).is(t, 201, "")
+	}
+	w.put("/a/b/f", "old").is(t, 201, "")
+	w.put("/a/other", "x").is(t, 201, "")
+	w.snapshot("s")
+	w.ask("POST", PastPrefix+"/.snapshots/s/a/b?restore=/x/y", nil).is(t, 404, "not_found")
+	w.ask("POST", PastPrefix+"/.snapshots/s/a/b?restore=/x/y&tree", nil).is(t, 201, "")
+	if _, names := w.list("/x"); !slices.Equal(names, []string{"y"}) || string(w.get("/x/y/f").is(t, 200, "").body) != "old" {
+		t.Errorf("the new directory has %q", names)
+	}
+}
+
 // A user gets no access through a snapshot that the user did not have then, and owns what is restored.
 func TestRestore_NeedsPermissionForTheOldFile(t *testing.T) {
 	t.Parallel()
 	user := &User{Root: true}
 	w := newUsersWorld(t, user, nil)
 	f, g := w.write("f", "secret"), w.write("g", "public")
-	for ino, mode := range map[fs.Ino]uint32{fs.RootIno: 0o777, f.Ino: 0o600, g.Ino: 0o4755} {
+	for ino, mode := range map[fs.Ino]uint32{fs.RootIno: 0o777, f.Ino: 0o600, g.Ino: 0o4757} {
 		if _, err := w.mount.Setattr(t.Context(), ino, fs.Setattr{Set: fs.SetMode, Mode: mode}); err != nil {
 			t.Fatal(err)
 		}
@@ -158,9 +177,9 @@ func TestRestore_NeedsPermissionForTheOldFile(t *testing.T) {
 	*user = User{UID: bob, GID: staff, Groups: []uint32{staff}}
 	w.get("/.snapshots/s/f").is(t, 403, "forbidden")
 	w.get("/f?replicas").is(t, 403, "forbidden")
-	w.ask("POST", Prefix+"/.snapshots/s/f?restore=/x", nil).is(t, 403, "forbidden")
-	w.ask("POST", Prefix+"/.snapshots/s/g?restore=/x", nil).is(t, 201, "")
-	if a, err := w.mount.Lookup(t.Context(), fs.RootIno, "x"); err != nil || a.UID != bob || a.GID != staff || a.Mode != 0o755 {
+	w.ask("POST", PastPrefix+"/.snapshots/s/f?restore=/x", nil).is(t, 403, "forbidden")
+	w.ask("POST", PastPrefix+"/.snapshots/s/g?restore=/x", nil).is(t, 201, "")
+	if a, err := w.mount.Lookup(t.Context(), fs.RootIno, "x"); err != nil || a.UID != bob || a.GID != staff || a.Mode != 0o757 {
 		t.Errorf("%+v, %v", a, err)
 	}
 }

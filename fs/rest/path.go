@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"dfs/fs"
@@ -65,10 +66,28 @@ func badPath(why string) error {
 	return newError(http.StatusBadRequest, "invalid_path", "bad path: "+why)
 }
 
-// escape returns the URL path of a file, including Prefix. It is the inverse of cleanEscaped.
+// CutPrefix returns the part of a URL path that follows Prefix or PastPrefix.
+func CutPrefix(path string) (within string, found bool) {
+	for _, prefix := range []string{Prefix, PastPrefix} {
+		if within, ok := strings.CutPrefix(path, prefix); ok && (within == "" || within[0] == '/') {
+			return within, true
+		}
+	}
+	return path, false
+}
+
+// PrefixOf returns the prefix of the URL of a file.
+func PrefixOf(names []string) string {
+	if slices.Contains(names, fs.SnapshotDir) {
+		return PastPrefix
+	}
+	return Prefix
+}
+
+// escape returns the URL path of a file, including its prefix. It is the inverse of cleanEscaped.
 func escape(names []string) string {
 	var b strings.Builder
-	b.WriteString(Prefix)
+	b.WriteString(PrefixOf(names))
 	for _, name := range names {
 		b.WriteByte('/')
 		b.WriteString(url.PathEscape(name))

@@ -44,7 +44,7 @@ func fuzzPath(t *testing.T, raw string) {
 			t.Errorf("%q has the component %q", raw, name)
 		}
 	}
-	escaped := strings.TrimPrefix(escape(p.Names), Prefix)
+	escaped, _ := CutPrefix(escape(p.Names))
 	again, err := cleanEscaped(escaped)
 	if err != nil || !slices.Equal(again.Names, p.Names) {
 		t.Errorf("%q is %q, which is %q, %v", raw, p.Names, again.Names, err)

@@ -34,7 +34,7 @@ var routes = []route{
 	{"PUT", "rename", nil, []int{204, 409, 412, 507}, (*call).rename},
 	{"POST", "rename", nil, []int{204, 409, 412, 507}, (*call).rename},
 	{"POST", "clone", []string{"progress"}, []int{200, 201, 409, 507}, (*call).clone},
-	{"POST", "restore", nil, []int{201, 409, 412, 507}, (*call).restore},
+	{"POST", "restore", []string{"tree", "progress"}, []int{200, 201, 409, 412, 507}, (*call).restore},
 }
 
 // hasBody reports whether requests have a body: only the upload of a file has one.

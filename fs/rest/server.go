@@ -21,6 +21,10 @@ import (
 // Prefix is the prefix of all URL paths of files and directories.
 const Prefix = "/v1/fs"
 
+// PastPrefix leads to the same files as Prefix, but each directory also has fs.SnapshotDir there. So a
+// proxy that publishes a path below Prefix does not publish its past.
+const PastPrefix = "/v1/past"
+
 // Defaults and bounds.
 const (
 	idleTimeout  = time.Minute // default of Config.Idle
@@ -80,9 +84,9 @@ func (s *Server) Before(next http.Handler) http.Handler {
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(s.cfg.Idle))
 		}
 		path := r.URL.EscapedPath()
-		switch {
-		case path == Prefix || strings.HasPrefix(path, Prefix+"/"):
-			s.serve(w, r, path[len(Prefix):])
+		switch within, isFile := CutPrefix(path); {
+		case isFile:
+			s.serve(w, r, within)
 		case path == openAPIPath:
 			serveOpenAPI(w, r)
 		default:
@@ -190,6 +194,8 @@ func (c *call) run(rawPath string) (err error) {
 	if c.tree, err = account.Tree(c.ctx, c.fs.FS); err != nil {
 		return err
 	}
+	// A read-only account is for publishing.
+	c.tree.ShowsPast = strings.HasPrefix(c.r.URL.Path, PastPrefix) && !account.ReadOnly
 	return route.serve(c)
 }
 

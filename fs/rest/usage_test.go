@@ -12,6 +12,7 @@ import (
 	"dfs/fs/vfs"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
+	"dfs/test/must"
 )
 
 // counter counts in the state of a world, as a node does.
@@ -33,6 +34,7 @@ func TestUsage_CountsWhatTheUserMayRead(t *testing.T) {
 	}
 	w.put("/private/big", noise(8192)).is(t, 201, "")
 	w.put("/small", noise(4096)).is(t, 201, "")
+	must.Get(w.front.Setattr(t.Context(), fs.RootIno, fs.Setattr{Set: fs.SetMode, Mode: 0o777})) // for its past
 	w.snapshot("s")
 	usage := func(address string) (u fs.DiskUsage) {
 		t.Helper()
@@ -82,7 +84,7 @@ func TestUsage_OfASnapshotFollowsThePathAsOtherRequestsDo(t *testing.T) {
 	w.front = inside
 	for _, path := range []string{"/.snapshots/s", "/link/.snapshots/s", "/last", "/last/d/f"} {
 		var u fs.DiskUsage
-		if err := json.Unmarshal(w.get(path+"?usage").is(t, 200, "").body, &u); err != nil || u.Top.Bytes != 4096 {
+		if err := json.Unmarshal(w.ask("GET", PastPrefix+path+"?usage", nil).is(t, 200, "").body, &u); err != nil || u.Top.Bytes != 4096 {
 			t.Errorf("%s: %+v, %v", path, u.Top, err)
 		}
 	}

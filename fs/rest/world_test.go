@@ -157,7 +157,7 @@ func (w *world) put(path, content string, headers ...string) *answer {
 
 func (w *world) get(path string, headers ...string) *answer {
 	w.t.Helper()
-	return w.ask("GET", Prefix+path, nil, headers...)
+	return w.ask("GET", PrefixOf(strings.Split(strings.SplitN(path, "?", 2)[0], "/"))+path, nil, headers...)
 }
 
 // content reads a file in the root through the mount.

@@ -14,7 +14,7 @@ import (
 // Cloner copies a tree from a snapshot of the cluster into a vfs.Stage. Unlike Copier, it reads no
 // file data, and commits hundreds of files in one transaction.
 type Cloner struct {
-	From Past
+	From Source // its inodes must be those of a snapshot, or of the trash
 	// Admit is called for each name before it is copied, and for a directory before its entries. An
 	// error ends the clone. Admit may change the mode, the owner and the extended attributes that the
 	// copy gets. With Progress.Count it is called twice for each name, from two goroutines.

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,8 +12,9 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// A file in a snapshot has the permissions that it had then. If only these applied, chmod could not
-// protect a file until all older snapshots are gone. So front ends also ask MayToday.
+// The past is no more open than the present. A file in a snapshot or in the trash has the permissions
+// that it had then. If only these applied, neither chmod nor rm could take a file away from its readers.
+// So front ends also ask MayUsePast.
 
 // Place is where the path of an inode in a snapshot leads in the present: to a name in a directory,
 // or, without a name, to the directory itself. The zero value means that the directory is gone.
@@ -31,46 +33,85 @@ func (f *FS) PlaceBelow(ctx context.Context, dir fs.Ino, at Place, name string) 
 	if err != nil || !a.IsDir() {
 		return Place{}, err
 	}
+	if dir.InTrash() {
+		name = fs.NameBeforeTrash(name)
+	}
 	return Place{Dir: a.Ino, Name: name}, nil
 }
 
-// MayToday returns fs.ErrAccess unless a user has the permissions in want (state.PermRead, …) for
-// what an inode in a snapshot has become: for the same inode, if it still has a name, and for the
-// file of the same type at its Place, if there is one. The two differ after a rename, and after an
-// editor has replaced the file.
-func (f *FS) MayToday(ctx context.Context, u *state.User, then *fs.Attr, at Place, want uint32) error {
-	return f.eachToday(ctx, then, at, func(now *fs.Attr) error { return f.mayUse(ctx, u, now, want) })
-}
-
-// SameToday is MayToday for a user whose ids only the kernel knows. It returns fs.ErrAccess unless today's
-// permissions are those of the snapshot, which the kernel has checked.
-func (f *FS) SameToday(ctx context.Context, then *fs.Attr, at Place) error {
-	old, err := ReadPast(ctx, f, then.Ino, func(ctx context.Context, m fs.Reader) ([]byte, error) {
-		return m.Getxattr(ctx, then.Ino, fs.XattrACLAccess)
-	})
-	if err != nil && !errors.Is(err, fs.ErrNoXattr) {
+// MayUsePast returns fs.ErrAccess unless a user, who has the permissions in want (state.PermRead, …) for
+// an inode of the past, may use them:
+//
+//   - The user needs them today as well: for the same inode, if it still has a name, and for the file
+//     of the same type at its Place. The two differ after a rename, and after an editor has replaced
+//     the file.
+//   - Content, which includes the names in a directory, is only for the owner and for users who may
+//     write the file.
+func (f *FS) MayUsePast(ctx context.Context, u *state.User, then *fs.Attr, at Place, want uint32) error {
+	err := f.eachToday(ctx, then, at, func(now *fs.Attr) error { return f.mayUse(ctx, u, now, want) })
+	if err != nil || !isContent(then, want) || u.UID == then.UID {
 		return err
 	}
+	_, ino := then.Ino.Snapshot()
+	same, err1 := f.lastSeen(ctx, Place{Dir: ino})
+	successor, err2 := f.lastSeen(ctx, at)
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	if successor.Type != then.Type {
+		successor = fs.Attr{}
+	}
+	if same.Ino == 0 && successor.Ino == 0 { // it may have become private before it went
+		return fmt.Errorf("the file is gone, so only its owner may read its old content: %w", fs.ErrAccess)
+	}
+	if same.Ino == 0 {
+		same = *then
+	}
+	for _, a := range []*fs.Attr{&same, &successor} {
+		if a.Ino != 0 && a.UID != u.UID {
+			if err := f.mayUse(ctx, u, a, state.PermWrite); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// isContent reports whether permissions for an inode of the past give more than a way through it.
+func isContent(then *fs.Attr, want uint32) bool {
+	s, _ := then.Ino.Snapshot()
+	return s != fs.SnapshotList && (!then.IsDir() || want&state.PermRead != 0)
+}
+
+// MayUsePastUnknown is MayUsePast for a user whose ids only the kernel knows. It returns fs.ErrAccess
+// unless the kernel's check is enough: today's permissions must be those of the past, and all who may
+// read content must be able to write it.
+func (f *FS) MayUsePastUnknown(ctx context.Context, then *fs.Attr, at Place, want uint32) error {
+	old, err := f.accessACL(ctx, then.Ino)
+	if err != nil {
+		return err
+	}
+	const groupAndOthersRead = 0o044
+	if readers := then.Mode & groupAndOthersRead; isContent(then, want) && (readers>>1&^then.Mode != 0 || len(old) > 0) {
+		return fmt.Errorf("the user may be one who can only read the file: %w", fs.ErrAccess)
+	}
 	return f.eachToday(ctx, then, at, func(now *fs.Attr) error {
-		acl, err := f.Getxattr(ctx, now.Ino, fs.XattrACLAccess)
-		if err != nil && !errors.Is(err, fs.ErrNoXattr) {
-			return err
+		acl, err := f.accessACL(ctx, now.Ino)
+		if err == nil && (now.Mode != then.Mode || now.UID != then.UID || now.GID != then.GID || !bytes.Equal(acl, old)) {
+			err = fmt.Errorf("the permissions of the present file have changed since the snapshot: %w", fs.ErrAccess)
 		}
-		if now.Mode != then.Mode || now.UID != then.UID || now.GID != then.GID || !bytes.Equal(acl, old) {
-			return fmt.Errorf("the permissions of the present file have changed since the snapshot: %w", fs.ErrAccess)
-		}
-		return nil
+		return err
 	})
 }
 
-// eachToday calls check for the present files that an inode in a snapshot has become; see MayToday.
+// eachToday calls check for the present files that an inode in a snapshot has become; see MayUsePast.
 func (f *FS) eachToday(ctx context.Context, then *fs.Attr, at Place, check func(now *fs.Attr) error) error {
 	_, ino := then.Ino.Snapshot()
 	now, err := f.occupant(ctx, at)
 	if err == nil && now.Type == then.Type {
 		err = check(&now)
 	}
-	if err != nil || now.Ino == ino {
+	if err != nil || now.Ino == ino || then.Ino.InTrash() { // the trash shows an inode as it is today
 		return err
 	}
 	if now, err = f.occupant(ctx, Place{Dir: ino}); err != nil || now.Ino == 0 {
@@ -94,20 +135,53 @@ func (f *FS) occupant(ctx context.Context, at Place) (a fs.Attr, err error) {
 	return a, err
 }
 
+// lastSeen is occupant, but if the Place is empty, it returns the file that the trash has from there.
+func (f *FS) lastSeen(ctx context.Context, at Place) (fs.Attr, error) {
+	if a, err := f.occupant(ctx, at); err != nil || a.Ino != 0 || at.Dir == 0 {
+		return a, err
+	}
+	deleted := at.Dir.In(fs.Trash)
+	a, err := ReadPast(ctx, f, deleted, func(ctx context.Context, m fs.Reader) (fs.Attr, error) {
+		if at.Name == "" {
+			return m.Getattr(ctx, deleted)
+		}
+		return m.Lookup(ctx, deleted, at.Name)
+	})
+	if isGone(err) {
+		return fs.Attr{}, nil
+	}
+	return a, err
+}
+
 // isGone reports whether an error means that an inode does not exist for this mount. A session that
 // is bound to a subtree gets ErrAccess for it.
 func isGone(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrStale) || errors.Is(err, fs.ErrAccess)
 }
 
+// accessACL returns nil for an inode, of the present or the past, that has none or is gone.
+func (f *FS) accessACL(ctx context.Context, ino fs.Ino) (acl []byte, err error) {
+	if s, _ := ino.Snapshot(); s == 0 {
+		acl, err = f.Getxattr(ctx, ino, fs.XattrACLAccess)
+	} else {
+		acl, err = ReadPast(ctx, f, ino, func(ctx context.Context, m fs.Reader) ([]byte, error) {
+			return m.Getxattr(ctx, ino, fs.XattrACLAccess)
+		})
+	}
+	if errors.Is(err, fs.ErrNoXattr) || isGone(err) {
+		return nil, nil
+	}
+	return acl, err
+}
+
 func (f *FS) mayUse(ctx context.Context, u *state.User, a *fs.Attr, want uint32) error {
-	acl, err := f.Getxattr(ctx, a.Ino, fs.XattrACLAccess)
-	if err != nil && !errors.Is(err, fs.ErrNoXattr) && !isGone(err) {
+	acl, err := f.accessACL(ctx, a.Ino)
+	if err != nil {
 		return err
 	}
 	permitted, err := u.Permits(a, acl, want)
 	if err == nil && !permitted {
-		err = fmt.Errorf("user %d may not use the present file, nor therefore its older versions: %w", u.UID, fs.ErrAccess)
+		err = fmt.Errorf("user %d lacks the permission for older versions of the file: %w", u.UID, fs.ErrAccess)
 	}
 	return err
 }

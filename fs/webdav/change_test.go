@@ -349,7 +349,7 @@ func TestFolder_CanBeCopiedBackFromItsOwnSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.build("root", "/d/later")
-	w.ask("root", "COPY", "/d/.snapshots/monday", nil, "Destination: /d").is(t, 204)
+	w.ask("root", "COPY", "/.snapshots/monday/d", nil, "Destination: /d").is(t, 204)
 	if after := w.tree(); !maps.Equal(before, after) {
 		t.Errorf("there are %q", after)
 	}

@@ -303,17 +303,18 @@ func TestSnapshots_CanBeReadAndCopiedBack(t *testing.T) {
 	}
 	w.put("/users/f", "new").is(t, 201)
 	w.ask("root", "DELETE", "/users/big", nil).is(t, 204)
-	if got := w.ask("root", "GET", "/users/.snapshots/monday/f", nil).is(t, 200); got.text != "old" {
+	if got := w.ask("root", "GET", "/.snapshots/monday/users/f", nil).is(t, 200); got.text != "old" {
 		t.Errorf("got %q", got.text)
 	}
-	if got := w.ask("root", "PROPFIND", "/users/.snapshots/monday", nil, "Depth: 1").is(t,
+	if got := w.ask("root", "PROPFIND", "/.snapshots/monday/users", nil, "Depth: 1").is(t,
 		207); strings.Count(got.text, "<D:href>") != 4 {
 		t.Errorf("the listing has not 3 files: %s", got.text)
 	}
-	w.ask("root", "COPY", "/users/.snapshots/monday/big", nil, "Destination: /users/big").is(t, 201)
+	w.ask("guest", "GET", "/.snapshots/monday/f", nil).is(t, 404)
+	w.ask("root", "COPY", "/.snapshots/monday/users/big", nil, "Destination: /users/big").is(t, 201)
 	if w.content("/users/big") != big {
 		t.Error("the copy is different")
 	}
-	w.put("/users/.snapshots/monday/f", "x").is(t, 403)
-	w.ask("root", "DELETE", "/users/.snapshots/monday/f", nil).is(t, 403)
+	w.put("/.snapshots/monday/users/f", "x").is(t, 403)
+	w.ask("root", "DELETE", "/.snapshots/monday/users/f", nil).is(t, 403)
 }

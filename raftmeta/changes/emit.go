@@ -23,6 +23,8 @@ func (s *Step) emitOp(op fs.Op, r *fs.Result, written map[fs.Ino]bool) {
 		s.emitInode(fs.Change{Kind: fs.ChangeXattr, Time: o.Time, Xattr: o.Name}, r)
 	case *fs.Removexattr:
 		s.emitInode(fs.Change{Kind: fs.ChangeXattr, Time: o.Time, Xattr: o.Name}, r)
+	case *fs.EmptyTrash: // as when root empties it
+		s.emitInode(fs.Change{Kind: fs.ChangeXattr, Time: o.Time, Xattr: fs.XattrEmptyTrash}, r)
 	default:
 		if e := op.Effects(); e.Data != 0 {
 			s.emitWrite(e.Time, r, written)

@@ -43,6 +43,7 @@ func WireActor(c *wire.Coder, a *fs.Actor) {
 	c.Bool(&a.Known)
 	wire.Uint(c, &a.UID)
 	c.String(&a.Account)
+	wire.Required(c, 1, &a.Process, wire.Uint)
 	c.EndTags()
 }
 

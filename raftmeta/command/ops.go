@@ -33,6 +33,7 @@ var opTypes = []reflect.Type{
 	17: reflect.TypeFor[fs.Announce](),
 	18: reflect.TypeFor[fs.KeepContent](),
 	19: reflect.TypeFor[fs.CheckName](),
+	20: reflect.TypeFor[fs.EmptyTrash](),
 }
 
 // OpTypes returns the struct types of all operations, for tests that must cover each of them.
@@ -137,6 +138,10 @@ func wireOp(c *wire.Coder, p *fs.Op) {
 	case *fs.UpdateAtime:
 		wire.Uint(c, &o.Ino)
 		wire.Int(c, &o.Seen)
+		wire.Int(c, &o.Time)
+	case *fs.EmptyTrash:
+		wire.Uint(c, &o.Dir)
+		wire.Uint(c, &o.Owner)
 		wire.Int(c, &o.Time)
 	case *fs.HoldSnapshot:
 		wire.Uint(c, &o.Ino)

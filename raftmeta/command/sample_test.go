@@ -34,6 +34,7 @@ func ops() []fs.Op {
 		&fs.Announce{Ino: 1, Length: 2, Replaces: 3, Part: true},
 		&fs.KeepContent{Ino: 1, Parent: 2, Name: "n", Copy: 3, Time: 4, Large: true},
 		&fs.CheckName{Parent: 1, Name: "n", Ino: 2},
+		&fs.EmptyTrash{Dir: 1, Owner: 2, Time: 3},
 	}
 }
 

@@ -63,6 +63,9 @@ func (m committer) commandFor(tx *fs.Tx, level uint64) *command.Tx {
 	if level < state.LevelActors {
 		cmd.Actors = nil
 	}
+	if level < state.LevelTrashOwners {
+		cmd.Actors = cmd.Actors.WithoutProcesses()
+	}
 	return cmd
 }
 

@@ -10455,6 +10455,7 @@ type ActorRun struct {
 	Known         bool                   `protobuf:"varint,2,opt,name=known,proto3" json:"known,omitempty"`
 	Uid           uint32                 `protobuf:"varint,3,opt,name=uid,proto3" json:"uid,omitempty"`
 	Account       []byte                 `protobuf:"bytes,4,opt,name=account,proto3" json:"account,omitempty"`
+	Process       uint64                 `protobuf:"varint,5,opt,name=process,proto3" json:"process,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10515,6 +10516,13 @@ func (x *ActorRun) GetAccount() []byte {
 		return x.Account
 	}
 	return nil
+}
+
+func (x *ActorRun) GetProcess() uint64 {
+	if x != nil {
+		return x.Process
+	}
+	return 0
 }
 
 var File_raftmeta_metapb_meta_proto protoreflect.FileDescriptor
@@ -11441,12 +11449,13 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\awritten\x18\a \x01(\x01R\awritten\"E\n" +
 	"\n" +
 	"LoadReport\x127\n" +
-	"\tconsumers\x18\x01 \x03(\v2\x19.dfs.meta.v1.ConsumerLoadR\tconsumers\"`\n" +
+	"\tconsumers\x18\x01 \x03(\v2\x19.dfs.meta.v1.ConsumerLoadR\tconsumers\"z\n" +
 	"\bActorRun\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\rR\x04from\x12\x14\n" +
 	"\x05known\x18\x02 \x01(\bR\x05known\x12\x10\n" +
 	"\x03uid\x18\x03 \x01(\rR\x03uid\x12\x18\n" +
-	"\aaccount\x18\x04 \x01(\fR\aaccount2\x9f\b\n" +
+	"\aaccount\x18\x04 \x01(\fR\aaccount\x12\x18\n" +
+	"\aprocess\x18\x05 \x01(\x04R\aprocess2\x9f\b\n" +
 	"\x04Meta\x12>\n" +
 	"\x06Commit\x12\x1a.dfs.meta.v1.CommitRequest\x1a\x18.dfs.meta.v1.CommitReply\x12<\n" +
 	"\x05Abort\x12\x19.dfs.meta.v1.AbortRequest\x1a\x18.dfs.meta.v1.CommitReply\x12<\n" +

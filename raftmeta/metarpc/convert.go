@@ -132,10 +132,11 @@ func fromLayout(l *metapb.LayoutReply) *fs.Layout {
 }
 
 func toActorRun(r fs.ActorRun) *metapb.ActorRun {
-	return &metapb.ActorRun{From: uint32(r.From), Known: r.Known, Uid: r.UID, Account: []byte(r.Account)}
+	return &metapb.ActorRun{From: uint32(r.From), Known: r.Known, Uid: r.UID, Account: []byte(r.Account),
+		Process: r.Process}
 }
 
 func fromActorRun(r *metapb.ActorRun) fs.ActorRun {
 	return fs.ActorRun{From: int(r.GetFrom()),
-		Actor: fs.Actor{Known: r.GetKnown(), UID: r.GetUid(), Account: string(r.GetAccount())}}
+		Actor: fs.Actor{Known: r.GetKnown(), UID: r.GetUid(), Account: string(r.GetAccount()), Process: r.GetProcess()}}
 }

@@ -162,6 +162,9 @@ func (w *usageWalk) need(want uint32) error {
 		return nil
 	}
 	ok, err := w.permits(w.tree, w.at, w.place, want)
+	if ok && want&PermRead != 0 {
+		ok, err = w.mayListPast(w.at)
+	}
 	if err == nil && !ok {
 		err = fmt.Errorf("user %d: %w", w.user.UID, fs.ErrAccess)
 	}
@@ -180,11 +183,27 @@ func (w *usageWalk) guard(s fs.SnapshotID, dir *record.Inode, above fs.Ino, name
 	if err == nil {
 		ok, err = w.permits(tree, dir, place, PermRead|PermExecute)
 	}
+	if ok {
+		ok, err = w.mayListPast(dir)
+	}
 	return ok, place, err
 }
 
+// mayListPast reports whether the user may see the names that a directory has in the snapshot which the
+// path has entered, if any. These are for its owner, and for users who may write to it today.
+func (w *usageWalk) mayListPast(dir *record.Inode) (bool, error) {
+	if w.tree.snapshot == 0 || dir.UID == w.user.UID {
+		return true, nil
+	}
+	today, err := record.ReadInode(w.now.r, dir.Ino)
+	if today == nil || today.UID == w.user.UID {
+		return today != nil, err
+	}
+	return w.permits(w.now, today, 0, PermWrite)
+}
+
 // permits checks the permissions of a directory. In a snapshot it also checks those that the same
-// directory has today, and those of the directory at its place, as vfs.FS.MayToday does.
+// directory has today, and those of the directory at its place, as vfs.FS.MayUsePast does.
 func (w *usageWalk) permits(tree View, dir *record.Inode, place fs.Ino, want uint32) (bool, error) {
 	var acl record.Xattr
 	if dir.XattrBytes > 0 && dir.UID != w.user.UID {

@@ -131,6 +131,8 @@ func TestDiskUsage_RefusesPaths(t *testing.T) {
 		}
 	}
 	c.chmod(1, 0o700) // above the subtree
+	c.chmod(2, 0o777) // their past is only for writers
+	c.chmod(4, 0o777)
 	for _, r := range []fs.DiskUsageRequest{{}, {Path: "/a"}, {Dir: 2}, {Path: "/a/.snapshots/s"}, {Dir: fs.Ino(2).In(1)}} {
 		r.User = &fs.UsageUser{UID: 7}
 		if u, err := c.tryUsage(r, "/a"); err != nil || u.Top.Bytes != 4096 {
@@ -141,6 +143,7 @@ func TestDiskUsage_RefusesPaths(t *testing.T) {
 
 func TestDiskUsage_LeavesOutWhatTheUserMayNotRead(t *testing.T) {
 	c := usageTree(t)
+	c.chmod(2, 0o777)
 	c.do(&command.CreateSnapshot{Name: "open"})
 	as := func(path string) fs.DiskUsageRequest {
 		return fs.DiskUsageRequest{Path: path, Depth: 3, User: &fs.UsageUser{UID: 7, Groups: []uint32{8}}}
@@ -162,6 +165,8 @@ func TestDiskUsage_LeavesOutWhatTheUserMayNotRead(t *testing.T) {
 	c.do(&command.CreateSnapshot{Name: "closed"})
 	c.setACL(4, fs.XattrACLAccess, "u::rwx g::--- g:8:r-x m::r-x o::---")
 	c.wantUsage(as("/a"), shown)
+	c.wantUsage(as("/a/.snapshots/open"), hidden) // old names are not for mere readers
+	c.setACL(4, fs.XattrACLAccess, "u::rwx g::--- g:8:rwx m::rwx o::---")
 	c.wantUsage(as("/a/.snapshots/open"), shown)
 	c.wantUsage(as("/a/.snapshots/closed"), hidden)
 

@@ -49,7 +49,7 @@ func (b ScopedView) checkAccess(v View, ino fs.Ino, want uint32) error {
 	if err == nil && in && want != 0 && b.s.Squash.On() {
 		var i *record.Inode
 		if i, err = v.inode(ino); err == nil {
-			in, err = b.permits(v, i, want)
+			in, err = b.mayRead(v, i, want)
 		}
 	}
 	if err == nil && !in {
@@ -66,6 +66,15 @@ func (b ScopedView) reaches(v View, ino fs.Ino) (bool, error) {
 		t.Enters = func(d *record.Inode) (bool, error) { return b.permits(v, d, PermExecute) }
 	}
 	return t.Within(ino, b.s.Root)
+}
+
+// mayRead is permits for the inode that a call reads. Content of the past also needs posix.MayReadPast.
+func (b ScopedView) mayRead(v View, i *record.Inode, want uint32) (bool, error) {
+	ok, err := b.permits(v, i, want)
+	if err != nil || !ok || v.snapshot == b.v.snapshot || want&PermRead == 0 {
+		return ok, err
+	}
+	return posix.MayReadPast(b.v.r, b.s.Squash, v.snapshot, &i.Attr)
 }
 
 // permits reports whether the session's Squash has permissions for an inode of v. In a snapshot it

@@ -215,7 +215,7 @@ func TestSquash_ReadsOnlyWhatOneOfItsUsersCould(t *testing.T) {
 			"pin of a drop box":      {v.CheckOpen(dropBox), true},
 			"attribute of secret":    {errOf(v.Getxattr(secret, "user.a")), false},
 			"data of public":         {errOf(v.Layout(public, 0, 9)), true},
-			"public in a snapshot":   {errOf(v.Layout(public.In(1), 0, 9)), true},
+			"public in a snapshot":   {errOf(v.Layout(public.In(1), 0, 9)), false},
 			"attribute of public":    {errOf(v.Getxattr(public, "user.a")), true},
 			"bob's":                  {v.CheckRead(bobs), !squash.All},
 			"by ACL":                 {v.CheckRead(listed), !squash.All},
@@ -309,13 +309,14 @@ func TestSquashAndGroupQuotas_NeedTheirFeatureLevel(t *testing.T) {
 func TestSquash_GainsNothingByTheTrash(t *testing.T) {
 	c := shared(t)
 	c.do(&command.TendTrash{})
+	c.chmod(public, 0o666)
 	c.ok(&fs.Unlink{Parent: 1, Name: "secret"}, &fs.Unlink{Parent: 1, Name: "public"}, &fs.Unlink{Parent: private, Name: "f"},
 		&fs.Rmdir{Parent: private, Name: "open"}, &fs.Rmdir{Parent: 1, Name: "private"})
 	s, _ := c.squashed(noRoot)
 	for range 2 { // as orphans, and after they have moved to the trash
 		v := c.seenBy(s)
 		if err := v.CheckRead(public.In(fs.Trash)); err != nil {
-			t.Errorf("a file that everybody could read: %v", err)
+			t.Errorf("a file that everybody could write: %v", err)
 		}
 		for name, err := range map[string]error{
 			"secret": v.CheckRead(secret.In(fs.Trash)), "a guessed number": v.CheckRead(inPrivate.In(fs.Trash)),
@@ -570,10 +571,23 @@ func TestSquash_EachChangeOfDataClearsAForeignSetUIDBit(t *testing.T) {
 	}
 }
 
-func TestSquash_ReadsADeletedFileWithThePermissionsOfItsSnapshot(t *testing.T) {
+func TestSquash_DoesNotRegainAPrivateFileByItsDeletion(t *testing.T) {
 	c := shared(t)
+	c.do(&command.TendTrash{})
+	c.chmod(public, 0o666)
 	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
-	c.ok(&fs.Unlink{Parent: 1, Name: "public"}, &fs.Setattr{Ino: public, Set: fs.SetMode, Mode: 0o600})
 	s, _ := c.squashed(onlyAlice)
 	must.Succeed(t, c.seenBy(s).CheckRead(public.In(1)))
+	for _, next := range []func(){
+		func() {
+			c.ok(&fs.Setattr{Ino: public, Set: fs.SetMode, Mode: 0o600}, &fs.Unlink{Parent: 1, Name: "public"})
+		},
+		func() { c.reapAll(public) },
+		func() { c.purgeOldest(false) },
+	} {
+		next()
+		if err := c.seenBy(s).CheckRead(public.In(1)); !errors.Is(err, fs.ErrAccess) {
+			t.Errorf("its snapshot is readable: %v", err)
+		}
+	}
 }

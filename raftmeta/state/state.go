@@ -122,6 +122,7 @@ const (
 	LevelOverdraft         = record.LevelOverdraft
 	LevelTrash             = record.LevelTrash
 	LevelGroupQuotas       = record.LevelGroupQuotas
+	LevelTrashOwners       = record.LevelTrashOwners
 	LevelActors            = record.LevelActors
 	LevelSquash            = record.LevelSquash
 	LevelExtraCharges      = record.LevelExtraCharges

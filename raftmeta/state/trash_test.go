@@ -144,9 +144,10 @@ func TestTrash_ARemovedTreeIsIncompleteIfAPartIsNotKept(t *testing.T) {
 	c.dir(10, "top")
 	c.make(fs.TypeRegular, 10, 11, "kept")
 	c.make(fs.TypeDir, 10, 12, "scratch")
+	c.make(fs.TypeRegular, 12, 13, "lost")
 	c.ok(&fs.Setxattr{Ino: 12, Name: fs.XattrTrash, Value: []byte(fs.TrashOff)}, &fs.RemoveTree{Parent: 1, Name: "top"})
-	c.do(&command.PruneTree{Top: 10, Names: []fs.Name{{Dir: 10, Name: "kept"}, {Dir: 10, Name: "scratch"}}})
-	c.wantTrash(10, true, "kept")
+	c.do(&command.PruneTree{Top: 10, Names: []fs.Name{{Dir: 10, Name: "kept"}, {Dir: 12, Name: "lost"}, {Dir: 10, Name: "scratch"}}})
+	c.wantTrash(10, true, "kept", "scratch")
 }
 
 func TestTrash_ARemovedTreeIsIncompleteIfADetachedPartIsNotKept(t *testing.T) {

@@ -215,10 +215,13 @@ func (v View) Getxattr(ino fs.Ino, name string) ([]byte, error) {
 		return nil, err
 	}
 	if v.snapshot == fs.Trash && name == fs.XattrTrashState && i.IsDir() {
-		return v.trashState(ino)
+		return v.trashState(i)
 	}
 	if after, ok := strings.CutPrefix(name, fs.XattrTrashDeleters); ok && v.snapshot == fs.Trash && i.IsDir() {
-		return v.deleters(ino, after)
+		return v.deletions(ino, after, trashDir.listedName)
+	}
+	if after, ok := strings.CutPrefix(name, fs.XattrTrashEarlier); ok && v.snapshot == fs.Trash && i.IsDir() {
+		return v.deletions(ino, after, trashDir.earlierName)
 	}
 	var x record.Xattr
 	ok := false

@@ -79,9 +79,9 @@ func (v View) addMove(m *Move, from fs.Ino, name string, to fs.Ino) {
 	stays := func(dir fs.Ino) bool { return dir == to || slices.Contains(after, dir) }
 	m.Leaves = append(m.Leaves, slices.DeleteFunc(before, stays)...)
 	m.Closings = append(m.Closings, Closing{dir: from, into: to})
-	old, _ := record.TrashTime(v.r, from, v.ancestry().Inode)
-	now, _ := record.TrashTime(v.r, to, v.ancestry().Inode)
-	m.StartsTrash = m.StartsTrash || old == 0 && now > 0
+	old, _ := v.trashTimes(from)
+	now, _ := v.trashTimes(to)
+	m.StartsTrash = m.StartsTrash || old.DropsSome() && now.Longest() > 0 && !slices.Equal(old, now)
 }
 
 // Path returns a path of an inode from the root, "/" for the root itself. It may read whole

@@ -57,8 +57,7 @@ func (b ScopedView) snapshotDir(dir fs.Ino) (fs.Attr, []fs.Dirent, error) {
 		}
 		entries = append(entries, fs.Dirent{Name: s.Name, Cookie: fs.FirstCookie + fs.Cookie(s.ID), Attr: old})
 	}
-	a.Ino, a.Parent, a.Nlink, a.Mode = dir.In(fs.SnapshotList), dir, 2, a.Mode&^0o222
-	return a, entries, nil
+	return a.SnapshotList(), entries, nil
 }
 
 // mark makes attributes refer to the snapshot that they were read from.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 
@@ -136,34 +135,72 @@ func (t trashDir) listedName(c fs.Cookie, d *record.Deleted) (string, error) {
 	return record.OlderName(d.Name, c), nil
 }
 
+// earlierName returns a name that a removed directory had lost before its removal, and otherwise "".
+func (t trashDir) earlierName(c fs.Cookie, d *record.Deleted) (string, error) {
+	if t.removal == nil || t.removal.Includes(c, d) {
+		return "", nil
+	}
+	if newest, err := record.IsNewest(t.r, t.ino, d.Name, c); err != nil || !newest {
+		return "", err
+	}
+	return d.Name, nil
+}
+
+func (v View) trashTimes(dir fs.Ino) (record.TrashTimes, error) {
+	level, err := v.Level()
+	if err != nil {
+		return nil, err
+	}
+	return record.ReadTrashTimes(v.r, level, dir, v.ancestry().Inode)
+}
+
 // trashState returns the value of fs.XattrTrashState.
-func (v View) trashState(dir fs.Ino) ([]byte, error) {
-	t, err := v.openTrashDir(dir)
-	if err != nil {
+func (v View) trashState(dir *record.Inode) ([]byte, error) {
+	t, err1 := v.openTrashDir(dir.Ino)
+	whole, err2 := v.Trash()
+	times, err3 := v.trashTimes(dir.Ino)
+	emptying, err4 := record.Has(v.r, record.EmptyingKey(dir.Ino))
+	if err := cmp.Or(err1, err2, err3, err4); err != nil {
 		return nil, err
 	}
-	whole, err := v.Trash()
-	if err != nil {
-		return nil, err
-	}
-	// Names that were purged before the directory was removed could not mark it.
-	s := fs.TrashState{Incomplete: t.removal != nil && (t.removal.Incomplete ||
-		whole.LostUpTo != 0 && whole.LostUpTo >= t.removal.Since())}
-	s.Exact = t.removal != nil && t.removal.From != 0
-	if s.KeepSeconds, err = record.TrashTime(v.r, dir, v.ancestry().Inode); err != nil {
-		return nil, err
-	}
-	if s.Emptying, err = record.Has(v.r, record.EmptyingKey(dir)); err != nil {
-		return nil, err
-	}
-	if s.Emptying {
+	s := fs.TrashState{KeepSeconds: times.For(dir.UID), Emptying: emptying}
+	if emptying {
 		s.NamesLeft = whole.Names
+	}
+	if t.removal != nil {
+		if err := t.describeRemoval(&s, whole); err != nil {
+			return nil, err
+		}
 	}
 	return json.Marshal(s)
 }
 
-// deleters returns the value of fs.XattrTrashDeleters.
-func (v View) deleters(dir fs.Ino, after string) ([]byte, error) {
+// describeRemoval sets the fields that only a removed directory has.
+func (t trashDir) describeRemoval(s *fs.TrashState, whole *Trash) error {
+	s.Exact = t.removal.From != 0
+	s.ByProcess = !s.Exact && t.removal.By.Process != 0
+	s.Incomplete = t.removal.Incomplete
+	since := t.removal.Since()
+	err := record.EachDeleted(t.r, t.ino, 0, func(c fs.Cookie, d *record.Deleted) (bool, error) {
+		earlier, err1 := t.earlierName(c, d)
+		listed, err2 := t.listedName(c, d)
+		s.HasEarlier = s.HasEarlier || earlier != ""
+		if err := cmp.Or(err1, err2); err != nil || listed == "" {
+			return true, err
+		}
+		since = min(since, d.Time)
+		i, err := record.ReadInode(t.r, d.Ino) // it has gone if a later name of it was purged
+		s.Incomplete = s.Incomplete || i == nil
+		return true, err
+	})
+	// Names that were purged before the directory was removed could not mark it.
+	s.Incomplete = s.Incomplete || whole.LostUpTo != 0 && whole.LostUpTo >= since
+	return err
+}
+
+// deletions returns the value of fs.XattrTrashDeleters or fs.XattrTrashEarlier. It has the deletions for
+// which nameOf returns a name.
+func (v View) deletions(dir fs.Ino, after string, nameOf func(trashDir, fs.Cookie, *record.Deleted) (string, error)) ([]byte, error) {
 	cookie, err := strconv.ParseUint(after, 10, 63)
 	if err != nil {
 		return nil, fs.ErrNoXattr
@@ -174,7 +211,7 @@ func (v View) deleters(dir fs.Ino, after string) ([]byte, error) {
 	}
 	page, size := []json.RawMessage{}, 0
 	err = record.EachDeleted(v.r, dir, fs.Cookie(cookie), func(c fs.Cookie, d *record.Deleted) (bool, error) {
-		name, err := t.listedName(c, d)
+		name, err := nameOf(t, c, d)
 		if name == "" {
 			return true, err
 		}
@@ -226,72 +263,6 @@ func (v clusterView) KeptFile(at command.TrashedName) (uid uint32, bytes uint64,
 		bytes = i.Used
 	}
 	return i.UID, bytes, err
-}
-
-// NextEmptying returns a request to empty the trash, or the zero value if there is none. A request
-// is not returned until the leader has finished all tree removals that began before it.
-func (v clusterView) NextEmptying() (command.Emptying, error) {
-	dirs, err := record.TrashDirs(v.r, record.TrashEmptying, 1)
-	if err != nil || len(dirs) == 0 {
-		return command.Emptying{}, err
-	}
-	var end record.TrashCookie
-	if _, err = record.Get(v.r, record.EmptyingKey(dirs[0]), &end); err != nil {
-		return command.Emptying{}, err
-	}
-	waits := false
-	removals := record.TrashKey(record.TrashRemoval)
-	err = record.Scan(v.r, removals, record.PrefixEnd(removals), func(_, value []byte) (bool, error) {
-		var r record.Removal
-		err := record.Decode(value, &r)
-		waits = r.From < end.Cookie
-		return !waits, err
-	})
-	if err != nil || waits {
-		return command.Emptying{}, err
-	}
-	return command.Emptying{Dir: dirs[0], End: end.Cookie}, nil
-}
-
-// ToEmpty returns those of some names that a request to empty the trash covers. These include the
-// names to which no path leads any more, because the request may have purged their directories.
-func (v View) ToEmpty(e command.Emptying, names []TrashedName) (list []command.TrashedName, err error) {
-	trash, _, err := v.at(fs.RootIno.In(fs.Trash))
-	if err != nil {
-		return nil, err
-	}
-	ends := map[fs.Ino]fs.Cookie{}
-	for _, n := range names {
-		end, known := ends[n.Dir]
-		if !known {
-			if end, err = v.endOfEmptying(trash, e, n.Dir); err != nil {
-				return nil, err
-			}
-			ends[n.Dir] = end
-		}
-		if n.Cookie < end {
-			list = append(list, n.TrashedName)
-		}
-	}
-	return list, nil
-}
-
-// endOfEmptying returns a bound for one directory: the request e purges the deleted names there that
-// have lower cookies. If the directory is in a tree that was removed before the request, there is no
-// bound, because the background removal moves its names to the trash later.
-func (v View) endOfEmptying(trash View, e command.Emptying, dir fs.Ino) (fs.Cookie, error) {
-	below, err1 := trash.Within(dir, e.Dir)
-	reachable, err2 := trash.Within(dir, fs.RootIno)
-	present, err3 := record.ReadInode(v.r, dir)
-	removal, _, _, err4 := record.LastName(v.r, dir)
-	switch err := cmp.Or(err1, err2, err3, err4); {
-	case err != nil || reachable && !below:
-		return 0, err
-	case removal == nil && (present == nil || present.Nlink == 0), // its own name has been purged
-		removal != nil && removal.From != 0 && removal.From < e.End:
-		return math.MaxUint64, nil
-	}
-	return e.End, nil
 }
 
 // policyOfExtents returns the policy of an inode that has extents. The blobs of a file in the trash

@@ -49,21 +49,18 @@ func TestGanesha_ClosesFilesThatNoClientUses(t *testing.T) {
 }
 
 // The page names this limit.
-func TestPermissions_SambaChecksACLsAndTodaysModeAndGaneshaDoesNot(t *testing.T) {
+func TestPermissions_SambaChecksACLsAndGaneshaDoesNot(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.mount.Sh(waitMax, "cd shared; printf text | tee denied >closed; chmod 644 denied closed; setfacl -m u:"+userID+":- denied")
-	s.snapshot("monday")
 	s.mount.Sh(waitMax, "chmod 600 shared/closed")
 	s.a.startSamba()
 	s.a.startGanesha()
 	nfs := s.a.nfsClient()
 	nfs.wantError("NFS4ERR_ACCESS", "readhandle", nfs.handleOf("closed"))
-	for _, path := range []string{"denied", ".snapshots/monday/closed"} {
-		nfs.want("text", "readhandle", nfs.handleOf(path))
-		r := harness.Command{Argv: s.a.sambaTool("smbclient", "--command", "get "+path+" -")}.Exec()
-		if !strings.Contains(r.Out+r.Err, "NT_STATUS_ACCESS_DENIED") {
-			t.Errorf("Samba has not refused %s: %s%s", path, r.Out, r.Err)
-		}
+	nfs.want("text", "readhandle", nfs.handleOf("denied"))
+	r := harness.Command{Argv: s.a.sambaTool("smbclient", "--command", "get denied -")}.Exec()
+	if !strings.Contains(r.Out+r.Err, "NT_STATUS_ACCESS_DENIED") {
+		t.Errorf("Samba has not refused the file: %s%s", r.Out, r.Err)
 	}
 }

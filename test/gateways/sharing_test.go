@@ -141,10 +141,10 @@ func increment(c *client) (err error) {
 	return err
 }
 
-func TestSnapshots_CanBeReadThroughBothProtocols(t *testing.T) {
+func TestSnapshots_CanBeReadThroughBothProtocolsWithSnapshotDirs(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
-	s.mount.Sh(waitMax, "mkdir shared/dir; printf old >shared/dir/file")
+	s := newSite(t, "--snapshot-dirs")
+	s.mount.Sh(waitMax, "mkdir shared/dir; printf old >shared/dir/file; chown -R "+userID+" shared/dir")
 	s.snapshot("monday")
 	s.mount.Sh(waitMax, "printf new >shared/dir/file")
 	s.a.startSamba()

@@ -59,7 +59,7 @@ var mountFaults = []fault{
 		{"raftmeta/leader/internal/trash/keeper.go", " && names[n].Due <= t.Clock", ""},
 	}},
 	{"trash: an emptying takes the files of other directories", fixedSeeds, []edit{
-		{"raftmeta/state/view_trash.go", "reachable && !below", "reachable && !below && false"},
+		{"raftmeta/state/view_emptying.go", "reachable && !below", "reachable && !below && false"},
 	}},
 	{"trash: a purge takes a file's data from the snapshots", fixedSeeds, []edit{
 		{"raftmeta/state/internal/machine/trash.go", "onlyUpTo(i.Ino, k.Era)", "onlyUpTo(i.Ino, 0)"},

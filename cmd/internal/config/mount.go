@@ -44,6 +44,7 @@ type Mount struct {
 	JoinToken      string // or @FILE
 	Debug          bool
 	Inotify        bool
+	SnapshotDirs   bool
 	Dirsync        bool
 	CloseSync      bool
 	BlockDevice    bool
@@ -111,6 +112,8 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 		"commit each change of a directory before its call returns, as an NFS server needs; slower")
 	flags.BoolVar(&m.CloseSync, "close-sync", false,
 		"close of a written file waits until the file and its name are durable, as on NFS; for imports and uploads")
+	flags.BoolVar(&m.SnapshotDirs, "snapshot-dirs", false,
+		"give every directory a .snapshots, for all users; a server on the mount then publishes the past of its files")
 	flags.BoolVar(&m.Inotify, "inotify", false,
 		"report changes by other mounts to programs that use inotify(7); needs root, and not for read-only mounts")
 	m.Trace.register(flags)

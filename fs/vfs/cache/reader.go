@@ -144,8 +144,9 @@ func (rd *reader) xattr(ino fs.Ino, name string) ([]byte, error) {
 	return state.NewView(rd.records).Getxattr(ino, name)
 }
 
-// IsTrashOff reports whether the records show that files which are deleted from a directory are not kept.
-func (rd *reader) IsTrashOff(dir fs.Ino) bool {
+// IsTrashOff reports whether the records show that a user's files are not kept if they are deleted from
+// a directory.
+func (rd *reader) IsTrashOff(dir fs.Ino, owner uint32) bool {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
 	for range fs.TrashDepthMax {
@@ -154,8 +155,8 @@ func (rd *reader) IsTrashOff(dir fs.Ino) bool {
 			return false
 		}
 		value, err := rd.xattr(dir, fs.XattrTrash)
-		if keep, ok := fs.ParseTrashTime(value); ok {
-			return keep == 0
+		if s, ok := fs.ParseTrashSetting(value); ok && s.Covers(owner) {
+			return s.Keep == 0
 		}
 		if err != nil && !errors.Is(err, fs.ErrNoXattr) || dir == fs.RootIno {
 			return false

@@ -63,8 +63,8 @@ func TestUnknownXattrs_AreNotTakenForMissingOnes(t *testing.T) {
 	s.decide(&fs.Setxattr{Ino: fs.RootIno, Name: fs.XattrTrash, Value: []byte(fs.TrashOff)}, hugeXattr(inoD))
 	s.hold(fs.LeaseShared, fs.RootIno, inoD, inoE)
 	for ino, known := range map[fs.Ino]bool{inoD: false, inoE: true} {
-		if _, ok := s.LastACL(ino); ok != known || s.IsTrashOff(ino) != known {
-			t.Errorf("inode %d: the ACL is known: %v; the trash is off: %v", ino, ok, s.IsTrashOff(ino))
+		if _, ok := s.LastACL(ino); ok != known || s.IsTrashOff(ino, 0) != known {
+			t.Errorf("inode %d: the ACL is known: %v; the trash is off: %v", ino, ok, s.IsTrashOff(ino, 0))
 		}
 	}
 }
@@ -122,7 +122,7 @@ func TestMayWrite_ObeysTheFlags(t *testing.T) {
 func TestTrash_WithATimeIsNotOff(t *testing.T) {
 	s := newScene(t)
 	s.decide(&fs.Setxattr{Ino: inoD, Name: fs.XattrTrash, Value: []byte("24h")})
-	if s.hold(fs.LeaseShared, inoD); s.IsTrashOff(inoD) {
+	if s.hold(fs.LeaseShared, inoD); s.IsTrashOff(inoD, 0) {
 		t.Error("the trash is off")
 	}
 }

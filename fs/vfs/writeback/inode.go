@@ -283,7 +283,7 @@ func (w *Writer) NameRemovedFrom(dir fs.Ino, a fs.Attr) {
 	open := a.IsDir() && w.client.Pins.IsHeld(a.Ino)
 	if !a.IsDir() {
 		w.ifInUse(a.Ino, func(n *Inode) {
-			needed := n.isNeededInTrash(dir)
+			needed := n.isNeededInTrash(dir, a.UID)
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			n.keepIfNewest(a)

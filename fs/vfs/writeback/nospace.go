@@ -141,7 +141,7 @@ func (q *journalFlushes) hasRemovalBehind(fl *flush) bool {
 func freesSpace(op fs.Op) bool {
 	// partial: programs do not use the other operations to free space
 	switch op := op.(type) {
-	case *fs.Unlink, *fs.Rmdir, *fs.RemoveTree:
+	case *fs.Unlink, *fs.Rmdir, *fs.RemoveTree, *fs.EmptyTrash:
 		return true
 	case *fs.Setattr:
 		return op.Set&fs.SetSize != 0 && op.Size == 0 // another size may make the file longer

@@ -74,11 +74,11 @@ func (w *Writer) HasWritersAndIsKnown(ino fs.Ino) (is bool) {
 
 // isNeededInTrash reports whether the trash may keep a file that has just lost its last name, in dir,
 // and would lack some of its data or attributes. What is written later needs no keeping.
-func (n *Inode) isNeededInTrash(dir fs.Ino) bool {
+func (n *Inode) isNeededInTrash(dir fs.Ino, owner uint32) bool {
 	n.mu.Lock()
 	dirty := n.isDirty()
 	n.mu.Unlock()
-	return dirty && !n.w.cache.IsTrashOff(dir)
+	return dirty && !n.w.cache.IsTrashOff(dir, owner)
 }
 
 // dropIfOrphan reports whether a file has no links and no handles. It drops the dirty data of such

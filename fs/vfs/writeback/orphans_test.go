@@ -64,7 +64,7 @@ func TestNewFile_IsKnownToOthersOnceItsLeaseIsGone(t *testing.T) {
 func TestTrash_NeedsABareChmod(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		n := r.Use(7)
-		if n.pending = (&fs.Setattr{Set: fs.SetMode}); !n.isNeededInTrash(8) {
+		if n.pending = (&fs.Setattr{Set: fs.SetMode}); !n.isNeededInTrash(8, 0) {
 			t.Error("the trash would have the old mode")
 		}
 	})

@@ -53,7 +53,7 @@ func TestIDMappedMount_WorksAcrossAnUpgrade(t *testing.T) {
 		t.Skip("only root can map ids")
 	}
 	c := harness.StartCluster(t, 1)
-	m := c.Mount("-o", "allow_other")
+	m := c.Mount("-o", "allow_other,snapshot_dirs")
 	tree, err := mapIDs(t, m.Dir)
 	if errors.Is(err, unix.EINVAL) && !kernelMapsFUSE(t) {
 		t.Skip("FUSE has id-mapped mounts from Linux 6.12 on")

@@ -54,22 +54,23 @@ func sharedMount(t *testing.T) (*harness.Cluster, *harness.Mount) {
 	}
 	c := harness.StartCluster(t, 1)
 	harness.Run(t, "chmod", "a+x", c.Dir, filepath.Dir(c.Dir))
-	return c, c.Mount("-o", "allow_other")
+	return c, c.Mount("-o", "allow_other,snapshot_dirs")
 }
 
 func TestSnapshot_IsProtectedByTodaysPermissionsToo(t *testing.T) {
 	harness.Parallel(t)
 	c, m := sharedMount(t)
 	files := map[string]bool{"same": true, "deleted": true, "gone/f": true, "group": true,
-		"chmod": false, "replaced": false, "renamed": false, "acl": false, "dir/f": false, "newdir/f": false, "opened": false}
-	m.Sh(time.Minute, "umask 022; mkdir d; cd d; mkdir gone dir newdir; for f in same deleted gone/f group chmod replaced renamed acl dir/f newdir/f opened; do echo old >$f; done; chmod 600 opened")
+		"chmod": false, "replaced": false, "renamed": false, "acl": false, "dir/f": false, "newdir/f": false, "opened": false,
+		"public": false}
+	m.Sh(time.Minute, "umask 000; mkdir d; cd d; mkdir gone dir newdir; for f in same deleted gone/f group chmod replaced renamed acl dir/f newdir/f opened public; do echo old >$f; done; chmod 600 opened; chmod 644 public")
 	rig.Operate(t, c, 0, "snapshot", "create", "s")
 	m.Sh(time.Minute, "cat d/.snapshots/s/*/f d/.snapshots/s/chmod") // the kernel has looked up the names
-	c.Mount().Sh(time.Minute, `cd d; rm -r deleted gone newdir; chmod 600 chmod renamed; mv renamed elsewhere; chmod 644 opened; chmod 700 dir; mkdir -m 700 newdir
-		install -m 600 same new; mv new replaced; setfacl -m u:nobody:- acl; chgrp nogroup group; chmod 640 group`)
+	c.Mount().Sh(time.Minute, `cd d; rm -r deleted gone newdir; chmod 600 chmod renamed; mv renamed elsewhere; chmod 666 opened; chmod 700 dir; mkdir -m 700 newdir
+		install -m 600 same new; mv new replaced; setfacl -m u:nobody:- acl; chgrp nogroup group; chmod 660 group`)
 	for name, readable := range files {
 		for _, path := range []string{"d/.snapshots/s/" + name, ".snapshots/s/d/" + name} {
-			for _, argv := range [][]string{{"cat", m.Path(path)}, {"curl", "-sSf", c.Nodes[0].URL("/v1/fs/" + path)}} {
+			for _, argv := range [][]string{{"cat", m.Path(path)}, {"curl", "-sSf", c.Nodes[0].URL("/v1/past/" + path)}} {
 				r := rig.RunAsNobody(argv...)
 				if denied := strings.Contains(r.Err, "Permission denied") || strings.Contains(r.Err, "403"); readable &&
 					r.Out != "old\n" || !readable && !denied {
@@ -83,7 +84,7 @@ func TestSnapshot_IsProtectedByTodaysPermissionsToo(t *testing.T) {
 	}
 	const other = "setpriv --reuid 4321 --regid 4321 "
 	m.Sh(time.Minute, "cd d/.snapshots/s; cat chmod; "+other+"--groups nogroup cat group; "+other+"--clear-groups --inh-caps +dac_read_search --ambient-caps +dac_read_search cat chmod")
-	if got := m.Sh(time.Minute, "stat -c %a d/.snapshots/s/chmod"); got != "644\n" {
+	if got := m.Sh(time.Minute, "stat -c %a d/.snapshots/s/chmod"); got != "666\n" {
 		t.Errorf("the snapshot has the mode %s", got)
 	}
 }

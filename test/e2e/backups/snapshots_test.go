@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -78,7 +77,7 @@ func TestSnapshot_HasWhatWasWrittenBefore(t *testing.T) {
 }
 
 // A container with a read-only volume sees a read-only bind mount of a mount that can be changed. Its
-// root user must not be able to have the mount change it, nor to read all snapshots by inode number.
+// root user must not be able to have the mount change it.
 func TestUndelete_ChangesNothingThroughAReadOnlyBindMount(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "unshare")
@@ -93,10 +92,6 @@ func TestUndelete_ChangesNothingThroughAReadOnlyBindMount(t *testing.T) {
 	if got := m.Sh(time.Minute, "ls -A"); r.Failure() != nil || !strings.Contains(r.Err, "read-only") || got != "" {
 		t.Errorf("%v: %s\nthe directory has %q", r.Failure(), r.Err, got)
 	}
-	script = "exec setpriv --bounding-set -sys_admin setfattr -n trusted.dfs.restore -v $(stat -c %i .snapshots/s/f)/f ."
-	if r := (harness.Command{Argv: []string{"sh", "-c", script}, Dir: m.Dir, Timeout: time.Minute}).Exec(); r.Failure() == nil {
-		t.Error("a process without CAP_SYS_ADMIN can have the mount copy files")
-	}
 }
 
 // A directory that is not complete must not look like the old one.
@@ -108,7 +103,7 @@ func TestUndelete_ThatIsInterruptedLeavesNothing(t *testing.T) {
 	m.Sh(time.Minute, "mkdir docs docs/sub; cd docs; for i in $(seq 2000); do echo $i >sub/$i; done")
 	rig.Operate(t, c, 0, "snapshot", "create", "s")
 	for complete := true; complete; { // the interrupt came too late
-		m.Sh(time.Minute, "rm -r docs")
+		m.Sh(time.Minute, "rm -r docs; sync .; until [ $(df --output=iused . | tail -1) = 1 ]; do sleep 0.1; done")
 		complete = interruptUndelete(t, m)
 	}
 	if got := m.Sh(time.Minute, "ls -A"); got != "" {
@@ -127,13 +122,13 @@ func interruptUndelete(t *testing.T, m *harness.Mount) (complete bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	undelete := exec.CommandContext(ctx, harness.Program(t, "dfs"), "undelete", m.Path("docs"))
+	before := inodes(t, m)
 	if err := undelete.Start(); err != nil {
 		t.Fatal(err)
 	}
 	must.Eventually(t, time.Minute, func() error {
-		begun, err := filepath.Glob(m.Path(".undelete-*/docs/sub/?"))
-		if _, missing := os.Stat(m.Path("docs")); err != nil || len(begun) == 0 && missing != nil {
-			return fmt.Errorf("it has not begun: %w", err)
+		if now := inodes(t, m); now <= before {
+			return fmt.Errorf("it has not begun: there are %d inodes", now)
 		}
 		return undelete.Process.Signal(os.Interrupt)
 	})
@@ -142,6 +137,11 @@ func interruptUndelete(t *testing.T, m *harness.Mount) (complete bool) {
 		t.Fatalf("dfs undelete hangs: %v", err)
 	}
 	return err == nil
+}
+
+// inodes returns how many inodes the cluster has, also in copies that are not complete.
+func inodes(t *testing.T, m *harness.Mount) int {
+	return int(rig.ParseNumber(t, m, "df --output=iused . | tail -1"))
 }
 
 // metadataReads returns how many calls that read metadata the nodes serve while fn runs.
@@ -166,7 +166,7 @@ func metadataReads(t *testing.T, c *harness.Cluster, fn func()) int {
 func TestUndelete_BringsBackATreeAsItWas(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--garbage-grace", "1s")
-	m := c.Mount()
+	m := c.Mount("--snapshot-dirs")
 	m.SwitchTrashOff(".") // the files must come from the snapshot
 	m.Sh(time.Minute, `mkdir -p docs/sub docs/empty docs/many; head -c 9000000 /dev/urandom > docs/big; echo small > docs/sub/small; ln docs/big docs/sub/link
 		ln -s sub/small docs/symlink; chmod 640 docs/sub/small; chown 12:34 docs/big; setfattr -n user.note -v hello docs/sub; touch -d 2001-02-03 docs/sub/small

@@ -39,7 +39,7 @@ func TestTrashAndAuditLog_NameWhoDidItOnEachFrontEnd(t *testing.T) {
 	must.Succeed(t, matches(listed, ` a +4711@.`, ` b +4712@.`, ` old +4713@.`, ` tree/ +root@.`, `^1000$`,
 		` rest +account rest$`, ` webdav +account webdav$`, ` s3 +account s3$`))
 	must.Eventually(t, time.Minute, func() error {
-		_, page := rig.HTTPGet(t, s.Nodes[0].URL("/v1/fs/bucket/.snapshots/.trash/tree/sub?list"))
+		_, page := rig.HTTPGet(t, s.Nodes[0].URL("/v1/past/bucket/.snapshots/.trash/tree/sub?list"))
 		return matches(page, `"name":"f".*"deleted_by":{"user":"root","host":".`)
 	})
 

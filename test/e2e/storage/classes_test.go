@@ -54,7 +54,7 @@ func TestData_MovesToSlowDisksWhenItIsOldAlsoAfterARestart(t *testing.T) {
 	c.WaitFormed(3)
 	awaitAllOn(fs.ClassHDD)
 	must.Succeed(t, rig.Want(rig.Operate(t, c, 0, "explain", "/p/f1"), "it is old", "class hdd"))
-	c.Mount().Sh(time.Minute, "cd p; sha256sum -c ../sums; cd .snapshots/s; sha256sum -c ../../../sums")
+	c.Mount().Sh(time.Minute, "cd p; sha256sum -c ../sums; cd ../.snapshots/s/p; sha256sum -c ../../../sums")
 
 	must.Succeed(t, rig.Want(rig.Operate(t, c, 0, "policy", "set", "/p", "--old-class", "tape"), "class tape"))
 	rig.Operate(t, c, 0, "policy", "set", "/p", "--old-after", "1d")

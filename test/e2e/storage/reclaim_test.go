@@ -30,7 +30,7 @@ func TestDeletedTree_FreesItsInodesAtOnce(t *testing.T) {
 func TestUndelete_LeavesOutEarlierFilesAndSearchesEarlierDirectories(t *testing.T) {
 	harness.Parallel(t)
 	harness.StartCluster(t, 1).Mount().Sh(time.Minute, "dfs="+harness.Program(t, "dfs")+`
-		mkdir repo; touch repo/lock repo/data; rm repo/lock; sleep 3; rm -r repo
+		mkdir repo; touch repo/lock repo/data; rm repo/lock; rm -r repo
 		$dfs undelete --all --to all repo; test "$(ls all | xargs)" = "data lock"
 		$dfs undelete repo; test "$(ls repo)" = data
 		mkdir -p d/e; echo first >d/e/f; rm -r d/e; mkdir d/e; rm -r d; mkdir d; rmdir d

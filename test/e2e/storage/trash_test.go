@@ -60,9 +60,9 @@ func TestTrash_BringsBackWhatWasDeletedAMomentAgo(t *testing.T) {
 	run(a, "dfs trash set . off; rm f; dfs undelete f | grep -c newer; dfs trash set . 7d",
 		"Files that are deleted here are not kept.\n1\nFiles that are deleted here are kept for 7d.")
 
-	run(a, `chmod 777 .; (umask 077; echo secret >secret); rm secret; $nobody dfs undelete secret 2>&1 | grep -c "cannot open.*Permission denied"; test ! -e secret
-		$nobody sh -c 'echo mine >mine; rm mine; dfs undelete mine >/dev/null; cat mine; dfs trash empty . 2>&1 | grep -c "only root"'`,
-		"1\nmine\n1")
+	run(a, `chmod 777 .; echo public >public; rm public; $nobody dfs undelete public 2>&1 | grep -c "not restored.*denied"; test ! -e public
+		$nobody sh -c 'echo mine >mine; rm mine; dfs undelete mine >/dev/null; cat mine; dfs trash empty .'
+		ls .snapshots/.trash | grep -x -e public -e mine`, "1\nmine\npublic")
 	run(a, `$nobody sh -c 'mkdir -p own/a own/b; touch own/a/f own/b/f; cp -r own all; chmod 555 own/b
 		dfs rm -r all; dfs rm -r own 2>&1 | grep -c "remove own/b/f: permission denied"'; find own; test ! -e all
 		chattr +i own/b/f; dfs rm -r own 2>&- || chattr -i own/b/f; dfs rm -r own; dfs rm -rf own; test ! -e own`,
@@ -73,19 +73,69 @@ func TestTrash_BringsBackWhatWasDeletedAMomentAgo(t *testing.T) {
 	rig.Operate(t, c, 0, "fsck")
 }
 
-func TestUndelete_WarnsOfFilesThatTheDirectoryHadLostBefore(t *testing.T) {
+func TestUndelete_BringsBackWhatOneRemovalTookOrNothing(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "sqlite3")
 	c := harness.StartCluster(t, 1)
 	m := c.Mount()
 	run := trashScript(t, c, m)
 	awaitTrash(t, m)
-	// The sleep is the pause that tells the deletion of the lock from the removal of its directory.
-	const used = `mkdir d; touch d/lock; rm d/lock; sleep 2.1; sqlite3 d/db 'create table t(x); insert into t values(1)'
+	const used = `mkdir d; touch d/lock; rm d/lock; sqlite3 d/db 'create table t(x); insert into t values(1)'
 		`
-	run(m, used+`rm -r d; dfs undelete d 2>said >/dev/null; grep -c 'd/lock", .* earlier' said; grep -c 'db-journal", SQLite' said
-		rm d/db-journal; sqlite3 d/db 'select x from t'; mv d restored`, "1\n1\n1")
-	run(m, used+"dfs rm -r d; dfs undelete d 2>said >/dev/null; grep warning said || find d -type f", "d/db")
+	run(m, used+`rm -r d; dfs undelete d 2>said >/dev/null; grep -c 'has 2 more' said; ls d; sqlite3 d/db 'select x from t'; mv d restored`,
+		"1\ndb\n1")
+	run(m, used+"dfs rm -r d; dfs undelete d 2>said >/dev/null; cat said; find d -type f", "d/db")
+	run(m, `mkdir -p app/db; echo rows >app/db/f; dfs trash set app/db off >/dev/null; dfs snapshot create s --addr `+c.Addrs()+` >/dev/null
+		rm -r app; dfs undelete app 2>&1 | grep -c -e '--snapshot s '; test ! -e app; dfs undelete --snapshot s app >/dev/null; cat app/db/f
+		rm -r app/db; dfs undelete app/db >/dev/null; cat app/db/f`, "1\nrows\nrows")
+}
+
+func TestPast_IsNotPublishedByAServerThatOwnsTheFiles(t *testing.T) {
+	harness.Parallel(t)
+	if os.Geteuid() != 0 {
+		t.Skip("only root can switch to another user")
+	}
+	c := harness.StartCluster(t, 1)
+	harness.Run(t, "chmod", "a+x", c.Dir, filepath.Dir(c.Dir))
+	m := c.Mount("-o", "allow_other")
+	run := trashScript(t, c, m)
+	awaitTrash(t, m)
+	run(m, `install -d -o nobody www; $nobody sh -c 'echo secret >www/f'; dfs snapshot create s --addr `+c.Addrs()+` >/dev/null; rm www/f
+		cat .snapshots/s/www/f; $nobody cat .snapshots/s/www/f www/.snapshots/s/f www/.snapshots/.trash/f 2>&- || echo refused
+		test ! -e www/.snapshots; mkdir www/.snapshots 2>&- || echo reserved`, "secret\nrefused\nreserved")
+	volume := c.Mount("--subtree", "/www")
+	run(volume, "test ! -e .snapshots; "+m.Path("bin/dfs")+" undelete f >/dev/null; cat f", "secret")
+	run(c.Mount("-o", "allow_other,snapshot_dirs"), "$nobody cat www/.snapshots/s/f", "secret")
+}
+
+func TestTrash_IsSwitchedOffOnlyByOwnersForTheirFiles(t *testing.T) {
+	harness.Parallel(t)
+	if os.Geteuid() != 0 {
+		t.Skip("only root can switch to another user")
+	}
+	c := harness.StartCluster(t, 1)
+	harness.Run(t, "chmod", "a+x", c.Dir, filepath.Dir(c.Dir))
+	m := c.Mount("-o", "allow_other")
+	run := trashScript(t, c, m)
+	awaitTrash(t, m)
+	run(m, `install -d -m 777 team; $nobody dfs trash set team off 2>&1 | grep -c "only root and the owner"
+		chown nobody team; $nobody dfs trash set team off; echo roots >team/roots; $nobody touch team/own; rm team/*
+		dfs trash ls team | grep -o -e roots -e own; dfs undelete team/roots >/dev/null; cat team/roots`,
+		"1\nFiles that are deleted here are not kept.\nroots\nroots")
+}
+
+func TestPast_HasTheHolesOfASparseFile(t *testing.T) {
+	harness.Parallel(t)
+	harness.NeedProgram(t, "xfs_io")
+	c := harness.StartCluster(t, 1)
+	m := c.Mount()
+	run := trashScript(t, c, m)
+	awaitTrash(t, m)
+	const seek = "xfs_io -r -c 'seek -a -r 0' "
+	want := m.Sh(time.Minute, "dd if=/dev/urandom of=f bs=1M seek=100 count=1 iflag=fullblock status=none; truncate -s 1G f; "+seek+"f")
+	rig.Operate(t, c, 0, "snapshot", "create", "s")
+	run(m, "rm f; "+seek+".snapshots/s/f", strings.TrimSpace(want))
+	run(m, seek+".snapshots/.trash/f", strings.TrimSpace(want))
 }
 
 func TestUndelete_IsDurableWhenItReturns(t *testing.T) {
@@ -123,7 +173,7 @@ func TestTrash_GivesWayOldestFirstWhenTheDiskIsFull(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "python3")
 	c := harness.StartClusterOnDisks(t, 1, 1<<30, "--garbage-grace", "1s")
-	m := c.Mount()
+	m := c.Mount("--snapshot-dirs")
 	awaitTrash(t, m)
 	fillDisk(t, m, fillWithBlobs)
 	m.Sh(time.Minute, "rm $(ls -v full/*)")

@@ -102,7 +102,7 @@ const polledFirst = "/console/account.json"
 
 func (p *proxy) forward(w http.ResponseWriter, r *http.Request) {
 	transport, failures := cmp.Or(p.manages, p.usesFiles), p.failures.Load()
-	if strings.HasPrefix(r.URL.Path, rest.Prefix) {
+	if _, isFile := rest.CutPrefix(r.URL.Path); isFile {
 		transport = cmp.Or(p.usesFiles, p.manages)
 	}
 	browser := r.Context()

@@ -66,7 +66,8 @@ func (s remoteSide) each(ctx context.Context, dir string, visit func(dirEntry) e
 // the target directory, because the node's reply is not trusted.
 func localName(href string) (string, error) {
 	name, err := url.PathUnescape(href[strings.LastIndexByte(href, '/')+1:])
-	within := err == nil && strings.HasPrefix(href, rest.Prefix+"/") && filepath.IsLocal(name) && name != "."
+	below, isFile := rest.CutPrefix(href)
+	within := err == nil && isFile && below != "" && filepath.IsLocal(name) && name != "."
 	if !within || strings.ContainsRune(name, filepath.Separator) {
 		return "", fmt.Errorf("the node's listing contains %q, which is not a valid directory entry", href)
 	}

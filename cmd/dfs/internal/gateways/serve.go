@@ -34,8 +34,8 @@ import (
 
 const serveLong = `Serves the files to programs that speak other protocols. They see the same files as the mounts, and
 changes of both are visible at once. The command runs until it is interrupted. It can run on any
-machine, and several may run at the same time. The path .snapshots/NAME in a directory leads to the
-files as they were in a snapshot.
+machine, and several may run at the same time. For root, the path /.snapshots/NAME leads to the files as
+they were in a snapshot.
 
 ACCOUNTS
 Programs on other machines log in with an account of the cluster, which "dfs account add" makes. An

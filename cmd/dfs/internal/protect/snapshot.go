@@ -28,12 +28,12 @@ const snapshotLong = `Manage snapshots: the whole tree as it was at one moment.
 A snapshot takes no time and, at first, no space. Space is used by what is changed or deleted later,
 because the snapshot keeps the old content.
 
-Each directory of a mount has the directory .snapshots, which listings do not show. It contains the
-directory as it was in each snapshot:
+"dfs undelete" finds the newest snapshot that has a file, or the one that you name, and copies the file
+back. The top directory of a mount of the whole filesystem has .snapshots, for root. Listings do not
+show it. "dfs ls" and "dfs cp" find it in every directory:
 
-  cp -a .snapshots/monday/report.pdf .
-
-"dfs undelete" finds the newest snapshot that has a file, and copies the file back.`
+  dfs undelete --snapshot monday --to old.pdf report.pdf
+  dfs cp dfs:/docs/.snapshots/monday/report.pdf .`
 
 // SnapshotCommand returns the command "dfs snapshot".
 func SnapshotCommand(a *admin.Options) *cobra.Command {

@@ -183,7 +183,7 @@ func Href(path string) string {
 	for i := range parts {
 		parts[i] = url.PathEscape(parts[i])
 	}
-	return rest.Prefix + strings.Join(parts, "/")
+	return rest.PrefixOf(parts) + strings.Join(parts, "/")
 }
 
 // Call sends a request to the URL path href; query may be empty. It returns error responses as a
@@ -213,7 +213,7 @@ func (c *Client) Call(ctx context.Context, method, href, query string, body io.R
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" && !errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("%w (use --http to ask another node)", err)
 	}
-	if errors.Is(err, context.DeadlineExceeded) && strings.HasPrefix(href, rest.Prefix) {
+	if _, isFile := rest.CutPrefix(href); isFile && errors.Is(err, context.DeadlineExceeded) {
 		return nil, c.explainTimeout(ctx, err)
 	}
 	if err != nil {
@@ -223,7 +223,8 @@ func (c *Client) Call(ctx context.Context, method, href, query string, body io.R
 		return resp, nil
 	}
 	defer resp.Body.Close() // errors do not matter after reading
-	e := &Error{Status: resp.StatusCode, Path: strings.TrimPrefix(href, rest.Prefix)}
+	path, _ := rest.CutPrefix(href)
+	e := &Error{Status: resp.StatusCode, Path: path}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	if err == nil && len(text) > 0 {
 		_ = json.Unmarshal(text, e) // if it is not JSON, the error only has the HTTP status

@@ -27,13 +27,15 @@ import (
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/fs/fusefs"
 	"dfs/fs/retry"
 )
 
-const trashLong = `Deleted files are kept for a day, unless their space is needed. "dfs undelete" brings them back, and
-any program can read them in DIR/.snapshots/.trash. They count against no quota.
+const trashLong = `Deleted files are kept for a day, unless their space is needed. "dfs undelete" brings them back, for
+their owners and for users who may write them. They count against no quota.
 
-These commands work through a mount on this machine, with your permissions.`
+These commands work through a mount on this machine, with your permissions. Root sets and empties the
+trash for everybody's files, and other users for their own.`
 
 // trashPoll is how often a command asks whether the leader has finished its work on the trash.
 const trashPoll = 100 * time.Millisecond
@@ -62,11 +64,15 @@ func Command(a *admin.Options) *cobra.Command {
 			Short:   "Say how long files that are deleted below a directory are kept",
 			Example: "  dfs trash set /mnt/dfs/home 7d\n  dfs trash set /mnt/dfs/scratch off",
 			Args:    cli.Args(cobra.ExactArgs(2)), RunE: inMount(setTrash)}),
-		&cobra.Command{Use: "empty DIR", Short: "Delete for good what was deleted below a directory; only for root",
+		&cobra.Command{Use: "empty DIR", Short: "Delete for good your files that were deleted below a directory; as root, all",
 			Args: cli.Args(cobra.ExactArgs(1)), RunE: inMount(emptyTrash)})
 }
 
-func trashOf(dir string) string { return dir + "/" + fs.SnapshotDir + "/" + fs.TrashName }
+// trashOf returns a path to the trash of a directory.
+func trashOf(dir string) (string, error) {
+	name, err := fusefs.PastName(dir)
+	return dir + "/" + name + "/" + fs.TrashName, err
+}
 
 // readTrashState reads the state of a directory in the trash.
 func readTrashState(dir string) (s fs.TrashState, err error) {
@@ -80,10 +86,11 @@ func readTrashState(dir string) (s fs.TrashState, err error) {
 
 // trashStateOf is readTrashState for a directory that exists.
 func trashStateOf(dir string) (fs.TrashState, error) {
-	if _, err := os.Stat(dir); err != nil {
+	trash, err := trashOf(dir)
+	if err != nil {
 		return fs.TrashState{}, err
 	}
-	s, err := readTrashState(trashOf(dir))
+	s, err := readTrashState(trash)
 	if errors.Is(err, iofs.ErrNotExist) {
 		return s, errors.New("the cluster has no trash until all its nodes run this version of dfs; see dfs status")
 	}
@@ -143,18 +150,25 @@ func listTrash(cmd *cobra.Command, dir string, _ []string) error {
 	if err != nil {
 		return err
 	}
-	entries, err := os.ReadDir(trashOf(dir))
+	trash, err := trashOf(dir)
 	if err != nil {
 		return err
 	}
-	deleters, err := readDeleters(trashOf(dir))
+	entries, err := os.ReadDir(trash)
+	if errors.Is(err, iofs.ErrPermission) {
+		return fmt.Errorf("only users who may write to %s can list its trash: %w", dir, iofs.ErrPermission)
+	}
+	if err != nil {
+		return err
+	}
+	deleters, err := readDeleters(trash)
 	if err != nil {
 		return err
 	}
 	l := trashListing{KeepSeconds: s.KeepSeconds, Files: []trashedEntry{}}
 	for _, e := range entries {
 		var stat unix.Stat_t
-		if err := unix.Lstat(filepath.Join(trashOf(dir), e.Name()), &stat); errors.Is(err, iofs.ErrNotExist) {
+		if err := unix.Lstat(filepath.Join(trash, e.Name()), &stat); errors.Is(err, iofs.ErrNotExist) {
 			continue // it has just expired
 		} else if err != nil {
 			return fmt.Errorf("stat %q in the trash: %w", e.Name(), err)
@@ -233,6 +247,9 @@ func setTrash(cmd *cobra.Command, dir string, args []string) error {
 	} else if err = unix.Removexattr(dir, fs.XattrTrash); errors.Is(err, unix.ENODATA) {
 		err = nil
 	}
+	if errors.Is(err, unix.EPERM) {
+		return fmt.Errorf("only root and the owner of %s can set its trash: %w", dir, err)
+	}
 	if err != nil {
 		return fmt.Errorf("change the setting of %s: %w", dir, err)
 	}
@@ -247,11 +264,8 @@ func emptyTrash(cmd *cobra.Command, dir string, _ []string) error {
 	if _, err := trashStateOf(dir); err != nil {
 		return err
 	}
-	if err := unix.Setxattr(dir, fs.XattrEmptyTrash, []byte{1}, 0); err != nil {
-		return fmt.Errorf("empty the trash of %s, which only root may: %w", dir, err)
-	}
-	if err := unix.Removexattr(dir, fs.XattrEmptyTrash); err != nil && !errors.Is(err, unix.ENODATA) {
-		return fmt.Errorf("remove the attribute %s of %s: %w", fs.XattrEmptyTrash, dir, err)
+	if err := askToEmpty(dir); err != nil {
+		return fmt.Errorf("empty the trash of %s: %w", dir, err)
 	}
 	p := output.NewProgress(cmd.ErrOrStderr(), "files in the whole trash", -1)
 	p.Units = output.Count
@@ -259,6 +273,25 @@ func emptyTrash(cmd *cobra.Command, dir string, _ []string) error {
 	err := awaitEmptied(cmd.Context(), func() (fs.TrashState, error) { return trashStateOf(dir) }, p.Update)
 	if err != nil && cmd.Context().Err() != nil {
 		return fmt.Errorf("the cluster goes on emptying the trash of %s: %w", dir, err)
+	}
+	return err
+}
+
+// askToEmpty asks for the purge of all files if the caller is root, and otherwise of the caller's own.
+func askToEmpty(dir string) error {
+	if os.Geteuid() == 0 {
+		err := unix.Setxattr(dir, fs.XattrEmptyTrash, []byte{1}, 0)
+		if err == nil {
+			err = unix.Removexattr(dir, fs.XattrEmptyTrash)
+		}
+		if errors.Is(err, unix.ENODATA) { // another command has removed it
+			return nil
+		}
+		return err
+	}
+	err := fusefs.EmptyOwnTrash(dir)
+	if errors.Is(err, unix.EBUSY) {
+		return errors.New("the cluster is still emptying it for somebody else; try again in a moment")
 	}
 	return err
 }

@@ -35,9 +35,10 @@ func TestUndelete_PrefersReplacedContentToACopyOfThePresentFile(t *testing.T) {
 			for linked := ctime("d/f"); ctime("d/f") == linked; { // until the kernel's coarse clock has ticked
 				must.Succeed(t, os.Chmod("d/f", 0o600))
 			}
-			got, err := newestCopy(t.Context(), must.Get(filepath.Abs("d/f")), io.Discard)
-			if err != nil || got.path != must.Get(filepath.Abs(want)) {
-				t.Errorf("the copy is %q, %v; want %s", got.path, err, want)
+			s := &search{pastName: ".snapshots", errs: io.Discard}
+			got, err := s.newest(t.Context(), must.Get(filepath.Abs("d/f")))
+			if err != nil || got.String() != must.Get(filepath.Abs(want)) {
+				t.Errorf("the copy is %q, %v; want %s", got, err, want)
 			}
 		})
 	}

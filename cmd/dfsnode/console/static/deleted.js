@@ -1,13 +1,13 @@
 // Finds what was deleted from a folder, in the trash and in the snapshots, and brings it back.
-import { ask, within } from './api.js'
-import { asParameter, lastName, parent, past, pathOf, root, trash } from './paths.js'
+import { ask, Refusal, within } from './api.js'
+import { asParameter, lastName, past, pathOf, trash, url } from './paths.js'
 import { openSnapshots, snapshotList } from './snapshots.js'
 import { draw } from './ui.js'
 
 const foundMax = 1000 // after so many names, the search opens no further snapshot
 const shownMax = 1000
 
-export const trashOf = (dir) => `${root}${dir}/.snapshots/${trash}`
+export const trashOf = (dir) => url(`${dir}/.snapshots/${trash}`)
 
 // deleter says who has deleted an entry of the trash, as far as that is known.
 export function deleter({ deleted_by: by }) {
@@ -38,7 +38,7 @@ export function findDeleted(dir, entries) {
   const run = async () => {
     await Promise.all([lookIn(trashOf(dir)), openSnapshots()])
     for (const s of entries ? snapshotList() : []) {
-      if (search.running && search.found.size < foundMax) await lookIn(`${root}/.snapshots/${encodeURIComponent(s.Name)}${dir}`)
+      if (search.running && search.found.size < foundMax) await lookIn(url(`/.snapshots/${encodeURIComponent(s.Name)}${dir}`))
     }
     search.stop()
     draw()
@@ -65,39 +65,34 @@ export function stillDeleted(search, entries) {
     .sort((a, b) => inTrash(b) - inTrash(a) || Date.parse(b.ctime) - Date.parse(a.ctime)).slice(0, shownMax)
 }
 
+// restoreAs has the node restore an entry, as "dfs undelete" does: all of it, or nothing. progress gets the number of files.
+async function restoreAs(e, to, tree, progress) {
+  const answer = await ask(`${e.href}?restore=${asParameter(to)}&tree=${tree}&progress`, { method: 'POST' })
+  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader()
+  for (let text = ''; ; ) {
+    const { value, done } = await reader.read()
+    if (done) throw new Error('The connection broke. The copy is either complete or missing.')
+    const lines = (text + value).split('\n')
+    text = lines.pop()
+    for (const status of lines.map((line) => JSON.parse(line))) {
+      if (status.code) throw new Refusal(answer.status, status.code, status.message)
+      if (status.complete) return
+      progress(status.done)
+    }
+  }
+}
+
 // restore copies an entry of a snapshot or of the trash to its old place, or to another name if that is taken. It returns
-// the path of the copy. progress gets the name of each file.
-export async function restore(e, progress) {
-  const { base, snapshot, rest, present } = past(pathOf(e))
-  const copy = (href, to) => ask(`${href}?restore=${asParameter(to)}`, { method: 'POST' })
-  const unlessThere = (error) => {
-    if (error.code !== 'already_exists') throw error
-  }
-  const fill = async (from, to) => {
-    if (from.type !== 'directory') return
-    await within(from.href, async (inner) => {
-      progress(inner.name)
-      await copy(inner.href, `${to}/${lastName(inner.href)}`)
-      await fill(inner, `${to}/${lastName(inner.href)}`)
-    })
-  }
-  progress(e.name)
-  if (e.type === 'directory') {
-    await ask(`${e.href}?list&limit=1`).catch((error) => {
-      throw error.code === 'busy' ? new Error(`The cluster is still moving the files of ${e.name} to the trash. Try again in a moment.`) : error
-    })
-  }
-  let above = '' // the folders above it may be missing, too
-  for (const name of parent(rest).split('/').slice(1)) {
-    above += `/${name}`
-    await copy(`${root}${base}/.snapshots/${snapshot}${above}`, base + above).catch(unlessThere)
-  }
+// the path of the copy. With all, it takes whatever the trash has of a folder.
+export async function restore(e, all, progress) {
+  const { snapshot, present } = past(pathOf(e))
+  const tree = all ? 'all' : ''
   let to = present
-  await copy(e.href, to).catch((error) => {
-    unlessThere(error)
-    return copy(e.href, (to = otherName(present, snapshot)))
+  await restoreAs(e, to, tree, progress).catch((error) => {
+    if (error.code === 'busy') throw new Error(`The cluster is still moving the files of ${e.name} to the trash. Try again in a moment.`)
+    if (error.code !== 'already_exists') throw error
+    return restoreAs(e, (to = otherName(present, snapshot)), tree, progress)
   })
-  await fill(e, to)
   restored.add(identity(e))
   return to
 }

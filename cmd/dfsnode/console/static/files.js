@@ -3,7 +3,7 @@ import { Component, createRef } from './lib/preact.js'
 import { ask, askJSON, exists, hasToken, within } from './api.js'
 import { deleter, findDeleted, restore, stillDeleted, trashOf } from './deleted.js'
 import { say } from './dialog.js'
-import { asParameter, crumbs, decoded, lastName, link, linked, parent, past, pathOf, root, trash } from './paths.js'
+import { asParameter, crumbs, decoded, lastName, link, linked, parent, past, pathOf, trash, url } from './paths.js'
 import { folderPolicy } from './policies.js'
 import { describe } from './preview.js'
 import { folderQuota, limits, quotaLines } from './quotas.js'
@@ -38,7 +38,7 @@ async function measure() {
   closeFiles()
   const { signal } = (state.counting = new AbortController())
   try {
-    const { top } = await askJSON(`${root}${state.dir}?usage&depth=1`, { signal })
+    const { top } = await askJSON(`${url(state.dir)}?usage&depth=1`, { signal })
     const exactlyNamed = (top.entries ?? []).filter((e) => !e.name.includes('\ufffd')) // other names may be ambiguous
     state.usage = { ...top, folders: new Map(exactlyNamed.map((e) => [e.name, e])) }
   } catch (error) {
@@ -51,7 +51,7 @@ async function measure() {
 async function list(cursor = '') {
   const { dir } = state
   try {
-    const page = await askJSON(`${root}${dir}?list&limit=${pageSize}&cursor=${cursor}`)
+    const page = await askJSON(`${url(dir)}?list&limit=${pageSize}&cursor=${cursor}`)
     if (dir !== state.dir) return // the user has gone on
     const before = cursor ? state.entries : []
     if (!cursor && !inTrash()) measure()
@@ -79,7 +79,7 @@ export function files(cluster, account) {
   Object.assign(state, { readOnly: account.ReadOnly, operator: account.Operator && !snapshot })
   const drop = (event) => {
     event.preventDefault()
-    if (state.writable) upload(event.dataTransfer.files, `${root}${state.dir}`, list)
+    if (state.writable) upload(event.dataTransfer.files, url(state.dir), list)
   }
   return html`
     <section class="files" onDragOver=${(event) => event.preventDefault()} onDrop=${drop}>
@@ -115,7 +115,7 @@ function moments() {
 function tools() {
   if (!state.entries || inTrash()) return null
   const choose = (event) => {
-    upload(event.target.files, `${root}${state.dir}`, list)
+    upload(event.target.files, url(state.dir), list)
     event.target.value = ''
   }
   return html`
@@ -155,7 +155,7 @@ function newFolder() {
   const make = async (event) => {
     event.preventDefault()
     const name = new FormData(event.target).get('name')
-    await change(() => ask(`${root}${state.dir}/${encodeURIComponent(name)}?mkdir`, { method: 'POST' }))
+    await change(() => ask(`${url(state.dir)}/${encodeURIComponent(name)}?mkdir`, { method: 'POST' }))
   }
   const stop = () => {
     state.making = false
@@ -375,22 +375,28 @@ async function removeEach(e) {
 async function save(e) {
   await change(async () => {
     // The URL has the origin of the console, so its type must be one that no browser shows.
-    const url = URL.createObjectURL(new Blob([await (await ask(e.href)).blob()], { type: 'application/octet-stream' }))
+    const content = URL.createObjectURL(new Blob([await (await ask(e.href)).blob()], { type: 'application/octet-stream' }))
     const a = document.createElement('a')
-    Object.assign(a, { href: url, download: e.name })
+    Object.assign(a, { href: content, download: e.name })
     a.click()
-    setTimeout(() => URL.revokeObjectURL(url), 60_000)
+    setTimeout(() => URL.revokeObjectURL(content), 60_000)
   })
 }
 
 // bringBack restores an entry of a snapshot or of the trash, and shows it in its folder.
-async function bringBack(e) {
+async function bringBack(e, all = false) {
   let to
-  const progress = (name) => {
-    state.message = `Bringing back ${name}…`
+  const progress = (files) => {
+    state.message = `Bringing back ${e.name}${files ? `: ${count(files)} files` : ''}…`
     draw()
   }
-  if (!(await change(async () => (to = await restore(e, progress))))) return
+  const offerTheRest = (error) => {
+    if (error.code !== 'inexact') throw error
+    say(`${e.name} is not back: ${error.message}.`, 'bad', ['Bring back what the trash has', () => bringBack(e, true)])
+  }
+  progress(0)
+  await change(async () => (to = await restore(e, all, progress).catch(offerTheRest)))
+  if (!to) return
   if (parent(to) !== state.dir) location.hash = link(parent(to))
   say(`${decoded(lastName(to))} is back.`)
 }

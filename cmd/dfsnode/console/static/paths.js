@@ -2,7 +2,8 @@
 // valid Unicode work, too. A path is empty for the root, and otherwise begins with a slash.
 import { html } from './ui.js'
 
-export const root = '/v1/fs'
+// url returns the address of a file. Only paths below /v1/past lead through .snapshots.
+export const url = (path) => (/\/\.snapshots(\/|$)/.test(path) ? '/v1/past' : '/v1/fs') + path
 
 // trash is the name under which .snapshots has what was deleted from a directory lately.
 export const trash = '.trash'
@@ -24,7 +25,7 @@ export const lastName = (path) => path.slice(path.lastIndexOf('/') + 1)
 
 export const parent = (path) => path.slice(0, path.lastIndexOf('/'))
 
-export const pathOf = (entry) => entry.href.slice(root.length)
+export const pathOf = (entry) => entry.href.replace(/^\/v1\/[a-z]+/, '')
 
 // asParameter makes a path a value in a query.
 export const asParameter = (path) => path.replaceAll('&', '%26').replaceAll('+', '%2B').replaceAll(';', '%3B')

@@ -21,7 +21,7 @@ export async function openSnapshots() {
 // the state of the cluster.
 async function listed(refusal) {
   if (refusal.status !== 403) throw refusal
-  const { entries } = await askJSON('/v1/fs/.snapshots?list')
+  const { entries } = await askJSON('/v1/past/.snapshots?list')
   return { Snapshots: entries.map((e) => ({ ID: e.name, Name: e.name })) }
 }
 

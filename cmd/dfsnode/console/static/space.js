@@ -1,6 +1,6 @@
 // The page that shows what uses the space of a folder.
 import { askJSON } from './api.js'
-import { crumbs, link, linked, past, root } from './paths.js'
+import { crumbs, link, linked, past, url } from './paths.js'
 import { folderQuota, limits, quotaLines } from './quotas.js'
 import { Treemap } from './treemap.js'
 import { bar, bytes, count, draw, empty, html, icon, notice, percent, plural } from './ui.js'
@@ -25,7 +25,7 @@ export async function openSpace(account) {
   draw()
   try {
     const query = `usage&depth=2&limit=${entriesShown}&order=${state.measure.order}&by_user&retained`
-    state.usage = await askJSON(`${root}${state.dir}?${query}`, { signal: counting.signal })
+    state.usage = await askJSON(`${url(state.dir)}?${query}`, { signal: counting.signal })
   } catch (error) {
     if (!counting.signal.aborted) state.failure = error.status === 404 ? 'There is no such folder.' : error.message
   }

@@ -54,3 +54,15 @@ func IsDetachedChild(pid uint32) bool {
 	return own.number(flagsField)&forkNoExec != 0 && own.number(groupField) == uint64(pid) &&
 		own.program() == readStat(uint32(own.number(parentField))).program()
 }
+
+// ProcessOf returns a number for the process of a thread that no other process gets until the machine
+// boots again, or 0 if the thread is not visible.
+func ProcessOf(tid uint32) uint64 {
+	const pidBits = 22                                            // PID_MAX_LIMIT in linux/threads.h
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", tid)) // empty after an error
+	pid, err := strconv.ParseUint(field(status, "Tgid"), 10, pidBits)
+	if err != nil {
+		return 0
+	}
+	return (StartOf(uint32(pid))+1)<<pidBits | pid
+}

@@ -29,14 +29,39 @@ type Details struct {
 
 // threads remembers the consumers of threads, because /proc takes longer than most requests.
 type threads struct {
-	mu    sync.Mutex
-	slots [1024]thread // by the id of the thread
+	mu       sync.Mutex
+	slots    [1024]thread // by the id of the thread
+	removers [64]remover  // likewise
 }
 
 type thread struct {
 	id uint32
 	fs.Consumer
 	first, until time.Time
+}
+
+// remover is a thread that has removed a name.
+type remover struct {
+	tid     uint32
+	process uint64
+	until   time.Time
+}
+
+// processOf returns the fs.Actor.Process of a thread. A thread stays in its process, and the kernel
+// does not go through all thread ids within the time for which an entry is valid.
+func (t *threads) processOf(tid uint32, now time.Time) uint64 {
+	slot := &t.removers[tid%uint32(len(t.removers))]
+	t.mu.Lock()
+	known := *slot
+	t.mu.Unlock()
+	if known.tid == tid && now.Before(known.until) {
+		return known.process
+	}
+	known = remover{tid, procfs.ProcessOf(tid), now.Add(consumerValidMax)}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	*slot = known
+	return known.process
 }
 
 // A process often calls exec(2) right after its first request. So an entry is valid for a multiple of
@@ -135,9 +160,12 @@ func (c *Conn) pathOf(ino fs.Ino, name string) string {
 // actorOf returns the user of a request that may change names or rights.
 func (c *Conn) actorOf(r *Request) fs.Actor {
 	switch r.op {
-	case OpSetattr, OpSymlink, OpMknod, OpMkdir, OpUnlink, OpRmdir, OpRename, OpLink, OpSetxattr,
-		OpRemovexattr, OpCreate, OpIoctl:
+	case OpSetattr, OpSymlink, OpMknod, OpMkdir, OpRename, OpLink, OpSetxattr, OpRemovexattr, OpCreate, OpIoctl:
 		return c.userOf(r)
+	case OpUnlink, OpRmdir:
+		by := c.userOf(r)
+		by.Process = c.threads.processOf(r.Pid, r.Start)
+		return by
 	}
 	return fs.Actor{}
 }

@@ -6,13 +6,14 @@ import (
 	"syscall"
 
 	"dfs/fs"
+	"dfs/fs/vfs"
 )
 
 // Errors for which package fs has no sentinel.
 var (
 	errRange      = &errnoError{syscall.ERANGE, "buffer too small"}
 	ErrBadHandle  = &errnoError{syscall.EBADF, "no such file handle"}
-	ErrNoData     = &errnoError{syscall.ENXIO, "no data after the offset"}
+	errNoData     = &errnoError{syscall.ENXIO, "no data after the offset"}
 	ErrNotTTY     = &errnoError{syscall.ENOTTY, "no such ioctl"}
 	ErrWouldBlock = &errnoError{syscall.EAGAIN, "another owner holds the lock"}
 	ErrDeadlock   = &errnoError{syscall.EDEADLK, "waiting for the lock would be a deadlock"}
@@ -95,3 +96,12 @@ type staleInodeError struct{ cause error }
 
 func (e *staleInodeError) Error() string { return e.cause.Error() }
 func (e *staleInodeError) Unwrap() error { return fs.ErrStale }
+
+// SeekError converts the error of a search for data or a hole. The sentinel that vfs.ErrNoData wraps
+// would become EINVAL.
+func SeekError(err error) error {
+	if errors.Is(err, vfs.ErrNoData) {
+		return errNoData
+	}
+	return err
+}

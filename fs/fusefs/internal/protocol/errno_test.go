@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"dfs/fs"
+	"dfs/fs/vfs"
 )
 
 func TestErrno_EveryCodeHasAnErrno(t *testing.T) {
@@ -42,7 +43,7 @@ func TestErrno_MatchesTheManPages(t *testing.T) {
 		// A call that says why it gave up means more than the context that it gave up for.
 		{fmt.Errorf("%w: %w", fs.ErrUnavailable, context.DeadlineExceeded), syscall.EHOSTUNREACH},
 		{errRange, syscall.ERANGE},
-		{ErrNoData, syscall.ENXIO},
+		{SeekError(vfs.ErrNoData), syscall.ENXIO},
 		{ErrNotTTY, syscall.ENOTTY},
 		{fmt.Errorf("handle 1: %w", ErrBadHandle), syscall.EBADF},
 		{errors.New("something else"), syscall.EIO},

@@ -11,8 +11,8 @@ import (
 	"dfs/fs/vfs"
 )
 
-// The kernel checks the permissions that a file in a snapshot had then. Today's permissions must
-// allow the access, too (vfs.FS.MayToday), and the mount checks that itself. So that it sees each
+// The kernel checks the permissions that a file in a snapshot had then. The rules of
+// vfs.FS.MayUsePast apply, too, and the mount checks them itself. So that it sees each
 // step of each path, the kernel caches no names in snapshots.
 
 // pastPlaces has the vfs.Place of each node in a snapshot that the kernel knows.
@@ -83,9 +83,9 @@ func (d *snapshotDirs) placeOf(r *protocol.Request, name string, ino fs.Ino) (vf
 	return d.conn.FS.PlaceBelow(r, r.Ino(), d.places.of(r.In.NodeId), name)
 }
 
-// mayToday returns fs.ErrAccess unless today's permissions allow the caller what it wants with the
+// mayUse returns fs.ErrAccess unless the rules for the past allow the caller what it wants with the
 // inode of a request.
-func (d *snapshotDirs) mayToday(r *protocol.Request, want uint32) error {
+func (d *snapshotDirs) mayUse(r *protocol.Request, want uint32) error {
 	if !d.conn.ACL || !protocol.IsPast(r.In.NodeId) {
 		return nil
 	}
@@ -102,9 +102,9 @@ func (d *snapshotDirs) mayToday(r *protocol.Request, want uint32) error {
 		return protocol.StaleInode(err)
 	}
 	at := d.places.of(r.In.NodeId)
-	err = d.conn.FS.MayToday(r, user, &then, at, want)
+	err = d.conn.FS.MayUsePast(r, user, &then, at, want)
 	if errors.Is(err, fs.ErrAccess) && r.In.Uid == protocol.NoID { // the user may have other ids on this mount
-		err = d.conn.FS.SameToday(r, &then, at)
+		err = d.conn.FS.MayUsePastUnknown(r, &then, at, want)
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package virtual
 import (
 	"syscall"
 
+	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -17,8 +18,8 @@ type readOnly struct {
 }
 
 // refuse returns true and an errno if a request would change a name in a virtual directory, or that of
-// the status directory. (Creating that name, or fs.SnapshotDir, fails earlier, with EEXIST, because
-// the kernel looks it up first.)
+// the status directory. (Creating that name fails earlier, with EEXIST, because the kernel looks it up
+// first.)
 func (d *readOnly) refuse(dir uint64, name string) (fuse.Status, bool) {
 	switch {
 	case protocol.IsVirtual(dir):
@@ -29,29 +30,37 @@ func (d *readOnly) refuse(dir uint64, name string) (fuse.Status, bool) {
 	return fuse.OK, false
 }
 
+// refuseNew is refuse for a name that a request creates. A real fs.SnapshotDir would hide the snapshots.
+func (d *readOnly) refuseNew(dir uint64, name string) (fuse.Status, bool) {
+	if st, no := d.refuse(dir, name); no || name != fs.SnapshotDir {
+		return st, no
+	}
+	return fuse.EPERM, true
+}
+
 func (d *readOnly) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	if st, no := d.refuse(in.NodeId, name); no {
+	if st, no := d.refuseNew(in.NodeId, name); no {
 		return st
 	}
 	return d.RawFileSystem.Mknod(cancel, in, name, out)
 }
 
 func (d *readOnly) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
-	if st, no := d.refuse(in.NodeId, name); no {
+	if st, no := d.refuseNew(in.NodeId, name); no {
 		return st
 	}
 	return d.RawFileSystem.Mkdir(cancel, in, name, out)
 }
 
 func (d *readOnly) Symlink(cancel <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
-	if st, no := d.refuse(in.NodeId, name); no {
+	if st, no := d.refuseNew(in.NodeId, name); no {
 		return st
 	}
 	return d.RawFileSystem.Symlink(cancel, in, target, name, out)
 }
 
 func (d *readOnly) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
-	if st, no := d.refuse(in.NodeId, name); no {
+	if st, no := d.refuseNew(in.NodeId, name); no {
 		return st
 	}
 	return d.RawFileSystem.Create(cancel, in, name, out)
@@ -66,7 +75,7 @@ func (d *readOnly) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *fuse.
 
 // Link gives a file one more name, but never a status file.
 func (d *readOnly) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
-	if st, no := d.refuse(in.NodeId, name); no {
+	if st, no := d.refuseNew(in.NodeId, name); no {
 		return st
 	}
 	if protocol.IsVirtual(in.Oldnodeid) {
@@ -93,7 +102,7 @@ func (d *readOnly) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newNa
 	if st, no := d.refuse(in.NodeId, name); no {
 		return st
 	}
-	if st, no := d.refuse(in.Newdir, newName); no {
+	if st, no := d.refuseNew(in.Newdir, newName); no {
 		return st
 	}
 	return d.RawFileSystem.Rename(cancel, in, name, newName)

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// snapshotDirs adds the directory fs.SnapshotDir to each directory of a mount, and below it the snapshots
-// of that directory. These can only be read; see readOnly. They never change,
+// snapshotDirs adds the directory fs.SnapshotDir, and below it the snapshots of the directory above it;
+// Config says where. These can only be read; see readOnly. They never change,
 // so they need no leases, and the kernel may cache their attributes and data. The trash
 // (fs.Trash) is read in the same way, but it changes, so nothing of it is cached.
 type snapshotDirs struct {
@@ -52,9 +52,6 @@ func isList(ino fs.Ino) bool {
 // ask calls the leader about the inode of a request.
 func ask[T any](r *protocol.Request, call func(fs.Reader, context.Context, fs.Ino) (T, error)) (T, error) {
 	ino := r.Ino()
-	if !protocol.IsPast(r.In.NodeId) { // its directory of snapshots is meant
-		ino = ino.In(fs.SnapshotList)
-	}
 	return vfs.ReadPast(r, r.FS(), ino, func(ctx context.Context, m fs.Reader) (T, error) {
 		return call(m, ctx, ino)
 	})
@@ -79,17 +76,24 @@ func validity(a *fs.Attr) time.Duration {
 }
 
 func (d *snapshotDirs) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
-	if !protocol.IsPast(in.NodeId) {
+	isPresent := !protocol.IsVirtual(in.NodeId)
+	if !protocol.IsPast(in.NodeId) && !(isPresent && name == d.PastName) {
 		status := d.RawFileSystem.Lookup(cancel, in, name, out)
 		missing := status == fuse.ENOENT || status == fuse.OK && out.NodeId == 0
-		if name != fs.SnapshotDir || !missing || protocol.IsVirtual(in.NodeId) {
+		if name != fs.SnapshotDir || !missing || !isPresent || !d.hasSnapshotDir(in.NodeId) {
 			return status
 		}
 		*out = fuse.EntryOut{}
+		if uid, _ := protocol.IDs(in); uid != 0 && !d.Private && !d.SnapshotDirs {
+			return fuse.EACCES
+		}
+	}
+	if name == "." && !d.SnapshotDirs { // a file handle, which an NFS client could have guessed
+		return fuse.Status(unix.ESTALE)
 	}
 	return d.do(protocol.OpLookup, cancel, in, func(r *protocol.Request) error {
 		r.Name = name
-		if err := d.mayToday(r, state.PermExecute); err != nil {
+		if err := d.mayUse(r, state.PermExecute); err != nil {
 			return err
 		}
 		a, err := d.find(r, name)
@@ -105,7 +109,8 @@ func (d *snapshotDirs) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name st
 			return err
 		}
 		valid := vfs.Validity{Attr: validity(&a)}
-		if s, _ := r.Ino().Snapshot(); s == 0 || s == fs.SnapshotList { // the kernel has checked the present directory
+		// The kernel has checked the present directory. It must not cache a name that is only for root.
+		if isList(r.Ino()) || isPresent && (d.SnapshotDirs || name == d.PastName) {
 			valid.Entry = max(listValid-time.Since(r.Start), 0)
 		}
 		d.conn.FillEntry(out, &a, valid)
@@ -117,14 +122,23 @@ func (d *snapshotDirs) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name st
 	})
 }
 
+// hasSnapshotDir reports whether anybody finds fs.SnapshotDir in a directory of the present.
+func (d *snapshotDirs) hasSnapshotDir(node uint64) bool {
+	return d.SnapshotDirs || node == fuse.FUSE_ROOT_ID && d.conn.FS.Root() == fs.RootIno
+}
+
 // find returns the inode that a name means in the directory of a request.
 func (d *snapshotDirs) find(r *protocol.Request, name string) (fs.Attr, error) {
+	if !protocol.IsPast(r.In.NodeId) {
+		dir, err := r.FS().Getattr(r, r.Ino())
+		return dir.SnapshotList(), err
+	}
 	if a, ok := d.listed.lookup(r.Ino(), name); ok {
 		return a, nil
 	}
 	return ask(r, func(m fs.Reader, ctx context.Context, ino fs.Ino) (fs.Attr, error) {
 		switch {
-		case !protocol.IsPast(r.In.NodeId), name == ".":
+		case name == ".":
 			return m.Getattr(ctx, ino)
 		case name == "..":
 			a, err := m.Getattr(ctx, ino)
@@ -191,7 +205,7 @@ func (d *snapshotDirs) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.O
 		if in.Flags&unix.O_ACCMODE != unix.O_RDONLY || in.Flags&unix.O_TRUNC != 0 {
 			return fs.ErrReadOnly
 		}
-		if err := d.mayToday(r, openWants(in.Flags)); err != nil {
+		if err := d.mayUse(r, openWants(in.Flags)); err != nil {
 			return err
 		}
 		file, err := d.open(r)
@@ -253,6 +267,21 @@ func (d *snapshotDirs) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte)
 	return fuse.ReadResultData(buf[:n]), status
 }
 
+// Lseek finds data and holes, so that a copy of a sparse file need not read its zeros.
+func (d *snapshotDirs) Lseek(cancel <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.Lseek(cancel, in, out)
+	}
+	return d.conn.Do(protocol.OpLseek, cancel, &in.InHeader, func(r *protocol.Request) error {
+		file, err := d.file(r, in.Fh)
+		if err != nil {
+			return err
+		}
+		out.Offset, err = file.Seek(r, in.Offset, vfs.Whence(in.Whence))
+		return protocol.SeekError(err)
+	})
+}
+
 func (d *snapshotDirs) Release(cancel <-chan struct{}, in *fuse.ReleaseIn) {
 	if !protocol.IsPast(in.NodeId) {
 		d.RawFileSystem.Release(cancel, in)
@@ -269,7 +298,7 @@ func (d *snapshotDirs) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fus
 		return d.RawFileSystem.OpenDir(cancel, in, out)
 	}
 	return d.do(protocol.OpOpendir, cancel, &in.InHeader, func(r *protocol.Request) error {
-		return d.mayToday(r, state.PermRead)
+		return d.mayUse(r, state.PermRead)
 	})
 }
 
@@ -331,8 +360,9 @@ func (d *snapshotDirs) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name 
 		if d.listed.isBare(r.Ino()) {
 			return fs.ErrNoXattr
 		}
-		if strings.HasPrefix(name, "user.") { // the others need no permission
-			if err := d.mayToday(r, state.PermRead); err != nil {
+		// Other namespaces need no permission, and the state of a trash has no content.
+		if strings.HasPrefix(name, "user.") && name != fs.XattrTrashState {
+			if err := d.mayUse(r, state.PermRead); err != nil {
 				return err
 			}
 		}

@@ -1,5 +1,5 @@
 // Package virtual adds the directories that the cluster does not store to a mount: .dfs, with the
-// status files, and .snapshots in each directory. Each is a layer that wraps a fuse.RawFileSystem,
+// status files, and .snapshots, with the past of a directory. Each is a layer that wraps a fuse.RawFileSystem,
 // recognizes its own nodes by their ids, and passes all other requests on.
 //
 // Caveat: the kernel checks only the permissions that a file had in its snapshot; see permissions.go.
@@ -21,10 +21,16 @@ import (
 
 // Config has the functions by which the virtual directories reach the rest of the mount.
 type Config struct {
-	StatusFiles map[string]func() string      // returns the text of each file; nil: no status directory
-	Losses      func(withPaths bool) string   // returns the end of the file "status"
-	Places      []*ledger.Place               // of inodes in snapshots, from earlier processes
-	Sync        func(*protocol.Request) error // serves the fsync(2) of a status file
+	StatusFiles map[string]func() string    // returns the text of each file; nil: no status directory
+	Losses      func(withPaths bool) string // returns the end of the file "status"
+	Places      []*ledger.Place             // of inodes in snapshots, from earlier processes
+	// PastName leads to the snapshots of any directory, for any user. It is random, so that only a program
+	// which asks the mount can know it, and not the visitor of a server.
+	PastName string
+	// SnapshotDirs resolves fs.SnapshotDir in the same way. Otherwise it exists only in the root of the
+	// filesystem, and only for root, or for the one user of a Private mount.
+	SnapshotDirs, Private bool
+	Sync                  func(*protocol.Request) error // serves the fsync(2) of a status file
 	// Copy serves a COPY_FILE_RANGE from a file in a snapshot to a present file.
 	Copy func(*protocol.Request, *fuse.CopyFileRangeIn, Source) (written uint32, err error)
 }

@@ -30,3 +30,25 @@ func TestKeeper_EmptiesADeletedLinkWithoutItsTarget(t *testing.T) {
 		t.Errorf("the file with the other name is %+v, %v", a, err)
 	}
 }
+
+func TestKeeper_EmptiesOnlyTheFilesOfAnOwnerAndLeavesTheWayToOthers(t *testing.T) {
+	const alice, bob = 1001, 1002
+	w := newWorld(t)
+	w.do(&command.RaiseLevel{Level: state.NewestLevel})
+	team := w.make(fs.RootIno, "team", fs.TypeDir, 0o777, 0)
+	own, mixed := w.make(team, "own", fs.TypeDir, 0o777, alice), w.make(team, "mixed", fs.TypeDir, 0o777, alice)
+	for _, f := range []struct {
+		dir  fs.Ino
+		name string
+		uid  uint32
+	}{{fs.RootIno, "outside", alice}, {team, "hers", alice}, {team, "his", bob}, {own, "hers", alice},
+		{mixed, "hers", alice}, {mixed, "his", bob}} {
+		w.make(f.dir, f.name, fs.TypeRegular, 0o644, f.uid)
+		w.commit(&fs.Unlink{Parent: f.dir, Name: f.name})
+	}
+	w.commit(&fs.Rmdir{Parent: team, Name: "own"}, &fs.Rmdir{Parent: team, Name: "mixed"}, &fs.EmptyTrash{Dir: team, Owner: alice})
+	w.work()
+	w.want(fs.RootIno, "outside")
+	w.want(team, "his", "mixed")
+	w.want(mixed, "his")
+}

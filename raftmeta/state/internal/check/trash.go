@@ -86,7 +86,7 @@ func (a *audit) trashRecord(n *trashCount, key, value []byte) (*record.Kept, err
 	case record.TrashNewest, record.TrashOlder:
 		return nil, a.listedName(ino, key, value)
 	case record.TrashEmptying:
-		return nil, record.Decode(value, &record.TrashCookie{})
+		return nil, record.Decode(value, &record.Emptying{})
 	case record.TrashRemoval:
 		return nil, a.removal(ino, value)
 	case record.TrashStage:

@@ -29,7 +29,11 @@ func (c *change) checkScope(s *record.SessionRecord, op fs.Op) error {
 	if !ownsIDs(s, op) {
 		return record.Refuse(fs.ErrAccess)
 	}
-	return c.Squashed(s.Squash).Permit(op)
+	rules := c.Squashed(s.Squash)
+	if err := rules.Permit(op); err != nil || c.n.Level < record.LevelTrashOwners {
+		return err
+	}
+	return rules.PermitTrashSetting(op)
 }
 
 // reaches reports whether a path leads from the session's root to an inode, through directories that

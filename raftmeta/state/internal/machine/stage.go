@@ -102,6 +102,11 @@ func (c *change) reachesThen(s *record.SessionRecord, ino fs.Ino) (bool, error) 
 		if ok, err := c.permitsThen(s, past, i, posix.PermRead); !ok || err != nil {
 			return false, err
 		}
+		if c.n.Level >= record.LevelTrashOwners {
+			if ok, err := posix.MayReadPast(c.KV, s.Squash, snapshot, &i.Attr); !ok || err != nil {
+				return false, err
+			}
+		}
 	}
 	return t.Within(ino, s.Root)
 }

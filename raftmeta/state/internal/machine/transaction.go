@@ -126,11 +126,13 @@ func (c *change) applyOp(s *record.SessionRecord, op fs.Op) (posix.OpResult, err
 		if c.createsStage(o) {
 			return c.createStage(o)
 		}
+	case *fs.EmptyTrash:
+		return c.trash.emptyTrash(o)
 	case *fs.RemoveTree:
 		return c.trash.removeTree(o)
 	case *fs.Setxattr:
 		if o.Name == fs.XattrEmptyTrash { // a refusal of the operation drops this, too
-			if err := c.trash.startEmptying(o.Ino); err != nil {
+			if err := c.trash.startEmptying(o.Ino, 0); err != nil {
 				return posix.OpResult{}, err
 			}
 		}

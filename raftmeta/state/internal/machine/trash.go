@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/posix"
 	"dfs/raftmeta/state/internal/record"
 )
 
@@ -52,11 +53,7 @@ func (c *trash) KeepName(i, dir *record.Inode, name string, t fs.Time) error {
 	if on, err := c.isOn(); !on {
 		return err
 	}
-	decides := dir
-	if i.IsDir() { // it stays as long as its files, which can only be found through it
-		decides = i
-	}
-	keep, err := record.TrashTime(c.KV, decides.Ino, c.Inode)
+	keep, incomplete, err := c.keeping(i, dir)
 	if err != nil || keep == 0 {
 		c.dropped = true
 		return err
@@ -70,7 +67,7 @@ func (c *trash) KeepName(i, dir *record.Inode, name string, t fs.Time) error {
 	// The clock is up to one tick behind.
 	d := &record.Deleted{Name: name, Ino: i.Ino, Time: t, Due: c.state.Clock + record.TrashTick + keep, By: c.deleter}
 	if i.IsDir() {
-		d.From = c.removal
+		d.From, d.Incomplete = c.removal, incomplete
 	}
 	if c.n.Level >= record.LevelTrashShares {
 		d.Share = record.ShareOf(i.UID)
@@ -82,6 +79,29 @@ func (c *trash) KeepName(i, dir *record.Inode, name string, t fs.Time) error {
 		err = c.Put(record.OrphanKey(i.Ino), &record.Orphan{Cookie: cookie})
 	}
 	return err
+}
+
+func (c *trash) trashTimes(dir fs.Ino) (record.TrashTimes, error) {
+	return record.ReadTrashTimes(c.KV, c.n.Level, dir, c.Inode)
+}
+
+// keeping returns for how many seconds a name is kept that an inode has lost in dir, and whether the
+// inode is a directory whose files were not all kept.
+func (c *trash) keeping(i, dir *record.Inode) (seconds uint64, incomplete bool, _ error) {
+	if !i.IsDir() {
+		times, err := c.trashTimes(dir.Ino)
+		return times.For(i.UID), false, err
+	}
+	// A directory stays as long as anybody's files, which can only be found through it.
+	times, err := c.trashTimes(i.Ino)
+	if err != nil || c.n.Level < record.LevelTrashOwners {
+		return times.Longest(), false, err
+	}
+	incomplete = times.DropsSome() && i.NextCookie > fs.FirstCookie
+	if times.Longest() == 0 { // its name must stay, or the directory above it would look complete
+		times, err = c.trashTimes(dir.Ino)
+	}
+	return times.Longest(), incomplete, err
 }
 
 func (c *trash) storeName(dir fs.Ino, cookie fs.Cookie, d *record.Deleted) error {
@@ -181,10 +201,17 @@ func (c *trash) keepInode(i *record.Inode, o record.Orphan) (kept bool, err erro
 		c.Put(record.KeptKey(i.Ino), &record.Kept{Cookie: o.Cookie, Era: c.n.LastSnapshot, Inode: *i}))
 }
 
-// startEmptying handles the setting of fs.XattrEmptyTrash.
-func (c *trash) startEmptying(dir fs.Ino) error {
+// startEmptying notes a request to purge the names of one owner below a directory; share 0 means all
+// names. A request for all replaces any other one.
+func (c *trash) startEmptying(dir fs.Ino, share record.ShareID) error {
 	if on, err := c.isOn(); !on {
 		return err
+	}
+	if share != 0 {
+		var earlier record.Emptying
+		if found, err := record.Get(c.KV, record.EmptyingKey(dir), &earlier); err != nil || found && earlier.Share != share {
+			return cmp.Or(err, record.Refuse(fs.ErrBusy))
+		}
 	}
 	end := c.state.NextCookie
 	if c.n.Level >= record.LevelEmptyings {
@@ -192,7 +219,24 @@ func (c *trash) startEmptying(dir fs.Ino) error {
 		// that it begins its scan again.
 		c.state.NextCookie++
 	}
-	return c.Put(record.EmptyingKey(dir), &record.TrashCookie{Cookie: end})
+	return c.Put(record.EmptyingKey(dir), &record.Emptying{End: end, Share: share})
+}
+
+// emptyTrash implements fs.EmptyTrash.
+func (c *trash) emptyTrash(o *fs.EmptyTrash) (posix.OpResult, error) {
+	if c.n.Level < record.LevelTrashOwners {
+		return posix.OpResult{}, record.Refuse(fs.ErrNotSupported)
+	}
+	dir, err := c.Inode(o.Dir)
+	switch {
+	case err != nil:
+		return posix.OpResult{}, err
+	case dir == nil:
+		return posix.OpResult{}, record.Refuse(fs.ErrNotExist)
+	case !dir.IsDir():
+		return posix.OpResult{}, record.Refuse(fs.ErrNotDir)
+	}
+	return posix.OpResult{Inode: dir}, c.startEmptying(o.Dir, record.ShareOf(o.Owner))
 }
 
 func (c *trash) tendTrash(m *command.TendTrash) error {
@@ -222,9 +266,9 @@ func (c *trash) tendTrash(m *command.TendTrash) error {
 			return err
 		}
 	}
-	var asked record.TrashCookie
+	var asked record.Emptying
 	key := record.EmptyingKey(m.Emptied.Dir)
-	if ok, err := record.Get(c.KV, key, &asked); !ok || asked.Cookie != m.Emptied.End {
+	if ok, err := record.Get(c.KV, key, &asked); !ok || asked.End != m.Emptied.End {
 		return err
 	}
 	return c.KV.Delete(key)

@@ -61,7 +61,7 @@ func (c *change) keepContent(s *record.SessionRecord, o *fs.KeepContent) error {
 	if on, err := c.trash.isOn(); !on {
 		return err
 	}
-	if keep, err := record.TrashTime(c.KV, o.Parent, c.Inode); keep == 0 {
+	if times, err := c.trash.trashTimes(o.Parent); times.For(file.UID) == 0 {
 		return err
 	}
 	if err := c.CopyAsDeleted(file, o); err != nil {

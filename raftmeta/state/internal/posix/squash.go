@@ -97,6 +97,8 @@ func (s Squashed) Permit(op fs.Op) error {
 	switch o := op.(type) {
 	case *fs.Check, *fs.UpdateAtime, *fs.HoldSnapshot:
 		return nil
+	case *fs.EmptyTrash:
+		return onlyRoot(!s.Squash.AllowsUser(o.Owner))
 	case *fs.CheckName:
 		return s.with(o.Parent, func(d *fs.Attr) error { return refuseUnless(s.MayOpen(d, PermExecute)) })
 	case *fs.Create:
@@ -131,6 +133,42 @@ func (s Squashed) Permit(op fs.Op) error {
 		return s.with(o.Ino, func(a *fs.Attr) error { return s.changeXattr(a, o.Name) })
 	}
 	return record.Refuse(fs.ErrAccess)
+}
+
+// MayReadPast reports whether a Squash may read the content that an inode has in a snapshot or in the
+// trash, given that its permissions there allow that. It must own the inode, or be allowed to read and
+// write it as it was last seen. A temporary snapshot counts as the present.
+func MayReadPast(now record.Reader, s fs.Squash, in fs.SnapshotID, then *fs.Attr) (bool, error) {
+	if s.AllowsUser(then.UID) {
+		return true, nil
+	}
+	last, err := record.ReadPresentOrKept(now, then.Ino)
+	if last != nil {
+		if ok, err := SquashedIn(now, s).MayUse(&last.Attr, PermRead|PermWrite); ok || err != nil {
+			return ok, err
+		}
+	}
+	if err != nil {
+		return false, err
+	}
+	return record.IsTemporary(now, in)
+}
+
+// PermitTrashSetting refuses a change of fs.XattrTrash, unless the directory's owner makes it for the
+// owner's files. A stage has no other files.
+func (s Squashed) PermitTrashSetting(op fs.Op) error {
+	var dir fs.Ino
+	isOwn := true
+	if set, ok := op.(*fs.Setxattr); ok && set.Name == fs.XattrTrash {
+		setting, _ := fs.ParseTrashSetting(set.Value)
+		dir, isOwn = set.Ino, setting.Personal && s.Squash.AllowsUser(setting.Owner)
+	}
+	if remove, ok := op.(*fs.Removexattr); ok && remove.Name == fs.XattrTrash {
+		dir = remove.Ino
+	}
+	return s.with(dir, func(a *fs.Attr) error {
+		return onlyRoot(s.Squash.On() && a.IsDir() && a.Nlink > 0 && !(isOwn && s.owns(a)))
+	})
 }
 
 // PermitPath refuses a path that leads from dir through a directory that may not be searched.

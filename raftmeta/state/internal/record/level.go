@@ -159,6 +159,9 @@ const (
 
 	// levelAccountUsers adds fs.Account.User.
 	levelAccountUsers = 19
+	// LevelTrashOwners adds fs.Actor.Process, fs.EmptyTrash and personal values of fs.XattrTrash. A
+	// squashed session clones from the past only what it may write.
+	LevelTrashOwners = 19
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = levelAccountUsers
@@ -192,6 +195,9 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		}
 		if len(m.Actors) > 0 {
 			needs = LevelActors
+		}
+		if slices.ContainsFunc(m.Actors, func(a fs.ActorRun) bool { return a.Process != 0 }) {
+			needs = LevelTrashOwners
 		}
 		for _, op := range m.Ops {
 			needs = max(needs, levelOf(op))
@@ -297,6 +303,8 @@ func levelOf(op fs.Op) uint64 {
 		return LevelTrash
 	case *fs.Announce, *fs.KeepContent:
 		return LevelUploads
+	case *fs.EmptyTrash:
+		return LevelTrashOwners
 	case *fs.CheckName:
 		return levelNameChecks
 	case *fs.Remap: // the state machine checks LevelPlacement

@@ -204,3 +204,11 @@ func (p presentOf) Get(key []byte) ([]byte, error) {
 func (p presentOf) Scan(from, to []byte, fn func(key, value []byte) bool) error {
 	return p.now.Scan(from, to, func(key, value []byte) bool { return p.seen(value) == nil || fn(key, value) })
 }
+
+// IsTemporary reports whether the snapshot in a slot comes from fs.HoldSnapshot.
+func IsTemporary(now Reader, slot fs.SnapshotID) (bool, error) {
+	list, err := Snapshots(now, 0)
+	return slices.ContainsFunc(list, func(s NumberedSnapshot) bool {
+		return s.ID.Slot() == slot && !s.Removed && s.Origin == fs.OriginTemporary
+	}), err
+}

@@ -17,7 +17,7 @@ const (
 	TrashInode    = 'i' // ji<ino>: Kept
 	TrashNewest   = 'n' // jn<dir><name>: Deletions
 	TrashOlder    = 'o' // jo<dir><OlderName>: Deletions, with the one cookie
-	TrashEmptying = 'p' // jp<dir>: TrashCookie, before which all below the directory is to be purged
+	TrashEmptying = 'p' // jp<dir>: Emptying
 	TrashRemoval  = 'r' // jr<dir>: Removal
 	TrashGlobal   = 's' // js: Trash
 	TrashStage    = 't' // jt<dir>: Empty, for a stage
@@ -125,11 +125,12 @@ func wireDeleter(c *wire.Coder, d *fs.Deleter) {
 	c.String(&d.Host)
 }
 
-// rmdirWindow is how long before an rmdir(2) the deletions in the directory count as a part of its
-// removal: an hour. The calls of "rm -r" look like any others.
+// rmdirWindow is how long before an rmdir(2) by an unknown process the deletions in the directory count
+// as a part of its removal: an hour.
 const rmdirWindow fs.Time = 3600e9
 
-// Since returns the time of the first deletion that can be a part of the removal of the directory r.
+// Since returns the time at which the removal of the directory r is taken to have begun, unless one of
+// its names is older.
 func (r *Deleted) Since() fs.Time {
 	if r.From != 0 {
 		return r.Time
@@ -139,8 +140,11 @@ func (r *Deleted) Since() fs.Time {
 
 // Includes reports whether a name in the directory r went with the directory.
 func (r *Deleted) Includes(cookie fs.Cookie, name *Deleted) bool {
-	if r.From != 0 {
+	switch {
+	case r.From != 0:
 		return cookie >= r.From
+	case r.By.Process != 0:
+		return name.By == r.By
 	}
 	return name.Time >= r.Since()
 }
@@ -200,9 +204,16 @@ func (r *Deletions) wire(c *wire.Coder) {
 	wire.Required(c, 1, &r.Older, wireCookies)
 }
 
-type TrashCookie struct{ Cookie fs.Cookie }
+// Emptying is a request to purge what was deleted below a directory.
+type Emptying struct {
+	End   fs.Cookie // of the first deletion that stays
+	Share ShareID   // only the names of this owner; 0: all
+}
 
-func (r *TrashCookie) wire(c *wire.Coder) { wire.Uint(c, &r.Cookie) }
+func (r *Emptying) wire(c *wire.Coder) {
+	wire.Uint(c, &r.End)
+	wire.Required(c, 1, &r.Share, wire.Uint)
+}
 
 type TrashDir struct{ Dir fs.Ino }
 
@@ -293,31 +304,6 @@ func (i *Inode) Above() fs.Ino {
 	return max(i.Parent, i.ParentDir) // one of them is 0
 }
 
-// TrashTime returns for how many seconds the files are kept that are deleted from a directory. inode
-// returns nil for an inode that does not exist.
-func TrashTime(r Reader, dir fs.Ino, inode func(fs.Ino) (*Inode, error)) (uint64, error) {
-	for n := 0; dir != 0 && n < fs.TrashDepthMax; n++ {
-		d, err := inode(dir)
-		if err != nil {
-			return 0, err
-		}
-		if d == nil {
-			break
-		}
-		if d.XattrBytes > 0 {
-			var x Xattr
-			if _, err := Get(r, XattrKey(dir, fs.XattrTrash), &x); err != nil {
-				return 0, err
-			}
-			if keep, ok := fs.ParseTrashTime(x.Value); ok {
-				return uint64(keep.Seconds()), nil
-			}
-		}
-		dir = d.Above()
-	}
-	return uint64(fs.TrashTimeDefault.Seconds()), nil
-}
-
 // trashTree reads the inodes of the present and the Kept ones, all as if they had a name.
 type trashTree struct{ Reader }
 
@@ -339,6 +325,9 @@ func (t trashTree) CopyInode(ino fs.Ino) (*Inode, error) {
 	i.Nlink = max(i.Nlink, 1)
 	return i, nil
 }
+
+// ReadPresentOrKept returns nil for an inode that exists neither in the present nor in the trash.
+func ReadPresentOrKept(now Reader, ino fs.Ino) (*Inode, error) { return trashTree{now}.CopyInode(ino) }
 
 // openTrash is OpenSnapshot for fs.Trash. Only inodes, extents and extended attributes can be read.
 func openTrash(now Reader) (Reader, error) {
