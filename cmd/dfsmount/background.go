@@ -15,6 +15,8 @@ import (
 
 	"github.com/coreos/go-systemd/v22/journal"
 	"golang.org/x/sys/unix"
+
+	"dfs/cmd/internal/logfile"
 )
 
 // To mount in the background, dfsmount starts itself again as a second process, in a new session,
@@ -126,11 +128,11 @@ func openLog(name, dir string) (_ *os.File, err error) {
 		if name, err = defaultLogFile(dir); err != nil {
 			return nil, err
 		}
-		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 			return nil, fmt.Errorf("log file: %w (choose another with --log-file)", err)
 		}
 	}
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	f, err := logfile.Open(name)
 	if err != nil {
 		return nil, fmt.Errorf("log file: %w (choose another with --log-file)", err)
 	}

@@ -1,4 +1,4 @@
-// Package logfile opens the log of a daemon again after SIGHUP, as logrotate(8) expects.
+// Package logfile opens the log of a daemon, and reopens it after SIGHUP, as logrotate(8) expects.
 //
 // The log is standard error, so that it also gets the report of a panic. Caveat: a child process keeps the old
 // file, unless its parent sends it the new one.
@@ -12,6 +12,24 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+// Open opens a log for appending. Logs name the files of all users, so it is private.
+func Open(path string) (*os.File, error) { return open(path, 0, privateMode) }
+
+const privateMode os.FileMode = 0o600
+
+// open also makes a log private that everybody can read, as those of earlier versions. A mode that
+// only opens the log to its group is an operator's choice, and stays.
+func open(path string, flags int, mode os.FileMode) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND|flags, mode)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() && info.Mode()&unix.S_IROTH != 0 {
+		_ = f.Chmod(privateMode) // fails for the file of another user, who then decides
+	}
+	return f, nil
+}
 
 // ReopenAtHangup handles SIGHUP until the process exits. If standard error is a regular file, it
 // reopens the log file, and then sends on the returned channel. If standard error is a terminal, it
@@ -46,7 +64,7 @@ func ReopenAtHangup(log *slog.Logger) <-chan struct{} {
 }
 
 func reopen(path string, mode os.FileMode) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND|unix.O_NOFOLLOW, mode)
+	f, err := open(path, unix.O_NOFOLLOW, mode)
 	if err != nil {
 		return err
 	}
