@@ -150,7 +150,7 @@ func scriptMirror(s *scripter, primary *harness.Cluster) {
 }
 
 func scriptAccess(s *scripter) {
-	s.json("account add alice --read-only", `"Name":"alice"`, `"ReadOnly":true`)
+	s.json("account add alice --user nobody --read-only", `"User":"nobody"`, `"Name":"alice"`, `"ReadOnly":true`)
 	var reset struct{ Secret string }
 	r := s.exec("sh", "-c", "dfs account reset alice --json")
 	s.check("account reset", r, cli.ExitOK)

@@ -105,7 +105,7 @@ func TestTabKey_CompletesNamesInEachShell(t *testing.T) {
 	c := harness.StartCluster(t, 1)
 	o, node := newOperator(t, c), c.Nodes[0].Name
 	o.awaitFiles()
-	o.sh("dfs snapshot create monday; dfs snapshot create 'x $(touch hit) y'; dfs account add alice")
+	o.sh("dfs snapshot create monday; dfs snapshot create 'x $(touch hit) y'; dfs account add alice --user root")
 	disk := strings.Fields(o.sh("dfs node disk ls | tail -1"))[1]
 	cases := [][2]string{
 		{"dfs snaps\trm mo\t", "[dfs][snapshot][rm][monday]"},

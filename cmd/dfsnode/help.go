@@ -44,8 +44,9 @@ Without TLS, only root and the user who runs the node can mount the cluster and 
 node on loopback. With --insecure every user of this machine can.
 
 The HTTP port serves a web console at / and files at /v1/fs/; /v1/openapi.yaml describes that
-interface. Users of this machine have the same permissions there as on a mount. Others need an
-account ("dfs account add"), and with --require-account everybody does.
+interface. Without TLS, root and the user who runs the node can use it without an account, and with
+--insecure other machines can, too. All others need an account ("dfs account add"), and so do requests
+that a proxy has forwarded. With --require-account everybody does.
 
 ENCRYPTION
 With --encryption-key FILE, a node encrypts the file data and the metadata that it stores, so that a

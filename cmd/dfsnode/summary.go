@@ -95,7 +95,7 @@ var summaryGroups = []struct {
 		{"encryption-key-command", "shell command that prints that key"},
 	}},
 	{"Files over HTTP", []brief{
-		{"require-account", "everybody needs an account; set this behind a proxy"},
+		{"require-account", "even root needs an account"},
 		{"rest-uid", "owner of the files that root creates"},
 		{"rest-gid", "their group"},
 		{"rest-max-bytes", "largest upload"},

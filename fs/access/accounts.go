@@ -3,10 +3,12 @@ package access
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/subtle"
 	"errors"
 	"fmt"
 	"reflect"
 	"strings"
+	"sync"
 	"time"
 
 	"dfs/fs"
@@ -15,7 +17,7 @@ import (
 
 // Account says who sends a request, and which files he may use.
 type Account struct {
-	Name      string    // of the fs.Account; empty for users of this machine, and for certificates of machines
+	Name      string    // of the fs.Account; empty for a request without an account
 	Secret    fs.Secret // empty if Name is empty
 	Directory string    // as fs.ParseSubtree returns it; the account sees it as the root
 	ReadOnly  bool
@@ -72,9 +74,17 @@ type Accounts struct {
 
 	lock     chan struct{} // capacity 1; held while the fields below are used
 	asked    time.Time     // when the cluster was asked for the list
-	byName   map[string]*fs.Account
-	bySecret map[[sha256.Size]byte]*fs.Account
+	byName   map[string]*listed
+	bySecret map[[sha256.Size]byte]*listed
 	err      error // why there is no list
+}
+
+// listed is an account in one list of the cluster.
+type listed struct {
+	fs.Account
+	// user asks the user database once for each list. That can take seconds, so callers do not
+	// hold the lock.
+	user func() (User, error)
 }
 
 const (
@@ -87,17 +97,43 @@ func NewAccounts(source func(context.Context) ([]fs.Account, error)) *Accounts {
 	return &Accounts{source: source, lock: make(chan struct{}, 1)}
 }
 
-// Find returns the account with a name; nil if there is none.
+// Secret returns the secret of the account with a name; "" if there is no such account.
+func (a *Accounts) Secret(ctx context.Context, name string) (fs.Secret, error) {
+	found, err := a.find(ctx, func() *listed { return a.byName[name] })
+	if found == nil {
+		return "", err
+	}
+	return found.Secret, nil
+}
+
+// Find returns the account with a name, for a caller who has proved to be its holder; nil if there
+// is none. fs.ErrPermission: the account has no user on this machine.
 func (a *Accounts) Find(ctx context.Context, name string) (*Account, error) {
-	return a.find(ctx, func() *fs.Account { return a.byName[name] })
+	return a.account(a.find(ctx, func() *listed { return a.byName[name] }))
 }
 
-// findSecret returns the account with a secret; nil if there is none.
-func (a *Accounts) findSecret(ctx context.Context, secret string) (*Account, error) {
-	return a.find(ctx, func() *fs.Account { return a.bySecret[sha256.Sum256([]byte(secret))] })
+// findSecret is Find for the account with a secret. Unless name is empty, the account must also
+// have that name.
+func (a *Accounts) findSecret(ctx context.Context, name, secret string) (*Account, error) {
+	found, err := a.find(ctx, func() *listed {
+		if name == "" {
+			return a.bySecret[sha256.Sum256([]byte(secret))]
+		}
+		return a.byName[name]
+	})
+	if found == nil || !isSecret(secret, found.Secret) {
+		return nil, err
+	}
+	return a.account(found, nil)
 }
 
-func (a *Accounts) find(ctx context.Context, get func() *fs.Account) (*Account, error) {
+// isSecret takes the same time for all wrong secrets.
+func isSecret(shown string, secret fs.Secret) bool {
+	given, right := sha256.Sum256([]byte(shown)), sha256.Sum256([]byte(secret))
+	return subtle.ConstantTimeCompare(given[:], right[:]) == 1
+}
+
+func (a *Accounts) find(ctx context.Context, get func() *listed) (*listed, error) {
 	if a == nil {
 		return nil, nil
 	}
@@ -111,11 +147,7 @@ func (a *Accounts) find(ctx context.Context, get func() *fs.Account) (*Account, 
 	if now.Sub(a.asked) >= accountsAge { // several requests that wait use the same reply
 		a.ask(ctx)
 	}
-	found := get()
-	if a.err != nil || found == nil {
-		return nil, a.err
-	}
-	return a.account(found), nil
+	return get(), a.err
 }
 
 // ask gets a new list. Other requests wait for it, too, so it does not end with this one.
@@ -130,30 +162,35 @@ func (a *Accounts) ask(ctx context.Context) {
 	if err != nil {
 		list, err = nil, fmt.Errorf("cannot ask the cluster for its accounts: %w: %w", err, fs.ErrUnavailable)
 	}
-	a.err, a.byName, a.bySecret = err, map[string]*fs.Account{}, map[[sha256.Size]byte]*fs.Account{}
-	for i := range list {
-		if list[i].Secret == "" { // nobody can log in with it
+	a.err, a.byName, a.bySecret = err, map[string]*listed{}, map[[sha256.Size]byte]*listed{}
+	for _, stored := range list {
+		if stored.Secret == "" { // nobody can log in with it
 			continue
 		}
-		a.byName[list[i].Name], a.bySecret[sha256.Sum256([]byte(list[i].Secret))] = &list[i], &list[i]
+		l := &listed{Account: WithoutImpliedRoot(stored)}
+		l.user = sync.OnceValues(func() (User, error) { return currentUser(&l.Account) })
+		a.byName[l.Name], a.bySecret[sha256.Sum256([]byte(l.Secret))] = l, l
 	}
 }
 
-func (a *Accounts) account(of *fs.Account) *Account {
+// account adds the current user to a result of find.
+func (a *Accounts) account(of *listed, err error) (*Account, error) {
+	if of == nil {
+		return nil, err
+	}
+	user, err := of.user()
+	if err != nil {
+		return nil, err
+	}
 	return &Account{
 		Name: of.Name, Secret: of.Secret, Directory: of.Directory, ReadOnly: of.ReadOnly,
-		User: User{UID: of.UID, GID: of.GID, Groups: of.Groups, Root: of.Root}, certificatesFrom: of.CertificatesFrom,
+		User: user, certificatesFrom: of.CertificatesFrom,
 		valid: func(ctx context.Context) error {
-			same := false
-			_, err := a.find(ctx, func() *fs.Account {
-				now := a.byName[of.Name]
-				same = now != nil && reflect.DeepEqual(now, of)
-				return nil
-			})
-			if err == nil && !same {
+			now, err := a.find(ctx, func() *listed { return a.byName[of.Name] })
+			if err == nil && (now == nil || !reflect.DeepEqual(now.Account, of.Account)) {
 				err = fmt.Errorf("the account %s was removed or changed during the request: %w", of.Name, fs.ErrPermission)
 			}
 			return err
 		},
-	}
+	}, nil
 }

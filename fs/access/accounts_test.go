@@ -126,6 +126,7 @@ func TestLogin_FindsOutWhoSendsARequest(t *testing.T) {
 		header   string // Authorization
 		role     string // of the certificate; "-": TLS without one
 		required bool
+		proxy    string // a header
 		want     Account
 		err      error
 	}{
@@ -149,11 +150,20 @@ func TestLogin_FindsOutWhoSendsARequest(t *testing.T) {
 		{what: "certificate without a role", role: "none", err: fs.ErrPermission},
 		{what: "local user", want: Account{User: User{UID: 5, Root: true}}},
 		{what: "local user who needs an account", required: true, err: ErrNoLogin},
+		{what: "forwarded", proxy: "X-Forwarded-For", err: ErrNoLogin},
+		{what: "forwarded with only its scheme", proxy: "x-forwarded-proto", err: ErrNoLogin},
+		{what: "forwarded with the certificate of a mount", proxy: "Via", role: "mount", err: ErrNoLogin},
+		{what: "forwarded with the certificate of an operator", proxy: "Forwarded", role: "admin", err: ErrNoLogin},
+		{what: "forwarded with a token", proxy: "X-Real-IP", header: "Bearer " + aliceSecret,
+			want: Account{Name: "alice", Directory: "/users/alice", User: User{UID: 7}}},
 	} {
 		l := &Login{Accounts: NewAccounts(d.source), Required: c.required, Owner: vfs.Caller{UID: 5}}
 		r := httptest.NewRequest("GET", "http://127.0.0.1/", nil)
 		if c.header != "" {
 			r.Header.Set("Authorization", c.header)
+		}
+		if c.proxy != "" {
+			r.Header.Set(c.proxy, "")
 		}
 		if c.role != "" {
 			r.TLS = &tls.ConnectionState{}

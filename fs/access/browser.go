@@ -3,6 +3,8 @@ package access
 import (
 	"net"
 	"net/http"
+	"os"
+	"slices"
 	"strings"
 )
 
@@ -21,17 +23,31 @@ func SameOrigin(r *http.Request) error {
 	return origins.Check(change)
 }
 
-// HasLocalHost protects the loopback address against DNS rebinding. A web page can make its own
-// host name resolve to 127.0.0.1, and the browser then takes this server for the origin of the
-// page. So requests to loopback must be for "localhost" or an IP address.
+// HasLocalHost protects a port against DNS rebinding. A web page can make its own host name resolve
+// to the address of this server, and the browser then takes the server for the origin of the page.
+// So a request must be for an IP address or "localhost". Beyond loopback it may also be for this
+// machine's host name, or for a name that nobody can own in the public DNS.
 func HasLocalHost(r *http.Request) bool {
 	local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	if !ok || !local.IP.IsLoopback() {
+	if !ok {
 		return true
 	}
 	host, _, err := net.SplitHostPort(r.Host)
 	if err != nil {
 		host = strings.Trim(r.Host, "[]")
 	}
-	return host == "localhost" || net.ParseIP(host) != nil
+	return host == "localhost" || net.ParseIP(host) != nil || !local.IP.IsLoopback() && isPrivateName(host)
+}
+
+// privateDomains are reserved for local networks.
+var privateDomains = []string{".local", ".internal", ".home.arpa"}
+
+func isPrivateName(host string) bool {
+	host = strings.ToLower(host)
+	isBelow := func(domain string) bool { return strings.HasSuffix(host, domain) }
+	if !strings.Contains(host, ".") || slices.ContainsFunc(privateDomains, isBelow) {
+		return true
+	}
+	own, err := os.Hostname()
+	return err == nil && strings.EqualFold(host, own)
 }

@@ -1,8 +1,6 @@
 package access
 
 import (
-	"crypto/sha256"
-	"crypto/subtle"
 	"errors"
 	"fmt"
 	"net/http"
@@ -17,7 +15,7 @@ import (
 // Login finds out who sends an HTTP request.
 type Login struct {
 	Accounts *Accounts // nil: there are none
-	// Required: users of this machine need an account, too.
+	// Required: without TLS, everybody needs an account, even root.
 	Required bool
 	// Local returns the user who sends a request without TLS and without an account; see LocalUser.
 	// nil: this is root.
@@ -31,21 +29,26 @@ var (
 		"show its secret as a bearer token or password, or a certificate of the cluster")
 	ErrWrongLogin = errors.New("there is no such account, or its secret is different")
 	ErrWrongHost  = errors.New("without an account, the host in the URL must be localhost or an IP address")
+
+	errForwarded = fmt.Errorf("a proxy has forwarded the request, so %w", ErrNoLogin)
 )
 
 // Account returns who sends a request: the account whose secret it shows, or else the holder of the
-// certificate, or else a user of this machine. A request with a wrong secret is refused, even if it
-// would be accepted without one. The errors are those above, fs.ErrPermission or
-// fs.ErrUnavailable.
+// certificate, or else the user that Local admits. A request with a wrong secret is refused, even if
+// it would be accepted without one. A forwarded request always needs an account. The errors are
+// those above, fs.ErrPermission or fs.ErrUnavailable.
 func (l *Login) Account(r *http.Request) (*Account, error) {
 	if name, secret, ok := shown(r); ok {
-		return l.check(l.bySecret(r, name, secret))
+		return l.check(l.Accounts.findSecret(r.Context(), name, secret))
 	}
 	if r.TLS != nil {
 		return l.byCertificate(r)
 	}
 	if l.Required {
 		return nil, ErrNoLogin
+	}
+	if IsForwarded(r) {
+		return nil, errForwarded
 	}
 	if !HasLocalHost(r) {
 		return nil, ErrWrongHost
@@ -70,21 +73,6 @@ func shown(r *http.Request) (name, secret string, ok bool) {
 		token = "" // which no account has
 	}
 	return "", strings.TrimSpace(token), header != ""
-}
-
-func (l *Login) bySecret(r *http.Request, name, secret string) (*Account, error) {
-	if name == "" {
-		return l.Accounts.findSecret(r.Context(), secret)
-	}
-	a, err := l.Accounts.Find(r.Context(), name)
-	if a == nil {
-		return nil, err
-	}
-	given, right := sha256.Sum256([]byte(secret)), sha256.Sum256([]byte(a.Secret))
-	if subtle.ConstantTimeCompare(given[:], right[:]) != 1 {
-		return nil, nil
-	}
-	return a, nil
 }
 
 // check completes an account that was found.
@@ -113,6 +101,9 @@ func (l *Login) byCertificate(r *http.Request) (*Account, error) {
 	}
 	if peer.Role == pki.RoleAccount {
 		return l.byAccountCertificate(r, &peer)
+	}
+	if IsForwarded(r) {
+		return nil, errForwarded
 	}
 	user := l.root()
 	if s := peer.Scope.Squash; s.On() { // a request names no user, so it is one of root

@@ -84,8 +84,8 @@ func versionOf(name string) fileVersion {
 	return fileVersion{info.ModTime(), info.Size()}
 }
 
-// current returns the hashes of the tokens in the file. If the file is invalid now, it returns the
-// last valid ones: somebody may be writing the file.
+// current returns the hashes of the tokens in the file. A file that is missing, empty or
+// invalid has none, so that no mistake keeps a withdrawn token alive.
 func (t *Tokens) current(log *slog.Logger) [][sha256.Size]byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -97,16 +97,17 @@ func (t *Tokens) current(log *slog.Logger) [][sha256.Size]byte {
 	t.checked = now
 	// If the file had just been changed when it was read, it may have changed again without a new
 	// mtime, because file times have a limited resolution. So it is read once more.
-	if s := versionOf(t.name); s == t.fileVersion && before.Sub(s.mtime).Abs() > checkInterval {
+	if s := versionOf(t.name); t.sums != nil && s == t.fileVersion && before.Sub(s.mtime).Abs() > checkInterval {
 		return t.sums
 	}
 	fresh, err := ReadTokens(t.name)
 	if err != nil {
 		if s := versionOf(t.name); s != t.fileVersion {
-			log.Warn("the token file has changed and is invalid; the tokens that were read before stay valid", "err", err)
+			log.Warn("the token file has changed and is invalid; no token works until it is mended", "err", err)
 			t.fileVersion = s
 		}
-		return t.sums
+		t.sums = nil
+		return nil
 	}
 	t.fileVersion, t.sums = fresh.fileVersion, fresh.sums
 	return t.sums

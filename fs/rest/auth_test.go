@@ -94,13 +94,15 @@ func TestTokenFile_IsReadAgainWhenItChanges(t *testing.T) {
 	if later(); opens(first) || !opens(second) {
 		t.Error("a token that was taken out opens, or a new one does not")
 	}
-	write("short", 50*time.Second)
-	if later(); !opens(second) {
-		t.Error("a file that cannot be used took the tokens away")
-	}
-	write(second, 0)
-	if later(); !opens(second) {
-		t.Error("not read")
+	for _, text := range []string{"short", ""} {
+		write(text, 50*time.Second)
+		if later(); opens(second) {
+			t.Errorf("a token opens although the file has only %q", text)
+		}
+		write(second, 0)
+		if later(); !opens(second) {
+			t.Error("not read")
+		}
 	}
 	write(third, 0) // as long, and maybe within one step of the file's clock
 	tokens.mu.Lock()

@@ -55,6 +55,9 @@ type tree struct {
 func (f *files) tree(ctx context.Context) (*tree, error) {
 	who := accountOf(ctx)
 	a, err := f.accounts.Find(f.life, who.Access)
+	if errors.Is(err, fs.ErrPermission) { // the reply has no room for the reason
+		f.log.Warn("an S3 request was refused", "err", err)
+	}
 	if err != nil {
 		return nil, f.failed(err)
 	}

@@ -148,7 +148,7 @@ func TestGet_OutlastsTheLateReplyToAPut(t *testing.T) {
 				t.Fatal(err)
 			}
 			known := access.NewAccounts(func(context.Context) ([]fs.Account, error) {
-				return []fs.Account{{Name: "root", Root: true, Secret: "s"}}, nil
+				return []fs.Account{{Name: "root", User: "root", Root: true, Secret: "s"}}, nil
 			})
 			return &files{life: t.Context(), fs: engine, accounts: known, log: slog.New(slog.DiscardHandler)}
 		}

@@ -350,7 +350,7 @@ func (s signedBy) Value(any) any { return s.Account }
 // two, the old secret does not count any more.
 func TestResetAccount_RefusesRequestsSignedWithTheOldSecret(t *testing.T) {
 	known := access.NewAccounts(func(context.Context) ([]fs.Account, error) {
-		return []fs.Account{{Name: "alice", Secret: "the-new-secret", Root: true}}, nil
+		return []fs.Account{{Name: "alice", Secret: "the-new-secret", User: "root", Root: true}}, nil
 	})
 	f := &files{life: t.Context(), fs: world.mount, accounts: known, log: slog.New(slog.DiscardHandler)}
 	for secret, accepted := range map[string]bool{"the-new-secret": true, "the-old-secret": false} {

@@ -13,6 +13,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/gofiber/fiber/v3"
@@ -144,25 +145,25 @@ type iam struct {
 // would otherwise check ACLs and policies, which buckets here do not have. What an account may do is
 // decided by its access.Tree.
 func (i *iam) GetUserAccount(name string) (auth.Account, error) {
-	a, err := i.accounts.Find(i.life, name)
+	secret, err := i.accounts.Secret(i.life, name)
 	if err != nil {
 		i.log.Warn("an S3 request was refused", "account", name, "err", err)
 		return auth.Account{}, s3err.GetAPIError(s3err.ErrSlowDown)
 	}
-	if a == nil {
+	if secret == "" {
 		return auth.Account{}, auth.ErrNoSuchUser
 	}
-	return auth.Account{Access: a.Name, Secret: string(a.Secret), Role: auth.RoleAdmin}, nil
+	return auth.Account{Access: strings.Clone(name), Secret: string(secret), Role: auth.RoleAdmin}, nil
 }
 
 // ResolveAccounts implements auth.IAMService. It returns the names that are no accounts.
 func (i *iam) ResolveAccounts(names []string) (unknown []string, err error) {
 	for _, name := range names {
-		a, err := i.accounts.Find(i.life, name)
+		secret, err := i.accounts.Secret(i.life, name)
 		if err != nil {
 			return nil, err
 		}
-		if a == nil {
+		if secret == "" {
 			unknown = append(unknown, name)
 		}
 	}

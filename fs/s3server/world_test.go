@@ -41,9 +41,9 @@ var world struct {
 
 // accounts are those of the cluster. The secret of each is as in secretOf.
 var accounts = []fs.Account{
-	{Name: "root", Root: true},
+	{Name: "root", User: "root", Root: true},
 	{Name: "alice", Root: true, Directory: "/accounts"},
-	{Name: "guest", Root: true, ReadOnly: true},
+	{Name: "guest", User: "root", Root: true, ReadOnly: true},
 	{Name: "nobody", UID: 65534, GID: 65534},
 	{Name: "limited", UID: limitedUID, GID: limitedUID},
 }

@@ -31,7 +31,7 @@ type world struct {
 
 // accounts are those of the cluster. The secret of each is as in secretOf.
 var accounts = []fs.Account{
-	{Name: "root", Root: true},
+	{Name: "root", User: "root", Root: true},
 	{Name: "alice", Root: true, Directory: "/users/alice"},
 	{Name: "guest", Root: true, Directory: "/users", ReadOnly: true},
 	{Name: "nobody", UID: 65534, GID: 65534},

@@ -2,11 +2,9 @@ package console
 
 import (
 	"context"
-	"strconv"
 
 	"dfs/cmd/internal/manage"
 	"dfs/fs"
-	"dfs/fs/userdb"
 )
 
 // accountView is an account, as "dfs account ls" shows it.
@@ -19,25 +17,13 @@ type accountView struct {
 }
 
 func (c *Console) accounts(ctx context.Context) ([]accountView, error) {
-	accounts, err := c.cfg.Cluster.Accounts(ctx)
+	accounts, err := manage.ListAccounts(ctx, c.cfg.Cluster)
 	list := []accountView{}
 	for i := range accounts {
 		a := &accounts[i]
-		list = append(list, accountView{a.Name, userOf(a), treePath(a.Directory), a.ReadOnly, a.Expires})
+		list = append(list, accountView{a.Name, manage.UserOf(a), treePath(a.Directory), a.ReadOnly, a.Expires})
 	}
 	return list, err
-}
-
-// userOf returns the user of an account, with the name if this machine knows it.
-func userOf(a *fs.Account) string {
-	if a.Root {
-		return "root"
-	}
-	uid := strconv.FormatUint(uint64(a.UID), 10)
-	if name := userdb.UserName(a.UID); name != "" {
-		return name + " (" + uid + ")"
-	}
-	return uid
 }
 
 // newAccount has the fields of manage.NewAccount.

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
 
 	"dfs/cluster"
 	"dfs/cluster/pki"
@@ -108,22 +107,18 @@ func (h *httpPorts) forCluster(files *rest.Server, next http.Handler) http.Handl
 // operatorOf returns the name of the sender of a request, if the sender could also manage the cluster
 // with the dfs command. With TLS that needs a certificate with the role admin, which a browser may show
 // in addition to the account that it needs for files. Without TLS it needs the rights of root without
-// a secret, because accounts and tokens are for files only. A proxy that runs as root does not pass
-// these rights on to its clients.
+// a secret, because accounts and tokens are for files only. A proxy does not pass its rights on
+// to its clients.
 func operatorOf(r *http.Request, a *access.Account) (name string, ok bool) {
-	if !seesCluster(a) {
+	if !seesCluster(a) || access.IsForwarded(r) {
 		return "", false
 	}
 	if r.TLS != nil {
 		peer, err := pki.PeerOf(*r.TLS)
 		return peer.Name, err == nil && peer.Role == pki.RoleAdmin
 	}
-	has := func(header string) bool { return r.Header.Get(header) != "" }
-	return nameOf(r, a), a.User.Root && !has("Authorization") && !slices.ContainsFunc(proxyHeaders, has)
+	return nameOf(r, a), a.User.Root && r.Header.Get("Authorization") == ""
 }
-
-// proxyHeaders are the headers that proxies usually add to a request.
-var proxyHeaders = []string{"Forwarded", "Via", "X-Forwarded-For", "X-Real-Ip"}
 
 // seesCluster reports whether an account may see the state of the cluster, which has all mounts.
 func seesCluster(a *access.Account) bool { return a.Directory == "" && !a.Squashed }

@@ -31,7 +31,7 @@ func TestConsole_TellsAccountsOfADirectoryOnlyWhoTheyAre(t *testing.T) {
 	}{
 		{fs.Account{Name: "alice", Directory: "/in", UID: 7}, console.Account{Name: "alice", Directory: "/in",
 			Files: true}, http.StatusForbidden},
-		{fs.Account{Name: "guest", ReadOnly: true, Root: true}, console.Account{Name: "guest", ReadOnly: true,
+		{fs.Account{Name: "guest", ReadOnly: true, User: "root", Root: true}, console.Account{Name: "guest", ReadOnly: true,
 			Files: true, Cluster: true}, http.StatusOK},
 	}
 	for i := range cases {
@@ -59,14 +59,12 @@ func TestConsole_TellsAccountsOfADirectoryOnlyWhoTheyAre(t *testing.T) {
 	}
 }
 
-// A proxy on the node's machine passes on the requests of strangers, so with --require-account nobody
-// sees the state of the cluster without an account.
 func TestRequireAccount_AlsoProtectsTheStatus(t *testing.T) {
 	t.Parallel()
 	w := newBoundWorld(t)
 	for name, directory := range map[string]string{"all": "", "part": "/in"} {
 		if err := w.node.meta.PutAccount(t.Context(), fs.Account{Name: name,
-			Secret: fs.Secret(name + "-has-a-secret-here"), Directory: directory, Root: true}); err != nil {
+			Secret: fs.Secret(name + "-has-a-secret-here"), Directory: directory, User: "root", Root: true}); err != nil {
 			t.Fatal(err)
 		}
 	}

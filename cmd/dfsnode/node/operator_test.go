@@ -113,7 +113,8 @@ func TestConsole_LetsAnOperatorDoWhatTheCommandsDo(t *testing.T) {
 		{"policy/remove", `{"Directory": "/"}`, 0, "{}"},
 
 		{"account/add", `{"Name": "web", "User": "4711", "Directory": "/in/", "ReadOnly": true}`, 0, `"Secret":"`},
-		{"account/add", `{"Name": "web"}`, 409, "there is an account web already"},
+		{"account/add", `{"Name": "no-such-user"}`, 400, "say as whom the account acts"},
+		{"account/add", `{"Name": "web", "User": "root"}`, 409, "there is an account web already"},
 		{"accounts.json", "", 0, `[{"Name":"web","User":"4711","Directory":"/in","ReadOnly":true,"Expires":0}]`},
 		{"account/reset", `{"Name": "web"}`, 0, `"Secret":"`},
 		{"account/remove", `{"Name": "web"}`, 0, ""},
@@ -148,7 +149,8 @@ func TestConsole_IsManagedOnlyWithAnOperatorsCertificate(t *testing.T) {
 	t.Parallel()
 	w := newConsoleWorld(t)
 	const all, part = "a-secret-for-all-the-files", "a-secret-for-one-directory"
-	for _, a := range []fs.Account{{Name: "all", Secret: all, Root: true}, {Name: "part", Secret: part, Root: true, Directory: "/in"}} {
+	for _, a := range []fs.Account{{Name: "all", Secret: all, User: "root", Root: true},
+		{Name: "part", Secret: part, Root: true, Directory: "/in"}} {
 		if err := w.node.meta.PutAccount(t.Context(), a); err != nil {
 			t.Fatal(err)
 		}
@@ -171,6 +173,7 @@ func TestConsole_IsManagedOnlyWithAnOperatorsCertificate(t *testing.T) {
 		"an operator":                  {ops, []string{"Sec-Fetch-Site", "same-origin"}, true},
 		"an operator with an account":  {ops, []string{"Authorization", "Bearer " + all}, true},
 		"an operator in a directory":   {ops, []string{"Authorization", "Bearer " + part}, false},
+		"an operator's proxy":          {ops, []string{"Authorization", "Bearer " + all, "Via", "1.1 proxy"}, false},
 		"a page of another site":       {ops, []string{"Sec-Fetch-Site", "cross-site"}, false},
 		"a page on another port":       {ops, []string{"Origin", "https://example.com:1"}, false},
 		"an account with root's files": {w.browser("", ""), []string{"Authorization", "Bearer " + all}, false},

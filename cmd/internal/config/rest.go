@@ -18,7 +18,7 @@ type REST struct {
 
 func RequireAccount(flags *pflag.FlagSet, value *bool) {
 	flags.BoolVar(value, "require-account", false,
-		"users of this machine need an account, too, and so does everybody with --insecure; set this behind a proxy")
+		"without TLS, everybody needs an account: also root, the server's own user, and other machines with --insecure")
 }
 
 func (r *REST) register(flags *pflag.FlagSet) {

@@ -1,11 +1,13 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"dfs/fs"
@@ -17,7 +19,7 @@ import (
 // NewAccount is what an operator says about an account to be added.
 type NewAccount struct {
 	Name      string
-	User      string // name or number of a user of this machine; empty: root
+	User      string // name or number of a user of this machine; empty: the user with the name Name
 	Directory string
 	ReadOnly  bool
 	Days      int // until it expires; 0: never
@@ -29,18 +31,7 @@ const daysMax = 36_500
 // Account checks all fields but Directory, and returns the account with a new secret. Errors put
 // prefix before the name of a field: "--" makes that the name of a flag.
 func (n *NewAccount) Account(prefix string) (fs.Account, error) {
-	a := fs.Account{Name: n.Name, Secret: newSecret(), Directory: n.Directory, ReadOnly: n.ReadOnly, Root: true}
-	if n.User != "" {
-		u, err := access.NamedUser(n.User)
-		if err != nil {
-			return fs.Account{}, Refuse(fs.ErrInvalid, "%suser: %v", prefix, err)
-		}
-		if len(u.Groups) > fs.AccountGroupsMax {
-			return fs.Account{}, Refuse(fs.ErrInvalid, "%suser %q is in %d groups; the user of an account may be in %d at most",
-				prefix, n.User, len(u.Groups), fs.AccountGroupsMax)
-		}
-		a.Root, a.UID, a.GID, a.Groups = u.Root, u.UID, u.GID, u.Groups
-	}
+	a := fs.Account{Name: n.Name, Secret: newSecret(), Directory: n.Directory, ReadOnly: n.ReadOnly}
 	if n.Days < 0 || n.Days > daysMax {
 		return fs.Account{}, Refuse(fs.ErrInvalid, "%sdays %d: want 1 or more, and at most %d", prefix, n.Days, daysMax)
 	}
@@ -51,7 +42,60 @@ func (n *NewAccount) Account(prefix string) (fs.Account, error) {
 		return fs.Account{}, Refuse(fs.ErrInvalid, "the name %q: want letters, digits, '.', '_' and '-', %d at most, "+
 			"and first a letter or a digit", a.Name, fs.AccountNameMax)
 	}
+	u, name, err := n.user(prefix)
+	if err != nil {
+		return fs.Account{}, err
+	}
+	if len(u.Groups) > fs.AccountGroupsMax {
+		return fs.Account{}, Refuse(fs.ErrInvalid, "user %d is in %d groups; the user of an account may be in %d at most",
+			u.UID, len(u.Groups), fs.AccountGroupsMax)
+	}
+	a.User, a.Root, a.UID, a.GID, a.Groups = name, u.Root, u.UID, u.GID, u.Groups
 	return a, nil
+}
+
+// user returns the user of the account, and the name by which gateways look the user up. A user who
+// is given by number has no such name.
+func (n *NewAccount) user(prefix string) (_ access.User, name string, _ error) {
+	if n.User == "" {
+		u, err := access.OrdinaryUser(n.Name)
+		if errors.Is(err, fs.ErrPermission) {
+			err = Refuse(fs.ErrInvalid, "%q is not an ordinary user of this machine, so say as whom the account acts: "+
+				"%suser NAME, %[2]suser NUMBER, or %[2]suser root", n.Name, prefix)
+		}
+		return u, n.Name, err
+	}
+	if len(n.User) > fs.UserNameMax {
+		return access.User{}, "", Refuse(fs.ErrInvalid, "%suser: a name has at most %d bytes", prefix, fs.UserNameMax)
+	}
+	if n.User == "root" || n.User == "0" { // a container may have no user database
+		return access.User{Root: true, Groups: []uint32{0}}, "root", nil
+	}
+	u, err := access.NamedUser(n.User)
+	if err != nil {
+		return access.User{}, "", Refuse(fs.ErrInvalid, "%suser: %v", prefix, err)
+	}
+	if _, err := strconv.ParseUint(n.User, 10, 32); err == nil {
+		return u, "", nil
+	}
+	return u, n.User, nil
+}
+
+// ListAccounts returns the accounts as the gateways take them, without their secrets.
+func ListAccounts(ctx context.Context, c fs.Accounts) ([]fs.Account, error) {
+	list, err := c.Accounts(ctx)
+	for i := range list {
+		list[i] = access.WithoutImpliedRoot(list[i])
+	}
+	return list, err
+}
+
+// UserOf returns the name or the number of the user as whom an account acts.
+func UserOf(a *fs.Account) string {
+	if a.Root {
+		return "root"
+	}
+	return cmp.Or(a.User, strconv.FormatUint(uint64(a.UID), 10))
 }
 
 // secretBytes is the length of a new secret, before it is encoded.
@@ -66,6 +110,10 @@ func newSecret() fs.Secret {
 // AddAccount adds an account whose name is free.
 func AddAccount(ctx context.Context, c fs.Accounts, a fs.Account) error {
 	err := c.PutAccount(ctx, a)
+	if errors.Is(err, fs.ErrNotSupported) { // during a rolling upgrade; gateways then find the user by number
+		a.User = ""
+		err = c.PutAccount(ctx, a)
+	}
 	if errors.Is(err, fs.ErrExist) {
 		return Refuse(fs.ErrExist, "there is an account %s already; \"dfs account reset\" gives it a new secret, "+
 			"and \"dfs account rm\" removes it", a.Name)

@@ -152,7 +152,7 @@ func TestInitAndJoin_MakeAClusterWithoutSystemd(t *testing.T) {
 		gives 200 -H "$key" -H 'Content-Type: application/json' -d '{"Node": "b", "For": "1h"}' $at/console/node/maintenance`)
 	ops.await("dfs events | grep 'under maintenance'", "(ops-admin in the console")
 
-	ops.run(`dfs account add alice > /var/secret; mkdir /var/trust; cp /etc/dfs/tls/ca.crt /var/trust; mv /etc/dfs /var/away
+	ops.run(`dfs account add alice --user root > /var/secret; mkdir /var/trust; cp /etc/dfs/tls/ca.crt /var/trust; mv /etc/dfs /var/away
 		dfs cp /var/link dfs:/by-account --http ` + fabric.Address("a") + ` --token-file /var/secret --tls-dir /var/trust`)
 }
 

@@ -85,7 +85,7 @@ func (s *services) wantRefused(machine, script, why string) {
 func (s *services) replaceAuthority(p *manual.Page, nodes []string, change func(step3 string)) {
 	s.T.Helper()
 	const heading = "Replace the authority"
-	oldSecret := s.Run("ops", s.ops+"dfs account add alice")
+	oldSecret := s.Run("ops", s.ops+"dfs account add alice --user root")
 	s.onNodes(p.Next(heading), nodes...)
 	change(p.Next(heading))
 	s.onNodes(p.Next(heading), nodes...)

@@ -3,6 +3,7 @@ package access
 import (
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -27,9 +28,9 @@ func ownAddress(t *testing.T) string {
 	return "127.0.0.1"
 }
 
-// A node is run by root, without any flags about security. It must allow local users exactly what
-// the file permissions allow.
-func TestLocalUsers_GetTheirOwnPermissions(t *testing.T) {
+// A node is run by root, without any flags about security. Other local users need an account, which
+// allows exactly what the file permissions allow.
+func TestLocalUsers_NeedAnAccountAndGetTheirOwnPermissions(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "curl", "setpriv")
 	if os.Geteuid() != 0 {
@@ -40,9 +41,10 @@ func TestLocalUsers_GetTheirOwnPermissions(t *testing.T) {
 	m.Sh(time.Minute, "umask 077; mkdir secret; echo hush > secret/f; install -d -m 755 -o nobody -g nogroup own; install -d -m 1777 tmp; echo roots > tmp/f; chmod 644 tmp/f")
 	url := c.Nodes[0].URL("/v1/fs")
 
+	var login []string
 	as := func(want string, args ...string) {
 		t.Helper()
-		r := rig.RunAsNobody(append([]string{"curl", "-sS", "-w", " %{http_code}"}, args...)...)
+		r := rig.RunAsNobody(slices.Concat([]string{"curl", "-sS", "-w", " %{http_code}"}, login, args)...)
 		if err := r.Failure(); err != nil {
 			t.Fatal(err)
 		}
@@ -50,6 +52,18 @@ func TestLocalUsers_GetTheirOwnPermissions(t *testing.T) {
 			t.Errorf("curl %s: %q, want %s", strings.Join(args, " "), r.Out, want)
 		}
 	}
+	for _, open := range []string{url + "/tmp/f", url + "/?list", c.Nodes[0].URL("/v1/status"),
+		c.Nodes[0].URL("/console/overview.json"), "http://" + c.Serve(t, "webdav") + "/tmp/f"} {
+		as("401", open)
+		// The server's port is on the loopback interface, but a client may use another local address.
+		as("401", "--interface", ownAddress(t), open)
+		for header, want := range map[string]string{"Accept: */*": "200", "X-Forwarded-For: 192.0.2.1": "401"} {
+			if got := harness.Run(t, "curl", "-sS", "-o", os.DevNull, "-w", "%{http_code}", "-H", header, open); got != want {
+				t.Errorf("root gets %s for %s with %s", got, open, header)
+			}
+		}
+	}
+	login = []string{"-u", "nobody:" + rig.AddAccount(t, c, "add", "nobody")}
 	for _, denied := range [][]string{
 		{url + "/secret/f"}, {"-I", url + "/secret/f"}, {url + "/secret?list"}, {"-X", "DELETE", url + "/secret/f"},
 		{"-X", "DELETE", url + "/tmp/f"},
@@ -58,8 +72,6 @@ func TestLocalUsers_GetTheirOwnPermissions(t *testing.T) {
 	} {
 		as("403", denied...)
 	}
-	// The server's port is on the loopback interface, but a client may use another local address.
-	as("403", "--interface", ownAddress(t), url+"/secret/f")
 	as("200", url+"/?list")
 	as("200", url+"/tmp/f")
 	as("201", "-X", "PUT", "-d", "mine", url+"/own/f")

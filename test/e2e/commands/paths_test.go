@@ -51,7 +51,7 @@ var pathCommands = []pathCommand{
 	{line: "policy set {missing/} --compress yes", says: "TOP/missing", code: 1},
 	{line: "policy rm {d/}", says: "TOP/d does not exist or has no policy", code: 1},
 	{line: "policy show {missing/}", says: "TOP/missing does not exist"},
-	{line: "account add NAME --directory {d/} --days 2w"},
+	{line: "account add NAME --user root --directory {d/} --days 2w"},
 	{line: "account ls", says: "TOP/d "},
 	{line: "ca issue --dir WORK/ca --role mount --name NAME --subtree {d/}", says: "TOP/d"},
 	{line: "restore WORK/backup --path {d/} --to {restored/}", then: "test -f restored/needle"},

@@ -43,7 +43,7 @@ func TestTrashAndAuditLog_NameWhoDidItOnEachFrontEnd(t *testing.T) {
 		return matches(page, `"name":"f".*"deleted_by":{"user":"root","host":".`)
 	})
 
-	secret := rig.AddAccount(t, s.Cluster, "add", "last")
+	secret := rig.AddAccount(t, s.Cluster, "add", "last", "--user", "root")
 	wants := []string{`"unlink","path":"/bucket/a",.*"uid":4711,"host":".`, `"unlink","path":"/bucket/b",.*"uid":4712,`,
 		`"rename","path":"/bucket/c","to":"/bucket/old",.*replaces.*"uid":4713,`, `"remove-tree","path":"/bucket/tree",.*"uid":0,`,
 		`"create","path":"/bucket/new",.*"uid":4711,`, `"rights","path":"/bucket/new",.*mode 0600, owner 4711:4711","uid":4711,`,

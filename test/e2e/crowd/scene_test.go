@@ -44,7 +44,7 @@ func (s *scene) addGateways() {
 		"--aws-sigv4 aws:amz:us-east-1:s3 -H x-amz-content-sha256:UNSIGNED-PAYLOAD " + s.Serve(s.t, "s3")}
 	for i, name := range gateways {
 		s.begin += fmt.Sprintf("%s() { f=$1; shift; curl -fsS -o /dev/null -u %[1]s:%s \"$@\" %s/bucket/$f; }\n",
-			name, rig.AddAccount(s.t, s.Cluster, "add", name), urls[i])
+			name, rig.AddAccount(s.t, s.Cluster, "add", name, "--user", "root"), urls[i])
 	}
 }
 

@@ -205,7 +205,7 @@ func TestConsole_ShowsAnAccountOnlyWhatItMayUse(t *testing.T) {
 		t.Fatal(r.Failure())
 	}
 	m.Sh(time.Minute, `rm docs/draft`)
-	secret := rig.AddAccount(t, c, "add", "alice", "--directory", "/docs", "--read-only")
+	secret := rig.AddAccount(t, c, "add", "alice", "--user", "root", "--directory", "/docs", "--read-only")
 	do("log in", chromedp.Navigate(c.Nodes[0].URL("/")), chromedp.SendKeys("//input[@name='token']", secret+"\n"),
 		chromedp.WaitVisible(with("span", "alice (only /docs, read-only)")), chromedp.WaitVisible(with("th/button", "report")),
 		chromedp.WaitNotPresent(with("nav/a", "Overview")), chromedp.WaitNotPresent(with("label", "Upload")),
@@ -245,7 +245,7 @@ func TestConsole_ShowsWhoCausesLoadAndWhoHasDeletedAFile(t *testing.T) {
 	rig.Operate(t, c, 0, "limit", "set", m.Dir, "--calls", "1000")
 	do("see the program", chromedp.Navigate(c.Nodes[0].URL("/")),
 		chromedp.WaitVisible(with("section[@aria-label='Programs and accounts']//th", program+"has a rate limit")))
-	secret := rig.AddAccount(t, c, "add", "alice")
+	secret := rig.AddAccount(t, c, "add", "alice", "--user", "root")
 	if text := harness.Run(t, "curl", "-fsS", "-u", "alice:"+secret, c.Nodes[0].URL("/console/overview.json")); strings.Contains(text, "hog") {
 		t.Errorf("an account sees the programs of others: %s", text)
 	}

@@ -21,7 +21,7 @@ func TestServe_AllProtocolsAndAMountAreOneFilesystem(t *testing.T) {
 	harness.NeedProgram(t, "rclone", "curl")
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()
-	begin := remotes(c, "tester", rig.AddAccount(t, c, "add", "tester"), c.Serve(t, "webdav"), c.Serve(t, "s3"))
+	begin := remotes(c, "tester", rig.AddAccount(t, c, "add", "tester", "--user", "root"), c.Serve(t, "webdav"), c.Serve(t, "s3"))
 	sh := func(script string) string { t.Helper(); return harness.Shell(t, 2*time.Minute, c.Dir, begin+script) }
 
 	useWebDAV(t, m, filepath.Join(c.Dir, "webdav"), sh)

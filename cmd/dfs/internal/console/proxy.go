@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
@@ -118,6 +119,11 @@ func (p *proxy) forward(w http.ResponseWriter, r *http.Request) {
 			// The first is our secret. The others are about this server, which has checked them.
 			for _, name := range []string{"Authorization", "Cookie", "Origin", "Sec-Fetch-Site"} {
 				r.Out.Header.Del(name)
+			}
+			// The secret has proved who the sender is, whichever way the request has come.
+			maps.DeleteFunc(r.Out.Header, func(name string, _ []string) bool { return access.IsProxyHeader(name) })
+			if r.Out.URL.Scheme == "http" {
+				r.Out.Host = r.In.Host // a node refuses names of the public DNS; see access.HasLocalHost
 			}
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {

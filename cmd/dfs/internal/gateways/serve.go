@@ -38,9 +38,9 @@ machine, and several may run at the same time. The path .snapshots/NAME in a dir
 files as they were in a snapshot.
 
 ACCOUNTS
-Programs on other machines log in with an account of the cluster, which "dfs account add" makes. An
-account that is removed stops working within a second. If the cluster does not answer, nobody can
-log in.
+Programs on other machines log in with an account of the cluster, which "dfs account add" makes. This
+machine must know the account's user. An account that is removed stops working within a second. If
+the cluster does not answer, nobody can log in.
 
 TLS
 --cert and --key name the certificate that the programs see. Any certificate authority will do, such
@@ -53,9 +53,8 @@ The packages have dfs-s3.service and dfs-webdav.service. Their options are in /e
 
 const webdavLong = `Serves the files with WebDAV, for file managers, rclone, davfs2 and others.
 
-User name and password are those of an account. Users of this machine need none if they use a
-loopback address without TLS, and have the same permissions as on a mount. Behind a proxy, set
---require-account: all requests come from the user of the proxy.
+User name and password are those of an account. Without TLS, root and the user who runs the server
+need none, unless a proxy has forwarded their request, or --require-account is set.
 
 Locks are known to this server only: programs on mounts and other servers do not see them. A lock
 ends after an hour unless the client refreshes it. Symlinks to files look like these files.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,12 +29,16 @@ with REST, the web console, WebDAV and S3, on all machines at once:
     S3                access key and secret key
     certificate       "dfs ca issue --role account --name NAME" (for REST and the console)
 
-An account may be limited to a directory, which it sees as the root, and to reading. It has the
-permissions of a user, or those of root. If it is removed or reset, it stops working within a second
-on all machines. Downloads that have begun continue. A reset does not affect a certificate that names
-the account; "dfs ca revoke" does. From feature level 8 on, the certificate of a removed account does
-not work for a new account with its name. So issue a certificate after adding its account: an older
-one is refused if any account was removed in between.
+An account acts as the Unix user of its name, or as the one that --user names. It is root only with
+"--user root". Each server looks the user and the user's groups up on its own machine, so a change of
+groups counts within seconds. A server refuses the account if its machine does not know the user, or
+knows the name under another id. With "--user NUMBER" the account also works there, without groups.
+
+An account may be limited to a directory, which it sees as the root, and to reading. If it is removed
+or reset, it stops working within a second on all machines. Downloads that have begun continue. A
+reset does not affect a certificate that names the account; "dfs ca revoke" does. The certificate of
+a removed account does not work for a new account with its name. So issue a certificate after adding
+its account: an older one is refused if any account was removed in between.
 
 The cluster has to store the secrets as they are, because S3 needs them. Nodes can read them, and so
 can mounts with an unrestricted certificate, which "dfs serve" uses. Backups do not have them.`
@@ -46,9 +49,12 @@ func AccountCommand(a *admin.Options) *cobra.Command {
 		Use:   "account",
 		Short: "Let people and programs use files over HTTP, and revoke that",
 		Long:  accountLong,
-	}, accountAddCommand(a),
-		admin.ListCommand(a, "ls", "List the accounts, without their secrets", (*metarpc.Client).Accounts, writeAccounts),
-		accountResetCommand(a), accountRmCommand(a))
+	}, accountAddCommand(a), accountLsCommand(a), accountResetCommand(a), accountRmCommand(a))
+}
+
+func accountLsCommand(a *admin.Options) *cobra.Command {
+	list := func(c *metarpc.Client, ctx context.Context) ([]fs.Account, error) { return manage.ListAccounts(ctx, c) }
+	return admin.ListCommand(a, "ls", "List the accounts, without their secrets", list, writeAccounts)
 }
 
 // addedAccount is an account with its secret.
@@ -62,8 +68,8 @@ func accountAddCommand(a *admin.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add NAME",
 		Short: "Add an account and print its secret, which cannot be shown again",
-		Example: `  dfs account add alice --user alice --directory /users/alice
-  dfs account add web --directory /www --read-only --days 30`,
+		Example: `  dfs account add alice --directory /users/alice
+  dfs account add web --user www-data --directory /www --read-only --days 30`,
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			wanted.Name = args[0]
@@ -73,7 +79,7 @@ func accountAddCommand(a *admin.Options) *cobra.Command {
 				}
 			}
 			if cmd.Flags().Changed("user") && wanted.User == "" {
-				return admin.UsageError("--user is empty; for the rights of root, leave it out")
+				return admin.UsageError("--user is empty; for the user with the account's name, leave it out")
 			}
 			account, err := wanted.Account("--")
 			if err != nil {
@@ -97,16 +103,13 @@ func accountAddCommand(a *admin.Options) *cobra.Command {
 				if err != nil || !printable.IsTerminal(cmd.ErrOrStderr()) {
 					return err // scripts take all output for the secret
 				}
-				if wanted.User == "" {
-					output.Printf(cmd.ErrOrStderr(), "warning: without --user, the account has the permissions of root\n")
-				}
 				return writeAccounts(cmd.ErrOrStderr(), []fs.Account{account})
 			})
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&wanted.User, "user", "",
-		"name or number of a user of this machine, whose permissions and present groups the account gets (default: root)")
+		"name or number of a user of this machine, or root, as whom the account acts (default: the user NAME)")
 	flags.StringVar(&wanted.Directory, "directory", "", "what the account sees as the root, "+
 		"given as a path from the root of the filesystem, or in a mount on this machine (default: all files)")
 	flags.BoolVar(&wanted.ReadOnly, "read-only", false, "restrict the account to reading")
@@ -118,10 +121,7 @@ func writeAccounts(w io.Writer, list []fs.Account) error {
 	t := output.NewTable(w, "ACCOUNT\tUSER\tDIRECTORY\tMAY\tEXPIRES")
 	for i := range list {
 		account := &list[i]
-		user, directory, may, expires := "root", cmp.Or(account.Directory, "/"), "write", "never"
-		if !account.Root {
-			user = strconv.FormatUint(uint64(account.UID), 10)
-		}
+		user, directory, may, expires := manage.UserOf(account), cmp.Or(account.Directory, "/"), "write", "never"
 		if account.ReadOnly {
 			may = "read"
 		}

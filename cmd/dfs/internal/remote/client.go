@@ -208,6 +208,8 @@ func (c *Client) Call(ctx context.Context, method, href, query string, body io.R
 	maps.Copy(req.Header, c.header)
 	if c.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.Token)
+	} else if req.URL.Scheme == "http" {
+		req.Host = "localhost" // without an account, a node refuses names of the public DNS; see access.HasLocalHost
 	}
 	resp, err := c.HTTP.Do(req)
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" && !errors.Is(err, fs.ErrPermission) {

@@ -40,7 +40,7 @@ const addAccount = () => openForm({
   body: html`
     <div class="pair">
       ${field('Name', 'Name', { required: true }, 'Letters, digits, and . _ -')}
-      ${field('Acts as the user', 'User', { required: true }, 'A name or number, or root')}
+      ${field('Acts as the user', 'User', { placeholder: 'the user of that name' }, 'A name or number, or root')}
     </div>
     ${field('Folder', 'Directory', { placeholder: 'all files' }, 'The account sees only this folder, such as /users/alice')}
     <div class="pair">
