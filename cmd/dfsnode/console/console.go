@@ -64,7 +64,7 @@ type Account struct {
 type Console struct {
 	cfg       Config
 	history   history
-	overview  *cache[overview]
+	overview  *cache[overviews]
 	snapshots *cache[snapshotList]
 }
 

@@ -14,7 +14,7 @@ type acceptRequest struct {
 }
 
 func (c *Console) accept(ctx context.Context, r *acceptRequest) (outcome, error) {
-	o, err := c.overview.get(ctx)
+	o, err := c.overviewFor(ctx)
 	if err != nil {
 		return outcome{}, err
 	}

@@ -46,10 +46,8 @@ func WithOperator(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, operatorKey{}, name)
 }
 
-func operatorOf(ctx context.Context) (name string, ok bool) {
-	name, ok = ctx.Value(operatorKey{}).(string)
-	return name, ok
-}
+// IsOperator reports whether WithOperator has marked a context.
+func IsOperator(ctx context.Context) bool { return ctx.Value(operatorKey{}) != nil }
 
 // operatorCallMax bounds a request of an operator, which may consist of several calls.
 const operatorCallMax = 30 * time.Second
@@ -57,7 +55,7 @@ const operatorCallMax = 30 * time.Second
 // forOperators returns a handler that refuses everybody but operators.
 func (c *Console) forOperators(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, ok := operatorOf(r.Context()); !ok {
+		if !IsOperator(r.Context()) {
 			err := manage.Refuse(fs.ErrPermission, "this is for operators: with TLS it needs a certificate with the "+
 				"role admin; without TLS, root or the user who runs the node, and neither an account nor a proxy")
 			c.cfg.Logger.Warn("the web console has refused a request", "request", r.Pattern, "peer", r.RemoteAddr, "err", err)
@@ -101,7 +99,7 @@ func change[Request any](log *slog.Logger, apply func(context.Context, *Request)
 			return
 		}
 		asked, _ := json.Marshal(&request) // it has just been decoded
-		operator, _ := operatorOf(r.Context())
+		operator, _ := r.Context().Value(operatorKey{}).(string)
 		about := log.With("operator", operator, "peer", r.RemoteAddr, "change", r.URL.Path, "request", string(asked))
 		done, err := apply(r.Context(), &request)
 		switch {

@@ -2,8 +2,6 @@ package console
 
 import (
 	"context"
-	"slices"
-	"strings"
 
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/manage"
@@ -31,13 +29,21 @@ type nodeView struct {
 	Disks    []fs.DiskStatus
 }
 
-func (c *Console) examine(ctx context.Context) (overview, error) {
+// overviews has one examination of the cluster for both kinds of users.
+type overviews struct{ forOperators, forOthers overview }
+
+func (c *Console) examine(ctx context.Context) (overviews, error) {
 	x, err := c.cfg.Examine(ctx)
 	if err != nil {
-		return overview{}, err
+		return overviews{}, err
 	}
-	o := overview{Node: c.cfg.Node, Status: x.Status, Findings: x.Findings(), Accepted: x.Accepted(),
-		Consumers: manage.Consumers(x.Status)}
+	both := overviews{c.overviewOf(x), c.overviewOf(x.WithoutPaths())}
+	both.forOperators.Consumers = manage.Consumers(x.Status)
+	return both, nil
+}
+
+func (c *Console) overviewOf(x *diagnosis.Examination) overview {
+	o := overview{Node: c.cfg.Node, Status: x.Status, Findings: x.Findings(), Accepted: x.Accepted()}
 	for _, n := range x.Status.Nodes {
 		if x.Status.Standing.Accepts(fs.NameMaintenance, string(n.ID), x.Status.Time) {
 			o.Maintained = append(o.Maintained, n.ID)
@@ -52,18 +58,15 @@ func (c *Console) examine(ctx context.Context) (overview, error) {
 		}
 		o.Nodes = append(o.Nodes, v)
 	}
-	return o, nil
+	return o
 }
 
-// overviewFor returns the overview for the sender of a request. Only operators may list quotas and
-// accounts, so only they learn of full quotas, and of who causes load.
+// overviewFor returns the overview for the sender of a request. Only operators learn of private
+// paths, of quotas and policies, and of who causes load.
 func (c *Console) overviewFor(ctx context.Context) (overview, error) {
-	o, err := c.overview.get(ctx)
-	if _, ok := operatorOf(ctx); !ok {
-		o.Consumers = nil
-		isQuota := func(f diagnosis.Finding) bool { return strings.HasPrefix(f.Name, "quota-") }
-		o.Findings = slices.DeleteFunc(slices.Clone(o.Findings), isQuota)
-		o.Accepted = slices.DeleteFunc(slices.Clone(o.Accepted), isQuota)
+	both, err := c.overview.get(ctx)
+	if IsOperator(ctx) {
+		return both.forOperators, err
 	}
-	return o, err
+	return both.forOthers, err
 }

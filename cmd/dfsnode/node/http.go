@@ -9,6 +9,7 @@ import (
 
 	"dfs/cluster/pki"
 	"dfs/cmd/dfsnode/console"
+	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/httpport"
 	"dfs/cmd/internal/metrics"
 	"dfs/fs"
@@ -139,6 +140,7 @@ func (h *httpPorts) statusHandler(files *rest.Server) http.Handler {
 }
 
 // serveStatus returns the same status as the RPC Status would return to the same certificate.
+// Accounts and the clients of a proxy get it without private paths.
 func (h *httpPorts) serveStatus(w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
 	if r.TLS != nil {
@@ -153,6 +155,9 @@ func (h *httpPorts) serveStatus(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		metrics.Health(w, err)
 		return
+	}
+	if access.IsForwarded(r) || r.TLS == nil && !console.IsOperator(ctx) {
+		s = diagnosis.StatusWithoutPaths(s)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(s) // fails only if the client has disconnected

@@ -256,22 +256,33 @@ func collect(s *State, lags map[fs.NodeID]uint64, send func(prometheus.Metric)) 
 	for _, c := range s.Load.Classes.List() {
 		classValues(c, emit(prometheus.GaugeValue, []string{"class"}, c.Class))
 	}
-	sent := map[[2]string]bool{} // a second series with the same labels would fail the scrape
-	for _, f := range s.Findings {
-		severity, subject := string(f.Severity), strings.ToValidUTF8(f.Subject, "?")
-		if f.Accepted {
-			severity = "accepted"
-		}
-		if labels := [2]string{f.Name, subject}; !sent[labels] {
-			sent[labels] = true
-			emit(prometheus.GaugeValue, []string{"finding", "subject", "severity"}, f.Name, subject, severity)("dfs_finding", 1,
-				"1 for each finding of dfs doctor about the cluster. The severity is critical, unknown, warning or accepted.")
-		}
+	for labels, severity := range severities(s.Findings) {
+		emit(prometheus.GaugeValue, []string{"finding", "subject", "severity"}, labels[0], labels[1], severity)("dfs_finding", 1,
+			"1 for each finding of dfs doctor about the cluster. The severity is critical, unknown, warning or accepted. "+
+				"A subject that names a directory is left out.")
 	}
 	for node, lag := range lags {
 		emit(prometheus.GaugeValue, []string{"node"}, string(node))("dfs_raft_follower_lag_entries", float64(lag),
 			"At the leader: log entries that a node has not received yet. Only nodes that answer the leader are listed.")
 	}
+}
+
+// severities returns one severity for each name and subject, because a second series with the same
+// labels would fail the scrape. Every user of the machine can read metrics, so findings about
+// directories share an empty subject. The first one that is not accepted counts, which is the worst.
+func severities(findings []diagnosis.Finding) map[[2]string]string {
+	const accepted = "accepted"
+	all := map[[2]string]string{}
+	for _, f := range findings {
+		labels, severity := [2]string{f.Name, strings.ToValidUTF8(f.PublicSubject(), "?")}, string(f.Severity)
+		if f.Accepted {
+			severity = accepted
+		}
+		if all[labels] == "" || all[labels] == accepted {
+			all[labels] = severity
+		}
+	}
+	return all
 }
 
 // replyAgeMaxMillis is the age up to which a node's last reply tells the leader how long the node's
