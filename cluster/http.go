@@ -18,23 +18,50 @@ import (
 )
 
 // HTTPClient returns a client for ports opened by [ListenHTTP]. The plaintext policy applies to
-// http addresses. An https address must belong to a node: the client checks the role in the
-// certificate and not the host name. credentials may be nil; then https works as in any client. The
-// client follows no redirects, because nodes send none. It has no timeout for the body, because
-// files may be large. Call CloseIdleConnections when the client is no longer needed.
+// http addresses, and to the user who listens there. An https address must belong to a node: the
+// client checks the role in the certificate and not the host name. credentials may be nil; then
+// https works as in any client. The client follows no redirects, because nodes send none. It has no
+// timeout for the body, because files may be large. Call CloseIdleConnections when the client is no
+// longer needed.
 func HTTPClient(insecure bool, credentials *pki.Credentials) *http.Client {
-	dialer := &net.Dialer{Timeout: rpc.ConnectTimeout, Control: endpoint.PlaintextPolicy{Insecure: insecure}.Control}
-	transport := &http.Transport{
-		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return endpoint.Names.Dial(ctx, dialer, addr)
-		},
-		ResponseHeaderTimeout: time.Minute, ExpectContinueTimeout: time.Second,
-		MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute, DisableCompression: true,
+	policy := endpoint.PlaintextPolicy{Insecure: insecure}
+	client := ServiceHTTPClient(insecure)
+	transport := client.Transport.(*http.Transport)
+	dial := transport.DialContext
+	transport.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, responseTimeout)
+		defer cancel()
+		if err := policy.CheckListener(ctx, conn.(*net.TCPConn)); err != nil {
+			endpoint.Drop(conn)
+			return nil, &net.OpError{Op: "dial", Net: network, Addr: conn.RemoteAddr(), Err: err}
+		}
+		return conn, nil
 	}
 	if credentials != nil {
 		transport.DialTLSContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
 			return dialHTTPS(ctx, addr, credentials.Client())
 		}
+	}
+	return client
+}
+
+// responseTimeout is how long an HTTP server may take to accept a connection, or to begin a reply.
+const responseTimeout = time.Minute
+
+// ServiceHTTPClient is [HTTPClient] for a service that is no part of dfs, and that any user may
+// run. It must get no names or content of files.
+func ServiceHTTPClient(insecure bool) *http.Client {
+	dialer := &net.Dialer{Timeout: rpc.ConnectTimeout, Control: endpoint.PlaintextPolicy{Insecure: insecure}.Control}
+	transport := &http.Transport{
+		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+			return endpoint.Names.Dial(ctx, dialer, addr)
+		},
+		ResponseHeaderTimeout: responseTimeout, ExpectContinueTimeout: time.Second,
+		MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute, DisableCompression: true,
 	}
 	return &http.Client{Transport: transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}

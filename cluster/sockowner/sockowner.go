@@ -4,13 +4,15 @@
 // The client's end of such a connection is also a socket of this machine, and sock_diag(7) tells
 // its owner: the effective user id of the process that called socket(2), at that time. If a process
 // passes its socket to another process, changes its user later or forwards data as a proxy, the
-// connection still counts as its own. ssh -L forwards as the user who logged in.
+// connection still counts as its own. ssh -L forwards as the user who logged in. The server's end
+// belongs to the user who has accepted it.
 //
 // Caveat: this works within one network namespace only. A container with its own network counts as
 // another machine.
 package sockowner
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -28,7 +30,9 @@ import (
 // The states of a TCP socket that matter here; see include/net/tcp_states.h in Linux.
 const (
 	tcpEstablished = 1
+	tcpSynReceived = 3
 	tcpCloseWait   = 8 // the other end has closed the connection
+	tcpListen      = 10
 )
 
 // socketID is struct inet_diag_sockid of linux/inet_diag.h.
@@ -57,9 +61,12 @@ type reply struct {
 // anyCookie is INET_DIAG_NOCOOKIE: identify the socket by its addresses alone.
 var anyCookie = [2]uint32{^uint32(0), ^uint32(0)}
 
+// ErrNotAccepted says that the listener has not accepted a connection yet, so its end has no owner.
+var ErrNotAccepted = errors.New("the listener has not accepted the connection")
+
 // Of returns the id of the user who owns the other end of conn. It fails for a connection from
-// another machine, and for a socket that the client has closed. Such a socket has no owner, but the
-// kernel would return 0, which is root's id.
+// another machine, and for a socket that is closed or not yet accepted. Such a socket has no owner,
+// but the kernel would return 0, which is root's id.
 func Of(conn *net.TCPConn) (uint32, error) {
 	here, there := addrPort(conn.LocalAddr()), addrPort(conn.RemoteAddr())
 	socket, err := find(there, here)
@@ -70,7 +77,11 @@ func Of(conn *net.TCPConn) (uint32, error) {
 	if err != nil {
 		return 0, fmt.Errorf("find the owner of the socket %s: %w", there, err)
 	}
-	if socket.State != tcpEstablished || socket.Inode == 0 {
+	// The kernel returns the listener if it has no socket for the connection yet.
+	if socket.State == tcpListen || socket.State == tcpSynReceived || socket.State == tcpEstablished && socket.Inode == 0 {
+		return 0, fmt.Errorf("%s: %w", there, cmp.Or(checkConnected(conn), ErrNotAccepted))
+	}
+	if socket.State != tcpEstablished {
 		return 0, fmt.Errorf("the socket %s is closed and has no owner", there)
 	}
 	// As long as our end is connected, no other socket can have the client's address. So the socket

@@ -148,3 +148,28 @@ func TestFind_ComparesAddressesAndNotOnlyPorts(t *testing.T) {
 		t.Errorf("a socket at another address: %+v", s)
 	}
 }
+
+// The kernel names root as the owner of a connection that waits in a listener's queue.
+func TestOf_ServerHasNoOwnerUntilItAccepts(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	client, err := net.Dial("tcp", ln.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if uid, err := Of(client.(*net.TCPConn)); !errors.Is(err, ErrNotAccepted) {
+		t.Errorf("before accept: user %d, %v", uid, err)
+	}
+	server, err := ln.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	if uid, err := Of(client.(*net.TCPConn)); err != nil || uid != uint32(os.Geteuid()) {
+		t.Errorf("after accept: user %d, %v", uid, err)
+	}
+}

@@ -146,6 +146,9 @@ func (d *Dialer) handshake(ctx context.Context, raw *net.TCPConn, proto Protocol
 		return nil, err
 	}
 	err = explainTLSAlert(clientPreamble(conn, proto))
+	if err == nil { // the preamble has no secret, and a node's own refusal says more
+		err = d.plaintext.CheckListener(ctx, raw)
+	}
 	if err == nil {
 		err = raw.SetDeadline(time.Time{})
 	}

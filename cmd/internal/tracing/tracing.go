@@ -40,7 +40,7 @@ func Open(cfg config.Trace, insecure bool, service, version string, log *slog.Lo
 	if u.Path = strings.TrimSuffix(u.Path, "/"); u.Path == "" {
 		u.Path = tracesPath
 	}
-	client := cluster.HTTPClient(insecure || u.Scheme == "https", nil)
+	client := cluster.ServiceHTTPClient(insecure || u.Scheme == "https")
 	exporter, err := otlptracehttp.New(context.Background(), otlptracehttp.WithEndpointURL(u.String()),
 		otlptracehttp.WithHTTPClient(client), otlptracehttp.WithTimeout(exportMax))
 	if err != nil {
