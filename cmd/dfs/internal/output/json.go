@@ -11,11 +11,19 @@ import (
 func WriteJSON(w io.Writer, v any) error {
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")
-	return e.Encode(withLists(v))
+	return encode(e, v)
 }
 
 // WriteJSONLine writes v as JSON on one line, for output with several values.
-func WriteJSONLine(w io.Writer, v any) error { return json.NewEncoder(w).Encode(withLists(v)) }
+func WriteJSONLine(w io.Writer, v any) error { return encode(json.NewEncoder(w), v) }
+
+func encode(e *json.Encoder, v any) error {
+	text, err := marshalExactly(reflect.ValueOf(withLists(v)))
+	if err != nil {
+		return err
+	}
+	return e.Encode(text)
+}
 
 // withLists returns v with nil slices replaced by empty ones. The network protocol does not
 // distinguish them.
