@@ -38,7 +38,7 @@ func (f *handler) ReadDir(cancel <-chan struct{}, in *fuse.ReadIn, out *fuse.Dir
 		}
 		return d.Read(r, after, func(e fs.Dirent) bool {
 			return out.AddDirEntry(fuse.DirEntry{
-				Name: e.Name,
+				Name: f.listedName(in.NodeId, e.Name),
 				Ino:  uint64(e.Attr.Ino),
 				Mode: protocol.ModeOf(&e.Attr),
 				Off:  uint64(e.Cookie),

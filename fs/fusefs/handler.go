@@ -32,6 +32,8 @@ type handler struct {
 	cloner   cloner
 
 	announced announcements
+
+	hasStatusDir bool
 }
 
 func newHandler(cfg *Config, conn *protocol.Conn, kernel kernelcache.Notifier) *handler {
@@ -40,6 +42,7 @@ func newHandler(cfg *Config, conn *protocol.Conn, kernel kernelcache.Notifier) *
 	return &handler{
 		RawFileSystem: fuse.NewDefaultRawFileSystem(),
 		Conn:          conn,
+		hasStatusDir:  cfg.StatusFiles != nil,
 		cache:         cache,
 		checked:       checked.New(conn, cache.DropNamesIn),
 		moves:         moved.New(conn, cache),

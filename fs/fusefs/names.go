@@ -18,6 +18,9 @@ import (
 // cache that a name does not exist.
 func (f *handler) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	return f.DoNamed(OpLookup, cancel, in, name, func(r *protocol.Request) error {
+		if err := f.refuseCovered(in.NodeId, name); err != nil {
+			return err
+		}
 		if err := f.moves.CheckRepeated(r, name); err != nil {
 			return err
 		}
