@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/exec"
 
+	"golang.org/x/sys/unix"
+
 	"dfs/cmd/dfsmount/mount"
 	"dfs/fs/fusefs"
 )
@@ -30,13 +32,14 @@ func (m *mounter) inotifyReplay(client *mount.Client) *fusefs.InotifyReplay {
 	return &fusefs.InotifyReplay{Watcher: client.Watcher()}
 }
 
-// callHelperCommand returns the command that starts the helper. It returns nil for users other than
-// root, because the helper opens inodes by their numbers, which only root may do.
-func callHelperCommand() func() *exec.Cmd {
-	if os.Geteuid() != 0 {
-		return nil
-	}
-	return func() *exec.Cmd {
-		return &exec.Cmd{Path: "/proc/self/exe", Args: []string{callHelperName}, Dir: "/", Stderr: os.Stderr}
-	}
+// callHelperCommand returns the command that starts the helper.
+func callHelperCommand() *exec.Cmd {
+	return &exec.Cmd{Path: "/proc/self/exe", Args: []string{callHelperName}, Dir: "/", Stderr: os.Stderr}
+}
+
+// helperOpensHandles reports whether the helper may call open_by_handle_at(2). In a container, root
+// often lacks the capability.
+func helperOpensHandles() bool {
+	has, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, unix.CAP_DAC_READ_SEARCH, 0, 0, 0)
+	return os.Geteuid() == 0 && err == nil && has == 1
 }

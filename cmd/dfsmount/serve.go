@@ -100,7 +100,8 @@ func (m *mounter) kernelConfig(deps mount.Deps) fusefs.Config {
 	return fusefs.Config{
 		Dir: m.Dir, ReadOnly: m.ReadOnly || m.fuse.readOnly, AllowOther: m.fuse.allowOther,
 		NoPermissionChecks: !m.fuse.defaultPermissions, Suid: m.fuse.suid, Dev: m.fuse.dev, NoExec: m.fuse.noExec,
-		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, BlockDevice: m.BlockDevice, Helper: callHelperCommand(),
+		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, BlockDevice: m.BlockDevice,
+		Helper: callHelperCommand, HelperOpensHandles: helperOpensHandles(),
 		OldKernel: deps.Faults.At(oldKernelStep) != nil, Tracer: deps.Tracer, Debug: m.Debug, Logger: deps.Logger,
 	}
 }

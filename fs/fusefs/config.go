@@ -67,6 +67,9 @@ type Config struct {
 	// if another mount moves the working directory of a program here, ".." still leads to the old
 	// parent.
 	Helper func() *exec.Cmd
+	// HelperOpensHandles says that the helper may open inodes by their numbers. Otherwise it finds
+	// moved directories by their paths, and reads nothing ahead.
+	HelperOpensHandles bool
 
 	// Inotify enables inotify replay: programs that use inotify(7) are notified of changes by other
 	// mounts. It needs Helper. Nil: disabled.

@@ -75,8 +75,8 @@ func (s *Server) limits() (list []string) {
 			"and its locks fail while another mount has that file open; Linux 6.16 allows several"},
 		{!can.MapDirect, "mmap with MAP_SHARED fails with ENODEV on a file that was opened with O_RDWR and O_APPEND; " +
 			"Linux 6.6 allows it"},
-		{s.cfg.Helper == nil, `without root, ".." leads to the old parent after another mount has moved the working ` +
-			"directory, files that are read at random are not read ahead, and inotify sees no other mount"},
+		{!s.cfg.HelperOpensHandles, "without root and CAP_DAC_READ_SEARCH, files that are read at random are " +
+			"not read ahead, and inotify sees no other mount"},
 		{s.cfg.Helper != nil && !can.Stacks, "renaming a directory that another mount has just moved may fail with " +
 			"ESTALE, because this kernel's stacks cannot be read or lack link_path_walk"},
 		{s.cfg.FS.Squash().On(), "the certificate has " + s.cfg.FS.Squash().String() + ", so root has no privileges, " +

@@ -114,8 +114,10 @@ func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFil
 	if s.cfg.Helper != nil {
 		hello := mounthelper.Hello{Mount: s.point.Dir, Dev: s.point.Dev(), Generation: s.handler.Generation}
 		s.helpers = []*mounthelper.Helper{mounthelper.New(s.cfg.Helper, hello), mounthelper.New(s.cfg.Helper, hello)}
-		s.handler.moves.Mover = s.helpers[0]
-		s.handler.reader = randomreads.NewReader(conn, s.helpers[1]) // its own, so that moves do not wait for it
+		s.handler.moves.Mover, s.handler.moves.ByPath = s.helpers[0], !s.cfg.HelperOpensHandles
+		if s.cfg.HelperOpensHandles {
+			s.handler.reader = randomreads.NewReader(conn, s.helpers[1]) // its own, so that moves do not wait for it
+		}
 		conn.IsHelper = func(pid uint32) bool {
 			return pid != 0 && (pid == s.helpers[0].Pid.Load() || pid == s.helpers[1].Pid.Load())
 		}

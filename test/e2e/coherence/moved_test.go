@@ -3,6 +3,7 @@ package coherence
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -14,13 +15,33 @@ func shellIn(m, other *harness.Mount, script string) string {
 	return m.Sh(2*time.Minute, fmt.Sprintf("b=%s\n%s", other.Dir, script))
 }
 
-func TestMovedDirectory_ParentIsTheNewOneForWhoWorksInIt(t *testing.T) {
+// withEachMover runs a test with a mount a that may open inodes by their numbers, and with one that
+// must find them by their paths, as in a container.
+func withEachMover(t *testing.T, test func(t *testing.T, c *harness.Cluster, a, b *harness.Mount)) {
 	harness.Parallel(t)
+	harness.NeedProgram(t, "setpriv")
 	if os.Geteuid() != 0 {
-		t.Skip("needs root: only mounts of root follow moved directories")
+		t.Skip("needs root to change owners and capabilities")
 	}
-	c := harness.StartCluster(t, 1)
-	a, b := c.Mount(), c.Mount()
+	t.Run("by handle", func(t *testing.T) {
+		c := harness.StartCluster(t, 1)
+		test(t, c, c.Mount(), c.Mount())
+	})
+	t.Run("by path", func(t *testing.T) {
+		c := harness.StartCluster(t, 1)
+		limited := filepath.Join(c.Dir, "limited-dfsmount")
+		script := fmt.Sprintf("#!/bin/sh\nexec setpriv --bounding-set -dac_read_search %s \"$@\"\n",
+			harness.Program(t, "dfsmount"))
+		harness.Run(t, "sh", "-c", `printf %s "$1" >"$0"; chmod +x "$0"`, limited, script)
+		test(t, c, c.MountBy(limited, []string{"DFS_RESCUE_DIR=none"}), c.Mount())
+	})
+}
+
+func TestMovedDirectory_ParentIsTheNewOneForWhoWorksInIt(t *testing.T) {
+	withEachMover(t, parentIsTheNewOne)
+}
+
+func parentIsTheNewOne(t *testing.T, c *harness.Cluster, a, b *harness.Mount) {
 	for name, script := range map[string]string{
 		"moved": `cd old/job
 			mv $b/$top/old/job $b/$top/new/job
@@ -88,12 +109,10 @@ func TestMovedDirectory_ParentIsTheNewOneForWhoWorksInIt(t *testing.T) {
 }
 
 func TestMovedDirectory_WhileBothParentsAreBusy(t *testing.T) {
-	harness.Parallel(t)
-	if os.Geteuid() != 0 {
-		t.Skip("needs root: only mounts of root follow moved directories")
-	}
-	c := harness.StartCluster(t, 1)
-	a, b := c.Mount(), c.Mount()
+	withEachMover(t, whileBothParentsAreBusy)
+}
+
+func whileBothParentsAreBusy(_ *testing.T, _ *harness.Cluster, a, b *harness.Mount) {
 	shellIn(a, b, `mkdir -p old/job new; echo old > old/mark; echo new > new/mark
 		for d in old new; do (while test ! -e stop; do touch $d/f; rm $d/f; done) & done
 		cd old/job
@@ -107,12 +126,10 @@ func TestMovedDirectory_WhileBothParentsAreBusy(t *testing.T) {
 // The kernel cannot move a dentry while the old parent directory is locked. Nevertheless, a look-up
 // by the new name must succeed.
 func TestMovedDirectory_IsFoundByItsNewNameWhileTheOldParentIsBusy(t *testing.T) {
-	harness.Parallel(t)
-	if os.Geteuid() != 0 {
-		t.Skip("needs root: only mounts of root follow moved directories")
-	}
-	c := harness.StartCluster(t, 1)
-	a, b := c.Mount(), c.Mount()
+	withEachMover(t, isFoundByItsNewName)
+}
+
+func isFoundByItsNewName(_ *testing.T, _ *harness.Cluster, a, b *harness.Mount) {
 	shellIn(a, b, `mkdir -p old/job new; top=$PWD
 		for i in 1 2 3; do (while test ! -e stop; do touch old/f$i; rm old/f$i; done) & done
 		(cd old/job; while test ! -e $top/stop; do sleep 0.1; done) & # the kernel remembers a directory in which a program works

@@ -7,6 +7,7 @@
 package mounthelper
 
 import (
+	"errors"
 	"time"
 
 	"dfs/fs"
@@ -18,13 +19,17 @@ const (
 	CallCreate Kind = iota + 1 // create a name
 	CallRemove
 	CallRename
-	CallWrite     // report a write to a file, but no close
-	CallSetattr   // change attributes
-	CallLookup    // look up a directory that another mount has moved; see package moved
-	CallReadAhead // read a region of a file into the page cache; see package randomreads
-	CallClose     // open a file for writing, and close it
-	CallCloseFake // the same for a fake inode that has the file's name
+	CallWrite      // report a write to a file, but no close
+	CallSetattr    // change attributes
+	CallLookup     // look up a directory that another mount has moved; see package moved
+	CallReadAhead  // read a region of a file into the page cache; see package randomreads
+	CallClose      // open a file for writing, and close it
+	CallCloseFake  // the same for a fake inode that has the file's name
+	CallLookupPath // CallLookup for a helper that cannot open inodes by their numbers
 )
+
+// ErrNoPath says that the helper cannot walk to a directory, however often it tries.
+var ErrNoPath = errors.New("the user who has mounted cannot reach its new place")
 
 // Call is one system call for the helper. Directories are node ids; 0 is the hidden
 // directory, which stands for a directory that no program watches.
@@ -34,12 +39,13 @@ type Call struct {
 	Name   string
 	ToDir  uint64 // for CallRename
 	ToName string // for CallRename
-	// Node is the inode for CallWrite, CallSetattr, CallClose, CallLookup and CallReadAhead. For CallRemove
+	// Node is the inode for CallWrite, CallSetattr, CallClose, CallReadAhead and the lookups. For CallRemove
 	// it is 0, unless the inode itself is watched and has lost its last name.
 	Node   uint64
 	Type   fs.FileType
-	ByNode bool   // for CallWrite, CallSetattr and CallClose: open the inode by its number, not by its name
-	Off    uint64 // for CallReadAhead: where the region begins
+	ByNode bool     // for CallWrite, CallSetattr and CallClose: open the inode by its number, not by its name
+	Off    uint64   // for CallReadAhead: where the region begins
+	Path   []string // for CallLookupPath: the names that lead from the root to Dir
 }
 
 // FakesName reports whether the helper sees another inode, or none, under the names of the call.
@@ -56,6 +62,7 @@ type Hello struct {
 // result is the reply to each message.
 type result struct {
 	Err    string // empty: success
+	NoPath bool   // the error is ErrNoPath
 	Thread uint32 // in the answer to Hello: the thread that makes the calls
 }
 

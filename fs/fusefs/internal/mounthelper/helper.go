@@ -3,6 +3,7 @@ package mounthelper
 import (
 	"context"
 	"encoding/gob"
+	"errors"
 	"io"
 	"os/exec"
 	"sync/atomic"
@@ -50,7 +51,7 @@ func (h *Helper) Ask(ctx context.Context, call *Call) (refused string, err error
 	}()
 	select {
 	case r := <-reply:
-		if r.err != nil {
+		if r.err != nil && !errors.Is(r.err, ErrNoPath) {
 			h.drop()
 		}
 		return r.refused, r.err
@@ -131,9 +132,13 @@ func (p *Process) Pid() uint32 { return p.thread }
 
 func (p *Process) kill() { _ = p.cmd.Process.Kill() } // it may have ended already
 
-// Ask sends a call to the helper. refused is the error of the system call.
+// Ask sends a call to the helper. refused is the error of the system call, unless that is
+// ErrNoPath.
 func (p *Process) Ask(c *Call) (refused string, err error) {
 	r, err := exchange(p, c)
+	if r.NoPath {
+		return "", ErrNoPath
+	}
 	return r.Err, err
 }
 

@@ -38,7 +38,7 @@ func Run(in io.Reader, out io.Writer) error {
 		}
 		var r result
 		if err := hello.make(&c); err != nil {
-			r.Err = err.Error()
+			r.Err, r.NoPath = err.Error(), errors.Is(err, ErrNoPath)
 		}
 		if err := to.Encode(r); err != nil {
 			return err
@@ -91,6 +91,8 @@ func (h *Hello) make(c *Call) error {
 	switch c.Kind {
 	case CallLookup:
 		return h.lookUpMoved(&open, root, c)
+	case CallLookupPath:
+		return lookUpByPath(root, c)
 	case CallReadAhead:
 		return h.readRegion(&open, root, c)
 	}
@@ -270,6 +272,72 @@ func (h *Hello) lookUpMoved(open *fds, root int, c *Call) (err error) {
 	}
 	return errors.Join(fmt.Errorf("%q leads to inode %d, and %q of inode %d to inode %d: %w", c.Name, found.Ino, "..",
 		c.Node, parent.Ino, fs.ErrBusy), err)
+}
+
+// lookUpByPath is lookUpMoved without privileges. It cannot open the directory at its old place to
+// check "..". But the kernel has a directory under one name only, so it has moved the directory if
+// the new name leads there.
+func lookUpByPath(root int, c *Call) (err error) {
+	for range placeTries {
+		err = findMoved(root, c)
+		if !errors.Is(err, unix.ESTALE) { // ESTALE: the kernel did not get the locks for the move
+			break
+		}
+		time.Sleep(time.Millisecond)
+	}
+	if errors.Is(err, unix.EACCES) || errors.Is(err, unix.EXDEV) {
+		return ErrNoPath
+	}
+	return err
+}
+
+// findMoved walks to the new name of a directory, and checks that the walk has met the inodes that
+// the call names. Other mounts may have changed the path again.
+func findMoved(root int, c *Call) error {
+	parent, err := unix.FcntlInt(uintptr(root), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	for _, name := range c.Path { // one by one, because a path may be of any length
+		child, err := openSubdir(parent, name)
+		_ = unix.Close(parent) // nothing was written
+		if err != nil {
+			return err
+		}
+		parent = child
+	}
+	open := fds{parent}
+	defer open.close()
+	moved, err := open.keep(openSubdir(parent, c.Name))
+	if err != nil {
+		return err
+	}
+	if len(c.Path) == 0 {
+		return checkNode(moved, c.Node)
+	}
+	return errors.Join(checkNode(parent, c.Dir), checkNode(moved, c.Node))
+}
+
+// openSubdir opens a directory of the same mount, without following a symlink.
+func openSubdir(dir int, name string) (int, error) {
+	fd, err := unix.Openat2(dir, name, &unix.OpenHow{Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC,
+		Resolve: unix.RESOLVE_NO_XDEV | unix.RESOLVE_NO_SYMLINKS})
+	if err != nil {
+		return -1, fmt.Errorf("open %q: %w", name, err)
+	}
+	return fd, nil
+}
+
+// checkNode fails unless a descriptor has the inode with this node id, which is not the root.
+func checkNode(fd int, node uint64) error {
+	var st unix.Statx_t
+	if err := unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st); err != nil {
+		return err
+	}
+	if st.Ino != node {
+		return fmt.Errorf("the path leads to inode %d, and not to %d: %w", st.Ino, node, fs.ErrBusy)
+	}
+	return nil
 }
 
 // readRegion makes the kernel read a region of a file into its page cache, and waits for the end of

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"dfs/fs"
@@ -32,7 +33,7 @@ func (t *Tracker) Follow(r *protocol.Request, a *fs.Attr) error {
 	ctx, cancel := context.WithTimeout(r, moveTimeout)
 	defer cancel()
 	if err := t.move(ctx, a); err != nil {
-		return fmt.Errorf("another mount has moved directory %d, and the kernel did not follow in time: %w: %w",
+		return fmt.Errorf("another mount has moved directory %d, and the kernel did not follow: %w: %w",
 			a.Ino, err, fs.ErrStale)
 	}
 	return nil
@@ -128,12 +129,10 @@ func (t *Tracker) place(ctx context.Context, ino fs.Ino) error {
 		if err := t.place(ctx, a.Parent); err != nil || !t.Misplaced(&a) {
 			return err
 		}
-		name, err := t.conn.FS.NameOf(ctx, a.Parent, ino)
+		e, err := t.lookupCall(ctx, &a)
 		if err != nil {
 			return err
 		}
-		e := mounthelper.Call{Kind: mounthelper.CallLookup, Dir: t.conn.NodeOf(a.Parent), Name: name,
-			Node: t.conn.NodeOf(ino), Type: fs.TypeDir}
 		renames := t.places.renamesOf(e.Node)
 		refused, err := t.Mover.Ask(ctx, &e)
 		if err != nil {
@@ -147,4 +146,36 @@ func (t *Tracker) place(ctx context.Context, ino fs.Ino) error {
 		t.cache.DropNamesIn(a.Parent) // the kernel may have cached an old inode for the name
 	}
 	return ctx.Err()
+}
+
+// lookupCall returns the call by which the Mover looks up a directory under its present name.
+func (t *Tracker) lookupCall(ctx context.Context, a *fs.Attr) (c mounthelper.Call, err error) {
+	c = mounthelper.Call{Kind: mounthelper.CallLookup, Dir: t.conn.NodeOf(a.Parent), Node: t.conn.NodeOf(a.Ino),
+		Type: fs.TypeDir}
+	if c.Name, err = t.conn.FS.NameOf(ctx, a.Parent, a.Ino); err != nil || !t.ByPath {
+		return c, err
+	}
+	c.Kind = mounthelper.CallLookupPath
+	c.Path, err = t.namesTo(ctx, a.Parent)
+	return c, err
+}
+
+// namesTo returns the names that lead from the root of the mount to a directory.
+func (t *Tracker) namesTo(ctx context.Context, dir fs.Ino) (names []string, err error) {
+	for dir != t.conn.FS.Root() && ctx.Err() == nil {
+		a, err := t.conn.FS.Getattr(ctx, dir)
+		if err != nil {
+			return nil, err
+		}
+		if a.Parent == 0 || a.Parent == dir {
+			return nil, fmt.Errorf("directory %d is removed, or outside of the mount: %w", dir, mounthelper.ErrNoPath)
+		}
+		name, err := t.conn.FS.NameOf(ctx, a.Parent, dir)
+		if err != nil {
+			return nil, err
+		}
+		names, dir = append(names, name), a.Parent
+	}
+	slices.Reverse(names)
+	return names, ctx.Err()
 }

@@ -22,6 +22,8 @@ type Tracker struct {
 	// Mover looks up a moved directory under its new name; then the kernel moves it in its cache.
 	// Nil: directories stay at their old place in the kernel. Set it before the first request.
 	Mover *mounthelper.Helper
+	// ByPath says that the Mover cannot open a directory by its number. Set it with Mover.
+	ByPath bool
 
 	names    toldNames
 	places   places
