@@ -32,8 +32,8 @@ type Account struct {
 	Root     bool
 	UID, GID uint32
 	Groups   []uint32
-	// User is the name of a Unix user. If it is set, gateways look up that user's current ids, and
-	// ignore the fields above. It needs feature level 19.
+	// User is the name of a Unix user. Gateways look up that user's current groups, and refuse a
+	// namesake with another UID. It needs feature level 19.
 	User    string `json:",omitempty"`
 	Expires Time   // 0: never
 	// CertificatesFrom is when an account was last removed before this one was added; 0: never. A

@@ -10,8 +10,8 @@ info:
     only for root, its owner, and users who may write it, and not for read-only accounts. Below /v1/fs, only root finds ".snapshots",
     in the root of the filesystem.
     An error is an Error object with a stable code, except for answers without a body (HEAD, 304). A request that was answered with
-    503 may be repeated; its change may have been applied already. Users of the node's own machine have the same permissions as on a
-    mount and need no account, unless the node has --require-account. 403 means that a permission is missing.
+    503 may be repeated; its change may have been applied already. Without TLS, root and the user who runs the node need no
+    account, unless a proxy has forwarded the request or the node has --require-account. 403 means that a permission is missing.
 servers:
   - url: http://127.0.0.1:7480
 security:

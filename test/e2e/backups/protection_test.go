@@ -68,9 +68,10 @@ func TestSnapshot_IsProtectedByTodaysPermissionsToo(t *testing.T) {
 	m.Sh(time.Minute, "cat d/.snapshots/s/*/f d/.snapshots/s/chmod") // the kernel has looked up the names
 	c.Mount().Sh(time.Minute, `cd d; rm -r deleted gone newdir; chmod 600 chmod renamed; mv renamed elsewhere; chmod 666 opened; chmod 700 dir; mkdir -m 700 newdir
 		install -m 600 same new; mv new replaced; setfacl -m u:nobody:- acl; chgrp nogroup group; chmod 660 group`)
+	login := "nobody:" + rig.AddAccount(t, c, "add", "nobody")
 	for name, readable := range files {
 		for _, path := range []string{"d/.snapshots/s/" + name, ".snapshots/s/d/" + name} {
-			for _, argv := range [][]string{{"cat", m.Path(path)}, {"curl", "-sSf", c.Nodes[0].URL("/v1/past/" + path)}} {
+			for _, argv := range [][]string{{"cat", m.Path(path)}, {"curl", "-sSf", "-u", login, c.Nodes[0].URL("/v1/past/" + path)}} {
 				r := rig.RunAsNobody(argv...)
 				if denied := strings.Contains(r.Err, "Permission denied") || strings.Contains(r.Err, "403"); readable &&
 					r.Out != "old\n" || !readable && !denied {

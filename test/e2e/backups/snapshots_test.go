@@ -98,8 +98,8 @@ func TestUndelete_ChangesNothingThroughAReadOnlyBindMount(t *testing.T) {
 func TestUndelete_ThatIsInterruptedLeavesNothing(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
-	m := c.Mount()
-	m.SwitchTrashOff(".") // the files must come from the snapshot
+	m := c.MountWith([]string{"DFS_FAILPOINTS=stage.decide.before=sleep:300ms"}) // time for the interrupt
+	m.SwitchTrashOff(".")                                                        // the files must come from the snapshot
 	m.Sh(time.Minute, "mkdir docs docs/sub; cd docs; for i in $(seq 2000); do echo $i >sub/$i; done")
 	rig.Operate(t, c, 0, "snapshot", "create", "s")
 	for complete := true; complete; { // the interrupt came too late

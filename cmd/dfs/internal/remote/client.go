@@ -253,6 +253,7 @@ func (c *Client) List(ctx context.Context, href string, fn func(rest.Entry) erro
 			return err
 		}
 		for _, e := range page.Entries {
+			e.Name = exactName(&e)
 			if err := fn(e); err != nil {
 				return err
 			}
