@@ -12,6 +12,8 @@ import (
 	"os"
 	"unicode/utf16"
 
+	"github.com/dustin/go-humanize"
+
 	"dfs/fs"
 )
 
@@ -38,8 +40,8 @@ func ReadAll(r io.Reader, name string, sizeMax int64) ([]byte, error) {
 		return nil, err
 	}
 	if int64(len(data)) > sizeMax {
-		return nil, fmt.Errorf("%s has more than %d MiB, the limit for such a file; "+
-			"check that it is the right file: %w", name, sizeMax>>20, fs.ErrTooLarge)
+		return nil, fmt.Errorf("%s has more than %s, the limit for such a file; "+
+			"check that it is the right file: %w", name, humanize.IBytes(uint64(sizeMax)), fs.ErrTooLarge)
 	}
 	return Plain(data), nil
 }

@@ -29,8 +29,11 @@ func TestPlain_LeavesOtherTextAlone(t *testing.T) {
 }
 
 func TestRead_RefusesAnEndlessFile(t *testing.T) {
-	if _, err := Read("/dev/zero"); !errors.Is(err, fs.ErrTooLarge) || !strings.Contains(err.Error(), "1 MiB") {
+	if _, err := Read("/dev/zero"); !errors.Is(err, fs.ErrTooLarge) || !strings.Contains(err.Error(), "1.0 MiB") {
 		t.Errorf("got %v, want an error that names the limit", err)
+	}
+	if _, err := ReadUpTo("/dev/zero", 8<<10); err == nil || !strings.Contains(err.Error(), "8.0 KiB") {
+		t.Errorf("got %v, want an error that names the smaller limit", err)
 	}
 	if text, err := ReadAll(bytes.NewReader(make([]byte, SizeMax)), "f", SizeMax); err != nil || len(text) != SizeMax {
 		t.Errorf("a file at the limit gives %d bytes, %v", len(text), err)
