@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/moby/sys/mountinfo"
@@ -111,8 +112,14 @@ func (l fstabLine) asksFor(m mounttable.Mount) bool {
 
 // resolve follows the symbolic links in the part of an absolute path that exists.
 func resolve(path string) string {
-	if resolved, err := filepath.EvalSymlinks(path); err == nil || path == filepath.Dir(path) {
-		return resolved
+	names := strings.Split(path, "/")
+	missing := sort.Search(len(names), func(i int) bool {
+		_, err := os.Stat("/" + filepath.Join(names[:i+1]...))
+		return err != nil
+	})
+	resolved, err := filepath.EvalSymlinks("/" + filepath.Join(names[:missing]...))
+	if err != nil { // it has just been removed
+		return path
 	}
-	return filepath.Join(resolve(filepath.Dir(path)), filepath.Base(path))
+	return filepath.Join(resolved, filepath.Join(names[missing:]...))
 }
