@@ -3,6 +3,8 @@ package treecopy
 import (
 	"context"
 	"iter"
+	"slices"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -77,6 +79,7 @@ func (s sourceTree) read(ctx context.Context, e *Entry) (err error) {
 	if err == nil && !e.NoXattrs {
 		names, err = s.from.Listxattr(ctx, e.Attr.Ino)
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, vfs.XattrImportPrefix) })
 	for i := 0; err == nil && i < len(names); i++ {
 		x := vfs.Xattr{Name: names[i]}
 		x.Value, err = s.from.Getxattr(ctx, e.Attr.Ino, x.Name)

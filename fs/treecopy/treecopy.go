@@ -3,6 +3,9 @@
 //
 // One [Walk] reads all kinds of source. A [Copier] writes with the calls of a mount, and an [Updater] is
 // a Copier for a target that has an earlier copy. A [Cloner] writes large transactions instead.
+//
+// Other people may work in the target of an Updater. It knows its own files by its [Signature], and
+// its own directories by a receipt in an unlisted attribute.
 package treecopy
 
 import (

@@ -7,36 +7,59 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/fs/vfs"
 )
 
-// Updater makes a directory equal to a tree that may be in use, and changes only what differs. A regular
-// file counts as equal if it has the same size and mtime. A new copy gets its mtime only when its data is
-// durable, so the next update continues one that was interrupted at any point.
+// Updater makes a directory equal to a tree that may be in use, and changes only what differs. A
+// regular file counts as equal if it has the same size and mtime, and the source's ctime is older
+// than the copy. A new copy gets its mtime only when its data is durable, so the next update
+// continues one that was interrupted at any point.
+//
+// It replaces, changes and removes only what has its Signature. Failed gets ErrForeign for the rest.
 //
 // All functions must be set. They are called from several goroutines.
 type Updater struct {
-	From     Files
-	To       *vfs.FS
-	Parallel int // files that are copied at the same time
+	From      Files   // its directories have their inode numbers, and all entries their ctimes
+	To        *vfs.FS // its clock is Signature.Now
+	Signature Signature
+	Parallel  int  // files that are copied at the same time
+	Force     bool // treat all of the target as the Updater's own work, and sign what stays
+	DryRun    bool // change nothing; call Would, and the other functions as usual
 	// MayRemove is asked before names of a directory are removed that the source lacks. It is also
 	// asked before a directory with entries gives way to a file of that name.
 	MayRemove func(dir *Entry) (bool, error)
+	// KeepsName reports whether an entry of the target stays although the source lacks it.
+	KeepsName func(dir *Entry, name string, isDir bool) bool
 	// KeepsXattr reports whether an extended attribute stays although the source lacks it.
 	KeepsXattr func(name string) bool
+	// HasContent reports whether a regular file in the target has the bytes of an entry of its size.
+	HasContent func(ctx context.Context, e *Entry, ino fs.Ino) (bool, error)
 
+	Would    func(*Entry, Change)
 	Done     func(e *Entry, isCopied bool) // gets each directory, and one name of each file
 	Removed  func(dir *Entry, name string)
 	Unlinked func(*Entry) // gets a name that cannot be a hard link, and so has its own copy
 	// Failed gets the error of an entry. The update goes on if it returns nil.
 	Failed func(*Entry, error) error
 }
+
+// Change is what a dry run has found necessary for an entry.
+type Change uint8
+
+// The changes, apart from removals.
+const (
+	ChangeAdd Change = iota
+	ChangeReplace
+	ChangeAttributes
+)
 
 // A batch of copied files gets its attributes when it has so many files, or is so old. An interruption
 // loses this much work.
@@ -49,6 +72,7 @@ const (
 type update struct {
 	*Updater
 	writer *writer
+	began  time.Time // by Signature.Now
 
 	syncing sync.Mutex // held during a Sync, which reports a loss only once; taken before mu
 	loss    error      // of any Sync so far; guarded by syncing
@@ -60,15 +84,18 @@ type update struct {
 }
 
 // Update brings the directory to up to date with top, which has no name. When it returns nil, all is
-// durable.
+// durable. In a dry run, to is 0 if that directory does not exist.
 func (u *Updater) Update(ctx context.Context, top *Entry, to fs.Ino) error {
-	r := &update{Updater: u, claimed: map[fs.Ino]*link{}}
+	r := &update{Updater: u, began: u.Signature.Now(), claimed: map[fs.Ino]*link{}}
 	r.writer = &writer{from: u.From, to: u.To, parallel: u.Parallel, update: r, failed: u.Failed,
 		complete: func(e *Entry, isCopied bool) error {
 			u.Done(e, isCopied)
 			return nil
 		}}
 	err := r.writer.run(ctx, top, to)
+	if u.DryRun {
+		return err
+	}
 	// Also after an interruption, so that the next update need not copy these files again.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastSyncMax)
 	defer cancel()
@@ -84,17 +111,22 @@ const lastSyncMax = 30 * time.Second
 // Names returns the inode of each name in a directory.
 func Names(ctx context.Context, f *vfs.FS, dir fs.Ino) (map[string]fs.Ino, error) {
 	names := map[string]fs.Ino{}
-	for after := fs.Cookie(0); ; {
-		l, err := f.List(ctx, dir, after, pageEntries)
-		if err != nil {
-			return nil, err
-		}
-		for i := range l.Entries {
-			names[l.Entries[i].Name], after = l.Entries[i].Attr.Ino, l.Entries[i].Cookie
-		}
-		if len(l.Entries) < pageEntries {
-			return names, nil
-		}
+	err := eachEntry(ctx, f, dir, func(e *fs.Dirent) error {
+		names[e.Name] = e.Attr.Ino
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return names, nil
+}
+
+// announce reports the new copy of an entry in a dry run. old is the inode that has its name, or 0.
+func (r *update) announce(e *Entry, old fs.Ino) {
+	if old == 0 {
+		r.Would(e, ChangeAdd)
+	} else {
+		r.Would(e, ChangeReplace)
 	}
 }
 
@@ -108,26 +140,94 @@ func (r *update) reuse(ctx context.Context, e *Entry, parent, old fs.Ino) (name 
 	if err != nil {
 		return "", err
 	}
-	want := &e.Attr
-	fits := has.Type == want.Type && has.Rdev == want.Rdev
-	if fits && has.Type == fs.TypeRegular {
-		fits = has.Size == want.Size && has.Mtime == want.Mtime
-	}
-	if fits && has.Type == fs.TypeSymlink {
-		target, err := r.To.Readlink(ctx, old)
-		if err != nil {
-			return "", err
-		}
-		fits = target == e.Target
+	fits, err := r.fits(ctx, e, &has)
+	if err != nil {
+		return "", err
 	}
 	if fits && (has.IsDir() || r.claim(&has, e)) {
 		e.made = old
 		return e.Name, nil
 	}
-	if want.Type == fs.TypeRegular && !has.IsDir() {
-		return draftPrefix + rand.Text(), nil
+	if e.Attr.Type == fs.TypeRegular && !has.IsDir() {
+		return draftPrefix + rand.Text(), r.checkOwn(ctx, &has)
 	}
 	return e.Name, r.free(ctx, e, parent, &has)
+}
+
+// fits reports whether an inode has the type and the content of an entry.
+func (r *update) fits(ctx context.Context, e *Entry, has *fs.Attr) (bool, error) {
+	want := &e.Attr
+	switch {
+	case has.Type != want.Type || has.Rdev != want.Rdev:
+		return false, nil
+	case has.Type == fs.TypeSymlink:
+		target, err := r.To.Readlink(ctx, has.Ino)
+		return target == e.Target, err
+	case has.Type != fs.TypeRegular:
+		return true, nil
+	case has.Size != want.Size || has.Mtime != want.Mtime:
+		return false, nil
+	case has.Size == 0:
+		return true, nil
+	case r.mayChange(e, has) && (has.Btime < quietFrom(e) || has.Btime < e.Dir.open.receipt.Swapped):
+		return false, nil // programs can set an mtime back
+	case r.Signature.isOn(has):
+		return true, nil
+	}
+	return r.HasContent(ctx, e, has.Ino)
+}
+
+// timeStep is the coarsest step of a filesystem's times, that of FAT. A file that is younger can
+// change again without getting another time.
+const timeStep = 2 * time.Second
+
+// quietFrom returns the time from which on a further change of an entry gives it another ctime.
+func quietFrom(e *Entry) fs.Time {
+	return min(e.Attr.Ctime, math.MaxInt64-fs.Time(timeStep)) + fs.Time(timeStep)
+}
+
+// awaitQuiet returns when Signature.Now has passed quietFrom. It does not wait for a time that comes
+// from a wrong clock.
+func awaitQuiet(ctx context.Context, e *Entry) error {
+	wait := time.Until(quietFrom(e).Std().Add(time.Second))
+	if wait <= 0 || wait > 2*timeStep+time.Second {
+		return nil
+	}
+	return retry.Sleep(ctx, wait)
+}
+
+// replace gives a complete draft the name of its entry. Somebody may have changed the old file
+// during the copy.
+func (r *update) replace(ctx context.Context, e *Entry, parent fs.Ino, draft string) error {
+	if err := r.checkOwnName(ctx, parent, e.Name); err != nil {
+		return err
+	}
+	return r.To.Rename(ctx, parent, draft, parent, e.Name, 0)
+}
+
+// setAttributes gives the copy of an entry its attributes, if it lacks any and the update may do so.
+func (r *update) setAttributes(ctx context.Context, e *Entry, has *fs.Attr) error {
+	if mayChange := r.mayChange(e, has); !mayChange || r.DryRun {
+		isSame, err := hasRights(ctx, r.To, e, has, r.KeepsXattr)
+		switch {
+		case err != nil || isSame && has.Mtime == e.Attr.Mtime:
+			return err
+		case !mayChange && !has.IsDir():
+			return ErrForeign
+		case !mayChange && !isSame:
+			e.open.receipt.IsForeign = true
+			return cmp.Or(r.writeReceipt(ctx, e.open), ErrForeign)
+		case r.DryRun:
+			r.Would(e, ChangeAttributes)
+			return nil
+		}
+	}
+	if r.Force && !r.Signature.isOn(has) {
+		if _, err := r.To.Setattr(ctx, has.Ino, fs.Setattr{Set: fs.SetMtime, Mtime: has.Mtime}); err != nil {
+			return err
+		}
+	}
+	return setAttributes(ctx, r.To, e, *has, r.KeepsXattr)
 }
 
 // claim reports whether an inode is the copy of no other file. The source may have split its names.
@@ -145,17 +245,25 @@ func (r *update) claim(has *fs.Attr, e *Entry) bool {
 
 // free removes the name of an entry, which leads to another file.
 func (r *update) free(ctx context.Context, e *Entry, parent fs.Ino, has *fs.Attr) error {
-	if !has.IsDir() {
-		return r.To.Unlink(ctx, parent, e.Name)
+	if has.IsDir() {
+		l, err := r.To.List(ctx, has.Ino, 0, 1)
+		if err != nil {
+			return err
+		}
+		if len(l.Entries) > 0 {
+			if may, refusal := r.MayRemove(e.Dir); !may {
+				return cmp.Or[error](refusal, fs.ErrNotEmpty)
+			}
+			return r.remove(ctx, e.Dir, e.Name)
+		}
 	}
-	err := r.To.Rmdir(ctx, parent, e.Name)
-	if !errors.Is(err, fs.ErrNotEmpty) {
+	if err := r.checkOwn(ctx, has); err != nil || r.DryRun {
 		return err
 	}
-	if may, refusal := r.MayRemove(e.Dir); !may {
-		return cmp.Or(refusal, err)
+	if has.IsDir() {
+		return r.To.Rmdir(ctx, parent, e.Name)
 	}
-	return r.remove(ctx, e.Dir, e.Name)
+	return r.To.Unlink(ctx, parent, e.Name)
 }
 
 // freeOfDir removes old if it is a directory. It returns the inode that has the entry's name then, or 0.
@@ -170,7 +278,14 @@ func (r *update) freeOfDir(ctx context.Context, e *Entry, parent, old fs.Ino) (f
 // relink replaces the file that has an entry's name with a hard link to ino.
 // If it returns ErrCrossDevice, the old file is still there.
 func (r *update) relink(ctx context.Context, e *Entry, parent, ino fs.Ino) error {
-	now := fs.TimeOf(time.Now())
+	if err := r.checkOwnName(ctx, parent, e.Name); err != nil {
+		return err
+	}
+	if r.DryRun {
+		r.Would(e, ChangeReplace)
+		return nil
+	}
+	now := fs.TimeOf(r.Signature.Now())
 	_, err := r.To.Transact(ctx, nil, &fs.Unlink{Parent: parent, Name: e.Name, Time: now},
 		&fs.Link{Ino: ino, Parent: parent, Name: e.Name, Time: now})
 	return err
@@ -179,20 +294,31 @@ func (r *update) relink(ctx context.Context, e *Entry, parent, ino fs.Ino) error
 // removeOthers removes the names of a directory that the source has not shown, if that is wanted. It
 // always removes the drafts of an interrupted update.
 func (r *update) removeOthers(ctx context.Context, dir *Entry) error {
-	for name := range dir.open.old {
-		if strings.HasPrefix(name, draftPrefix) && r.To.Unlink(ctx, dir.made, name) == nil {
-			delete(dir.open.old, name)
+	var others []string
+	for _, name := range slices.Sorted(maps.Keys(dir.open.old)) {
+		has, err := r.To.Lookup(ctx, dir.made, name)
+		switch {
+		case err != nil:
+		case strings.HasPrefix(name, draftPrefix) && !has.IsDir():
+			if !r.DryRun {
+				err = r.To.Unlink(ctx, dir.made, name)
+			}
+		case !r.KeepsName(dir, name, has.IsDir()):
+			others = append(others, name)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
 		}
 	}
-	if len(dir.open.old) == 0 {
+	if len(others) == 0 {
 		return nil
 	}
 	if may, err := r.MayRemove(dir); !may {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(dir.open.old)) {
+	for _, name := range others {
 		if err := r.remove(ctx, dir, name); err != nil {
-			if err = r.Failed(dir, fmt.Errorf("remove %q: %w", name, err)); err != nil {
+			if err = r.Failed(dir, fmt.Errorf("remove %q: %w", name, below(name, err))); err != nil {
 				return err
 			}
 		}
@@ -200,8 +326,12 @@ func (r *update) removeOthers(ctx context.Context, dir *Entry) error {
 	return nil
 }
 
+// remove removes a file, or a directory with all of its entries or none.
 func (r *update) remove(ctx context.Context, dir *Entry, name string) error {
-	err := r.To.Unlink(ctx, dir.made, name)
+	err := r.checkOwnName(ctx, dir.made, name)
+	if err == nil && !r.DryRun {
+		err = r.To.Unlink(ctx, dir.made, name)
+	}
 	if errors.Is(err, fs.ErrIsDir) {
 		err = r.To.RemoveTree(ctx, nil, dir.made, name, fs.Remover{Root: true})
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
+	"strings"
 	"sync"
 
 	"dfs/fs"
@@ -27,13 +29,12 @@ type Entry struct {
 
 // Path returns the path from the top of the tree, which itself has the path "".
 func (e *Entry) Path() string {
-	switch {
-	case e.Dir == nil:
-		return ""
-	case e.Dir.Dir == nil:
-		return e.Name
+	var names []string
+	for ; e.Dir != nil; e = e.Dir {
+		names = append(names, e.Name)
 	}
-	return e.Dir.Path() + "/" + e.Name
+	slices.Reverse(names)
+	return strings.Join(names, "/")
 }
 
 func (e *Entry) failed(err error) error {

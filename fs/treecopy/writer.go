@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"syscall"
 
@@ -41,6 +42,10 @@ type targetDir struct {
 	// old has the names from before that the source has not shown yet. Only the walk uses it, and after
 	// that the last job.
 	old map[string]fs.Ino
+
+	// These are only for an update.
+	entered fs.Attr // when the work in the directory began
+	receipt receipt
 }
 
 // run copies top into the directory to. If top has no name, that directory itself becomes its copy.
@@ -100,13 +105,13 @@ func (w *writer) Enter(ctx context.Context, e *Entry) (descend bool, _ error) {
 // Leave implements Visitor. A directory gets its attributes after its entries, which would change its
 // times, and inherit its default ACL and its group.
 func (w *writer) Leave(ctx context.Context, e *Entry, listing error) error {
-	if e.open == nil || listing != nil {
-		return w.judge(e, listing)
+	if err := w.judge(e, listing); err != nil || e.open == nil {
+		return err
 	}
 	return w.start(ctx, e, func() error {
 		e.open.jobs.Wait()
-		if w.update != nil {
-			if err := w.update.removeOthers(ctx, e); err != nil {
+		if w.update != nil && listing == nil { // otherwise the source may have further names
+			if err := w.judge(e, w.update.removeOthers(ctx, e)); err != nil {
 				return err
 			}
 		}
@@ -114,6 +119,8 @@ func (w *writer) Leave(ctx context.Context, e *Entry, listing error) error {
 		return w.finish(ctx, e, false)
 	})
 }
+
+func (w *writer) isDryRun() bool { return w.update != nil && w.update.DryRun }
 
 func owner(e *Entry) vfs.Caller { return vfs.Caller{UID: e.Attr.UID, GID: e.Attr.GID} }
 
@@ -132,19 +139,22 @@ func (w *writer) openDir(ctx context.Context, e *Entry, parent, old fs.Ino) (err
 		}
 	}
 	dir := &targetDir{ino: e.made}
-	if e.made == 0 {
-		made, err := w.to.Mkdir(ctx, owner(e), parent, e.Name, firstMode(e))
-		if err != nil {
-			return err
-		}
-		e.made, dir.ino = made.Ino, made.Ino
-	} else if w.update != nil {
-		if dir.old, err = Names(ctx, w.to, dir.ino); err != nil {
-			return err
+	switch {
+	case e.made != 0 && w.update != nil:
+		err = w.update.enterOld(ctx, e, dir)
+	case e.made == 0 && w.isDryRun():
+		w.update.announce(e, old)
+	case e.made == 0:
+		dir.entered, err = w.to.Mkdir(ctx, owner(e), parent, e.Name, firstMode(e))
+		e.made, dir.ino = dir.entered.Ino, dir.entered.Ino
+		if err == nil && w.update != nil {
+			err = w.update.enterNew(ctx, e, dir)
 		}
 	}
-	e.open = dir
-	return nil
+	if err == nil {
+		e.open = dir
+	}
+	return err
 }
 
 // name copies an entry that is not a directory, or links it to an earlier copy of the same file.
@@ -160,13 +170,16 @@ func (w *writer) name(ctx context.Context, e *Entry, parent, old fs.Ino) (err er
 	}
 	e.link.mu.Lock()
 	defer e.link.mu.Unlock()
+	if old != 0 && slices.Contains(e.link.copies, old) {
+		return nil
+	}
 	for _, ino := range e.link.copies {
-		if old == 0 {
-			_, err = w.to.Link(ctx, ino, parent, e.Name)
-		} else if old != ino {
+		if old != 0 {
 			err = w.update.relink(ctx, e, parent, ino)
+		} else if w.isDryRun() {
+			w.update.announce(e, old)
 		} else {
-			err = nil
+			_, err = w.to.Link(ctx, ino, parent, e.Name)
 		}
 		if w.update == nil || !errors.Is(err, fs.ErrCrossDevice) {
 			return err
@@ -193,6 +206,10 @@ func (w *writer) file(ctx context.Context, e *Entry, parent, old fs.Ino) (err er
 			return w.finish(ctx, e, false)
 		}
 	}
+	if w.isDryRun() {
+		w.update.announce(e, old)
+		return w.complete(e, true)
+	}
 	var made fs.Attr
 	switch a := &e.Attr; a.Type {
 	case fs.TypeRegular:
@@ -215,13 +232,18 @@ func (w *writer) file(ctx context.Context, e *Entry, parent, old fs.Ino) (err er
 // regular copies a regular file. If name is a temporary one, it then renames the copy over the old file.
 // During an update, it removes a copy that has failed.
 func (w *writer) regular(ctx context.Context, e *Entry, parent fs.Ino, name string) (fs.Attr, error) {
+	if w.update != nil {
+		if err := awaitQuiet(ctx, e); err != nil {
+			return fs.Attr{}, err
+		}
+	}
 	made, h, err := w.to.Create(ctx, owner(e), parent, name, firstMode(e), syscall.O_WRONLY|syscall.O_EXCL)
 	if err != nil {
 		return made, err
 	}
 	defer h.Release()
 	if err = w.from.CopyData(ctx, e, h); err == nil && name != e.Name {
-		err = w.to.Rename(ctx, parent, name, parent, e.Name, 0)
+		err = w.update.replace(ctx, e, parent, name)
 	}
 	if err != nil && w.update != nil {
 		_ = w.to.Unlink(ctx, parent, name) // otherwise the next update replaces or removes it
@@ -229,12 +251,20 @@ func (w *writer) regular(ctx context.Context, e *Entry, parent fs.Ino, name stri
 	return made, err
 }
 
+// finish gives the copy of an entry its attributes.
 func (w *writer) finish(ctx context.Context, e *Entry, isCopied bool) error {
-	keeps := func(string) bool { return false }
-	if w.update != nil {
-		keeps = w.update.KeepsXattr
+	if e.made == 0 { // a new directory in a dry run
+		return w.complete(e, isCopied)
 	}
-	if err := setAttributes(ctx, w.to, e, keeps); err != nil {
+	has, err := w.to.Getattr(ctx, e.made)
+	switch {
+	case err != nil:
+	case w.update != nil:
+		err = w.update.setAttributes(ctx, e, &has)
+	default:
+		err = setAttributes(ctx, w.to, e, has, func(string) bool { return false })
+	}
+	if err != nil {
 		return err
 	}
 	return w.complete(e, isCopied)

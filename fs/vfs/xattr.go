@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"dfs/fs"
 	"dfs/fs/vfs/writeback"
@@ -38,14 +39,17 @@ func (f *FS) identity(ctx context.Context, ino fs.Ino) ([]byte, error) {
 	return json.Marshal(Identity{Cluster: f.client.Cluster(), Ino: ino, Version: a.Version})
 }
 
+// XattrImportPrefix begins the names of the unlisted attributes in which imports keep their records
+// of a directory. These are true only for that directory, so programs must not copy them.
+const XattrImportPrefix = "trusted.dfs.import."
+
 // Listxattr returns the names of the extended attributes, sorted.
 func (f *FS) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
 	lost := f.writer.HasLostCapabilities(ino) // first, because the flush may overtake the reply
 	names, err := f.client.Listxattr(ctx, ino)
-	if lost {
-		names = slices.DeleteFunc(names, func(name string) bool { return name == fs.CapabilityXattr })
-	}
-	return names, err
+	return slices.DeleteFunc(names, func(name string) bool {
+		return lost && name == fs.CapabilityXattr || strings.HasPrefix(name, XattrImportPrefix)
+	}), err
 }
 
 // Setxattr sets an extended attribute.

@@ -51,6 +51,8 @@ type Deps struct {
 	Faults                            fs.Faults
 	Tracer                            spans.Tracer // nil: no traces
 	Logger                            *slog.Logger
+	// Now is the clock for the times of changes. If it is nil, that is time.Now.
+	Now func() time.Time
 	// RescueDirs is passed on to vfs.Config. Gateways have none: they report each loss to their client.
 	RescueDirs []string
 	// Dialer makes the connections. The client does not close it. If it is nil, the client makes
@@ -249,7 +251,7 @@ func (c *Client) openFS(ctx context.Context, newFS fsMaker) error {
 			Subtree: cfg.Subtree, ReadOnly: cfg.ReadOnly || deps.ReadOnly, Courteous: deps.Courteous},
 		DirtyMax: int64(cfg.DirtyMax), InlineMax: int(cfg.InlineMax), CacheSize: int(cfg.CacheMemory),
 		MetadataMax: int64(cfg.CacheMetadata), LeasesMax: deps.LeasesMax, FlushAge: cfg.FlushAge, OpTimeout: cfg.OpTimeout,
-		Hard: cfg.Hard, CloseSync: cfg.CloseSync, RescueDirs: deps.RescueDirs,
+		Hard: cfg.Hard, CloseSync: cfg.CloseSync, RescueDirs: deps.RescueDirs, Now: deps.Now,
 		ReadOnly: cfg.ReadOnly || deps.ReadOnly, NoAtime: deps.NoAtime, NoDirAtime: deps.NoDirAtime,
 		WriteThrough: deps.WriteThrough, Activity: c.activity, Tracer: deps.Tracer, Faults: deps.Faults, Logger: deps.Logger,
 	}, c.meta, blobs)

@@ -41,7 +41,9 @@ func (s *oldServer) change(script string) string {
 	return harness.Shell(s.t, time.Minute, s.dir, script)
 }
 
-type imported struct{ Files, Copied, ReadBytes, Removed, Adapted, Changed, Failed, Differences int }
+type imported struct {
+	Files, Copied, ReadBytes, Removed, Adapted, LeftOut, Kept, Changed, Failed, Differences int
+}
 
 // run imports into /data, and checks the exit code and the messages.
 func (s *oldServer) run(code int, flags string, messages ...string) (result imported) {
@@ -85,7 +87,7 @@ func TestImport_KeepsWhatRsyncKeepsAndThenCopiesOnlyChanges(t *testing.T) {
 
 	s.change(`echo more >> sealed/f; chmod 600 a/big; setfattr -x user.colour a/big; setfacl -b shared/with-acl
 		rm empty fifo; mkdir fifo; ln a/big third; rm a/b/linked-symlink; ln -s other a/b/linked-symlink`)
-	if r := s.run(0, ""); r.ReadBytes != len("u\nmore\n") || r.Removed != 0 {
+	if r := s.run(0, ""); r.Copied != 4 || r.Removed != 0 { // the symlink, and the three files with a new ctime
 		t.Errorf("the import of small changes has done %+v", r)
 	}
 	s.run(1, "--verify", `has no "empty"`)
@@ -147,7 +149,7 @@ func TestImport_LeavesTheFilesOfAMountAlone(t *testing.T) {
 	s := newOldServer(t, "mkdir moved")
 	s.m.Sh(time.Minute, "mkdir -p data/moved; echo only > data/moved/f")
 	s.change(fmt.Sprintf(`unshare --mount sh -ec 'mount --bind %s moved
-		for flag in delete verify; do %s import . dfs:/data --$flag --addr %s; done'`,
+		for flag in delete verify; do %s import . dfs:/data --$flag --force --addr %s; done'`,
 		s.m.Path("data/moved"), harness.Program(t, "dfs"), s.c.Addrs()))
 	s.m.Sh(time.Minute, "grep only data/moved/f")
 }

@@ -15,15 +15,20 @@ import (
 	"dfs/fs/vfs"
 )
 
+func statAt(dir *os.File, name string) (st unix.Stat_t, err error) {
+	err = durable.Uninterrupted(func() error {
+		return unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW)
+	})
+	return st, err
+}
+
 // describe sets the attributes, the extended attributes and the target of a name in an open directory.
-func (s *source) describe(dir *os.File, name string, e *treecopy.Entry) error {
+func (s *source) describe(dir *os.File, name string, st *unix.Stat_t, e *treecopy.Entry) error {
 	fd := int(dir.Fd())
-	var st unix.Stat_t
-	if err := durable.Uninterrupted(func() error { return unix.Fstatat(fd, name, &st, unix.AT_SYMLINK_NOFOLLOW) }); err != nil {
-		return err
-	}
-	e.Attr = attrOf(&st)
-	if !e.Attr.IsDir() && st.Nlink > 1 {
+	e.Attr = attrOf(st)
+	if e.Attr.IsDir() {
+		e.Attr.Ino = fs.Ino(st.Ino)
+	} else if st.Nlink > 1 {
 		e.Attr.Ino = s.numberOf(linkedFile{uint64(st.Dev), st.Ino, st.Size, st.Mtim})
 	}
 	if e.Attr.Mtime == math.MinInt64 || e.Attr.Mtime == math.MaxInt64 {
@@ -42,7 +47,7 @@ func (s *source) describe(dir *os.File, name string, e *treecopy.Entry) error {
 func attrOf(st *unix.Stat_t) fs.Attr {
 	return fs.Attr{Type: fs.FileType(st.Mode & unix.S_IFMT >> 12), Mode: st.Mode &^ unix.S_IFMT, Nlink: uint32(st.Nlink),
 		UID: st.Uid, GID: st.Gid, Rdev: uint32(st.Rdev), Size: uint64(st.Size), Used: uint64(st.Blocks) * 512,
-		Atime: timeOf(st.Atim), Mtime: timeOf(st.Mtim)}
+		Atime: timeOf(st.Atim), Mtime: timeOf(st.Mtim), Ctime: timeOf(st.Ctim)}
 }
 
 // timeOf returns the nearest time that dfs can store.
@@ -82,14 +87,19 @@ func readInto(size int, call func([]byte) (int, error)) ([]byte, error) {
 // usualXattrBytes is enough for most lists and values.
 const usualXattrBytes = 512
 
+// xfsACLPrefix begins the second name that XFS has for each ACL. A copy loses nothing with it.
+const xfsACLPrefix = "trusted.SGI_ACL_"
+
 func (s *source) readXattrs(path string, e *treecopy.Entry) error {
 	list, err := readInto(usualXattrBytes, func(buf []byte) (int, error) { return unix.Llistxattr(path, buf) })
 	if err != nil && !errors.Is(err, unix.ENOTSUP) {
 		return fmt.Errorf("list the extended attributes: %w", err)
 	}
 	for name := range strings.FieldsFuncSeq(string(list), func(r rune) bool { return r == 0 }) {
-		if !isStorable(name) {
-			s.report.noteOnce(e, "loses the attribute "+name+", which has no meaning in dfs; so may other files")
+		if !isStorable(name) && !isOtherACL(name) {
+			if !strings.HasPrefix(name, xfsACLPrefix) {
+				s.report.noteOnce(e, "loses the attribute "+name+", which has no meaning in dfs; so may other files")
+			}
 			continue
 		}
 		value, err := readInto(usualXattrBytes, func(buf []byte) (int, error) { return unix.Lgetxattr(path, name, buf) })
@@ -99,7 +109,11 @@ func (s *source) readXattrs(path string, e *treecopy.Entry) error {
 		if err != nil {
 			return fmt.Errorf("read the extended attribute %q: %w", name, err)
 		}
-		e.Xattrs = append(e.Xattrs, vfs.Xattr{Name: name, Value: value})
+		if isOtherACL(name) {
+			s.dropACL(e, name, value)
+		} else {
+			e.Xattrs = append(e.Xattrs, vfs.Xattr{Name: name, Value: value})
+		}
 	}
 	return nil
 }
@@ -113,7 +127,7 @@ func isOwnXattr(name string) bool {
 func isStorable(name string) bool {
 	switch namespace, _, _ := strings.Cut(name, "."); namespace {
 	case "user", "trusted", "security":
-		return !isOwnXattr(name)
+		return !isOwnXattr(name) && !treecopy.IsPrivateXattr(name)
 	}
 	return name == fs.XattrACLAccess || name == fs.XattrACLDefault
 }

@@ -9,12 +9,13 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
+	"path"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/dfs/internal/admin"
-	"dfs/cmd/dfs/internal/bulk"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/paths"
 	"dfs/cmd/dfsmount/mount"
@@ -32,14 +33,22 @@ times, ACLs, extended attributes, hard links, symlinks, devices and holes. Run i
 mount, and everything is on the nodes' disks when it ends.
 
 SOURCE can stay in use. Run the command again to copy what has changed, or to go on after an
-interruption. A file counts as unchanged if it has the same size and modification time. A changed file
-replaces the one in TARGET once it is complete. Other files in TARGET stay, unless you give --delete.
+interruption. A changed file replaces the one in TARGET once it is complete. Other files in TARGET
+stay, unless you give --delete.
 
-The command names each file that it cannot store as it is. A hard link across the border of a quota or
-a policy becomes a copy. The names .snapshots, and .dfs in the root, get the suffix .imported.
+The command replaces and removes only what an import of the same SOURCE on this machine has made, and
+nobody has changed since. It names other files that differ, and keeps them unless you give --force.
 
-The exit code is 1 if a file could not be copied, if one has changed while it was copied, or if --verify
-has found a difference.
+It leaves out the snapshots of btrfs, ZFS and file servers, and names each file that it cannot store
+as it is. A hard link across the border of a quota or a policy becomes a copy. The names .snapshots,
+and .dfs in the root, get the suffix .imported.
+
+A PATTERN of --exclude can have *, ? and [...], as in the shell. It matches the end of a path, or with
+a slash at its start the whole path below SOURCE. With a slash at its end it matches only directories.
+--delete keeps what TARGET has under such names, as long as SOURCE has their directory.
+
+The exit code is 1 if a file could not be copied, was kept, or has changed while it was copied, or if
+--verify has found a difference.
 
 ` + paths.Help
 
@@ -48,9 +57,11 @@ const parallelMax = 256
 
 type options struct {
 	delete, verify bool
-	force          bool
+	force, dryRun  bool
+	oneFileSystem  bool
+	exclude        patterns
 	parallel       int
-	rate           config.Bytes
+	bytesPerSecond config.Bytes
 }
 
 // Command returns the command "dfs import".
@@ -61,6 +72,7 @@ func Command(a *admin.Options) *cobra.Command {
 		Short: "Copy a tree of this machine into the cluster, and later its changes",
 		Long:  long,
 		Example: `  dfs import /srv/old dfs:/data --rate 80MiB
+  dfs import /srv/old dfs:/data --delete --exclude '*.tmp' --dry-run
   dfs import /srv/old dfs:/data --delete
   dfs import /srv/old dfs:/data --verify`,
 		Args: cli.Args(cobra.ExactArgs(2)),
@@ -68,10 +80,16 @@ func Command(a *admin.Options) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&o.delete, "delete", false, "also remove what SOURCE does not have; refuses an empty or unmounted SOURCE")
-	flags.BoolVar(&o.force, "force", false, "with --delete, also empty the directories that are empty below SOURCE")
+	flags.BoolVar(&o.force, "force", false,
+		"also overwrite what others have made or changed in TARGET; with --delete, also remove that, "+
+			"and empty the directories that are empty below SOURCE")
+	flags.BoolVarP(&o.dryRun, "dry-run", "n", false, "change nothing; list what the command would add, replace and remove")
+	flags.Var(&o.exclude, "exclude", "leave out the files and directories that match `PATTERN`; can be repeated")
+	flags.BoolVarP(&o.oneFileSystem, "one-file-system", "x", false,
+		"leave out the filesystems and subvolumes that are mounted below SOURCE")
 	flags.BoolVar(&o.verify, "verify", false, "change nothing; compare SOURCE with what the nodes have, byte by byte")
 	flags.IntVar(&o.parallel, "parallel", 32, "how many files are read at the same time")
-	flags.Var(&o.rate, "rate", "most bytes to read from SOURCE in a second (default: no limit)")
+	flags.Var(&o.bytesPerSecond, "rate", "most bytes to read from SOURCE in a second (default: no limit)")
 	return output.PrintsJSON[Result](cmd)
 }
 
@@ -79,8 +97,8 @@ func (o *options) run(cmd *cobra.Command, a *admin.Options, from, to string) err
 	switch {
 	case o.parallel < 1 || o.parallel > parallelMax:
 		return admin.UsageError("--parallel must be between 1 and %d", parallelMax)
-	case o.delete && o.verify:
-		return admin.UsageError("--verify changes nothing, so it excludes --delete")
+	case o.verify && (o.delete || o.dryRun):
+		return admin.UsageError("--verify changes nothing, so it excludes --delete and --dry-run")
 	case paths.IsRemote(from) || from == "":
 		return admin.UsageError(`SOURCE must be a directory on this machine; within the cluster, use "dfs clone"`)
 	}
@@ -89,8 +107,11 @@ func (o *options) run(cmd *cobra.Command, a *admin.Options, from, to string) err
 	if err != nil {
 		return err
 	}
-	r := newReport(cmd.ErrOrStderr())
-	s, err := openSource(from, target == "/", o.parallel, bulk.NewRate(uint64(o.rate)), r)
+	r := newReport(cmd.ErrOrStderr(), target)
+	if o.dryRun {
+		r.plan = output.Prose(cmd)
+	}
+	s, err := openSource(from, target == "/", o, r)
 	if err != nil {
 		return err
 	}
@@ -99,14 +120,19 @@ func (o *options) run(cmd *cobra.Command, a *admin.Options, from, to string) err
 		(mountpath.IsBelow(target, inCluster) || mountpath.IsBelow(inCluster, target)) {
 		return admin.UsageError("%s and %s lie within each other", from, to)
 	}
-	deps := mount.Deps{ReadOnly: o.verify, NoAtime: true, NoDirAtime: true}
+	host, err := os.Hostname()
+	if err != nil {
+		return err
+	}
+	signature := signatureOf(host, s.dir, target)
+	deps := mount.Deps{ReadOnly: o.verify || o.dryRun, NoAtime: true, NoDirAtime: true, Now: signature.Now}
 	err = a.WithMount(ctx, "dfs import", deps, cmd.ErrOrStderr(), func(c *mount.Client, _ *slog.Logger) error {
 		if c.FS.Squash().On() || c.FS.Root() != fs.RootIno && !paths.IsRemote(to) {
 			return fmt.Errorf("this machine's certificate is restricted to users, or to a directory; an import needs all "+
 				"users, and below such a directory a TARGET that begins with dfs: %w", fs.ErrPermission)
 		}
 		s.cluster = c.FS
-		return o.work(ctx, s, c.FS, target)
+		return o.work(ctx, s, target, signature)
 	})
 	r.end()
 	if ctx.Err() != nil {
@@ -115,13 +141,24 @@ func (o *options) run(cmd *cobra.Command, a *admin.Options, from, to string) err
 	if err != nil {
 		return err
 	}
-	if err := output.Show(cmd, r.Result, func(w io.Writer) error { return r.Result.write(w, o.verify) }); err != nil {
+	if err := output.Show(cmd, r.Result, func(w io.Writer) error { return r.Result.write(w, o) }); err != nil {
 		return err
 	}
 	return r.Result.verdict()
 }
 
-func (o *options) work(ctx context.Context, s *source, f *vfs.FS, target string) error {
+// signatureOf names an import by its machine and its two clean paths, without the names at the end
+// that both have. So the import of a part of a tree to its usual place is the same import. Later
+// runs must get the same result, also in later versions.
+func signatureOf(host, source, target string) treecopy.Signature {
+	for source != "/" && path.Base(source) == path.Base(target) {
+		source, target = path.Dir(source), path.Dir(target)
+	}
+	return treecopy.SignatureOf(host + "\x00" + source + "\x00" + target)
+}
+
+func (o *options) work(ctx context.Context, s *source, target string, signature treecopy.Signature) error {
+	f := s.cluster
 	top, err := s.top()
 	if err != nil {
 		return err
@@ -131,16 +168,17 @@ func (o *options) work(ctx context.Context, s *source, f *vfs.FS, target string)
 			return fmt.Errorf("nothing was changed, because --delete would empty the target: %w", err)
 		}
 	}
-	dir, err := openTarget(ctx, f, target, !o.verify)
-	if err != nil {
+	dir, err := openTarget(ctx, f, target, !o.verify && !o.dryRun)
+	if err != nil && !(o.dryRun && errors.Is(err, fs.ErrNotExist)) {
 		return fmt.Errorf("dfs:%s: %w", target, err)
 	}
 	if o.verify {
 		return verify(ctx, s, top, f, dir, o.parallel)
 	}
 	r := s.report
-	u := treecopy.Updater{From: s, To: f, Parallel: o.parallel, KeepsXattr: isOwnXattr,
-		Done: r.done, Removed: r.removed, Failed: r.failed,
+	u := treecopy.Updater{From: s, To: f, Signature: signature, Parallel: o.parallel, Force: o.force, DryRun: o.dryRun,
+		KeepsName: s.isExcluded, KeepsXattr: isOwnXattr, HasContent: s.hasContent,
+		Would: r.would, Done: r.done, Removed: r.removed, Failed: r.failed,
 		Unlinked: func(e *treecopy.Entry) { r.note(e, noLinkAcrossBorder) },
 		MayRemove: func(dir *treecopy.Entry) (bool, error) {
 			if !o.delete {
@@ -149,6 +187,16 @@ func (o *options) work(ctx context.Context, s *source, f *vfs.FS, target string)
 			err := s.checkMounted(dir, o.force)
 			return err == nil, err
 		}}
+	if o.delete && !o.force && dir != 0 {
+		isStrange, err := u.IsStrange(ctx, dir)
+		if err != nil {
+			return fmt.Errorf("%s: %w", r.target, err)
+		}
+		if isStrange {
+			return fmt.Errorf("nothing was changed: %s has files, but no record of an import of %s from this machine. "+
+				"Check TARGET. If it is right, see what --force --dry-run would do, and then give --force", r.target, s.dir)
+		}
+	}
 	if err := u.Update(ctx, top, dir); err != nil {
 		return fmt.Errorf("%w; run the command again to go on", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/dfs/internal/remote"
 	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/fs/treecopy"
@@ -26,6 +28,8 @@ type Result struct {
 	ReadBytes   uint64
 	Removed     uint64 // a directory counts once, with all its content
 	Adapted     uint64 // stored in another way than the source has them
+	LeftOut     uint64 // snapshots and other filesystems; not what --exclude names
+	Kept        uint64 // in the target, because somebody else has made or changed them
 	Changed     uint64 // while they were read
 	Failed      uint64
 	Differences uint64 // that --verify has found
@@ -34,7 +38,9 @@ type Result struct {
 // report prints a line for each file that needs attention, and the progress. Any goroutine may use it.
 type report struct {
 	source string
+	target string // with its prefix
 	stderr io.Writer
+	plan   io.Writer // gets the changes that a dry run finds; otherwise nil
 
 	mu sync.Mutex
 	Result
@@ -42,8 +48,9 @@ type report struct {
 	noted    map[string]bool
 }
 
-func newReport(stderr io.Writer) *report {
-	return &report{stderr: stderr, progress: output.NewProgress(stderr, "", -1), noted: map[string]bool{}}
+func newReport(stderr io.Writer, target string) *report {
+	return &report{target: remote.Prefix + target, stderr: stderr,
+		progress: output.NewProgress(stderr, "", -1), noted: map[string]bool{}}
 }
 
 // count changes the result, and shows it.
@@ -61,7 +68,48 @@ func (r *report) end() { r.progress.Clear() }
 
 func (r *report) read(bytes int) { r.count(func() { r.ReadBytes += uint64(bytes) }) }
 
-func (r *report) removed(*treecopy.Entry, string) { r.count(func() { r.Removed++ }) }
+func (r *report) removed(dir *treecopy.Entry, name string) {
+	r.count(func() { r.Removed++ })
+	if r.plan != nil {
+		r.announce("remove", path.Join(dir.Path(), name))
+	}
+}
+
+var verbs = map[treecopy.Change]string{treecopy.ChangeAdd: "add", treecopy.ChangeReplace: "replace",
+	treecopy.ChangeAttributes: "set the attributes of"}
+
+func (r *report) would(e *treecopy.Entry, change treecopy.Change) {
+	r.announce(verbs[change], e.Path())
+}
+
+// announce prints a line of a dry run. name is the path from the target.
+func (r *report) announce(verb, name string) {
+	r.count(func() {
+		r.progress.Clear()
+		output.Printf(r.plan, "would %s %s\n", verb, r.inTarget(name))
+	})
+}
+
+func (r *report) inTarget(name string) string {
+	if name == "" {
+		return r.target
+	}
+	return strings.TrimSuffix(r.target, "/") + "/" + name
+}
+
+// kept reports treecopy.ErrForeign.
+func (r *report) kept(e *treecopy.Entry, err error) {
+	name := e.Path()
+	if below, ok := errors.AsType[*treecopy.ForeignError](err); ok {
+		name = path.Join(name, below.Path)
+	}
+	r.count(func() {
+		r.Kept++
+		r.progress.Clear()
+		output.Printf(r.stderr, "%s differs from SOURCE and is kept, because this import has not made it, "+
+			"or it was changed in dfs since\n", r.inTarget(name))
+	})
+}
 
 func (r *report) done(_ *treecopy.Entry, isCopied bool) {
 	r.count(func() {
@@ -107,6 +155,8 @@ func (r *report) failed(e *treecopy.Entry, err error) error {
 	switch {
 	case errors.Is(err, treecopy.ErrNotDurable):
 		return err
+	case errors.Is(err, treecopy.ErrForeign):
+		r.kept(e, err)
 	case errors.Is(err, errChanged):
 		r.say(&r.Changed, e, errChanged.Error())
 	case isOfSource && errors.Is(err, unix.ENOENT):
@@ -121,8 +171,12 @@ func (r *report) failed(e *treecopy.Entry, err error) error {
 	return nil
 }
 
-func (r *Result) write(w io.Writer, isVerification bool) error {
-	if isVerification {
+func (r *Result) write(w io.Writer, o *options) error {
+	if o.dryRun {
+		return output.Printf(w, "would copy %s and remove %s; nothing was changed\n", printable.Plural(r.Copied, "file"),
+			printable.Agree(r.Removed, "file or tree", "files or trees"))
+	}
+	if o.verify {
 		return output.Printf(w, "compared %s with %s of data: %s\n", printable.Plural(r.Files, "file"),
 			humanize.IBytes(r.ReadBytes), printable.Plural(r.Differences, "difference"))
 	}
@@ -136,6 +190,10 @@ func (r *Result) verdict() error {
 	var faults []string
 	if r.Failed > 0 {
 		faults = append(faults, printable.Agree(r.Failed, "file has", "files have")+" failed")
+	}
+	if r.Kept > 0 {
+		faults = append(faults, printable.Agree(r.Kept, "file in the target was", "files in the target were")+
+			" kept; --force overwrites such files, and --dry-run shows what it would do")
 	}
 	if r.Changed > 0 {
 		faults = append(faults, printable.Agree(r.Changed, "file has", "files have")+" changed meanwhile; run the command again")

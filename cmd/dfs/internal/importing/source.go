@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/dfs/internal/bulk"
@@ -31,12 +31,13 @@ import (
 //
 // The tree's users may change it meanwhile, and root reads it. So no path is followed through a symlink.
 type source struct {
+	*options
 	dir       string // absolute, without symlinks
 	root      *os.File
-	isInMount bool     // of dfs
-	mounts    []string // of dfs below dir, from dir
-	isForRoot bool     // it is copied to the root of the filesystem
-	parallel  int
+	device    uint64                     // of root
+	isInMount bool                       // of dfs
+	mounts    map[string]mountpath.Mount // below dir, by their paths from there
+	isForRoot bool                       // it is copied to the root of the filesystem
 	rate      *bulk.Rate
 	report    *report
 	cluster   *vfs.FS
@@ -58,7 +59,7 @@ type sourceError struct{ error }
 
 func (e sourceError) Unwrap() error { return e.error }
 
-func openSource(dir string, isForRoot bool, parallel int, rate *bulk.Rate, r *report) (*source, error) {
+func openSource(dir string, isForRoot bool, o *options, r *report) (*source, error) {
 	if err := localfs.CheckMounted(dir); err != nil {
 		return nil, err
 	}
@@ -76,25 +77,37 @@ func openSource(dir string, isForRoot bool, parallel int, rate *bulk.Rate, r *re
 	if err != nil {
 		return nil, err
 	}
-	s := &source{dir: dir, isInMount: mountpath.MountOf(dir, mounts).DFS, isForRoot: isForRoot, parallel: parallel,
-		rate: rate, report: r, linked: map[linkedFile]fs.Ino{}}
+	s := &source{dir: dir, isInMount: mountpath.MountOf(dir, mounts).DFS, isForRoot: isForRoot, options: o,
+		rate: bulk.NewRate(uint64(o.bytesPerSecond)), report: r,
+		mounts: map[string]mountpath.Mount{}, linked: map[linkedFile]fs.Ino{}}
 	for _, m := range mounts {
-		if below, err := filepath.Rel(dir, m.Dir); m.DFS && err == nil && filepath.IsLocal(below) {
-			s.mounts = append(s.mounts, below)
+		if below, err := filepath.Rel(dir, m.Dir); err == nil && filepath.IsLocal(below) {
+			s.mounts[below] = m
 		}
 	}
 	r.source = dir
 	if s.root, err = os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0); err != nil {
 		return nil, fmt.Errorf("SOURCE must be a directory that you can read: %w", err)
 	}
-	return s, nil
+	fd, err := openBelow(int(s.root.Fd()), ".", unix.O_PATH)
+	if err != nil {
+		s.close()
+		return nil, fmt.Errorf("an import needs the system call openat2, which Linux has since 5.6: %w; "+
+			"mount SOURCE on a newer machine, for example over NFS with no_root_squash, and import it there", err)
+	}
+	return s, unix.Close(fd)
 }
 
 func (s *source) close() { _ = s.root.Close() } // nothing was written
 
 func (s *source) top() (*treecopy.Entry, error) {
 	e := &treecopy.Entry{Origin: "."}
-	if err := s.describe(s.root, ".", e); err != nil {
+	st, err := statAt(s.root, ".")
+	if err == nil {
+		s.device = uint64(st.Dev)
+		err = s.describe(s.root, ".", &st, e)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", s.dir, err)
 	}
 	return e, nil
@@ -102,22 +115,32 @@ func (s *source) top() (*treecopy.Entry, error) {
 
 // open opens an entry for reading. If it may, it leaves the time of the last access as it is.
 func (s *source) open(e *treecopy.Entry, flags uint64) (*os.File, error) {
-	how := &unix.OpenHow{Flags: flags | unix.O_CLOEXEC | unix.O_NOATIME | unix.O_NOCTTY,
-		Resolve: unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_BENEATH}
-	var fd int
-	try := func() (err error) {
-		fd, err = unix.Openat2(int(s.root.Fd()), e.Origin, how)
-		return err
-	}
-	err := durable.Uninterrupted(try)
+	flags |= unix.O_NOCTTY
+	fd, err := openBelow(int(s.root.Fd()), e.Origin, flags|unix.O_NOATIME)
 	if errors.Is(err, unix.EPERM) {
-		how.Flags &^= unix.O_NOATIME
-		err = durable.Uninterrupted(try)
+		fd, err = openBelow(int(s.root.Fd()), e.Origin, flags)
 	}
 	if err != nil {
 		return nil, sourceError{err}
 	}
-	return os.NewFile(uintptr(fd), filepath.Join(s.dir, e.Origin)), nil
+	return os.NewFile(uintptr(fd), e.Origin), nil
+}
+
+// openBelow opens a path of any length that leads through no symlink.
+func openBelow(dir int, name string, flags uint64) (fd int, err error) {
+	if first, rest := localfs.CutLong(name); first != "" {
+		if dir, err = openBelow(dir, first, unix.O_PATH|unix.O_DIRECTORY); err != nil {
+			return -1, err
+		}
+		defer unix.Close(dir) // nothing was written
+		return openBelow(dir, rest, flags)
+	}
+	how := &unix.OpenHow{Flags: flags | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_BENEATH}
+	err = durable.Uninterrupted(func() (err error) {
+		fd, err = unix.Openat2(dir, name, how)
+		return err
+	})
+	return fd, err
 }
 
 // checkPresent returns an error if a directory looks like the place where a disk should be.
@@ -129,7 +152,7 @@ func (s *source) checkPresent(e *treecopy.Entry) error {
 	defer dir.Close() // nothing was written
 	names, err := dir.Readdirnames(2)
 	if err == io.EOF || slices.Equal(names, []string{"lost+found"}) {
-		return fmt.Errorf("%s is empty; is its disk mounted?", dir.Name())
+		return fmt.Errorf("%s is empty; is its disk mounted?", filepath.Join(s.dir, e.Origin))
 	}
 	return err
 }
@@ -148,8 +171,8 @@ func (s *source) checkMounted(dir *treecopy.Entry, mayBeEmpty bool) error {
 
 const pageNames = 1024
 
-// Pages implements treecopy.Tree. An entry that cannot be examined is left out, and makes the listing
-// fail at its end. So nothing is deleted in that directory.
+// Pages implements treecopy.Tree. An entry that is left out, or cannot be examined, has no type.
+// So the target keeps what it has under that name.
 func (s *source) Pages(ctx context.Context, dir *treecopy.Entry) iter.Seq2[[]treecopy.Entry, error] {
 	return func(yield func([]treecopy.Entry, error) bool) {
 		f, err := s.open(dir, unix.O_DIRECTORY)
@@ -158,56 +181,65 @@ func (s *source) Pages(ctx context.Context, dir *treecopy.Entry) iter.Seq2[[]tre
 			return
 		}
 		defer f.Close() // nothing was written
-		var failure error
 		for ctx.Err() == nil {
 			names, err := f.Readdirnames(pageNames)
 			if err != nil {
 				if err != io.EOF {
-					failure = err
+					yield(nil, sourceError{err})
 				}
-				break
-			}
-			page, err := s.page(f, dir, names)
-			if failure == nil {
-				failure = err
-			}
-			if !yield(page, nil) {
 				return
 			}
-		}
-		if failure != nil {
-			yield(nil, sourceError{failure})
+			page, isLast := s.page(f, dir, names), len(names) < pageNames
+			if isLast {
+				_ = f.Close() // before the walk descends, so that a deep tree needs few descriptors
+			}
+			if !yield(page, nil) || isLast {
+				return
+			}
 		}
 	}
 }
 
-func (s *source) page(f *os.File, dir *treecopy.Entry, names []string) ([]treecopy.Entry, error) {
+func (s *source) page(f *os.File, dir *treecopy.Entry, names []string) []treecopy.Entry {
 	slices.Sort(names)
 	page := make([]treecopy.Entry, len(names))
-	var reads errgroup.Group
-	reads.SetLimit(s.parallel)
-	for i, name := range names {
-		e := &page[i]
-		e.Name, e.Origin = s.storedName(dir, name), path.Join(dir.Origin, name)
-		if slices.Contains(s.mounts, e.Origin) {
-			s.report.note(e, "is left out, because it is a mount of dfs")
-			continue
-		}
-		reads.Go(func() error {
-			switch err := s.describe(f, name, e); {
-			case err == nil && e.Name != name:
-				s.report.note(e, "is stored as "+e.Name+", because dfs reserves that name")
-			case err != nil:
-				e.Name = ""
-				if !errors.Is(err, unix.ENOENT) { // otherwise it has been removed since
-					return fmt.Errorf("examine %q: %w", name, err)
-				}
+	var next atomic.Int64
+	var readers sync.WaitGroup
+	for range min(s.parallel, len(names)) {
+		readers.Go(func() {
+			for i := next.Add(1) - 1; i < int64(len(names)); i = next.Add(1) - 1 {
+				page[i] = s.entry(f, dir, names[i])
 			}
-			return nil
 		})
 	}
-	err := reads.Wait()
-	return slices.DeleteFunc(page, func(e treecopy.Entry) bool { return e.Name == "" }), err
+	readers.Wait()
+	return slices.DeleteFunc(page, func(e treecopy.Entry) bool { return e.Name == "" })
+}
+
+// entry examines a name in an open directory. The result has no name if that has been removed since.
+func (s *source) entry(f *os.File, dir *treecopy.Entry, name string) treecopy.Entry {
+	e := treecopy.Entry{Origin: path.Join(dir.Origin, name)}
+	e.Name = s.storedName(dir, name)
+	if s.isLeftOutByPath(&e) {
+		return e
+	}
+	st, err := statAt(f, name)
+	if err == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR && s.isDirLeftOut(f, &st, &e) {
+		return e
+	}
+	if err == nil {
+		err = s.describe(f, name, &st, &e)
+	}
+	switch {
+	case errors.Is(err, unix.ENOENT):
+		e.Name = ""
+	case err != nil:
+		e.Attr = fs.Attr{}
+		s.report.say(&s.report.Failed, &e, "cannot be examined: "+err.Error())
+	case e.Name != name:
+		s.report.note(&e, "is stored as "+e.Name+", because dfs reserves that name")
+	}
+	return e
 }
 
 // renamedSuffix is added to the names that dfs reserves. A name that could be the result of that gets

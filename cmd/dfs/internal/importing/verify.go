@@ -77,14 +77,20 @@ func (v *verifier) Enter(ctx context.Context, e *treecopy.Entry) (descend bool, 
 }
 
 // Leave implements treecopy.Visitor.
-func (v *verifier) Leave(_ context.Context, e *treecopy.Entry, listing error) error {
+func (v *verifier) Leave(ctx context.Context, e *treecopy.Entry, listing error) error {
 	unseen := v.unseen[len(v.unseen)-1]
 	v.unseen, v.dirs = v.unseen[:len(v.unseen)-1], v.dirs[:len(v.dirs)-1]
 	if listing != nil {
 		return v.failed(e, listing)
 	}
 	for _, name := range slices.Sorted(maps.Keys(unseen)) {
-		v.differs(e, fmt.Sprintf("has no %q, but the target has", name))
+		has, err := v.to.Getattr(ctx, unseen[name])
+		if err != nil {
+			return v.failed(e, err)
+		}
+		if !v.from.isExcluded(e, name, has.IsDir()) {
+			v.differs(e, fmt.Sprintf("has no %q, but the target has", name))
+		}
 	}
 	return nil
 }
@@ -108,7 +114,7 @@ func (v *verifier) compare(ctx context.Context, e *treecopy.Entry, ino fs.Ino) e
 	expect(has.UID == want.UID && has.GID == want.GID, "owner or group")
 	expect(has.Mode == want.Mode || has.Type == fs.TypeSymlink, "mode")
 	expect(has.Mtime == want.Mtime, "modification time")
-	isEqual, err := v.hasXattrs(ctx, e, ino)
+	isEqual, err := treecopy.HasXattrs(ctx, v.to, e, ino, isOwnXattr)
 	if err != nil {
 		return err
 	}
@@ -119,36 +125,27 @@ func (v *verifier) compare(ctx context.Context, e *treecopy.Entry, ino fs.Ino) e
 		expect(err != nil || target == e.Target, "target")
 		return err
 	case has.Type == fs.TypeRegular && expect(has.Size == want.Size, "size"):
-		err := v.compareData(ctx, e, ino)
-		if !expect(err != errOtherContent, "content") {
-			return nil
-		}
+		isEqual, err := v.from.hasContent(ctx, e, ino)
+		expect(err != nil || isEqual, "content")
 		return err
 	}
 	return nil
 }
 
-func (v *verifier) hasXattrs(ctx context.Context, e *treecopy.Entry, ino fs.Ino) (bool, error) {
-	names, err := v.to.Listxattr(ctx, ino)
-	names = slices.DeleteFunc(slices.Clone(names), isOwnXattr)
-	if err != nil || len(names) != len(e.Xattrs) {
-		return false, err
-	}
-	for _, x := range e.Xattrs {
-		if !slices.Contains(names, x.Name) {
-			return false, nil
-		}
-		if value, err := v.to.Getxattr(ctx, ino, x.Name); err != nil || !bytes.Equal(value, x.Value) {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
 var errOtherContent = errors.New("other content")
 
-func (v *verifier) compareData(ctx context.Context, e *treecopy.Entry, ino fs.Ino) error {
-	_, h, _, err := v.to.Open(ctx, ino, 0)
+// hasContent implements treecopy.Updater.HasContent.
+func (s *source) hasContent(ctx context.Context, e *treecopy.Entry, ino fs.Ino) (bool, error) {
+	if err := s.compareData(ctx, e, ino); err != errOtherContent {
+		return err == nil, err
+	}
+	return false, nil
+}
+
+// compareData also reads the holes of the source. Some filesystems have reported holes where a file
+// has data, and then the copy lacks that data.
+func (s *source) compareData(ctx context.Context, e *treecopy.Entry, ino fs.Ino) error {
+	_, h, _, err := s.cluster.Open(ctx, ino, 0)
 	if err != nil {
 		return err
 	}
@@ -186,7 +183,10 @@ func (v *verifier) compareData(ctx context.Context, e *treecopy.Entry, ino fs.In
 		return nil
 	}
 	end := uint64(0)
-	err = v.from.eachChunk(ctx, e, func(off uint64, chunk []byte) error {
+	err = s.eachChunk(ctx, e, false, func(off uint64, chunk []byte) error {
+		if bytes.Count(chunk, zeros[:1]) == len(chunk) {
+			return nil
+		}
 		hole := end
 		end = off + uint64(len(chunk))
 		return cmp.Or(expectHole(hole, off), expect(off, chunk))
