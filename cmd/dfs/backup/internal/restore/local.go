@@ -23,6 +23,8 @@ type localJob struct {
 	lost        map[fs.BlobID]bool
 	files, tree localDir
 	names       uint64 // that were made
+
+	hasMetOverlay bool // and has warned of it
 }
 
 // RunLocal is Run for a local directory. It uses neither To nor Quotas nor Revoke. The result counts

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs"
+	"dfs/fs/treecopy"
 )
 
 // setAttributes sets as many as it can, and returns the first error. The owner comes first, because a
@@ -64,7 +65,12 @@ func (l *localJob) setXattrs(dir localDir, name string, a *fs.Attr) (lacksACL bo
 	}
 	for _, key := range keys {
 		needsRoot := strings.HasPrefix(key, "trusted.") || strings.HasPrefix(key, "security.")
-		if needsRoot && !l.asRoot || strings.HasPrefix(key, fs.XattrRestorePrefix) {
+		if treecopy.IsOverlayXattr(key) && !l.hasMetOverlay {
+			l.hasMetOverlay = true
+			l.Logger.Warn("Some files belong to a layer of an overlay, and lose its attributes; " +
+				"to mount that layer again, restore it into a cluster")
+		}
+		if needsRoot && !l.asRoot || treecopy.IsPrivateXattr(key) || strings.HasPrefix(key, fs.XattrRestorePrefix) {
 			continue
 		}
 		value, err := l.from.Getxattr(a.Ino, key)

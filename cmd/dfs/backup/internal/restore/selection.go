@@ -8,6 +8,7 @@ import (
 
 	"dfs/cmd/dfs/internal/bulk"
 	"dfs/fs"
+	"dfs/fs/treecopy"
 	"dfs/raftmeta/state"
 )
 
@@ -145,7 +146,8 @@ func (s *selection) eachAttribute(a *fs.Attr, fn func(set func(fs.Ino) fs.Op) er
 	}
 	for _, name := range names {
 		value, err := s.Getxattr(a.Ino, name)
-		if err == nil && !strings.HasPrefix(name, fs.XattrRestorePrefix) {
+		isPrivate := treecopy.IsPrivateXattr(name) && !treecopy.IsOverlayXattr(name)
+		if err == nil && !isPrivate && !strings.HasPrefix(name, fs.XattrRestorePrefix) {
 			err = fn(func(to fs.Ino) fs.Op { return &fs.Setxattr{Ino: to, Name: name, Value: value, Time: now()} })
 		}
 		if err != nil {
