@@ -126,7 +126,7 @@ func TestPath_IsDecodedOnceOrRefused(t *testing.T) {
 		"/d/../x": "invalid_path", "/d/%2e%2e/x": "invalid_path", "/./x": "invalid_path", "/d//x": "invalid_path",
 		"//x": "invalid_path",
 		"//":  "invalid_path", "/d/a%00b": "invalid_path", "/d/a%2Fb": "invalid_path", "/d/" + long + "n": "name_too_long",
-		"/" + strings.Repeat("nn/", 2000) + "n": "name_too_long", "/f?mkdri": "invalid", "/f?list&mkdir": "invalid",
+		"/" + strings.Repeat("nnnnnnnn/", 2000) + "n": "name_too_long", "/f?mkdri": "invalid", "/f?list&mkdir": "invalid",
 		"/f?limit=1":      "invalid",
 		"/d?list;limit=1": "invalid", "/d?li%zzst": "invalid", "/d?list&limit=1&limit=2": "invalid",
 	} {

@@ -28,8 +28,10 @@ paths:
         description: Returned with the answer and written to the node's log. If there is none, the node creates one.
         schema: {type: string, maxLength: 64}
     get:
-      summary: Read a file; list a directory with ?list; see which nodes store a file with ?replicas; count the space of a tree with ?usage
+      summary: Read a file; list a directory with ?list; see which nodes store a file with ?replicas; count the space of a tree with ?usage; read a symlink with ?readlink
       parameters:
+        - {name: readlink, in: query, allowEmptyValue: true, schema: {type: string},
+           description: "Return the target of a symlink as the body. Other files get 400 (invalid)"}
         - $ref: "#/components/parameters/list"
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/cursor"
@@ -130,8 +132,10 @@ paths:
         "503": {$ref: "#/components/responses/Error"}
         "507": {$ref: "#/components/responses/Error"}
     post:
-      summary: Create a directory with ?mkdir; rename with ?rename; bring a file back from a snapshot with ?restore; copy a tree with ?clone
+      summary: Create a directory with ?mkdir; rename with ?rename; bring a file back from a snapshot with ?restore; copy a tree with ?clone; create a symlink with ?symlink
       parameters:
+        - {name: symlink, in: query, schema: {type: string},
+           description: "The target of a new symlink. From an account, it must be relative, and must not contain the name .."}
         - $ref: "#/components/parameters/mkdir"
         - $ref: "#/components/parameters/mode"
         - $ref: "#/components/parameters/rename"
@@ -144,7 +148,7 @@ paths:
         - $ref: "#/components/parameters/ifUnmodifiedSince"
       responses:
         "200": {description: "With progress: lines of JSON with done and total. The last one has complete, or the code and message of an error"}
-        "201": {description: "The directory was created, the file was restored, or the clone was made"}
+        "201": {description: "The directory or symlink was created, the file was restored, or the clone was made"}
         "204": {description: The file was renamed}
         "400": {$ref: "#/components/responses/Error"}
         "401": {$ref: "#/components/responses/Error"}

@@ -10,6 +10,12 @@ import (
 	"dfs/fs/access"
 )
 
+// Bounds of a path.
+const (
+	pathMax  = 16 << 10 // bytes; percent-encoding may triple them, and a node takes 64 KiB of headers
+	namesMax = 4096     // as many as package access looks up
+)
+
 // cleanEscaped parses the path of a URL. It percent-decodes each component once.
 func cleanEscaped(raw string) (access.Path, error) { return clean(raw, url.PathUnescape) }
 
@@ -38,9 +44,13 @@ func clean(raw string, decode func(string) (string, error)) (access.Path, error)
 		if err := checkName(name); err != nil {
 			return access.Path{}, err
 		}
-		if total += len(name) + 1; total > fs.PathMax {
+		if total += len(name) + 1; total > pathMax {
 			return access.Path{}, newError(http.StatusBadRequest, "name_too_long",
-				fmt.Sprintf("the path has more than %d bytes", fs.PathMax))
+				fmt.Sprintf("the path has more than %d bytes", pathMax))
+		}
+		if len(p.Names) == namesMax {
+			return access.Path{}, newError(http.StatusBadRequest, "name_too_long",
+				fmt.Sprintf("the path has more than %d names", namesMax))
 		}
 		p.Names = append(p.Names, name)
 	}

@@ -29,6 +29,8 @@ var routes = []route{
 	{"HEAD", "list", []string{"limit", "cursor"}, []int{200, 304, 409, 412}, (*call).list},
 	{"GET", "replicas", nil, []int{200, 304, 409, 412}, (*call).replicas},
 	{"GET", "usage", []string{"depth", "limit", "order", "by_user", "retained"}, []int{200, 409, 501}, (*call).usage},
+	{"GET", "readlink", nil, []int{200, 409}, (*call).readlink},
+	{"POST", "symlink", nil, []int{201, 409, 412, 507}, (*call).symlink},
 	{"PUT", "mkdir", nil, []int{201, 409, 412, 507}, (*call).mkdir},
 	{"POST", "mkdir", nil, []int{201, 409, 412, 507}, (*call).mkdir},
 	{"PUT", "rename", nil, []int{204, 409, 412, 507}, (*call).rename},

@@ -34,7 +34,8 @@ If TARGET is a directory, the copy is made in it; with several sources, it must 
 stands for the content of DIR. A copied file appears as a whole, and so does a directory that is
 copied to a new name: until then it is called .dfs-cp-NUMBER. After an interruption, run the same
 command again. If a file cannot be copied, the command names it, copies the others, and fails in the
-end. Directories with the same name are merged, and the files of the later source win.
+end. That includes devices, pipes and sockets. Directories with the same name are merged, and the files
+of the later source win. The command follows the symlinks that you name, and copies those in a tree.
 
 As with cp, a new file gets the permissions of its source, less the umask, and an existing file keeps
 its owner, permissions and ACL. Within the cluster, "dfs clone" is much faster, shares the data, and
@@ -108,7 +109,7 @@ func cpCommand(a *admin.Options) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVarP(&o.recursive, "recursive", "r", false,
-		"copy directories with their content; symlinks, devices and the like are skipped with a warning")
+		"copy directories with their content; symlinks in them stay symlinks")
 	cmd.Flags().IntVar(&o.parallel, "parallel", 32, "how many files -r copies at the same time")
 	o.Register(cmd.Flags())
 	return output.PrintsJSON[[]copied](cmd)
@@ -223,6 +224,11 @@ func (c *copier) run(ctx context.Context, src, dst string, slash bool) error {
 		return fmt.Errorf("%s would replace %s, which has just been copied", c.from.show(src), c.to.show(dst))
 	}
 	if tree {
+		if !c.content { // the user has not typed this name
+			if err := c.checkNoLink(ctx, dst); err != nil {
+				return err
+			}
+		}
 		err := c.copyTree(ctx, src, dst, false)
 		return cmp.Or(err, c.failures.err())
 	}

@@ -80,6 +80,10 @@ func (c *copier) copyTree(ctx context.Context, src, dst string, exact bool) erro
 	}
 	levels, err := c.scan(ctx, c.from, src, dst, &c.failures)
 	defer levels.close()
+	merges := false
+	if err == nil && !exact { // prune removes all symlinks
+		merges, err = isTargetDir(ctx, c.to, dst)
+	}
 	if err == nil {
 		err = c.to.mkdir(ctx, dst, perm|ownerPerm)
 	}
@@ -90,7 +94,7 @@ func (c *copier) copyTree(ctx context.Context, src, dst string, exact bool) erro
 		return err
 	}
 	var unmade dirSet
-	if err := c.makeDirs(ctx, src, dst, levels, &unmade); err != nil {
+	if err := c.makeDirs(ctx, src, dst, levels, &unmade, merges); err != nil {
 		return err
 	}
 	files, total := uint64(0), int64(0)
@@ -100,7 +104,7 @@ func (c *copier) copyTree(ctx context.Context, src, dst string, exact bool) erro
 		case e.kind == kindFile:
 			files, total = files+1, total+e.size
 		case e.kind == kindOther:
-			return output.Printf(c.stderr, "skipped %s: neither a file nor a directory\n", c.from.show(path.Join(src, e.name)))
+			return c.failures.note(ctx, c.from.show(path.Join(src, e.name)), errSpecialFile)
 		}
 		return nil
 	})
@@ -109,15 +113,33 @@ func (c *copier) copyTree(ctx context.Context, src, dst string, exact bool) erro
 	}
 	p := output.NewProgress(c.stderr, c.position+printable.Plural(files, "file"), total)
 	defer p.End()
-	return levels.inParallel(ctx, c.parallel, kindFile, func(ctx context.Context, e dirEntry) error {
+	err = levels.inParallel(ctx, c.parallel, kindFile, func(ctx context.Context, e dirEntry) error {
+		if unmade.covers(e.name) {
+			return nil
+		}
+		from, to := path.Join(src, e.name), path.Join(dst, e.name)
+		var err error
+		if merges {
+			err = c.checkNoLink(ctx, to)
+		}
+		if err == nil {
+			err = c.copyFile(ctx, from, to, func(r io.Reader, _ int64) io.Reader { return p.Reader(r) })
+		}
+		return c.failures.note(ctx, c.from.show(from), err)
+	})
+	if err != nil {
+		return err
+	}
+	return levels.inParallel(ctx, c.parallel, kindLink, func(ctx context.Context, e dirEntry) error {
 		if unmade.covers(e.name) {
 			return nil
 		}
 		from := path.Join(src, e.name)
-		err := c.copyFile(ctx, from, path.Join(dst, e.name), func(r io.Reader, _ int64) io.Reader { return p.Reader(r) })
-		return c.failures.note(ctx, c.from.show(from), err)
+		return c.failures.note(ctx, c.from.show(from), c.copyLink(ctx, from, path.Join(dst, e.name)))
 	})
 }
+
+var errSpecialFile = errors.New(`it is a device, a pipe or a socket; "dfs import" and "dfs clone" copy those`)
 
 // ownerPerm is added to the permissions of new directories, so that the command can fill them.
 const ownerPerm = 0o700
@@ -135,14 +157,21 @@ func (s *dirSet) covers(name string) bool {
 	return false
 }
 
-// makeDirs creates the directories of a tree in dst, and adds those that fail to unmade.
-func (c *copier) makeDirs(ctx context.Context, src, dst string, levels spools, unmade *dirSet) error {
+// makeDirs creates the directories of a tree in dst, and adds those that fail to unmade. merges says
+// that dst has existed before.
+func (c *copier) makeDirs(ctx context.Context, src, dst string, levels spools, unmade *dirSet, merges bool) error {
 	for _, level := range levels {
 		err := spools{level}.inParallel(ctx, c.parallel, kindDir, func(ctx context.Context, e dirEntry) error {
 			if unmade.covers(e.name) {
 				return nil
 			}
-			err := c.to.mkdir(ctx, path.Join(dst, e.name), e.perm|ownerPerm)
+			var err error
+			if merges {
+				err = c.checkNoLink(ctx, path.Join(dst, e.name))
+			}
+			if err == nil {
+				err = c.to.mkdir(ctx, path.Join(dst, e.name), e.perm|ownerPerm)
+			}
 			if err != nil {
 				unmade.names.Store(e.name, true)
 			}

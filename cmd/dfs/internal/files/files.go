@@ -183,7 +183,6 @@ func cat(ctx context.Context, c *remote.Client, name string, w io.Writer) error 
 const httpHelp = `The command needs no mount. It uses the HTTP port of one node: --http, or else port 7480 of the first
 node of --addr that answers.
 
-PATH begins at the root of the filesystem. If there is no such file, it may also lead into a mount on
-this machine, unless it has the prefix "dfs:".
+` + paths.Help + `
 
 To use an account (see "dfs account"), name a file with its secret in --token-file.`

@@ -121,16 +121,15 @@ func TestCpOfATree_CopiesEverything(t *testing.T) {
 	if err := os.Symlink("f", filepath.Join(dir, "src", "link")); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errs := n.dfs("", "cp", "-r", filepath.Join(dir, "src"), "dfs:/dst"); code != 0 ||
-		!strings.Contains(errs, "link: neither a file") {
-		t.Fatalf("up: %d %s", code, errs)
-	}
+	n.mustDfs("cp", "-r", filepath.Join(dir, "src"), "dfs:/dst")
 	if _, err := n.files.Symlink(t.Context(), vfs.Caller{}, fs.RootIno, "out", "/etc"); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errs := n.dfs("", "cp", "-r", "dfs:/", filepath.Join(dir, "back")); code != 0 ||
-		!strings.Contains(errs, "/out: neither a file") {
-		t.Fatalf("down: %d %s", code, errs)
+	n.mustDfs("cp", "-r", "dfs:/", filepath.Join(dir, "back"))
+	for name, want := range map[string]string{"out": "/etc", "dst/link": "f"} {
+		if got, err := os.Readlink(filepath.Join(dir, "back", name)); got != want {
+			t.Errorf("%s leads to %q, %v", name, got, err)
+		}
 	}
 	for name, content := range tree {
 		if got, err := os.ReadFile(filepath.Join(dir, "back", "dst", name)); err != nil || string(got) != content {

@@ -32,8 +32,10 @@ func writeLocal(name string, r io.Reader, perm os.FileMode) error {
 	if !old.Mode().IsRegular() {
 		return writeInPlace(name, r)
 	}
-	if name, err = filepath.EvalSymlinks(name); err != nil {
-		return err
+	if link, _ := os.Readlink(name); link != "" { // otherwise the resolved path could be too long
+		if name, err = filepath.EvalSymlinks(name); err != nil {
+			return err
+		}
 	}
 	if err := unix.Faccessat(unix.AT_FDCWD, name, unix.W_OK, unix.AT_EACCESS); err != nil { // a rename would not check this
 		return err

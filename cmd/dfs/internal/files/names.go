@@ -72,7 +72,7 @@ func withRemote(a *admin.Options, cmd *cobra.Command, f *config.Files, args []st
 	defer func() { _ = c.Close() }() // errors do not matter after the last response
 	names := slices.Clone(args)
 	for i, arg := range args {
-		if names[i], err = paths.ChangedPath(cmd.Context(), a, c, arg); err != nil {
+		if names[i], err = paths.FilePath(cmd.Context(), a, c, arg); err != nil {
 			return err
 		}
 	}

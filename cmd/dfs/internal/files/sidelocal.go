@@ -13,9 +13,11 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/cmd/internal/localfs"
 )
 
-// localSide is this machine, with its mounts.
+// localSide is this machine, with its mounts. It takes paths of any length.
 type localSide struct{}
 
 // resolveDotDot resolves a path up to its last "..", which path.Join gets wrong after a symlink.
@@ -34,8 +36,17 @@ func resolveDotDot(name string) string {
 
 func (localSide) show(name string) string { return name }
 
+// onPath calls a function that takes a path, for a path of any length.
+func onPath[T any](name string, call func(string) (T, error)) (result T, err error) {
+	err = localfs.WithShortPath(name, func(short string) (err error) {
+		result, err = call(short)
+		return err
+	})
+	return result, err
+}
+
 func (localSide) isDir(_ context.Context, name string) (bool, error) {
-	info, err := os.Stat(name)
+	info, err := onPath(name, os.Stat)
 	if errors.Is(err, iofs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return false, nil
 	}
@@ -46,6 +57,10 @@ func (localSide) isDir(_ context.Context, name string) (bool, error) {
 const localPage = 1024
 
 func (localSide) each(ctx context.Context, dir string, visit func(dirEntry) error) error {
+	return localfs.WithShortPath(dir, func(dir string) error { return eachLocal(ctx, dir, visit) })
+}
+
+func eachLocal(ctx context.Context, dir string, visit func(dirEntry) error) error {
 	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return err
@@ -76,6 +91,8 @@ func localEntry(d os.DirEntry) dirEntry {
 		e.kind = kindDir
 	case d.Type().IsRegular():
 		e.kind = kindFile
+	case d.Type() == os.ModeSymlink:
+		e.kind = kindLink
 	}
 	if info, err := d.Info(); err == nil { // otherwise opening the entry reports the error
 		e.fileInfo = fileInfo{info.Size(), info.Mode().Perm()}
@@ -84,7 +101,7 @@ func localEntry(d os.DirEntry) dirEntry {
 }
 
 func (localSide) dirPerm(_ context.Context, dir string) (os.FileMode, error) {
-	info, err := os.Stat(dir)
+	info, err := onPath(dir, os.Stat)
 	if err != nil {
 		return 0, err
 	}
@@ -92,7 +109,7 @@ func (localSide) dirPerm(_ context.Context, dir string) (os.FileMode, error) {
 }
 
 func (localSide) open(_ context.Context, name string) (io.ReadCloser, fileInfo, error) {
-	f, err := os.Open(name)
+	f, err := onPath(name, os.Open)
 	if err != nil {
 		return nil, fileInfo{}, err
 	}
@@ -107,14 +124,15 @@ func (localSide) open(_ context.Context, name string) (io.ReadCloser, fileInfo, 
 }
 
 func (localSide) write(_ context.Context, name string, r io.Reader, info fileInfo) error {
-	if err := writeLocal(name, r, info.perm); err != nil {
+	err := localfs.WithShortPath(name, func(short string) error { return writeLocal(short, r, info.perm) })
+	if err != nil {
 		return fmt.Errorf("copy to %s: %w", name, err)
 	}
 	return nil
 }
 
 func (s localSide) mkdir(ctx context.Context, name string, perm os.FileMode) error {
-	err := os.Mkdir(name, perm)
+	err := localfs.WithShortPath(name, func(short string) error { return os.Mkdir(short, perm) })
 	if errors.Is(err, iofs.ErrExist) {
 		if dir, _ := s.isDir(ctx, name); dir {
 			return nil
@@ -123,15 +141,28 @@ func (s localSide) mkdir(ctx context.Context, name string, perm os.FileMode) err
 	return err
 }
 
+func (localSide) readlink(_ context.Context, name string) (string, error) {
+	return onPath(name, os.Readlink)
+}
+
+func (localSide) symlink(_ context.Context, target, name string) error {
+	return localfs.WithShortPath(name, func(short string) error { return os.Symlink(target, short) })
+}
+
 // rename is rename(2). os.Rename would not replace an empty directory.
 func (localSide) rename(_ context.Context, from, to string) error {
-	if err := unix.Rename(from, to); err != nil {
+	err := localfs.WithShortPath(from, func(from string) error {
+		return localfs.WithShortPath(to, func(to string) error { return unix.Rename(from, to) })
+	})
+	if err != nil {
 		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}
 	}
 	return nil
 }
 
-func (localSide) remove(_ context.Context, name string) error { return os.Remove(name) }
+func (localSide) remove(_ context.Context, name string) error {
+	return localfs.WithShortPath(name, os.Remove)
+}
 
 // stdioSide is the argument "-". A file with that name in a directory is on another side.
 type stdioSide struct {

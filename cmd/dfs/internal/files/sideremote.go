@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"dfs/cmd/dfs/internal/remote"
+	"dfs/fs"
 	"dfs/fs/access"
 	"dfs/fs/rest"
 )
@@ -52,7 +53,7 @@ func (remoteSide) show(name string) string { return remote.Prefix + name }
 func (s remoteSide) isDir(ctx context.Context, name string) (bool, error) { return s.IsDir(ctx, name) }
 
 func (s remoteSide) each(ctx context.Context, dir string, visit func(dirEntry) error) error {
-	kinds := map[string]entryKind{"file": kindFile, "directory": kindDir}
+	kinds := map[string]entryKind{"file": kindFile, "directory": kindDir, "symlink": kindLink}
 	return s.List(ctx, remote.Href(dir), func(e rest.Entry) error {
 		name, err := localName(e.Href)
 		if err != nil {
@@ -151,6 +152,26 @@ func (s remoteSide) mkdir(ctx context.Context, name string, perm os.FileMode) er
 		if dir, _ := isTargetDir(ctx, s, name); dir {
 			return nil
 		}
+	}
+	return err
+}
+
+func (s remoteSide) readlink(ctx context.Context, name string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	resp, err := s.Call(ctx, http.MethodGet, remote.Href(name), "readlink", nil, 0)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()                                            // errors do not matter after reading
+	target, err := io.ReadAll(io.LimitReader(resp.Body, fs.PathMax+1)) // no side takes a longer one
+	return string(target), err
+}
+
+func (s remoteSide) symlink(ctx context.Context, target, name string) error {
+	_, err := s.Command(ctx, http.MethodPost, remote.Href(name), "symlink="+url.QueryEscape(target))
+	if remote.HasCode(err, "method_not_allowed") {
+		return errors.New("this node is too old to create symlinks; upgrade it")
 	}
 	return err
 }

@@ -25,6 +25,9 @@ type side interface {
 	write(ctx context.Context, name string, r io.Reader, info fileInfo) error
 	// mkdir succeeds if the directory exists.
 	mkdir(ctx context.Context, name string, perm os.FileMode) error
+	readlink(ctx context.Context, name string) (target string, _ error)
+	// symlink fails if the name exists.
+	symlink(ctx context.Context, target, name string) error
 	rename(ctx context.Context, from, to string) error
 	// remove removes a file or an empty directory.
 	remove(ctx context.Context, name string) error
@@ -63,6 +66,7 @@ const (
 	kindOther entryKind = iota
 	kindFile
 	kindDir
+	kindLink
 )
 
 const (

@@ -158,31 +158,38 @@ type warmPlan struct {
 func (p *warmPlan) scan(ctx context.Context, top string) error {
 	var device uint64
 	linked := map[uint64]bool{}
-	return filepath.WalkDir(top, func(name string, d iofs.DirEntry, err error) error {
-		var s syscall.Stat_t
-		if err == nil && (d.IsDir() || d.Type().IsRegular()) {
-			err = os.NewSyscallError("stat "+name, syscall.Lstat(name, &s))
+	var visit func(name string) error
+	visit = func(name string) error {
+		info, err := onPath(name, os.Lstat)
+		if err != nil {
+			return err
 		}
+		s := info.Sys().(*syscall.Stat_t)
 		if name == top {
 			device = s.Dev
-		} else if errors.Is(err, iofs.ErrNotExist) { // it has just been removed
-			return nil
 		}
 		switch {
-		case err != nil:
+		case s.Dev != device:
+		case info.IsDir():
+			entries, err := onPath(name, os.ReadDir)
+			for i := 0; err == nil && i < len(entries); i++ {
+				err = visit(filepath.Join(name, entries[i].Name()))
+				if errors.Is(err, iofs.ErrNotExist) { // it has just been removed
+					err = nil
+				}
+			}
 			return err
-		case d.IsDir() && s.Dev != device:
-			return filepath.SkipDir
-		case d.Type().IsRegular() && s.Dev == device && !linked[s.Ino]:
+		case info.Mode().IsRegular() && !linked[s.Ino]:
 			if s.Nlink > 1 {
 				linked[s.Ino] = true
 			}
-			if err := p.add(name, &s); err != nil {
+			if err := p.add(name, s); err != nil {
 				return err
 			}
 		}
 		return ctx.Err()
-	})
+	}
+	return visit(top)
 }
 
 // add divides a file into parts. It leaves out large holes.
@@ -190,7 +197,7 @@ func (p *warmPlan) add(name string, s *syscall.Stat_t) error {
 	p.files, p.stored = p.files+1, p.stored+uint64(min(s.Size, s.Blocks*512))
 	next := func(off int64) (int64, error) { return off, nil }
 	if s.Size-s.Blocks*512 > fusefs.WarmMax {
-		f, err := os.Open(name)
+		f, err := onPath(name, os.Open)
 		if err != nil {
 			return err
 		}
@@ -218,7 +225,9 @@ type filePart struct {
 // load puts a part into the disk cache, or else into memory. It also reads small files in any case,
 // because their data may be a part of the metadata.
 func (p *filePart) load(onDisk bool) error {
-	f, err := os.OpenFile(p.name, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
+	f, err := onPath(p.name, func(short string) (*os.File, error) {
+		return os.OpenFile(short, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
+	})
 	if errors.Is(err, iofs.ErrNotExist) { // it has just been removed
 		return nil
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path"
 	"slices"
@@ -61,7 +60,7 @@ func InTree(ctx context.Context, node fs.Admin, arg string) (string, error) {
 		return "", err
 	}
 	if local == nil {
-		return config.CleanPath(arg), nil
+		return config.CleanPath(arg), checkNotLocal(arg)
 	}
 	within, err := local.FromRoot(ctx, node)
 	if errors.Is(err, fs.ErrUnavailable) { // another form of the path would not help
@@ -92,20 +91,22 @@ func CheckDir(arg string) error {
 	if local, err := Locate(arg); err != nil || local != nil {
 		return err
 	}
-	name := strings.TrimPrefix(arg, remote.Prefix)
-	if name == "" {
+	if strings.TrimPrefix(arg, remote.Prefix) == "" {
 		return admin.UsageError("the path is empty; the root is /")
 	}
 	if err := config.CheckPath(arg); err != nil {
 		return admin.UsageError("%v", err)
 	}
-	if name == arg && !path.IsAbs(arg) {
-		if _, err := os.Lstat(arg); err == nil {
-			return admin.UsageError("%s is on this machine, and not in a mount of dfs; for the path in the filesystem, write %s",
-				arg, remote.Prefix+config.CleanPath(arg))
-		}
+	return checkNotLocal(arg)
+}
+
+// checkNotLocal refuses a relative path outside the mounts that names something on this machine.
+func checkNotLocal(arg string) error {
+	if IsRemote(arg) || path.IsAbs(arg) || !Exists(arg) {
+		return nil
 	}
-	return nil
+	return admin.UsageError("%s is on this machine, and not in a mount of dfs; for the path in the filesystem, write %s",
+		arg, remote.Prefix+config.CleanPath(arg))
 }
 
 // LiteralPath is ClusterPath for an option whose directory need not exist yet. An absolute path
@@ -177,43 +178,14 @@ func LocalPaths(ctx context.Context, a *admin.Options, arg string) ([]string, er
 	return placesOf(ctx, a, arg)
 }
 
-// FilePath is InTree for commands that use HTTP. Their users may be unable to ask the cluster
-// about mounts, and an account has a root of its own. So a path that exists means itself, unless it
-// is relative and contains "." or "..".
-func FilePath(ctx context.Context, a *admin.Options, c *remote.Client, arg string) (name string, err error) {
-	name = RemotePath(arg)
-	names := strings.Split(arg, "/")
-	dotted := !path.IsAbs(arg) && (slices.Contains(names, ".") || slices.Contains(names, ".."))
-	if local, err := Locate(arg); err != nil || local == nil || c.Token != "" && !dotted {
-		return name, err
-	}
-	if c.Token != "" {
-		return "", errAccountInMount(arg)
-	}
-	if !dotted {
-		if _, err := c.Command(ctx, http.MethodGet, remote.Href(name), "list&limit=1"); !remote.HasCode(err, "not_found") {
-			return name, nil
-		}
-	}
-	err = askAboutMounts(ctx, a, func(ctx context.Context, node fs.Admin) (err error) {
-		name, err = InTree(ctx, node, arg)
-		return err
-	})
-	if err != nil && !dotted {
-		err = fmt.Errorf("%s%s does not exist, and the path leads into a mount on this machine: %w",
-			remote.Prefix, RemotePath(arg), err)
-	}
-	return name, err
-}
-
-// ChangedPath is FilePath for commands that change something. A path that leads into a mount means
-// what the user sees there, also if the root of the filesystem has a file of that name.
-func ChangedPath(ctx context.Context, a *admin.Options, c *remote.Client, arg string) (string, error) {
+// FilePath is InTree for commands that use HTTP. It asks the cluster only if the path leads into a
+// mount.
+func FilePath(ctx context.Context, a *admin.Options, c *remote.Client, arg string) (string, error) {
 	switch local, err := Locate(arg); {
 	case err != nil:
 		return "", err
 	case local == nil:
-		return RemotePath(arg), CheckDir(arg)
+		return RemotePath(arg), checkNotLocal(arg)
 	case c.Token != "":
 		return "", errAccountInMount(arg)
 	}
