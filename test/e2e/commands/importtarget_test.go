@@ -123,7 +123,9 @@ func TestImport_KeepsSmallHolesAndDeepTreesButNoPrivateAttributes(t *testing.T) 
 	must.Succeed(t, root.MkdirAll(deep, 0o755))
 	must.Succeed(t, root.WriteFile(deep+"f", []byte("deep"), 0o644))
 	s.run(0, "", "loses the attribute trusted.gfid")
-	s.run(0, "--verify")
+	if r := s.run(0, "--verify"); r.ReadBytes < 49<<20 {
+		t.Errorf("the verification has trusted the source's holes: %+v", r)
+	}
 	s.wantInTarget(`du -k sparse; getfattr -m - . sparse; find . -name f -execdir cat {} +`,
 		"200 sparse # file: sparse trusted.mine deep")
 }
