@@ -30,29 +30,18 @@ type Copier struct {
 // Dir copies everything in the directory from, and its attributes, to an existing, empty directory.
 // The copy is not durable before FS.Sync. After an error, a part of it exists.
 func (c *Copier) Dir(ctx context.Context, from *fs.Attr, to fs.Ino) error {
-	return c.copy(ctx, from, to, "")
-}
-
-// Name copies a file, or a directory with everything in it, to a new name in an empty directory.
-// Like Dir it may leave a part of the copy behind. The directory loses its default ACL and its
-// set-group-ID bit.
-func (c *Copier) Name(ctx context.Context, from *fs.Attr, to fs.Ino, name string) error {
-	return c.copy(ctx, from, to, name)
-}
-
-func (c *Copier) copy(ctx context.Context, from *fs.Attr, to fs.Ino, name string) error {
 	if err := c.begin(ctx, to); err != nil {
 		return err
 	}
 	tree := sourceTree{c.From, max(min(c.Parallel, readsAtOnce), 1)}
-	top, err := tree.top(ctx, name, from)
+	top, err := tree.top(ctx, "", from)
 	if err != nil {
 		return err
 	}
 	w := &writer{from: tree, to: c.To, parallel: c.Parallel,
 		complete: func(e *Entry, _ bool) error { return c.Copied(e.Attr.Ino, e.made) },
 		failed: func(e *Entry, err error) error {
-			return fmt.Errorf("copy %s: %w", name+"/"+e.Path(), err)
+			return fmt.Errorf("copy %s: %w", "/"+e.Path(), err)
 		}}
 	return w.run(ctx, top, to)
 }

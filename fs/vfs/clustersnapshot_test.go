@@ -3,6 +3,7 @@ package vfs
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,7 +63,7 @@ func TestClusterSnapshot_HasWhatMountsHaveNotCommitted(t *testing.T) {
 	})
 }
 
-func TestSameToday_RefusesAFileWhosePermissionsHaveChanged(t *testing.T) {
+func TestMayUsePastUnknown_RefusesAFileWhosePermissionsHaveChanged(t *testing.T) {
 	for name, change := range map[string]fs.Setattr{
 		"mode":  {Set: fs.SetMode, Mode: 0o600},
 		"owner": {Set: fs.SetUID, UID: 7},
@@ -72,12 +73,13 @@ func TestSameToday_RefusesAFileWhosePermissionsHaveChanged(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
 			m, ctx := w.leased(t, Config{}), ctxT(t)
 			ino := m.stored("f", nil).Ino()
+			setattr(t, m, ino, fs.Setattr{Set: fs.SetMode, Mode: 0o660})
 			must.Succeed(t, w.meta.CreateSnapshot(ctx, "s", 1))
 			then, at := m.attr(ino), Place{Dir: fs.RootIno, Name: "f"}
 			then.Ino = ino.In(1)
-			mustBeErr(t, m.SameToday(ctx, &then, at), nil)
+			mustBeErr(t, m.MayUsePastUnknown(ctx, &then, at, state.PermRead), nil)
 			must.Get(m.Setattr(ctx, ino, change))
-			mustBeErr(t, m.SameToday(ctx, &then, at), fs.ErrAccess)
+			mustBeErr(t, m.MayUsePastUnknown(ctx, &then, at, state.PermRead), fs.ErrAccess)
 		})
 	}
 }
@@ -86,13 +88,15 @@ func TestFileInASnapshot_HasThePermissionsOfItsInodeAfterARename(t *testing.T) {
 	race(t, Config{}, func(t *testing.T, w *world, _, owner *mount) {
 		w.wrap = func(line fs.Meta) fs.Meta { return uncachedReads{line} }
 		m, ctx, ino := w.mount(t, Config{}), ctxT(t), owner.stored("f", nil).Ino()
-		setattr(t, owner, ino, fs.Setattr{Set: fs.SetMode, Mode: 0o640})
+		setattr(t, owner, ino, fs.Setattr{Set: fs.SetMode, Mode: 0o660})
 		must.Succeed(t, w.meta.CreateSnapshot(ctx, "s", 1))
 		then, at := owner.attr(ino), Place{Dir: fs.RootIno, Name: "f"}
 		then.Ino = ino.In(1)
 		owner.mustRename("f", "g")
-		must.Succeed(t, owner.Setxattr(ctx, ino, fs.XattrACLAccess, []byte(groupACL), 0)) // the mode stays
-		mayRead := func(uid uint32) error { return m.MayToday(ctx, &state.User{UID: uid}, &then, at, state.PermRead) }
+		writers := strings.ReplaceAll(groupACL, "\x00\x04\x00\x07", "\x00\x06\x00\x07") // u:7:rw-
+		writers = strings.ReplaceAll(writers, "\x10\x00\x04", "\x10\x00\x06")           // m::rw-, so the mode stays
+		must.Succeed(t, owner.Setxattr(ctx, ino, fs.XattrACLAccess, []byte(writers), 0))
+		mayRead := func(uid uint32) error { return m.MayUsePast(ctx, &state.User{UID: uid}, &then, at, state.PermRead) }
 		for _, step := range []string{"getattr", "getxattr"} {
 			m.sw.set(step, errFinal)
 			mustBeErr(t, mayRead(7), errFinal)
@@ -100,7 +104,7 @@ func TestFileInASnapshot_HasThePermissionsOfItsInodeAfterARename(t *testing.T) {
 		}
 		mustBeErr(t, mayRead(7), nil)
 		mustBeErr(t, mayRead(8), fs.ErrAccess)
-		mustBeErr(t, m.SameToday(ctx, &then, at), fs.ErrAccess)
+		mustBeErr(t, m.MayUsePastUnknown(ctx, &then, at, state.PermRead), fs.ErrAccess)
 	})
 }
 
@@ -114,6 +118,7 @@ func TestFileInASnapshot_HasNoPresentOnceItIsRemovedOrItsDirectoryIsAFile(t *tes
 		then := setattr(t, m, ino, fs.Setattr{Set: fs.SetMode, Mode: 0o600})
 		then.Ino = ino.In(1)
 		must.Succeed(t, m.Unlink(ctx, fs.RootIno, "f")) // it is still open
-		mustBeErr(t, m.MayToday(ctx, &state.User{UID: 7}, &then, at, state.PermRead), nil)
+		mustBeErr(t, m.MayUsePast(ctx, &state.User{UID: then.UID}, &then, at, state.PermRead), nil)
+		mustBeErr(t, m.MayUsePast(ctx, &state.User{UID: 7}, &then, at, state.PermRead), fs.ErrAccess)
 	})
 }

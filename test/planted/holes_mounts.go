@@ -61,6 +61,12 @@ var mountFaults = []fault{
 	{"trash: an emptying takes the files of other directories", fixedSeeds, []edit{
 		{"raftmeta/state/view_emptying.go", "reachable && !below", "reachable && !below && false"},
 	}},
+	{"trash: an owner's emptying takes the files of others", fixedSeeds, []edit{
+		{"raftmeta/state/view_emptying.go", "covered && request.Share != 0", "false"},
+	}},
+	{"trash: a personal setting covers the files of others", fixedSeeds, []edit{
+		{"raftmeta/state/internal/record/trashtimes.go", "s.Covers(owner)", "true"},
+	}},
 	{"trash: a purge takes a file's data from the snapshots", fixedSeeds, []edit{
 		{"raftmeta/state/internal/machine/trash.go", "onlyUpTo(i.Ino, k.Era)", "onlyUpTo(i.Ino, 0)"},
 	}},

@@ -3,7 +3,9 @@ package rules
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"dfs/fs"
@@ -38,8 +40,8 @@ func (r *Run) hasTrashTimes() bool {
 func (r *Run) noteDeleted(n *node, name string) *deleted {
 	d := &deleted{node: n, from: n.parent, as: name, isLast: isFile(n) && n.links() == 1, at: time.Now(), keep: 24 * time.Hour}
 	for dir := n.parent; dir != nil; dir = dir.parent {
-		if dir.trash != "" {
-			d.keep, _ = time.ParseDuration(dir.trash) // "off" is 0
+		if keep, owner, _ := strings.Cut(dir.trash, " uid="); keep != "" && (owner == "" || owner == fmt.Sprint(n.owner.uid)) {
+			d.keep, _ = time.ParseDuration(keep) // "off" is 0
 			break
 		}
 	}
@@ -75,7 +77,16 @@ func (r *Run) isInTrash(d *deleted) bool {
 
 func (s *step) setTrash() {
 	s = s.asAdmin()
-	s.setTrashOf(pick(s, s.root, s.shared, s.pickNode((*node).isDir)), pick(s, "1m", "1m", "2m", "24h", fs.TrashOff))
+	dir, value := pick(s, s.root, s.shared, s.pickNode((*node).isDir)), pick(s, "1m", "1m", "2m", "24h", fs.TrashOff)
+	if s.dice.IntN(3) == 0 {
+		value += fmt.Sprint(" uid=", s.anyOwner())
+	}
+	s.setTrashOf(dir, value)
+}
+
+// anyOwner returns the owner of some file or directory.
+func (s *step) anyOwner() uint32 {
+	return s.pickNode(func(*node) bool { return true }).owner.uid
 }
 
 func (s *step) setTrashOf(dir *node, value string) {
@@ -89,7 +100,7 @@ func (s *step) setTrashOf(dir *node, value string) {
 	s.syncAll()
 }
 
-// emptyTrash must take what was deleted below one directory, and nothing else.
+// emptyTrash must take what was deleted below one directory, perhaps of one owner, and nothing else.
 func (s *step) emptyTrash() {
 	s = s.asAdmin()
 	dir := s.find(func(n *node) bool { return n.isDir() && n.flags == 0 })
@@ -97,13 +108,22 @@ func (s *step) emptyTrash() {
 		return
 	}
 	s.syncAll()
+	owner, isOwners := s.anyOwner(), s.dice.IntN(2) == 0
 	for _, d := range s.deleted {
-		if d.mayBeOut = d.mayBeOut || !d.parent.isLinked(); d.isIn(dir) && !d.mayBeOut {
+		if isOwners && d.owner.uid != owner {
+			continue
+		}
+		d.mayBeOut = d.mayBeOut || !d.parent.isLinked()
+		if d.isIn(dir) && !d.mayBeOut {
 			d.keep = 0
 		}
 	}
-	s.judge(s.vfs.Setxattr(s.ctx, dir.ino, fs.XattrEmptyTrash, []byte{1}, 0), "empty the trash of %d", dir.ino)
-	s.changed(dir)
+	if isOwners {
+		s.judge(s.vfs.EmptyTrash(s.ctx, dir.ino, owner), "empty the trash of user %d in %d", owner, dir.ino)
+	} else {
+		s.judge(s.vfs.Setxattr(s.ctx, dir.ino, fs.XattrEmptyTrash, []byte{1}, 0), "empty the trash of %d", dir.ino)
+		s.changed(dir)
+	}
 	s.syncAll()
 	s.await("the trash is not emptied", func() bool { return must.Get(s.cluster.View().NextEmptying()) == command.Emptying{} })
 	s.lookInTrash()
