@@ -60,7 +60,8 @@ const OpenKillPriv = 1 << 28
 // this mount, so pages that the kernel cached then are still right. It is false if the first read
 // must change the atime, because the kernel may not tell of reads of cached pages. Errors:
 // ErrNotExist, ErrIsDir, ErrInvalid for other types, ErrReadOnly,
-// ErrPermission if flags of the file forbid it, ErrAccess if the Squash of the certificate does.
+// ErrPermission if flags of the file forbid it, ErrAccess if the Squash of the certificate does,
+// ErrCorrupt if it has XattrDamaged.
 func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *Handle, keepCache bool, err error) {
 	changes := isWritable(flags) || flags&syscall.O_TRUNC != 0
 	if changes && f.ReadOnly() {
@@ -78,6 +79,9 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 	h, truncate := f.newHandle(n, errs, flags, lockLosses), flags&syscall.O_TRUNC != 0
 	if err = cmp.Or(n.CheckWhole(), openable(a)); err == nil {
 		err = f.writer.PermitOpen(ctx, ino, permissionsFor(flags))
+	}
+	if err == nil && a.Mode == 0 {
+		err = f.checkUndamaged(ctx, ino)
 	}
 	if err == nil && changes {
 		err = f.mayWrite(ctx, ino, h.appends() && !truncate)

@@ -26,6 +26,8 @@ type changes struct {
 
 	// damaged has the files whose data is left out, each with a blob that cannot be read.
 	damaged map[fs.Ino]fs.BlobID
+	// marked has the files that were damaged before this round.
+	marked map[fs.Ino]bool
 
 	ops       int
 	bytes     uint64 // that the planned operations write
@@ -34,7 +36,7 @@ type changes struct {
 }
 
 func receiveChanges(ctx context.Context, temp string, write func(*os.File) error) (c *changes, err error) {
-	c = &changes{damaged: map[fs.Ino]fs.BlobID{}}
+	c = &changes{damaged: map[fs.Ino]fs.BlobID{}, marked: map[fs.Ino]bool{}}
 	if c.table, err = scratch.NewTable(temp); err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/fs/vfs"
 )
 
 // ErrDamaged says that the data of some files cannot be read from the source.
@@ -53,7 +54,7 @@ func (c *changes) checkKnownDamage(ctx context.Context, from Source, known []fs.
 	}
 	lost := map[fs.BlobID]bool{}
 	for _, f := range known {
-		lost[f.Blob] = true
+		lost[f.Blob], c.marked[f.Ino] = true, true
 	}
 	return c.eachExtent(ctx, func(ino fs.Ino, x *fs.Extent) (err error) {
 		if !x.Inline() && lost[x.Blob] {
@@ -63,8 +64,8 @@ func (c *changes) checkKnownDamage(ctx context.Context, from Source, known []fs.
 	})
 }
 
-// withoutDamage changes operations so that damaged files keep their content. These lose all permissions, so
-// that no user takes the old content for the new one.
+// withoutDamage changes operations so that damaged files keep their content. These lose all permissions
+// and get vfs.XattrDamaged, so that no user takes the old content for the new one.
 func (c *changes) withoutDamage(ops []fs.Op) (kept []fs.Op) {
 	for _, op := range ops {
 		// partial: the other operations change neither content nor permissions
@@ -74,8 +75,12 @@ func (c *changes) withoutDamage(ops []fs.Op) (kept []fs.Op) {
 				continue
 			}
 		case *fs.Setattr:
+			isLast := o.Set&fs.SetMtime != 0 // it follows the file's data
 			if c.isDamaged(o.Ino) {
 				o.Set, o.Mode = o.Set&^(fs.SetSize|fs.SetMtime)|fs.SetMode, 0
+			}
+			if isLast {
+				kept = append(kept, c.markOps(o.Ino)...)
 			}
 		case *fs.Setxattr:
 			if c.isDamaged(o.Ino) && o.Name == fs.XattrACLAccess {
@@ -86,6 +91,17 @@ func (c *changes) withoutDamage(ops []fs.Op) (kept []fs.Op) {
 		kept = append(kept, op)
 	}
 	return kept
+}
+
+// markOps returns the operations that give a file vfs.XattrDamaged, or take it away.
+func (c *changes) markOps(ino fs.Ino) []fs.Op {
+	switch {
+	case c.isDamaged(ino):
+		return []fs.Op{&fs.Setxattr{Ino: ino, Name: vfs.XattrDamaged}}
+	case c.marked[ino]: // Removexattr alone fails if the file was made anew, or an older version has listed it
+		return []fs.Op{&fs.Setxattr{Ino: ino, Name: vfs.XattrDamaged}, &fs.Removexattr{Ino: ino, Name: vfs.XattrDamaged}}
+	}
+	return nil
 }
 
 // listDamage puts the damaged files into the record. Those that the round mends stay until it ends, because

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"dfs/fs"
@@ -49,6 +50,11 @@ func TestDamagedFile_IsNamedKeepsItsContentAndIsCopiedLater(t *testing.T) {
 		if old, new := b.attr("old"), b.attr("new"); old.Used != blobBytes || new.Size != 0 || old.Mode|new.Mode != 0 ||
 			b.attr("other").Used != blobBytes {
 			t.Errorf("the mirror has %q", b.list("", "/"))
+		}
+		for _, name := range []string{"old", "new"} {
+			if _, _, _, err := b.user.Open(t.Context(), b.attr(name).Ino, syscall.O_RDONLY); !errors.Is(err, fs.ErrCorrupt) {
+				t.Errorf("root opens %s: %v", name, err)
+			}
 		}
 		b.tryOut(source, "old")
 		must.Get(a.user.Transact(t.Context(), nil, &fs.Unlink{Parent: fs.RootIno, Name: "new"},
