@@ -17,8 +17,6 @@ package cluster
 import (
 	"context"
 
-	"google.golang.org/grpc"
-
 	"dfs/cluster/internal/bootstrap"
 	"dfs/cluster/internal/gossip"
 	"dfs/cluster/internal/rpc"
@@ -100,11 +98,6 @@ func NewBootstrap(cfg BootstrapConfig) (*Bootstrap, error) { return bootstrap.Ne
 // Enrol asks the node at addr for a certificate for this machine; see [rpc.Enrol].
 func Enrol(ctx context.Context, addr string, token pki.Token, r EnrolRequest) (*pki.Grant, error) {
 	return rpc.Enrol(ctx, addr, token, r)
-}
-
-// RegisterCertificates registers the service that renews certificates; see [rpc.RegisterCertificates].
-func RegisterCertificates(s grpc.ServiceRegistrar, issuer func() (*pki.Issuer, error)) {
-	rpc.RegisterCertificates(s, issuer)
 }
 
 // RenewAt returns a [pki.Sign] that asks the nodes at addrs; see [rpc.RenewAt].

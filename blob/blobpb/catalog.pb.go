@@ -1210,6 +1210,8 @@ type OverviewReply struct {
 	CompressChanged      uint64   `protobuf:"varint,8,opt,name=compress_changed,json=compressChanged,proto3" json:"compress_changed,omitempty"`                    // Raft index at which policies have last changed the compression of blobs
 	RepairBytesPerSecond uint64   `protobuf:"varint,9,opt,name=repair_bytes_per_second,json=repairBytesPerSecond,proto3" json:"repair_bytes_per_second,omitempty"` // these two are an fs.RepairSettings
 	RepairPausedUntil    int64    `protobuf:"fixed64,10,opt,name=repair_paused_until,json=repairPausedUntil,proto3" json:"repair_paused_until,omitempty"`
+	Retired              []string `protobuf:"bytes,11,rep,name=retired,proto3" json:"retired,omitempty"` // those of the revoked names that removed nodes had
+	Known                [][]byte `protobuf:"bytes,12,rep,name=known,proto3" json:"known,omitempty"`     // ids of certificates
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -1312,6 +1314,20 @@ func (x *OverviewReply) GetRepairPausedUntil() int64 {
 		return x.RepairPausedUntil
 	}
 	return 0
+}
+
+func (x *OverviewReply) GetRetired() []string {
+	if x != nil {
+		return x.Retired
+	}
+	return nil
+}
+
+func (x *OverviewReply) GetKnown() [][]byte {
+	if x != nil {
+		return x.Known
+	}
+	return nil
 }
 
 type Config struct {
@@ -1573,7 +1589,7 @@ const file_blob_blobpb_catalog_proto_rawDesc = "" +
 	"\x0fOverviewRequest\x12)\n" +
 	"\x04seen\x18\x01 \x01(\v2\x15.dfs.blob.v1.PositionR\x04seen\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\x04R\aversion\"\x8f\x03\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\"\xbf\x03\n" +
 	"\rOverviewReply\x12%\n" +
 	"\x02at\x18\x01 \x01(\v2\x15.dfs.blob.v1.PositionR\x02at\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12+\n" +
@@ -1585,7 +1601,9 @@ const file_blob_blobpb_catalog_proto_rawDesc = "" +
 	"\x10compress_changed\x18\b \x01(\x04R\x0fcompressChanged\x125\n" +
 	"\x17repair_bytes_per_second\x18\t \x01(\x04R\x14repairBytesPerSecond\x12.\n" +
 	"\x13repair_paused_until\x18\n" +
-	" \x01(\x10R\x11repairPausedUntil\"\xc3\x01\n" +
+	" \x01(\x10R\x11repairPausedUntil\x12\x18\n" +
+	"\aretired\x18\v \x03(\tR\aretired\x12\x14\n" +
+	"\x05known\x18\f \x03(\fR\x05known\"\xc3\x01\n" +
 	"\x06Config\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1a\n" +
 	"\breplicas\x18\x02 \x01(\rR\breplicas\x12!\n" +

@@ -105,11 +105,13 @@ type Grant struct {
 // Overview says which nodes a cluster has, and what is configured.
 type Overview struct {
 	At          Position
-	Config      *state.Config // nil before the cluster is formed
-	MinReplicas int           // how many replicas a new blob needs now
-	Nodes       []fs.NodeInfo // as state.View.Nodes returns them
-	Revoked     []string      // names of revoked certificates
-	Removed     bool          // the node that asks was removed from the cluster
+	Config      *state.Config      // nil before the cluster is formed
+	MinReplicas int                // how many replicas a new blob needs now
+	Nodes       []fs.NodeInfo      // as state.View.Nodes returns them
+	Revoked     []string           // names of revoked certificates
+	Removed     bool               // the node that asks was removed from the cluster
+	Retired     []string           // those of the revoked names that removed nodes had
+	Known       []fs.CertificateID // the recorded certificates; only while fs.IssuerName is revoked
 	// CompressChanged is as in state.View: after this index, nodes look again which of their blobs
 	// they should compress.
 	CompressChanged uint64

@@ -95,6 +95,10 @@ func overviewToPB(o *Overview) *blobpb.OverviewReply {
 	p := &blobpb.OverviewReply{MinReplicas: uint32(o.MinReplicas), Revoked: o.Revoked, Removed: o.Removed,
 		CompressChanged:      o.CompressChanged,
 		RepairBytesPerSecond: o.Repair.BytesPerSecond, RepairPausedUntil: int64(o.Repair.PausedUntil)}
+	p.Retired = o.Retired
+	for _, id := range o.Known {
+		p.Known = append(p.Known, id[:])
+	}
 	if c := o.Config; c != nil {
 		p.Config = &blobpb.Config{Cluster: c.Cluster, Replicas: uint32(c.Replicas), MinReplicas: uint32(c.MinReplicas),
 			InlineMax: uint32(c.InlineMax), SessionTimeout: c.SessionTimeout, Created: int64(c.Created)}
@@ -110,6 +114,12 @@ func overviewFromPB(p *blobpb.OverviewReply) *Overview {
 	o := &Overview{At: positionFromPB(p.GetAt()), MinReplicas: int(p.GetMinReplicas()), Revoked: p.GetRevoked(),
 		Removed: p.GetRemoved(), CompressChanged: p.GetCompressChanged(),
 		Repair: fs.RepairSettings{BytesPerSecond: p.GetRepairBytesPerSecond(), PausedUntil: fs.Time(p.GetRepairPausedUntil())}}
+	o.Retired = p.GetRetired()
+	for _, id := range p.GetKnown() {
+		if len(id) == fs.TokenHashSize {
+			o.Known = append(o.Known, fs.CertificateID(id))
+		}
+	}
 	if c := p.GetConfig(); c != nil {
 		o.Config = &state.Config{Cluster: c.GetCluster(), Replicas: int(c.GetReplicas()), MinReplicas: int(c.GetMinReplicas()),
 			InlineMax: int(c.GetInlineMax()), SessionTimeout: c.GetSessionTimeout(), Created: fs.Time(c.GetCreated())}

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -218,11 +219,41 @@ func (l *Local) Overview(ctx context.Context, node fs.NodeID) (*Overview, error)
 		if err != nil {
 			return err
 		}
-		revoked, err := v.RevokedCertificates()
-		for i := range revoked {
-			o.Revoked = append(o.Revoked, revoked[i].Name)
-		}
-		return err
+		return o.readAccess(v)
 	})
 	return o, err
+}
+
+// readAccess fills in what a node needs to judge certificates.
+func (o *Overview) readAccess(v state.View) error {
+	revoked, err := v.RevokedCertificates()
+	if err != nil {
+		return err
+	}
+	for _, r := range revoked {
+		o.Revoked = append(o.Revoked, r.Name)
+	}
+	nodeOf := map[string]fs.NodeID{} // by the name of its certificate, which is usually its own
+	if slices.Contains(o.Revoked, fs.IssuerName) {
+		known, err := v.KnownCertificates()
+		if err != nil {
+			return err
+		}
+		for _, k := range known {
+			o.Known = append(o.Known, k.ID)
+			if k.Node != "" {
+				nodeOf[k.Name] = k.Node
+			}
+		}
+	}
+	for _, name := range o.Revoked {
+		removed, err := v.Removed(cmp.Or(nodeOf[name], fs.NodeID(name)))
+		if err != nil {
+			return err
+		}
+		if removed {
+			o.Retired = append(o.Retired, name)
+		}
+	}
+	return nil
 }

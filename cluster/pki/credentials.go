@@ -60,9 +60,10 @@ type Credentials struct {
 type keyMaterial struct {
 	pair        tls.Certificate
 	pool        *x509.CertPool
-	root        *x509.Certificate // the root that signed the issuer of pair
-	origin      origin            // of the certificate's file
-	renewSpread float64           // in [0, 1): delays the renewal, see due
+	roots       []*x509.Certificate // those in pool
+	root        *x509.Certificate   // the root that signed the issuer of pair
+	origin      origin              // of the certificate's file
+	renewSpread float64             // in [0, 1): delays the renewal, see due
 }
 
 // Open reads the files of a machine and checks that its certificate has the given role. The error
@@ -207,7 +208,7 @@ func (c *Credentials) material(files Files, certPEM, keyPEM []byte) (*keyMateria
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
-	m := &keyMaterial{pool: pool(roots), renewSpread: rand.Float64()}
+	m := &keyMaterial{pool: pool(roots), roots: roots, renewSpread: rand.Float64()}
 	if m.pair, err = tls.X509KeyPair(certPEM, keyPEM); err != nil {
 		return nil, fmt.Errorf("TLS: %s and %s: %w: %w", files.Cert, files.Key, err, fs.ErrInvalid)
 	}

@@ -16,5 +16,6 @@
 // Only the holder of an issuer's key can replace a certificate that has expired: the operator with
 // [Reissue], and a node for itself.
 //
-// Caveat: this package knows nothing of revocations, which are in the cluster's state.
+// A [Trust] decides which of the authority's certificates a cluster accepts. Caveat: its facts are in
+// the cluster's state, so only nodes have one.
 package pki

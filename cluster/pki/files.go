@@ -63,6 +63,15 @@ type Files struct{ CA, Cert, Key string }
 // cluster.
 func (f Files) nextKey() string { return f.Key + ".next" }
 
+// Holder returns what the certificate says. It does not check the certificate.
+func (f Files) Holder() (Peer, error) {
+	leaf, err := readCert(f.Cert)
+	if err != nil {
+		return Peer{}, err
+	}
+	return HolderOf(leaf)
+}
+
 // FilesIn finds a machine's files in a directory made by Issue or Enrol. The directory must contain
 // exactly one certificate with the wanted role. fs.ErrNotExist means that it has none, and never that
 // this user may not look.

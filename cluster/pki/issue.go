@@ -32,6 +32,8 @@ type Request struct {
 	Scope fs.Scope // restricts a mount
 	// From is when the certificate becomes valid; zero means now.
 	From time.Time
+	// File is the name of the files that Issue writes, without their endings; see Issue for the default.
+	File string
 	// NoIssuer keeps the issuer's key away from a node. The node then asks others to renew its
 	// certificate.
 	NoIssuer bool
@@ -41,7 +43,7 @@ type Request struct {
 var nameRule = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 // reservedNames would collide with other files.
-var reservedNames = []string{"ca", "issuer", "gossip"}
+var reservedNames = []string{"ca", fs.IssuerName, "gossip"}
 
 // ValidName reports whether s can be the name in a certificate.
 func ValidName(s string) bool { return nameRule.MatchString(s) && !slices.Contains(reservedNames, s) }
@@ -90,7 +92,8 @@ func (r *Request) validate() error {
 // to the directory out: ca.crt, NAME.crt and NAME.key. A node also gets gossip.key and, unless
 // r.NoIssuer is set, the issuer's certificate and key. If one of the files exists, nothing is
 // written, and the error is fs.ErrExist. Only a ca.crt of this authority may exist, so that one
-// directory can hold certificates of several roles.
+// directory can hold certificates of several roles. If NAME.crt has another role, the new files get
+// the name that [Role.SecondFile] returns.
 func Issue(dir, out string, r Request) error {
 	if err := r.validate(); err != nil {
 		return err
@@ -107,7 +110,8 @@ func Issue(dir, out string, r Request) error {
 	if err != nil {
 		return err
 	}
-	files := []newFile{{r.Name + keySuffix, private, secretMode}, {r.Name + certSuffix, chain, publicMode}}
+	file := cmp.Or(r.File, r.fileIn(out))
+	files := []newFile{{file + keySuffix, private, secretMode}, {file + certSuffix, chain, publicMode}}
 	if old, err := textfile.Read(filepath.Join(out, CACertFile)); err != nil || !bytes.Contains(old, issuer.Root()) {
 		files = append(files, newFile{CACertFile, issuer.Root(), publicMode})
 	}
@@ -123,6 +127,15 @@ func Issue(dir, out string, r Request) error {
 			newFile{IssuerCertFile, issuer.certPEM, publicMode})
 	}
 	return writeNew(out, files)
+}
+
+func (r *Request) fileIn(dir string) string {
+	if first, err := readCert(filepath.Join(dir, r.Name+certSuffix)); err == nil {
+		if role, err := RoleOf(first); err == nil && role != r.Role {
+			return r.Role.SecondFile(r.Name)
+		}
+	}
+	return r.Name
 }
 
 // validity returns the times between which the certificate is valid.

@@ -28,11 +28,34 @@ type Issuer struct {
 	root    *x509.Certificate
 	certPEM []byte
 	keyPEM  []byte
+	sponsor *sponsor // nil: its certificates get no vouchers
 }
 
 // OpenIssuer reads the issuer in the directory of an authority or a node. The error is
-// fs.ErrNotExist if there is none.
+// fs.ErrNotExist if there is none. The root or that node vouches for what it signs.
 func OpenIssuer(dir string) (*Issuer, error) {
+	i, err := readIssuer(dir)
+	if err == nil {
+		i.sponsor, err = sponsorIn(dir, i.root)
+	}
+	return i, err
+}
+
+// OpenIssuer reads the issuer in a directory for the node that has these credentials, which vouches
+// for what it signs.
+func (c *Credentials) OpenIssuer(dir string) (*Issuer, error) {
+	i, err := readIssuer(dir)
+	if err != nil {
+		return nil, err
+	}
+	own := c.current().pair
+	if key, ok := own.PrivateKey.(*ecdsa.PrivateKey); ok {
+		i.sponsor = &sponsor{own.Leaf, key}
+	}
+	return i, nil
+}
+
+func readIssuer(dir string) (*Issuer, error) {
 	i := &Issuer{}
 	roots, err := readCerts(filepath.Join(dir, CACertFile))
 	if errors.Is(err, os.ErrNotExist) {
@@ -98,10 +121,10 @@ func (i *Issuer) Issue(r Request, public *ecdsa.PublicKey) (chain []byte, err er
 	}
 	template := r.template(i.cert.Issuer.CommonName)
 	template.NotBefore, template.NotAfter = from, end
-	return i.sign(template, public)
+	return i.sign(template, template, public)
 }
 
-// Renew issues a certificate that differs from old only in its public key and validity. Subject,
+// Renew issues a certificate that differs from old only in its validity and maybe its key. Subject,
 // names and role are copied byte for byte, and the lifetime is the same, unless the issuer expires
 // earlier. The error is fs.ErrPermission if this issuer has not signed old, and fs.ErrInvalid if
 // the new certificate would not last longer than old.
@@ -132,7 +155,7 @@ func (i *Issuer) reissue(old *x509.Certificate, public *ecdsa.PublicKey, until t
 		RawSubject: old.RawSubject, NotBefore: from, NotAfter: end, BasicConstraintsValid: true,
 		KeyUsage: old.KeyUsage, ExtKeyUsage: old.ExtKeyUsage, UnknownExtKeyUsage: old.UnknownExtKeyUsage,
 		ExtraExtensions: subjectAltName(old),
-	}, public)
+	}, old, public)
 }
 
 // subjectAltName returns the extension that contains a certificate's names and role (RFC 5280,
@@ -146,7 +169,11 @@ func subjectAltName(c *x509.Certificate) (found []pkix.Extension) {
 	return found
 }
 
-func (i *Issuer) sign(template *x509.Certificate, public *ecdsa.PublicKey) ([]byte, error) {
+// sign makes a certificate with the name and the role of like.
+func (i *Issuer) sign(template, like *x509.Certificate, public *ecdsa.PublicKey) ([]byte, error) {
+	if err := i.sponsor.addVouchers(template, like, public); err != nil {
+		return nil, err
+	}
 	leaf, err := sign(template, i.cert, public, i.key)
 	if err != nil {
 		return nil, err

@@ -315,7 +315,7 @@ func forge(t *testing.T, ca string, change func(*x509.Certificate)) *Credentials
 	template := r.template("forger")
 	template.NotBefore, template.NotAfter = r.validity(time.Now())
 	change(template)
-	chain, err := issuer.sign(template, &key.PublicKey)
+	chain, err := issuer.sign(template, template, &key.PublicKey)
 	if err != nil {
 		t.Fatal(err)
 	}

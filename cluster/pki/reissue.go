@@ -2,6 +2,7 @@ package pki
 
 import (
 	"bytes"
+	"crypto/ecdsa"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -33,19 +34,24 @@ func (c *Credentials) keepOwnValid() {
 	}
 }
 
-// reissueOwn replaces a node's certificate with its own issuer. It returns invalid, which says what is
-// wrong with old, if there is no issuer that is valid now.
+// reissueOwn replaces a node's certificate with its own issuer. It keeps the key, by which the
+// cluster knows the node. It returns invalid, which says what is wrong with old, if there is no
+// issuer that is valid now.
 func (c *Credentials) reissueOwn(old *x509.Certificate, invalid error) error {
 	files := c.currentFiles()
 	if role, err := RoleOf(old); err != nil || role != RoleNode || c.role != RoleNode {
 		return invalid
 	}
-	issuer, err := OpenIssuer(filepath.Dir(files.CA))
+	issuer, err := readIssuer(filepath.Dir(files.CA))
 	if err != nil || !issuer.validAt(time.Now()) {
 		return invalid
 	}
+	key, private, err := c.storedKey()
+	if err != nil {
+		return errors.Join(invalid, err)
+	}
 	return c.withLock(func(install installer) error {
-		chain, private, err := issuer.reissueWithNewKey(old)
+		chain, err := issuer.reissue(old, &key.PublicKey, time.Now())
 		if err != nil {
 			return errors.Join(invalid, err)
 		}
@@ -58,6 +64,20 @@ func (c *Credentials) reissueOwn(old *x509.Certificate, invalid error) error {
 		install(fresh, chain, private)
 		return nil
 	})
+}
+
+// storedKey reads the key of the certificate in the files, which need not be valid.
+func (c *Credentials) storedKey() (key *ecdsa.PrivateKey, private []byte, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	certPEM, err := textfile.Read(c.files.Cert)
+	if err == nil {
+		private, err = c.readKey(certPEM)
+	}
+	if err == nil {
+		key, err = decodeKey(private)
+	}
+	return key, private, err
 }
 
 func (i *Issuer) validAt(t time.Time) bool { return validAt(i.cert, t) && validAt(i.root, t) }
@@ -144,6 +164,29 @@ func (i *Issuer) replace(files Files, old *x509.Certificate) (*x509.Certificate,
 	return readCert(files.Cert)
 }
 
+// HoldersIn returns what the certificates in a machine's directory say, if the issuer of these
+// credentials has signed them. It skips what it cannot read.
+func (c *Credentials) HoldersIn(dir string) (list []Peer) {
+	chain, err := certificates(c.current().pair.Certificate)
+	if err != nil {
+		return nil
+	}
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) != certSuffix {
+			continue
+		}
+		leaf, err := readCert(filepath.Join(dir, e.Name()))
+		if err != nil || leaf.CheckSignatureFrom(chain[len(chain)-1]) != nil {
+			continue
+		}
+		if p, err := HolderOf(leaf); err == nil {
+			list = append(list, p)
+		}
+	}
+	return list
+}
+
 // leavesIn returns the certificates with a role in a directory. fs.ErrNotExist: there is none.
 func leavesIn(dir string) (paths []string, leaves []*x509.Certificate, err error) {
 	entries, err := os.ReadDir(dir)
@@ -188,7 +231,7 @@ func (i *Issuer) extend(dir string, now time.Time) (*Issuer, error) {
 		}
 		return &c
 	}
-	next := &Issuer{keyPEM: i.keyPEM}
+	next := &Issuer{keyPEM: i.keyPEM, sponsor: i.sponsor}
 	rootPEM, err := sign(extended(*i.root), i.root, &rootKey.PublicKey, rootKey)
 	if err != nil {
 		return nil, err

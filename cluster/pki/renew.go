@@ -24,7 +24,7 @@ const (
 	retryMin     = 50 * time.Millisecond
 )
 
-// Sign obtains a certificate. csr is a certificate request (PKCS #10, DER) for a new key, and own
+// Sign obtains a certificate. csr is a certificate request (PKCS #10, DER) for the key, and own
 // is the present certificate. chain is the new certificate and its issuer's (PEM).
 type Sign func(ctx context.Context, own *x509.Certificate, csr []byte) (chain []byte, err error)
 
@@ -115,16 +115,21 @@ func (m *keyMaterial) due() time.Time {
 // Due reports whether the certificate should be renewed now.
 func (c *Credentials) Due() bool { return !time.Now().Before(c.current().due()) }
 
-// Renew renews the certificate if that is due. The error is fs.ErrBusy if another process is
-// renewing it. If the files cannot be written, Renew logs a warning and keeps the new certificate
-// in memory; see UnsavedRenewals.
+// Renew renews the certificate if that is due. It keeps the key, by which all clusters of the
+// authority know the machine. The error is fs.ErrBusy if another process is renewing it. If the
+// files cannot be written, Renew logs a warning and keeps the new certificate in memory; see
+// UnsavedRenewals.
 func (c *Credentials) Renew(ctx context.Context, sign Sign) error {
 	return c.withLock(func(install installer) error {
 		own := c.current() // another process may just have renewed it
 		if time.Now().Before(own.due()) {
 			return nil
 		}
-		key, private, err := newKeyPEM()
+		key, ok := own.pair.PrivateKey.(*ecdsa.PrivateKey)
+		if !ok {
+			return fmt.Errorf("dfs has not made the certificate's key: %w", fs.ErrNotSupported)
+		}
+		private, err := encodeKey(key)
 		if err != nil {
 			return err
 		}
@@ -166,7 +171,7 @@ func (c *Credentials) withLock(fn func(installer) error) error {
 	})
 }
 
-// request obtains a certificate for a new key and checks it.
+// request obtains a certificate for a key and checks it.
 func (c *Credentials) request(ctx context.Context, sign Sign, own *keyMaterial, key *ecdsa.PrivateKey,
 	private []byte) (chain []byte, fresh *keyMaterial, err error) {
 	csr, err := newCSR(key)

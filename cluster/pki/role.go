@@ -25,6 +25,15 @@ const (
 // Roles returns all roles.
 func Roles() []Role { return []Role{RoleNode, RoleMount, RoleAdmin, RoleAccount} }
 
+// SecondFile returns the name, without its ending, of the files for this role on a machine whose
+// NAME.crt has another role.
+func (r Role) SecondFile(name string) string {
+	if r == RoleMount {
+		return name + "-files"
+	}
+	return name + "-" + string(r)
+}
+
 // ServerName is the DNS name in every node's certificate. Diallers check it instead of the host's
 // name.
 const ServerName = "node.dfs.internal"

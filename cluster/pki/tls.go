@@ -26,6 +26,19 @@ func (p Peer) Ends() time.Time { return p.Leaf.NotAfter }
 // Owner returns the peer as the owner of a session.
 func (p *Peer) Owner() fs.Owner { return fs.Owner{Name: p.Name, Role: string(p.Role), Scope: p.Scope} }
 
+// Machine returns the name of the machine that has the certificate.
+func (p *Peer) Machine() string { return fs.MachineOf(p.Name, string(p.Role)) }
+
+// ID identifies the certificate, also after its renewal.
+func (p *Peer) ID() fs.CertificateID { return holderOf(p.Leaf).id() }
+
+// Record returns what a cluster records about the certificate.
+func (p *Peer) Record() fs.KnownCertificate {
+	restrictions := scopeQuery(p.Scope)
+	return fs.KnownCertificate{ID: p.ID(), Name: p.Name, Role: string(p.Role), Expires: fs.TimeOf(p.Ends()),
+		Restrictions: restrictions[:min(len(restrictions), fs.CertificateTextMax)]}
+}
+
 // enrolALPN is the protocol that a machine without a certificate requests in the TLS handshake.
 const enrolALPN = "dfs-enrol"
 
@@ -171,7 +184,21 @@ func PeerOf(s tls.ConnectionState) (Peer, error) {
 	if len(s.PeerCertificates) == 0 {
 		return Peer{}, fmt.Errorf("the peer has shown no certificate: %w", fs.ErrPermission)
 	}
-	leaf := s.PeerCertificates[0]
+	return HolderOf(s.PeerCertificates[0])
+}
+
+// FirstHolder is HolderOf for the first certificate in a PEM text.
+func FirstHolder(chain []byte) (Peer, error) {
+	list, err := parseCerts(chain, "the chain")
+	if err != nil {
+		return Peer{}, err
+	}
+	return HolderOf(list[0])
+}
+
+// HolderOf returns who has a certificate. It does not check the signature. The error is
+// fs.ErrPermission if the certificate has no valid role.
+func HolderOf(leaf *x509.Certificate) (Peer, error) {
 	role, scope, err := roleAndScope(leaf)
 	if err != nil {
 		return Peer{}, err

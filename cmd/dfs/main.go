@@ -71,7 +71,7 @@ func command(env []string) *cobra.Command {
 		nodes.Command(a), nodes.RepairCommand(a), limits.QuotaCommand(a), mounts.LimitCommand(a),
 		limits.PolicyCommand(a), nodes.LBCommand(a))
 	addGroup(root, "Give access to people and machines:",
-		identity.AccountCommand(a), identity.CACommand(a), identity.JoinTokenCommand(a))
+		identity.AccountCommand(a), identity.CACommand(a), identity.JoinTokenCommand(a), identity.MachineCommand(a))
 	const other = "Other commands:"
 	addGroup(root, other, versionCommand())
 	root.SetHelpCommandGroupID(other)

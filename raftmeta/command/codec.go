@@ -167,7 +167,7 @@ func newCommand(k kind) Command { return newOfKind[Command](commandTypes, int(k)
 
 // newOfKind returns a pointer to a new value of a kind, and nil for an unknown kind.
 func newOfKind[T any](types []reflect.Type, k int) (p T) {
-	if k == 0 || k >= len(types) {
+	if k >= len(types) || types[k] == nil {
 		return p
 	}
 	return reflect.New(types[k]).Interface().(T)
@@ -342,6 +342,11 @@ func wireCommand(c *wire.Coder, cmd Command) {
 	case *RevokeCertificate:
 		c.String(&m.Name)
 		wire.Int(c, &m.Time)
+	case *AddCertificates:
+		wire.Slice(c, &m.List, WireKnownCertificate)
+	case *SetGateway:
+		c.String(&m.Machine)
+		c.Bool(&m.IsGateway)
 	case *RestoreCertificate:
 		c.String(&m.Name)
 	case *SetPolicy:

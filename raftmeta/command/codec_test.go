@@ -52,10 +52,10 @@ func TestSamples_HaveAValueInEveryField(t *testing.T) {
 	for _, op := range ops() {
 		filled(t, reflect.ValueOf(op).Elem(), fmt.Sprintf("%T", op))
 	}
-	for k := kind(1); ; k++ {
+	for k := range kind(len(commandTypes)) {
 		cmd := newCommand(k)
 		if cmd == nil {
-			break
+			continue
 		}
 		if !seen[reflect.TypeOf(cmd)] || kind(kindIn(commandTypes, cmd)) != k {
 			t.Errorf("%T has no sample or another kind", cmd)
@@ -213,6 +213,8 @@ var goldenCommands = []string{
 	"360204",
 	"37016e0162",
 	"38016e010163",
+	"42012001" + zeros31 + "016e0172017302016d",
+	"43016e01",
 }
 
 const zeros31 = "00000000000000000000000000000000000000000000000000000000000000"

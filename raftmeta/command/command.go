@@ -333,6 +333,15 @@ type NoteHistory struct{ Entries []fs.HistoryEntry }
 // PutDocument is that method of fs.Documents. It needs feature level 18.
 type PutDocument struct{ fs.Document }
 
+// AddCertificates is that method of fs.MachineRegistry. It needs feature level 19.
+type AddCertificates struct{ List []fs.KnownCertificate }
+
+// SetGateway is that method of fs.MachineRegistry. It needs feature level 19.
+type SetGateway struct {
+	Machine   string
+	IsGateway bool
+}
+
 type kind uint8
 
 // commandTypes has the type of each kind of command. Kinds are stored on disk, so their numbers must
@@ -394,6 +403,8 @@ var commandTypes = []reflect.Type{
 	54: reflect.TypeFor[IndexUncoded](),
 	55: reflect.TypeFor[AnchorSnapshot](),
 	56: reflect.TypeFor[PutDocument](),
+	66: reflect.TypeFor[AddCertificates](),
+	67: reflect.TypeFor[SetGateway](),
 }
 
 func (*Tx) isCommand()                 {}
@@ -425,6 +436,8 @@ func (*PutAccount) isCommand()         {}
 func (*ResetAccount) isCommand()       {}
 func (*RemoveAccount) isCommand()      {}
 func (*RevokeCertificate) isCommand()  {}
+func (*AddCertificates) isCommand()    {}
+func (*SetGateway) isCommand()         {}
 func (*RestoreCertificate) isCommand() {}
 func (*MakeStripe) isCommand()         {}
 func (*DissolveStripe) isCommand()     {}

@@ -110,6 +110,9 @@ func commands() []Command {
 		&IndexUncoded{BytesMin: 1, Blobs: 2},
 		&AnchorSnapshot{Name: "n", Base: "b"},
 		&PutDocument{fs.Document{Name: "n", Version: 1, Content: "c"}},
+		&AddCertificates{[]fs.KnownCertificate{{ID: fs.CertificateID{1}, Name: "n", Role: "r",
+			Restrictions: "s", Expires: 1, Node: "m"}}},
+		&SetGateway{Machine: "n", IsGateway: true},
 	}
 }
 

@@ -35,6 +35,7 @@ type Services struct {
 	Accounts   fs.Accounts
 	// Certificates revokes certificates.
 	Certificates fs.Certificates
+	Machines     MachineService
 	Locks        fs.LockLister
 	Quotas       fs.Quotas
 	Snapshots    fs.Snapshots
@@ -88,6 +89,7 @@ func Register(r grpc.ServiceRegistrar, s Services) *Server {
 		metapb.RegisterPiecesServer(r, piecesServer{cluster: cluster})
 		metapb.RegisterHistoryServer(r, historyServer{cluster: cluster})
 		metapb.RegisterDocumentsServer(r, documentsServer{cluster: cluster})
+		metapb.RegisterMachinesServer(r, machinesServer{cluster: cluster})
 		metapb.RegisterHoldsServer(r, holdsServer{cluster: cluster})
 		metapb.RegisterRestraintsServer(r, restraintsServer{cluster: cluster})
 		metapb.RegisterMountsServer(r, mountsServer{cluster: cluster})

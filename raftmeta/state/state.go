@@ -103,6 +103,7 @@ const (
 	LevelMovedHistory      = record.LevelMovedHistory
 	LevelPacking           = record.LevelPacking
 	LevelAlerts            = record.LevelAlerts
+	LevelMachines          = record.LevelMachines
 	LevelCheckBackups      = record.LevelCheckBackups
 	LevelPlacement         = record.LevelPlacement
 	LevelSnapshots         = record.LevelSnapshots

@@ -25,6 +25,14 @@ func (v clusterView) RevokedCertificates() ([]fs.RevokedCertificate, error) {
 	return record.RevokedCertificates(v.r)
 }
 
+// KnownCertificates returns the certificates that the cluster has issued or accepted.
+func (v clusterView) KnownCertificates() ([]fs.KnownCertificate, error) {
+	return record.KnownCertificates(v.r)
+}
+
+// Gateways returns the names of the machines that get the secrets of accounts.
+func (v clusterView) Gateways() ([]string, error) { return record.Gateways(v.r) }
+
 // WithoutAccounts returns a reader that leaves out the accounts and the documents, for copies of the
 // state that must not contain their secrets.
 func WithoutAccounts(r Reader) Reader { return withoutLogins{r} }

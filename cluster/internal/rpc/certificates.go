@@ -19,13 +19,14 @@ const renewTimeout = 5 * time.Second
 
 // RegisterCertificates registers the service that renews certificates on a node's gRPC server.
 // issuer opens the node's issuer; it returns an error if the node has none.
-func RegisterCertificates(s grpc.ServiceRegistrar, issuer func() (*pki.Issuer, error)) {
-	clusterpb.RegisterCertificatesServer(s, &certificates{issuer: issuer})
+func (t *Transport) RegisterCertificates(s grpc.ServiceRegistrar, issuer func() (*pki.Issuer, error)) {
+	clusterpb.RegisterCertificatesServer(s, &certificates{issuer: issuer, transport: t})
 }
 
 type certificates struct {
 	clusterpb.UnimplementedCertificatesServer
-	issuer func() (*pki.Issuer, error)
+	issuer    func() (*pki.Issuer, error)
+	transport *Transport
 }
 
 func (s *certificates) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clusterpb.RenewReply, error) {
@@ -52,7 +53,15 @@ func (s *certificates) renew(ctx context.Context, csr []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("this node cannot renew certificates; ask another one: %w: %w", err, fs.ErrUnavailable)
 	}
-	return i.Renew(p.Leaf, key)
+	chain, err := i.Renew(p.Leaf, key)
+	if err != nil {
+		return nil, err
+	}
+	renewed, err := pki.FirstHolder(chain)
+	if err != nil {
+		return nil, err
+	}
+	return chain, s.transport.Admit(&renewed) // so the cluster records it, although it is not yet in use
 }
 
 // RenewAt returns a [pki.Sign] that asks nodes one after the other until one renews the

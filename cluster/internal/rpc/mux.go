@@ -241,7 +241,12 @@ func (m *mux) checkProtocol(p Protocol, peer *pki.Peer) (status byte, err error)
 	if r := m.routes[p]; r == nil || r.isClosed() {
 		return statusProtocol, fmt.Errorf("the peer asks for %s, which this port does not serve: %w", p, fs.ErrNotSupported)
 	}
-	if err := m.revoked.check(peer); err != nil {
+	switch err := m.revoked.check(peer); {
+	case errors.Is(err, errRetired):
+		return statusRetired, err
+	case errors.Is(err, pki.ErrUnknown):
+		return statusUnknown, err
+	case err != nil:
 		return statusRevoked, err
 	}
 	if err := maySpeak(peer, p); err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"dfs/cluster/pki"
 	"dfs/fs"
 )
 
@@ -51,14 +52,16 @@ var magic = [4]byte{0xdf, 'd', 'f', 's'}
 // The statuses of the listener's reply.
 const (
 	statusOK       byte = 0
-	statusVersion  byte = 1 // the listener uses another version
-	statusProtocol byte = 2 // the listener does not serve this protocol
-	statusRole     byte = 3 // the dialler's certificate does not allow this protocol
-	statusTLS      byte = 4 // the listener demands TLS, and the dialler does not use it
-	statusPlain    byte = 5 // the listener does not use TLS, but the dialler does
-	statusBusy     byte = 6 // the dialler has too many connections
-	statusUser     byte = 7 // the listener does not serve this user of its machine
-	statusRevoked  byte = 8 // the dialler's certificate is revoked
+	statusVersion  byte = 1  // the listener uses another version
+	statusProtocol byte = 2  // the listener does not serve this protocol
+	statusRole     byte = 3  // the dialler's certificate does not allow this protocol
+	statusTLS      byte = 4  // the listener demands TLS, and the dialler does not use it
+	statusPlain    byte = 5  // the listener does not use TLS, but the dialler does
+	statusBusy     byte = 6  // the dialler has too many connections
+	statusUser     byte = 7  // the listener does not serve this user of its machine
+	statusRevoked  byte = 8  // the dialler's certificate is revoked
+	statusRetired  byte = 9  // the same, and the dialler is a node that was removed
+	statusUnknown  byte = 10 // see pki.ErrUnknown
 )
 
 // These errors tell that only one side uses TLS. The first two are the listener's, the others the
@@ -72,8 +75,12 @@ var (
 		"or another program listens there: %w", fs.ErrPermission)
 )
 
-// errOwnRevoked is what the dialler reports after the listener has refused it with errRevoked.
-var errOwnRevoked = fmt.Errorf("the node does not accept this machine's certificate: %w", errRevoked)
+// The dialler reports these errors after the listener's pki.Trust has refused it.
+var (
+	errOwnRevoked = fmt.Errorf("the node does not accept this machine's certificate: %w", pki.ErrRevoked)
+	errOwnRetired = fmt.Errorf("%w: %w", errRetired, errOwnRevoked)
+	errOwnUnknown = fmt.Errorf("the node does not accept this machine's certificate: %w", pki.ErrUnknown)
+)
 
 // errNotThisUser is what the dialler reports after the listener has refused it with errOtherUser.
 var errNotThisUser = fmt.Errorf("without TLS the node serves only root and the user who runs it: run this command as "+
@@ -126,6 +133,10 @@ func clientPreamble(c io.ReadWriter, proto Protocol) error {
 		return fmt.Errorf("the node does not allow %s with this certificate: %w", proto, fs.ErrPermission)
 	case p.code == statusRevoked:
 		return errOwnRevoked
+	case p.code == statusRetired:
+		return errOwnRetired
+	case p.code == statusUnknown:
+		return errOwnUnknown
 	case p.code == statusTLS:
 		return errDemandsTLS
 	case p.code == statusPlain:

@@ -50,7 +50,7 @@ func TestRenewal_NoCallFailsWhenConnectionsAreReplaced(t *testing.T) {
 	node := shortLived(t, ca, pki.RoleNode, life, func(*pki.Credentials) pki.Sign { return SignBy(issuer, nil) })
 	tr := listen(t, Config{TLS: node})
 	s := NewServer(ServerConfig{Log: clustertest.Log(t)})
-	RegisterCertificates(s, issuer)
+	tr.RegisterCertificates(s, issuer)
 	slow := &slowHealth{}
 	healthpb.RegisterHealthServer(s, slow)
 	served := make(chan error, 1)

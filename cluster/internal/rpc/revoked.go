@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -15,54 +16,55 @@ import (
 	"dfs/fs"
 )
 
-// revoked has the names of revoked certificates, and the TLS connections of a node, which end when
-// the certificate of the peer is revoked. It applies to both directions: a node neither accepts
-// a revoked peer nor connects to one. A nil *revoked, which mounts have, knows no names.
+// revoked has a node's pki.Trust and its TLS connections, which end when the certificate of the
+// peer is no longer accepted. It applies to both directions: a node neither accepts such a peer nor
+// connects to one. A nil *revoked, which mounts have, accepts all.
 type revoked struct {
-	mu    sync.Mutex
-	names map[string]bool
-	open  map[net.Conn]string // the TCP connections, with the names in the certificates of the peers
-	seen  map[string]bool     // the names that were ever in open, at most seenMax
+	mu       sync.Mutex
+	trust    pki.Trust
+	retired  []string               // the revoked names that removed nodes had
+	open     map[net.Conn]*pki.Peer // the TCP connections
+	seen     map[string]bool        // the names that were ever in open, at most seenMax
+	accepted acceptedSet
 }
 
-// seenMax bounds how many names of certificates a node remembers.
+// seenMax bounds how many certificates, and how many of their names, a node remembers.
 const seenMax = 1 << 14
 
-func newRevoked() *revoked { return &revoked{open: map[net.Conn]string{}, seen: map[string]bool{}} }
+func newRevoked() *revoked { return &revoked{open: map[net.Conn]*pki.Peer{}, seen: map[string]bool{}} }
 
-// set replaces the names, and closes the connections of peers that have one of them.
-func (r *revoked) set(names []string) {
+// set replaces the trust, and closes the connections of peers that it refuses.
+func (r *revoked) set(trust pki.Trust, retired []string) {
 	r.mu.Lock()
-	r.names = make(map[string]bool, len(names))
-	for _, name := range names {
-		r.names[name] = true
-	}
-	var over []net.Conn
-	for c, name := range r.open {
-		if r.names[name] {
-			over = append(over, c)
-		}
-	}
+	r.trust, r.retired = trust, retired
+	open := maps.Clone(r.open)
 	r.mu.Unlock()
-	for _, c := range over {
-		endpoint.Drop(c) // its owner then closes the TLS connection
+	for c, peer := range open {
+		if trust.Check(peer) != nil {
+			endpoint.Drop(c) // its owner then closes the TLS connection
+		}
 	}
 }
 
-// errRevoked says that a peer's certificate is revoked.
-var errRevoked = fmt.Errorf("it was revoked, so its holder needs one with another name: %w", fs.ErrPermission)
+// errRetired says that the peer is a node that was removed.
+var errRetired = errors.New("this node was removed from the cluster")
 
-// check returns errRevoked if a peer's certificate is revoked.
+// check returns the error of pki.Trust.Check, and remembers a certificate that it accepts.
 func (r *revoked) check(peer *pki.Peer) error {
 	if r == nil || peer == nil {
 		return nil
 	}
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.names[peer.Name] {
-		return nil
+	trust, retired := r.trust, r.retired
+	r.mu.Unlock()
+	err := trust.Check(peer)
+	switch {
+	case err == nil:
+		r.accepted.add(peer)
+	case peer.Role == pki.RoleNode && slices.Contains(retired, peer.Name):
+		return fmt.Errorf("%w: %w", errRetired, err)
 	}
-	return fmt.Errorf("the certificate of the %s %q is not accepted: %w", peer.Role, peer.Name, errRevoked)
+	return err
 }
 
 // add registers a TCP connection until remove. A certificate that is revoked later ends it, and one
@@ -71,7 +73,7 @@ func (r *revoked) add(c net.Conn, peer *pki.Peer) {
 	if r != nil {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.open[c] = peer.Name
+		r.open[c] = peer
 		if len(r.seen) < seenMax {
 			r.seen[peer.Name] = true
 		}
@@ -86,9 +88,9 @@ func (r *revoked) remove(c net.Conn) {
 	}
 }
 
-// Revoke replaces the list of names whose certificates are revoked. Connections with their holders
-// end, and no new ones are made or accepted.
-func (t *Transport) Revoke(names []string) { t.mux.revoked.set(names) }
+// SetTrust says which certificates the node accepts. Connections with the holders of others end,
+// and no new ones are made or accepted. A node with a retired name is told that it was removed.
+func (t *Transport) SetTrust(trust pki.Trust, retired []string) { t.mux.revoked.set(trust, retired) }
 
 // CertificatesSeen returns the names in the certificates that peers have shown since the start, sorted.
 func (t *Transport) CertificatesSeen() []string {
@@ -98,8 +100,17 @@ func (t *Transport) CertificatesSeen() []string {
 	return slices.Sorted(maps.Keys(r.seen))
 }
 
-// CheckRevoked returns fs.ErrPermission if a peer's certificate is revoked.
-func (t *Transport) CheckRevoked(peer *pki.Peer) error { return t.mux.revoked.check(peer) }
+// Admit returns fs.ErrPermission if the node does not accept a certificate. Otherwise the
+// certificate will be among the Unreported ones.
+func (t *Transport) Admit(peer *pki.Peer) error { return t.mux.revoked.check(peer) }
+
+// Trust returns what was given to SetTrust.
+func (t *Transport) Trust() pki.Trust {
+	r := t.mux.revoked
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.trust
+}
 
 // AdmitHTTP returns fs.ErrPermission if the client of a server of package httpserver has shown a revoked or
 // expired certificate. If the certificate is revoked later, but before the caller calls done, the

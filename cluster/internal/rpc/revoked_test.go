@@ -17,6 +17,8 @@ import (
 	"dfs/test/must"
 )
 
+func revoke(t *Transport, names ...string) { t.SetTrust(t.tls.Trust(names, nil), nil) }
+
 // A node ends its connections with the holder of a revoked certificate, and makes and accepts no new
 // ones. All others are not affected.
 func TestRevokedCertificate_EndsConnectionsInBothDirections(t *testing.T) {
@@ -37,7 +39,7 @@ func TestRevokedCertificate_EndsConnectionsInBothDirections(t *testing.T) {
 		return len(a.mux.revoked.open)
 	}
 	before := open()
-	a.Revoke([]string{"the-mount"})
+	revoke(a, "the-mount")
 	must.Happen(t, 10*time.Second, "the connection ends", func() bool { return open() < before })
 	must.Happen(t, 10*time.Second, "new connections are refused", func() bool { // the first call may find the old one
 		err := checkHealth(ctx, t, mount, a.Addr())
@@ -48,12 +50,12 @@ func TestRevokedCertificate_EndsConnectionsInBothDirections(t *testing.T) {
 	}
 
 	b := listen(t, Config{TLS: credentialsFor(t, ca, pki.RoleNode)})
-	b.Revoke([]string{"the-node"})
+	revoke(b, "the-node")
 	if conn, err := RaftLayer[string](b).Dial(a.Addr(), 5*time.Second); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("the node connects to a revoked one: %v, %v", conn, err)
 	}
 
-	a.Revoke(nil)
+	revoke(a)
 	must.Happen(t, 10*time.Second, "the certificate is valid again", func() bool {
 		return checkHealth(ctx, t, mount, a.Addr()) == nil
 	})
@@ -100,13 +102,13 @@ func TestRevokedCertificate_EndsRunningHTTPRequests(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-began
-	a.Revoke([]string{"somebody"})
+	revoke(a, "somebody")
 	select {
 	case err := <-ended:
 		t.Fatalf("the request of another has ended: %v", err)
 	case <-time.After(50 * time.Millisecond):
 	}
-	a.Revoke([]string{"the-mount"})
+	revoke(a, "the-mount")
 	select {
 	case err := <-ended:
 		if err == nil {

@@ -53,7 +53,7 @@ var (
 			"SetQuota": forAdmins, "RemoveQuota": forAdmins, "SetPolicy": forAdmins,
 			"CreateSnapshot": forAdmins, "RemoveSnapshot": forAdmins, "ScheduleSnapshots": forAdmins,
 			"SnapshotDiff":   forAdmins,
-			"AccountSecrets": forClients, // they serve HTTP
+			"AccountSecrets": forClients, // the leader gives them only to nodes and gateways
 			"DumpMetadata":   forClients, // it contains data of files
 		},
 		"dfs.meta.v1.DiskUsage":  {"Count": forAll}, // it shows less than Readdir
@@ -62,6 +62,7 @@ var (
 		"dfs.meta.v1.History":    {"Note": forOperators, "Read": forOperators},
 		"dfs.meta.v1.Restraints": {"SetRateLimit": forAdmins, "EndSession": forAdmins},
 		"dfs.meta.v1.Documents":  {"Get": forAdmins, "Put": forAdmins}, // one has passwords
+		"dfs.meta.v1.Machines":   {"List": forOperators, "Report": forNodes, "Add": forAdmins, "SetGateway": forAdmins},
 		"dfs.meta.v1.Holds":      {"Set": forAdmins},
 		"dfs.meta.v1.Repair":     {"Set": forAdmins},
 		"dfs.meta.v1.Mirrors":    {"Get": forAdmins, "Set": forAdmins, "Delta": forClients},

@@ -24,7 +24,9 @@ const (
 	verdictNodeDates                    // the node's certificate is not valid by this machine's clock
 	verdictUntrusted                    // the node refuses ours, and does not say why
 	verdictDates                        // ours is not valid by the node's clock
+	verdictStranger                     // see pki.ErrUnknown
 	verdictRevoked
+	verdictRetired // this node was removed
 )
 
 type verdict struct {
@@ -70,8 +72,13 @@ func verdictOf(err error) verdict {
 	if err == nil {
 		return verdict{kind: verdictAccepted}
 	}
-	if errors.Is(err, errOwnRevoked) {
+	switch {
+	case errors.Is(err, errOwnRetired):
+		return verdict{kind: verdictRetired}
+	case errors.Is(err, errOwnRevoked):
 		return verdict{kind: verdictRevoked}
+	case errors.Is(err, errOwnUnknown):
+		return verdict{kind: verdictStranger}
 	}
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
 		return verdict{kind: verdictNodeDates, node: invalid.Cert}
@@ -97,6 +104,15 @@ func (d *Dialer) CertificateProblem() error {
 		return nil
 	}
 	return d.verdicts.problem(d.tls.Leaf(), time.Now(), d.isConnected)
+}
+
+// IsRetired reports whether a node has refused this one because it was removed from the cluster.
+func (d *Dialer) IsRetired() bool {
+	d.verdicts.mu.Lock()
+	defer d.verdicts.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(maps.Values(d.verdicts.byAddr)), func(v verdict) bool {
+		return v.kind == verdictRetired
+	})
 }
 
 func (d *Dialer) isConnected(addr string) bool {
@@ -144,9 +160,13 @@ func (e *refusalError) Unwrap() error { return fs.ErrPermission }
 func explainRefusal(kind verdictKind, own *x509.Certificate, now time.Time) string {
 	name := own.Subject.CommonName
 	switch {
+	case kind == verdictRetired:
+		return fmt.Sprintf("the certificate %q was revoked, because this node was removed from the cluster", name)
+	case kind == verdictStranger:
+		return fmt.Sprintf("the nodes do not accept the certificate %q: %v", name, pki.ErrUnknown)
 	case kind == verdictRevoked:
-		return fmt.Sprintf(`the certificate %q was revoked: replace its files by those of a certificate with another name `+
-			`("dfs ca issue"), or run "dfs ca revoke --undo %s"`, name, name)
+		return fmt.Sprintf(`the certificate %q was revoked: run "dfs join" with a new token, replace its files by those of `+
+			`a certificate with another name ("dfs ca issue"), or run "dfs ca revoke --undo %s"`, name, name)
 	case kind == verdictUntrusted:
 		return fmt.Sprintf("the nodes do not accept the certificate %q, probably because their ca.crt lacks its authority; "+
 			"their logs say why", name)

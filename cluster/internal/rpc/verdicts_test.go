@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/pki"
 	"dfs/fs"
 )
 
@@ -28,7 +29,7 @@ func TestCertificateProblem_TellsOursFromANodesAndFromAWrongClock(t *testing.T) 
 		says    string // empty: there is no problem
 	}{
 		"revoked":                       {valid, []error{revoked, down, nil}, true, "was revoked"},
-		"a node was revoked":            {valid, []error{errRevoked, down}, false, ""},
+		"a node was revoked":            {valid, []error{pki.ErrRevoked, down}, false, ""},
 		"expired":                       {expired, []error{dates, dates, shows(expired)}, true, "has expired on"},
 		"made by a wrong clock":         {early, []error{dates}, true, "made by a wrong clock"},
 		"another authority":             {valid, []error{&alertError{alertUnknownCA}}, true, "lacks its authority"},

@@ -21,7 +21,7 @@ type certificates struct {
 	n            *Node
 	tls          *pki.Credentials // nil: plaintext
 	gossipKey    []byte           // nil: plaintext
-	revoking     chan struct{}    // capacity 1; held while a certificate is revoked
+	revoking     chan struct{}    // capacity 1; held while the leader revokes or records certificates
 	knowsRevoked atomic.Bool      // the node has read the revoked certificates
 }
 
@@ -80,10 +80,10 @@ func (cs *certificates) ownHosts() (hosts []string) {
 
 // issuer returns the certificate issuer whose key this node has, or fs.ErrNotExist if it has none.
 func (cs *certificates) issuer() (*pki.Issuer, error) {
-	if cs.n.cfg.TLS.Dir == "" {
+	if cs.tls == nil || cs.n.cfg.TLS.Dir == "" {
 		return nil, fmt.Errorf("this node has no --tls-dir, where an issuer's key could be: %w", fs.ErrNotExist)
 	}
-	return pki.OpenIssuer(cs.n.cfg.TLS.Dir)
+	return cs.tls.OpenIssuer(cs.n.cfg.TLS.Dir)
 }
 
 // keepRenewed starts to renew the node's certificate when that is due. The node signs it itself

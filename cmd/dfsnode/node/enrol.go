@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"dfs/cluster"
@@ -17,7 +19,7 @@ import (
 const redeemTimeout = 7 * time.Second
 
 // enrol is the node's cluster.Enroller. It issues a certificate to a new machine in exchange for
-// one use of a join token. It signs the certificate first, so that nothing can fail after it has
+// one use of a join token. It signs the certificate first, so that no refusal follows after it has
 // counted the use.
 func (cs *certificates) enrol(ctx context.Context, r *cluster.EnrolRequest) (*pki.Grant, error) {
 	if !cs.n.opened() || cs.n.meta.ClusterID() == "" {
@@ -35,11 +37,15 @@ func (cs *certificates) enrol(ctx context.Context, r *cluster.EnrolRequest) (*pk
 	if err != nil {
 		return nil, err
 	}
-	if err := cs.n.transport.CheckRevoked(&pki.Peer{Role: role, Name: r.Name}); err != nil {
-		return nil, err
-	}
 	chain, err := issuer.Issue(pki.Request{Role: role, Name: r.Name, Hosts: r.Hosts, Scope: fs.Scope{Squash: squash}}, key)
 	if err != nil {
+		return nil, err
+	}
+	holder, err := pki.FirstHolder(chain)
+	if err != nil {
+		return nil, err
+	}
+	if err := cs.checkNewcomer(ctx, &holder); err != nil {
 		return nil, err
 	}
 	g := &pki.Grant{Chain: chain, Root: issuer.Root()}
@@ -61,8 +67,32 @@ func (cs *certificates) enrol(ctx context.Context, r *cluster.EnrolRequest) (*pk
 	if err != nil {
 		return nil, err
 	}
+	if err := cs.report(ctx, []pki.Peer{holder}); err != nil && !errors.Is(err, fs.ErrNotSupported) {
+		return nil, fmt.Errorf("%v: %w", err, fs.ErrUnavailable) // asking again costs no further use
+	}
 	cs.n.log.Info("issued a certificate for a join token", "name", r.Name, "role", r.Role, "token", r.Token)
 	return g, nil
+}
+
+// checkNewcomer refuses a revoked name, and that of a gateway: the holder of a token chooses the name,
+// and would get the gateway's right with it.
+func (cs *certificates) checkNewcomer(ctx context.Context, p *pki.Peer) error {
+	if err := cs.n.transport.Trust().Check(p); err != nil {
+		return err
+	}
+	var m fs.Machines
+	err := cs.atRegistry(ctx, func(c *metarpc.Client) (err error) {
+		m, err = c.Machines(ctx)
+		return err
+	})
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotSupported):
+		return fmt.Errorf("%v: %w", err, fs.ErrUnavailable)
+	case p.Role == pki.RoleMount && slices.Contains(m.Gateways, p.Machine()):
+		return fmt.Errorf(`%s is the name of a gateway; run "dfs machine gateway --undo %[1]s" first: %w`,
+			p.Machine(), fs.ErrPermission)
+	}
+	return nil
 }
 
 // redeem counts one use of the join token at the leader. Its errors say what is wrong with the

@@ -150,6 +150,14 @@ func (ms *membership) announce(ctx context.Context, id string) error {
 // members that know of a later recovery of the cluster than this node: the others may be old members
 // with a leader of their own.
 func (ms *membership) join(ctx context.Context, id string) error {
+	err := ms.askToJoin(ctx, id)
+	if err != nil && ms.n.transport.IsRetired() { // its certificate is revoked, so it cannot ask
+		return fs.ErrRemoved
+	}
+	return err
+}
+
+func (ms *membership) askToJoin(ctx context.Context, id string) error {
 	self, err := ms.self()
 	if err != nil {
 		return err

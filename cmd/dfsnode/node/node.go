@@ -146,7 +146,7 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 		n.openKeys, n.certs.obtain, n.certs.open, n.openTransport, n.http.open,
 		n.openSpace, n.keeper.openDamage, n.openHome, n.openDisks, n.openMeta, n.bindKnown, n.openIncidents, n.openCatalog,
 		n.openRing, n.member.openBootstrap, n.certs.followRevoked, n.startSelfChecks,
-		n.serve, n.files.enable, n.certs.keepRenewed, n.http.recordHistory,
+		n.serve, n.files.enable, n.certs.keepRenewed, n.certs.keepReported, n.http.recordHistory,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, err
@@ -247,7 +247,7 @@ func (n *Node) Break(addr string) { n.transport.Break(addr) }
 func (n *Node) Admin() fs.Admin { return nodeAdmin{n.meta, n} }
 
 // Membership returns the interface for adding and removing nodes.
-func (n *Node) Membership() fs.Membership { return n.meta }
+func (n *Node) Membership() fs.Membership { return nodeMembership{n.meta, n} }
 
 // opened reports whether Open has opened the metadata, so that it can be read.
 func (n *Node) opened() bool { return n.peers.Ring() != nil }

@@ -133,7 +133,7 @@ func (n *Node) serve(context.Context) error {
 	n.grpc = cluster.NewServer(cluster.ServerConfig{Log: n.log, Codec: blobrpc.Codec(), Tracer: n.deps.Tracer,
 		Cluster: n.boundCluster, Interceptors: []grpc.UnaryServerInterceptor{n.metrics.RPC.Unary, n.keeper.countMetaCalls}})
 	meta := metarpc.Register(n.grpc, metarpc.Services{
-		Meta: n.meta, Membership: n.meta, Tokens: n.meta, Accounts: n.meta, Locks: n.meta, Quotas: n.meta,
+		Meta: n.meta, Membership: n.Membership(), Tokens: n.meta, Accounts: n.meta, Locks: n.meta, Quotas: n.meta,
 		Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta, SetRepair: n.meta.SetRepair,
 		VoidVotes: n.meta.VoidVotes, NoteBackup: n.meta.NoteBackup, SetRateLimit: n.meta.SetRateLimit,
 		EndSession: n.meta.EndSession, NoteHistory: n.meta.NoteHistory, History: n.meta.History,
@@ -142,7 +142,7 @@ func (n *Node) serve(context.Context) error {
 		Scrub: n.keeper.scrub, ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
 		Mirrors: nodeAuditor{keeperMeta{n.meta, n}}, NoteAct: n.meta.NoteAct,
 		WritePieces:     nodeAuditor{keeperMeta{n.meta, n}}.writePieces,
-		RemovalDoubting: n.meta.RemovalDoubting, Documents: n.meta,
+		RemovalDoubting: n.meta.RemovalDoubting, Documents: n.meta, Machines: nodeMachines{n.meta, n},
 	})
 	n.metaServer.Store(meta)
 	metarpc.RegisterDiskUsage(n.grpc, nodeAuditor{keeperMeta{n.meta, n}})
@@ -161,7 +161,7 @@ func (n *Node) serve(context.Context) error {
 		service.Promise = n.member.bootstrap.Promise
 	}
 	cluster.RegisterService(n.grpc, service)
-	cluster.RegisterCertificates(n.grpc, n.certs.issuer)
+	n.transport.RegisterCertificates(n.grpc, n.certs.issuer)
 	grpc_health_v1.RegisterHealthServer(n.grpc, &health{n: n})
 	var serving sync.WaitGroup
 	serving.Go(func() {

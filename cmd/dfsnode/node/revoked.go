@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/cluster/pki"
 	"dfs/fs"
 	"dfs/fs/retry"
 )
@@ -61,7 +62,7 @@ func (cs *certificates) readRevoked(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cs.n.transport.Revoke(o.Revoked)
+	cs.n.transport.SetTrust(cs.tls.Trust(o.Revoked, o.Known), o.Retired)
 	cs.knowsRevoked.Store(true)
 	return nil
 }
@@ -73,24 +74,65 @@ type nodeCertificates struct {
 
 // RevokeCertificate implements fs.Certificates. A leader that revokes its own certificate would cut
 // itself off from the cluster. If all nodes have the same name, it would cut off all of them.
+//
+// A node has the issuer's key, so that is revoked with the name of a node.
 func (c nodeCertificates) RevokeCertificate(ctx context.Context, name string) error {
 	if c.n.certs.tls == nil {
 		return fmt.Errorf("the cluster does not use TLS, so there are no certificates: %w", fs.ErrNotSupported)
 	}
+	m, err := c.n.meta.Machines(ctx)
+	if err != nil {
+		return err
+	}
+	isNode := slices.ContainsFunc(m.Certificates, func(k fs.KnownCertificate) bool {
+		return k.Name == name && k.Role == string(pki.RoleNode)
+	})
+	switch {
+	case name == fs.IssuerName:
+		return c.revokeWithIssuer(ctx, nil)
+	case isNode:
+		return c.revokeWithIssuer(ctx, []string{name})
+	}
+	return c.revoke(ctx, name)
+}
+
+// revokeWithIssuer revokes some names, and the issuer's key. The cluster first records the
+// certificates that are in use, because the others may be refused afterwards.
+func (c nodeCertificates) revokeWithIssuer(ctx context.Context, names []string) error {
+	unrecorded := c.n.certs.reportAll(ctx)
+	for _, name := range names {
+		if err := c.revoke(ctx, name); err != nil {
+			return err
+		}
+	}
+	if unrecorded != nil {
+		return fmt.Errorf("the issuer's key, with which a node can make new certificates, is not revoked yet: %w", unrecorded)
+	}
+	return c.revoke(ctx, fs.IssuerName)
+}
+
+func (c nodeCertificates) revoke(ctx context.Context, name string) error {
 	if own := c.n.certs.tls.Leaf().Subject.CommonName; own == name {
 		return fmt.Errorf("%q is the certificate of the leader, node %s: stop that node first: %w", name, c.n.dir.ID, fs.ErrBusy)
 	}
-	// Held until the name is revoked, so that two calls cannot revoke a majority together.
+	// Two calls must not revoke a majority together.
+	return c.n.certs.exclusively(ctx, func() error {
+		if err := c.keepsQuorum(ctx, name); err != nil {
+			return err
+		}
+		return c.Certificates.RevokeCertificate(ctx, name)
+	})
+}
+
+// exclusively calls fn while this node, as the leader, neither revokes nor records other certificates.
+func (cs *certificates) exclusively(ctx context.Context, fn func() error) error {
 	select {
-	case c.n.certs.revoking <- struct{}{}:
-		defer func() { <-c.n.certs.revoking }()
+	case cs.revoking <- struct{}{}:
+		defer func() { <-cs.revoking }()
+		return fn()
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", fs.ErrUnavailable, ctx.Err())
 	}
-	if err := c.keepsQuorum(ctx, name); err != nil {
-		return err
-	}
-	return c.Certificates.RevokeCertificate(ctx, name)
 }
 
 // keepsQuorum returns an error if the cluster would lose its quorum with the certificates that have

@@ -27,7 +27,7 @@ import (
 var allowed = map[pki.Role]string{
 	pki.RoleNode: `
 		/dfs.meta.v1.History/Note /dfs.meta.v1.History/Read
-		/dfs.meta.v1.Backups/Note
+		/dfs.meta.v1.Backups/Note /dfs.meta.v1.Machines/List /dfs.meta.v1.Machines/Report
 		/dfs.cluster.v1.Cluster/Hello /dfs.cluster.v1.Cluster/Promise
 		/dfs.cluster.v1.Certificates/Renew /dfs.meta.v1.DiskUsage/Count /dfs.meta.v1.Mirrors/Delta /dfs.meta.v1.Pieces/Send
 		/dfs.meta.v1.Cluster/DumpMetadata /dfs.meta.v1.Cluster/AccountSecrets
@@ -73,6 +73,7 @@ var allowed = map[pki.Role]string{
 		/dfs.meta.v1.Cluster/Watch /dfs.meta.v1.Cluster/Blobs /dfs.meta.v1.Cluster/CheckMetadata
 		/dfs.meta.v1.Cluster/GiveUpReplicas /dfs.blob.v1.Blobs/List /dfs.meta.v1.Repair/Set
 		/dfs.meta.v1.Mirrors/Get /dfs.meta.v1.Mirrors/Set /dfs.meta.v1.Backups/Unwatch
+		/dfs.meta.v1.Machines/List /dfs.meta.v1.Machines/Add /dfs.meta.v1.Machines/SetGateway
 		/dfs.meta.v1.Restraints/SetRateLimit /dfs.meta.v1.Restraints/EndSession
 		/grpc.health.v1.Health/Check /grpc.health.v1.Health/List /grpc.health.v1.Health/Watch`,
 }

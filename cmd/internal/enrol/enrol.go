@@ -3,6 +3,7 @@
 package enrol
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,22 +30,23 @@ type Config struct {
 	Token string   // value of --join-token
 	Dir   string   // directory for the files
 	Role  pki.Role // of the program
-	Name  string   // of the files, and of this machine in the cluster's logs; default: the host name
+	Name  string   // of this machine in the certificate; default: the host name
+	File  string   // name of the files, without their endings; default: Name
 	Hosts []string // host names and addresses in a node's certificate
 	Nodes []string // host:port of the nodes to ask, in this order
 	Log   *slog.Logger
 }
 
 // Ensure gets the certificate and its key unless cfg.Dir already has them. In that case it ignores
-// the token, which may have expired long ago, unless a mount's certificate has expired, too. It tries
-// until ctx ends or the cluster refuses the token (fs.ErrPermission).
+// the token, which may have expired long ago, unless a mount's certificate has expired, too. A token
+// with a restriction that the certificate lacks is an error.
 func Ensure(ctx context.Context, cfg Config) error {
 	if cfg.Name == "" {
 		cfg.Name = hostName()
 	}
 	files, err := pki.FilesIn(cfg.Dir, cfg.Role)
 	if errors.Is(err, fs.ErrNotExist) {
-		return cfg.enrol(ctx)
+		return Fetch(ctx, cfg)
 	}
 	if err != nil {
 		return err
@@ -52,17 +54,36 @@ func Ensure(ctx context.Context, cfg Config) error {
 	// A node replaces its certificate itself. One with another name does not come from a token.
 	invalid := files.CheckDates()
 	if invalid == nil || cfg.Role == pki.RoleNode || filepath.Base(files.Cert) != cfg.Name+".crt" {
+		if err := checkRestriction(cfg.Token, files); err != nil {
+			return err
+		}
 		cfg.Log.Info("--join-token has no effect, because this machine has a certificate; "+
 			"to get another one, give an empty --tls-dir", "certificate", files.Cert)
 		return nil
 	}
-	if err := cfg.enrol(ctx); err != nil {
+	if err := Fetch(ctx, cfg); err != nil {
 		return fmt.Errorf("%w; the join token has not replaced it: %w", invalid, err)
 	}
 	return nil
 }
 
-func (c *Config) enrol(ctx context.Context) error {
+// checkRestriction returns an error if a token would give a restriction that the certificate lacks.
+func checkRestriction(text string, files pki.Files) error {
+	token, err := config.ReadToken(text)
+	if err != nil || !token.Squash.On() { // the token's file may be long gone
+		return nil
+	}
+	own, err := files.Holder()
+	if err == nil && own.Scope.Squash != token.Squash {
+		return fmt.Errorf(`%w: the join token has the restriction %s, but %s does not; run "dfs ca revoke %s", and `+
+			`"dfs join" on this machine`, config.ErrUsage, token.Squash, files.Cert, own.Name)
+	}
+	return err
+}
+
+// Fetch gets the certificate, whatever c.Dir has. It tries until ctx ends or the cluster refuses the
+// token (fs.ErrPermission).
+func Fetch(ctx context.Context, c Config) error {
 	token, err := config.ReadToken(c.Token)
 	if err != nil {
 		return err
@@ -70,7 +91,7 @@ func (c *Config) enrol(ctx context.Context) error {
 	if token.Role != c.Role {
 		return fmt.Errorf("%w: the join token is for a %s, not for a %s", config.ErrUsage, token.Role, c.Role)
 	}
-	return pki.Enrol(ctx, c.Dir, c.Name, token, func(ctx context.Context, csr []byte) (*pki.Grant, error) {
+	return pki.Enrol(ctx, c.Dir, cmp.Or(c.File, c.Name), token, func(ctx context.Context, csr []byte) (*pki.Grant, error) {
 		return c.ask(ctx, token, cluster.EnrolRequest{CSR: csr, Name: c.Name, Hosts: c.Hosts})
 	})
 }

@@ -62,6 +62,11 @@ func describe(cmd command.Command, hasOperator bool) (event, name, detail string
 		return "token-revoke", m.ID, ""
 	case *command.RevokeCertificate:
 		return "certificate-revoke", m.Name, ""
+	case *command.SetGateway:
+		if m.IsGateway {
+			return "gateway-add", m.Machine, ""
+		}
+		return "gateway-remove", m.Machine, ""
 	case *command.RestoreCertificate:
 		return "certificate-restore", m.Name, ""
 	case *command.SetQuota:

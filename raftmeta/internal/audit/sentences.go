@@ -14,6 +14,8 @@ var deeds = map[string]string{
 	"alerts-set":          "changed the receivers of alerts",
 	"backup-unwatch":      "stopped watching the backups at NAME",
 	"certificate-restore": "made the certificates named NAME valid again",
+	"gateway-add":         "let the machine NAME read the secrets of accounts",
+	"gateway-remove":      "stopped the machine NAME from reading the secrets of accounts",
 	"certificate-revoke":  "revoked the certificates named NAME",
 	"disk-drain":          "began to drain the disk NAME",
 	"disk-new":            "opened the new disk NAME",

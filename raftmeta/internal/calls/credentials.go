@@ -49,6 +49,9 @@ func (a *Admin) AccountSecrets(ctx context.Context) ([]fs.Account, error) {
 		return nil, fmt.Errorf("list the secrets of accounts: the certificate is restricted to a subtree, to "+
 			"users or to reading: %w", fs.ErrAccess)
 	}
+	if err := a.checkGateway(ctx); err != nil {
+		return nil, fmt.Errorf("list the secrets of accounts: %w", err)
+	}
 	return a.accounts(ctx)
 }
 
@@ -60,6 +63,9 @@ func (a *Admin) accounts(ctx context.Context) ([]fs.Account, error) {
 
 // PutToken implements fs.JoinTokens.
 func (a *Admin) PutToken(ctx context.Context, t fs.JoinToken, secret fs.TokenHash) error {
+	if err := a.checkNoMirror(ctx); err != nil {
+		return err
+	}
 	_, err := a.node.Change(ctx, &command.PutToken{Token: t, Secret: secret, Now: fs.TimeOf(time.Now())})
 	return describe("record join token", t.ID, err)
 }
@@ -72,8 +78,22 @@ func (a *Admin) RevokeToken(ctx context.Context, id string) error {
 
 // RedeemToken implements fs.JoinTokens.
 func (a *Admin) RedeemToken(ctx context.Context, r fs.Redemption) error {
+	if err := a.checkNoMirror(ctx); err != nil {
+		return err
+	}
 	_, err := a.node.Change(ctx, &command.RedeemToken{Redemption: r, Now: fs.TimeOf(time.Now())})
 	return describe("redeem join token", r.ID, err)
+}
+
+// checkNoMirror keeps a mirror from admitting machines. Its source may have the same authority, and
+// would then accept them, although the mirror learns of revocations only later.
+func (a *Admin) checkNoMirror(ctx context.Context) error {
+	m, err := ask(ctx, &a.node, state.View.Mirror)
+	if err == nil && m.Active() {
+		return fmt.Errorf(`a mirror takes no join tokens until it is promoted; make the certificate with "dfs ca issue": %w`,
+			fs.ErrInvalid)
+	}
+	return err
 }
 
 // Tokens implements fs.JoinTokens.

@@ -24,6 +24,8 @@ func Of(cmd command.Command, code fs.Code) error {
 		return atLimit(fs.ErrBusy, fs.AccountsMax, "accounts", "remove one first")
 	case *command.PutToken:
 		return atLimit(fs.ErrBusy, fs.TokensMax, "join tokens", "revoke one, or wait until one expires")
+	case *command.SetGateway:
+		return atLimit(fs.ErrBusy, fs.GatewaysMax, "gateways", "take the right from one first")
 	case *command.RevokeCertificate:
 		return atLimit(fs.ErrBusy, fs.RevokedMax, "revoked names", "take a name whose certificates have expired off the list")
 	case *command.MakeSnapshot, *command.CreateSnapshot:

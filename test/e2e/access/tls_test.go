@@ -35,8 +35,8 @@ func testRevocation(w *manual.Site) {
 		"; dfs status --addr a,b,c; dfs ca revoked --addr a,b,c | tail -n +2 | while read name time; do dfs ca revoke --addr a,b,c --undo $name; done"), w.Env()...)
 	must.Succeed(w.T, r.Failure(), rig.Want(r.Out, "quorum ok"), rig.Want(r.Err, "is the certificate of the leader",
 		"of 3 voters would be left", "this command itself uses"))
-	if n := strings.Count(r.Out, "are valid again"); n != 1 {
-		w.T.Errorf("%d names were revoked, want 1: %s", n, r.Out)
+	if n := strings.Count(r.Out, "are valid again"); n != 2 || !strings.Contains(r.Out, "name issuer are") {
+		w.T.Errorf("%d names were revoked, want one node and the issuer: %s", n, r.Out)
 	}
 }
 

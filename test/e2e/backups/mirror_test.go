@@ -43,6 +43,9 @@ func TestManual_MirrorWorksAsPrinted(t *testing.T) {
 	run(p.Next("Start"), "the mirror has the moment", `read-only mirror of "/"`)
 	run("echo snapshots: $(dfs snapshot ls --addr x,y,z | grep -c ^mirror-)", "snapshots: 1\n")
 	run("dfs cp numbers dfs:/refused --addr x,y,z 2>&1 || true", "read-only")
+	// No file has changed since the last round.
+	run(`dfs ca revoke laptop; dfs mirror follow dfs://a,b,c --addr x,y,z --once; dfs ca revoked --addr x,y,z`, "\nlaptop ")
+	run("dfs join-token --role mount --addr x,y,z || true", "a mirror takes no join tokens")
 	run("dfs cp numbers dfs:/unmirrored\n"+p.Next("Drill"), "has 0 differences: compared 2 names")
 	for _, n := range manual.Nodes {
 		w.Nodes[n].Signal(syscall.SIGSTOP)

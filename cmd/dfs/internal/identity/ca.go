@@ -28,8 +28,8 @@ account, the certificate is for a person or program that uses files over HTTP, a
 the account ("dfs account add").
 
 The role admin gives no access to files. An operator who also runs ls, cat, cp, backup or restore needs
-a second certificate, with the role mount and another name, in the same directory (--out). On a node,
-reports such as "dfs status" work with the node's certificate.
+a second certificate, with the role mount and the same name. On a node, reports such as "dfs status"
+work with the node's certificate.
 
 RENEWAL
 Certificates expire. dfsnode, dfsmount and dfs renew theirs in time. A node that has the issuer's
@@ -42,8 +42,8 @@ each machine and person a name of its own (--name).
 
 KEYS TO PROTECT
 Keep the authority's directory off the cluster's machines: a person who has ca.key can act as any
-node. Nodes get the key of an issuer, which signs certificates for the authority; a person who has
-that key can make any certificate, too. If one of these keys is stolen, follow
+node. Nodes get the key of an issuer, which signs certificates for the authority; so root on a node can
+make any certificate, too, until the node is removed. If one of these keys is stolen, follow
 /usr/share/doc/dfs/docs/stolen-keys.md.`
 
 // CACommand returns the command "dfs ca".
@@ -115,7 +115,7 @@ func caIssueCommand(a *admin.Options) *cobra.Command {
   dfs ca issue --role mount --name alices-laptop --user alice
   dfs ca issue --role account --name alice
   dfs ca issue --role admin --name operator
-  dfs ca issue --role mount --name operator-files --out dfs-ca/operator`,
+  dfs ca issue --role mount --name operator`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if request.Role, err = pki.ParseRole(role); err != nil {

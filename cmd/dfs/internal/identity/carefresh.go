@@ -25,21 +25,18 @@ dfs and the machine's mounts use them, so they still find the cluster after its 
 			if a.TLS.Dir == "" || a.TLS.Cert != "" {
 				return admin.UsageError("give --tls-dir, and no --tls-cert")
 			}
-			var usable pki.Role
 			for _, role := range []pki.Role{pki.RoleAdmin, pki.RoleMount} {
 				if a.Lacks(role) {
 					continue
 				}
 				credentials, err := a.OpenCredentials(cmd.Context(), role)
 				if err == nil {
-					usable, err = role, credentials.Close()
+					// Asking with each certificate also lets the cluster record it.
+					err = errors.Join(credentials.Close(), a.RememberNodes(cmd.Context(), role))
 				}
 				failure = errors.Join(failure, err)
 			}
-			if usable == "" {
-				return failure
-			}
-			return errors.Join(failure, a.RememberNodes(cmd.Context(), usable))
+			return failure
 		},
 	}
 }

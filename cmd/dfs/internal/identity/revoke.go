@@ -1,16 +1,11 @@
 package identity
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
-	iofs "io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -25,28 +20,31 @@ import (
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/survey"
 	"dfs/fs"
-	"dfs/fs/textfile"
 	"dfs/raftmeta/metarpc"
+	"dfs/raftmeta/state"
 )
 
-const revokeLong = `Revokes all certificates with a name, whatever their role and however often they were renewed. Within
-a second the nodes refuse them, and end the connections and sessions that were opened with them.
-What a mount has not synced by then is not committed, but saved on its machine; see "dfs rescue".
+const revokeLong = `Ends all access of a machine. It revokes all certificates with its name, whatever their role and
+however often they were renewed, and also NAME-admin and NAME-files. Within a second the nodes refuse
+them, and end the connections and sessions that were opened with them. What a mount has not synced by
+then is not committed, but saved on its machine; see "dfs rescue".
 
-The name stays revoked: give the machine a certificate with another name if it is to come back.
-Without --name, "dfs ca issue" uses the role as the name, which many certificates may have.
+The name stays revoked. If the machine is to come back, run "dfs join" there with a new token, or give
+it a certificate with another name. Without --name, "dfs ca issue" uses the role as the name, which
+many certificates may have.
 
-The cluster has no list of all certificates. The command knows those that the nodes have seen since
-they were started, and those in the directories in --dir and beside --tls-dir. It fails for any other
-name, because that may be misspelt; give --force if it is right. So that no stolen certificate stays
-valid for this reason, such a name is revoked all the same.
+The command knows the names of "dfs machine ls", and those in the directories in --dir and beside
+--tls-dir. It fails for any other name, because that may be misspelt; give --force if it is right. So
+that no stolen certificate stays valid for this reason, such a name is revoked all the same.
 
-A node whose certificate is revoked stays a member of the cluster, but cannot take part any more.
-Stop it, and remove it with "dfs node remove NODE".
+For a node, use "dfs node remove", which revokes it, too. A node that is only revoked stays a member
+of the cluster, but cannot take part any more.
 
-Nodes have the key of an issuer, unless their certificate was issued with --no-issuer. A thief of
-that key can make certificates with any name, so you need a new authority in that case: follow
-/usr/share/doc/dfs/docs/stolen-keys.md.`
+With the first node, the name "issuer" is revoked. It stands for the key with which all nodes sign
+certificates. From then on, a node that has left cannot make a certificate that the cluster accepts.
+The certificates that it has issued before, and that the cluster has recorded, stay valid.
+
+If a key was stolen, also follow /usr/share/doc/dfs/docs/stolen-keys.md.`
 
 func caRevokeCommand(a *admin.Options) *cobra.Command {
 	undo, force, dir := false, false, ""
@@ -57,25 +55,25 @@ func caRevokeCommand(a *admin.Options) *cobra.Command {
 		Example: "  dfs ca revoke laptop",
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.ConnectAs(cmd.Context(), func(ctx context.Context, c *metarpc.Client, self *pki.Credentials) error {
-				if self == nil {
-					return admin.UsageError("certificates need a cluster with TLS: set --tls-dir")
-				}
+			return withCertificates(cmd, a, func(ctx context.Context, c *metarpc.Client, self *pki.Credentials) error {
 				if undo {
 					return restoreName(ctx, c, args[0], cmd.OutOrStdout())
 				}
-				if self.Leaf().Subject.CommonName == args[0] {
+				if isOwnName(self, args[0]) {
 					return fmt.Errorf("this command itself uses a certificate with the name %s: issue one with another "+
 						"name (\"dfs ca issue --role admin --name NAME\"), and revoke with that", args[0])
 				}
 				var known []string
-				if !force {
+				if !force && args[0] != fs.IssuerName {
 					var err error
 					if known, err = knownNames(ctx, c, self, dir, filepath.Join(a.TLS.Dir, "..")); err != nil {
 						return err
 					}
 				}
-				return revokeName(ctx, c, args[0], known, cmd.OutOrStdout())
+				if err := revokeName(ctx, c, args[0], known, cmd.OutOrStdout()); err != nil {
+					return err
+				}
+				return noteOtherNames(args[0], cmd.OutOrStdout())
 			})
 		},
 	}
@@ -83,6 +81,22 @@ func caRevokeCommand(a *admin.Options) *cobra.Command {
 	cmd.Flags().BoolVar(&force, "force", false, "the name is right, although no certificate with it is known here")
 	caDir(cmd, &dir)
 	return cmd
+}
+
+// isOwnName reports whether revoking a name would revoke this command's certificate.
+func isOwnName(self *pki.Credentials, name string) bool {
+	own := self.Leaf().Subject.CommonName
+	return name == own || name == fs.MachineOf(own, string(pki.RoleAdmin))
+}
+
+// noteOtherNames says so if a name is that of only one certificate of a machine.
+func noteOtherNames(name string, w io.Writer) error {
+	for _, role := range pki.Roles() {
+		if machine := fs.MachineOf(name, string(role)); machine != name {
+			return output.Printf(w, "if the machine has other certificates, \"dfs ca revoke %s\" revokes all\n", machine)
+		}
+	}
+	return nil
 }
 
 // revokeName revokes a name, and fails if it is not among the known ones. If none is known, any name
@@ -107,7 +121,7 @@ func RevokeAgain(ctx context.Context, c *metarpc.Client, self *pki.Credentials, 
 		return err
 	}
 	for _, r := range list {
-		if slices.Contains(inUse, r.Name) || r.Name == self.Leaf().Subject.CommonName {
+		if slices.Contains(inUse, r.Name) || isOwnName(self, r.Name) {
 			output.Printf(w, "warning: the name %s is revoked in the backup, but in use in this cluster. "+
 				"If its certificate is from the old authority, run \"dfs ca revoke %[1]s\"\n", r.Name)
 		} else if err := revokeName(ctx, c, r.Name, nil, w); err != nil {
@@ -128,8 +142,8 @@ func restoreName(ctx context.Context, c fs.Certificates, name string, w io.Write
 	return err
 }
 
-// knownNames returns the names of the certificates that the nodes have seen, or that are in the
-// subdirectories of dirs. It returns none if the nodes run an older version, which does not tell.
+// knownNames returns the names of the certificates and machines that the cluster has met, or that are
+// in the subdirectories of dirs. It returns none if the nodes run an older version, which does not tell.
 func knownNames(ctx context.Context, c *metarpc.Client, self *pki.Credentials, dirs ...string) ([]string, error) {
 	s, err := survey.CurrentStatus(ctx, c)
 	if err != nil {
@@ -144,27 +158,22 @@ func knownNames(ctx context.Context, c *metarpc.Client, self *pki.Credentials, d
 	if len(names) == 0 {
 		return nil, nil
 	}
+	var m fs.Machines
+	if s.Level >= state.LevelMachines {
+		if m, err = c.Machines(ctx); err != nil {
+			return nil, err
+		}
+	}
 	for _, dir := range dirs {
-		names = append(names, namesIn(dir, self.Leaf())...)
+		for _, p := range holdersBelow(self, dir) {
+			m.Certificates = append(m.Certificates, p.Record())
+		}
+	}
+	for _, k := range m.Certificates {
+		names = append(names, k.Name, k.Machine())
 	}
 	slices.Sort(names)
 	return slices.Compact(names), nil
-}
-
-// namesIn returns the names of the certificates in the subdirectories of dir that have the same issuer
-// as own. It skips what it cannot read.
-func namesIn(dir string, own *x509.Certificate) (names []string) {
-	tree := os.DirFS(dir)
-	files, _ := iofs.Glob(tree, "*/*.crt") // the pattern is valid
-	for _, file := range files {
-		text, _ := textfile.Read(filepath.Join(dir, file))
-		if block, _ := pem.Decode(text); block != nil {
-			if c, err := x509.ParseCertificate(block.Bytes); err == nil && bytes.Equal(c.AuthorityKeyId, own.AuthorityKeyId) {
-				names = append(names, c.Subject.CommonName)
-			}
-		}
-	}
-	return names
 }
 
 func caRevokedCommand(a *admin.Options) *cobra.Command {

@@ -34,9 +34,13 @@ func TestRevoke_SucceedsOnlyForAKnownName(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer own.Close()
+	var known []string
+	for _, p := range holdersBelow(own, ca) {
+		known = append(known, p.Name)
+	}
 	for name, want := range map[string]bool{"laptop": true, "Laptop": false, "laptop-2": false, "phone": false} {
 		c := &revokedNames{}
-		err := revokeName(t.Context(), c, name, namesIn(ca, own.Leaf()), io.Discard)
+		err := revokeName(t.Context(), c, name, known, io.Discard)
 		if (err == nil) != want || !slices.Equal(c.names, []string{name}) || err != nil &&
 			!strings.Contains(err.Error(), "laptop") {
 			t.Errorf("%s: %v; revoked: %q", name, err, c.names)

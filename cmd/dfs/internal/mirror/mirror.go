@@ -99,6 +99,9 @@ func (p *Process) Round(ctx context.Context, to *Cluster, from Source) (Result, 
 		}
 	}
 	return p.write(ctx, to, m, func(r *round) error {
+		if err := p.copyAccessOf(ctx, to, from); err != nil {
+			return err
+		}
 		if err := r.resume(ctx); err != nil {
 			return err
 		}

@@ -146,6 +146,7 @@ func (r *round) writeDelta(ctx context.Context, from Source, hasBase bool, to *o
 	m := &r.state
 	ask := func(q request) (err error) {
 		q.to, q.path, q.policies = m.Next, m.Path, &r.trees
+		q.access = func(a access) error { return r.copyAccess(ctx, r.own.Of, a) }
 		r.mark, err = from.writeDelta(ctx, q, to)
 		if errors.Is(err, fs.ErrNotExist) {
 			err = fmt.Errorf("%w: %w", ErrEmptySource, err)

@@ -47,6 +47,8 @@ type request struct {
 	mark     fs.Time
 	// policies, unless nil, gets the directories with a policy. So a backup is not read again for them.
 	policies *[]fs.Quota
+	// access, unless nil, is called with that of a backup, for the same reason.
+	access func(access) error
 }
 
 // Snapshots is a Source whose moments are snapshots. A moment's snapshot has the same name in the
@@ -165,6 +167,15 @@ func (b Backups) writeDelta(ctx context.Context, q request, w io.Writer) (mark f
 		}
 		if q.policies != nil {
 			if *q.policies, err = diagnosis.Policies(after.Quotas); err != nil {
+				return err
+			}
+		}
+		if q.access != nil {
+			a, err := accessIn(after)
+			if err == nil {
+				err = q.access(a)
+			}
+			if err != nil {
 				return err
 			}
 		}

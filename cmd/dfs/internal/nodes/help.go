@@ -35,14 +35,19 @@ before. If the old one has failed already, its data is copied from the other rep
 
 const nodeRemoveLong = `Removes a node for good. The command first prints the consequences, and on a terminal asks whether to
 go on. The node is no member any more, its blobs are copied to other nodes, and its process ends if it
-is running. Removing a node again changes nothing.
+is running.
+
+With TLS, the command also ends all access of the node's machine: it revokes the machine's certificates,
+and whatever the machine could still issue. Other machines keep theirs. For a node that was removed
+before, it does only that. The machine's disks still have file data and the secrets of accounts, so
+erase them.
 
 The command refuses to remove a node that is alive, or that has the last copy of a blob that is known
 to be readable, unless --force is given; see "dfs node ok-to-stop". It always refuses if there would
 be no quorum without the node.
 
 The node's name cannot be used again. To use the machine again, delete the node's data directory and
-start dfsnode with another --name, or without --name.`
+start dfsnode with another --name, or without --name. With TLS, it also needs a new certificate.`
 
 const lbLong = `Prints the share of blobs that each node would get under a policy, to check the effect of a policy
 in advance. The file contains a JSON array of nodes. Disk sizes are in bytes; cpu and memory are the

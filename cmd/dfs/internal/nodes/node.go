@@ -154,10 +154,12 @@ func removeNode(ctx context.Context, c fs.Membership, id fs.NodeID, force bool, 
 	if err != nil {
 		return err
 	}
-	if _, err := io.WriteString(w, describeRemoval(plan)); err != nil || plan.Removed {
+	if _, err := io.WriteString(w, describeRemoval(plan)); err != nil {
 		return err
 	}
 	switch objections := plan.Objections(); {
+	case plan.Removed: // its machine may still have access
+		return c.RemoveNode(ctx, id, true)
 	case !plan.Quorum():
 		return fmt.Errorf("%w: there would be no quorum without it: only %d of the %d remaining voters answer",
 			errRefused, plan.VotersAlive, plan.VotersLeft)

@@ -57,7 +57,7 @@ func TestNodeRemoval_PrintsConsequencesAndRefusesHarmfulRemovals(t *testing.T) {
 		says           string // in the output or the error
 	}{
 		"a dead one":              {func(*fs.Removal) {}, false, true, "5 blobs have a replica on it"},
-		"one that is out":         {func(r *fs.Removal) { r.Removed = true }, false, false, "removed already"},
+		"one that is out":         {func(r *fs.Removal) { r.Removed = true }, false, true, "removed already"},
 		"one that is alive":       {func(r *fs.Removal) { r.Alive = true }, false, false, "it is alive"},
 		"… by force":              {func(r *fs.Removal) { r.Alive = true }, true, true, "is removed"},
 		"with a last replica":     {func(r *fs.Removal) { r.Last = 3 }, false, false, "3 blobs have no replica"},
@@ -74,7 +74,7 @@ func TestNodeRemoval_PrintsConsequencesAndRefusesHarmfulRemovals(t *testing.T) {
 		if said := fmt.Sprint(out, err); m.removed != c.removes || !strings.Contains(said, c.says) {
 			t.Errorf("%s: removed %v, said %s", name, m.removed, said)
 		}
-		if refused := !c.removes && !m.plan.Removed; refused != (err != nil) {
+		if refused := !c.removes; refused != (err != nil) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -99,7 +99,7 @@ func withCluster(cmd *cobra.Command, a *admin.Options, level uint64, fn func(*mi
 		if c.FS.Root() != fs.RootIno || c.FS.Squash().On() {
 			return admin.UsageError("the certificate for mounts of %s is restricted; use one for all files and users", a.Addr)
 		}
-		return a.WithClient(ctx, func(client *metarpc.Client, _ *pki.Credentials) error {
+		return a.WithClient(ctx, func(client *metarpc.Client, self *pki.Credentials) error {
 			s, err := admin.LeaderStatus(ctx, client)
 			switch {
 			case err != nil:
@@ -112,7 +112,12 @@ func withCluster(cmd *cobra.Command, a *admin.Options, level uint64, fn func(*mi
 			}
 			status := func(ctx context.Context) (*fs.Status, error) { return admin.LeaderStatus(ctx, client) }
 			data := countedClient{c, bulk.NewRate(0)}
-			return fn(&mirror.Cluster{ID: c.Cluster, Level: s.Level, Admin: client, Data: data, Status: status, Mount: mountAs})
+			connection := &mirror.Cluster{ID: c.Cluster, Level: s.Level, Admin: client, Data: data, Status: status,
+				Mount: mountAs}
+			if self != nil {
+				connection.Certificates, connection.Operator = client, self.Leaf().Subject.CommonName
+			}
+			return fn(connection)
 		})
 	})
 }

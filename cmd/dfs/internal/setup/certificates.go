@@ -25,17 +25,13 @@ func hasCertificate(role pki.Role) bool {
 	return err == nil && (role == pki.RoleNode || files.CheckDates() == nil)
 }
 
-// certificateName gives each certificate of a machine its own name, so that one can be revoked alone.
-func (m *machine) certificateName(role pki.Role) string {
-	switch role {
-	case pki.RoleMount:
-		if m.role != pki.RoleMount {
-			return m.name + "-files"
-		}
-	case pki.RoleAdmin:
-		return m.name + "-admin"
+// fileName returns the name of the files for a role. All certificates of a machine have the same
+// name in them, so that one command revokes them.
+func (m *machine) fileName(role pki.Role) string {
+	if role == m.role && role != pki.RoleAdmin {
+		return m.name
 	}
-	return m.name
+	return role.SecondFile(m.name)
 }
 
 // hosts returns the names under which clients of HTTP reach the node.
@@ -48,15 +44,13 @@ func (m *machine) hosts() []string {
 	return slices.Compact(hosts)
 }
 
-func (m *machine) enrol(ctx context.Context) error { return m.enrolWith(ctx, m.token.Text(), m.role) }
-
 func (m *machine) enrolWith(ctx context.Context, token string, role pki.Role) error {
 	if err := errors.Join(makeDir(etcDir), makeDir(tlsDir)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, enrolMax)
 	defer cancel()
-	cfg := enrol.Config{Token: token, Dir: tlsDir, Role: role, Name: m.certificateName(role), Nodes: m.nodes,
+	cfg := enrol.Config{Token: token, Dir: tlsDir, Role: role, Name: m.name, File: m.fileName(role), Nodes: m.nodes,
 		Log: slog.New(slog.DiscardHandler)}
 	if role == pki.RoleNode {
 		own, err := cluster.AdvertiseFor(ctx, m.nodes, m.address)
@@ -65,7 +59,7 @@ func (m *machine) enrolWith(ctx context.Context, token string, role pki.Role) er
 		}
 		cfg.Hosts = slices.Compact(append(m.hosts(), own))
 	}
-	if err := enrol.Ensure(ctx, cfg); err != nil {
+	if err := enrol.Fetch(ctx, cfg); err != nil {
 		return fmt.Errorf("get a certificate: %w\nCheck this machine's clock, which says %s. For a new token, run "+
 			`"dfs join-token --command --role %s" on a node`, err, time.Now().Format(time.DateTime+" MST"), role)
 	}
@@ -79,11 +73,11 @@ func (m *machine) issueOwn(context.Context) error {
 		if hasCertificate(role) {
 			continue
 		}
-		name := m.certificateName(role)
-		if err := removeCertificate(name); err != nil { // it is incomplete, or has expired
+		file := m.fileName(role)
+		if err := removeCertificate(file); err != nil { // it is incomplete, or has expired
 			return err
 		}
-		if err := pki.Issue(tlsDir, tlsDir, pki.Request{Role: role, Name: name}); err != nil {
+		if err := pki.Issue(tlsDir, tlsDir, pki.Request{Role: role, Name: m.name, File: file}); err != nil {
 			return err
 		}
 	}

@@ -47,6 +47,10 @@ func (m *machine) chooseName() error {
 		return admin.UsageError("%q cannot be the name of this machine; give --name with up to 57 letters, digits and dashes",
 			m.name)
 	}
+	if !exists(tlsDir) && (strings.HasSuffix(m.name, "-admin") || strings.HasSuffix(m.name, "-files")) { // see fs.MachineOf
+		return admin.UsageError("%q cannot be the name of this machine, because the endings -admin and -files mark the "+
+			"certificates of another one; give --name", m.name)
+	}
 	return nil
 }
 

@@ -1,7 +1,8 @@
 // Package setup has the commands "dfs init" and "dfs join", which make a machine a part of a cluster.
 //
 // Both first check the machine, and make a plan: a list of steps, without those that an earlier run has
-// done. So they can say what they will change, and can be repeated. The steps only add files and lines.
+// done. So they can say what they will change, and can be repeated. The steps only add files and lines,
+// and replace certificates that no longer work.
 package setup
 
 import (
@@ -44,6 +45,9 @@ does "dfs join-token --command". The join token decides what the machine becomes
     node    it stores data; with --witness, it only votes, beside two servers
     mount   a client, with a mount at --mount that returns after a reboot
     admin   an operator's machine, which manages the cluster and uses its files without a mount
+
+A machine that has joined before keeps its certificate if that has the rights of the token, and gets a
+new one if the old one has expired or was revoked. Otherwise the command fails, and says what to do.
 
 The command reads the token from its standard input, because other users can see a command line, and
 sudo logs it.

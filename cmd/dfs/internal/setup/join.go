@@ -29,6 +29,7 @@ func (m *machine) planJoin(ctx context.Context, nodes string) (err error) {
 		return admin.UsageError("--witness, --store, --dir, --zone and --address are for nodes, and this token is "+
 			"for the role %s", m.role)
 	}
+	m.isNameGiven = m.name != ""
 	if err := cmp.Or(m.chooseName(), m.checkAuthority()); err != nil {
 		return err
 	}
@@ -40,9 +41,8 @@ func (m *machine) planJoin(ctx context.Context, nodes string) (err error) {
 			return err
 		}
 	}
-	m.hadCertificate = hasCertificate(m.role)
-	if !m.hadCertificate {
-		m.add("get this machine's certificates for "+tlsDir+", and check its name and its clock with the cluster", m.enrol)
+	if err := m.planEnrolment(ctx); err != nil {
+		return err
 	}
 	m.add("", m.meetCluster)
 	switch m.role {

@@ -48,7 +48,9 @@ type machine struct {
 	steps    []step
 	closing  []string // paragraphs that follow the last step
 
-	hadCertificate bool // for its role, before this run
+	isNameGiven    bool     // by --name
+	hadCertificate bool     // one that works, for its role, before this run
+	unusable       []string // the file names of certificates that have expired or are refused
 }
 
 // step is one change of the machine. Repeating it does no harm.

@@ -202,6 +202,12 @@ func (a *audit) global(key, value []byte) error {
 	if bytes.HasPrefix(key, []byte(record.KeyDocument)) {
 		return record.Decode(value, &record.Document{})
 	}
+	if bytes.HasPrefix(key, []byte(record.KeyCertificate)) {
+		return record.Decode(value, &record.KnownCertificate{})
+	}
+	if bytes.HasPrefix(key, []byte(record.KeyGateway)) {
+		return record.Decode(value, &record.Empty{})
+	}
 	if bytes.HasPrefix(key, []byte(record.KeyEvent)) {
 		return record.Decode(value, &record.Event{})
 	}

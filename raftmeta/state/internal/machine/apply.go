@@ -150,6 +150,10 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		err = c.credentials.removeLogin(m.Name, m.Now)
 	case *command.RevokeCertificate:
 		err = c.sessions.revokeCertificate(m)
+	case *command.AddCertificates:
+		err = c.credentials.addCertificates(m)
+	case *command.SetGateway:
+		err = c.credentials.setGateway(m)
 	case *command.RestoreCertificate:
 		err = c.deleteExisting(record.RevokedKey(m.Name))
 	case *command.SetPolicy:

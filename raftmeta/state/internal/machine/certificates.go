@@ -21,7 +21,10 @@ func (c *sessionTable) revokeCertificate(m *command.RevokeCertificate) error {
 	if len(list) >= fs.RevokedMax {
 		return record.Refuse(fs.ErrBusy)
 	}
-	if err := c.endSessions(func(s *record.SessionRecord) bool { return s.Owner.Name == m.Name }); err != nil {
+	err = c.endSessions(func(s *record.SessionRecord) bool {
+		return s.Owner.Name == m.Name || c.n.Level >= record.LevelMachines && fs.MachineOf(s.Owner.Name, s.Owner.Role) == m.Name
+	})
+	if err != nil {
 		return err
 	}
 	return c.Put(record.RevokedKey(m.Name), &record.RevokedCertificate{Time: m.Time})

@@ -73,6 +73,11 @@ func (c *change) raiseLevel(m *command.RaiseLevel) error {
 			return err
 		}
 	}
+	if c.n.Level < record.LevelMachines && m.Level >= record.LevelMachines {
+		if err := c.credentials.beginMachines(); err != nil {
+			return err
+		}
+	}
 	wasListing := c.n.Level >= record.LevelTreeScans
 	c.n.Level = max(c.n.Level, m.Level)
 	if !wasListing && c.policies.Scanned < c.policies.Raised { // it is unknown which policy has changed

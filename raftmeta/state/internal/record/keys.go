@@ -58,7 +58,9 @@ const (
 	KeyExpiries     = "!expiries"
 	KeyIndexing     = "!indexing"
 	KeyBackups      = "!backups"
-	KeyDocument     = "!document" // !document<name>
+	KeyDocument     = "!document"    // !document<name>
+	KeyCertificate  = "!certificate" // !certificate<id>
+	KeyGateway      = "!gateway"     // !gateway<machine>
 	KeyMirror       = "!mirror"
 	KeyRateLimits   = "!ratelimits"
 	KeyRepair       = "!repair"

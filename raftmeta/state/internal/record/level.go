@@ -160,6 +160,10 @@ const (
 	// levelAccountUsers adds fs.Account.User.
 	levelAccountUsers = 19
 
+	// LevelMachines adds command.AddCertificates and command.SetGateway. From then on only gateways
+	// get the secrets of accounts.
+	LevelMachines = 19
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = levelAccountUsers
 )
@@ -252,6 +256,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		if slices.ContainsFunc(m.Entries, func(e fs.HistoryEntry) bool { return e.Seen != fs.Gravity{} }) {
 			needs = LevelAlerts
 		}
+	case *command.AddCertificates, *command.SetGateway:
+		needs = LevelMachines
 	case *command.PutDocument:
 		needs = LevelAlerts
 	case *command.SetSnapshotHold:

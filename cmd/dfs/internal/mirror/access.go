@@ -1,0 +1,136 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"dfs/fs"
+	"dfs/raftmeta/state"
+)
+
+// Certificates has methods of fs.Certificates and fs.MachineRegistry. They need the role admin.
+type Certificates interface {
+	RevokedCertificates(context.Context) ([]fs.RevokedCertificate, error)
+	RevokeCertificate(ctx context.Context, name string) error
+	Machines(context.Context) (fs.Machines, error)
+	AddCertificates(context.Context, []fs.KnownCertificate) error
+}
+
+// access is what decides which certificates a cluster accepts.
+type access struct {
+	revoked []fs.RevokedCertificate
+	known   []fs.KnownCertificate
+}
+
+// readAccess reads the revocations first. So known has all that was recorded before the issuer was
+// revoked.
+func (c *Cluster) readAccess(ctx context.Context) (a access, err error) {
+	if a.revoked, err = c.Certificates.RevokedCertificates(ctx); err != nil || c.Level < state.LevelMachines {
+		return a, err
+	}
+	m, err := c.Certificates.Machines(ctx)
+	return access{a.revoked, m.Certificates}, err
+}
+
+func accessIn(backup state.View) (a access, err error) {
+	if a.revoked, err = backup.RevokedCertificates(); err == nil {
+		a.known, err = backup.KnownCertificates()
+	}
+	return a, err
+}
+
+// copyAccessOf copies the access of a source that is a cluster. It does so in each round, even if no
+// file has changed. That of a backup is copied while its metadata is open; see request.access.
+func (p *Process) copyAccessOf(ctx context.Context, to *Cluster, from Source) error {
+	source, isCluster := from.(Snapshots)
+	if !isCluster || to.Certificates == nil || source.Of.Certificates == nil {
+		return nil
+	}
+	a, err := source.Of.readAccess(ctx)
+	if err != nil {
+		return fmt.Errorf("read the source's revoked certificates: %w", err)
+	}
+	return p.copyAccess(ctx, to, a)
+}
+
+// copyAccess makes the mirror refuse what the source refuses, and know the source's machines. It only
+// adds, so the mirror's own revocations stay.
+func (p *Process) copyAccess(ctx context.Context, to *Cluster, source access) error {
+	if to.Certificates == nil {
+		return nil
+	}
+	own, err := to.readAccess(ctx)
+	if err == nil && to.Level >= state.LevelMachines {
+		err = addMissing(ctx, to.Certificates, source.known, own.known)
+	}
+	if err != nil {
+		return fmt.Errorf("copy the source's list of machines: %w", err)
+	}
+	isRevoked := map[string]bool{}
+	for _, r := range own.revoked {
+		isRevoked[r.Name] = true
+	}
+	missing := slices.DeleteFunc(source.revoked, func(r fs.RevokedCertificate) bool {
+		return isRevoked[r.Name] || r.Name == fs.IssuerName && to.Level < state.LevelMachines
+	})
+	if len(missing) == 0 {
+		return nil
+	}
+	inUse, err := to.namesInUse(ctx, own.known)
+	if err != nil {
+		return err
+	}
+	for _, r := range missing {
+		if slices.Contains(inUse, r.Name) {
+			p.Logger.Warn("the source has revoked a name that a node of the mirror or this command has, so the mirror "+
+				"still accepts it; give that machine a certificate with another name", "name", r.Name)
+		} else if failure := to.Certificates.RevokeCertificate(ctx, r.Name); failure != nil {
+			err = errors.Join(err, fmt.Errorf("revoke %s, as the source has: %w", r.Name, failure))
+		}
+	}
+	return err
+}
+
+// addMissing records the certificates that the mirror lacks, or has with an earlier end.
+func addMissing(ctx context.Context, to Certificates, source, own []fs.KnownCertificate) error {
+	expires := map[fs.CertificateID]fs.Time{}
+	for _, k := range own {
+		expires[k.ID] = k.Expires
+	}
+	var missing []fs.KnownCertificate
+	for _, k := range source {
+		if k.Expires > expires[k.ID] {
+			k.Node = "" // it is no node of the mirror
+			missing = append(missing, k)
+		}
+	}
+	for batch := range slices.Chunk(missing, fs.CertificateBatchMax) {
+		if err := to.AddCertificates(ctx, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// namesInUse returns the names without which the mirror would stop: those of its nodes, and this process's.
+func (c *Cluster) namesInUse(ctx context.Context, known []fs.KnownCertificate) ([]string, error) {
+	s, err := c.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names := []string{c.Operator, fs.MachineOf(c.Operator, "admin")}
+	for _, n := range s.Nodes {
+		if !n.Member {
+			continue
+		}
+		names = append(names, string(n.ID))
+		for _, k := range known {
+			if k.Node == n.ID {
+				names = append(names, k.Name)
+			}
+		}
+	}
+	return names, nil
+}

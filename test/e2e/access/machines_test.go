@@ -1,0 +1,89 @@
+package access
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/test/harness"
+)
+
+// awaitRefusal waits until a command fails with a message.
+func (m *bareMachine) awaitRefusal(command, message string) {
+	m.t.Helper()
+	m.await("if "+command+" 2>&1; then exit 1; fi", message)
+}
+
+// awaitMachines waits until "dfs machine ls" has exactly these names, roles and gateways.
+func (m *bareMachine) awaitMachines(rows ...string) {
+	m.t.Helper()
+	m.await(`echo "[$(dfs machine ls | awk 'NR > 1 { print $1, $2, $3 }')]"`, "["+strings.Join(rows, "\n")+"]")
+}
+
+// The node that is removed has issued the certificates of all others.
+func TestNodeRemove_EndsAllAccessOfItsMachine_AndOfNoOther(t *testing.T) {
+	harness.Parallel(t)
+	fabric := harness.NewFabric(t)
+	a, b := newBareMachine(t, fabric, "a"), newBareMachine(t, fabric, "b")
+	client, ops := newBareMachine(t, fabric, "client"), newBareMachine(t, fabric, "ops")
+	joins := joinCommands.FindAllString(a.setUp("dfs init"), -1)
+	a.await("dfs status --ready")
+	a.run("mv /etc/dfs/ca /var/dfs-ca; echo private > /var/f; dfs cp /var/f dfs:/f")
+	b.setUp(joins[0])
+	client.run(joins[1])
+	b.await("dfs node ls | grep '^b .*voter.*alive'; dfs node ok-to-stop --each || true")
+	client.run("dfs ca refresh")
+	b.awaitMachines("a admin,mount,node no", "b admin,mount,node no", "client mount no")
+
+	b.await("dfs node remove a --force --yes")
+	a.await("! pgrep dfsnode; cat /var/log/boot", "was removed from its cluster")
+	at := " --addr " + fabric.Address("b") + " --tls-dir "
+	a.awaitRefusal("dfs status"+at+"/etc/dfs/tls", "revoked")
+	a.awaitRefusal("dfs cat dfs:/f"+at+"/etc/dfs/tls", "revoked")
+	a.run("dfs ca issue --dir /etc/dfs/tls --role admin --name other --out /var/other")
+	a.awaitRefusal("dfs status"+at+"/var/other", "had not met it")
+
+	client.await("dfs cat dfs:/f", "private")
+	a.run("dfs ca issue --dir /var/dfs-ca --role admin --name spare; dfs status" + at + "/var/dfs-ca/spare")
+	ops.run(joinCommands.FindString(b.run("dfs join-token --command --role admin")))
+	ops.await("dfs cat dfs:/f", "private")
+	b.awaitMachines("b admin,mount,node no", "client mount no", "ops admin,mount no", "spare admin no")
+
+	b.run("dfs ca revoke ops")
+	ops.awaitRefusal("dfs status", "revoked")
+	ops.awaitRefusal("dfs cat dfs:/f", "revoked")
+}
+
+func TestClient_GetsSecretsOnlyAsAGateway_AndJoinsAgainOnlyWithItsTokensRights(t *testing.T) {
+	harness.Parallel(t)
+	harness.NeedProgram(t, "curl")
+	fabric := harness.NewFabric(t)
+	a, client, other := newBareMachine(t, fabric, "a"), newBareMachine(t, fabric, "client"), newBareMachine(t, fabric, "other")
+	joins := joinCommands.FindAllString(a.setUp("dfs init"), -1)
+	a.await("dfs status --ready")
+	client.run(joins[1])
+
+	secret := strings.TrimSpace(a.run(`dfs account add app --user 0 --json | sed 's/.*"Secret": *"\([^"]*\)".*/\1/p;d'`))
+	client.run("dfs serve webdav --require-account >/var/log/webdav 2>&1 </dev/null &")
+	client.await("cat /var/log/webdav", "dfs machine gateway client", "serving")
+	login := "curl -fsS -X PROPFIND -H 'Depth: 0' -u app:" + secret + " http://127.0.0.1:7470/"
+	client.awaitRefusal(login, "returned error")
+	a.run("dfs machine gateway client")
+	client.await(login)
+	if r := other.try(joins[1] + " --name client"); r.Code == 0 || !strings.Contains(r.Err, "gateway") {
+		t.Errorf("another machine takes the gateway's name: %+v", r)
+	}
+	a.run("dfs machine gateway --undo client")
+	client.awaitRefusal(login, "returned error")
+
+	squashed := joinCommands.FindString(a.run("dfs join-token --command --role mount --root-squash"))
+	client.wantRefusal(squashed, "dfs ca revoke client")
+	client.wantRefusal(joins[1]+" --name second", "has the name client already")
+	a.wantRefusal(squashed, "is a node")
+	a.run("dfs ca revoke client")
+	client.awaitRefusal("dfs ls /", "revoked")
+	client.await(squashed, "is now called client-")
+	client.await(squashed+"; dfs ls /", "keep this machine's certificate")
+	client.awaitRefusal("dfs mkdir dfs:/by-root", "denied")
+	client.wantRefusal(joins[1], "other restrictions")
+	a.await("dfs machine ls", "mount?root-squash")
+}
