@@ -163,6 +163,10 @@ const (
 	// squashed session clones from the past only what it may write.
 	LevelTrashOwners = 19
 
+	// LevelMachines adds command.AddCertificates and command.SetGateway. From then on only gateways
+	// get the secrets of accounts.
+	LevelMachines = 19
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = levelAccountUsers
 )
@@ -258,6 +262,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		if slices.ContainsFunc(m.Entries, func(e fs.HistoryEntry) bool { return e.Seen != fs.Gravity{} }) {
 			needs = LevelAlerts
 		}
+	case *command.AddCertificates, *command.SetGateway:
+		needs = LevelMachines
 	case *command.PutDocument:
 		needs = LevelAlerts
 	case *command.SetSnapshotHold:
