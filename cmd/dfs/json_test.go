@@ -170,6 +170,7 @@ func scriptAccess(s *scripter) {
 	s.json("join-token ls"+withTLS, `"Uses":3`)
 	must.Eventually(s.t, time.Minute, func() error { return s.exec("sh", "-c", "dfs ca revoke --force thief"+withTLS).Failure() })
 	s.json("ca revoked"+withTLS, `"Name":"thief"`)
+	s.json("machine ls"+withTLS, `"Name":"admin","Roles":["admin"]`)
 }
 
 func scriptMount(s *scripter, m *harness.Mount) {

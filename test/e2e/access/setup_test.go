@@ -150,7 +150,7 @@ func TestInitAndJoin_MakeAClusterWithoutSystemd(t *testing.T) {
 		add() { gives "$@" -H "$key" -H 'Content-Type: application/json' -d '{"Role": "mount"}' $at/console/machine/add; }
 		add 403 -H 'Origin: http://127.0.0.1:8000'; add 200; grep 'dfs join' /var/body
 		gives 200 -H "$key" -H 'Content-Type: application/json' -d '{"Node": "b", "For": "1h"}' $at/console/node/maintenance`)
-	ops.await("dfs events | grep 'under maintenance'", "(ops-admin in the console")
+	ops.await("dfs events | grep 'under maintenance'", "(ops in the console")
 
 	ops.run(`dfs account add alice --user root > /var/secret; mkdir /var/trust; cp /etc/dfs/tls/ca.crt /var/trust; mv /etc/dfs /var/away
 		dfs cp /var/link dfs:/by-account --http ` + fabric.Address("a") + ` --token-file /var/secret --tls-dir /var/trust`)
