@@ -96,7 +96,7 @@ test-timing: build ## upper bounds on real time, one test at a time; needs a qui
 
 RELEASES ?= all
 compat: HARNESS += COMPAT_RELEASES=$(RELEASES)
-compat: build ## today's programs keep the data and the interfaces of RELEASES (all, newest or older); needs the git history
+compat: build ## the data of RELEASES (all, newest or older) opens, and the newest upgrades while it runs; needs the git history
 	$(call TIER,compat) -p 1 -parallel 4
 
 test-install: build ## the package, the image, a clone, CSI, Samba and NFS-Ganesha; needs root and the packages in .ci/run
@@ -244,7 +244,7 @@ bench: build ## dfs beside other filesystems: one mount, three, and as root simu
 	go build -o bin/compare ./test/bench/compare
 	bin/compare -json bin/bench.json -plot bin/bench.svg $(BENCH) $(SYSTEMS)
 
-RELEASE ?= e5486371
+RELEASE ?= cf23378d
 bench-compare: build ## time and processor time of this tree, divided by those of the commit RELEASE
 	rm -rf bin/_release && mkdir bin/_release
 	git archive -o bin/_release/source.tar '$(RELEASE)'

@@ -6,12 +6,11 @@ import (
 	"testing"
 
 	"dfs/fs"
-	"dfs/raftmeta/state"
 	"dfs/test/harness"
 	"dfs/test/must"
 )
 
-func TestUpgradedCluster_MovesItsDataBetweenClassesUnderAnOldMount(t *testing.T) {
+func TestUpgradedCluster_MovesItsDataBetweenClasses(t *testing.T) {
 	forEachRelease(t, harness.Releases[4:], func(t *testing.T, r *harness.Release) {
 		c := &cluster{Cluster: r.StartCluster(t, 3, nil, "--sweep-interval", "1s"), t: t, work: t.TempDir()}
 		m, dfs := c.MountBy(r.Program(t, "dfsmount"), nil), harness.Program(t, "dfs")
@@ -24,13 +23,11 @@ func TestUpgradedCluster_MovesItsDataBetweenClassesUnderAnOldMount(t *testing.T)
 		for _, n := range c.Nodes {
 			slow := harness.NewDisk(t, 1<<30).Dir
 			n.Flags = append(n.Flags, "--disk-class", "ssd", "--store", slow, "--disk-class", slow+"=hdd")
-			n.Upgrade()
-			c.WaitFormed(3)
 		}
-		c.awaitLevel(state.NewestLevel)
+		m = c.upgradeUnder(r, m)
 
 		c.sh(m, dfs, "$DFS policy set /p --class ssd --old-after 30d --old-class hdd")
-		write("new") // a mount of 0.3.0 names no class
+		write("new")
 		c.awaitAllDataOn(fs.ClassSSD)
 		c.sh(m, dfs, "$DFS policy set /p --old-after 1s")
 		write("meanwhile")
@@ -43,13 +40,11 @@ func TestUpgradedCluster_MovesItsDataBetweenClassesUnderAnOldMount(t *testing.T)
 		c.sh(m, dfs, check)
 
 		c.sh(m, dfs, "$DFS backup --snapshot $WORK/backup; $DFS backup verify $WORK/backup")
-		older := &cluster{Cluster: r.StartCluster(t, 1, nil), t: t, work: c.work}
-		older.awaitLevel(r.Level)
-		showPolicy := "$DFS policy ls | grep /p | grep hdd"
-		if r.Level < state.LevelClasses { // the restore names the settings that it leaves out
-			showPolicy = "grep old-class=hdd $WORK/log"
+		if r == harness.NewestRelease { // today's command restores into a cluster that is not upgraded yet
+			older := &cluster{Cluster: r.StartCluster(t, 1, nil), t: t, work: c.work}
+			older.awaitLevel(r.Level)
+			older.sh(older.Mount(), dfs, "$DFS restore $WORK/backup; $DFS policy ls | grep /p | grep hdd; diff -r p $WORK/p")
 		}
-		older.sh(older.Mount(), dfs, "$DFS restore $WORK/backup 2>$WORK/log; "+showPolicy+"; diff -r p $WORK/p")
 		must.Eventually(t, stepTime, func() error { return c.Dfs(c.Addrs(), "fsck").Failure() })
 	})
 }

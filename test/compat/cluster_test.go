@@ -1,13 +1,17 @@
 package compat
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"dfs/fs"
+	"dfs/raftmeta/state"
 	"dfs/test/harness"
 	"dfs/test/must"
 )
@@ -55,14 +59,13 @@ find . ! -type l -print0 | sort -z | xargs -0 getfattr -d -m - -e hex
 // cluster is a cluster that a release has formed and filled.
 type cluster struct {
 	*harness.Cluster
-	t       *testing.T
-	release *harness.Release
-	full    bool     // the release has snapshots, policies, accounts, encryption, backups and a disk cache
-	work    string   // directory for the backup, the cache, keys and disks
-	mount   []string // flags of mounts
-	old     *harness.Mount
+	t     *testing.T
+	full  bool     // the release has snapshots, policies, accounts, encryption, backups and a disk cache
+	work  string   // directory for the backup, the cache, keys and disks
+	mount []string // flags of mounts
+	old   *harness.Mount
 
-	files, inodes, settings string // as the release has shown them
+	files, inodes string // as the release has shown them
 }
 
 func fill(t *testing.T, r *harness.Release) *cluster {
@@ -71,7 +74,7 @@ func fill(t *testing.T, r *harness.Release) *cluster {
 		t.Skip("only root can give files to other users and make device nodes")
 	}
 	harness.NeedProgram(t, "setfacl", "setfattr", "curl")
-	c := &cluster{t: t, release: r, full: r.Level >= 7, work: harness.MountPoint(t)}
+	c := &cluster{t: t, full: r.Level >= 7, work: harness.MountPoint(t)}
 	c.Cluster = r.StartCluster(t, 3, c.configure)
 	if c.full {
 		c.mount = []string{"--cache-dir", filepath.Join(c.work, "cache")}
@@ -84,7 +87,7 @@ func fill(t *testing.T, r *harness.Release) *cluster {
 	}
 	c.old.Unmount() // so that the description comes from the cluster, and fills the disk cache
 	c.old.Start(nil, c.mount...)
-	c.files, c.inodes, c.settings = c.sh(c.old, old, describe), c.inodesAt(c.old), c.settingsAt(c.old)
+	c.files, c.inodes = c.sh(c.old, old, describe), c.inodesAt(c.old)
 	return c
 }
 
@@ -119,14 +122,52 @@ func (c *cluster) inodesAt(m *harness.Mount) string {
 	return m.Sh(stepTime, `find data -printf '%p %i %C@\n' | LC_ALL=C sort`)
 }
 
-// settingsAt returns quotas, policies, accounts and the schedule, as the release's own command shows them.
-func (c *cluster) settingsAt(m *harness.Mount) string {
+// checkSettings checks that a program dfs shows the quotas, policies, accounts and the schedule that
+// the scripts files and features have set.
+func (c *cluster) checkSettings(m *harness.Mount, dfs string) {
 	c.t.Helper()
-	script := "$DFS quota ls | grep -E '/data/limited|1234' | tr -s ' '"
-	if c.full {
-		script += "; $DFS policy ls | cut -d' ' -f1; $DFS account ls; $DFS snapshot schedule"
+	answer := func(command string) []byte { return []byte(c.sh(m, dfs, "$DFS "+command+" --json")) }
+	type border struct {
+		Path   string
+		Limits fs.Limits
+		Used   struct{ Bytes uint64 }
+		Policy fs.Policy
 	}
-	return c.sh(m, c.release.Program(c.t, "dfs"), script)
+	var quotas []struct {
+		ID fs.QuotaID
+		border
+	}
+	must.Succeed(c.t, json.Unmarshal(answer("quota ls"), &quotas))
+	var got []string
+	for _, q := range quotas {
+		if q.Path == "/data/limited" {
+			got = append(got, fmt.Sprint("directory ", q.Limits, " uses ", q.Used.Bytes>>20, " MiB"))
+		}
+		if q.ID == (fs.QuotaID{User: true, Number: 1234}) {
+			got = append(got, fmt.Sprint("user ", q.Limits))
+		}
+	}
+	want := []string{fmt.Sprint("directory ", fs.Limits{Bytes: 5 << 20, Inodes: 50}, " uses 3 MiB"),
+		fmt.Sprint("user ", fs.Limits{Bytes: 1 << 30})}
+	if c.full {
+		var policies []border
+		var accounts []struct{ Name, Directory string }
+		var schedule struct{ Hourly int }
+		must.Succeed(c.t, json.Unmarshal(answer("policy ls"), &policies), json.Unmarshal(answer("account ls"), &accounts),
+			json.Unmarshal(answer("snapshot schedule"), &schedule))
+		for _, p := range policies {
+			if strings.HasPrefix(p.Path, "/data/") && p.Policy != (fs.Policy{}) {
+				got = append(got, fmt.Sprint(p.Path, p.Policy))
+			}
+		}
+		got = append(got, fmt.Sprint("accounts ", accounts), fmt.Sprint("hourly ", schedule.Hourly))
+		want = append(want, fmt.Sprint("/data/packed", fs.Policy{Compress: fs.PolicyOn}),
+			fmt.Sprint("/data/coded", fs.Policy{Code: "2+1", Replicas: 2}), fmt.Sprint("/data/double", fs.Policy{Replicas: 2}),
+			"accounts [{alice /data/acl}]", "hourly 3")
+	}
+	slices.Sort(got)
+	slices.Sort(want)
+	c.same("the settings", strings.Join(got, "\n"), strings.Join(want, "\n"))
 }
 
 func (c *cluster) same(what, got, want string) {
@@ -141,7 +182,7 @@ func (c *cluster) check(m *harness.Mount) {
 	c.t.Helper()
 	c.same("the files", m.Sh(stepTime, describe), c.files)
 	c.same("the inodes", c.inodesAt(m), c.inodes)
-	c.same("the settings", c.settingsAt(m), c.settings)
+	c.checkSettings(m, harness.Program(c.t, "dfs"))
 	if c.full {
 		c.sh(m, "", `seq 300000 | cmp - .snapshots/kept/data/deleted
 			curl -fsS -u "alice:$(cat "$WORK/secret")" `+c.Nodes[0].URL("/v1/fs/f")+` | grep -qx inherited`)
@@ -153,6 +194,36 @@ func (c *cluster) finish(m *harness.Mount) {
 	c.t.Helper()
 	c.sh(m, harness.Program(c.t, "dfs"), `dd if=/dev/zero of=data/limited/more bs=1M count=4 conv=fsync 2>&1 | grep -qi quota`)
 	must.Eventually(c.t, stepTime, func() error { return c.Dfs(c.Addrs(), "fsck").Failure() })
+}
+
+// upgradeCold upgrades all nodes at once, and waits for the newest feature level.
+func (c *cluster) upgradeCold() {
+	c.t.Helper()
+	c.UpgradeCold()
+	c.awaitLevel(state.NewestLevel)
+}
+
+// upgradeRolling upgrades one node after the other, and waits for the newest feature level.
+func (c *cluster) upgradeRolling() {
+	c.t.Helper()
+	for _, n := range c.Nodes {
+		n.Upgrade()
+		c.WaitFormed(len(c.Nodes))
+	}
+	c.awaitLevel(state.NewestLevel)
+}
+
+// upgradeUnder upgrades the nodes, and returns the mount to go on with. A mount of the newest release
+// stays, and sees a rolling upgrade. An older one gives way to today's.
+func (c *cluster) upgradeUnder(r *harness.Release, m *harness.Mount) *harness.Mount {
+	c.t.Helper()
+	if r == harness.NewestRelease {
+		c.upgradeRolling()
+		return m
+	}
+	m.Unmount()
+	c.upgradeCold()
+	return c.Mount()
 }
 
 // awaitLevel waits until all nodes have a feature level.

@@ -14,7 +14,7 @@ var flagInHelp = regexp.MustCompile(`(?m)^\s+(?:(-\w), )?(--[\w-]+)`)
 // The options of configuration files, of the environment and of "mount -o" are the flags, by other
 // spellings. So this covers them, too.
 func TestCommandsAndFlags_AreStillAccepted(t *testing.T) {
-	forEachRelease(t, harness.Releases, func(t *testing.T, r *harness.Release) {
+	withNewestRelease(t, func(t *testing.T, r *harness.Release) {
 		flags := 0
 		for todo := [][]string{{"dfs"}, {"dfsnode"}, {"dfsmount"}}; len(todo) > 0; todo = todo[1:] {
 			program, args := todo[0][0], todo[0][1:]

@@ -1,8 +1,10 @@
-// Package compat tests the two promises of compatibility against each of harness.Releases, which it
-// builds from the git history. "make compat" runs it.
+// Package compat tests the two promises of compatibility with releases that it builds from the git
+// history. "make compat" runs it.
 //
-//  1. Programs keep working: commands, flags, options, routes, JSON fields, metrics and exported Go names.
-//  2. Stored data opens, whole, and old and new programs work together during an upgrade.
+//  1. What the manual of the newest release shows keeps working: commands, options, routes, JSON fields,
+//     metrics, and the upgrade of a running cluster. These tests call withNewestRelease.
+//  2. The stored data of every release opens, whole. These tests call forEachRelease. They stop all
+//     programs of an older release before they start today's nodes and mounts.
 package compat
 
 import (
@@ -32,11 +34,19 @@ func chosen(t *testing.T, releases []*harness.Release) []*harness.Release {
 		t.Fatalf("RELEASES is %q; use all, newest or older", which)
 	}
 	return slices.DeleteFunc(slices.Clone(releases), func(r *harness.Release) bool {
-		return which != "all" && (r == newest) != (which == "newest")
+		return which != "all" && (r == harness.NewestRelease) != (which == "newest")
 	})
 }
 
-var newest = harness.Releases[len(harness.Releases)-1]
+// releasesFrom returns the releases that have a feature level.
+func releasesFrom(level uint64) []*harness.Release {
+	return slices.DeleteFunc(slices.Clone(harness.Releases), func(r *harness.Release) bool { return r.Level < level })
+}
+
+// withNewestRelease runs a test with the newest release, if that is chosen.
+func withNewestRelease(t *testing.T, test func(*testing.T, *harness.Release)) {
+	forEachRelease(t, []*harness.Release{harness.NewestRelease}, test)
+}
 
 // forEachRelease runs a parallel subtest for each chosen one of some releases.
 func forEachRelease(t *testing.T, releases []*harness.Release, test func(*testing.T, *harness.Release)) {

@@ -11,7 +11,7 @@ import (
 
 // The supervisor of the release stays, and serves today's workers.
 func TestOldMount_IsUpgradedInPlace(t *testing.T) {
-	forEachRelease(t, harness.Releases[2:], func(t *testing.T, r *harness.Release) {
+	withNewestRelease(t, func(t *testing.T, r *harness.Release) {
 		c := &cluster{Cluster: r.StartCluster(t, 1, nil), t: t, work: t.TempDir()}
 		m, other := c.MountBy(r.Program(t, "dfsmount"), nil), c.Mount()
 		written := c.whileWriting(m, func() {

@@ -6,10 +6,27 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
 
 	"dfs/test/harness"
 	"dfs/test/must"
 )
+
+func TestJSONFieldsMetricsAndRoutes_AreStillOffered(t *testing.T) {
+	withNewestRelease(t, func(t *testing.T, r *harness.Release) {
+		c := fill(t, r)
+		c.old.Unmount()
+		offered := c.interfaces(r.Program(t, "dfs"), r.Program(t, "dfsmount"))
+		c.upgradeCold()
+		c.check(c.Mount()) // some metrics and fields appear only after use
+		now := c.interfaces(harness.Program(t, "dfs"), harness.Program(t, "dfsmount"))
+		for _, line := range offered {
+			if !slices.Contains(now, line) {
+				t.Errorf("gone: %s", line)
+			}
+		}
+	})
+}
 
 // requests prints the status of each kind of HTTP request. $URL is that of a node.
 const requests = `
@@ -22,7 +39,7 @@ ask rename -X POST "$f/a?rename=/rest/b"; ask not-empty -X DELETE $f; ask delete
 `
 
 // interfaces returns a line for each JSON field, metric and HTTP status that the running nodes, and a
-// version of dfs and dfsmount, offer. It asks only for what the release had.
+// version of dfs and dfsmount, offer.
 func (c *cluster) interfaces(dfs, dfsmount string) (lines []string) {
 	c.t.Helper()
 	metrics := harness.FreeAddr(c.t)
@@ -31,18 +48,14 @@ func (c *cluster) interfaces(dfs, dfsmount string) (lines []string) {
 	m.Sh(stepTime, "head -c 1M /dev/urandom >probe; sync probe")
 	node := c.Nodes[0].URL("")
 	lines = strings.Split(c.sh(m, dfs, "URL="+node+requests), "\n")
-	if c.release.Level >= 16 { // a disk has this field only from its second probe on, ten seconds after its start
-		c.sh(m, dfs, "until $DFS node disk ls --json | grep -q SyncTime; do sleep 0.5; done")
-	}
+	// A disk has this field only from its second probe on, ten seconds after its start.
+	c.sh(m, dfs, "until $DFS node disk ls --json | grep -q SyncTime; do sleep 0.5; done")
 
 	commands := []string{"status", "node ls", "mount ls", "raft status", "tx ls", "quota ls", "explain /data/large",
-		"explain /data/small/3",
-		"top --once --interval 1s", "lock ls"}
-	routes := []string{"/v1/status", "/v1/fs/data?list", "/v1/fs/missing"}
-	if c.full {
-		commands = append(commands, "snapshot ls", "policy ls", "account ls", "node disk ls", "fsck")
-		routes = append(routes, "/console/overview.json", "/console/snapshots.json", "/console/account.json")
-	}
+		"explain /data/small/3", "top --once --interval 1s", "lock ls", "snapshot ls", "policy ls", "account ls",
+		"node disk ls", "fsck"}
+	routes := []string{"/v1/status", "/v1/fs/data?list", "/v1/fs/missing", "/console/overview.json",
+		"/console/snapshots.json", "/console/account.json"}
 	for _, command := range commands { // exit code 1 only says that there are findings
 		lines = append(lines, c.fields(command, c.sh(m, dfs, "flock probe $DFS "+command+" --json || test $? = 1"))...)
 	}

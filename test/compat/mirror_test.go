@@ -2,7 +2,6 @@ package compat
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 
 	"dfs/raftmeta/state"
@@ -11,8 +10,7 @@ import (
 )
 
 func TestMirrors_AreContinuedAndPromoted(t *testing.T) {
-	withoutMirrors := func(r *harness.Release) bool { return r.Level < state.LevelMirrors }
-	forEachRelease(t, slices.DeleteFunc(slices.Clone(harness.Releases), withoutMirrors), continueMirrors)
+	forEachRelease(t, releasesFrom(state.LevelMirrors), continueMirrors)
 }
 
 // continueMirrors has a release make mirrors of one cluster, and leave each in another state.
@@ -25,17 +23,18 @@ func continueMirrors(t *testing.T, r *harness.Release) {
 		return c
 	}
 	primary, continued, promoted, plain, encrypted := start(), start(), start(), start(), start()
-	mirrors, m := []*cluster{continued, promoted, plain, encrypted}, primary.Mount()
+	mirrors, m := []*cluster{continued, promoted, plain, encrypted}, primary.MountBy(r.Program(t, "dfsmount"), nil)
 	source := map[*cluster]string{continued: "dfs://" + primary.Addrs(), promoted: "dfs://" + primary.Addrs(),
 		plain: "$WORK/plain", encrypted: "$WORK/encrypted --key-file $WORK/key"}
 	follow := func(c *cluster) string { return "$DFS mirror follow --once " + source[c] }
 	change := func(dfs string) {
-		primary.sh(m, dfs, fmt.Sprintf("head -c 300k /dev/urandom | tee -a data/log >$(mktemp -p data); $DFS backup %s; $DFS backup %s",
-			source[plain], source[encrypted]))
+		primary.sh(m, dfs, fmt.Sprintf(`head -c 300k /dev/urandom | tee -a data/log >$(mktemp -p data); sync data/* data
+			$DFS backup %s; $DFS backup %s`, source[plain], source[encrypted]))
 	}
-	tryOut := func(c *cluster) {
+	// A mirror has the policies of its source from level 16 on. isAsReleased says that the release made its last round.
+	tryOut := func(c *cluster, isAsReleased bool) {
 		c.sh(m, today, "$DFS mirror promote")
-		if must.Get(c.Status()).Level >= state.LevelClasses {
+		if r.Level >= state.LevelClasses || !isAsReleased {
 			c.sh(m, today, "$DFS policy ls | grep /data")
 		}
 		own := c.Mount()
@@ -44,7 +43,7 @@ func continueMirrors(t *testing.T, r *harness.Release) {
 		c.sh(m, today, "$DFS mirror demote --undo-promotion "+source[c])
 	}
 	stopRound := func(c *cluster, applying bool) {
-		c.sh(m, old, "! "+follow(c))
+		c.sh(m, old, "sync data .; ! "+follow(c))
 		if record := must.Get(c.Status()).Mirror; record.Next == 0 || record.Applying != applying {
 			t.Fatalf("the release has left %+v", record)
 		}
@@ -80,15 +79,23 @@ func continueMirrors(t *testing.T, r *harness.Release) {
 		c.sh(m, old, "$DFS quota rm --user 5")
 	}
 
-	tryOut(promoted) // with today's command and the release's nodes
-	promoted.sh(m, today, follow(promoted))
-	for _, c := range append(mirrors, primary) {
-		c.Nodes[0].Upgrade()
-		c.awaitLevel(state.NewestLevel)
+	if r == harness.NewestRelease { // the machine that runs a mirror is upgraded before the last node
+		early := start()
+		source[early] = source[continued]
+		early.sh(m, old, follow(early))
+		tryOut(early, true)
+		early.sh(m, today, follow(early))
 	}
+	m.Unmount()
+	for _, c := range append(mirrors, primary) {
+		c.upgradeCold()
+	}
+	m = primary.Mount()
+	tryOut(promoted, true)
+	promoted.sh(m, today, follow(promoted))
 	change(today)
 	for _, c := range mirrors {
 		c.sh(m, today, follow(c)+"; $DFS backup verify --mirror "+source[c])
-		tryOut(c)
+		tryOut(c, false)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"dfs/fs"
-	"dfs/raftmeta/state"
 	"dfs/test/harness"
 	"dfs/test/must"
 )
@@ -26,18 +25,14 @@ for i in $(seq 0 2 63); do dd if=/dev/urandom of=image bs=256k seek=$i count=1 c
 cp image $WORK/image; sync image; $DFS snapshot create kept
 `
 
-func TestUpgradedCluster_MovesSmallFilesAndSnapshotsUnderAnOldMount(t *testing.T) {
+func TestUpgradedCluster_MovesSmallFilesAndSnapshots(t *testing.T) {
 	forEachRelease(t, harness.Releases[4:], func(t *testing.T, r *harness.Release) {
 		c := &cluster{Cluster: r.StartCluster(t, 3, nil, "--compact-every", "1s", "--garbage-grace", "1s"), t: t, work: t.TempDir()}
 		m, dfs := c.MountBy(r.Program(t, "dfsmount"), nil), r.Program(t, "dfs")
 		const everything = `for d in . .snapshots/first .snapshots/second; do (cd $d; ` + describe + `); done`
 		c.sh(m, dfs, smallFiles)
 		files, inodes := c.sh(m, dfs, everything), c.inodesAt(m)
-		for _, n := range c.Nodes {
-			n.Upgrade()
-			c.WaitFormed(3)
-		}
-		c.awaitLevel(state.NewestLevel)
+		m, dfs = c.upgradeUnder(r, m), harness.Program(t, "dfs")
 		c.awaitBlobs("the small files", func(b fs.BlobsStatus) bool { return b.LiveBytes >= 200*2000 })
 		c.same("the files", c.sh(m, dfs, everything), files)
 
@@ -50,7 +45,8 @@ func TestUpgradedCluster_MovesSmallFilesAndSnapshotsUnderAnOldMount(t *testing.T
 		reader.WaitPrinted(stepTime, "opened")
 		c.sh(m, dfs, "$DFS snapshot rm removed")
 		c.awaitBlobs("only the needed bytes", func(b fs.BlobsStatus) bool { return b.Bytes < 17<<20 })
-		if c.sh(m, dfs, "touch $WORK/moved"); reader.Wait(stepTime) != 0 {
+		c.sh(m, dfs, "touch $WORK/moved")
+		if reader.Wait(stepTime) != 0 {
 			t.Errorf("the reader of the snapshot has failed: %s", reader.Output())
 		}
 		c.sh(m, dfs, "cmp image $WORK/image")

@@ -4,17 +4,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"dfs/raftmeta/state"
 	"dfs/test/harness"
 	"dfs/test/must"
 )
 
-func TestColdUpgrade_KeepsDataAndInterfaces(t *testing.T) {
+func TestColdUpgrade_KeepsAllData(t *testing.T) {
 	forEachRelease(t, harness.Releases, func(t *testing.T, r *harness.Release) {
 		c := fill(t, r)
 		encrypts := r.Level >= 14
@@ -22,24 +19,10 @@ func TestColdUpgrade_KeepsDataAndInterfaces(t *testing.T) {
 			c.sh(c.old, r.Program(t, "dfs"), `$DFS backup `+encryptedBackup)
 		}
 		c.old.Unmount()
-		offered := c.interfaces(r.Program(t, "dfs"), r.Program(t, "dfsmount"))
-		for _, n := range c.Nodes {
-			n.Stop(time.Minute)
-		}
-		for _, n := range c.Nodes {
-			n.Upgrade()
-		}
-		c.WaitFormed(3)
-		c.awaitLevel(state.NewestLevel)
+		c.upgradeCold()
 		m := c.Mount(c.mount...) // with the release's disk cache
 		c.check(m)
 		c.check(c.Mount())
-		now := c.interfaces(harness.Program(t, "dfs"), harness.Program(t, "dfsmount"))
-		for _, line := range offered {
-			if !slices.Contains(now, line) {
-				t.Errorf("gone: %s", line)
-			}
-		}
 		if c.full {
 			c.checkBackup(m)
 		}
@@ -59,7 +42,6 @@ func (c *cluster) checkBackup(m *harness.Mount) {
 	must.Succeed(c.t, fresh.Dfs(fresh.Addrs(), "restore", filepath.Join(c.work, "backup")).Failure())
 	c.same("the restored files", fresh.Mount().Sh(stepTime, describe), c.files)
 	c.sh(m, harness.Program(c.t, "dfs"), `$DFS backup "$WORK/backup"; $DFS backup verify "$WORK/backup"`)
-	c.requireRefused(m, `"$WORK/backup"`)
 }
 
 // continueHistory gives the release's backup the names of ten months. A backup without rules deletes none.
@@ -73,7 +55,6 @@ func (c *cluster) continueHistory(m *harness.Mount) {
 const encryptedBackup = `"$WORK/encrypted" --key-file "$WORK/key"`
 
 // continueBackup restores the newest backup at a place of the release, adds one, and restores that.
-// Then the release must refuse the place, and leave it as it is.
 func (c *cluster) continueBackup(m *harness.Mount, place string) {
 	c.t.Helper()
 	dfs := harness.Program(c.t, "dfs")
@@ -82,21 +63,6 @@ func (c *cluster) continueBackup(m *harness.Mount, place string) {
 	c.same("the restored files", c.sh(m, dfs, restore), c.files)
 	c.sh(m, dfs, `$DFS backup --keep 1 `+place+` | grep 'deleted backup'`)
 	c.same("the files of the next backup", c.sh(m, dfs, restore), c.files)
-	c.sh(m, dfs, `$DFS backup --keep 9 `+place)
-	c.requireRefused(m, place)
-}
-
-// requireRefused runs the release's commands at a place with backups of today.
-func (c *cluster) requireRefused(m *harness.Mount, place string) {
-	c.t.Helper()
-	c.sh(m, c.release.Program(c.t, "dfs"), `set -- `+place+`
-		files() { find "$1" -type f -exec cksum {} + | sort; }
-		before=$(files "$1")
-		refuses() { if "$@" >"$WORK/said" 2>&1; then return 1; fi; grep -E 'format version 2|needs a newer dfs' "$WORK/said"; }
-		refuses $DFS backup "$@" --keep 1
-		if $DFS backup --help | grep -q '^  verify'; then refuses $DFS backup verify "$@"; fi
-		if $DFS backup --help | grep -q '^  prune'; then refuses $DFS backup prune "$@" --keep 1; fi
-		test "$before" = "$(files "$1")"`)
 }
 
 // writer makes numbered, synced files until the file stop exists, and prints their number. It ends at
@@ -127,15 +93,9 @@ func (c *cluster) whileWriting(m *harness.Mount, do func()) (check string) {
 }
 
 func TestRollingUpgrade_DoesNotDisturbAnOldMount(t *testing.T) {
-	forEachRelease(t, harness.Releases, func(t *testing.T, r *harness.Release) {
+	withNewestRelease(t, func(t *testing.T, r *harness.Release) {
 		c := fill(t, r)
-		written := c.whileWriting(c.old, func() {
-			for _, n := range c.Nodes {
-				n.Upgrade()
-				c.WaitFormed(3)
-			}
-			c.awaitLevel(state.NewestLevel)
-		})
+		written := c.whileWriting(c.old, c.upgradeRolling)
 		m := c.Mount()
 		for _, m := range []*harness.Mount{c.old, m} {
 			c.check(m)
@@ -146,16 +106,16 @@ func TestRollingUpgrade_DoesNotDisturbAnOldMount(t *testing.T) {
 		c.old.Unmount()
 		c.old.Start(nil) // an old mount can still begin
 		c.check(c.old)
-		if r.Level >= 14 { // a nightly job on a machine that is upgraded later
-			c.sh(m, r.Program(t, "dfs"), `$DFS backup "$WORK/backup"`)
-			c.sh(m, harness.Program(t, "dfs"), `$DFS backup verify "$WORK/backup"`)
-		}
+		// The machine of an operator, or of a nightly job, may be upgraded later.
+		c.checkSettings(m, r.Program(t, "dfs"))
+		c.sh(m, r.Program(t, "dfs"), `$DFS backup "$WORK/backup"`)
+		c.sh(m, harness.Program(t, "dfs"), `$DFS backup verify "$WORK/backup"`)
 		c.finish(m)
 	})
 }
 
 func TestUpgradeThatHoldsTheLevel_CanBeTakenBack(t *testing.T) {
-	forEachRelease(t, harness.Releases[1:], upgradeAndTakeBack)
+	withNewestRelease(t, upgradeAndTakeBack)
 }
 
 func upgradeAndTakeBack(t *testing.T, r *harness.Release) {
@@ -169,11 +129,8 @@ func upgradeAndTakeBack(t *testing.T, r *harness.Release) {
 		}
 		m := c.Mount()
 		c.check(m)
-		script := "seq 900000 >new; $DFS snapshot create held; $DFS account add bob; $DFS account rm bob"
-		if r.Level < 8 { // from that level on, the removal of an account also ends its certificates
-			script += " 2>&1 | grep -q 'dfs ca revoke bob'"
-		}
-		c.sh(m, harness.Program(t, "dfs"), script)
+		c.sh(m, harness.Program(t, "dfs"),
+			"seq 900000 >new; $DFS snapshot create held; $DFS account add bob --user root; $DFS account rm bob")
 		m.Unmount()
 		c.awaitLevel(r.Level)
 		for _, n := range c.Nodes {

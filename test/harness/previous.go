@@ -10,16 +10,11 @@ import (
 	"time"
 )
 
-// Release is a commit that counts as released. Its programs and its stored data must work with every
-// later version.
+// Release is a commit that counts as released. Its stored data must open in every later version.
 type Release struct {
 	Commit string
 	Level  uint64 // its newest feature level
 	build  func() (dir string, err error)
-
-	faults  []mountFault // see MendedMount
-	mended  sync.Once
-	mendErr error
 }
 
 // Releases lists all releases, the oldest first.
@@ -27,19 +22,24 @@ var Releases = []*Release{
 	// Blob store format 1.
 	release("618e98d7", 0),
 	// Blob store format 2; first format of backups and of the disk cache.
-	release("3192d74f", 7, staleExtent, droppedOrphan),
+	release("3192d74f", 7),
 	// Version 0.1.0; first format of a mount's ledger, hand-over and saved files.
-	release("347aaa64", 11, staleExtent),
+	release("347aaa64", 11),
 	// Version 0.2.0; first format of encrypted backups and of mirrors.
 	release("854f83d1", 14),
 	// Version 0.3.0; first format of the audit log.
 	release("fa50665d", 15),
 	// Version 0.4.0; first format of tagged fields, and of the rules of backups.
 	release("e5486371", 16),
+	// Version 0.5.0; backup format 2; first files of "dfs init" and "dfs join".
+	release("cf23378d", 18),
 }
 
-func release(commit string, level uint64, faults ...mountFault) *Release {
-	return &Release{Commit: commit, Level: level, faults: faults, build: sync.OnceValues(func() (string, error) {
+// NewestRelease is the only release whose programs must work together with today's.
+var NewestRelease = Releases[len(Releases)-1]
+
+func release(commit string, level uint64) *Release {
+	return &Release{Commit: commit, Level: level, build: sync.OnceValues(func() (string, error) {
 		work, err := workDir()
 		if err != nil {
 			return "", err
@@ -103,16 +103,17 @@ func (r *Release) MountAt(c *Cluster, host string, flags ...string) *Mount {
 	return c.start(&Mount{host: host, program: r.Program(c.t, "dfsmount")}, nil, flags)
 }
 
-// PreviousProgram returns the path of a command of the oldest release.
-func PreviousProgram(t testing.TB, name string) string {
-	t.Helper()
-	return Releases[0].Program(t, name)
-}
-
-// StartPreviousCluster is StartCluster with nodes of the oldest release.
-func StartPreviousCluster(t testing.TB, n int, flags ...string) *Cluster {
-	t.Helper()
-	return Releases[0].StartCluster(t, n, nil, flags...)
+// UpgradeCold stops all nodes, and then starts this version on each. So no node of a release meets
+// one of today.
+func (c *Cluster) UpgradeCold() {
+	c.t.Helper()
+	for _, n := range c.Nodes {
+		n.Stop(time.Minute)
+	}
+	for _, n := range c.Nodes {
+		n.Upgrade()
+	}
+	c.WaitFormed(len(c.Nodes))
 }
 
 // Upgrade stops a node, as a package manager does, unless it has ended. Then it starts this version

@@ -14,11 +14,10 @@ import (
 
 // Round has the records of one round.
 type Round struct {
-	Number   int
-	Focus    Focus
-	Records  []Record
-	Fault    Fault
-	OldMount bool // see Plan
+	Number  int
+	Focus   Focus
+	Records []Record
+	Fault   Fault
 	// Outdated has the reads while a mount was away. They lack its unsynced work, so they are in no history.
 	Outdated []Record
 }
@@ -136,7 +135,7 @@ func (t *Result) checkAnswer(title string, r *Record, round *Round) {
 		t.Violations = append(t.Violations, fmt.Sprintf("%s%s failed", title, r))
 	case !r.outcomeKnown():
 		t.InDoubt++
-	case r.Errno == syscall.ESTALE && r.Mount != round.Fault.Ends && !(round.OldMount && r.Mount == 0):
+	case r.Errno == syscall.ESTALE && r.Mount != round.Fault.Ends:
 		t.Violations = append(t.Violations, fmt.Sprintf("%s%s: a local disk has no such error", title, r))
 	case r.Errno == syscall.ESTALE:
 		t.Stale++

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path"
-	"slices"
 )
 
 // generator makes the operations of one round.
@@ -65,14 +64,6 @@ func pick[T any](g *generator, choices []weighted[T]) T {
 }
 
 func (g *generator) next(worker int) Op {
-	for {
-		if op := g.draw(worker); !slices.Contains(g.plan.Without, op.Kind) {
-			return op
-		}
-	}
-}
-
-func (g *generator) draw(worker int) Op {
 	mount := worker % Mounts
 	focus, which := g.Focus, func() int { return g.favorite }
 	// An operation on a tree has dozens of steps, so these are fewer.
@@ -104,18 +95,15 @@ func (g *generator) onNames(dir, toDir, mount int) Op {
 		{Create, 10}, {Open, 10}, {Stat, 22}, {Unlink, 12}, {Mkdir, 6}, {Rmdir, 6}, {Rename, 12}, {NoReplace, 5}, {Exchange, 5},
 		{Link, 6}, {List, 6}, {SyncDir, 2}, {Bring, 5}, {Take, 5}, {Peek, 10},
 	})}
-	isOld, staysInDir := g.plan.OldMount && mount == 0, g.plan.Absence && mount == g.Victim
-	switch {
-	case isOld && (op.Kind == Rename || op.Kind == Exchange), (isOld || staysInDir) && (op.Kind == Bring || op.Kind == Take):
+	staysInDir := g.plan.Absence && mount == g.Victim
+	if staysInDir && (op.Kind == Bring || op.Kind == Take) {
 		op.Kind = NoReplace
-	case isOld && op.Kind == Peek:
-		op.Kind = Stat
 	}
 	if staysInDir && op.Kind != Link {
 		toDir = dir
 	}
 	// Open and Link are left to root, because sysctls may restrict them further.
-	if g.plan.Users && !isOld && op.changes() && op.Kind != Open && op.Kind != Link && !g.oneIn(4) {
+	if g.plan.Users && op.changes() && op.Kind != Open && op.Kind != Link && !g.oneIn(4) {
 		op.User = users[g.IntN(len(users))]
 	}
 	switch op.Kind {

@@ -73,15 +73,8 @@ type Plan struct {
 	Focus Focus // of all rounds; empty: each in turn
 	// AloneFor is how long a mount works alone, in the rounds in which one does.
 	AloneFor time.Duration
-	// OldMount says that mount 0 is of a release. Its renames never replace a name, because with the
-	// mounts of 3192d74f two such renames of one file can both succeed. Up to e5486371, a mount may
-	// also act on another inode than its kernel has checked. So it has no users, lists no directory that
-	// moves, and makes no rename whose source must be a directory.
-	OldMount bool
 	// Users says that two users change the names, besides root. That needs root, and mounts with allow_other.
 	Users bool
-	// Without lists kinds of operations that no mount does, because they provoke bugs of a release.
-	Without []Kind
 	// Absence says that the victim must keep its work while it is away. It then renames only within a
 	// directory: if the reply to another rename is lost, the leader cannot prove that nothing has changed.
 	Absence bool
@@ -89,20 +82,18 @@ type Plan struct {
 
 // Script has the operations of a round.
 type Script struct {
-	Number   int
-	Focus    Focus
-	Victim   int  // the mount that works alone, and that a fault of a mount hits
-	OldMount bool // see Plan
-	Locks    bool // some operations take a lock
-	ops      [phases][Workers][]Op
+	Number int
+	Focus  Focus
+	Victim int  // the mount that works alone, and that a fault of a mount hits
+	Locks  bool // some operations take a lock
+	ops    [phases][Workers][]Op
 }
 
 // Round returns the script of a round. It depends only on the plan and the number.
 func (p Plan) Round(number int) *Script {
 	chance := rand.New(rand.NewPCG(p.Seed, uint64(number)))
 	focus := cmp.Or(p.Focus, Focuses[(p.Seed+uint64(number))%uint64(len(Focuses))])
-	s := &Script{Number: number, Focus: focus, OldMount: p.OldMount,
-		Victim: chance.IntN(Mounts), Locks: chance.IntN(2) == 0 || focus == onCounter}
+	s := &Script{Number: number, Focus: focus, Victim: chance.IntN(Mounts), Locks: chance.IntN(2) == 0 || focus == onCounter}
 	g := newGenerator(chance, s, p)
 	g.fill(before)
 	worksAlone := g.oneIn(2)
@@ -178,10 +169,7 @@ func (g *generator) everything(worker int) []Op {
 	for d := range dirs {
 		ops = append(ops, Op{Kind: List, Name: Name{Dir: d}})
 		for n := range namesPerDir {
-			ops = append(ops, Op{Kind: Stat, Name: Name{d, n}})
-			if !g.plan.OldMount || worker%Mounts != 0 {
-				ops = append(ops, Op{Kind: Peek, Name: Name{d, n}})
-			}
+			ops = append(ops, Op{Kind: Stat, Name: Name{d, n}}, Op{Kind: Peek, Name: Name{d, n}})
 		}
 	}
 	for t := range g.trees {

@@ -2,7 +2,6 @@ package torture
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 )
 
@@ -57,11 +56,10 @@ func TestPlan_KeepsWhatTheModelsAssume(t *testing.T) {
 		}
 		made[key] = true
 	}
-	eachOp(Plan{Seed: 5, OldMount: true}, func(s *Script, ph phase, w int, op Op) {
+	eachOp(Plan{Seed: 5}, func(s *Script, ph phase, w int, op Op) {
 		workedAlone = workedAlone || ph == alone
 		switch {
-		case ph == alone && w%Mounts != s.Victim, op.Kind == Count && !s.Locks,
-			w%Mounts == 0 && (op.Kind == Rename || op.Kind == Exchange):
+		case ph == alone && w%Mounts != s.Victim, op.Kind == Count && !s.Locks:
 			t.Errorf("round %d, phase %d, worker %d: %+v", s.Number, ph, w, op)
 		case op.Kind == Build || op.Kind == Add:
 			once(s, " the path "+op.Path)
@@ -73,13 +71,4 @@ func TestPlan_KeepsWhatTheModelsAssume(t *testing.T) {
 	if !workedAlone {
 		t.Error("no mount ever works alone")
 	}
-}
-
-func TestPlan_LeavesOutWhatAReleaseGetsWrong(t *testing.T) {
-	without := []Kind{Truncate, Remove, Prune}
-	eachOp(Plan{Seed: 5, Without: without}, func(s *Script, _ phase, _ int, op Op) {
-		if slices.Contains(without, op.Kind) {
-			t.Errorf("round %d has %+v", s.Number, op)
-		}
-	})
 }

@@ -36,7 +36,7 @@ const beforeEnd = 100 * time.Millisecond
 // a worker hangs or dies, or if a call fails that is not an operation of the script.
 func (c *Crew) Play(s *Script, fault Injection) (*Round, error) {
 	p := &play{crew: c, script: s, dir: fmt.Sprint("r", s.Number),
-		round: &Round{Number: s.Number, Focus: s.Focus, OldMount: s.OldMount, Fault: Fault{Name: fault.Name, Ends: -1}}}
+		round: &Round{Number: s.Number, Focus: s.Focus, Fault: Fault{Name: fault.Name, Ends: -1}}}
 	if fault.Effect != Harmless && fault.Effect != Absents {
 		p.round.Fault.Ends, p.round.Fault.Crashed = s.Victim, fault.Effect == Crashes
 	}

@@ -25,7 +25,7 @@ var (
 	tortureFault = flag.String("torture.fault", "",
 		"inject only faults whose names contain this, and skip rounds without a fault")
 	tortureFocus   = flag.String("torture.focus", "", fmt.Sprintf("the focus of all rounds, one of %q", torture.Focuses))
-	tortureRelease = flag.Bool("torture.release", false, "one of the three mounts is of the last release")
+	tortureRelease = flag.Bool("torture.release", false, "one of the three mounts is of the newest release")
 )
 
 const (
@@ -59,7 +59,7 @@ func newTorment(t *testing.T) *torment {
 		seed = dice.Rand().Uint64()
 	}
 	t.Logf("-torture.seed %d", seed)
-	plan := torture.Plan{Seed: seed, Focus: torture.Focus(*tortureFocus), AloneFor: tortureAlone, OldMount: *tortureRelease}
+	plan := torture.Plan{Seed: seed, Focus: torture.Focus(*tortureFocus), AloneFor: tortureAlone}
 	if plan.Focus != "" && !slices.Contains(torture.Focuses, plan.Focus) {
 		t.Fatalf("-torture.focus %q: want one of %q", plan.Focus, torture.Focuses)
 	}
@@ -100,10 +100,8 @@ func TestTorture_ThreeMountsAreAsOneMachine(t *testing.T) {
 	s.plan.Users = true
 	s.cluster, s.fabric = harness.StartNetnsCluster(t, 3, "--session-timeout", tortureSession.String())
 	for m := range s.mounts {
-		if m == 0 && s.plan.OldMount {
-			last := harness.Releases[len(harness.Releases)-1]
-			s.plan.Without = last.GetsWrong()
-			s.mounts[m] = last.MountAt(s.cluster, mountHost(m), mountFlags...)
+		if m == 0 && *tortureRelease {
+			s.mounts[m] = harness.NewestRelease.MountAt(s.cluster, mountHost(m), mountFlags...)
 		} else {
 			s.mounts[m] = s.cluster.MountAt(mountHost(m), mountFlags...)
 		}
@@ -111,7 +109,7 @@ func TestTorture_ThreeMountsAreAsOneMachine(t *testing.T) {
 	s.staff()
 	began := time.Now()
 	faults := slices.DeleteFunc(tortureRounds(), func(f fault) bool {
-		return !strings.Contains(f.name, *tortureFault) || f.supervised && s.plan.OldMount
+		return !strings.Contains(f.name, *tortureFault)
 	})
 	for i := 0; *tortureOps == 0 && i < len(faults) || s.result.Total() < *tortureOps; i++ {
 		s.round(faults[i%len(faults)])
@@ -131,7 +129,7 @@ func TestTorture_ThreeMountsAreAsOneMachine(t *testing.T) {
 		t.Errorf("not checked in time: %s", h)
 	}
 	if s.result.Stale > s.result.Total()/50 {
-		t.Errorf("%d calls of old or failing mounts have returned ESTALE, more than 2%%", s.result.Stale)
+		t.Errorf("%d calls of failing mounts have returned ESTALE, more than 2%%", s.result.Stale)
 	}
 }
 

@@ -22,8 +22,6 @@ type fault struct {
 	// aim chooses what the fault will hit, which takes too long to do while the workers run. It returns
 	// functions that begin and end the fault. nil: no fault.
 	aim func(s *torment, mount int) (begin, end func())
-	// supervised says that the fault is not for mounts of the releases.
-	supervised bool
 }
 
 // Durations of faults: within the session timeout, and long enough for the session to end.
@@ -51,11 +49,10 @@ func everyFault() []fault {
 		{name: "mount crashed", effect: torture.Crashes, aim: (*torment).crashMount},
 		{name: "follower's disk replaced", lasts: time.Second, aim: (*torment).replaceFollower},
 		{name: "leader's disk replaced", lasts: time.Second, aim: (*torment).replaceLeader},
-		{name: "mount upgraded", aim: (*torment).upgradeMount, supervised: true},
-		{name: "mount's worker killed", effect: torture.Restarts, aim: (*torment).killWorker, supervised: true},
-		{name: "mount away, work kept", lasts: tortureSession + briefly, effect: torture.Absents, aim: (*torment).silenceMount,
-			supervised: true},
-		{name: "all mounts upgraded again and again", aim: (*torment).upgradeAll, supervised: true},
+		{name: "mount upgraded", aim: (*torment).upgradeMount},
+		{name: "mount's worker killed", effect: torture.Restarts, aim: (*torment).killWorker},
+		{name: "mount away, work kept", lasts: tortureSession + briefly, effect: torture.Absents, aim: (*torment).silenceMount},
+		{name: "all mounts upgraded again and again", aim: (*torment).upgradeAll},
 	}
 }
 

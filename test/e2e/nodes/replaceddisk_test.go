@@ -84,15 +84,12 @@ func TestReplacedDirectoryThatComesBack_IsTold(t *testing.T) {
 	must.Eventually(t, time.Minute, func() error { return rig.Votes(c, n, 3) }) // a busy node may be a suspect
 }
 
-// In Raft's configuration, nodes of the previous version have ids without a directory. Replacing
+// In Raft's configuration, nodes of the oldest release have ids without a directory. Replacing
 // their disks must work, too.
 func TestUpgradedCluster_ReplacesADisk(t *testing.T) {
 	harness.Parallel(t)
-	c := harness.StartPreviousCluster(t, 3)
-	for _, n := range c.Nodes {
-		n.Upgrade()
-		c.WaitFormed(3)
-	}
+	c := harness.Releases[0].StartCluster(t, 3, nil)
+	c.UpgradeCold()
 	sums := rig.WriteFiles(c.Mount(), 3)
 	n := c.Follower()
 	before := rig.DiskOf(t, c, n)

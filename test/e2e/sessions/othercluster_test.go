@@ -18,56 +18,45 @@ import (
 // A cluster is lost, and another one is formed at its addresses. There, the same inode numbers and
 // blob ids mean other things.
 func TestMountOfALostCluster_StaysOutOfTheNextOne(t *testing.T) {
-	tier.E2E.Test(t) // it builds the oldest release
+	tier.E2E.Test(t)
 	t.Parallel()
-	for name, start := range map[string]func(testing.TB, int, ...string) *harness.Cluster{
-		"this version":     harness.StartCluster,
-		"previous version": harness.StartPreviousCluster,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := start(t, 1, "--session-timeout", rig.ShortSession.String())
-			old, ag := c.Mount(), agent.Start(t)
-			old.Sh(agent.WaitMax, "mkdir scratch && echo old > scratch/f && sync scratch/f")
-			ag.Do(agent.In(old, agent.Request{Do: "open", Path: "scratch/f", To: "f", Flags: unix.O_RDWR}))
-			handle, _, err := unix.NameToHandleAt(unix.AT_FDCWD, old.Path("scratch/f"), 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			old.Signal(unix.SIGSTOP)
-			node := c.Nodes[0]
-			node.Kill()
-			if err := os.RemoveAll(node.Data); err != nil {
-				t.Fatal(err)
-			}
-			node.Restart()
-			c.WaitFormed(1)
-			if name == "previous version" { // its nodes would take the old mount's session for the one with the same numbers
-				c.Mount().Unmount()
-			}
-			fresh := c.Mount()
-			fresh.Sh(agent.WaitMax, "mkdir important && echo new > important/f && sync important/f")
-			old.Signal(unix.SIGCONT)
+	c := harness.StartCluster(t, 1, "--session-timeout", rig.ShortSession.String())
+	old, ag := c.Mount(), agent.Start(t)
+	old.Sh(agent.WaitMax, "mkdir scratch && echo old > scratch/f && sync scratch/f")
+	ag.Do(agent.In(old, agent.Request{Do: "open", Path: "scratch/f", To: "f", Flags: unix.O_RDWR}))
+	handle, _, err := unix.NameToHandleAt(unix.AT_FDCWD, old.Path("scratch/f"), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	old.Signal(unix.SIGSTOP)
+	node := c.Nodes[0]
+	node.Kill()
+	if err := os.RemoveAll(node.Data); err != nil {
+		t.Fatal(err)
+	}
+	node.Restart()
+	c.WaitFormed(1)
+	fresh := c.Mount()
+	fresh.Sh(agent.WaitMax, "mkdir important && echo new > important/f && sync important/f")
+	old.Signal(unix.SIGCONT)
 
-			must.Eventually(t, agent.WaitMax, func() error {
-				if !old.Logged("mount it again") && !old.Logged("until it is mounted again") {
-					return fmt.Errorf("the mount does not say what has happened")
-				}
-				return nil
-			})
-			for _, r := range []agent.Request{{Do: "pwrite", Handle: "f", Data: []byte("OLD")}, {Do: "pread", Handle: "f", Len: 9},
-				{Do: "unlink", Path: "scratch/f"}, {Do: "list", Path: "."}, {Do: "mkdir", Path: "d"}} {
-				if got := ag.Begin(agent.In(old, r)).End(); got.Errno != unix.EHOSTUNREACH && got.Errno != unix.EIO {
-					t.Errorf("%s on the old mount: %q, %q", r.Do, got.Data, got.Err)
-				}
-			}
-			if got := fresh.Sh(agent.WaitMax, "ls; cat important/f"); got != "important\nnew\n" {
-				t.Errorf("the new cluster has %q", got)
-			}
-			if err := openByHandle(fresh, handle); name == "this version" && !errors.Is(err, unix.ESTALE) {
-				t.Errorf("a file handle of the lost cluster: %v, want ESTALE", err)
-			}
-		})
+	must.Eventually(t, agent.WaitMax, func() error {
+		if !old.Logged("mount it again") && !old.Logged("until it is mounted again") {
+			return fmt.Errorf("the mount does not say what has happened")
+		}
+		return nil
+	})
+	for _, r := range []agent.Request{{Do: "pwrite", Handle: "f", Data: []byte("OLD")}, {Do: "pread", Handle: "f", Len: 9},
+		{Do: "unlink", Path: "scratch/f"}, {Do: "list", Path: "."}, {Do: "mkdir", Path: "d"}} {
+		if got := ag.Begin(agent.In(old, r)).End(); got.Errno != unix.EHOSTUNREACH && got.Errno != unix.EIO {
+			t.Errorf("%s on the old mount: %q, %q", r.Do, got.Data, got.Err)
+		}
+	}
+	if got := fresh.Sh(agent.WaitMax, "ls; cat important/f"); got != "important\nnew\n" {
+		t.Errorf("the new cluster has %q", got)
+	}
+	if err := openByHandle(fresh, handle); !errors.Is(err, unix.ESTALE) {
+		t.Errorf("a file handle of the lost cluster: %v, want ESTALE", err)
 	}
 }
 
