@@ -1,6 +1,7 @@
 # make help lists the targets. Everything needs Go only; mounts need /dev/fuse too.
 
 STATICCHECK := go run honnef.co/go/tools/cmd/staticcheck@v0.8.2
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 PROGRAMS    := ./cmd/dfsnode ./cmd/dfsmount ./cmd/dfs
 
 # With these two settings, all builds and tests share the build cache. The linker strips DWARF anyway.
@@ -238,6 +239,17 @@ vet: toolchain
 
 staticcheck: toolchain
 	$(STATICCHECK) ./...
+
+# It is no part of check, because it needs the network, and its result changes without a commit.
+# govulncheck exits with 3 if it has found something.
+VULNDB ?= https://vuln.go.dev
+vulnerabilities: toolchain ## fail if the programs use code with a known vulnerability; needs VULNDB, Go's database; before a release
+	GOBIN='$(CURDIR)/bin' go install -ldflags '-s -w' $(GOVULNCHECK)
+	@bin/govulncheck -db '$(VULNDB)' $(PROGRAMS); case $$? in \
+		0) ;; \
+		3) echo 'Raise these modules in go.mod. For the standard library, raise its toolchain.' >&2; exit 1 ;; \
+		*) echo 'Nothing was checked. If $(VULNDB) cannot be reached, give a copy of it: VULNDB=file:///DIRECTORY' >&2; exit 1 ;; \
+	esac
 
 # A part of it, and more systems: make bench BENCH="-settings one,three" SYSTEMS="old=../old/bin nfs=/mnt/a,/mnt/b,/mnt/c"
 bench: build ## dfs beside other filesystems: one mount, three, and as root simulated networks; BENCH=-help lists the flags

@@ -23,6 +23,7 @@ func TestSavedFiles_AreAppliedAfterAnUpgrade(t *testing.T) {
 
 		c.upgradeCold()
 		// The copy is named thesis.rescued-TIME if the release has not saved enough to replace files safely.
-		c.sh(c.Mount(), harness.Program(t, "dfs"), `test -z "$(ls work)"; $DFS rescue apply $WORK/saved; seq 50000 | cmp - work/thesis*`)
+		c.sh(c.Mount(), harness.Program(t, "dfs"), `test -z "$(ls work)"; $DFS rescue apply $WORK/saved --mount "$PWD"
+			seq 50000 | cmp - work/thesis*`)
 	})
 }

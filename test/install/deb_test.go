@@ -16,9 +16,7 @@ import (
 	"dfs/test/harness"
 )
 
-// installed is a script that installs and uses the package, in its own root directory. The process,
-// mount and network namespaces end with the script, and with them everything that it has started
-// and mounted.
+// installed is a script that installs and uses the package, in its own root directory.
 const installed = `
 mount -t proc proc /proc
 export DEBIAN_FRONTEND=noninteractive
@@ -43,7 +41,8 @@ for page in $(find /usr/share/doc/dfs -name '*.md'); do
 		test -e "$(dirname $page)/$f" || { echo "$page has a dead link to $f"; exit 1; }
 	done
 done
-dpkg-query -W -f '${Conffiles}' dfs | grep -q /etc/dfs/dfsnode.yaml
+test -z "$(dpkg-query -W -f '${Conffiles}' dfs)" # dpkg would ask about them
+cmp /etc/dfs/dfsnode.yaml /usr/share/dfs/etc/dfs/dfsnode.yaml
 test -f /usr/lib/systemd/system/dfs-mirror.service
 test "$(stat -c %a:%U /etc/default/dfs-backup /etc/default/dfs-mirror /etc/default/dfs-s3 /etc/default/dfs-webdav | uniq)" = 600:root # it may contain credentials
 
@@ -99,55 +98,69 @@ if grep -E 'fuse(blk)?.dfs' /proc/mounts; then exit 1; fi
 
 kill "$(cat /run/dfsnode.pid)"; wait
 (cd /tmp; sh -eux threenodes)
+cp /usr/bin/dfsnode /root
 dpkg -r dfs
 test -d /var/lib/dfs # removing the package keeps the data
 echo all is well
 `
 
-// newDebian returns a minimal Debian in memory, with some more packages. Ours is in /root/dfs.deb there.
-func newDebian(t *testing.T, packages string) (root string) {
-	needRoot(t)
-	harness.NeedProgram(t, "mmdebstrap", "gzip")
-	url, suite := mirror(t)
+// buildPackage builds a package from a source as the manual says, and returns its path.
+func buildPackage(t *testing.T, source, format string, variables ...string) string {
+	t.Helper()
 	dist := t.TempDir()
-	r := harness.Command{Argv: []string{"../../.packaging/build", "deb/" + runtime.GOARCH}, Env: []string{"DIST=" + dist},
-		Timeout: 5 * time.Minute}.Exec()
+	argv := []string{"make", "-C", source, "packages", "PACKAGES=" + format + "/" + runtime.GOARCH, "DIST=" + dist}
+	r := harness.Command{Argv: append(argv, variables...), Timeout: 5 * time.Minute}.Exec()
 	if err := r.Failure(); err != nil {
 		if regexp.MustCompile(`nfpm@.*(dial|Forbidden|lookup|timeout)`).MatchString(r.Err) {
 			t.Skipf("nfpm cannot be downloaded: %s", r.Err)
 		}
 		t.Fatal(err)
 	}
-	debs, err := filepath.Glob(filepath.Join(dist, "*.deb"))
-	if err != nil || len(debs) != 1 {
-		t.Fatalf("want one package, built %q, %v", debs, err)
+	built, err := filepath.Glob(filepath.Join(dist, "*."+format))
+	if err != nil || len(built) != 1 {
+		t.Fatalf("want one package, built %q, %v", built, err)
 	}
+	return built[0]
+}
 
+// runIn runs a script in a root directory, which must end with "all is well". The process, mount and
+// network namespaces end with the script, and with them everything that it has started and mounted.
+func runIn(t *testing.T, root, script string) {
+	t.Helper()
+	harness.Shell(t, time.Minute, root, "test -e dev/fuse || mknod dev/fuse c 10 229")
+	write(t, filepath.Join(root, "tmp/script"), script)
+	r := harness.Command{Timeout: 2 * time.Minute, Env: []string{"VERSION=" + version(t)},
+		Argv: []string{"unshare", "--mount", "--pid", "--fork", "--net", "--kill-child",
+			"sh", "-ec", `ip link set lo up; exec chroot "$1" sh -eux /tmp/script`, "sh", root}}.Exec()
+	if err := r.Failure(); err != nil || !strings.HasSuffix(r.Out, "all is well\n") {
+		t.Errorf("the script has failed: %v", err)
+	}
+}
+
+// newDebian returns a minimal Debian in memory, with some more packages. Ours is in /root/dfs.deb there.
+func newDebian(t *testing.T, packages string) (root string) {
+	needRoot(t)
+	harness.NeedProgram(t, "mmdebstrap", "gzip", "make")
+	url, suite := mirror(t)
 	root = harness.MountPoint(t)
 	if err := unix.Mount("tmpfs", root, "tmpfs", 0, "size=4g,mode=755"); err != nil {
 		t.Skipf("no tmpfs: %v", err)
 	}
-	r = harness.Command{Argv: []string{"mmdebstrap", "--quiet", "--variant=essential", "--include=" + packages, suite,
+	r := harness.Command{Argv: []string{"mmdebstrap", "--quiet", "--variant=essential", "--include=" + packages, suite,
 		root, url}, Timeout: 5 * time.Minute}.Exec()
 	if err := r.Failure(); err != nil {
 		t.Skipf("mmdebstrap of %s from %s: %v", suite, url, err)
 	}
-	harness.Run(t, "cp", debs[0], filepath.Join(root, "root/dfs.deb"))
+	harness.Run(t, "cp", buildPackage(t, repository, "deb"), filepath.Join(root, "root/dfs.deb"))
 	return root
 }
 
 func TestPackage_InstallsServesAndMountsOnDebian(t *testing.T) {
 	t.Parallel()
 	root := newDebian(t, "mount,passwd")
-	harness.Shell(t, time.Minute, root, "test -e dev/fuse || mknod dev/fuse c 10 229")
-	write(t, filepath.Join(root, "tmp/installed"), installed)
 	write(t, filepath.Join(root, "tmp/threenodes"), threeNodes)
-	r := harness.Command{Timeout: 2 * time.Minute, Env: []string{"VERSION=" + version(t)},
-		Argv: []string{"unshare", "--mount", "--pid", "--fork", "--net", "--kill-child",
-			"sh", "-ec", `ip link set lo up; exec chroot "$1" sh -eux /tmp/installed`, "sh", root}}.Exec()
-	if err := r.Failure(); err != nil || !strings.HasSuffix(r.Out, "all is well\n") {
-		t.Errorf("the script has failed: %v", err)
-	}
+	runIn(t, root, installed)
+	checkToolchain(t, filepath.Join(root, "root/dfsnode"))
 }
 
 // mirror returns the Debian mirror that this machine uses.

@@ -40,6 +40,7 @@ func TestImage_RunsThreeNodesAndAMount(t *testing.T) {
 	if !strings.Contains(manifest, `"`+tag+`"`) {
 		t.Fatalf("the image is not called %s: %s", tag, manifest)
 	}
+	checkToolchain(t, filepath.Join(dir, "image/usr/bin/dfsnode"))
 	newPods := func(t *testing.T) *pods {
 		return &pods{t: t, fabric: harness.NewFabric(t), image: filepath.Join(dir, "image"), dir: harness.MountPoint(t)}
 	}
