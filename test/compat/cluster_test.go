@@ -203,27 +203,21 @@ func (c *cluster) upgradeCold() {
 	c.awaitLevel(state.NewestLevel)
 }
 
-// upgradeRolling upgrades one node after the other, and waits for the newest feature level.
-func (c *cluster) upgradeRolling() {
+// upgradeUnder upgrades the nodes, and returns the mount to go on with. A mount of the newest release
+// stays, and sees a rolling upgrade. An older one gives way to today's.
+func (c *cluster) upgradeUnder(r *harness.Release, m *harness.Mount) *harness.Mount {
 	c.t.Helper()
+	if r != harness.NewestRelease {
+		m.Unmount()
+		c.upgradeCold()
+		return c.Mount()
+	}
 	for _, n := range c.Nodes {
 		n.Upgrade()
 		c.WaitFormed(len(c.Nodes))
 	}
 	c.awaitLevel(state.NewestLevel)
-}
-
-// upgradeUnder upgrades the nodes, and returns the mount to go on with. A mount of the newest release
-// stays, and sees a rolling upgrade. An older one gives way to today's.
-func (c *cluster) upgradeUnder(r *harness.Release, m *harness.Mount) *harness.Mount {
-	c.t.Helper()
-	if r == harness.NewestRelease {
-		c.upgradeRolling()
-		return m
-	}
-	m.Unmount()
-	c.upgradeCold()
-	return c.Mount()
+	return m
 }
 
 // awaitLevel waits until all nodes have a feature level.

@@ -41,10 +41,18 @@ func TestClusterOfInitAndJoin_IsUpgradedWithAllItsServices(t *testing.T) {
 }
 
 // stepsBeforeTheUpgrade has the steps of the changelog that come before the first node is upgraded.
-func (s *site) stepsBeforeTheUpgrade() {}
+func (s *site) stepsBeforeTheUpgrade() {
+	s.t.Helper()
+	s.ops.Run("dfs account rm all; dfs account add all --user root >/var/secrets/all")
+	s.ops.CopyTo(s.client, "/var/secrets", "/var/secrets")
+}
 
 // stepsAfterTheUpgrade has the steps of the changelog that come after the last machine is upgraded.
-func (s *site) stepsAfterTheUpgrade() {}
+func (s *site) stepsAfterTheUpgrade() {
+	s.t.Helper()
+	s.ops.Run("dfs ca refresh")
+	s.client.Run("chmod -R go-rwx /var/log/dfs")
+}
 
 // awaitBackup waits until the service has made a backup that began after the call, and returns its
 // name, which is that time.

@@ -77,12 +77,12 @@ func (s *site) formCluster() {
 	s.a.Run("rm -r /etc/dfs/ca")
 }
 
-// startGateway makes two accounts: app has the defaults, and alice is a user.
+// startGateway makes three accounts: alice is a user, app has only a directory, and all has no option.
 func (s *site) startGateway() {
 	s.client.Run(`cd /mnt/dfs; mkdir -p data/app/bucket data/alice/bucket; chown -R alice: data/alice
 		(umask 077; echo private >data/alice/bucket/of-root); dfs sync .`)
 	s.ops.Run(`cd /var; mkdir secrets; dfs account add app --directory /data/app >secrets/app
-		dfs account add alice --user alice --directory /data/alice >secrets/alice
+		dfs account add alice --user alice --directory /data/alice >secrets/alice; dfs account add all >secrets/all
 		dfs ca issue --role mount --name gateway`)
 	s.ops.CopyTo(s.client, "/var/secrets", "/var/secrets")
 	s.ops.CopyTo(s.client, "/var/dfs-ca/gateway", "/etc/dfs/tls-gateway")
@@ -142,7 +142,7 @@ const accountCalls = `
 s3() { account=$1 key=$2; shift 2
 	curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 -H x-amz-content-sha256:UNSIGNED-PAYLOAD \
 		-u "$account:$(cat /var/secrets/$account)" "$@" http://127.0.0.1:7471/bucket/$key; }
-rest() { curl -fsS --cacert /etc/dfs/tls/ca.crt -u "$1:$(cat /var/secrets/$1)" https://$NODE:7480/v1/fs/bucket/$2; }
+rest() { curl -fsS --cacert /etc/dfs/tls/ca.crt -u "$1:$(cat /var/secrets/$1)" https://$NODE:7480/v1/fs/$2; }
 `
 
 // work writes new files through the mount and the S3 server, and reads those of all rounds in each way.
@@ -150,17 +150,17 @@ func (s *site) work() {
 	s.t.Helper()
 	s.rounds++
 	start := fmt.Sprintf("NODE=%s round=%d; cd /mnt/dfs/data %s", s.address(s.a), s.rounds, accountCalls)
-	s.client.Await(start + "s3 app ''; rest app '?list'") // the servers may have just started
+	s.client.Await(start + "s3 app ''; rest app 'bucket?list'") // the servers may have just started
 	s.client.Run(start + `seq $round 200000 >$round; sync $round
 		for account in app alice; do s3 $account $round -T $round; done
 		for i in $(seq $round); do
-			seq $i 200000 | cmp - $i
+			seq $i 200000 | cmp - $i; rest all data/$i | cmp - $i
 			for account in app alice; do
-				cmp $i $account/bucket/$i; s3 $account $i | cmp - $i; rest $account $i | cmp - $i
+				cmp $i $account/bucket/$i; s3 $account $i | cmp - $i; rest $account bucket/$i | cmp - $i
 			done
 		done
 		test "$(stat -c %U app/bucket/$round alice/bucket/$round | xargs)" = 'root alice'
-		s3 alice of-root 2>&1 | grep 403; rest alice of-root 2>&1 | grep 403`)
+		s3 alice of-root 2>&1 | grep 403; rest alice bucket/of-root 2>&1 | grep 403`)
 	s.ops.Run(fmt.Sprintf("dfs cat dfs:/data/%d >/var/got; seq %[1]d 200000 | cmp - /var/got", s.rounds))
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"dfs/raftmeta/state"
 	"dfs/test/harness"
 	"dfs/test/must"
 )
@@ -95,7 +96,15 @@ func (c *cluster) whileWriting(m *harness.Mount, do func()) (check string) {
 func TestRollingUpgrade_DoesNotDisturbAnOldMount(t *testing.T) {
 	withNewestRelease(t, func(t *testing.T, r *harness.Release) {
 		c := fill(t, r)
-		written := c.whileWriting(c.old, c.upgradeRolling)
+		written := c.whileWriting(c.old, func() {
+			for _, n := range c.Nodes {
+				// The machine of a nightly job must be upgraded only before the last node.
+				c.sh(c.old, r.Program(t, "dfs"), `$DFS backup "$WORK/backup"`)
+				n.Upgrade()
+				c.WaitFormed(3)
+			}
+			c.awaitLevel(state.NewestLevel)
+		})
 		m := c.Mount()
 		for _, m := range []*harness.Mount{c.old, m} {
 			c.check(m)
@@ -106,9 +115,7 @@ func TestRollingUpgrade_DoesNotDisturbAnOldMount(t *testing.T) {
 		c.old.Unmount()
 		c.old.Start(nil) // an old mount can still begin
 		c.check(c.old)
-		// The machine of an operator, or of a nightly job, may be upgraded later.
-		c.checkSettings(m, r.Program(t, "dfs"))
-		c.sh(m, r.Program(t, "dfs"), `$DFS backup "$WORK/backup"`)
+		c.checkSettings(m, r.Program(t, "dfs")) // an operator's machine may be upgraded later
 		c.sh(m, harness.Program(t, "dfs"), `$DFS backup verify "$WORK/backup"`)
 		c.finish(m)
 	})

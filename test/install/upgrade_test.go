@@ -48,14 +48,13 @@ dpkg -i /root/dfs.deb >/tmp/said 2>&1
 if grep -i warning /tmp/said; then exit 1; fi
 ` + restarted + `
 # Even these options of dpkg replace nothing. A missing file returns, and a link stays.
-rm /etc/default/dfs-webdav
+rm /etc/default/dfs-webdav /etc/default/dfs-webdav.dpkg-new # the stopped upgrade has left the second
 dpkg -i --force-confnew --force-confask /root/dfs.deb; kept
 test "$(stat -c %a /etc/default/dfs-webdav)" = 600
 ln -sf /srv/not-mounted /etc/default/dfs-webdav
 dpkg -r dfs; kept
 dpkg -i /root/dfs.deb; kept
 test "$(readlink /etc/default/dfs-webdav)" = /srv/not-mounted; test ! -e /srv/not-mounted
-rm /etc/default/dfs-webdav
 
 dpkg -P dfs
 test "$(find /etc /usr/share -path '*/dfs*' | sort | xargs)" = '/etc/dfs /etc/dfs/tls /etc/dfs/tls/mine.key'
