@@ -1,6 +1,7 @@
 # make help lists the targets. Everything needs Go only; mounts need /dev/fuse too.
 
 STATICCHECK := go run honnef.co/go/tools/cmd/staticcheck@v0.8.2
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 PROGRAMS    := ./cmd/dfsnode ./cmd/dfsmount ./cmd/dfs
 
 # With these two settings, all builds and tests share the build cache. The linker strips DWARF anyway.
@@ -96,7 +97,7 @@ test-timing: build ## upper bounds on real time, one test at a time; needs a qui
 
 RELEASES ?= all
 compat: HARNESS += COMPAT_RELEASES=$(RELEASES)
-compat: build ## today's programs keep the data and the interfaces of RELEASES (all, newest or older); needs the git history
+compat: build ## the data of RELEASES (all, newest or older) opens, and the newest upgrades while it runs; needs the git history
 	$(call TIER,compat) -p 1 -parallel 4
 
 test-install: build ## the package, the image, a clone, CSI, Samba and NFS-Ganesha; needs root and the packages in .ci/run
@@ -239,12 +240,23 @@ vet: toolchain
 staticcheck: toolchain
 	$(STATICCHECK) ./...
 
+# It is no part of check, because it needs the network, and its result changes without a commit.
+# govulncheck exits with 3 if it has found something.
+VULNDB ?= https://vuln.go.dev
+vulnerabilities: toolchain ## fail if the programs use code with a known vulnerability; needs VULNDB, Go's database; before a release
+	GOBIN='$(CURDIR)/bin' go install -ldflags '-s -w' $(GOVULNCHECK)
+	@bin/govulncheck -db '$(VULNDB)' $(PROGRAMS); case $$? in \
+		0) ;; \
+		3) echo 'Raise these modules in go.mod. For the standard library, raise its toolchain.' >&2; exit 1 ;; \
+		*) echo 'Nothing was checked. If $(VULNDB) cannot be reached, give a copy of it: VULNDB=file:///DIRECTORY' >&2; exit 1 ;; \
+	esac
+
 # A part of it, and more systems: make bench BENCH="-settings one,three" SYSTEMS="old=../old/bin nfs=/mnt/a,/mnt/b,/mnt/c"
 bench: build ## dfs beside other filesystems: one mount, three, and as root simulated networks; BENCH=-help lists the flags
 	go build -o bin/compare ./test/bench/compare
 	bin/compare -json bin/bench.json -plot bin/bench.svg $(BENCH) $(SYSTEMS)
 
-RELEASE ?= e5486371
+RELEASE ?= cf23378d
 bench-compare: build ## time and processor time of this tree, divided by those of the commit RELEASE
 	rm -rf bin/_release && mkdir bin/_release
 	git archive -o bin/_release/source.tar '$(RELEASE)'
