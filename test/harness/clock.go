@@ -74,11 +74,16 @@ var jumpingPrograms = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	root, err := exec.Command("go", "env", "GOROOT").Output()
+	installed, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		return "", err
 	}
-	original := filepath.Join(strings.TrimSpace(string(root)), "src", "time", "time.go")
+	// Go allows no overlay in the module cache, where a downloaded toolchain lies.
+	root := filepath.Join(work, "go")
+	if err := os.Symlink(strings.TrimSpace(string(installed)), root); err != nil {
+		return "", err
+	}
+	original := filepath.Join(root, "src", "time", "time.go")
 	source, err := os.ReadFile(original)
 	if err != nil {
 		return "", err
@@ -96,10 +101,10 @@ var jumpingPrograms = sync.OnceValues(func() (string, error) {
 			return "", err
 		}
 	}
-	cmd := exec.Command("go", "build", "-trimpath", "-overlay", overlay, "-ldflags", "-s -w", "-o", bin+"/",
-		"./cmd/dfsnode", "./cmd/dfsmount")
+	cmd := exec.Command(filepath.Join(root, "bin", "go"), "build", "-trimpath", "-overlay", overlay,
+		"-ldflags", "-s -w", "-o", bin+"/", "./cmd/dfsnode", "./cmd/dfsmount")
 	cmd.Dir = moduleRoot()
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Env = append(os.Environ(), "GOROOT="+root, "GOTOOLCHAIN=local", "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build the programs with a clock that jumps: %w\n%s", err, out)
 	}

@@ -40,7 +40,8 @@ they were in a snapshot.
 ACCOUNTS
 Programs on other machines log in with an account of the cluster, which "dfs account add" makes. This
 machine must know the account's user. An account that is removed stops working within a second. If
-the cluster does not answer, nobody can log in.
+the cluster does not answer, nobody can log in. With TLS, an operator must first run
+"dfs machine gateway NAME" for this machine.
 
 TLS
 --cert and --key name the certificate that the programs see. Any certificate authority will do, such
@@ -229,8 +230,8 @@ func serve(a *admin.Options, cmd *cobra.Command, o *serveOptions, name string, r
 		func(c *mount.Client, _ *slog.Logger) error {
 			s.files, s.accounts = c.FS, access.NewAccounts(c.AccountSecrets)
 			if _, err := c.AccountSecrets(cmd.Context()); err != nil {
-				s.log.Warn("nobody can log in with an account: this needs nodes with this version of dfs, "+
-					"and a certificate without restrictions", "err", err)
+				s.log.Warn("nobody can log in with an account: this machine must be a gateway, "+
+					"with a certificate without restrictions", "err", err)
 			}
 			return run(cmd.Context(), s)
 		})

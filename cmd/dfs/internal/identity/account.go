@@ -41,7 +41,7 @@ a removed account does not work for a new account with its name. So issue a cert
 its account: an older one is refused if any account was removed in between.
 
 The cluster has to store the secrets as they are, because S3 needs them. Nodes can read them, and so
-can mounts with an unrestricted certificate, which "dfs serve" uses. Backups do not have them.`
+can the machines that "dfs machine gateway" has named for "dfs serve". Backups do not have them.`
 
 // AccountCommand returns the command "dfs account".
 func AccountCommand(a *admin.Options) *cobra.Command {
