@@ -94,7 +94,10 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 		return nil, err
 	}
 	err = errors.Join(evictNewestLogs(s.space.dir), prepareLogs(s.space.dir), repairDiscards(s.space.dir),
-		tables.Check(s.space.dir, nil))
+		tables.Rebuild(s.space.dir, s.cfg.Logger))
+	if err == nil {
+		err = tables.Check(s.space.dir, nil)
+	}
 	if err == nil {
 		err = errors.Join(sealDamagedLog(s.space.dir), salvageMemtables(s.space.dir, s.cfg.Logger))
 	}

@@ -1,4 +1,5 @@
-// Package tables checks the table files (.sst) of a Badger database for damage.
+// Package tables checks the table files (.sst) of a Badger database for damage, and rebuilds a
+// manifest that lacks some of them.
 //
 // Badger 4.9.6 has a checksum for each block of a table, but it ignores a mismatch without an error
 // or a log line. A Get behaves as if the block did not contain the key, an iterator as if the table

@@ -1,12 +1,9 @@
 package tables
 
 import (
-	"errors"
 	"fmt"
-	iofs "io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/pb"
@@ -61,12 +58,9 @@ func readManifest(dir string) (badger.Manifest, error) {
 // checkNoTables is for a directory without a manifest. Badger would take that for a new database, and
 // delete all tables in it.
 func checkNoTables(dir string) error {
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
-		return fmt.Errorf("check the tables: %w", err)
-	}
-	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return filepath.Ext(e.Name()) == ".sst" }) {
+	ids, err := tablesIn(dir)
+	if len(ids) > 0 {
 		return fmt.Errorf("%s is missing: %w", filepath.Join(dir, badger.ManifestFilename), fs.ErrCorrupt)
 	}
-	return nil
+	return err
 }

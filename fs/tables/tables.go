@@ -28,7 +28,8 @@ import (
 // manifest or a table is damaged or missing, or the database has another key.
 //
 // A manifest that has lost its last records looks like one after a crash, and may pass. Badger then
-// opens the tables that the database had at an earlier time, and deletes the newer ones.
+// opens the tables that the database had at an earlier time, and deletes the newer ones. Rebuild
+// prevents that.
 //
 // The check that Badger itself can make when it opens a database is no replacement: it runs in
 // other goroutines, and panics there for most kinds of damage. Open the database with

@@ -55,7 +55,7 @@ func TestUndrain_CancelsAReplace(t *testing.T) {
 	rig.MustEnd(t, "dfs node replace", ended, time.Minute)
 }
 
-// Badger takes a manifest that has lost its end for complete, and deletes the tables that it lacks.
+// Badger takes a manifest that has lost its end for complete, and would delete the tables that it lacks.
 func TestManifestsCutShort_NodeGetsItsDataBackByItself(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
@@ -78,8 +78,10 @@ func TestManifestsCutShort_NodeGetsItsDataBackByItself(t *testing.T) {
 		n.Start()
 		c.WaitFormed(3)
 	}
-	must.Happen(t, time.Minute, "the node replaces its lost copy", func() bool { return must.Get(c.Status(n)).Upkeep.Healed > 0 })
 	rig.Operate(t, c, 0, "fsck")
+	if healed := must.Get(c.Status(n)).Upkeep.Healed; healed > 0 {
+		t.Errorf("the node had lost %d copies", healed)
+	}
 	sums := m.Sh(time.Minute, "sha256sum first second")
 	c.Nodes[0].Kill() // now the node's metadata is needed
 	if again := c.Mount().Sh(time.Minute, "sha256sum first second"); again != sums {
