@@ -13,7 +13,7 @@ import (
 // DumpMetadata implements fs.Auditor, at the first node that replies. After an error, a part of the
 // dump may have been written.
 func (c *Client) DumpMetadata(ctx context.Context, to io.Writer) error {
-	err := callLong(ctx, c, func(ctx context.Context, s metapb.ClusterClient) (replies[metapb.DumpPart], error) {
+	err := callLong(ctx, c, c.peers.list(), func(ctx context.Context, s metapb.ClusterClient) (replies[metapb.DumpPart], error) {
 		return s.DumpMetadata(ctx, &metapb.Empty{}, callOptions()...)
 	}, writeParts(to))
 	if err != nil {

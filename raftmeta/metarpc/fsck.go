@@ -23,12 +23,18 @@ func (c *Client) Blobs(ctx context.Context, after fs.BlobID, limit int) (list []
 
 // CheckMetadata implements fs.Auditor, at the first node that replies.
 func (c *Client) CheckMetadata(ctx context.Context, lost []fs.BlobID, progress func(share float64)) (*fs.MetadataReport, error) {
+	return c.CheckMetadataAt(ctx, c.peers.list(), lost, progress)
+}
+
+// CheckMetadataAt is CheckMetadata at the first of the given addresses that replies.
+func (c *Client) CheckMetadataAt(ctx context.Context, addrs []string, lost []fs.BlobID,
+	progress func(share float64)) (*fs.MetadataReport, error) {
 	req := &metapb.CheckRequest{Lost: each(lost, toBlobID)}
 	if err := checkCheck(req); err != nil {
 		return nil, err
 	}
 	var report *fs.MetadataReport
-	err := callLong(ctx, c, func(ctx context.Context, s metapb.ClusterClient) (replies[metapb.CheckReply], error) {
+	err := callLong(ctx, c, addrs, func(ctx context.Context, s metapb.ClusterClient) (replies[metapb.CheckReply], error) {
 		return s.CheckMetadata(ctx, req, callOptions()...)
 	}, func(r *metapb.CheckReply) (bool, error) {
 		if r.GetShare() > 0 {

@@ -23,12 +23,13 @@ type replies[Rep any] = grpc.ServerStreamingClient[Rep]
 
 // callLong makes a call that serveLong serves, at the first node that replies. take gets each
 // message. If the call fails, another node is asked, unless take has returned true for begun.
-func callLong[Rep any](ctx context.Context, c *Client, open func(context.Context, metapb.ClusterClient) (replies[Rep], error),
+func callLong[Rep any](ctx context.Context, c *Client, addrs []string,
+	open func(context.Context, metapb.ClusterClient) (replies[Rep], error),
 	take func(*Rep) (begun bool, err error)) error {
 	openAt := func(ctx context.Context, conn grpc.ClientConnInterface) (replies[Rep], error) {
 		return open(ctx, metapb.NewClusterClient(conn))
 	}
-	return firstReply(c.peers.list(), func(addr string) (bool, error) {
+	return firstReply(addrs, func(addr string) (bool, error) {
 		again, err := callLongAt(ctx, c, addr, openAt, take)
 		return again && err != nil && ctx.Err() == nil, err
 	})

@@ -2,6 +2,7 @@
 package survey
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -81,9 +82,9 @@ func Half(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // BestStatus returns the status that says most about the cluster. A leader with a quorum is best,
-// then a node that sees a quorum, then any other node; among equals the newest term wins. A node
-// that is cut off would report all others as dead, and a node with a new data directory knows no
-// members.
+// then a node that sees a quorum, then any other node; among equals the newest term wins, and
+// then the newest state. A node that is cut off would report all others as dead, and a node with a
+// new data directory knows no members.
 func BestStatus(first *fs.Status, nodes []diagnosis.NodeAnswer) *fs.Status {
 	best := first
 	for i := range nodes {
@@ -91,7 +92,7 @@ func BestStatus(first *fs.Status, nodes []diagnosis.NodeAnswer) *fs.Status {
 		if n.Err != nil || first.Cluster != "" && n.Status.Cluster != first.Cluster {
 			continue
 		}
-		if a, b := rank(n.Status), rank(best); a > b || a == b && n.Status.Term > best.Term {
+		if s := n.Status; cmp.Or(rank(s)-rank(best), cmp.Compare(s.Term, best.Term), cmp.Compare(s.Applied, best.Applied)) > 0 {
 			best = n.Status
 		}
 	}
@@ -100,7 +101,7 @@ func BestStatus(first *fs.Status, nodes []diagnosis.NodeAnswer) *fs.Status {
 
 func rank(s *fs.Status) int {
 	switch {
-	case s.Quorum && s.Leader == s.Node:
+	case Leads(s):
 		return 3
 	case isCurrent(s):
 		return 2
@@ -109,6 +110,10 @@ func rank(s *fs.Status) int {
 	}
 	return 0
 }
+
+// Leads reports whether a status is that of a leader with a quorum. No other node can know that it
+// is not behind.
+func Leads(s *fs.Status) bool { return s.Quorum && s.Leader == s.Node }
 
 // isCurrent reports whether a node follows the log. A follower with a full disk may have stepped aside.
 func isCurrent(s *fs.Status) bool {
@@ -139,12 +144,17 @@ func FromLeader(ctx context.Context, c *metarpc.Client, s *fs.Status) *fs.Status
 	return s
 }
 
-// CurrentStatus returns the status of the first node that responds. If that node is new, cut off, full
-// or catching up, it returns the status of the node that knows most.
+// CurrentStatus returns the status of the leader. Without one, it returns that of the node that
+// knows most.
 func CurrentStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
-	s, err := c.Status(ctx)
-	if err != nil || isCurrent(s) {
-		return s, err
+	first, err := c.Status(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return BestStatus(s, AskMembers(ctx, c, s)), nil
+	asking, cancel := Half(ctx)
+	defer cancel()
+	if s := FromLeader(asking, c, first); Leads(s) && s.Cluster == first.Cluster {
+		return s, nil
+	}
+	return BestStatus(first, AskMembers(ctx, c, first)), nil
 }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/hashicorp/raft"
+
 	"dfs/fs"
 	"dfs/raftmeta/changes"
 	"dfs/raftmeta/internal/machine"
@@ -31,12 +33,28 @@ type Node struct {
 
 // Inspector serves the calls that describe a node and its state.
 type Inspector struct {
-	n      Node
-	counts countQueue
+	n         Node
+	counts    countQueue
+	replayEnd uint64 // the last entry that the log had at the start
 }
 
-// New returns the Inspector of a node.
-func New(n Node) *Inspector { return &Inspector{n, newCountQueue()} }
+// New returns the Inspector of a node that is starting.
+func New(n Node) *Inspector {
+	last, _ := n.Store.Log.LastIndex() // Raft does not start after this error
+	return &Inspector{n: n, counts: newCountQueue(), replayEnd: last}
+}
+
+// isReplaying reports whether the node has yet to apply a committed command that its log had at the
+// start. The indexes alone do not tell, because Raft's own entries do not raise the applied one.
+func (in *Inspector) isReplaying(applied, commit uint64) bool {
+	for index := applied + 1; index <= min(commit, in.replayEnd); index++ {
+		var entry raft.Log
+		if err := in.n.Store.Log.GetLog(index, &entry); err != nil || entry.Type == raft.LogCommand {
+			return true
+		}
+	}
+	return false
+}
 
 // needMetadata returns an error if this node has no metadata. It names a node that has them.
 func (in *Inspector) needMetadata() error {

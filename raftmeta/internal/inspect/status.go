@@ -95,6 +95,9 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 	if err != nil {
 		return nil, fmt.Errorf("status: %w", err)
 	}
+	if in.isReplaying(s.Applied, s.Commit) {
+		s.Replicas = 0 // as before the first entry, so that clients of all versions see CatchingUp
+	}
 	for i := range s.Standing {
 		s.Standing[i].Text = "" // it is for operators
 	}

@@ -18,7 +18,6 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/printable"
-	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -77,7 +76,7 @@ func FsckCommand(a *admin.Options) *cobra.Command {
 // checkFiles checks the cluster, and shows the progress.
 func checkFiles(ctx context.Context, a *admin.Options, c *metarpc.Client, credentials *pki.Credentials, repair bool,
 	stderr io.Writer) (r *fsck.Report, err error) {
-	s, err := survey.CurrentStatus(ctx, c)
+	s, err := awaitLeader(ctx, c, a.Timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +89,7 @@ func checkFiles(ctx context.Context, a *admin.Options, c *metarpc.Client, creden
 	}
 	p := output.NewProgress(stderr, "", -1)
 	p.Units = output.Count
-	cfg := fsck.Config{Metadata: c, Total: s.Blobs.Count, Patience: fsckRepairWait,
+	cfg := fsck.Config{Metadata: currentMetadata{c, s}, Total: s.Blobs.Count, Patience: fsckRepairWait,
 		Progress: func(step string, done, all uint64) {
 			p.What = step
 			p.Update(done, all)
