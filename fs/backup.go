@@ -1,14 +1,21 @@
 package fs
 
-import "time"
+import (
+	"cmp"
+	"strings"
+	"time"
+)
 
 // BackupPlacesMax bounds Status.Backups.
 const BackupPlacesMax = 16
 
+// BackupPeriodDefault is how often a place with an unknown period is expected to get a backup.
+const BackupPeriodDefault = 24 * time.Hour
+
 // BackupStatus is what "dfs backup" has told the cluster about one place.
 type BackupStatus struct {
-	Place    string
-	Every    time.Duration // the period of its schedule; 0: it has none
+	Place    string        // a path or a URL, after "HOST:" if the host is known
+	Every    time.Duration // the period of its schedule, or the one that its backups show; 0: unknown
 	Complete bool          // a complete backup was made
 	// Time is when the last complete backup ended, or else when the schedule began, by the leader's clock.
 	Time Time
@@ -27,8 +34,16 @@ type PiecesRequest struct {
 	Known    []byte // the sorted ids of the pieces whose content is not wanted
 }
 
-// IsOverdue reports whether a scheduled backup is late by half a period and ten minutes. A Time that is
+// IsAt reports whether the place has a path or URL, on any host.
+func (b *BackupStatus) IsAt(location string) bool {
+	return b.Place == location || strings.HasSuffix(b.Place, ":"+location)
+}
+
+// Period returns how often a backup is expected.
+func (b *BackupStatus) Period() time.Duration { return cmp.Or(b.Every, BackupPeriodDefault) }
+
+// IsOverdue reports whether the next backup is late by half a period and ten minutes. A Time that is
 // so far in the future also counts, because it would hide a delay.
 func (b *BackupStatus) IsOverdue(now Time) bool {
-	return b.Every > 0 && time.Duration(now-b.Time).Abs()-b.Every > b.Every/2+10*time.Minute
+	return time.Duration(now-b.Time).Abs()-b.Period() > b.Period()/2+10*time.Minute
 }

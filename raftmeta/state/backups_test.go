@@ -36,6 +36,24 @@ func TestNoteBackup_KeepsTheScheduleAndTheLastGoodTime(t *testing.T) {
 	}
 }
 
+func TestNoteBackup_TheFirstHostTakesOverAPlaceWithoutOne(t *testing.T) {
+	old := fs.BackupStatus{Place: "/b", Every: time.Hour, Complete: true, Time: 1}
+	one, two := fs.BackupStatus{Place: "one:/b", Time: 2}, fs.BackupStatus{Place: "two:/b", Time: 3}
+	for level, want := range map[uint64][]fs.BackupStatus{
+		state.LevelBackupHosts - 1: {old, one, two},
+		state.LevelBackupHosts:     {{Place: "one:/b", Every: time.Hour, Complete: true, Time: 1}, two},
+	} {
+		c := newCluster(t)
+		c.do(&command.RaiseLevel{Level: level})
+		for _, b := range []fs.BackupStatus{old, one, two} {
+			c.do(&command.NoteBackup{BackupStatus: b})
+		}
+		if got := must.Get(c.view().Backups()); !slices.Equal(got, want) {
+			t.Errorf("at level %d, the places are %v", level, got)
+		}
+	}
+}
+
 func TestNoteBackup_ARestartKeepsTheLastCompleteBackup(t *testing.T) {
 	c := newCluster(t)
 	c.do(&command.RaiseLevel{Level: state.LevelBackups})

@@ -71,6 +71,9 @@ type Result struct {
 	Retention Retention // the rules that were applied
 	Unruled   int       // backups of earlier versions, which stay because the place has no rules yet
 
+	// Period is how often the place has lately got a backup, in whole days; 0 if that is unknown.
+	Period time.Duration
+
 	Made        string // as in Backup
 	DateInDoubt error  // why a clock seems to be wrong, or nil
 
@@ -86,7 +89,7 @@ type CreateConfig struct {
 	From    Source
 	Keep    int // how many backups are left; older ones are deleted
 	// Retention keeps further backups. The place stores it and Keep. If both are zero, the stored rules
-	// apply. Without any, the last seven of the backups that were made without rules stay.
+	// apply. Without any, the place gets daily, weekly, monthly and yearly ones.
 	Retention Retention
 	// ClusterAhead is the cluster's clock minus this machine's.
 	ClusterAhead time.Duration
@@ -147,6 +150,9 @@ func (r *Repository) Create(ctx context.Context, cfg CreateConfig) (result *Resu
 	defer func() { c.surplus.close() }()
 	if err := c.storeOrMakeSpace(ctx); err != nil {
 		return nil, err
+	}
+	if c.result.DateInDoubt == nil {
+		c.result.Period = c.result.Retention.usualPeriod(append(slices.Clone(c.earlier), c.next))
 	}
 	if err := c.keepOnlySnapshot(ctx, c.result.Name); err != nil || len(c.result.Missing) > 0 {
 		return &c.result, err

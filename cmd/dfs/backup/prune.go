@@ -92,7 +92,7 @@ func (c *creation) newPruning(k rules) *pruning {
 		Pruned: Pruned{Deleted: c.result.Deleted, DeletedBlobs: c.result.DeletedBlobs, DeletedPieces: c.result.DeletedPieces}}
 	if k.unreadable {
 		p.Postponed = errRulesUnreadable
-	} else if c.result.DateInDoubt != nil && k.Keep.usesCalendar() {
+	} else if c.result.DateInDoubt != nil && k.retention().usesCalendar() {
 		p.rules.Keep.Last, p.Postponed = Unlimited, errDateInDoubt
 	}
 	return p

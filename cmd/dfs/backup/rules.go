@@ -21,10 +21,14 @@ const (
 	rulesDir    = "rules"
 	rulesCopies = 2
 
-	keepDefault = 7
-	// nightlySpanMax is the time that keepDefault nightly backups span if half of the nights fail.
-	nightlySpanMax = 2 * keepDefault * 24 * time.Hour
+	// keepLastDefault was the only default rule of earlier versions.
+	keepLastDefault = 7
+	// nightlySpanMax is the time that keepLastDefault nightly backups span if half of the nights fail.
+	nightlySpanMax = 2 * keepLastDefault * 24 * time.Hour
 )
+
+// keepDefault applies where nobody has set rules.
+var keepDefault = Retention{Last: keepLastDefault, Daily: 7, Weekly: 5, Monthly: 12, Yearly: 5}
 
 var rulesNames = regexp.MustCompile(`^` + rulesDir + `/(\d{12})\.[a-z2-7]{8}(` + regexp.QuoteMeta(tempSuffix) + `)?$`)
 
@@ -32,7 +36,7 @@ var errRulesUnreadable = errors.New("the stored rules of the place cannot be rea
 
 // rules say which backups of a place may be deleted. They are stored as JSON.
 type rules struct {
-	// Keep is zero until somebody sets it.
+	// Keep is zero while the place has backups of earlier versions whose rules are unknown.
 	Keep Retention
 	// ByDefault names the backups to which keepDefault applies while Keep is zero, in their order. All
 	// others stay: earlier versions have kept them by rules that they did not store.
@@ -48,7 +52,7 @@ func (k *rules) retention() Retention {
 	if k.areSet() {
 		return k.Keep
 	}
-	return Retention{Last: keepDefault}
+	return keepDefault
 }
 
 // governed returns those backups to which the rules apply.
@@ -70,11 +74,15 @@ func (k rules) forRun(given Retention, all []Backup) rules {
 	if given != (Retention{}) {
 		return rules{Keep: given, pauses: k.pauses}
 	}
-	if !looksNightly(all) {
-		all = k.governed(all)
+	if k.areSet() || k.unreadable {
+		return k
 	}
-	k.ByDefault = nil
-	return k.with(all...)
+	if governed := k.governed(all); len(governed) < len(all) && !looksNightly(all) {
+		k.ByDefault = namesOf(governed)
+		return k
+	}
+	// Stored rules also bind earlier versions, whose default would delete the history.
+	return rules{Keep: keepDefault, pauses: k.pauses}
 }
 
 // forPrune is forRun for a command that makes no backup. Without any rules, it deletes none.
@@ -88,21 +96,16 @@ func (k rules) forPrune(given Retention, all []Backup) rules {
 // after returns the rules once the next backup has joined the earlier ones.
 func (k rules) after(earlier []Backup, next Backup) rules {
 	k.pauses = k.pauses.after(earlier, next)
-	return k.with(next)
-}
-
-// with returns the rules after further backups were made under them.
-func (k rules) with(made ...Backup) rules {
 	if !k.areSet() && !k.unreadable {
-		k.ByDefault = append(slices.Clone(k.ByDefault), namesOf(made)...)
+		k.ByDefault = append(slices.Clone(k.ByDefault), next.Name)
 	}
 	return k
 }
 
-// looksNightly reports whether the backups are what a nightly job with the default leaves. Names in
-// the future do not tell: they are a millisecond apart, however much time has passed.
+// looksNightly reports whether the backups are what a nightly job of an earlier version leaves.
+// Names in the future do not tell: they are a millisecond apart, however much time has passed.
 func looksNightly(all []Backup) bool {
-	if len(all) == 0 || len(all) > keepDefault {
+	if len(all) == 0 || len(all) > keepLastDefault {
 		return false
 	}
 	newest := all[len(all)-1].Time()

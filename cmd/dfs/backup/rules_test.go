@@ -43,22 +43,60 @@ func TestBackupWithoutRules_FollowsTheStoredOnes(t *testing.T) {
 	})
 }
 
-func TestPlaceWithUnknownRules_KeepsAHistoryAndPrunesANightlyJob(t *testing.T) {
+func TestPlaceWithUnknownRules_KeepsItsHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		for _, c := range []struct{ n, days, stay int }{{7, 1, 0}, {30, 1, 30}, {4, 31, 4}, {12, 31, 12}} {
+		for _, c := range []struct{ n, days, stay int }{{30, 1, 30}, {4, 31, 4}, {12, 31, 12}} {
 			d := w.oldPlace(c.n, time.Duration(c.days)*oneDay)
 			history := backups(t, d)[:c.stay]
-			for range keepDefault + 2 {
+			for range keepLastDefault + 2 {
 				if r := create(t, d, w, 0); r.Unruled != c.stay {
 					t.Errorf("%+v: %+v", c, r)
 				}
 			}
-			if left := backups(t, d); len(left) != c.stay+keepDefault || !slices.Equal(left[:c.stay], history) {
+			// Of the new ones, the first stays as the oldest that the rules apply to.
+			if left := backups(t, d); len(left) != c.stay+1+keepLastDefault || !slices.Equal(left[:c.stay], history) {
 				t.Errorf("%+v leaves %v", c, left)
 			}
 		}
 	})
+}
+
+func TestPlaceWithoutFlags_StoresRulesThatKeepYears(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		nightly, byDefault := w.oldPlace(keepLastDefault, oneDay), w.oldPlace(keepLastDefault, 7*oneDay)
+		must.Succeed(t, byDefault.writeRules(t.Context(), rules{ByDefault: backups(t, byDefault)})) // as 0.5.0 does
+		for name, d := range map[string]repository{"new": openDir(t), "0.3.0": nightly, "0.5.0": byDefault} {
+			create(t, d, w, 0)
+			oldest := backups(t, d)[0]
+			for range keepLastDefault + 1 {
+				create(t, d, w, 0)
+			}
+			stored := must.Get(d.readRules(t.Context()))
+			if left := backups(t, d); stored.Keep != keepDefault || stored.ByDefault != nil || left[0] != oldest {
+				t.Errorf("the place %s has the rules %+v, and the backups %v", name, stored, left)
+			}
+		}
+	})
+}
+
+func TestDefaultRules_KeepEachAgeAndStayFew(t *testing.T) {
+	var kept []Backup
+	now := time.Now()
+	for age := 10 * 365 * oneDay; age >= 0; age -= oneDay {
+		kept, _ = keepDefault.split(append(kept, Backup{Name: NameAt(now.Add(-age))}), pauses{})
+	}
+	for _, days := range [][2]time.Duration{{5, 7}, {14, 22}, {180, 212}, {2 * 365, 3*365 + 2}} {
+		if !slices.ContainsFunc(kept, func(b Backup) bool {
+			return now.Sub(b.Date()) >= days[0]*oneDay && now.Sub(b.Date()) < days[1]*oneDay
+		}) {
+			t.Errorf("no backup is %d to %d days old", days[0], days[1])
+		}
+	}
+	if len(kept) > 29 {
+		t.Errorf("%d backups stay", len(kept))
+	}
 }
 
 func TestDamagedRules_DeleteNothingUntilTheyAreSetAgain(t *testing.T) {
@@ -73,7 +111,7 @@ func TestDamagedRules_DeleteNothingUntilTheyAreSetAgain(t *testing.T) {
 				t.Errorf("with %d damaged copies: %+v", copies, r)
 			}
 		}
-		for range keepDefault {
+		for range keepLastDefault {
 			if r := create(t, d, w, 0); r.Deleted != nil || !errors.Is(r.Postponed, errRulesUnreadable) {
 				t.Errorf("%+v", r)
 			}
@@ -104,7 +142,7 @@ func TestPreview_NamesWhatTheBackupDeletes(t *testing.T) {
 func TestHistoryWithUnknownRules_StaysIfIncompleteOrNamedInTheFuture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		incomplete, future := w.oldPlace(12, 31*oneDay), w.oldPlace(keepDefault, -oneDay)
+		incomplete, future := w.oldPlace(12, 31*oneDay), w.oldPlace(keepLastDefault, -oneDay)
 		for _, name := range backups(t, incomplete)[1:] {
 			must.Succeed(t, putText(t.Context(), incomplete, dumpsDir+"/"+name+incompleteSuffix, ""))
 		}

@@ -253,17 +253,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "scheduled backups have stopped, or are incomplete"
-          description: "dfs status names the place. Start dfs-backup.service, or read its log."
-
-      # For backups without --every, as from cron. Adapt the two days to their period.
-      - alert: DfsBackupOld
-        expr: time() - max by (job) (dfs_backup_last_success_timestamp_seconds > 0 and dfs_backups_scheduled == 0) > 2 * 86400
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "the last complete backup is {{ $value | humanizeDuration }} old"
-          description: "Run dfs backup, and find out why it has not run."
+          summary: "backups have stopped, or are incomplete"
+          description: "dfs status names the place. Start dfs-backup.service or your cron job, or read its log."
 
       - alert: DfsVersionsDiffer
         expr: >-

@@ -305,9 +305,9 @@ func backupAlarms(s *fs.Status, about func(subject string) alarm) {
 	for _, b := range s.Backups {
 		if b.IsOverdue(s.Time) {
 			about(b.Place)(kind.BackupOverdue,
-				`start "dfs backup --every", or read its log; to give the place up, run `+theCommand,
+				`start the service or cron job that runs "dfs backup", or read its log; to give the place up, run `+theCommand,
 				"BACKUP OVERDUE: no complete one to %q since %s, with one due every %v",
-				b.Place, b.Time.Std().Format(time.DateTime), b.Every).curedBy("backup", "unwatch", b.Place)
+				b.Place, b.Time.Std().Format(time.DateTime), b.Period()).curedBy("backup", "unwatch", b.Place)
 		}
 	}
 }

@@ -27,21 +27,6 @@ tests:
         eval_time: 10m
         exp_samples: []
 
-  - name: backups from cron have stopped
-    interval: 1m
-    input_series:
-      - {series: 'dfs_raft_quorum{job="dfs",instance="a"}', values: 1+0x2900}
-      - {series: 'dfs_backups_scheduled{job="dfs",instance="a"}', values: 0+0x2900}
-      - {series: 'dfs_backup_last_success_timestamp_seconds{job="dfs",instance="a"}', values: 1+0x2900}
-    promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 47h
-        exp_samples: []
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
-        eval_time: 48h10m
-        exp_samples:
-          - {labels: '{alertname="DfsBackupOld"}', value: 1}
-
   - name: a mirror has stopped
     interval: 1m
     input_series:

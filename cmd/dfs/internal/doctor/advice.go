@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/diagnosis"
@@ -73,29 +72,13 @@ func adviseNames(members []fs.NodeStatus) string {
 	return ""
 }
 
-// backupAgeMax is the same as in the alert DfsBackupOld.
-const backupAgeMax = 48 * time.Hour
-
-// adviseBackups is silent about backups on a schedule, because a late one is a finding.
+// adviseBackups is silent about known places, because a late backup is a finding.
 func adviseBackups(s *fs.Status) string {
 	if s.Level < state.LevelBackups || s.Mirror.Active() {
 		return "" // the cluster records no backups, or is a copy itself
 	}
-	var newest fs.Time
-	for _, b := range s.Backups {
-		if b.Every > 0 {
-			return ""
-		}
-		if b.Complete {
-			newest = max(newest, b.Time)
-		}
-	}
-	const remedy = "set up dfs-backup.service"
-	switch age := time.Duration(s.Time - newest); {
-	case newest == 0:
-		return "the cluster has no record of a backup: " + remedy
-	case age > backupAgeMax:
-		return fmt.Sprintf("the last backup on record is %d days old: %s", age/(24*time.Hour), remedy)
+	if len(s.Backups) == 0 {
+		return "the cluster has no record of a backup: set up dfs-backup.service"
 	}
 	return ""
 }

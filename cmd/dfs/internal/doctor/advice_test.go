@@ -64,7 +64,6 @@ func TestAdvice_NamesEachPointAndNothingElse(t *testing.T) {
 
 		"no backup":           {func(x *examination) { x.Status.Backups = nil }, "no record of a backup"},
 		"a backup by cron":    {func(x *examination) { backUpByHand(x, 30*time.Hour) }, ""},
-		"an old backup":       {func(x *examination) { backUpByHand(x, 80*time.Hour) }, "3 days old"},
 		"a level without any": {func(x *examination) { x.Status.Backups, x.Status.Level = nil, state.LevelBackups-1 }, ""},
 
 		"three zones":           {func(x *examination) { setZones(x, "r1", "r2", "r3") }, ""},

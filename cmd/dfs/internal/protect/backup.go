@@ -33,7 +33,7 @@ continues it. A directory must be on a local disk or another reliable filesystem
 cluster itself.
 
 If PLACE is empty although the cluster has made backups there, the command fails: the disk is probably
-not mounted. Give --new-place once for each new disk.
+not mounted. Give --new-place once for each new disk, and for a second machine with the same path.
 
 Each backup also reads a share of the data that PLACE has already (--check), at least 256 MiB, and
 copies damaged data again. By default that is 5 %, but at most 64 GiB. "dfs status" says how long it
@@ -44,14 +44,16 @@ and the exit code is 1. Older backups are not deleted then, because they may hav
 
 PLACE stores the --keep flags as its rules, and a backup without any follows them. Other flags replace
 all of them; if they keep less, the command first lists what will go, and asks if it runs at a terminal.
-While a place has no rules, the last 7 backups stay, and so does a history that an earlier version of
-dfs has left there.
+Without flags, a new place keeps the last 7 backups, and 7 daily, 5 weekly, 12 monthly and 5 yearly
+ones. A history that an earlier version of dfs has left without its rules stays, too.
 
 With --every the command keeps running, and makes a backup whenever the newest one is older than
 that. It logs errors and tries again. The packages have a service for this: set the options in
 /etc/default/dfs-backup, and run "systemctl enable --now dfs-backup". Each round reads the key file,
-the files with AWS credentials, and the certificates anew. "dfs status" shows the last good backup,
-and raises an alarm when the next one is overdue.
+the files with AWS credentials, and the certificates anew.
+
+"dfs status" shows the last good backup to each place, and raises an alarm when the next one is
+overdue. Without --every it expects one a day, or as often as the last backups were made.
 
 The name of a backup is its time, in UTC. With TLS, the command needs a certificate with the role
 mount for the whole filesystem.

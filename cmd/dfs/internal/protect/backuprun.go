@@ -50,9 +50,7 @@ func (j *backupJob) run(ctx context.Context) error {
 	}
 	defer j.admin.KeepRenewed(ctx)()
 	backup.Schedule(ctx, j.period, func(ctx context.Context) (*backup.Repository, error) {
-		if !j.watched { // so that a service that never succeeds is noticed, too
-			j.tellCluster(ctx, nil)
-		}
+		j.tellCluster(ctx, nil) // so that a service that never succeeds is noticed, too
 		err := j.open(ctx)
 		return j.to, err
 	}, j.round, j.log)

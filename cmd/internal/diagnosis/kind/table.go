@@ -175,7 +175,7 @@ var (
 // Backups and mirrors.
 var (
 	BackupOverdue = row("backup-overdue", warning, "place",
-		"a scheduled backup is late")
+		"the next backup to a place is late")
 	RestoreUnfinished = row("restore-unfinished", warning, "directory",
 		"a restore is running, or has stopped")
 	MirrorBehind = row("mirror-behind", warning, "",

@@ -15,7 +15,11 @@ func (c *env) noteBackup(m *command.NoteBackup) error {
 		return err
 	}
 	b := m.BackupStatus
-	if i := slices.IndexFunc(list, func(old fs.BackupStatus) bool { return old.Place == b.Place }); i >= 0 {
+	i := slices.IndexFunc(list, func(old fs.BackupStatus) bool { return old.Place == b.Place })
+	if i < 0 && !m.Remove && c.n.Level >= record.LevelBackupHosts { // the place may be known without its host
+		i = slices.IndexFunc(list, func(old fs.BackupStatus) bool { return b.IsAt(old.Place) })
+	}
+	if i >= 0 {
 		b.Every = cmp.Or(b.Every, list[i].Every)
 		if !b.Complete { // a service that restarts all the time must not put off the alarm
 			b.Complete, b.Time, b.CheckBackups = list[i].Complete, list[i].Time, list[i].CheckBackups
