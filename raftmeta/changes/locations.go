@@ -75,12 +75,11 @@ func entriesOf(v state.View, n *nameCache, ino fs.Ino) ([]dirEntry, error) {
 	if err != nil {
 		return nil, err
 	}
-	parents, err := v.ParentDirs(ino)
+	parents, err := v.ParentDirs(ino, entriesMax)
 	if err != nil {
 		return nil, err
 	}
 	var list []dirEntry
-	parents = parents[:min(len(parents), entriesMax)]
 	for i, dir := range parents {
 		room := entriesMax - len(list) - len(parents[i+1:]) // each directory gets at least one
 		names, err := namesIn(v, n, dir, &attr, room)

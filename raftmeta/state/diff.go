@@ -130,7 +130,7 @@ func (d *diff) directories() (map[fs.Ino]candidates, error) {
 		if _, listed := dirs[ino]; i.IsDir() && !listed {
 			dirs[ino] = candidates{}
 		}
-		parents, err := d.before.ancestry().Parents(i)
+		parents, err := d.before.ancestry().Parents(i, math.MaxInt)
 		if err != nil {
 			return nil, err
 		}

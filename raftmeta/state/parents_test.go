@@ -1,6 +1,7 @@
 package state_test
 
 import (
+	"math"
 	"slices"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 
 func (c *cluster) homes(ino fs.Ino) []fs.Ino {
 	c.t.Helper()
-	list, err := c.view().ParentDirs(ino)
+	list, err := c.view().ParentDirs(ino, math.MaxInt)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -82,6 +82,7 @@ func NewPartial() *Partial {
 		files: map[fs.Ino]*fileMap{}, refs: newBlobRefs(nil)}
 	p.rules = posix.NewNamespace(p, mountLedger{p.refs})
 	p.rules.HasOrder, p.refs.kv = false, p.rules.KV
+	p.rules.LacksParents = func(ino fs.Ino) bool { return p.checkKnown(record.ParentKey(ino, 0)) != nil }
 	return p
 }
 

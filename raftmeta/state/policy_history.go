@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"slices"
 
 	"dfs/fs"
@@ -189,7 +190,7 @@ func (t *treePolicies) of(ino fs.Ino) (p filePolicy, err error) {
 
 // ofFile joins the policies of the directories that have a name of a file.
 func (t *treePolicies) ofFile(i *record.Inode) (p filePolicy, err error) {
-	parents, err := t.tree.ancestry().Parents(i)
+	parents, err := t.tree.ancestry().Parents(i, math.MaxInt)
 	if err != nil {
 		return p, err
 	}

@@ -9,19 +9,19 @@ import (
 	"dfs/raftmeta/state/internal/record"
 )
 
-// ParentDirs returns the directories that hold a name of an inode, by number. For an orphan it returns
-// the directory that held its last name. The root has none, and an O_TMPFILE inode may have none.
-func (v View) ParentDirs(ino fs.Ino) ([]fs.Ino, error) {
+// ParentDirs returns the directories that hold a name of an inode, by number, but at most limit of
+// them. For an orphan it returns the directory that held its last name. The root has none, and an
+// O_TMPFILE inode may have none.
+func (v View) ParentDirs(ino fs.Ino, limit int) ([]fs.Ino, error) {
 	i, err := v.inode(ino)
 	if err != nil {
 		return nil, err
 	}
-	return v.ancestry().Parents(i)
+	return v.ancestry().Parents(i, limit)
 }
 
 // Within reports whether an inode is top or lies below it by any of its names. An orphan lies where
-// its last name was. It is false for an inode that does not exist. The search looks at no more than
-// AncestorsMax inodes.
+// its last name was. It is false for an inode that does not exist.
 func (v View) Within(ino, top fs.Ino) (bool, error) { return v.ancestry().Within(ino, top) }
 
 // Ancestors returns the directories above an inode by one of its names, from its parent up to the
@@ -36,7 +36,7 @@ func (v View) Ancestors(ino fs.Ino) ([]fs.Ino, error) {
 	}
 	var list []fs.Ino
 	for i.Ino != fs.RootIno {
-		parents, err := v.ancestry().Parents(i)
+		parents, err := v.ancestry().Parents(i, 1)
 		if err != nil {
 			return nil, err
 		}

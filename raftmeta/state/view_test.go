@@ -39,7 +39,7 @@ func TestView_Errors(t *testing.T) {
 		"layout of a symlink": {layout(3), fs.ErrInvalid},
 		"xattrs of nothing":   {second(v.Listxattr(99)), fs.ErrNotExist},
 		"parents of nothing":  {second(v.Ancestors(99)), fs.ErrNotExist},
-		"homes of nothing":    {second(v.ParentDirs(99)), fs.ErrNotExist},
+		"homes of nothing":    {second(v.ParentDirs(99, 1)), fs.ErrNotExist},
 		"no orphans":          {second(v.Orphans(0, 0)), fs.ErrInvalid},
 		"no blobs":            {second(v.Blobs(fs.BlobID{}, 0)), fs.ErrInvalid},
 		"no garbage":          {second(v.Garbage(fs.BlobID{}, 0)), fs.ErrInvalid},

@@ -16,6 +16,10 @@ const (
 	OpsMax = 1024
 	// bytesMax is the encoded size at which a batch is full.
 	bytesMax = 1 << 20
+	// linksMax is how many names the changed files of a bound session may have in all. The cluster may
+	// search above each name, and refuses a transaction that takes too long. One file counts as
+	// fileLinksMax at most, because a search ends early or soon succeeds.
+	linksMax, fileLinksMax = 8192, 512
 )
 
 // Batch is the part of the journal that one transaction commits. The zero value is empty. A Batch
@@ -28,6 +32,7 @@ type Batch struct {
 	Creates uint64   // how many inodes they create
 
 	bytes  int
+	links  int                 // see linksMax
 	named  map[fs.Op][2]fs.Ino // the inodes to which a link or a rename gives a name
 	losers map[fs.Op]fs.Ino    // the inode that an operation unlinks, or that a rename replaces
 	joined map[fs.Op][]fs.Op   // all operations of its call, if these are several
@@ -38,6 +43,9 @@ func (b *Batch) Add(op fs.Op, result *fs.Result) {
 	e := op.Effects()
 	b.Ops, b.Names = append(b.Ops, op), append(b.Names, e.Names...)
 	b.bytes += encodedBytes(op, e.Names)
+	if a := &result.Attr; !a.IsDir() && a.Nlink > 1 {
+		b.links += int(min(a.Nlink, fileLinksMax))
+	}
 	if e.Creates != 0 {
 		b.Creates++
 	}
@@ -91,7 +99,10 @@ func (b *Batch) addLoser(op fs.Op, ino fs.Ino) {
 }
 
 // IsFull reports whether further operations belong into another batch.
-func (b *Batch) IsFull() bool { return len(b.Ops) >= OpsMax || b.bytes >= bytesMax }
+func (b *Batch) IsFull(s *fs.Session) bool {
+	isBound := s.Root != fs.RootIno || s.Squash.On()
+	return len(b.Ops) >= OpsMax || b.bytes >= bytesMax || isBound && b.links >= linksMax
+}
 
 // Naming returns the operations that give one of some inodes a name: links and renames.
 func (b *Batch) Naming(inos ...fs.Ino) (ops []fs.Op) {

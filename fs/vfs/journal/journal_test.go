@@ -15,6 +15,18 @@ func batchOf(ops ...fs.Op) *Batch {
 	return b
 }
 
+func TestBatch_OfABoundSessionHasFewFilesWithManyLinks(t *testing.T) {
+	for root, want := range map[fs.Ino]int{fs.RootIno: OpsMax, 2: 16} {
+		b := new(Batch)
+		for !b.IsFull(&fs.Session{Root: root}) {
+			b.Add(&fs.Link{Ino: 10, Parent: 2, Name: "f"}, &fs.Result{Attr: fs.Attr{Ino: 10, Type: fs.TypeRegular, Nlink: 3650}})
+		}
+		if len(b.Ops) != want {
+			t.Errorf("with the root %d, a batch has %d links", root, len(b.Ops))
+		}
+	}
+}
+
 func TestDrop_OfACreateAlsoDropsWhatDependsOnIt(t *testing.T) {
 	dir := &fs.Create{Ino: 10, Parent: 1, Name: "d", Type: fs.TypeDir}
 	file := &fs.Create{Ino: 11, Parent: 10, Name: "f"}
@@ -46,7 +58,7 @@ func TestNaming_HasBothFilesOfAnExchangeButNotAReplacedFile(t *testing.T) {
 
 func TestBatch_IsFullByItsSizeToo(t *testing.T) {
 	b := new(Batch)
-	for !b.IsFull() {
+	for !b.IsFull(&fs.Session{Root: fs.RootIno}) {
 		b.Add(&fs.Setxattr{Ino: 1, Name: "user.a", Value: make([]byte, 64<<10)}, &fs.Result{})
 	}
 	if len(b.Ops) != 16 {

@@ -193,7 +193,7 @@ func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Re
 		fl.batch.Join(changes)
 		return fl.batch
 	})
-	if q.open != nil && (q.open.batch.IsFull() || w.isBatch(len(q.open.batch.Ops))) {
+	if q.open != nil && (q.open.batch.IsFull(&s.Session) || w.isBatch(len(q.open.batch.Ops))) {
 		q.closeLocked()
 	}
 	return results, obstacle, err

@@ -80,7 +80,7 @@ func (m *Model) compareInode(v state.View, f *file) error {
 	if want := m.attr(f); got != want {
 		return fmt.Errorf("attributes\n%+v, in the model\n%+v", got, want)
 	}
-	if parents, err := v.ParentDirs(ino); err != nil || !slices.Equal(parents, m.parents(ino)) {
+	if parents, err := v.ParentDirs(ino, math.MaxInt); err != nil || !slices.Equal(parents, m.parents(ino)) {
 		return fmt.Errorf("it has names in %v (%w), in the model in %v", parents, err, m.parents(ino))
 	}
 	if err := compareXattrs(v, f); err != nil {

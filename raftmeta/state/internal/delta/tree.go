@@ -69,10 +69,7 @@ func (t *tree) parent(i *record.Inode) fs.Ino {
 	if i.Nlink == 0 {
 		return 0
 	}
-	dirs, err := record.Ancestry{R: t.r}.Parents(i)
-	if len(dirs) == record.AncestorsMax {
-		dirs, err = record.ReadParents(t.r, i.Ino, math.MaxInt)
-	}
+	dirs, err := record.Ancestry{R: t.r}.Parents(i, math.MaxInt)
 	if n := slices.IndexFunc(dirs, t.has); t.ok(err) && n >= 0 {
 		return dirs[n]
 	}

@@ -189,5 +189,6 @@ func (c *env) deleteRange(from, to []byte) error {
 }
 
 func (c *env) ancestry() record.Ancestry {
-	return record.Ancestry{R: c.KV, Inode: c.Inode, Left: &c.ancestorsLeft}
+	return record.Ancestry{R: c.KV, Inode: c.Inode, Left: &c.ancestorsLeft,
+		GivesUp: c.n.Level < record.LevelWholeSearches}
 }

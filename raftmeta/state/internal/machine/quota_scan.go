@@ -193,6 +193,10 @@ func (c *quotaTrees) walkDir(dir fs.Ino, left *int) error {
 			return err
 		}
 		at.Past = list[n].Cookie
+		if c.hasSearchedEnough() {
+			*left = 0
+			return c.Put(record.WalkKey(dir), &at)
+		}
 	}
 	done := len(list) < *left
 	*left -= max(len(list), 1)

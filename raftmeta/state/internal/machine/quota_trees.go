@@ -11,10 +11,11 @@ type quotaTrees struct {
 	quotas       *quotaAccounts
 	blobs        *blobTable
 	movedExtents int // that were looked at because a file moved to a tree with another policy
+	searchedDirs int // that allNamesIn has looked at
 }
 
-// parentsMax is the largest number of parent directories that a file with hard links can have and
-// still move into an inner tree that contains them all.
+// parentsMax is the largest number of parent directories from which the extra charges of a file are
+// computed anew. Below LevelWholeSearches, a file with more cannot move into an inner tree either.
 const parentsMax = 64
 
 // enclosingTree returns the tree that an inode lies in. For the root of a tree, that is the tree
@@ -88,7 +89,7 @@ func (c *quotaTrees) followDir(i, dir *record.Inode) error {
 	}
 	to := dir.Tree
 	if !i.IsDir() && i.Nlink > 1 {
-		if to, err = c.commonTree(i, enclosing, to); err != nil || to == enclosing {
+		if to, err = c.commonTree(i, dir, enclosing); err != nil || to == enclosing {
 			return err
 		}
 	}
@@ -102,13 +103,13 @@ func (c *quotaTrees) followDir(i, dir *record.Inode) error {
 	return nil
 }
 
-// commonTree returns the tree for a file with hard links that has a name in the given tree: that
-// tree if it contains all names. Otherwise the file stays in its present tree or, if that is being
+// commonTree returns the tree for a file with hard links that has a name in dir: the tree of dir if
+// it contains all names. Otherwise the file stays in its present tree or, if that is being
 // dissolved, goes to the next outer one.
-func (c *quotaTrees) commonTree(i *record.Inode, enclosing, tree fs.Ino) (fs.Ino, error) {
-	all, err := c.allNamesIn(i, tree)
+func (c *quotaTrees) commonTree(i, dir *record.Inode, enclosing fs.Ino) (fs.Ino, error) {
+	all, err := c.allNamesIn(i, dir)
 	if err != nil || all {
-		return tree, err
+		return dir.Tree, err
 	}
 	if enclosing == 0 || enclosing != c.quotas.Walking {
 		return enclosing, nil
@@ -120,8 +121,29 @@ func (c *quotaTrees) commonTree(i *record.Inode, enclosing, tree fs.Ino) (fs.Ino
 	return a.Outer, nil
 }
 
-// allNamesIn reports whether all directories that hold names of the file belong to one tree.
-func (c *quotaTrees) allNamesIn(i *record.Inode, tree fs.Ino) (bool, error) {
+// allNamesIn reports whether all directories that hold names of the file belong to the tree of dir.
+// It begins after dir, because the quota scan visits directories in the order of their numbers.
+func (c *quotaTrees) allNamesIn(i, dir *record.Inode) (bool, error) {
+	if c.n.Level < record.LevelWholeSearches {
+		return c.fewNamesIn(i, dir.Tree)
+	}
+	for parent, err := range record.ParentsFrom(c.KV, i.Ino, dir.Ino+1) {
+		if err != nil {
+			return false, err
+		}
+		c.searchedDirs++
+		if other, err := c.MustInode(parent); err != nil || other.Tree != dir.Tree {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// hasSearchedEnough reports whether the command must leave further files to the next one.
+func (c *quotaTrees) hasSearchedEnough() bool { return c.searchedDirs > quotaScanMax*parentsMax }
+
+// fewNamesIn is allNamesIn below LevelWholeSearches: false for more than parentsMax directories.
+func (c *quotaTrees) fewNamesIn(i *record.Inode, tree fs.Ino) (bool, error) {
 	parents, err := record.ReadParents(c.KV, i.Ino, parentsMax+1)
 	if err != nil || len(parents) > parentsMax {
 		return false, err
@@ -141,6 +163,9 @@ func (c *quotaTrees) allNamesIn(i *record.Inode, tree fs.Ino) (bool, error) {
 func (c *quotaTrees) JoinTreeForLink(i, dir *record.Inode) error {
 	if !c.quotas.on {
 		return nil
+	}
+	if c.hasSearchedEnough() {
+		return record.Refuse(fs.ErrTooManyExtents)
 	}
 	if err := c.keepListed(i.Ino); err != nil {
 		return err
@@ -174,6 +199,9 @@ func (c *quotaTrees) JoinTreeForLink(i, dir *record.Inode) error {
 func (c *quotaTrees) JoinTreeForRename(i, from, to *record.Inode) error {
 	if !c.quotas.on {
 		return nil
+	}
+	if c.hasSearchedEnough() {
+		return record.Refuse(fs.ErrTooManyExtents)
 	}
 	if err := c.joinTree(i, from); err != nil || from == to {
 		return err

@@ -92,7 +92,8 @@ func (c *change) reachesThen(s *record.SessionRecord, ino fs.Ino) (bool, error) 
 		return false, err
 	}
 	t := record.Ancestry{R: past, Left: &c.ancestorsLeft, Gaps: snapshot == fs.Trash,
-		Inode: func(ino fs.Ino) (*record.Inode, error) { return record.ReadInode(past, ino) }}
+		GivesUp: c.n.Level < record.LevelWholeSearches,
+		Inode:   func(ino fs.Ino) (*record.Inode, error) { return record.ReadInode(past, ino) }}
 	if s.Squash.On() {
 		t.Enters = func(d *record.Inode) (bool, error) { return c.permitsThen(s, past, d, posix.PermExecute) }
 		i, err := t.Inode(ino)

@@ -17,6 +17,8 @@ type inodeCache struct {
 	HasFlags bool   // inodes can have flags; see attributes.go
 	// AncestorsLeft is how many directories the loop checks of renames may still pass; nil: any number.
 	AncestorsLeft *int
+	// LacksParents reports whether Stored has none of the parent keys of a file; nil: it has all.
+	LacksParents func(fs.Ino) bool
 
 	encoder record.Encoder
 	inodes  map[fs.Ino]*record.Inode

@@ -27,6 +27,8 @@ func (ns *inodeCache) addParent(i, dir *record.Inode) error {
 			return err
 		}
 		i.ParentDir = 0
+	case ns.LacksParents != nil && ns.LacksParents(i.Ino): // a further name cannot fail because of them
+		return nil
 	}
 	return ns.adjustParentCount(i, dir.Ino, 1)
 }
