@@ -20,8 +20,12 @@ func TestStatus_IsCatchingUpUntilTheLogIsReplayed(t *testing.T) {
 		must.Succeed(t, os.CopyFS(old, os.DirFS(stateDir)))
 		c.start(id)
 		c.must(c.leader(), s.tx(s.create("a")))
-		must.Succeed(t, c.leader().raft.Load().Barrier(0).Error()) // the log ends with an entry that is no command
 		c.converge()
+		leader := c.leader().raft.Load()
+		must.Succeed(t, leader.Barrier(0).Error())
+		must.Happen(t, waitMax, "the log ends with an entry that is no command", func() bool {
+			return c.node(id).raft.Load().CommitIndex() == leader.CommitIndex()
+		})
 		c.stop(id)
 		must.Succeed(t, os.RemoveAll(stateDir), os.CopyFS(stateDir, os.DirFS(old)))
 

@@ -25,7 +25,8 @@ func TestRebuild_LeavesWhatACrashHasTornToBadger(t *testing.T) {
 	dir, _, sound := databaseWithTable(t, nil)
 	half := len(sound) / 2
 	for name, content := range map[string][]byte{"empty": nil, "zeros": make([]byte, len(sound)),
-		"its beginning": slices.Concat(sound[:half], make([]byte, half)), "its end": slices.Concat(make([]byte, half), sound[half:])} {
+		"its beginning": slices.Concat(sound[:half], make([]byte, half)),
+		"its end":       slices.Concat(make([]byte, half), sound[half:])} {
 		must.Do(os.WriteFile(table.NewFilename(99, dir), content, 0o600))
 		before := must.Get(tablesIn(dir))
 		if err := errors.Join(Rebuild(dir, noLog), Check(dir, nil)); err != nil || !slices.Equal(must.Get(tablesIn(dir)), before) {

@@ -46,7 +46,9 @@ func withDays(t *testing.T, level uint64, days, depth int) *cluster {
 // Older nodes give up, and all nodes must decide alike.
 func TestFileWithManyLinks_IsInReachFromItsLevelOn(t *testing.T) {
 	tier.Slow.Test(t)
-	for level, want := range map[uint64]fs.Code{record.LevelWholeSearches - 1: fs.CodeAccess, record.LevelWholeSearches: fs.CodeOK} {
+	for level, want := range map[uint64]fs.Code{
+		record.LevelWholeSearches - 1: fs.CodeAccess, record.LevelWholeSearches: fs.CodeOK,
+	} {
 		c := withDays(t, level, record.AncestorsMax/4, 5)
 		s, _ := c.bind(fs.Mount{Subtree: "/days"})
 		must.Succeed(t, c.view().As(&state.SessionRecord{Session: s}).CheckRead(linkedFile))
@@ -107,7 +109,9 @@ func TestPartial_LinksAFileWhoseOtherDirectoriesAreUnknown(t *testing.T) {
 }
 
 func TestQuota_TakesInAFileWithManyLinksFromItsLevelOn(t *testing.T) {
-	for level, want := range map[uint64]fs.Code{record.LevelWholeSearches - 1: fs.CodeCrossDevice, record.LevelWholeSearches: fs.CodeOK} {
+	for level, want := range map[uint64]fs.Code{
+		record.LevelWholeSearches - 1: fs.CodeCrossDevice, record.LevelWholeSearches: fs.CodeOK,
+	} {
 		c := withDays(t, level, 300, 2)
 		c.limit(fs.QuotaOf{Path: "/days"}, 0, 0)
 		if got := c.try(&fs.Link{Ino: linkedFile, Parent: 2, Name: "new"}).Err; got != want {
@@ -126,7 +130,7 @@ func TestQuotaScan_PausesAfterLongSearches(t *testing.T) {
 	c.do(&command.EnableQuotas{})
 	c.do(&command.SetQuota{Of: fs.QuotaOf{Path: "/days"}})
 	for must.Get(c.view().QuotaScanning()) {
-		if records := c.recordsOf(&command.QuotaScan{Inodes: 4096}); records > days*days*2/5 {
+		if records := c.recordsOf(&command.QuotaScan{Inodes: 4096}); records > days*days*3/5 { // two for each directory
 			t.Fatalf("one command has read %v records", records)
 		}
 	}

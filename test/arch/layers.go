@@ -44,6 +44,7 @@ var sameLayer = []struct{ from, to, why string }{
 	{"fs/spans", "fs", "it records the error codes of fs"},
 	{"fs/metacall", "fs", "it adapts typed requests to fs.Meta"},
 	{"fs/tables", "fs", "it returns the errors of fs"},
+	{"fs/tables", "fs/durable", "it replaces a manifest, which must survive a power cut"},
 	{"fs/textfile", "fs", "it returns the errors of fs"},
 	{"fs/durable", "fs", "it returns the errors of fs"},
 	{"fs/keyring", "fs", "it returns the errors of fs"},

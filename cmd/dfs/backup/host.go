@@ -29,14 +29,13 @@ func (r *Repository) Host(ctx context.Context) (string, error) {
 		}
 		return server.Host, nil
 	case dir:
-		exists, err := r.Exists(ctx)
-		if err != nil {
-			return "", err
+		// A directory that cannot be used needs a name all the more, so that its failures become a finding.
+		if exists, _ := r.Exists(ctx); exists {
+			if host, err := place.rememberHost(ctx); err == nil {
+				return host, nil
+			}
 		}
-		if !exists {
-			return os.Hostname()
-		}
-		return place.rememberHost(ctx)
+		return os.Hostname()
 	}
 	return "", nil
 }

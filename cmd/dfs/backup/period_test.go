@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -18,7 +19,7 @@ func TestUsualPeriod_IsThatOfTheJobWhateverTheRulesHaveDeleted(t *testing.T) {
 		"nightly, all kept":    {[]time.Duration{oneDay}, Retention{Last: Unlimited}, oneDay},
 		"nightly with outages": {[]time.Duration{oneDay, oneDay, oneDay, oneDay, oneDay, 20 * oneDay}, keepDefault, oneDay},
 		"on working days":      {[]time.Duration{oneDay, oneDay, oneDay, oneDay, 3 * oneDay}, keepDefault, 3 * oneDay},
-		"twice on working days": {[]time.Duration{hour, 23 * hour, hour, 23 * hour, hour, 23 * hour, hour, 23 * hour, hour, 71 * hour},
+		"twice on working days": {append(slices.Repeat([]time.Duration{hour, 23 * hour}, 4), hour, 71*hour),
 			keepDefault, 3 * oneDay},
 		"weekly":           {[]time.Duration{7 * oneDay}, keepDefault, 7 * oneDay},
 		"weekly, one kept": {[]time.Duration{7 * oneDay}, Retention{Last: 1}, 7 * oneDay},

@@ -58,7 +58,8 @@ func TestCurrentStatus_IsThatOfTheLeaderOrElseOfTheNewestNode(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		dial := func(addr string) (grpc.ClientConnInterface, error) {
 			index := map[string]uint64{"a:1": 90, "b:1": 9}[addr]
-			s := &metapb.StatusReply{Cluster: "c", Node: addr[:1], Leader: "a", Quorum: leads, Applied: index, Commit: index, Replicas: 3}
+			s := &metapb.StatusReply{Cluster: "c", Node: addr[:1], Leader: "a", Quorum: leads,
+				Applied: index, Commit: index, Replicas: 3}
 			for _, id := range []string{"a", "b"} {
 				s.Nodes = append(s.Nodes, &metapb.NodeStatus{Info: &metapb.NodeInfo{Id: id, Addr: id + ":1"}, Member: true})
 			}

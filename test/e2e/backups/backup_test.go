@@ -53,7 +53,8 @@ find . -type f -exec sync {} +`)
 	}
 	want := m.Sh(time.Minute, manifest)
 	rig.Operate(t, old, 0, "fsck")
-	if out := rig.Operate(t, old, 0, "status"); !strings.Contains(out, "last good backup to "+must.Get(os.Hostname())+":"+dir+": 2") {
+	place := must.Get(os.Hostname()) + ":" + dir
+	if out := rig.Operate(t, old, 0, "status"); !strings.Contains(out, "last good backup to "+place+": 2") {
 		t.Errorf("the status is\n%s", out)
 	}
 	rig.Operate(t, old, 0, "backup", "unwatch", dir)
