@@ -5,7 +5,7 @@
 name: dfs
 
 x-node: &node
-  image: dfs:0.5.0
+  image: dfs:0.6.0
   entrypoint: [dfsnode, --insecure, --bootstrap-expect=3, "--join=n1,n2,n3"]
   restart: unless-stopped
   stop_grace_period: 1m

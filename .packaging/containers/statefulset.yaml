@@ -45,7 +45,7 @@ spec:
                 matchLabels: {app: dfs}
       containers:
         - name: dfsnode
-          image: dfs:0.5.0
+          image: dfs:0.6.0
           command: [dfsnode]
           args:
             - --name=$(POD_NAME)

@@ -124,6 +124,7 @@ const (
 	LevelTrash             = record.LevelTrash
 	LevelGroupQuotas       = record.LevelGroupQuotas
 	LevelTrashOwners       = record.LevelTrashOwners
+	LevelBackupHosts       = record.LevelBackupHosts
 	LevelActors            = record.LevelActors
 	LevelSquash            = record.LevelSquash
 	LevelExtraCharges      = record.LevelExtraCharges

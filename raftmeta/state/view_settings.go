@@ -16,9 +16,6 @@ func (v clusterView) History(since fs.Time) ([]fs.HistoryEntry, error) {
 	return record.ReadEvents(v.r, since)
 }
 
-// LevelBackupHosts is the feature level from which the name of a place has its host.
-const LevelBackupHosts = record.LevelBackupHosts
-
 // Backups returns that field of fs.Status.
 func (v clusterView) Backups() ([]fs.BackupStatus, error) { return record.ReadBackups(v.r) }
 

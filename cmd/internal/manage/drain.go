@@ -20,7 +20,6 @@ func BeginDrain(ctx context.Context, c *metarpc.Client, id fs.NodeID) (isNew boo
 	if err != nil {
 		return false, err
 	}
-	s = survey.FromLeader(ctx, c, s)
 	isNew = slices.ContainsFunc(s.Nodes, func(n fs.NodeStatus) bool { return n.ID == id && n.Member && !n.Draining })
 	if isNew {
 		if err := checkDrain(ctx, c, id); err != nil {

@@ -2,7 +2,7 @@
 // every way to build a commit gives the same one. The packages and the image take it from here.
 package version
 
-const number = "0.5.0"
+const number = "0.6.0"
 
 // String returns the version.
 func String() string { return number }

@@ -16,21 +16,10 @@ import (
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/repeatlog"
-	"dfs/cmd/internal/survey"
 	"dfs/cmd/internal/version"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
-
-// LeaderStatus returns the status of the leader, which knows more than other nodes. If there is no
-// leader, or it does not reply, it returns the status of the node that replied first.
-func LeaderStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
-	s, err := survey.CurrentStatus(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	return survey.FromLeader(ctx, c, s), nil
-}
 
 // Connect calls fn with a client for the cluster. Its context ends after --timeout.
 //

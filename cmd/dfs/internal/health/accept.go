@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/manage"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -127,7 +128,7 @@ func MaintenanceCommand(a *admin.Options) *cobra.Command {
 		Long:  maintenanceLong,
 		Args:  cli.Args(cobra.MinimumNArgs(1)),
 		RunE: a.RunLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
-			s, err := admin.LeaderStatus(ctx, c)
+			s, err := survey.CurrentStatus(ctx, c)
 			if err != nil {
 				return err
 			}

@@ -18,6 +18,7 @@ import (
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/state"
@@ -90,7 +91,7 @@ func withCertificates(cmd *cobra.Command, a *admin.Options,
 
 // checkLevel returns an error during the upgrade from a version that has recorded no machines.
 func checkLevel(ctx context.Context, c *metarpc.Client) error {
-	s, err := admin.LeaderStatus(ctx, c)
+	s, err := survey.CurrentStatus(ctx, c)
 	if err == nil && s.Quorum && s.Level < state.LevelMachines {
 		return fmt.Errorf("the cluster records its machines from feature level %d on, and has %d: upgrade all nodes",
 			state.LevelMachines, s.Level)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -50,7 +51,7 @@ func awaitKeepalives(ctx context.Context, a *admin.Options) (missing int, err er
 	k := &keepaliveCounter{map[fs.SessionID]time.Time{}, map[fs.SessionID]int{}, time.Now()}
 	for {
 		err = a.Connect(ctx, func(ctx context.Context, c *metarpc.Client) error {
-			s, err := admin.LeaderStatus(ctx, c)
+			s, err := survey.CurrentStatus(ctx, c)
 			if err == nil {
 				missing = k.add(s, time.Now())
 			}

@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/localfs"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -43,7 +44,7 @@ func endCommand(a *admin.Options) *cobra.Command {
 		RunE: a.RunLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
 			var m *fs.SessionStatus
 			err := a.Timed(ctx, func(ctx context.Context) error {
-				s, err := admin.LeaderStatus(ctx, c)
+				s, err := survey.CurrentStatus(ctx, c)
 				if err == nil {
 					m, err = onlySession(s, args[0])
 				}

@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -33,7 +34,7 @@ older ignore limits.
 // LimitCommand returns the command "dfs limit".
 func LimitCommand(a *admin.Options) *cobra.Command {
 	list := func(c *metarpc.Client, ctx context.Context) ([]fs.RateLimit, error) {
-		s, err := admin.LeaderStatus(ctx, c)
+		s, err := survey.CurrentStatus(ctx, c)
 		if err != nil {
 			return nil, err
 		}
@@ -85,7 +86,7 @@ func (ch *limitChange) command(a *admin.Options, verb, short string) *cobra.Comm
 }
 
 func (ch *limitChange) run(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
-	s, err := admin.LeaderStatus(ctx, c)
+	s, err := survey.CurrentStatus(ctx, c)
 	if err != nil {
 		return err
 	}

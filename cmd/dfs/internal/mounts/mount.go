@@ -15,6 +15,7 @@ import (
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -54,7 +55,7 @@ released yet. A mount that is "away" has been silent for longer than its session
 work for 24 hours, unless another mount changes that.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: a.Run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, _ []string) error {
-			s, err := admin.LeaderStatus(ctx, c)
+			s, err := survey.CurrentStatus(ctx, c)
 			if err != nil {
 				return err
 			}

@@ -100,7 +100,7 @@ func (c drainedRemoval) RemoveNode(ctx context.Context, id fs.NodeID, force bool
 	if err != nil {
 		return err
 	}
-	if err := checkDraining(survey.FromLeader(ctx, c.Client, s), id); err != nil {
+	if err := checkDraining(s, id); err != nil {
 		return err
 	}
 	return c.Client.RemoveNode(ctx, id, force)
@@ -158,7 +158,6 @@ func awaitDrain(ctx context.Context, c *metarpc.Client, id fs.NodeID, began fs.T
 		if err != nil {
 			return err
 		}
-		s = survey.FromLeader(ctx, c, s)
 		if err := checkDraining(s, id); err != nil && s.Leader == s.Node && s.Quorum { // others may be behind
 			line("\n")
 			return err

@@ -105,7 +105,7 @@ func leaderStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s = survey.FromLeader(ctx, c, s); s.Node != s.Leader || !s.Quorum {
+	if s.Node != s.Leader || !s.Quorum {
 		return nil, fmt.Errorf(`no leader answers; see "dfs doctor": %w`, fs.ErrUnavailable)
 	}
 	return s, nil

@@ -21,7 +21,7 @@ const clockWaitMax = 4 * time.Second
 // may run on one of them.
 func clusterAhead(ctx context.Context, a *admin.Options) (ahead time.Duration, err error) {
 	err = a.WithRole(ctx, pki.RoleMount, func(c *metarpc.Client, _ *pki.Credentials) error {
-		s, err := admin.LeaderStatus(ctx, c)
+		s, err := survey.CurrentStatus(ctx, c)
 		if err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/localfs"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/state"
@@ -35,7 +36,7 @@ func (j *backupJob) requireSamePlace(ctx context.Context) error {
 		return err
 	}
 	return j.admin.WithRole(ctx, pki.RoleMount, func(c *metarpc.Client, _ *pki.Credentials) error {
-		s, err := admin.LeaderStatus(ctx, c)
+		s, err := survey.CurrentStatus(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -54,7 +55,7 @@ func (j *backupJob) requireSamePlace(ctx context.Context) error {
 // tellCluster records the schedule, and a complete backup unless made is nil. A failure does the backup no harm.
 func (j *backupJob) tellCluster(ctx context.Context, made *backup.Result) {
 	err := j.admin.WithRole(ctx, pki.RoleMount, func(c *metarpc.Client, _ *pki.Credentials) error {
-		s, err := admin.LeaderStatus(ctx, c)
+		s, err := survey.CurrentStatus(ctx, c)
 		if err != nil || s.Level < state.LevelBackups {
 			return err
 		}
@@ -146,7 +147,7 @@ does; the host may be left out if only one has that path. No backup is deleted.`
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.Connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				s, err := admin.LeaderStatus(ctx, c)
+				s, err := survey.CurrentStatus(ctx, c)
 				if err != nil {
 					return err
 				}

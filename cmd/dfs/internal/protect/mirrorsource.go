@@ -18,6 +18,7 @@ import (
 	"dfs/cmd/dfs/internal/mirror"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/survey"
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/metarpc"
@@ -100,7 +101,7 @@ func withCluster(cmd *cobra.Command, a *admin.Options, level uint64, fn func(*mi
 			return admin.UsageError("the certificate for mounts of %s is restricted; use one for all files and users", a.Addr)
 		}
 		return a.WithClient(ctx, func(client *metarpc.Client, self *pki.Credentials) error {
-			s, err := admin.LeaderStatus(ctx, client)
+			s, err := survey.CurrentStatus(ctx, client)
 			switch {
 			case err != nil:
 				return err
@@ -110,7 +111,7 @@ func withCluster(cmd *cobra.Command, a *admin.Options, level uint64, fn func(*mi
 				return fmt.Errorf("this needs feature level %d, and %s has level %d until all its nodes are upgraded: %w",
 					level, a.Addr, s.Level, fs.ErrNotSupported)
 			}
-			status := func(ctx context.Context) (*fs.Status, error) { return admin.LeaderStatus(ctx, client) }
+			status := func(ctx context.Context) (*fs.Status, error) { return survey.CurrentStatus(ctx, client) }
 			data := countedClient{c, bulk.NewRate(0)}
 			connection := &mirror.Cluster{ID: c.Cluster, Level: s.Level, Admin: client, Data: data, Status: status,
 				Mount: mountAs}

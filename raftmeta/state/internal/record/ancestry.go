@@ -7,10 +7,6 @@ import (
 	"dfs/fs"
 )
 
-// LevelWholeSearches lets no search through the names of a file end at a bound with the answer "no":
-// neither the scope check of a bound session, nor the search for the quota tree that has all names.
-const LevelWholeSearches = 19
-
 // AncestorsMax is the depth beyond which a directory cannot move, and an inode has no path.
 const AncestorsMax = 16 << 10
 

@@ -6,10 +6,6 @@ import (
 	"dfs/raftmeta/command"
 )
 
-// LevelBackupHosts lets the first command.NoteBackup that names the host of a place take over the
-// entry that has only its path.
-const LevelBackupHosts = 19
-
 // Backups has the places that command.NoteBackup has named, the most recently named last.
 type Backups struct{ Places []fs.BackupStatus }
 

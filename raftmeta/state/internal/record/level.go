@@ -162,10 +162,15 @@ const (
 	// LevelTrashOwners adds fs.Actor.Process, fs.EmptyTrash and personal values of fs.XattrTrash. A
 	// squashed session clones from the past only what it may write.
 	LevelTrashOwners = 19
-
 	// LevelMachines adds command.AddCertificates and command.SetGateway. From then on only gateways
 	// get the secrets of accounts.
 	LevelMachines = 19
+	// LevelWholeSearches lets no search through the names of a file end at a bound with the answer
+	// "no": neither the scope check of a bound session, nor the search for the quota tree with all names.
+	LevelWholeSearches = 19
+	// LevelBackupHosts lets the first command.NoteBackup that names the host of a place take over the
+	// entry that has only its path.
+	LevelBackupHosts = 19
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = levelAccountUsers

@@ -207,8 +207,8 @@ func backupValues(s *fs.Status, gauge emitter) {
 	}
 	gauge("dfs_backup_last_success_timestamp_seconds", float64(last.Std().Unix()),
 		"When the last complete backup to any place ended; 0 if none is known.")
-	gauge("dfs_backups_scheduled", scheduled, "Places that get backups with --every.")
-	gauge("dfs_backups_overdue", overdue, "Places with --every, but without a complete backup for 1.5 periods and ten minutes.")
+	gauge("dfs_backups_scheduled", scheduled, "Places with a known period of backups.")
+	gauge("dfs_backups_overdue", overdue, "Places without a complete backup for 1.5 periods and ten minutes.")
 }
 
 func diskValues(d *fs.DiskStatus, gauge emitter) {
