@@ -241,9 +241,11 @@ staticcheck: toolchain
 	$(STATICCHECK) ./...
 
 # It is no part of check, because it needs the network, and its result changes without a commit.
-# govulncheck exits with 3 if it has found something.
+# govulncheck exits with 3 if it has found something. It would take any directory for an empty database.
 VULNDB ?= https://vuln.go.dev
 vulnerabilities: toolchain ## fail if the programs use code with a known vulnerability; needs VULNDB, Go's database; before a release
+	@db='$(VULNDB)'; case $$db in file://*) [ -s "$${db#file://}/index/modules.json" ] || \
+		{ echo "Nothing was checked: $$db has no index/modules.json, so it is no copy of the database." >&2; exit 1; } ;; esac
 	GOBIN='$(CURDIR)/bin' go install -ldflags '-s -w' $(GOVULNCHECK)
 	@bin/govulncheck -db '$(VULNDB)' $(PROGRAMS); case $$? in \
 		0) ;; \

@@ -62,9 +62,10 @@ func (c *cluster) interfaces(dfs, dfsmount string) (lines []string) {
 	for _, route := range routes {
 		lines = append(lines, c.fields(route, harness.Run(c.t, "curl", "-sS", node+route))...)
 	}
-	// Only the status of n1 has this field, and only /v1/status is sure to come from n1.
+	// The status of n1 has these fields, but not that of n3. Only /v1/status is sure to come from n1.
 	lines = slices.DeleteFunc(lines, func(line string) bool {
-		return strings.Contains(line, ".Encrypted,") && !strings.Contains(line, "/v1/status")
+		dependsOnNode := strings.Contains(line, ".Encrypted,") || strings.Contains(line, ".HasMetadata,")
+		return dependsOnNode && !strings.Contains(line, "/v1/status")
 	})
 	scrape := func(who, url string) {
 		for _, family := range metricFamily.FindAllStringSubmatch(harness.Run(c.t, "curl", "-fsS", url), -1) {

@@ -69,7 +69,7 @@ func TestMakeVulnerabilities_PassesOnlyIfItHasCheckedAndFoundNothing(t *testing.
 		{"empty database", "file://" + t.TempDir(), "Nothing was checked", false},
 		{"server that is down", "http://" + harness.FreeAddr(t), "Nothing was checked", false},
 	} {
-		// The analysis of all programs takes minutes, and one package shows the same.
+		// The analysis of all programs is slow, and one package shows the same.
 		r := harness.Command{Timeout: 10 * time.Minute, Argv: []string{"make", "-sC", repository, "vulnerabilities",
 			"VULNDB=" + c.database, "PROGRAMS=./fs/durable"}}.Exec()
 		if (r.Code == 0) != c.passes || !strings.Contains(r.Out+r.Err, c.says) {
