@@ -76,7 +76,7 @@ test "$(rpm -q --qf '[%{FILEFLAGS:fflags} %{FILENAMES}\n]' dfs | grep ' /etc/' |
 ` + restarted + `
 rpm -e dfs
 grep 'name: mine' /etc/dfs/dfsnode.yaml.rpmsave; test -s /etc/dfs/tls/mine.key; test -d /var/lib/dfs/meta
-rm -r /etc/dfs /var/lib/dfs /etc/*/dfs*.rpmsave
+rm -r /etc/*/dfs*.rpmsave /etc/dfs /var/lib/dfs
 echo all is well
 `
 
