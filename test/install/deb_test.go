@@ -42,7 +42,7 @@ for page in $(find /usr/share/doc/dfs -name '*.md'); do
 	done
 done
 test -z "$(dpkg-query -W -f '${Conffiles}' dfs)" # dpkg would ask about them
-cmp /etc/dfs/dfsnode.yaml /usr/share/dfs/etc/dfs/dfsnode.yaml
+cmp /etc/dfs/dfsnode.yaml /usr/share/dfs-samples/etc/dfs/dfsnode.yaml
 test -f /usr/lib/systemd/system/dfs-mirror.service
 test "$(stat -c %a:%U /etc/default/dfs-backup /etc/default/dfs-mirror /etc/default/dfs-s3 /etc/default/dfs-webdav | uniq)" = 600:root # it may contain credentials
 

@@ -15,7 +15,7 @@ const fromSource = `
 ip link set lo up
 mount --make-rprivate /
 mount -t tmpfs none /run
-cmp stage/etc/dfs/dfsnode.yaml stage/usr/local/share/dfs/etc/dfs/dfsnode.yaml
+cmp stage/etc/dfs/dfsnode.yaml stage/usr/local/share/dfs-samples/etc/dfs/dfsnode.yaml
 grep -q '^ExecStart=/usr/local/bin/dfsnode --config /etc/dfs/' stage/usr/local/lib/systemd/system/dfsnode.service
 for unit in s3 webdav; do
 	grep -q "^ExecStart=/usr/local/bin/dfs serve $unit " stage/usr/local/lib/systemd/system/dfs-$unit.service

@@ -45,7 +45,7 @@ func TestRollingUpgrade_NoCallFails(t *testing.T) {
 
 	node := c.Follower()
 	node.Downgrade(harness.NewestRelease)
-	if code := node.Wait(time.Minute); code == 0 || !node.Logged("upgrade this node") {
+	if code := node.Wait(time.Minute); code == 0 || !node.Logged("too old for the cluster") {
 		t.Errorf("the release does not know the feature level, but ends with exit code %d:\n%s", code, node.Tail(5))
 	}
 }
