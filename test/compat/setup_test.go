@@ -51,6 +51,8 @@ func (s *site) stepsBeforeTheUpgrade() {
 func (s *site) stepsAfterTheUpgrade() {
 	s.t.Helper()
 	s.ops.Run("dfs ca refresh")
+	s.ops.Await(`dfs machine ls >/var/machines
+		for name in a b c client ops gateway mirror; do grep "^$name " /var/machines; done`)
 	s.client.Run("chmod -R go-rwx /var/log/dfs")
 }
 
