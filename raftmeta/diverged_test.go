@@ -120,7 +120,7 @@ func unopenedNode(t *testing.T, dir string) *Node {
 	n := newNode(cfg)
 	n.cluster = &clusterID{}
 	n.store = &storage.Store{State: &storage.StateDB{}}
-	n.connect()
+	n.connect(0)
 	return n
 }
 

@@ -237,7 +237,11 @@ func (n *Node) start(opened time.Time) error {
 	if err := n.identify(recovery.HasState); err != nil {
 		return err
 	}
-	n.connect()
+	replayEnd, err := n.store.Log.LastIndex()
+	if err != nil {
+		return err
+	}
+	n.connect(replayEnd)
 	if err := n.checkNotClone(recovery); err != nil {
 		return err
 	}

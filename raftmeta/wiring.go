@@ -37,7 +37,7 @@ func newFSM(n *Node) *machine.FSM {
 }
 
 // connect makes the parts that need the node's id in Raft. It starts nothing.
-func (n *Node) connect() {
+func (n *Node) connect(replayEnd uint64) {
 	c, t := &n.cfg, &n.cfg.Timings
 	n.adapter = consensus.New(n.ctx, consensus.Config{
 		Self: n.server, Transport: c.Transport, Raft: n.raft.Load, Checkpoints: n.checkpoints, Level: c.newestLevel(),
@@ -64,11 +64,11 @@ func (n *Node) connect() {
 		}
 		return r.leader, r.members, nil
 	}
-	n.mountCalls, n.adminCalls, n.inspector = calls.NewMounts(node), calls.NewAdmin(node), newInspector(n)
+	n.mountCalls, n.adminCalls, n.inspector = calls.NewMounts(node), calls.NewAdmin(node), newInspector(n, replayEnd)
 }
 
 // newInspector returns the part of the node that serves Status, Explain and the like.
-func newInspector(n *Node) *inspect.Inspector {
+func newInspector(n *Node, replayEnd uint64) *inspect.Inspector {
 	version := func(id fs.NodeID) string {
 		if id == n.cfg.ID {
 			return n.cfg.Version
@@ -82,5 +82,6 @@ func newInspector(n *Node) *inspect.Inspector {
 		return 0, nil, nil
 	}
 	return inspect.New(inspect.Node{Roster: n.roster, Store: n.store, Progress: n.progress, Changes: n.changes,
-		Encrypted: n.cfg.Keys != nil, Version: version, Leading: leading, Quorum: n.quorum, Read: n.read, NotLeader: n.notLeader})
+		Encrypted: n.cfg.Keys != nil, ReplayEnd: replayEnd,
+		Version: version, Leading: leading, Quorum: n.quorum, Read: n.read, NotLeader: n.notLeader})
 }

@@ -183,8 +183,12 @@ func (r *cloneRules) takeOver(e *treecopy.Entry) {
 	if a.UID != r.User.UID || !keepsGroup {
 		a.Mode &^= fs.ModeSetuid | fs.ModeSetgid
 	}
-	if a.UID = r.User.UID; !keepsGroup {
+	a.UID = r.User.UID
+	if !keepsGroup {
 		a.GID = r.group
+	}
+	if !keepsGroup && r.old {
+		levelGroup(e)
 	}
 	if r.setgid && a.IsDir() && a.GID == r.group {
 		a.Mode |= fs.ModeSetgid
@@ -197,4 +201,14 @@ func (r *cloneRules) takeOver(e *treecopy.Entry) {
 			e.Xattrs[i].Value = fs.PersonalTrashSetting(x.Value, r.User.UID)
 		}
 	}
+}
+
+// levelGroup changes the permissions of a copy that gets another group, so that nobody gains access.
+func levelGroup(e *treecopy.Entry) {
+	isACL := func(x vfs.Xattr) bool { return x.Name == fs.XattrACLAccess }
+	both := e.Attr.Mode >> 3 & e.Attr.Mode & 0o7
+	if slices.ContainsFunc(e.Xattrs, isACL) { // it may exclude some users
+		e.Xattrs, both = slices.DeleteFunc(e.Xattrs, isACL), 0
+	}
+	e.Attr.Mode = e.Attr.Mode&^0o77 | both<<3 | both
 }

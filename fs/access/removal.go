@@ -6,9 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/treecopy"
@@ -56,7 +58,9 @@ func (s *pastSource) List(ctx context.Context, dir fs.Ino, after fs.Cookie, limi
 }
 
 // addEarlier merges the files that were deleted before the removal of a directory into a page of its listing.
-func (s *pastSource) addEarlier(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int, page []fs.Dirent) ([]fs.Dirent, error) {
+func (s *pastSource) addEarlier(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int,
+	page []fs.Dirent,
+) ([]fs.Dirent, error) {
 	for found := 0; found < limit; {
 		earlier, err := s.earlier(ctx, dir, after, after+1)
 		if err != nil {
@@ -99,13 +103,25 @@ type removal struct {
 	names   uint64
 	files   []fs.Ino // of the names that are no directories
 	links   map[fs.Ino]uint32
-	earlier uint64 // see Restored
+	earlier uint64           // see Restored
+	busy    map[fs.Time]bool // the periods of pauseStep in which a process has deleted one of the names
+}
+
+// pauseStep is the unit in which the pauses of a removal are measured.
+const pauseStep = fs.Time(time.Minute)
+
+// hasPause reports whether the process has rested for a whole period. The record of a server or a file
+// manager that runs for weeks does not say where one removal has ended and the next one has begun.
+func (r *removal) hasPause() bool {
+	periods := slices.Sorted(maps.Keys(r.busy))
+	return len(periods) > 0 && int(periods[len(periods)-1]-periods[0]) >= len(periods)
 }
 
 // surveyRemoval reads a removed directory before it is copied. Unless all is set, it returns ErrInexact
 // if the copy would differ from what the removal took, or from what the user must mean.
 func (t *Tree) surveyRemoval(ctx context.Context, src *pastSource, all bool) (*removal, error) {
-	r, top := &removal{src: src, all: all, links: map[fs.Ino]uint32{}}, &src.chain[len(src.chain)-1]
+	top := &src.chain[len(src.chain)-1]
+	r := &removal{src: src, all: all, links: map[fs.Ino]uint32{}, busy: map[fs.Time]bool{top.Attr.Ctime / pauseStep: true}}
 	if err := t.May(ctx, &top.Attr, state.PermRead); err != nil {
 		return nil, err
 	}
@@ -118,6 +134,10 @@ func (t *Tree) surveyRemoval(ctx context.Context, src *pastSource, all bool) (*r
 	}
 	if len(r.files) == 0 && r.earlier > 0 {
 		return nil, fmt.Errorf("%w: its removal took no file, because other programs had deleted them before", ErrInexact)
+	}
+	if !all && r.hasPause() {
+		return nil, fmt.Errorf("%w: the process has paused for over a minute, so it may have deleted some of the files "+
+			"for another reason", ErrInexact)
 	}
 	slices.Sort(r.files)
 	for i := 1; i < len(r.files); i++ {
@@ -153,6 +173,9 @@ func (r *removal) visit(ctx context.Context, dir fs.Ino) (below []fs.Ino, _ erro
 			}
 			if database, ok := strings.CutSuffix(e.Name, "-journal"); ok {
 				journals[database] = true
+			}
+			if !s.Exact {
+				r.busy[e.Attr.Ctime/pauseStep] = true
 			}
 			r.names++
 			after = e.Cookie

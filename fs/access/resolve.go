@@ -116,7 +116,7 @@ func (w *walk) step(ctx context.Context, name string) (t Target, done bool, err 
 	t = Target{Dir: *w.here(), Name: name}
 	t.Attr, err = w.Files().Lookup(ctx, t.Dir.Ino, name)
 	if name == fs.SnapshotDir && errors.Is(err, fs.ErrNotExist) && !IsPast(t.Dir.Ino) {
-		if !w.ShowsPast && !(w.User.Root && t.Dir.Ino == fs.RootIno) {
+		if !w.ShowsPast && !(w.User.Root && !w.ReadOnly && t.Dir.Ino == fs.RootIno) {
 			return Target{}, false, err // not as a free name, because it is reserved
 		}
 		t.Attr, err = t.Dir.SnapshotList(), nil

@@ -118,10 +118,6 @@ func (r *cloneRules) admitParent(ctx context.Context, e *treecopy.Entry) error {
 	if r.May(ctx, &e.Attr, state.PermRead) != nil {
 		e.Xattrs = slices.DeleteFunc(e.Xattrs, func(x vfs.Xattr) bool { return strings.HasPrefix(x.Name, "user.") })
 	}
-	group := e.Attr.GID
 	r.takeOver(e)
-	if e.Attr.GID != group { // another group must not get its permissions
-		e.Attr.Mode &= 0o700
-	}
 	return nil
 }

@@ -53,7 +53,12 @@ func TestRestore_BringsBackWhatOneRemovalTook(t *testing.T) {
 		}
 		w.remove(1, "d/lock")
 		w.remove(2, "d/a")
-		time.Sleep(3 * time.Hour)
+		w.many("d/slow", 130)
+		for i := range 130 { // over an hour
+			time.Sleep(30 * time.Second)
+			w.remove(2, fmt.Sprint("d/slow/", i))
+		}
+		w.remove(2, "d/slow")
 		w.remove(2, "d/sub/b", "d/sub/c", "d/sub", "d")
 		if r, err := w.undelete("d", "d", RestoreOptions{}); err != nil || r.Earlier != 1 || w.at("d/lock").Attr.Ino != 0 {
 			w.Fatalf("%+v, %v", r, err)
@@ -63,7 +68,7 @@ func TestRestore_BringsBackWhatOneRemovalTook(t *testing.T) {
 			w.Errorf("the file with three names is %+v", a)
 		}
 		must.Get(w.undelete("d", "all", RestoreOptions{All: true}))
-		if got := slices.Collect(maps.Keys(w.describe("all"))); len(got) != 6 {
+		if got := slices.Collect(maps.Keys(w.describe("all"))); len(got) != 6+131 {
 			w.Errorf("with the earlier files there are %q", got)
 		}
 	})
@@ -93,6 +98,11 @@ func TestRestore_RestoresNothingUnlessItIsExact(t *testing.T) {
 		"the process is unknown": func(w *cloneWorld) { w.remove(0, "d/db", "d/db-journal", "d/sub/f", "d/sub", "d") },
 		"the process has committed before": func(w *cloneWorld) {
 			w.remove(1, "d/db-journal", "d/db", "d/sub/f", "d/sub", "d")
+		},
+		"a server has deleted a file long before": func(w *cloneWorld) {
+			w.remove(1, "d/sub/f")
+			time.Sleep(2 * time.Minute)
+			w.remove(1, "d/db", "d/db-journal", "d/sub", "d")
 		},
 		"a part has no trash": func(w *cloneWorld) {
 			w.ok(w.writer.Setxattr(w.Context(), w.at("d/sub").Attr.Ino, fs.XattrTrash, []byte(fs.TrashOff), 0))
@@ -137,6 +147,24 @@ func TestRestore_FailsIfTheTrashIsEmptiedMeanwhile(t *testing.T) {
 	})
 }
 
+func TestRestore_OpensNoFileToAnotherGroup(t *testing.T) {
+	const owner, team, web = 1001, 50, 33
+	withTrash(t, func(w *cloneWorld) {
+		dir := w.dir("d", 0o755, owner, team)
+		tree := &Tree{FS: w.writer, User: User{UID: owner, GID: team, Groups: []uint32{team}}, ShowsPast: true}
+		for mode, want := range map[uint32]uint32{0o640: 0o600, 0o604: 0o600, 0o664: 0o644} {
+			name := fmt.Sprint(mode)
+			w.file("d/"+name, mode, owner, web, "secret")
+			w.remove(1, "d/"+name)
+			r := Restoration{From: pathOf("d/.snapshots/.trash/" + name), To: fs.Name{Dir: dir, Name: name}}
+			must.Get(tree.Restore(w.Context(), r, nil))
+			if a := w.at("d/" + name).Attr; a.Mode != want || a.GID != team {
+				w.Errorf("a file with the mode %o is back as %+v", mode, a)
+			}
+		}
+	})
+}
+
 func TestPast_IsOnlyForOwnersAndWriters(t *testing.T) {
 	const owner, team = 1001, 50
 	users := map[string]User{"owner": {UID: owner}, "writer": {UID: 1002, Groups: []uint32{team}}, "reader": {UID: 1003}}
@@ -146,14 +174,17 @@ func TestPast_IsOnlyForOwnersAndWriters(t *testing.T) {
 			must.Get(w.writer.Setattr(ctx, w.at(name).Attr.Ino, fs.Setattr{Set: fs.SetMode, Mode: mode}))
 		}
 		w.dir("d", 0o775, owner, team)
-		for _, name := range []string{"kept", "deleted", "closed", "expired", "edited"} {
+		for _, name := range []string{"kept", "deleted", "closed", "expired", "retaken", "edited"} {
 			w.file("d/"+name, 0o664, owner, team, "old")
 		}
 		w.ok(errors.Join(w.writer.Sync(ctx), w.meta.CreateSnapshot(ctx, "s", 1)))
 		chmod("d/closed", 0o600)
 		chmod("d/expired", 0o600)
-		w.remove(1, "d/expired")
-		time.Sleep(fs.TrashTimeDefault + time.Hour)
+		chmod("d/retaken", 0o600)
+		w.remove(1, "d/expired", "d/retaken")
+		w.ok(w.writer.EmptyTrash(ctx, fs.RootIno, owner))
+		time.Sleep(time.Minute)
+		w.file("d/retaken", 0o664, users["writer"].UID, team, "")
 		for _, mode := range []uint32{0o664, 0o600} {
 			w.remove(1, "d/edited")
 			w.file("d/edited", mode, owner, team, "new")
@@ -161,7 +192,7 @@ func TestPast_IsOnlyForOwnersAndWriters(t *testing.T) {
 		w.remove(1, "d/deleted", "d/closed")
 		for path, writerReads := range map[string]bool{"s": true, ".trash": true, "s/kept": true, "s/deleted": true,
 			".trash/deleted": true, "s/closed": false, "s/expired": false, "s/edited": false, ".trash/edited": false,
-			".trash/edited.~-1~": false} {
+			".trash/edited.~-1~": false, "s/retaken": false} {
 			for name, reads := range map[string]bool{"owner": true, "writer": writerReads, "reader": false} {
 				err := mayRead(ctx, &Tree{FS: w.writer, User: users[name], ShowsPast: true}, "d/.snapshots/"+path)
 				if reads && err != nil || !reads && !errors.Is(err, fs.ErrAccess) {
@@ -191,10 +222,11 @@ func TestPast_HasNoPathUnlessTheRequestAsksForIt(t *testing.T) {
 		root, owner := &Tree{FS: w.writer, User: User{Root: true}}, &Tree{FS: w.writer, User: User{UID: 5}}
 		w.ok(mayRead(w.Context(), root, ".snapshots/s/www/f"))
 		for name, err := range map[string]error{
-			"in a directory":      mayRead(w.Context(), root, "www/.snapshots/s/f"),
-			"in an account's top": mayRead(w.Context(), root.Below(www), ".snapshots/s/f"),
-			"in a volume":         mayRead(w.Context(), &Tree{FS: w.mount("/www"), User: root.User}, ".snapshots/s/f"),
-			"for the owner":       mayRead(w.Context(), owner, ".snapshots/s/www/f"),
+			"in a directory":       mayRead(w.Context(), root, "www/.snapshots/s/f"),
+			"in an account's top":  mayRead(w.Context(), root.Below(www), ".snapshots/s/f"),
+			"in a volume":          mayRead(w.Context(), &Tree{FS: w.mount("/www"), User: root.User}, ".snapshots/s/f"),
+			"for a public account": mayRead(w.Context(), &Tree{FS: w.writer, User: root.User, ReadOnly: true}, ".snapshots/s/www/f"),
+			"for the owner":        mayRead(w.Context(), owner, ".snapshots/s/www/f"),
 		} {
 			if !errors.Is(err, fs.ErrNotExist) {
 				w.Errorf("%s: %v", name, err)

@@ -26,7 +26,8 @@ type pastNameMessage [64]byte
 const pastNameIoctl = 2<<30 | uint32(unsafe.Sizeof(pastNameMessage{}))<<16 | 'd'<<8 | 18
 
 // ErrOldMount means that a directory is not served by this version of dfsmount.
-var ErrOldMount = errors.New(`it is not on a mount of this version of dfs; if it is on an older one, run "dfs mount upgrade --all"`)
+var ErrOldMount = errors.New(
+	`it is not on a mount of this version of dfs; if it is on an older one, run "dfs mount upgrade --all"`)
 
 // PastName returns a name that works like fs.SnapshotDir in each directory of the mount that has dir, until
 // the mount's process is replaced.

@@ -51,5 +51,12 @@ func (f *handler) permittedTrashSetting(r *protocol.Request, value []byte) ([]by
 	if uid, _ := f.FS.Squash().Map(protocol.IDs(r.In)); uid != dir.UID {
 		return nil, fmt.Errorf("only root and the owner of a directory can set its trash: %w", fs.ErrPermission)
 	}
+	stored, err := f.FS.Getxattr(r, r.Ino(), fs.XattrTrash)
+	if err != nil && !errors.Is(err, fs.ErrNoXattr) {
+		return nil, protocol.StaleInode(err)
+	}
+	if s, ok := fs.ParseTrashSetting(stored); ok && !s.Personal {
+		return nil, fmt.Errorf("only root can change a setting of the trash that covers all users: %w", fs.ErrPermission)
+	}
 	return fs.PersonalTrashSetting(value, dir.UID), nil
 }

@@ -14,7 +14,8 @@ type CloneStatus struct {
 	Done     uint64 `json:"done"`            // names
 	Total    uint64 `json:"total,omitempty"` // 0: not counted
 	Complete bool   `json:"complete,omitempty"`
-	Code     string `json:"code,omitempty"` // of the error
+	Earlier  uint64 `json:"earlier,omitempty"` // see access.Restored
+	Code     string `json:"code,omitempty"`    // of the error
 	Message  string `json:"message,omitempty"`
 }
 
@@ -31,8 +32,8 @@ func (c *call) clone() error {
 		return newError(http.StatusBadRequest, "invalid", "a clone cannot have preconditions")
 	}
 	if query.Has("progress") {
-		return c.reportProgress(query.Get("progress") == "total", func(ctx context.Context, p *access.Progress) error {
-			return c.tree.Clone(ctx, c.path, to, p)
+		return c.reportProgress(query.Get("progress") == "total", func(ctx context.Context, p *access.Progress) (uint64, error) {
+			return 0, c.tree.Clone(ctx, c.path, to, p)
 		})
 	}
 	if err := c.tree.Clone(c.ctx, c.path, to, nil); err != nil {
@@ -43,11 +44,16 @@ func (c *call) clone() error {
 }
 
 // reportProgress runs a copy, and replies with lines of CloneStatus, so that the connection is never idle.
-func (c *call) reportProgress(total bool, run func(context.Context, *access.Progress) error) error {
+func (c *call) reportProgress(total bool, run func(context.Context, *access.Progress) (earlier uint64, _ error)) error {
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
 	progress, ended := &access.Progress{Count: total}, make(chan error, 1)
-	go func() { ended <- run(ctx, progress) }()
+	var earlier uint64
+	go func() {
+		var err error
+		earlier, err = run(ctx, progress)
+		ended <- err
+	}()
 	ticker := time.NewTicker(cloneStatusEvery)
 	defer ticker.Stop()
 	for {
@@ -60,7 +66,7 @@ func (c *call) reportProgress(total bool, run func(context.Context, *access.Prog
 			if err != nil && !c.w.begun {
 				return err
 			}
-			last := CloneStatus{Done: progress.Done.Load(), Total: progress.Total.Load(), Complete: err == nil}
+			last := CloneStatus{Done: progress.Done.Load(), Total: progress.Total.Load(), Complete: err == nil, Earlier: earlier}
 			if err != nil {
 				e := errorOf(err)
 				last.Code, last.Message = e.Code, e.Message

@@ -151,7 +151,7 @@ paths:
         - $ref: "#/components/parameters/ifNoneMatch"
         - $ref: "#/components/parameters/ifUnmodifiedSince"
       responses:
-        "200": {description: "With progress: lines of JSON with done and total. The last one has complete, or the code and message of an error"}
+        "200": {description: "With progress: lines of JSON with done and total. The last one has complete, or the code and message of an error. After a restore, earlier counts the files that were deleted before the removal, and have not come back"}
         "201": {description: "The directory or symlink was created, the file was restored, or the clone was made"}
         "204": {description: The file was renamed}
         "400": {$ref: "#/components/responses/Error"}

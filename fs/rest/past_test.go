@@ -179,7 +179,7 @@ func TestRestore_NeedsPermissionForTheOldFile(t *testing.T) {
 	w.get("/f?replicas").is(t, 403, "forbidden")
 	w.ask("POST", PastPrefix+"/.snapshots/s/f?restore=/x", nil).is(t, 403, "forbidden")
 	w.ask("POST", PastPrefix+"/.snapshots/s/g?restore=/x", nil).is(t, 201, "")
-	if a, err := w.mount.Lookup(t.Context(), fs.RootIno, "x"); err != nil || a.UID != bob || a.GID != staff || a.Mode != 0o757 {
+	if a, err := w.mount.Lookup(t.Context(), fs.RootIno, "x"); err != nil || a.UID != bob || a.GID != staff || a.Mode != 0o755 {
 		t.Errorf("%+v, %v", a, err)
 	}
 }

@@ -32,17 +32,17 @@ func (c *call) restore() error {
 	if err := c.aimRestore(&r, path); err != nil {
 		return err
 	}
-	restore := func(ctx context.Context, progress *access.Progress) error {
-		_, err := c.tree.Restore(ctx, r, progress)
+	restore := func(ctx context.Context, progress *access.Progress) (uint64, error) {
+		restored, err := c.tree.Restore(ctx, r, progress)
 		if errors.Is(err, access.ErrInexact) {
-			return newError(http.StatusConflict, "inexact", err.Error())
+			return 0, newError(http.StatusConflict, "inexact", err.Error())
 		}
-		return err
+		return restored.Earlier, err
 	}
 	if query.Has("progress") {
 		return c.reportProgress(query.Get("progress") == "total", restore)
 	}
-	if err := restore(c.ctx, nil); err != nil {
+	if _, err := restore(c.ctx, nil); err != nil {
 		return err
 	}
 	if copied, err := c.tree.Resolve(c.ctx, path, false); err == nil && copied.Exists() { // else it has gone again

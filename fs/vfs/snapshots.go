@@ -61,7 +61,7 @@ func (f *FS) MayUsePast(ctx context.Context, u *state.User, then *fs.Attr, at Pl
 	if successor.Type != then.Type {
 		successor = fs.Attr{}
 	}
-	if same.Ino == 0 && successor.Ino == 0 { // it may have become private before it went
+	if same.Ino == 0 && (successor.Ino == 0 || successor.UID != then.UID) { // it may have become private before it went
 		return fmt.Errorf("the file is gone, so only its owner may read its old content: %w", fs.ErrAccess)
 	}
 	if same.Ino == 0 {

@@ -155,7 +155,8 @@ func TestTrash_ARemovedTreeIsIncompleteIfADetachedPartIsNotKept(t *testing.T) {
 	const part = fs.PathMax/2 + 2
 	c := withChain(t, part)
 	c.do(&command.TendTrash{})
-	c.do(c.newTx(&fs.Setxattr{Ino: part + 1, Name: fs.XattrTrash, Value: []byte(fs.TrashOff)}))
+	c.do(c.newTx(&fs.Setxattr{Ino: part + 1, Name: fs.XattrTrash, Value: []byte(fs.TrashOff)},
+		&fs.Create{Parent: part + 1, Name: "lost", Ino: part + 2, Type: fs.TypeRegular}))
 	c.do(c.newTx(&fs.RemoveTree{Parent: 1, Name: "top"}))
 	upper := &command.PruneTree{Top: 2}
 	for dir := fs.Ino(part - 1); dir >= 2; dir-- {
@@ -163,9 +164,9 @@ func TestTrash_ARemovedTreeIsIncompleteIfADetachedPartIsNotKept(t *testing.T) {
 	}
 	c.do(upper)
 	c.wantTrash(2, false, "d")
-	c.do(&command.PruneTree{Top: part, Names: []fs.Name{{Dir: part, Name: "d"}}})
+	c.do(&command.PruneTree{Top: part, Names: []fs.Name{{Dir: part + 1, Name: "lost"}, {Dir: part, Name: "d"}}})
 	c.wantTrash(2, true, "d")
-	c.wantTrash(part, true)
+	c.wantTrash(part, true, "d")
 }
 
 func TestTrash_AFileThatIsPartlyPurgedCannotBeRead(t *testing.T) {

@@ -84,7 +84,9 @@ func (v View) lookupDeleted(dir fs.Ino, name string) (fs.Attr, error) {
 	if d == nil || numbered && name != record.OlderName(d.Name, cookie) {
 		return fs.Attr{}, cmp.Or(err, fmt.Errorf("look up %q in the trash of %d: %w", name, dir, fs.ErrNotExist))
 	}
-	return v.Getattr(d.Ino)
+	a, err := v.Getattr(d.Ino)
+	a.Ctime = d.Time // as in listedEntry
+	return a, err
 }
 
 // listDeleted is Readdir in the trash. A removed directory lists only the names that went with it, so
@@ -120,6 +122,7 @@ func (t trashDir) listedEntry(c fs.Cookie, d *record.Deleted) (fs.Dirent, error)
 		return fs.Dirent{}, err
 	}
 	t.mark(&i.Attr)
+	i.Ctime = d.Time // the inode may have changed since, through another name
 	return fs.Dirent{Name: name, Cookie: c, Attr: i.Attr}, nil
 }
 
@@ -200,7 +203,9 @@ func (t trashDir) describeRemoval(s *fs.TrashState, whole *Trash) error {
 
 // deletions returns the value of fs.XattrTrashDeleters or fs.XattrTrashEarlier. It has the deletions for
 // which nameOf returns a name.
-func (v View) deletions(dir fs.Ino, after string, nameOf func(trashDir, fs.Cookie, *record.Deleted) (string, error)) ([]byte, error) {
+func (v View) deletions(dir fs.Ino, after string,
+	nameOf func(trashDir, fs.Cookie, *record.Deleted) (string, error),
+) ([]byte, error) {
 	cookie, err := strconv.ParseUint(after, 10, 63)
 	if err != nil {
 		return nil, fs.ErrNoXattr

@@ -23,6 +23,7 @@ type Node struct {
 	Progress  *machine.Progress
 	Changes   *changes.Feed
 	Encrypted bool
+	ReplayEnd uint64 // the last entry that the log had at the start
 
 	Version   func(fs.NodeID) string                                        // of dfsnode; "" if unknown
 	Leading   func() (term uint64, l *leader.Leader, m *membership.Manager) // l is nil unless this node leads
@@ -33,21 +34,17 @@ type Node struct {
 
 // Inspector serves the calls that describe a node and its state.
 type Inspector struct {
-	n         Node
-	counts    countQueue
-	replayEnd uint64 // the last entry that the log had at the start
+	n      Node
+	counts countQueue
 }
 
 // New returns the Inspector of a node that is starting.
-func New(n Node) *Inspector {
-	last, _ := n.Store.Log.LastIndex() // Raft does not start after this error
-	return &Inspector{n: n, counts: newCountQueue(), replayEnd: last}
-}
+func New(n Node) *Inspector { return &Inspector{n: n, counts: newCountQueue()} }
 
 // isReplaying reports whether the node has yet to apply a committed command that its log had at the
 // start. The indexes alone do not tell, because Raft's own entries do not raise the applied one.
 func (in *Inspector) isReplaying(applied, commit uint64) bool {
-	for index := applied + 1; index <= min(commit, in.replayEnd); index++ {
+	for index := applied + 1; index <= min(commit, in.n.ReplayEnd); index++ {
 		var entry raft.Log
 		if err := in.n.Store.Log.GetLog(index, &entry); err != nil || entry.Type == raft.LogCommand {
 			return true

@@ -248,7 +248,8 @@ func setTrash(cmd *cobra.Command, dir string, args []string) error {
 		err = nil
 	}
 	if errors.Is(err, unix.EPERM) {
-		return fmt.Errorf("only root and the owner of %s can set its trash: %w", dir, err)
+		return fmt.Errorf("only root and the owner of %s can set its trash, and only root can change root's setting: %w",
+			dir, err)
 	}
 	if err != nil {
 		return fmt.Errorf("change the setting of %s: %w", dir, err)
@@ -256,6 +257,10 @@ func setTrash(cmd *cobra.Command, dir string, args []string) error {
 	s, err := trashStateOf(dir) // this makes the mount commit the change
 	if err != nil {
 		return err
+	}
+	if wanted, ok := fs.ParseTrashSetting([]byte(value)); ok && uint64(wanted.Keep.Seconds()) != s.KeepSeconds {
+		return fmt.Errorf("the setting of %s counts only when all nodes run this version of dfs. %s", dir,
+			describeKeeping(s.KeepSeconds))
 	}
 	return output.Showf(cmd, trashTime{s.KeepSeconds}, "%s\n", describeKeeping(s.KeepSeconds))
 }

@@ -26,14 +26,15 @@ const undeleteLong = `Bring back files or directories that were deleted from a m
 
 The command finds the newest copy of the file, in the trash or in a snapshot, and copies it to its old
 place, with everything below it if it is a directory. It does not replace a file that exists: give
-another place with --to. Directories above the file that were deleted, too, come back with their
-owners and permissions, but without their other files. "dfs trash ls" lists what was deleted.
+another place with --to. Directories above the file that were deleted, too, come back without
+their other files. "dfs trash ls" lists what was deleted.
 
 A directory comes back from the trash with exactly the files that its removal took: those that the same
 process has deleted. If the trash cannot give these, the command restores nothing, and says why.
 
 The file or directory appears when it is complete and durable. If the command fails or is killed
-before, nothing is left. You can bring back the files that you own or may write.`
+before, nothing is left. You can bring back the files that you own or may write. Unless you are root,
+they then belong to you. If you are not in their group, their new group gains no access.`
 
 type undeleteOptions struct {
 	to, snapshot string
@@ -69,7 +70,8 @@ func UndeleteCommand(a *admin.Options) *cobra.Command {
 	cmd.Flags().StringVar(&o.to, "to", "", "copy to this path in the same mount, instead of the old one")
 	cmd.Flags().StringVar(&o.snapshot, "snapshot", "", "take the copy in this snapshot, instead of the newest one")
 	cmd.Flags().BoolVar(&o.all, "all", false,
-		"take whatever the trash has of a directory: also files that were deleted before its removal, and even if some are missing")
+		"take whatever the trash has of a directory: also files that were deleted before its removal, "+
+			"and even if some are missing")
 	return output.PrintsJSONLines[undeleted](cmd, "path")
 }
 

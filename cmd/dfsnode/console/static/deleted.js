@@ -66,6 +66,7 @@ export function stillDeleted(search, entries) {
 }
 
 // restoreAs has the node restore an entry, as "dfs undelete" does: all of it, or nothing. progress gets the number of files.
+// It returns how many files were deleted before the removal of a folder, and have not come back.
 async function restoreAs(e, to, tree, progress) {
   const answer = await ask(`${e.href}?restore=${asParameter(to)}&tree=${tree}&progress`, { method: 'POST' })
   const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader()
@@ -76,23 +77,23 @@ async function restoreAs(e, to, tree, progress) {
     text = lines.pop()
     for (const status of lines.map((line) => JSON.parse(line))) {
       if (status.code) throw new Refusal(answer.status, status.code, status.message)
-      if (status.complete) return
+      if (status.complete) return status.earlier
       progress(status.done)
     }
   }
 }
 
 // restore copies an entry of a snapshot or of the trash to its old place, or to another name if that is taken. It returns
-// the path of the copy. With all, it takes whatever the trash has of a folder.
+// the path of the copy, and what restoreAs returns. With all, it takes whatever the trash has of a folder.
 export async function restore(e, all, progress) {
   const { snapshot, present } = past(pathOf(e))
   const tree = all ? 'all' : ''
   let to = present
-  await restoreAs(e, to, tree, progress).catch((error) => {
+  const earlier = await restoreAs(e, to, tree, progress).catch((error) => {
     if (error.code === 'busy') throw new Error(`The cluster is still moving the files of ${e.name} to the trash. Try again in a moment.`)
     if (error.code !== 'already_exists') throw error
     return restoreAs(e, (to = otherName(present, snapshot)), tree, progress)
   })
   restored.add(identity(e))
-  return to
+  return { to, earlier }
 }

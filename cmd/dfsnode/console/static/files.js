@@ -385,7 +385,7 @@ async function save(e) {
 
 // bringBack restores an entry of a snapshot or of the trash, and shows it in its folder.
 async function bringBack(e, all = false) {
-  let to
+  let back
   const progress = (files) => {
     state.message = `Bringing back ${e.name}${files ? `: ${count(files)} files` : ''}…`
     draw()
@@ -395,8 +395,12 @@ async function bringBack(e, all = false) {
     say(`${e.name} is not back: ${error.message}.`, 'bad', ['Bring back what the trash has', () => bringBack(e, true)])
   }
   progress(0)
-  await change(async () => (to = await restore(e, all, progress).catch(offerTheRest)))
-  if (!to) return
+  await change(async () => (back = await restore(e, all, progress).catch(offerTheRest)))
+  if (!back) return
+  const { to, earlier } = back
   if (parent(to) !== state.dir) location.hash = link(parent(to))
-  say(`${decoded(lastName(to))} is back.`)
+  const isBack = `${decoded(lastName(to))} is back.`
+  if (!earlier) return say(isBack)
+  say(`${isBack} The trash has ${count(earlier)} more that had been deleted from it before.`, undefined,
+    ['Bring back a copy with these', () => bringBack(e, true)])
 }

@@ -42,7 +42,8 @@ func TestNodeOfARemovedSnapshot_DoesNotReachALaterOneInItsSlot(t *testing.T) {
 		defer func() { must.Succeed(t, engine.Close(ctx)) }()
 		must.Get(engine.Mkdir(ctx, vfs.Caller{}, fs.RootIno, "d", 0o755))
 		must.Succeed(t, cluster.CreateSnapshot(ctx, "s", 1))
-		d := Wrap(protocol.NewConn(engine, -1, slog.New(slog.DiscardHandler)), fuse.NewDefaultRawFileSystem(), &Config{})
+		d := Wrap(protocol.NewConn(engine, -1, slog.New(slog.DiscardHandler)), fuse.NewDefaultRawFileSystem(),
+			&Config{SnapshotDirs: true})
 		lookup := func(node uint64, name string, want syscall.Errno) (out fuse.EntryOut) {
 			t.Helper()
 			if got := d.Lookup(nil, &fuse.InHeader{NodeId: node}, name, &out); got != fuse.Status(want) {

@@ -33,7 +33,7 @@ func (c *change) checkScope(s *record.SessionRecord, op fs.Op) error {
 	if err := rules.Permit(op); err != nil || c.n.Level < record.LevelTrashOwners {
 		return err
 	}
-	return rules.PermitTrashSetting(op)
+	return rules.PermitTrashSetting(c.KV, op)
 }
 
 // reaches reports whether a path leads from the session's root to an inode, through directories that

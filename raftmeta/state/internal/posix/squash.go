@@ -155,8 +155,8 @@ func MayReadPast(now record.Reader, s fs.Squash, in fs.SnapshotID, then *fs.Attr
 }
 
 // PermitTrashSetting refuses a change of fs.XattrTrash, unless the directory's owner makes it for the
-// owner's files. A stage has no other files.
-func (s Squashed) PermitTrashSetting(op fs.Op) error {
+// owner's files, and replaces no setting of root in r. A stage has no other files.
+func (s Squashed) PermitTrashSetting(r record.Reader, op fs.Op) error {
 	var dir fs.Ino
 	isOwn := true
 	if set, ok := op.(*fs.Setxattr); ok && set.Name == fs.XattrTrash {
@@ -167,7 +167,15 @@ func (s Squashed) PermitTrashSetting(op fs.Op) error {
 		dir = remove.Ino
 	}
 	return s.with(dir, func(a *fs.Attr) error {
-		return onlyRoot(s.Squash.On() && a.IsDir() && a.Nlink > 0 && !(isOwn && s.owns(a)))
+		if !s.Squash.On() || !a.IsDir() || a.Nlink == 0 {
+			return nil
+		}
+		var stored record.Xattr
+		if _, err := record.Get(r, record.XattrKey(dir, fs.XattrTrash), &stored); err != nil {
+			return err
+		}
+		old, ok := fs.ParseTrashSetting(stored.Value)
+		return onlyRoot(!isOwn || !s.owns(a) || ok && !old.Personal)
 	})
 }
 

@@ -206,14 +206,24 @@ func (s *step) askPast() {
 	s.withProgram(func(p program) {
 		for _, d := range s.deleted[max(0, len(s.deleted)-3):] {
 			if d.mustBeKept() && d.keep > time.Hour && d.parent.isLinked() {
-				s.askToRead(p, d.node, d.ino.In(fs.Trash), func(want uint32) { s.needs(d.node, want) })
+				s.askToRead(p, d.node, d.ino.In(fs.Trash), func(want uint32) {
+					s.needs(d.node, want)
+					s.needsForContent(d.node, d.node, want)
+				})
 			}
 		}
 		for i, then := range s.snapshots {
 			top := must.Get(s.cluster.View().Whole().Lookup(fs.RootIno.In(fs.SnapshotList), fmt.Sprint("s", i)))
 			id, _ := top.Ino.Snapshot()
 			n := pick(s, then.all()...)
-			needs := func(want uint32) { s.refuseIf(!s.reachedThen(n) || !s.mayUseThen(n, want), forbidden) }
+			last := s.lastSeen(n)
+			if last == nil && !s.users.own(n) {
+				continue // the trash may or may not know its last permissions
+			}
+			needs := func(want uint32) {
+				s.refuseIf(!s.reachedThen(n) || !s.mayUseThen(n, want), forbidden)
+				s.needsForContent(n, last, want)
+			}
 			s.askToRead(p, n, n.ino.In(id), needs)
 			dst := s.pickNode(func(o *node) bool { return isPlainFile(o) && s.reaches(o) && s.users.mayUse(o, mayWrite) })
 			if dst == nil || n.isDir() || s.readOnly {
@@ -225,6 +235,26 @@ func (s *step) askPast() {
 			}
 		}
 	})
+}
+
+// needsForContent adds the refusal of old content to those who neither owned the file nor may write it.
+func (s *step) needsForContent(then, last *node, want uint32) {
+	s.refuseIf(want&mayRead != 0 && !s.users.own(then) && !s.users.mayUse(last, mayRead|mayWrite), forbidden)
+}
+
+// lastSeen returns what a node of a snapshot is today, or in the trash. It is nil if that may be gone.
+func (s *step) lastSeen(then *node) *node {
+	for _, now := range s.root.all() {
+		if now.ino == then.ino {
+			return now
+		}
+	}
+	for _, d := range s.deleted {
+		if d.ino == then.ino && d.mustBeKept() && d.keep > time.Hour && d.parent.isLinked() {
+			return d.node
+		}
+	}
+	return nil
 }
 
 func (s *step) mayUseThen(n *node, want uint32) bool {
