@@ -36,6 +36,7 @@ copied to a new name: until then it is called .dfs-cp-NUMBER. After an interrupt
 command again. If a file cannot be copied, the command names it, copies the others, and fails in the
 end. That includes devices, pipes and sockets. Directories with the same name are merged, and the files
 of the later source win. The command follows the symlinks that you name, and copies those in a tree.
+It writes through no other symlink, and a symlink replaces only another symlink.
 
 As with cp, a new file gets the permissions of its source, less the umask, and an existing file keeps
 its owner, permissions and ACL. Within the cluster, "dfs clone" is much faster, shares the data, and
@@ -214,7 +215,9 @@ func (c *copier) run(ctx context.Context, src, dst string, slash bool) error {
 	case tree && !into:
 		c.target = path.Clean(dst)
 		return c.copyToNewDir(ctx, src, abs, c.target)
-	case (into || slash) && !(tree && c.content):
+	}
+	isAppended := (into || slash) && !(tree && c.content)
+	if isAppended {
 		dst = path.Join(dst, path.Base(abs))
 	}
 	if to, _ := filepath.Abs(dst); to == abs && c.from == c.to {
@@ -223,12 +226,12 @@ func (c *copier) run(ctx context.Context, src, dst string, slash bool) error {
 	if c.target = dst; c.taken[dst] && !tree {
 		return fmt.Errorf("%s would replace %s, which has just been copied", c.from.show(src), c.to.show(dst))
 	}
-	if tree {
-		if !c.content { // the user has not typed this name
-			if err := c.checkNoLink(ctx, dst); err != nil {
-				return err
-			}
+	if isAppended { // the user has not typed this name
+		if err := c.checkNoLink(ctx, dst); err != nil {
+			return err
 		}
+	}
+	if tree {
 		err := c.copyTree(ctx, src, dst, false)
 		return cmp.Or(err, c.failures.err())
 	}

@@ -11,7 +11,8 @@ import (
 	"dfs/cmd/dfs/internal/remote"
 )
 
-// copyLink copies a symlink. It replaces anything but a directory, in one step.
+// copyLink copies a symlink. It replaces only another symlink, in one step. A file could be the one
+// that the link leads to, through a mount.
 func (c *copier) copyLink(ctx context.Context, src, dst string) error {
 	target, err := c.from.readlink(ctx, src)
 	if err != nil {
@@ -28,7 +29,12 @@ func (c *copier) copyLink(ctx context.Context, src, dst string) error {
 }
 
 func (c *copier) replaceByLink(ctx context.Context, target, dst string) error {
-	if old, err := c.to.readlink(ctx, dst); err == nil && old == target {
+	switch old, err := c.to.readlink(ctx, dst); {
+	case isTemporary(err):
+		return err
+	case err != nil:
+		return fmt.Errorf("%s exists and is not a symlink, so a symlink does not replace it", c.to.show(dst))
+	case old == target:
 		return nil
 	}
 	draft := path.Join(path.Dir(dst), fmt.Sprintf("%s%016x", tempPrefix, rand.Uint64()))

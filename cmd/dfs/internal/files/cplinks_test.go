@@ -15,19 +15,32 @@ import (
 func TestCp_KeepsAndUpdatesSymlinks(t *testing.T) {
 	n := startNode(t, rest.Config{})
 	t.Chdir(t.TempDir())
-	admintest.WriteFile(t, "src/was-a-file", "x")
-	must.Succeed(t, os.Mkdir("back", 0o700))
+	must.Succeed(t, errors.Join(os.Mkdir("src", 0o700), os.Symlink("first", "src/link"), os.Mkdir("back", 0o700)))
 	n.mustDfs("cp", "-r", "src", "dfs:/")
 	n.mustDfs("cp", "-r", "dfs:/src", "back")
 	for _, target := range []string{"../up", "/not utf8 \xff&a=b+%", "/not utf8 \xff&a=b+%"} {
-		must.Succeed(t, errors.Join(os.Remove("src/was-a-file"), os.Symlink(target, "src/was-a-file")))
+		must.Succeed(t, errors.Join(os.Remove("src/link"), os.Symlink(target, "src/link")))
 		n.mustDfs("cp", "-r", "src", "dfs:/")
 		n.mustDfs("cp", "-r", "dfs:/src", "back")
-		if got, err := os.Readlink("back/src/was-a-file"); got != target {
+		if got, err := os.Readlink("back/src/link"); got != target {
 			t.Errorf("the copy leads to %q, want %q: %v", got, target, err)
 		}
 	}
-	n.lists("/src", "was-a-file")
+	n.lists("/src", "link")
+}
+
+func TestCp_ReplacesNoFileWithASymlink(t *testing.T) {
+	n := startNode(t, rest.Config{})
+	t.Chdir(t.TempDir())
+	admintest.WriteFile(t, "files/big", "only")
+	must.Succeed(t, errors.Join(os.Mkdir("links", 0o700), os.Symlink("../files/big", "links/big")))
+	n.mustDfs("cp", "-r", "files", "links", "dfs:/")
+	n.fails("dfs:/files/big exists and is not a symlink", "cp", "-r", "links/.", "dfs:/files")
+	n.fails("files/big exists and is not a symlink", "cp", "-r", "dfs:/links/.", "files")
+	wantContent(t, "files/big", "only")
+	if got := n.mustDfs("cat", "dfs:/files/big"); got != "only" {
+		t.Errorf("the file in the cluster has %q", got)
+	}
 }
 
 func TestCp_WritesThroughNoSymlinkOfAnEarlierCopy(t *testing.T) {
@@ -42,6 +55,8 @@ func TestCp_WritesThroughNoSymlinkOfAnEarlierCopy(t *testing.T) {
 	n.fails("2 paths could not be copied", "cp", "-r", "dfs:/second/.", "first")
 	n.fails("2 paths could not be copied", "cp", "-r", "second/.", "dfs:/first")
 	n.fails("first/dir is a symlink", "cp", "-r", "dfs:/second/dir", "first")
+	n.fails("first/file is a symlink", "cp", "dfs:/second/file", "first")
+	n.fails("first/file is a symlink", "cp", "second/file", "dfs:/first/")
 	wantContent(t, "outside/f", "mine")
 	if got := n.mustDfs("cat", "dfs:/outside/f"); got != "mine" {
 		t.Errorf("the file in the cluster has %q", got)
