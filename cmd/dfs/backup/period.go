@@ -12,8 +12,8 @@ const (
 )
 
 // usualPeriod returns the time between the newest backups in whole days, or 0 if all were made on
-// one day. That is the median, so that an outage does not count, but at least a pause as short as a
-// weekend, which may come again. all is the list before the last backup has deleted any.
+// one day. That is the lower median, so that an outage does not count, but at least a pause as short
+// as a weekend, which may come again. all is the list before the last backup has deleted any.
 func (k Retention) usualPeriod(all []Backup) time.Duration {
 	// Between older backups, the rules have deleted others.
 	days := daysOf(newestOf(all, min(max(k.Last, 1), len(all))+1))
@@ -28,7 +28,7 @@ func (k Retention) usualPeriod(all []Backup) time.Duration {
 	slices.Sort(gaps)
 	period := time.Duration(0)
 	for i, gap := range gaps {
-		if i <= len(gaps)/2 || gap <= weekendMax {
+		if i <= (len(gaps)-1)/2 || gap <= weekendMax {
 			period = gap
 		}
 	}

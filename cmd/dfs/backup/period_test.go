@@ -35,3 +35,13 @@ func TestUsualPeriod_IsThatOfTheJobWhateverTheRulesHaveDeleted(t *testing.T) {
 		}
 	}
 }
+
+func TestUsualPeriod_IgnoresAnOutageAfterTheSecondBackup(t *testing.T) {
+	var all []Backup
+	for _, day := range []int{1, 2, 32} {
+		all = append(all, Backup{Name: NameAt(time.Date(2001, 1, day, 3, 0, 0, 0, time.UTC))})
+	}
+	if got := keepDefault.usualPeriod(all); got != oneDay {
+		t.Errorf("the period is %v", got)
+	}
+}
