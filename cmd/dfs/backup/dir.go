@@ -30,14 +30,18 @@ func (d dir) in(name string) string { return filepath.Join(string(d), filepath.F
 func (d dir) lifetime(context.Context, object) (time.Duration, error) { return 0, nil }
 
 func (d dir) put(_ context.Context, name string, content io.Reader) error {
-	err := d.write(name, content)
+	err := d.write(name, func(f *os.File) error {
+		_, err := io.Copy(f, content)
+		return err
+	})
 	if isNoSpace(err) {
 		return fmt.Errorf("%w: %w", err, errFull)
 	}
 	return err
 }
 
-func (d dir) write(name string, content io.Reader) error {
+// write creates or replaces a file in one step. fill writes its content.
+func (d dir) write(name string, fill func(*os.File) error) error {
 	path := d.in(name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -50,7 +54,7 @@ func (d dir) write(name string, content io.Reader) error {
 		return err
 	}
 	d.giveToOwner(f, name)
-	_, err = io.Copy(f, content)
+	err = fill(f)
 	if err == nil {
 		err = f.Sync()
 	}

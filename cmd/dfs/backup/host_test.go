@@ -20,8 +20,8 @@ func TestHost_StaysWithADirectoryButNotWithItsCopy(t *testing.T) {
 	}
 	create(t, d, newWorld(t), 1)
 	must.Get(d.Host(t.Context()))
-	inode, _, _ := bytes.Cut(must.Get(os.ReadFile(file)), []byte(" "))
-	must.Succeed(t, os.WriteFile(file, append(inode, " first-container\n"...), 0o600))
+	stored := append(bytes.TrimSuffix(must.Get(os.ReadFile(file)), []byte(own+"\n")), "first-container\n"...)
+	must.Succeed(t, os.WriteFile(file, stored, 0o600))
 	if host := must.Get(d.Host(t.Context())); host != "first-container" {
 		t.Errorf("the place has moved to %q", host)
 	}
@@ -29,6 +29,11 @@ func TestHost_StaysWithADirectoryButNotWithItsCopy(t *testing.T) {
 	must.Succeed(t, os.CopyFS(other, os.DirFS(d.path)))
 	if host := must.Get(must.Get(Open(t.Context(), other)).Host(t.Context())); host != own {
 		t.Errorf("the copy is on %q", host)
+	}
+	must.Succeed(t, os.WriteFile(file+".copy", stored, 0o600))
+	must.Succeed(t, os.Rename(file+".copy", file))
+	if host := must.Get(d.Host(t.Context())); host != own {
+		t.Errorf("a copy in a directory with the same inode number is on %q", host)
 	}
 }
 
