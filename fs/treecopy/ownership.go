@@ -15,6 +15,14 @@ import (
 // has made or changed it.
 var ErrForeign = errors.New("was made or changed by somebody else")
 
+// ErrTooOpen means that an Updater has copied nothing into a directory of somebody else, because
+// that directory admits users whom the source keeps out.
+var ErrTooOpen = errors.New("the directory in the target is more open than its source")
+
+// ErrForeignLink means that an Updater has not made a hard link, because somebody else has made or
+// changed the file that the link would lead to.
+var ErrForeignLink = errors.New("another name of the file was made or changed by somebody else")
+
 // ForeignError is ErrForeign for something below an entry.
 type ForeignError struct {
 	Path string // from the copy of the entry
@@ -91,6 +99,19 @@ func (r *update) checkOwnName(ctx context.Context, dir fs.Ino, name string) erro
 		return err
 	}
 	return r.checkOwn(ctx, &has)
+}
+
+// checkLinkable returns ErrForeignLink unless the update may give an inode a further name. A link
+// signs the ctime, so a later update would take the changes of others for its own.
+func (r *update) checkLinkable(ctx context.Context, ino fs.Ino) error {
+	if ino == 0 { // a new file in a dry run
+		return nil
+	}
+	has, err := r.To.Getattr(ctx, ino)
+	if err == nil && r.checkOwn(ctx, &has) != nil {
+		return ErrForeignLink
+	}
+	return err
 }
 
 // below converts ErrForeign for an entry of a directory into that for the directory.

@@ -79,6 +79,9 @@ func (r *update) enterOld(ctx context.Context, e *Entry, dir *targetDir) (err er
 		isSame, err = hasRights(ctx, r.To, e, &dir.entered, r.KeepsXattr)
 		dir.receipt.IsForeign = !isSame
 	}
+	if err == nil && dir.receipt.IsForeign && surplusMode(e, &dir.entered) != 0 {
+		return ErrTooOpen
+	}
 	// Some filesystems number their files anew with each mount, so the number alone says too little.
 	if err == nil && isKnown && last.Ino != e.Attr.Ino && last.Ctime != e.Attr.Ctime {
 		later := r.began.Add(time.Second) // than all copies of earlier updates
@@ -97,12 +100,18 @@ func (r *update) enterOld(ctx context.Context, e *Entry, dir *targetDir) (err er
 // narrow takes away the permissions that the source does not grant. The directory gets its mode only
 // after its new entries, and that mode may be all that protects them.
 func (r *update) narrow(ctx context.Context, e *Entry, dir *targetDir) (err error) {
-	has, surplus := dir.entered, 0o077&^e.Attr.Mode
-	if has.GID != e.Attr.GID {
-		surplus |= 0o070 &^ (e.Attr.Mode << 3) // that group counts as others in the source
-	}
-	if has.Mode&surplus != 0 {
-		dir.entered, err = r.To.Setattr(ctx, dir.ino, fs.Setattr{Set: fs.SetMode, Mode: has.Mode &^ surplus})
+	if surplus := surplusMode(e, &dir.entered); surplus != 0 {
+		dir.entered, err = r.To.Setattr(ctx, dir.ino, fs.Setattr{Set: fs.SetMode, Mode: dir.entered.Mode &^ surplus})
 	}
 	return err
+}
+
+// surplusMode returns the permissions that a directory grants to its group and to others, and that
+// its source does not.
+func surplusMode(e *Entry, has *fs.Attr) uint32 {
+	denied := 0o077 &^ e.Attr.Mode
+	if has.GID != e.Attr.GID {
+		denied |= 0o070 &^ (e.Attr.Mode << 3) // that group counts as others in the source
+	}
+	return has.Mode & denied
 }

@@ -23,7 +23,8 @@ import (
 // than the copy. A new copy gets its mtime only when its data is durable, so the next update
 // continues one that was interrupted at any point.
 //
-// It replaces, changes and removes only what has its Signature. Failed gets ErrForeign for the rest.
+// It replaces, changes and removes only what has its Signature. Failed gets ErrForeign,
+// ErrForeignLink or ErrTooOpen for the rest.
 //
 // All functions must be set. They are called from several goroutines.
 type Updater struct {

@@ -174,6 +174,11 @@ func (w *writer) name(ctx context.Context, e *Entry, parent, old fs.Ino) (err er
 		return nil
 	}
 	for _, ino := range e.link.copies {
+		if w.update != nil {
+			if err := w.update.checkLinkable(ctx, ino); err != nil {
+				return err
+			}
+		}
 		if old != 0 {
 			err = w.update.relink(ctx, e, parent, ino)
 		} else if w.isDryRun() {

@@ -135,7 +135,7 @@ func TestImport_DeletesNothingForAMissingDisk(t *testing.T) {
 			t.Errorf("import %s: %+v", paths, r)
 		}
 	}
-	s.run(1, "--delete", "without --force")
+	s.run(1, "--delete", "without --allow-empty")
 	s.change("mv disk lost+found")
 	s.run(1, "--delete --force", "is empty")
 	s.m.Sh(time.Minute, "grep 1 data/disk/f")

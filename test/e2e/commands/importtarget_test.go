@@ -52,6 +52,8 @@ func TestImport_TakesOverAnotherCopyOnlyByForce(t *testing.T) {
 	s.change("rsync -a ./ " + s.m.Path("data/"))
 	s.inTarget("chmod 755 .; echo thesis > thesis")
 	s.run(1, "--delete", "no record of an import")
+	s.run(1, "", "dfs:/data is open to more users")
+	s.change("chmod 775 .")
 	s.run(1, "", "dfs:/data differs")
 	s.run(1, "--delete", "dfs:/data/thesis differs")
 	s.wantInTarget("stat -c %a .; cat thesis", "755 thesis")
@@ -61,6 +63,40 @@ func TestImport_TakesOverAnotherCopyOnlyByForce(t *testing.T) {
 	s.change("echo changed > d/later; rm d/same")
 	s.run(1, "--delete", "dfs:/data/thesis differs")
 	s.wantInTarget("cat d/* thesis", "changed thesis")
+}
+
+func TestImport_CopiesNothingIntoAMoreOpenDirectoryOfOthers(t *testing.T) {
+	s := newOldServer(t, "mkdir -m 755 home; chmod 755 .")
+	s.run(0, "")
+	s.inTarget("touch home/added; mkdir -m 755 filled empty; touch filled/added")
+	s.change("mkdir filled empty; chmod 700 *; touch home/secret filled/secret empty/secret")
+	for _, flags := range []string{"--dry-run", "", ""} {
+		s.run(1, flags, "dfs:/data/home is open to more users", "dfs:/data/filled is open to more users")
+	}
+	s.wantInTarget("ls */secret; stat -c %a *", "empty/secret 700 755 755")
+	s.inTarget("chmod 700 home filled")
+	s.run(0, "")
+	s.wantInTarget("ls */secret", "empty/secret filled/secret home/secret")
+}
+
+func TestImport_AllowEmptyRemovesOnlyItsOwnWork(t *testing.T) {
+	s := newOldServer(t, "mkdir spool; touch spool/f")
+	s.run(0, "")
+	s.change("rm spool/f")
+	s.inTarget("touch thesis")
+	s.run(1, "--delete --allow-empty", "dfs:/data/thesis differs")
+	s.wantInTarget("find . -type f", "./thesis")
+}
+
+func TestImport_TakesOverNoFileByLinkingToIt(t *testing.T) {
+	s := newOldServer(t, "echo old > a; echo other > replaced")
+	s.run(0, "")
+	s.inTarget("ln a mine")
+	s.change("ln a new; ln -f a replaced")
+	s.run(1, "", "new is not copied, because it is a hard link", "replaced is not copied, because it is a hard link")
+	s.change("rm new replaced; echo changed > a")
+	s.run(1, "", "dfs:/data/a differs")
+	s.wantInTarget("cat a", "old")
 }
 
 func TestImport_FindsChangesThatKeepSizeAndTime(t *testing.T) {

@@ -38,6 +38,7 @@ stay, unless you give --delete.
 
 The command replaces and removes only what an import of the same SOURCE on this machine has made, and
 nobody has changed since. It names other files that differ, and keeps them unless you give --force.
+Without that flag, it copies nothing into a directory of others that is more open than its source.
 
 It leaves out the snapshots of btrfs, ZFS and file servers, and names each file that it cannot store
 as it is. A hard link across the border of a quota or a policy becomes a copy. The names .snapshots,
@@ -58,6 +59,7 @@ const parallelMax = 256
 type options struct {
 	delete, verify bool
 	force, dryRun  bool
+	allowEmpty     bool
 	oneFileSystem  bool
 	exclude        patterns
 	parallel       int
@@ -81,8 +83,10 @@ func Command(a *admin.Options) *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVar(&o.delete, "delete", false, "also remove what SOURCE does not have; refuses an empty or unmounted SOURCE")
 	flags.BoolVar(&o.force, "force", false,
-		"also overwrite what others have made or changed in TARGET; with --delete, also remove that, "+
-			"and empty the directories that are empty below SOURCE")
+		"also overwrite what others have made or changed in TARGET; with --delete, also remove that; "+
+			"implies --allow-empty")
+	flags.BoolVar(&o.allowEmpty, "allow-empty", false,
+		"with --delete, also empty the directories that are empty below SOURCE")
 	flags.BoolVarP(&o.dryRun, "dry-run", "n", false, "change nothing; list what the command would add, replace and remove")
 	flags.Var(&o.exclude, "exclude", "leave out the files and directories that match `PATTERN`; can be repeated")
 	flags.BoolVarP(&o.oneFileSystem, "one-file-system", "x", false,
@@ -184,7 +188,7 @@ func (o *options) work(ctx context.Context, s *source, target string, signature 
 			if !o.delete {
 				return false, nil
 			}
-			err := s.checkMounted(dir, o.force)
+			err := s.checkMounted(dir, o.allowEmpty || o.force)
 			return err == nil, err
 		}}
 	if o.delete && !o.force && dir != 0 {

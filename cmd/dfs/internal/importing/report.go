@@ -157,6 +157,11 @@ func (r *report) failed(e *treecopy.Entry, err error) error {
 		return err
 	case errors.Is(err, treecopy.ErrForeign):
 		r.kept(e, err)
+	case errors.Is(err, treecopy.ErrTooOpen):
+		r.say(&r.Failed, e, "is not copied, because "+r.inTarget(e.Path())+" is open to more users, and others have "+
+			"made or changed it; give that directory the same group and mode, or choose another TARGET")
+	case errors.Is(err, treecopy.ErrForeignLink):
+		r.say(&r.Failed, e, "is not copied, because it is a hard link to a file that others have made or changed in dfs")
 	case errors.Is(err, errChanged):
 		r.say(&r.Changed, e, errChanged.Error())
 	case isOfSource && errors.Is(err, unix.ENOENT):

@@ -164,7 +164,7 @@ func (s *source) checkMounted(dir *treecopy.Entry, mayBeEmpty bool) error {
 		return sourceError{fmt.Errorf("nothing is deleted there: %w", err)}
 	}
 	if err := s.checkPresent(dir); err != nil && !mayBeEmpty {
-		return sourceError{fmt.Errorf("nothing is deleted there without --force: %w", err)}
+		return sourceError{fmt.Errorf("nothing is deleted there without --allow-empty: %w", err)}
 	}
 	return nil
 }
