@@ -140,9 +140,10 @@ func (h *httpPorts) statusHandler(files *rest.Server) http.Handler {
 }
 
 // serveStatus returns the same status as the RPC Status would return to the same certificate.
-// Accounts and the clients of a proxy get it without private paths.
+// Only operators get it with private paths.
 func (h *httpPorts) serveStatus(w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
+	isOperator := console.IsOperator(ctx)
 	if r.TLS != nil {
 		peer, err := pki.PeerOf(*r.TLS)
 		if err != nil {
@@ -150,13 +151,14 @@ func (h *httpPorts) serveStatus(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		ctx = fs.WithCaller(ctx, fs.Caller{Owner: peer.Owner()})
+		isOperator = peer.Role == pki.RoleAdmin
 	}
 	s, err := h.n.currentStatus(ctx)
 	if err != nil {
 		metrics.Health(w, err)
 		return
 	}
-	if access.IsForwarded(r) || r.TLS == nil && !console.IsOperator(ctx) {
+	if access.IsForwarded(r) || !isOperator {
 		s = diagnosis.StatusWithoutPaths(s)
 	}
 	w.Header().Set("Content-Type", "application/json")

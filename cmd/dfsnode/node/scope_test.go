@@ -577,6 +577,11 @@ func TestHTTPStatus_HidesSessionsFromRestrictedCertificates(t *testing.T) {
 		if shown := len(status.Sessions) > 0; shown != c.shown {
 			t.Errorf("%s: sessions %+v", name, status.Sessions)
 		}
+		for _, s := range status.Sessions {
+			if strings.Contains(s.Mount.Path, "/") {
+				t.Errorf("%s sees the mount point %s", name, s.Mount.Path)
+			}
+		}
 	}
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/status", nil)
 	r.TLS = &tls.ConnectionState{}
