@@ -26,7 +26,7 @@ func (r *Repository) ListFiles(ctx context.Context, cfg RestoreConfig, depth int
 }
 
 // RestoreLocal is Restore into a local directory, which it creates if necessary. It needs no cluster, and
-// ignores To, As, Quotas and Revoke. A part becomes an entry of dir; for everything, dir must be empty.
+// ignores To, As, Quotas and Access. A part becomes an entry of dir; for everything, dir must be empty.
 // Only root restores owners, devices, and the extended attributes trusted.* and security.*.
 func (r *Repository) RestoreLocal(ctx context.Context, cfg RestoreConfig, dir string) (*Restored, error) {
 	if err := r.requireKey(ctx); err != nil {

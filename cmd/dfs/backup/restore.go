@@ -22,9 +22,9 @@ type RestoreConfig struct {
 	// path, which must not exist; empty: Path. If both are the root, the filesystem must be empty.
 	Path, As string
 	Quotas   fs.Quotas // sets the quotas; nil: they are not restored
-	// Revoke gets the names whose certificates were revoked, before the first file is restored. It is
+	// Access gets the backup's machines and revoked names, before the first file is restored. It is
 	// not called if only a part is restored, and may be nil.
-	Revoke func(context.Context, []fs.RevokedCertificate) error
+	Access func(context.Context, fs.Machines, []fs.RevokedCertificate) error
 	Temp   string      // directory for temporary files; empty: the system's
 	Report func(error) // gets the error of each file that cannot be restored; called often if there are many
 	Logger *slog.Logger
@@ -75,7 +75,7 @@ type destination interface {
 // runRestore chooses the backup, and calls run with a job that reads it.
 func (r *Repository) runRestore(ctx context.Context, cfg *RestoreConfig, to destination,
 	run func(*restore.Job) (restore.Result, error)) (done *Restored, err error) {
-	job := &restore.Job{Quotas: cfg.Quotas, Revoke: cfg.Revoke, Temp: cfg.Temp, Report: cfg.Report, Logger: cfg.Logger,
+	job := &restore.Job{Quotas: cfg.Quotas, Access: cfg.Access, Temp: cfg.Temp, Report: cfg.Report, Logger: cfg.Logger,
 		Progress: cfg.Progress, DataProgress: cfg.DataProgress}
 	if job.DataProgress == nil {
 		job.DataProgress = func(_, _ uint64) {}

@@ -113,24 +113,6 @@ func revokeName(ctx context.Context, c fs.Certificates, name string, known []str
 	return output.Printf(w, "certificates with the name %s are revoked\n", name)
 }
 
-// RevokeAgain revokes the names that a backup lists. It only warns about names that the cluster has
-// already met: with a new authority they may belong to its own nodes, or to this command.
-func RevokeAgain(ctx context.Context, c *metarpc.Client, self *pki.Credentials, list []fs.RevokedCertificate, w io.Writer) error {
-	inUse, err := knownNames(ctx, c, self)
-	if err != nil {
-		return err
-	}
-	for _, r := range list {
-		if slices.Contains(inUse, r.Name) || isOwnName(self, r.Name) {
-			output.Printf(w, "warning: the name %s is revoked in the backup, but in use in this cluster. "+
-				"If its certificate is from the old authority, run \"dfs ca revoke %[1]s\"\n", r.Name)
-		} else if err := revokeName(ctx, c, r.Name, nil, w); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func restoreName(ctx context.Context, c fs.Certificates, name string, w io.Writer) error {
 	err := c.RestoreCertificate(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {

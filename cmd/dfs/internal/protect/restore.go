@@ -52,6 +52,7 @@ PLACE is a directory, or s3://BUCKET/PREFIX; see "dfs backup --help" for the cre
 Without --backup, the command takes the newest complete backup. If there is a newer, incomplete one,
 the exit code is 1, because the restored files are not the newest ones.
 
+The new cluster gets the list of machines and gateways that the old one had; see "dfs machine ls".
 Certificates that were revoked are revoked in the new cluster, too, unless it already uses their names.
 Backups have no accounts and no snapshots.
 
@@ -102,8 +103,8 @@ func RestoreCommand(a *admin.Options) *cobra.Command {
 					func(c *mount.Client, log *slog.Logger) error {
 						cfg.To, cfg.Quotas, cfg.Logger = c.FS, client, log
 						if self != nil {
-							cfg.Revoke = func(ctx context.Context, list []fs.RevokedCertificate) error {
-								return identity.RevokeAgain(ctx, client, self, list, cmd.ErrOrStderr())
+							cfg.Access = func(ctx context.Context, m fs.Machines, r []fs.RevokedCertificate) error {
+								return identity.RestoreAccess(ctx, client, self, m, r, cmd.ErrOrStderr())
 							}
 						}
 						return restoreBackup(cmd, from.Restore, cfg, path.Join("/", cmp.Or(cfg.As, cfg.Path)))

@@ -27,7 +27,7 @@ type Job struct {
 
 	// See backup.RestoreConfig for these.
 	Quotas                 fs.Quotas
-	Revoke                 func(context.Context, []fs.RevokedCertificate) error
+	Access                 func(context.Context, fs.Machines, []fs.RevokedCertificate) error
 	Temp                   string
 	Report                 func(error)
 	Logger                 *slog.Logger
@@ -58,8 +58,8 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 		return Result{}, err
 	}
 	defer plan.close()
-	if err := j.revoke(ctx); err != nil {
-		return Result{}, fmt.Errorf("revoke the certificates that the backup lists as revoked: %w", err)
+	if err := j.restoreAccess(ctx); err != nil {
+		return Result{}, fmt.Errorf("restore the machines and the revoked names: %w", err)
 	}
 	if _, err := j.setPolicy(ctx, "/", plan.pools[0].policy); err != nil { // zero unless everything is restored
 		return Result{}, err
@@ -128,12 +128,17 @@ func (j *Job) checkAccess() error {
 		"%w", fs.ErrAccess)
 }
 
-func (j *Job) revoke(ctx context.Context) error {
-	revoked, err := j.From.RevokedCertificates()
-	if err != nil || len(revoked) == 0 || j.Revoke == nil || !j.To.isWhole() {
+func (j *Job) restoreAccess(ctx context.Context) error {
+	if j.Access == nil || !j.To.isWhole() {
+		return nil
+	}
+	revoked, revokedErr := j.From.RevokedCertificates()
+	known, knownErr := j.From.KnownCertificates()
+	gateways, gatewaysErr := j.From.Gateways()
+	if err := errors.Join(revokedErr, knownErr, gatewaysErr); err != nil {
 		return err
 	}
-	return j.Revoke(ctx, revoked)
+	return j.Access(ctx, fs.Machines{Certificates: known, Gateways: gateways}, revoked)
 }
 
 func now() fs.Time { return fs.TimeOf(time.Now()) }
