@@ -63,11 +63,14 @@ func (a *Options) useMachine(flags *pflag.FlagSet) error {
 	return nil
 }
 
-// RememberNodes saves the addresses of the cluster's members, if the options are those of config.MachineFile.
-func (a *Options) RememberNodes(ctx context.Context, role pki.Role) error {
-	if a.ownNodes == nil {
-		return nil
-	}
+// KnowsNodes reports whether the user or this machine has named a node, or a node runs here.
+func (a *Options) KnowsNodes(flags *pflag.FlagSet) bool {
+	return flags.Changed("addr") || a.Addr != config.DefaultAddr || len(Listeners(cluster.PortRPC)) > 0
+}
+
+// ContactNodes asks the cluster for its members, and so makes it record the certificate for role. It
+// saves the members' addresses if the options are those of config.MachineFile.
+func (a *Options) ContactNodes(ctx context.Context, role pki.Role) error {
 	return a.WithRole(ctx, role, func(c *metarpc.Client, _ *pki.Credentials) error {
 		s, err := c.Status(ctx)
 		if err != nil {
@@ -75,6 +78,9 @@ func (a *Options) RememberNodes(ctx context.Context, role pki.Role) error {
 		}
 		if !s.Quorum { // the node may have left the cluster long ago
 			return fmt.Errorf("ask for the addresses of the nodes: %w", fs.ErrUnavailable)
+		}
+		if a.ownNodes == nil {
+			return nil
 		}
 		var members []string
 		for _, n := range s.Nodes {

@@ -19,11 +19,19 @@ Other commands renew only the one that they use. So run this daily on a machine 
 "dfs init" and "dfs join" enable dfs-refresh.timer for that.
 
 On such a machine, it also saves the addresses of all nodes in the file "nodes" beside the certificates.
-dfs and the machine's mounts use them, so they still find the cluster after its nodes were replaced.`,
+dfs and the machine's mounts use them, so they still find the cluster after its nodes were replaced.
+
+The command connects with each certificate, even if no renewal is due, so that the cluster records it.
+If it knows the address of no node, it only warns about that; give --addr.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (failure error) {
 			if a.TLS.Dir == "" || a.TLS.Cert != "" {
 				return admin.UsageError("give --tls-dir, and no --tls-cert")
+			}
+			knowsNodes := a.KnowsNodes(cmd.Flags())
+			if !knowsNodes { // no failure, because the timer would report it every day
+				cmd.PrintErrln("warning: no node is known, so the cluster cannot record or renew the certificates; " +
+					"give --addr")
 			}
 			for _, role := range []pki.Role{pki.RoleAdmin, pki.RoleMount} {
 				if a.Lacks(role) {
@@ -31,8 +39,10 @@ dfs and the machine's mounts use them, so they still find the cluster after its 
 				}
 				credentials, err := a.OpenCredentials(cmd.Context(), role)
 				if err == nil {
-					// Asking with each certificate also lets the cluster record it.
-					err = errors.Join(credentials.Close(), a.RememberNodes(cmd.Context(), role))
+					err = credentials.Close()
+				}
+				if err == nil && knowsNodes {
+					err = a.ContactNodes(cmd.Context(), role)
 				}
 				failure = errors.Join(failure, err)
 			}
