@@ -173,8 +173,10 @@ func enrol(ctx context.Context, addr string, token pki.Token, r EnrolRequest) (*
 			IssuerCert: reply.GetIssuerCert(), IssuerKey: reply.GetIssuerKey()}, nil
 	case clusterpb.EnrolStatus_ENROL_STATUS_REFUSED:
 		return nil, fmt.Errorf("the cluster refuses the join token: it is unknown, expired, "+
-			"used up or for another role; or the name %s was removed, revoked or given to a gateway, and you need "+
-			"another --name; the node's log says why: %w", r.Name, fs.ErrPermission)
+			"used up or for another role; or the name %s was removed or revoked, and you need another --name; "+
+			`or the name is a gateway's: if this machine is that gateway, run "dfs machine gateway %[1]s --undo" on a `+
+			`node, this command again, and then "dfs machine gateway %[1]s"; the node's log says why: %[2]w`,
+			r.Name, fs.ErrPermission)
 	}
 	return nil, fmt.Errorf("the node cannot enrol machines now; try again later or at another node: %w", fs.ErrUnavailable)
 }

@@ -1,10 +1,16 @@
 package access
 
 import (
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/test/harness"
+	"dfs/test/must"
 )
 
 // awaitRefusal waits until a command fails with a message.
@@ -17,6 +23,19 @@ func (m *bareMachine) awaitRefusal(command, message string) {
 func (m *bareMachine) awaitMachines(rows ...string) {
 	m.t.Helper()
 	m.await(`echo "[$(dfs machine ls | awk 'NR > 1 { print $1, $2, $3 }')]"`, "["+strings.Join(rows, "\n")+"]")
+}
+
+// expireCertificate gives the certificate of a client an end in the past. The node signs it again.
+func (m *bareMachine) expireCertificate(node *bareMachine) {
+	m.t.Helper()
+	file := "/etc/dfs/tls/" + m.name + ".crt"
+	issuerCert := []byte(node.run("cat /etc/dfs/tls/issuer.crt"))
+	issuer := must.Get(tls.X509KeyPair(issuerCert, []byte(node.run("cat /etc/dfs/tls/issuer.key"))))
+	block, rest := pem.Decode([]byte(m.run("cat " + file)))
+	leaf := must.Get(x509.ParseCertificate(block.Bytes))
+	leaf.NotAfter = time.Now().Add(-time.Minute)
+	block.Bytes = must.Get(x509.CreateCertificate(rand.Reader, leaf, issuer.Leaf, leaf.PublicKey, issuer.PrivateKey))
+	m.run("cat > " + file + " <<END\n" + string(pem.EncodeToMemory(block)) + string(rest) + "END")
 }
 
 // The node that is removed has issued the certificates of all others.
@@ -32,7 +51,11 @@ func TestNodeRemove_EndsAllAccessOfItsMachine_AndOfNoOther(t *testing.T) {
 	client.run(joins[1])
 	b.await("dfs node ls | grep '^b .*voter.*alive'; dfs node ok-to-stop --each || true")
 	client.run("dfs ca refresh")
-	b.awaitMachines("a admin,mount,node no", "b admin,mount,node no", "client mount no")
+	a.run("dfs ca issue --dir /etc/dfs/tls --role admin --name idle --out /var/idle")
+	a.run("dfs ca issue --dir /etc/dfs/tls --role mount --name idle-files --out /var/m; cp /var/m/idle* /var/idle")
+	a.run("dfs ca refresh --tls-dir /var/idle --addr " + fabric.Address("b"))
+	ops.await("dfs ca refresh --tls-dir /var 2>&1 || true", "no node is known")
+	b.awaitMachines("a admin,mount,node no", "b admin,mount,node no", "client mount no", "idle admin,mount no")
 
 	b.await("dfs node remove a --force --yes")
 	a.await("! pgrep dfsnode; cat /var/log/boot", "was removed from its cluster")
@@ -46,7 +69,8 @@ func TestNodeRemove_EndsAllAccessOfItsMachine_AndOfNoOther(t *testing.T) {
 	a.run("dfs ca issue --dir /var/dfs-ca --role admin --name spare; dfs status" + at + "/var/dfs-ca/spare")
 	ops.run(joinCommands.FindString(b.run("dfs join-token --command --role admin")))
 	ops.await("dfs cat dfs:/f", "private")
-	b.awaitMachines("b admin,mount,node no", "client mount no", "ops admin,mount no", "spare admin no")
+	b.awaitMachines("b admin,mount,node no", "client mount no", "idle admin,mount no", "ops admin,mount no",
+		"spare admin no")
 
 	b.run("dfs ca revoke ops")
 	ops.awaitRefusal("dfs status", "revoked")
@@ -75,9 +99,19 @@ func TestClient_GetsSecretsOnlyAsAGateway_AndJoinsAgainOnlyWithItsTokensRights(t
 	a.run("dfs machine gateway --undo client")
 	client.awaitRefusal(login, "returned error")
 
+	other.run(joins[1])
+	a.run("dfs machine gateway other")
+	other.expireCertificate(a)
+	if r := other.try(joins[1]); r.Code == 0 || !strings.Contains(r.Err, "dfs machine gateway other --undo") {
+		t.Errorf("a gateway with an expired certificate joins: %+v", r)
+	}
+	a.run("dfs machine gateway other --undo")
+	other.run(joins[1] + "; dfs ls /; test -e /etc/dfs/tls/other.crt")
+
 	squashed := joinCommands.FindString(a.run("dfs join-token --command --role mount --root-squash"))
 	client.wantRefusal(squashed, "dfs ca revoke client")
 	client.wantRefusal(joins[1]+" --name second", "has the name client already")
+	client.wantRefusal(joins[0]+" --name second", "has the name client already")
 	a.wantRefusal(squashed, "is a node")
 	a.run("dfs ca revoke client")
 	client.awaitRefusal("dfs ls /", "revoked")

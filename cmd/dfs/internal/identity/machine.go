@@ -35,9 +35,13 @@ finds in the authority's directory.`
 
 const machineGatewayLong = `Lets a machine read the secrets of all accounts. "dfs serve s3" and "dfs serve webdav" need these to
 check logins, also on a node. The right applies at once, to the machine's certificates that have the role
-mount and no restrictions. It can be given before the machine's first connection.
+mount and no restrictions.
 
-A machine may have kept the secrets. So after --undo, or after you have revoked a gateway, run
+No join token gives a certificate with a gateway's name, because any holder of a token could choose that
+name. So let the machine join first. If it must join again, as after its certificate has expired, take
+the right away with --undo, join, and give the right again.
+
+A machine may have kept the secrets. So when it stops being a gateway, by --undo or by revocation, run
 "dfs account reset" for each account.`
 
 // MachineCommand returns the command "dfs machine".

@@ -50,6 +50,7 @@ type machine struct {
 
 	isNameGiven    bool     // by --name
 	hadCertificate bool     // one that works, for its role, before this run
+	isRefused      bool     // the cluster refuses one of its certificates that has not expired
 	unusable       []string // the file names of certificates that have expired or are refused
 }
 

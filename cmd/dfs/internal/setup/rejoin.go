@@ -53,6 +53,7 @@ func (m *machine) judgeCertificate(ctx context.Context, files pki.Files) error {
 		return err
 	})
 	if errors.Is(err, fs.ErrPermission) {
+		m.isRefused = m.isRefused || files.CheckDates() == nil
 		m.unusable = append(m.unusable, strings.TrimSuffix(filepath.Base(files.Cert), ".crt"))
 		return nil
 	}
@@ -68,8 +69,9 @@ func (m *machine) judgeCertificate(ctx context.Context, files pki.Files) error {
 			mountAdvice, remedy)
 	case own.Role == pki.RoleMount && own.Scope != fs.Scope{Squash: m.token.Squash}:
 		return fmt.Errorf("%s has other restrictions than the token; %s", files.Cert, remedy)
-	case m.role != pki.RoleNode && own.Machine() != m.name:
-		return fmt.Errorf("this machine has the name %s already, in %s; %s", own.Machine(), files.Cert, remedy)
+	case own.Role != pki.RoleNode && own.Machine() != m.name: // revoking m.name would leave this certificate valid
+		return fmt.Errorf("this machine has the name %s already, in %s; to keep it, give --name %[1]s; or else, %[3]s",
+			own.Machine(), files.Cert, remedy)
 	}
 	m.hadCertificate = m.hadCertificate || own.Role == m.role
 	return nil
@@ -78,14 +80,16 @@ func (m *machine) judgeCertificate(ctx context.Context, files pki.Files) error {
 const mountAdvice = "to add a mount, give --mount and a token for its own role"
 
 // enrol gets the certificate for the token. A revoked name stays revoked, so a machine that had one
-// gets another, unless it is a node or the user has chosen the name.
+// gets another, unless it is a node or the user has chosen the name. A machine whose certificates have
+// only expired keeps its name: the cluster does not say why it refuses a name, which may be a gateway's.
 func (m *machine) enrol(ctx context.Context) error {
 	err := m.enrolWith(ctx, m.token.Text(), m.role)
-	if errors.Is(err, fs.ErrPermission) && len(m.unusable) > 0 && m.role != pki.RoleNode && !m.isNameGiven {
+	if errors.Is(err, fs.ErrPermission) && m.isRefused && m.role != pki.RoleNode && !m.isNameGiven {
 		const baseMax = 52 // leaves room for the endings of the name and of its files
 		old := m.name
 		m.name = old[:min(len(old), baseMax)] + "-" + m.token.ID[:4]
-		m.closing = append(m.closing, "The cluster refuses the name "+old+", so this machine is now called "+m.name+".")
+		m.closing = append(m.closing, "The cluster refuses the name "+old+", so this machine is now called "+m.name+".",
+			`If it serves S3 or WebDAV, run "dfs machine gateway `+m.name+`" on a node.`)
 		err = m.enrolWith(ctx, m.token.Text(), m.role)
 	}
 	if err != nil {
