@@ -127,7 +127,8 @@ func TestConsole_ShowsWhatIsWrongAndBringsFilesBack(t *testing.T) {
 	do("miss a backup", chromedp.WaitVisible(with("p", "None known")))
 	place := filepath.Join(t.TempDir(), nasty)
 	rig.Operate(t, c, 0, "backup", place)
-	do("see the last good backup", chromedp.WaitVisible(with("div[h2='Last good backup']/p", ", to "+place)))
+	do("see the last good backup",
+		chromedp.WaitVisible(with("div[h2='Last good backup']/p", ", to "+must.Get(os.Hostname())+":"+place)))
 	do("see what has happened", click(with("nav/a", "Events")), chromedp.WaitVisible(with("td", "made the snapshot monday")),
 		chromedp.WaitVisible(with("td", "leads, in term")), click(with("nav/a", "Overview")))
 	do("see what makes it slow", chromedp.Evaluate[chromedp.Void](slowness, chromedp.EvalAwaitPromise))
@@ -209,12 +210,14 @@ func TestConsole_ShowsAnAccountOnlyWhatItMayUse(t *testing.T) {
 	do("log in", chromedp.Navigate(c.Nodes[0].URL("/")), chromedp.SendKeys("//input[@name='token']", secret+"\n"),
 		chromedp.WaitVisible(with("span", "alice (only /docs, read-only)")), chromedp.WaitVisible(with("th/button", "report")),
 		chromedp.WaitNotPresent(with("nav/a", "Overview")), chromedp.WaitNotPresent(with("label", "Upload")),
-		chromedp.WaitNotPresent(with("button", "Quota")))
-	do("see deleted files, but no way to change anything", click(with("button", "Deleted files")),
-		click(with("th/button", "draft")),
-		chromedp.WaitVisible(with("dd", "first")), chromedp.WaitNotPresent(with("button", "Bring back")))
+		chromedp.WaitNotPresent(with("button", "Quota")), chromedp.WaitNotPresent(with("button", "Deleted files")))
 	rig.AddAccount(t, c, "rm", "alice")
 	do("be logged out", chromedp.WaitVisible(with("h1", "Log in")))
+
+	secret = rig.AddAccount(t, c, "add", "bob", "--user", "root", "--directory", "/docs")
+	do("see deleted files with an account that may write", chromedp.SendKeys("//input[@name='token']", secret+"\n"),
+		click(with("button", "Deleted files")), click(with("th/button", "draft")),
+		chromedp.WaitVisible(with("dd", "first")), chromedp.WaitVisible(with("dialog//button", "Bring back")))
 }
 
 // A picture that is opened in a tab of its own is a document, and an SVG then runs its scripts.

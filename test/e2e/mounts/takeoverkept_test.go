@@ -123,7 +123,7 @@ func keepsHoldings(t *testing.T, crash bool, all []holding, takeOver func(*scene
 	c := harness.StartCluster(t, 1, endlessSession)
 	for _, variant := range mountVariants {
 		t.Run(variant.name, func(t *testing.T) {
-			s := newScene(t, c, variant.env, variant.flags...)
+			s := newScene(t, c, variant.env, append([]string{"--snapshot-dirs"}, variant.flags...)...)
 			s.crash, s.replays = crash, slices.Contains(variant.flags, "--inotify")
 			var scenes []*scene
 			var checks []func()

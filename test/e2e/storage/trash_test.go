@@ -122,7 +122,7 @@ func TestTrash_IsSwitchedOffOnlyByOwnersForTheirFiles(t *testing.T) {
 		chown nobody team; $nobody dfs trash set team off; echo roots >team/roots; $nobody touch team/own; rm team/*
 		dfs trash ls team | grep -o -e roots -e own; dfs undelete team/roots >/dev/null; cat team/roots`,
 		"1\nFiles that are deleted here are not kept.\nroots\nroots")
-	run(m, `dfs trash set team 30d >/dev/null; for to in 7d inherit; do $nobody dfs trash set team $to; done 2>&1 |
+	run(m, `dfs trash set team 30d >/dev/null; for to in 7d inherit; do ! $nobody dfs trash set team $to; done 2>&1 |
 		grep -c "root's setting"; dfs trash ls team | grep -o 30d`, "2\n30d")
 }
 

@@ -9,6 +9,7 @@ import (
 	iofs "io/fs"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -72,7 +73,8 @@ func clone(a *admin.Options, cmd *cobra.Command, f *config.Files, args []string,
 	if err != nil {
 		return err
 	}
-	if mounted && f.TokenFile == "" {
+	isPast := slices.Contains(strings.Split(args[0], "/"), fs.SnapshotDir) // the mount may not show it
+	if mounted && !isPast && f.TokenFile == "" {
 		err := fusefs.Clone(cmd.Context(), args[0], strings.TrimRight(args[1], "/"), report)
 		if !errors.Is(err, fusefs.ErrCannotClone) {
 			return err

@@ -123,7 +123,7 @@ function tools() {
       ${state.writable && html`
         <label class="button primary">${icon('upload')}Upload<input type="file" multiple class="hidden" onChange=${choose} /></label>
         <button onClick=${() => { state.making = true; draw() }}>${icon('newFolder')}New folder</button>`}
-      ${!past(state.dir).snapshot && html`<button aria-pressed=${state.deleted !== null} onClick=${() => showDeleted(!state.deleted)}>${icon('trash')}Deleted files</button>`}
+      ${!past(state.dir).snapshot && !state.readOnly && html`<button aria-pressed=${state.deleted !== null} onClick=${() => showDeleted(!state.deleted)}>${icon('trash')}Deleted files</button>`}
       <a class="button" href=${link(state.dir, 'space')}>${icon('space')}What uses the space</a>
       ${state.operator && html`
         <button onClick=${() => folderQuota(state.dir, state.usage?.dirs && state.usage)}>${icon('quota')}Quota</button>
