@@ -25,6 +25,14 @@ type receipt struct {
 	IsForeign bool
 }
 
+// isOfAnother reports whether a receipt was made for another directory than e. Some filesystems number
+// their files anew with each mount, so the number alone says too little. Neither do equal ctimes prove
+// much below a swapped directory: trees that were made together have the same ones.
+func (r *receipt) isOfAnother(e *Entry) bool {
+	isBelowSwapped := e.Dir != nil && e.Dir.open.receipt.Swapped > r.Swapped
+	return r.Ino != e.Attr.Ino && (r.Ctime != e.Attr.Ctime || isBelowSwapped)
+}
+
 func (u *Updater) readReceipt(ctx context.Context, dir fs.Ino) (found receipt, isFound bool, _ error) {
 	value, err := u.To.Getxattr(ctx, dir, u.Signature.xattr())
 	if errors.Is(err, fs.ErrNoXattr) {
@@ -82,8 +90,7 @@ func (r *update) enterOld(ctx context.Context, e *Entry, dir *targetDir) (err er
 	if err == nil && dir.receipt.IsForeign && surplusMode(e, &dir.entered) != 0 {
 		return ErrTooOpen
 	}
-	// Some filesystems number their files anew with each mount, so the number alone says too little.
-	if err == nil && isKnown && last.Ino != e.Attr.Ino && last.Ctime != e.Attr.Ctime {
+	if err == nil && isKnown && last.isOfAnother(e) {
 		later := r.began.Add(time.Second) // than all copies of earlier updates
 		dir.receipt.Swapped = fs.TimeOf(later)
 		err = retry.Sleep(ctx, time.Until(later))
