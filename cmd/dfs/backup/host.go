@@ -10,6 +10,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/durable"
 )
 
 // hostFile has its own origin, and the machine that has first used the place. The inode number of
@@ -49,13 +51,17 @@ func (d dir) rememberHost() (string, error) {
 	if host, err = os.Hostname(); err != nil {
 		return "", err
 	}
-	return host, d.write(hostFile, func(f *os.File) error {
+	err = d.write(hostFile, func(f *os.File) error {
 		own, err := originOf(f)
 		if err == nil {
 			_, err = fmt.Fprintln(f, own.inode, own.birthNanos, host)
 		}
 		return err
 	})
+	if err != nil {
+		return "", err
+	}
+	return host, durable.SyncDir(string(d))
 }
 
 // storedHost returns the machine in hostFile, or "" if that file is damaged or a copy.
