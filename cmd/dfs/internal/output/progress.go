@@ -79,6 +79,19 @@ func (p *Progress) Reporter() func(done, all uint64) {
 	return p.Update
 }
 
+// ReporterAfterCounting is Reporter that shows Counting until the callee reports a total.
+func (p *Progress) ReporterAfterCounting() func(done, all uint64) {
+	if p.Out == nil {
+		return nil
+	}
+	p.Counting()
+	return func(done, all uint64) {
+		if all > 0 {
+			p.Update(done, all)
+		}
+	}
+}
+
 // TotalSetter is Reporter for a callee that reports the total once, before it calls Advance.
 func (p *Progress) TotalSetter() func(all uint64) {
 	if p.Out == nil {

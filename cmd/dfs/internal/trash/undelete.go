@@ -107,7 +107,7 @@ func (o *undeleteOptions) undelete(cmd *cobra.Command, path string) error {
 	r.To, r.Below = splitMissing(to)
 	p := output.NewProgress(errs, "files", -1)
 	p.Units = output.Count
-	restored, err := fusefs.Restore(ctx, r, p.Reporter())
+	restored, err := fusefs.Restore(ctx, r, p.ReporterAfterCounting())
 	p.Clear()
 	switch {
 	case errors.Is(err, access.ErrInexact):
