@@ -128,8 +128,13 @@ func (i *Issuer) Issue(r Request, public *ecdsa.PublicKey) (chain []byte, err er
 // names and role are copied byte for byte, and the lifetime is the same, unless the issuer expires
 // earlier. The error is fs.ErrPermission if this issuer has not signed old, and fs.ErrInvalid if
 // the new certificate would not last longer than old.
+//
+// A new key gets no voucher. A mirror, or a node that is behind, may not know yet that a removed node
+// has made old, and its voucher would make the cluster accept the certificate for good.
 func (i *Issuer) Renew(old *x509.Certificate, public *ecdsa.PublicKey) (chain []byte, err error) {
-	return i.reissue(old, public, old.NotAfter)
+	plain := *i
+	plain.sponsor = nil
+	return plain.reissue(old, public, old.NotAfter)
 }
 
 // reissue is Renew for a new certificate that must last longer than until.

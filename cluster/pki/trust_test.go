@@ -1,6 +1,9 @@
 package pki
 
 import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"os"
@@ -102,6 +105,17 @@ func TestRenewal_KeepsTheIDAndTheVouchers(t *testing.T) {
 	must.Succeed(t, c.Trust([]string{"gone", fs.IssuerName}, []fs.CertificateID{{1}}).Check(&after))
 	if after.ID() != before.ID() || !after.Ends().After(before.Ends()) {
 		t.Errorf("%+v has become %+v", before.Record(), after.Record())
+	}
+}
+
+func TestRenewal_GivesNoVoucherToANewKey(t *testing.T) {
+	ca := authorityIn(t)
+	behind := issuerOf(t, issue(t, ca, Request{Role: RoleNode, Name: "behind"}))
+	c := open(t, issue(t, ca, dueRequest(RoleAdmin)), RoleAdmin, nil)
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	renewed := must.Get(FirstHolder(must.Get(behind.Renew(c.Leaf(), &key.PublicKey))))
+	if err := c.Trust([]string{fs.IssuerName}, []fs.CertificateID{{1}}).Check(&renewed); !errors.Is(err, ErrUnknown) {
+		t.Errorf("a cluster that has not recorded the new key: %v", err)
 	}
 }
 
