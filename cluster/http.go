@@ -24,7 +24,7 @@ import (
 // timeout for the body, because files may be large. Call CloseIdleConnections when the client is no
 // longer needed.
 func HTTPClient(insecure bool, credentials *pki.Credentials) *http.Client {
-	policy := endpoint.PlaintextPolicy{Insecure: insecure}
+	listeners := endpoint.PlaintextPolicy{Insecure: insecure}.ClientListeners()
 	client := ServiceHTTPClient(insecure)
 	transport := client.Transport.(*http.Transport)
 	dial := transport.DialContext
@@ -35,7 +35,7 @@ func HTTPClient(insecure bool, credentials *pki.Credentials) *http.Client {
 		}
 		ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 		defer cancel()
-		if err := policy.CheckListener(ctx, conn.(*net.TCPConn)); err != nil {
+		if err := listeners.Check(ctx, conn.(*net.TCPConn)); err != nil {
 			endpoint.Drop(conn)
 			return nil, &net.OpError{Op: "dial", Net: network, Addr: conn.RemoteAddr(), Err: err}
 		}

@@ -72,7 +72,7 @@ var listeners = map[string]struct {
 	trusted  bool
 }{
 	"the own user":               {trusted: true},
-	"another user":               {uid: stranger},
+	"another user":               {uid: stranger}, // SUDO_UID is 0, so root trusts no first listener
 	"another user, after sudo":   {uid: stranger, sudo: stranger + 1},
 	"the user who called sudo":   {uid: stranger, sudo: stranger, trusted: true},
 	"another user, but insecure": {uid: stranger, insecure: true, trusted: true},

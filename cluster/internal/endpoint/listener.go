@@ -8,23 +8,54 @@ import (
 	"os"
 	"os/user"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"dfs/cluster/sockowner"
 	"dfs/fs/retry"
 )
 
-// serviceUser is the user as whom the packages run a node.
-const serviceUser = "dfs"
+const (
+	// serviceUser is the user as whom the packages run a node.
+	serviceUser = "dfs"
+	// systemNodeDir is the default directory of a node that root or serviceUser runs.
+	systemNodeDir = "/var/lib/dfs"
+)
 
-// CheckListener returns an error unless a trusted user has accepted a plaintext connection on
-// loopback. Any user can listen on the port of a node that is down, and would get files and
-// secrets. It waits until the connection is accepted, or ctx ends.
+// IsOwnUser reports whether a user is root, or runs this process.
+func IsOwnUser(uid uint32) bool { return uid == 0 || int(uid) == os.Geteuid() }
+
+// Listeners decides whose plaintext ports on loopback a process takes for nodes. Any user can listen
+// on the port of a node that is down, and would get files and secrets. All methods may be called from
+// any goroutine.
+type Listeners struct {
+	insecure bool
+	// anyFirst: the first listener may belong to any user, because nothing says who runs the node.
+	anyFirst bool
+	first    atomic.Pointer[uint32] // the user of that listener
+}
+
+// NodeListeners returns the Listeners of a node, which trust only the users of mayRunNode.
+func (e PlaintextPolicy) NodeListeners() *Listeners { return &Listeners{insecure: e.Insecure} }
+
+// ClientListeners returns the Listeners of a mount or a command. Root may use any user's node, and
+// then stays with that user. But sudo names the user, and so does a node in systemNodeDir.
+func (e PlaintextPolicy) ClientListeners() *Listeners {
+	return &Listeners{insecure: e.Insecure, anyFirst: isRootWithoutNode(systemNodeDir)}
+}
+
+func isRootWithoutNode(nodeDir string) bool {
+	_, err := os.Lstat(nodeDir)
+	return os.Geteuid() == 0 && os.Getenv("SUDO_UID") == "" && errors.Is(err, os.ErrNotExist)
+}
+
+// Check returns an error unless a trusted user has accepted a connection. It waits until the
+// connection is accepted, or ctx ends.
 //
 // The error is no fs.ErrPermission: the true node may come back, and a mount must keep its work
 // until then.
-func (e PlaintextPolicy) CheckListener(ctx context.Context, conn *net.TCPConn) error {
-	if e.Insecure {
+func (l *Listeners) Check(ctx context.Context, conn *net.TCPConn) error {
+	if l.insecure {
 		return nil
 	}
 	uid, err := sockowner.Of(conn)
@@ -38,18 +69,26 @@ func (e PlaintextPolicy) CheckListener(ctx context.Context, conn *net.TCPConn) e
 	if err != nil {
 		return fmt.Errorf("cannot tell who listens there: %w; if the port is forwarded to a node, give --insecure", err)
 	}
-	if !mayRunNode(uid) {
+	if !l.admit(uid) {
 		return fmt.Errorf("user %d listens there, and without TLS nothing proves that this is your node; "+
 			"run this program as that user, set up TLS, or give --insecure", uid)
 	}
 	return nil
 }
 
+// admit reports whether a user is trusted, and remembers the first one.
+func (l *Listeners) admit(uid uint32) bool {
+	if l.anyFirst {
+		l.first.CompareAndSwap(nil, &uid)
+	}
+	return mayRunNode(uid) || l.anyFirst && *l.first.Load() == uid
+}
+
 // mayRunNode reports whether this process trusts a user with its files. Besides root and its own
 // user, these are the packages' user, and for root the user who has called sudo.
 func mayRunNode(uid uint32) bool {
 	id := strconv.FormatUint(uint64(uid), 10)
-	if uid == 0 || int(uid) == os.Geteuid() || os.Geteuid() == 0 && id == os.Getenv("SUDO_UID") {
+	if IsOwnUser(uid) || os.Geteuid() == 0 && id == os.Getenv("SUDO_UID") {
 		return true
 	}
 	service, err := user.Lookup(serviceUser)

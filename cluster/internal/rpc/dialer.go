@@ -42,6 +42,7 @@ type DialerConfig struct {
 // one as part of their [Transport]. All methods may be called from any goroutine.
 type Dialer struct {
 	plaintext endpoint.PlaintextPolicy
+	listeners *endpoint.Listeners
 	tls       *pki.Credentials // nil: plaintext
 	revoked   *revoked         // nil for all but nodes
 	faults    fs.Faults
@@ -60,8 +61,9 @@ type Dialer struct {
 
 // NewDialer returns a Dialer. The caller has to close it.
 func NewDialer(cfg DialerConfig) *Dialer {
+	plaintext := endpoint.PlaintextPolicy{Insecure: cfg.Insecure || cfg.TLS != nil}
 	return &Dialer{
-		plaintext: endpoint.PlaintextPolicy{Insecure: cfg.Insecure || cfg.TLS != nil}, tls: cfg.TLS, faults: cfg.Faults,
+		plaintext: plaintext, listeners: plaintext.ClientListeners(), tls: cfg.TLS, faults: cfg.Faults,
 		log: endpoint.Logger(cfg.Log), clients: make(map[string]*nodeClient), open: make(map[string]map[*dialled]struct{}),
 		breaks: make(map[string]uint64),
 	}
@@ -147,7 +149,7 @@ func (d *Dialer) handshake(ctx context.Context, raw *net.TCPConn, proto Protocol
 	}
 	err = explainTLSAlert(clientPreamble(conn, proto))
 	if err == nil { // the preamble has no secret, and a node's own refusal says more
-		err = d.plaintext.CheckListener(ctx, raw)
+		err = d.listeners.Check(ctx, raw)
 	}
 	if err == nil {
 		err = raw.SetDeadline(time.Time{})

@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"os"
 	"sync"
 	"syscall"
 	"time"
@@ -349,7 +348,7 @@ func checkLocalUser(conn net.Conn) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", err, errOtherUser)
 	}
-	if uid != 0 && int(uid) != os.Geteuid() {
+	if !endpoint.IsOwnUser(uid) {
 		return fmt.Errorf("the connection belongs to user %d: %w", uid, errOtherUser)
 	}
 	return nil
