@@ -9,12 +9,10 @@ type Actor struct {
 	UID     uint32
 	Account string // on a gateway; it may also name a certificate
 	// Process tells the processes of one machine apart, so that the trash knows which names one of them
-	// has removed. Only removals need it. 0: unknown, as always below feature level 19.
+	// has removed. On a gateway it stands for one request that removes a tree. Only removals need it.
+	// 0: unknown, as always below feature level 19.
 	Process uint64
 }
-
-// GatewayProcess is the Actor.Process of all requests to a gateway.
-const GatewayProcess = 1
 
 // ActorNameMax bounds each name in an Actor, an Operator and a Deleter, bytes.
 const ActorNameMax = 128

@@ -36,7 +36,7 @@ func (a *Account) Consumer() fs.Consumer { return fs.Consumer{UID: a.User.UID, A
 
 // Acting returns the context for the account's changes, which the trash and the audit log ascribe to it.
 func (a *Account) Acting(ctx context.Context) context.Context {
-	return vfs.WithActor(ctx, fs.Actor{Known: true, UID: a.User.UID, Account: a.label(), Process: fs.GatewayProcess})
+	return vfs.WithActor(ctx, fs.Actor{Known: true, UID: a.User.UID, Account: a.label()})
 }
 
 func (a *Account) label() string {

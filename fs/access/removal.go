@@ -163,7 +163,7 @@ func (r *removal) visit(ctx context.Context, dir fs.Ino) (below []fs.Ino, _ erro
 		}
 		for _, e := range l.Entries { // in the order of their deletion
 			if !r.all && !s.Exact && !s.ByProcess {
-				return nil, fmt.Errorf("%w: it does not know which process has removed it", ErrInexact)
+				return nil, fmt.Errorf("%w: it does not know which of the deletions were one removal", ErrInexact)
 			}
 			// SQLite commits by deleting its journal. If the same process then removes the directory, the
 			// journal comes back with it, and undoes that transaction.

@@ -79,7 +79,7 @@ func (t *Tree) RemoveTree(ctx context.Context, p Path, pre Condition) error {
 // removeAside removes the directory that was at old and has got an asideName, even if the client
 // disconnects. All errors are ErrLeftover.
 func (t *Tree) removeAside(ctx context.Context, old *Target, name string) (err error) {
-	ctx = context.WithoutCancel(ctx)
+	ctx = vfs.AsOneRemoval(context.WithoutCancel(ctx))
 	x := Target{Dir: old.Dir, Name: name}
 	if x.Attr, err = t.FS.Lookup(ctx, x.Dir.Ino, name); err == nil && x.Attr.IsDir() {
 		err = t.empty(ctx, &x.Attr)
@@ -105,6 +105,7 @@ func (t *Tree) rmdirAs(ctx context.Context, x Target, name string) (err error) {
 }
 
 func (t *Tree) removeTree(ctx context.Context, x *Target) error {
+	ctx = vfs.AsOneRemoval(ctx)
 	if x.Attr.IsDir() {
 		if err := t.empty(ctx, &x.Attr); err != nil {
 			return err
@@ -162,6 +163,7 @@ const removals = 16
 // RemoveAll removes a file, or a directory with everything in it. It does not follow symlinks. If
 // it fails, a part of the directory may be gone; see Delete.
 func (t *Tree) RemoveAll(ctx context.Context, p Path, pre Condition) error {
+	ctx = vfs.AsOneRemoval(ctx)
 	x, err := t.ResolveName(ctx, p)
 	if err == nil {
 		err = pre.check(&x.Attr)

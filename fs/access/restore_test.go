@@ -128,6 +128,29 @@ func TestRestore_RestoresNothingUnlessItIsExact(t *testing.T) {
 	}
 }
 
+func TestRestore_TellsTheRequestsOfAnAccountApart(t *testing.T) {
+	withTrash(t, func(w *cloneWorld) {
+		tree, account := &Tree{FS: w.writer, User: User{Root: true}}, &Account{Name: "app"}
+		request := func() context.Context { return account.Acting(w.Context()) }
+		for _, dir := range []string{"whole", "piecemeal"} {
+			w.dir(dir, 0o755, 0, 0)
+			w.file(dir+"/old", 0o644, 0, 0, "x")
+			w.file(dir+"/f", 0o644, 0, 0, "x")
+			w.ok(tree.Delete(request(), pathOf(dir+"/old"), nil))
+		}
+		w.ok(tree.RemoveAll(request(), pathOf("whole"), nil))
+		r, err := w.undelete("whole", "whole", RestoreOptions{})
+		if err != nil || r.Earlier != 1 || w.at("whole/old").Attr.Ino != 0 || w.at("whole/f").Attr.Size != 1 {
+			w.Errorf("after one request for the tree: %+v, %v", r, err)
+		}
+		w.ok(tree.Delete(request(), pathOf("piecemeal/f"), nil))
+		w.ok(tree.Delete(request(), pathOf("piecemeal"), nil))
+		if _, err := w.undelete("piecemeal", "piecemeal", RestoreOptions{}); !errors.Is(err, ErrInexact) {
+			w.Errorf("after one request for each name: %v", err)
+		}
+	})
+}
+
 func TestRestore_FailsIfTheTrashIsEmptiedMeanwhile(t *testing.T) {
 	withTrash(t, func(w *cloneWorld) {
 		w.dir("d", 0o755, 0, 0)

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"context"
+	"math/rand/v2"
 
 	"dfs/fs"
 	"dfs/fs/vfs/session"
@@ -18,6 +19,16 @@ func (f *FS) OriginOf(request uint64) *Origin { return f.client.Origins.Of(reque
 // WithOrigin returns the context for all calls that serve one request. With another context, each
 // call is a request of its own.
 func WithOrigin(ctx context.Context, o *Origin) context.Context { return session.WithOrigin(ctx, o) }
+
+// AsOneRemoval returns the context for a request that removes a tree name by name. The trash then
+// knows that these names have gone together; see fs.Actor.Process.
+func AsOneRemoval(ctx context.Context) context.Context {
+	by := session.ActorOf(ctx)
+	if by.Known {
+		by.Process = rand.Uint64() | 1
+	}
+	return session.WithActor(ctx, by)
+}
 
 // WithActor returns the context for a request whose changes the trash and the audit log ascribe to somebody.
 func WithActor(ctx context.Context, by fs.Actor) context.Context { return session.WithActor(ctx, by) }
