@@ -256,6 +256,7 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		wire.Int(c, &m.Token.Uses)
 		WireTokenHash(c, &m.Secret)
 		wire.Int(c, &m.Now)
+		wire.Required(c, 1, &m.Maker, (*wire.Coder).String)
 	case *RedeemToken:
 		c.String(&m.ID)
 		WireTokenHash(c, &m.Secret)

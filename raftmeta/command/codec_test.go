@@ -81,8 +81,8 @@ func filled(t *testing.T, v reflect.Value, path string) {
 		"*command.OpenSession.Mount.Courteous": true,
 		// TestWitness_IsOnlyInTheTaggedForm has this.
 		"*command.PutNode.Node.Witness": true,
-		// TestFieldsOfLevel18_SurviveTheTaggedForm has this.
-		"*command.NoteBackup.BackupStatus.CheckBackups": true,
+		// TestLaterFields_SurviveTheTaggedForm has these.
+		"*command.NoteBackup.BackupStatus.CheckBackups": true, "*command.PutToken.Maker": true,
 		// TestTaggedForm_KeepsEveryField of package record has these.
 		"*command.SetMirror.Mirror.Policies": true, "*command.PutAccount.Account.User": true,
 		// TestReasonOfAPurge_IsOnlyInTheTaggedForm has these.

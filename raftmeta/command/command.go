@@ -215,6 +215,9 @@ type PutToken struct {
 	Token  fs.JoinToken
 	Secret fs.TokenHash
 	Now    fs.Time // the leader's time; expired tokens are deleted
+	// Maker is the name of the operator's certificate, whose revocation deletes the token. It needs
+	// feature level 19.
+	Maker string
 }
 
 // RedeemToken uses a join token once. A key that has used the token before does not consume another

@@ -97,8 +97,9 @@ func TestReasonOfAPurge_IsOnlyInTheTaggedForm(t *testing.T) {
 	}
 }
 
-func TestFieldsOfLevel18_SurviveTheTaggedForm(t *testing.T) {
+func TestLaterFields_SurviveTheTaggedForm(t *testing.T) {
 	for _, want := range []Command{
+		&PutToken{Now: 1, Maker: "ops"},
 		&NoteBackup{BackupStatus: fs.BackupStatus{Place: "p", CheckBackups: 20}, Remove: true},
 		&NoteHistory{[]fs.HistoryEntry{{Name: "n", Seen: fs.Gravity{Severity: "s", Variant: "v", Size: 1}}, {Name: "o"}}},
 	} {

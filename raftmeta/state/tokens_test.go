@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
 )
 
 const tokenID = "0123456789abcdef"
@@ -110,5 +111,22 @@ func TestPutToken_RefusesInvalidTokens(t *testing.T) {
 		if a := c.send(m); a.Err != fs.CodeExist {
 			t.Errorf("the same token with another %s: %+v", name, a)
 		}
+	}
+}
+
+func TestToken_EndsWithItsOperator(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelMachines})
+	put := putToken(2, 100, 1)
+	put.Maker = "ops-admin"
+	c.do(put)
+	c.do(&command.RevokeCertificate{Name: "laptop", Time: 2})
+	c.do(redeem(1, 3))
+	c.do(&command.RevokeCertificate{Name: "ops", Time: 4})
+	if a := c.send(redeem(2, 5)); a.Err != fs.CodeNotExist {
+		t.Errorf("the token of a revoked operator: %+v", a)
+	}
+	if a := c.send(put); a.Err != fs.CodePermission {
+		t.Errorf("a token that arrives after the revocation: %+v", a)
 	}
 }

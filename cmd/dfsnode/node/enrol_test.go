@@ -19,6 +19,7 @@ import (
 	"dfs/cluster/clusterpb"
 	"dfs/cluster/pki"
 	"dfs/fs"
+	"dfs/test/must"
 )
 
 // formed runs a node and waits until it leads its cluster.
@@ -55,6 +56,21 @@ func csr(t *testing.T) []byte {
 		t.Fatal(err)
 	}
 	return der
+}
+
+func TestRevokedOperator_LeavesNoJoinToken(t *testing.T) {
+	t.Parallel()
+	n, _ := formed(t)
+	for _, operator := range []string{"ops-admin", "colleague"} {
+		token := must.Get(n.certs.tls.NewToken(pki.RoleNode))
+		known := fs.JoinToken{ID: token.ID, Role: "node", Expires: fs.TimeOf(time.Now().Add(time.Hour)), Uses: 1}
+		ctx := fs.WithOperator(t.Context(), fs.Operator{Certificate: operator})
+		must.Succeed(t, n.meta.PutToken(ctx, known, pki.HashSecret(token.Secret())))
+	}
+	must.Succeed(t, n.meta.RevokeCertificate(t.Context(), "ops"))
+	if left := must.Get(n.meta.Tokens(t.Context())); len(left) != 1 {
+		t.Errorf("the tokens are %+v, want that of the colleague", left)
+	}
 }
 
 func TestEnrol_RetriesWithTheSameKeyCountAsOneUse(t *testing.T) {

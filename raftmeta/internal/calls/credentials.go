@@ -66,7 +66,12 @@ func (a *Admin) PutToken(ctx context.Context, t fs.JoinToken, secret fs.TokenHas
 	if err := a.checkNoMirror(ctx); err != nil {
 		return err
 	}
-	_, err := a.node.Change(ctx, &command.PutToken{Token: t, Secret: secret, Now: fs.TimeOf(time.Now())})
+	put := &command.PutToken{Token: t, Secret: secret, Now: fs.TimeOf(time.Now()), Maker: fs.OperatorOf(ctx).Certificate}
+	_, err := a.node.Change(ctx, put)
+	if errors.Is(err, fs.ErrNotSupported) { // a rolling upgrade is under way
+		put.Maker = ""
+		_, err = a.node.Change(ctx, put)
+	}
 	return describe("record join token", t.ID, err)
 }
 

@@ -230,6 +230,7 @@ func (m *Model) apply(cmd command.Command) state.Reply {
 		if _, revoked := m.revoked[c.Name]; !revoked {
 			m.revoked[c.Name] = c.Time
 			maps.DeleteFunc(m.sessions, func(_ fs.SessionID, s *session) bool { return s.owner.Name == c.Name })
+			maps.DeleteFunc(m.tokens, func(_ string, t *token) bool { return t.Maker == c.Name || t.Maker == c.Name+"-admin" })
 		}
 	case *command.RestoreCertificate:
 		if _, revoked := m.revoked[c.Name]; !revoked {

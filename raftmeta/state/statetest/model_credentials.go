@@ -6,6 +6,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -22,6 +23,9 @@ func (m *Model) putToken(c *command.PutToken) fs.Code {
 	if len(c.Token.ID) != fs.TokenIDBytes || c.Token.Role == "" || c.Token.Uses < 1 || c.Token.Uses > fs.TokenUsesMax ||
 		c.Token.Expires <= c.Now || c.Token.Expires > c.Now+fs.TokenLifeMax {
 		return fs.CodeInvalid
+	}
+	if _, revoked := m.revoked[strings.TrimSuffix(c.Maker, "-admin")]; revoked {
+		return fs.CodePermission
 	}
 	alive := m.unexpired(c.Now)
 	if old := alive[c.Token.ID]; old != nil && (old.Token != c.Token || old.Secret != c.Secret) {
@@ -82,8 +86,12 @@ func (g *Generator) token() command.Command {
 	case 0:
 		return &command.RevokeToken{ID: id}
 	case 1, 2:
-		return &command.PutToken{Token: fs.JoinToken{ID: id, Role: role, Expires: g.now + fs.Time(g.choose(60)),
+		put := &command.PutToken{Token: fs.JoinToken{ID: id, Role: role, Expires: g.now + fs.Time(g.choose(60)),
 			Uses: g.choose(3)}, Secret: secret, Now: g.tick()}
+		if g.level >= state.LevelMachines {
+			put.Maker = []string{"n", "n-admin", "other"}[g.step%3]
+		}
+		return put
 	}
 	return &command.RedeemToken{Redemption: fs.Redemption{ID: id, Secret: secret, Role: role,
 		Key: fs.TokenHash{byte(g.choose(4))}}, Now: g.tick()}

@@ -149,7 +149,9 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 	case *command.RemoveAccountAt:
 		err = c.credentials.removeLogin(m.Name, m.Now)
 	case *command.RevokeCertificate:
-		err = c.sessions.revokeCertificate(m)
+		if err = c.sessions.revokeCertificate(m); err == nil {
+			err = c.credentials.revokeTokens(m.Name)
+		}
 	case *command.AddCertificates:
 		err = c.credentials.addCertificates(m)
 	case *command.SetGateway:

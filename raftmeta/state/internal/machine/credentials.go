@@ -18,11 +18,14 @@ func (c *credentials) putToken(m *command.PutToken) error {
 		t.Expires <= m.Now || t.Expires-m.Now > fs.TokenLifeMax {
 		return record.Refuse(fs.ErrInvalid)
 	}
+	if err := c.checkMaker(m.Maker); err != nil {
+		return err
+	}
 	left, err := c.expireTokens(m.Now)
 	if err != nil {
 		return err
 	}
-	fresh := record.Token{Secret: m.Secret, Role: t.Role, Expires: t.Expires, Uses: t.Uses}
+	fresh := record.Token{Secret: m.Secret, Role: t.Role, Expires: t.Expires, Uses: t.Uses, Maker: m.Maker}
 	var old record.Token
 	found, err := record.Get(c.KV, record.TokenKey(t.ID), &old)
 	switch {
@@ -39,11 +42,35 @@ func (c *credentials) putToken(m *command.PutToken) error {
 	return c.Put(record.TokenKey(t.ID), &fresh)
 }
 
+// checkMaker refuses an operator who was revoked while the command was on its way.
+func (c *credentials) checkMaker(maker string) error {
+	list, err := record.RevokedCertificates(c.KV)
+	if err == nil && slices.ContainsFunc(list, func(r fs.RevokedCertificate) bool { return revokesOperator(r.Name, maker) }) {
+		err = record.Refuse(fs.ErrPermission)
+	}
+	return err
+}
+
+// revokesOperator reports whether a revoked name covers the certificate of an operator.
+func revokesOperator(revoked, operator string) bool {
+	return operator == revoked || fs.MachineOf(operator, "admin") == revoked
+}
+
+// revokeTokens deletes the tokens of the operators whom a revoked name covers.
+func (c *credentials) revokeTokens(revoked string) error {
+	_, err := c.deleteTokens(func(t *record.Token) bool { return revokesOperator(revoked, t.Maker) })
+	return err
+}
+
 // expireTokens deletes expired tokens and returns the number of the others.
 func (c *credentials) expireTokens(now fs.Time) (left int, err error) {
+	return c.deleteTokens(func(t *record.Token) bool { return t.Expires <= now })
+}
+
+func (c *credentials) deleteTokens(isOver func(*record.Token) bool) (left int, err error) {
 	var over [][]byte
 	err = record.List(c.KV, record.KeyToken, nil, func(key []byte, t *record.Token) bool {
-		if t.Expires <= now {
+		if isOver(t) {
 			over = append(over, slices.Clone(key))
 		} else {
 			left++

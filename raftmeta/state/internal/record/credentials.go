@@ -14,6 +14,7 @@ type Token struct {
 	Expires fs.Time
 	Uses    int // left
 	Keys    []fs.TokenHash
+	Maker   string // see command.PutToken
 }
 
 func (r *Token) wire(c *wire.Coder) {
@@ -22,6 +23,7 @@ func (r *Token) wire(c *wire.Coder) {
 	wire.Int(c, &r.Expires)
 	wire.Int(c, &r.Uses)
 	wire.Slice(c, &r.Keys, command.WireTokenHash)
+	wire.Required(c, 1, &r.Maker, (*wire.Coder).String)
 }
 
 // Login is an account with which users log in over HTTP (fs.Account), without its name. In this

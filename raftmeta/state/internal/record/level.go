@@ -162,8 +162,8 @@ const (
 	// LevelTrashOwners adds fs.Actor.Process, fs.EmptyTrash and personal values of fs.XattrTrash. A
 	// squashed session clones from the past only what it may write.
 	LevelTrashOwners = 19
-	// LevelMachines adds command.AddCertificates and command.SetGateway. From then on only gateways
-	// get the secrets of accounts.
+	// LevelMachines adds command.AddCertificates, command.SetGateway and command.PutToken.Maker. From
+	// then on only gateways get the secrets of accounts.
 	LevelMachines = 19
 	// LevelWholeSearches lets no search through the names of a file end at a bound with the answer
 	// "no": neither the scope check of a bound session, nor the search for the quota tree with all names.
@@ -219,6 +219,10 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelPlacement
 	case *command.CreateSnapshot, *command.RemoveSnapshot, *command.ScheduleSnapshots:
 		needs = LevelSnapshots
+	case *command.PutToken:
+		if m.Maker != "" {
+			needs = LevelMachines
+		}
 	case *command.PutAccount:
 		needs = levelAccounts
 		if m.Account.User != "" {

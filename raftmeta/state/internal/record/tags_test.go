@@ -35,6 +35,7 @@ var growing = map[Value]string{
 	&Orphan{}:        "1002014c79010700",
 	&Removal{}:       "10722602011a040a014b012a02012500011379010700",
 	&Emptying{}:      "104d02015879010700",
+	&Token{}:         "10204e00000000000000000000000000000000000000000000000000000000000000011908a80101207b000000000000000000000000000000000000000000000000000000000000000202017879010700",
 	&Deletions{}:     "10590202014979010700",
 }
 
@@ -71,6 +72,8 @@ func fill(v reflect.Value, path string) {
 		v.SetBool(true)
 	case v.CanInt():
 		v.SetInt(int64(n))
+	case v.Kind() == reflect.Array:
+		fill(v.Index(0), path)
 	default:
 		v.SetUint(uint64(n))
 	}
