@@ -146,7 +146,7 @@ func TestMoveOver_KeepsTheContentOfAHugeFile(t *testing.T) {
 	}
 }
 
-func TestMoveOver_ReplacesALinkedFileThatIsTooLargeForTheTrash(t *testing.T) {
+func TestMoveOver_RefusesALinkedFileThatIsTooLargeForTheTrash(t *testing.T) {
 	for _, named := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			w, ctx := newWorld(t, memleader.Config{Trash: true}), ctxT(t)
@@ -160,8 +160,8 @@ func TestMoveOver_ReplacesALinkedFileThatIsTooLargeForTheTrash(t *testing.T) {
 			} else {
 				_, err = m.nameless([]byte("new")).MoveOver(ctx, m.entryOf("f"), "temp", Metadata{})
 			}
-			must.Succeed(t, err)
-			m.open("link", 0).mustBe(t, []byte("new"))
+			mustBeErr(t, err, fs.ErrTooManyExtents)
+			m.open("link", 0).mustBe(t, []byte("old"))
 		})
 	}
 }

@@ -213,7 +213,7 @@ func (f *FS) replaceFrom(ctx context.Context, dst *fs.Attr, keep *fs.KeepContent
 
 // MoveOver is MoveInto for files of any size, if h's file has no name. A huge file gets a new inode; see
 // DESIGN.md, "Huge files". temp is a name that is free in the directory of dst. The old content goes to
-// the trash, from feature level 16 on; but see replaceHuge.
+// the trash, from feature level 16 on.
 func (h *Handle) MoveOver(ctx context.Context, dst Entry, temp string, m Metadata) (fs.Attr, error) {
 	ctx = h.f.client.Begin(ctx)
 	keep, err := h.f.keepOp(ctx, &dst)
@@ -232,9 +232,8 @@ func (h *Handle) MoveOver(ctx context.Context, dst Entry, temp string, m Metadat
 		a, err = h.f.renameOver(ctx, from, dst, m)
 	}
 	if slices.Contains(keepsInode, fs.CodeOf(err)) {
-		return h.f.replaceHuge(keep, func(keep *fs.KeepContent) (fs.Attr, error) {
-			return h.replaceContent(ctx, dst.guard(), keep, m, true, forExtents)
-		})
+		a, err = h.replaceContent(ctx, dst.guard(), keep, m, true, forExtents)
+		return a, explainTooLarge(err)
 	}
 	return a, h.orLost(ctx, err)
 }
@@ -252,27 +251,18 @@ func (f *FS) MoveOverFrom(ctx context.Context, dst, from Entry, aside string, m 
 	}
 	a, err = f.renameOver(ctx, from, dst, m)
 	if slices.Contains(keepsInode, fs.CodeOf(err)) {
-		return f.replaceHuge(keep, func(keep *fs.KeepContent) (fs.Attr, error) {
-			return f.replaceFrom(ctx, &dst.Attr, keep, from, aside, m, forExtents)
-		})
+		a, err = f.replaceFrom(ctx, &dst.Attr, keep, from, aside, m, forExtents)
+		return a, explainTooLarge(err)
 	}
 	return a, err
 }
 
-// replaceHuge is the last way to replace a file. It leaves out the copy for the trash if the transaction
-// is too large with it.
-func (f *FS) replaceHuge(keep *fs.KeepContent, inPlace func(*fs.KeepContent) (fs.Attr, error)) (fs.Attr, error) {
-	a, err := inPlace(keep)
-	if keep != nil && errors.Is(err, fs.ErrTooManyExtents) {
-		if a, err = inPlace(nil); err == nil {
-			f.cfg.Logger.Warn("the old content of a replaced file is too large for the trash; only snapshots have it",
-				"ino", keep.Ino, "name", keep.Name)
-		}
-	}
+// explainTooLarge adds advice to the error of the last way to replace a file.
+func explainTooLarge(err error) error {
 	if errors.Is(err, fs.ErrTooManyExtents) {
-		err = fmt.Errorf("the file is too large to be replaced in place; delete it, and upload again: %w", err)
+		return fmt.Errorf("the file is too large to be replaced in place; delete it, and upload again: %w", err)
 	}
-	return a, err
+	return err
 }
 
 // keepsInode has the refusals of renameOver after which the content may still be replaced in place.
