@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"unicode/utf8"
 )
 
 // UsageCounter adds up the space that a directory tree uses, like du(1).
@@ -142,14 +143,36 @@ func (s *TreeSize) Of(order UsageOrder) uint64 {
 // UsageEntry is a file or directory in a DiskUsage. The size of a directory is the sum of its Entries,
 // its Rest, and the directory itself: its inode, and what was deleted from it.
 type UsageEntry struct {
-	Name  string `json:"name"` // empty for DiskUsage.Top
-	IsDir bool   `json:"is_dir"`
+	Name string `json:"name"` // empty for DiskUsage.Top
+	// NameBytes carries a Name that is not UTF-8 through JSON; see KeepNameBytes.
+	NameBytes []byte `json:"name_base64,omitempty"`
+	IsDir     bool   `json:"is_dir"`
 	TreeSize
 	Denied  bool         `json:"denied,omitempty"`  // the user may not read this directory
 	Entries []UsageEntry `json:"entries,omitempty"` // largest first
 	// More is how many entries are not listed although they are within the depth, and Rest is their sum.
 	More uint64   `json:"more,omitempty"`
 	Rest TreeSize `json:"rest,omitzero"`
+}
+
+// KeepNameBytes prepares an entry and those below it for JSON, whose strings can only be UTF-8.
+func (e *UsageEntry) KeepNameBytes() {
+	if !utf8.ValidString(e.Name) {
+		e.NameBytes = []byte(e.Name)
+	}
+	for i := range e.Entries {
+		e.Entries[i].KeepNameBytes()
+	}
+}
+
+// UseNameBytes undoes KeepNameBytes, after the entry was decoded.
+func (e *UsageEntry) UseNameBytes() {
+	if e.NameBytes != nil {
+		e.Name, e.NameBytes = string(e.NameBytes), nil
+	}
+	for i := range e.Entries {
+		e.Entries[i].UseNameBytes()
+	}
 }
 
 // UserSize is the size of the inodes that one user owns. It has no SnapshotBytes and TrashBytes.

@@ -28,6 +28,18 @@ func (c *call) removeTree() error {
 	return c.noContent(err)
 }
 
+// emptyTrash purges the user's deleted files below a directory. The leader does that in the background.
+func (c *call) emptyTrash() error {
+	dir, err := c.existing()
+	if err == nil {
+		err = c.tree.EmptyOwnTrash(c.ctx, &dir.Attr)
+	}
+	if err == nil {
+		c.w.WriteHeader(http.StatusAccepted)
+	}
+	return err
+}
+
 // noContent completes a successful reply without a body.
 func (c *call) noContent(err error) error {
 	if err == nil {

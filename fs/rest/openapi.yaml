@@ -135,8 +135,10 @@ paths:
         "503": {$ref: "#/components/responses/Error"}
         "507": {$ref: "#/components/responses/Error"}
     post:
-      summary: Create a directory with ?mkdir; rename with ?rename; bring a file back from a snapshot with ?restore; copy a tree with ?clone; create a symlink with ?symlink
+      summary: Create a directory with ?mkdir; rename with ?rename; bring a file back from a snapshot with ?restore; copy a tree with ?clone; create a symlink with ?symlink; purge deleted files with ?empty_trash
       parameters:
+        - {name: empty_trash, in: query, allowEmptyValue: true, schema: {type: string},
+           description: "Purge the caller's own files from the trash of a directory and its subdirectories"}
         - {name: symlink, in: query, schema: {type: string},
            description: "The target of a new symlink. From an account, it must be relative, and must not contain the name .."}
         - $ref: "#/components/parameters/mkdir"
@@ -153,6 +155,7 @@ paths:
       responses:
         "200": {description: "With progress: lines of JSON with done and total. The last one has complete, or the code and message of an error. After a restore, earlier counts the files that were deleted before the removal, and have not come back"}
         "201": {description: "The directory or symlink was created, the file was restored, or the clone was made"}
+        "202": {description: "With empty_trash: the cluster has recorded the request, and purges the files in the background"}
         "204": {description: The file was renamed}
         "400": {$ref: "#/components/responses/Error"}
         "401": {$ref: "#/components/responses/Error"}
@@ -161,6 +164,7 @@ paths:
         "409": {$ref: "#/components/responses/Error"}
         "412": {$ref: "#/components/responses/Error"}
         "500": {$ref: "#/components/responses/Error"}
+        "501": {$ref: "#/components/responses/Error"}
         "503": {$ref: "#/components/responses/Error"}
         "507": {$ref: "#/components/responses/Error"}
     delete:
@@ -301,6 +305,7 @@ components:
           required: [name, is_dir]
           properties:
             name: {type: string, description: Empty for the top; invalid UTF-8 is replaced by U+FFFD}
+            name_base64: {type: string, format: byte, description: The exact name if it is not UTF-8}
             is_dir: {type: boolean}
             denied: {type: boolean, description: The caller may not read this directory}
             entries: {type: array, description: The largest first, items: {$ref: "#/components/schemas/UsageEntry"}}

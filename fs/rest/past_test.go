@@ -10,9 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"dfs/blob/memstore"
 	"dfs/fs"
 	"dfs/fs/access"
 	"dfs/fs/vfs"
+	"dfs/raftmeta/memleader"
+	"dfs/test/must"
 )
 
 func (w *world) snapshot(name string) {
@@ -219,5 +222,27 @@ func TestProtectedPaths_NeedWhatFilesNeed(t *testing.T) {
 		if a.Code != want {
 			t.Errorf("%q: %d, want %d: %s", header, a.Code, want, a.Body)
 		}
+	}
+}
+
+func TestEmptyTrash_PurgesOnlyTheFilesOfTheUser(t *testing.T) {
+	t.Parallel()
+	user := User{Root: true}
+	cfg := Config{Login: access.Login{Local: func(*http.Request) (User, error) { return user, nil }}}
+	w := newWorldWith(t, memleader.Config{Trash: true}, cfg, memstore.Config{Node: "n1"}, nil)
+	must.Get(w.front.Setattr(t.Context(), fs.RootIno, fs.Setattr{Set: fs.SetMode, Mode: 0o777}))
+	inTrash := func(name string) int { return w.ask("GET", PastPrefix+"/.snapshots/.trash/"+name, nil).StatusCode }
+	for name, uid := range map[string]uint32{"a": alice, "b": bob} {
+		user = User{UID: uid, GID: staff, Groups: []uint32{staff}}
+		w.put("/"+name, "secret").is(t, 201, "")
+		w.ask("DELETE", Prefix+"/"+name, nil).is(t, 204, "")
+	}
+	user = User{UID: alice, GID: staff, Groups: []uint32{staff}}
+	w.ask("POST", PastPrefix+"/.snapshots/.trash?empty_trash", nil).is(t, 403, "read_only")
+	w.ask("POST", Prefix+"/?empty_trash", nil).is(t, 202, "")
+	user = User{Root: true}
+	must.Happen(t, time.Minute, "the user's file is purged", func() bool { return inTrash("a") == 404 })
+	if status := inTrash("b"); status != 200 {
+		t.Errorf("the file of another user has status %d", status)
 	}
 }

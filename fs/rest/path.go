@@ -45,7 +45,8 @@ func clean(raw string, decode func(string) (string, error)) (access.Path, error)
 		if err := checkName(name); err != nil {
 			return access.Path{}, err
 		}
-		if total += len(name) + 1; total > pathMax {
+		total += len(name) + 1
+		if total > pathMax {
 			return access.Path{}, newError(http.StatusBadRequest, "name_too_long",
 				fmt.Sprintf("the path has more than %d bytes", pathMax))
 		}

@@ -35,6 +35,7 @@ var routes = []route{
 	{"POST", "mkdir", nil, []int{201, 409, 412, 507}, (*call).mkdir},
 	{"PUT", "rename", nil, []int{204, 409, 412, 507}, (*call).rename},
 	{"POST", "rename", nil, []int{204, 409, 412, 507}, (*call).rename},
+	{"POST", "empty_trash", nil, []int{202, 409, 501}, (*call).emptyTrash},
 	{"POST", "clone", []string{"progress"}, []int{200, 201, 409, 507}, (*call).clone},
 	{"POST", "restore", []string{"tree", "progress"}, []int{200, 201, 409, 412, 507}, (*call).restore},
 }

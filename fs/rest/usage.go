@@ -43,6 +43,7 @@ func (c *call) usage() error {
 	if err != nil {
 		return err
 	}
+	u.Top.KeepNameBytes()
 	h := c.w.Header()
 	h.Set("Content-Type", "application/json")
 	h.Set("Cache-Control", "no-store")

@@ -89,3 +89,18 @@ func TestUsage_OfASnapshotFollowsThePathAsOtherRequestsDo(t *testing.T) {
 		}
 	}
 }
+
+func TestUsage_HasTheExactBytesOfNames(t *testing.T) {
+	t.Parallel()
+	count := &counter{}
+	w := newWorld(t, Config{Usage: count})
+	count.world = w
+	w.ask("POST", Prefix+"/d?mkdir", nil).is(t, 201, "")
+	w.put("/d/caf%E9", noise(4096)).is(t, 201, "")
+	var u fs.DiskUsage
+	must.Succeed(t, json.Unmarshal(w.get("/?usage&depth=2").is(t, 200, "").body, &u))
+	u.Top.UseNameBytes()
+	if name := u.Top.Entries[0].Entries[0].Name; name != "caf\xe9" {
+		t.Errorf("the name is %q", name)
+	}
+}

@@ -200,5 +200,6 @@ func usageOverHTTP(ctx context.Context, c *remote.Client, r *fs.DiskUsageRequest
 	if err := json.NewDecoder(resp.Body).Decode(&report.DiskUsage); err != nil || report.Top.Files+report.Top.Dirs == 0 {
 		return nil, fmt.Errorf("the node has not returned the sizes of %s; it may run an older version of dfs", r.Path)
 	}
+	report.Top.UseNameBytes()
 	return report, nil
 }
