@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -133,6 +133,9 @@ func (r *update) announce(e *Entry, old fs.Ino) {
 
 // draftPrefix begins the temporary name of a new copy. When the copy is complete, it replaces the old file.
 const draftPrefix = ".dfs-import-"
+
+// draftName matches the whole name, whose end comes from rand.Text.
+var draftName = regexp.MustCompile("^" + regexp.QuoteMeta(draftPrefix) + "[A-Z2-7]{26,}$")
 
 // reuse sets e.made to old if that inode can be the copy of an entry. Otherwise it returns a free name for
 // the new copy.
@@ -300,7 +303,7 @@ func (r *update) removeOthers(ctx context.Context, dir *Entry) error {
 		has, err := r.To.Lookup(ctx, dir.made, name)
 		switch {
 		case err != nil:
-		case strings.HasPrefix(name, draftPrefix) && !has.IsDir():
+		case draftName.MatchString(name) && !has.IsDir():
 			if !r.DryRun {
 				err = r.To.Unlink(ctx, dir.made, name)
 			}

@@ -179,7 +179,10 @@ func TestImport_KeepsTheOldCopyOfAFileThatChangesMeanwhile(t *testing.T) {
 	writer := s.c.StartProgram("writer", "sh", "-c", "while sleep 0.1; do echo line >> "+s.dir+"/log; done")
 	s.run(1, "--rate 2MiB", "log has changed while it was read")
 	writer.Kill()
-	s.m.Sh(time.Minute, `test "$(ls -A data) $(cat data/log)" = "log first"; touch data/.dfs-import-OF-A-CRASH`)
+	s.m.Sh(time.Minute, `test "$(ls -A data) $(cat data/log)" = "log first"; cd data
+		touch .dfs-import-notes .dfs-import-LEFTBYACRASH23456723456723`)
+	s.run(0, "")
+	s.m.Sh(time.Minute, "rm data/.dfs-import-notes") // it is no draft, so it has stayed
 	s.run(0, "")
 	s.wantEqual()
 }
