@@ -45,6 +45,8 @@ var pathCommands = []pathCommand{
 	{line: "rm -r {d/copy/}", then: "test ! -e d/copy"},
 	{line: "trash ls {d/}", says: "copy/"},
 	{line: "undelete {d/copy/}", then: "test -f d/copy/passwd"},
+	{line: "rm {d/copy/passwd}"},
+	{line: "undelete --to {d/other} {d/copy/passwd}", then: "test -f d/other"},
 	{line: "trash empty {missing/}", says: "TOP/missing", code: 1},
 	{line: "quota set {missing/} --inodes 9", says: "TOP/missing", code: 1},
 	{line: "quota rm {d/}", says: "TOP/d", code: 1},
@@ -104,6 +106,9 @@ func TestEveryCommand_TakesPathsAsPeopleTypeThem(t *testing.T) {
 	m.Sh(time.Minute, "echo content >top; rm top")
 	if err := run(work, "undelete", "/top").Failure(); err != nil {
 		t.Fatal(err)
+	}
+	if r := run(work, "rm", "--token-file", "token", m.Path("top")); !strings.Contains(r.Err, "an account has a root of its own") {
+		t.Errorf("an account removes through the mount: exit code %d\n%s", r.Code, r.Err)
 	}
 	m.Sh(time.Minute, "grep -q content top")
 }

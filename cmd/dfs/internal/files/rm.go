@@ -74,6 +74,9 @@ func rm(a *admin.Options, cmd *cobra.Command, o *rmOptions, arg string) error {
 		if err != nil {
 			return err
 		}
+		if local != nil && o.TokenFile != "" {
+			return paths.AccountInMountError(arg)
+		}
 		if local != nil {
 			return o.rmLocal(cmd.Context(), name, cmd.ErrOrStderr())
 		}

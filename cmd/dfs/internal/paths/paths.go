@@ -187,12 +187,13 @@ func FilePath(ctx context.Context, a *admin.Options, c *remote.Client, arg strin
 	case local == nil:
 		return RemotePath(arg), checkNotLocal(arg)
 	case c.Token != "":
-		return "", errAccountInMount(arg)
+		return "", AccountInMountError(arg)
 	}
 	return ClusterPath(ctx, a, arg)
 }
 
-func errAccountInMount(arg string) error {
+// AccountInMountError refuses a path in a mount for a command that acts as an account.
+func AccountInMountError(arg string) error {
 	return admin.UsageError("%s is in a mount, and an account has a root of its own; write %s/PATH", arg, remote.Prefix)
 }
 

@@ -2,6 +2,7 @@ package trash
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	iofs "io/fs"
@@ -55,9 +56,7 @@ func UndeleteCommand(a *admin.Options) *cobra.Command {
 				return fmt.Errorf("--to needs exactly one PATH")
 			}
 			ctx := cmd.Context()
-			if paths.IsRemote(o.to) {
-				o.to, err = paths.MountedPath(ctx, a, o.to)
-			}
+			o.to, err = mountedTarget(ctx, a, o.to, args[0])
 			for n := 0; n < len(args) && err == nil; n++ {
 				var path string
 				if path, err = paths.MountedPath(ctx, a, args[n]); err == nil {
@@ -73,6 +72,16 @@ func UndeleteCommand(a *admin.Options) *cobra.Command {
 		"take whatever the trash has of a directory: also files that were deleted before its removal, "+
 			"and even if some are missing")
 	return output.PrintsJSONLines[undeleted](cmd, "path")
+}
+
+// mountedTarget reads --to by the rule for paths. Beside a path in a mount, only a target with the
+// prefix begins at the root of the filesystem: /tmp/f must not become dfs:/tmp/f.
+func mountedTarget(ctx context.Context, a *admin.Options, to, path string) (string, error) {
+	local, err := paths.Locate(path)
+	if err != nil || to == "" || local != nil && !paths.IsRemote(to) {
+		return to, err
+	}
+	return paths.MountedPath(ctx, a, to)
 }
 
 // undeleted is a file or directory that is back.
@@ -135,7 +144,8 @@ func alternatives(from oldCopy) string {
 	return fmt.Sprintf("%s, and --snapshot %s brings it back as it was then", all, from.snapshot)
 }
 
-// splitMissing returns the first name of a path that is no directory, with the path to it, and the names after it.
+// splitMissing cuts a path behind its first name that is no directory. It returns the path up to there,
+// and the names that follow.
 func splitMissing(path string) (first string, below []string) {
 	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
 		if dir, err := os.Stat(filepath.Dir(path)); err == nil && dir.IsDir() || err != nil && !isMissing(err) {
