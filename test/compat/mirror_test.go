@@ -31,7 +31,8 @@ func continueMirrors(t *testing.T, r *harness.Release) {
 		primary.sh(m, dfs, fmt.Sprintf(`head -c 300k /dev/urandom | tee -a data/log >$(mktemp -p data); sync data/* data
 			$DFS backup %s; $DFS backup %s`, source[plain], source[encrypted]))
 	}
-	// A mirror has the policies of its source from level 16 on. isAsReleased says that the release made its last round.
+	// A mirror has the policies of its source from level 16 on. isAsReleased says that the release made
+	// its last round.
 	tryOut := func(c *cluster, isAsReleased bool) {
 		c.sh(m, today, "$DFS mirror promote")
 		if r.Level >= state.LevelClasses || !isAsReleased {

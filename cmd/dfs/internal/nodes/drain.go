@@ -120,7 +120,7 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 	if err != nil {
 		return err
 	}
-	began := survey.FromLeader(ctx, c, before).Relocation.Began
+	began := before.Relocation.Began
 	isNew, err := manage.BeginDrain(ctx, c, id)
 	if err != nil {
 		return err
