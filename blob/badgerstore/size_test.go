@@ -203,11 +203,12 @@ func TestSize_DiskBytes(t *testing.T) {
 	}
 }
 
-// The value-log files are sparse, and as long as those of a large disk.
+// The value-log files are sparse, and as long as those of a large disk. The page tables of the rest of
+// the process change by some ten KiB meanwhile, so the files must take far more than that.
 func TestSize_ColdStart(t *testing.T) {
 	tier.Slow.Test(t)
 	dir, moved := countingDisk(t)
-	size.Flat(t, size.N(20, 1000), "files of 512 MiB", func(n int) size.Costs {
+	size.Flat(t, size.N(200, 1000), "files of 512 MiB", func(n int) size.Costs {
 		cfg := testConfig(t, filepath.Join(dir, fmt.Sprint(n)))
 		closeStore(t, openStore(t, cfg))
 		logs := filepath.Join(cfg.Dir, badgerDir)
@@ -219,9 +220,13 @@ func TestSize_ColdStart(t *testing.T) {
 		}
 		bytes, tables := moved(), size.OfProcess(t, os.Getpid(), "status", "VmPTE")
 		defer closeStore(t, openStore(t, cfg))
+		tables = (size.OfProcess(t, os.Getpid(), "status", "VmPTE") - tables) / float64(n)
+		if tables > 8 {
+			t.Errorf("each of %d files takes %.1f KiB of page tables, and DESIGN.md says 8", n, tables)
+		}
 		return size.Costs{
 			"KiB that a cold start moves, for each file":      (moved() - bytes) / 1024 / float64(n),
-			"KiB of page tables after a start, for each file": (size.OfProcess(t, os.Getpid(), "status", "VmPTE") - tables) / float64(n),
+			"KiB of page tables after a start, for each file": tables,
 		}
 	})
 }
