@@ -46,10 +46,29 @@ func (e *Entry) failed(err error) error {
 
 // link holds the state that all hard links to one source file share.
 type link struct {
-	names uint32 // that the walk has not met
+	names uint32        // that the walk has not met
+	last  chan struct{} // closed when the name that the walk has met last is done; nil before the first
 
-	mu     sync.Mutex // guards copies, and is held while a name is made
-	copies []fs.Ino   // more than one if the names lie on both sides of a border that links cannot cross
+	// copies belongs to the name whose turn it is. It has more than one inode if the names lie on both
+	// sides of a border that links cannot cross.
+	copies []fs.Ino
+}
+
+// inTurn is called by the walk for each name. The function that it returns runs job after those of the
+// earlier names, so the result does not depend on which goroutine is faster. A nil link has one name.
+func (l *link) inTurn(job func() error) func() error {
+	if l == nil {
+		return job
+	}
+	before, done := l.last, make(chan struct{})
+	l.last = done
+	return func() error {
+		defer close(done)
+		if before != nil {
+			<-before
+		}
+		return job()
+	}
 }
 
 // Tree is what a walk reads. Its methods may be called from any goroutine.

@@ -96,10 +96,10 @@ func (w *writer) Enter(ctx context.Context, e *Entry) (descend bool, _ error) {
 		return err == nil, w.judge(e, err)
 	}
 	parent.jobs.Add(1)
-	return false, w.start(ctx, e, func() error {
+	return false, w.start(ctx, e, e.link.inTurn(func() error {
 		defer parent.jobs.Done()
 		return w.name(ctx, e, parent.ino, old)
-	})
+	}))
 }
 
 // Leave implements Visitor. A directory gets its attributes after its entries, which would change its
@@ -168,8 +168,6 @@ func (w *writer) name(ctx context.Context, e *Entry, parent, old fs.Ino) (err er
 			return err
 		}
 	}
-	e.link.mu.Lock()
-	defer e.link.mu.Unlock()
 	if old != 0 && slices.Contains(e.link.copies, old) {
 		return nil
 	}
