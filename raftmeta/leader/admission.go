@@ -48,23 +48,23 @@ func (l *Leader) admitAddition(ctx context.Context, s fs.SessionID, add *fs.Addi
 	case free >= bytes: // the next reports show whether the recent blobs have taken that
 		return true, nil
 	}
-	wait, err = l.awaitsSpace(l.space.Recent)
+	wait, err = l.awaitsSpace(l.space.Recent, bytes)
 	if wait || err != nil || bytes <= fs.InlineMax { // such a write may fit into the metadata
 		return wait, err
 	}
 	l.tidy(ctx) // a mount may have deleted files a moment ago
-	wait, err = l.awaitsSpace(l.space.Measure)
+	wait, err = l.awaitsSpace(l.space.Measure, bytes)
 	if wait || err != nil || obstacle != space.DisksFull {
 		return wait, err
 	}
 	return false, fmt.Errorf("the disks of the storage nodes are full: %w", fs.ErrNoSpace)
 }
 
-// awaitsSpace reports whether writes will work again when the unused data has given way. If so, it
-// notes that a writer waits.
-func (l *Leader) awaitsSpace(estimate func(state.View) (freeing.Capacity, error)) (bool, error) {
+// awaitsSpace reports whether a write of so many bytes will work when the unused data has given way. If
+// so, it notes that a writer waits.
+func (l *Leader) awaitsSpace(estimate func(state.View) (freeing.Capacity, error), bytes int64) (bool, error) {
 	c, err := localValue(l, estimate)
-	if err != nil || c.Available(space.Worthwhile) <= 0 {
+	if err != nil || !c.IsWorthWaiting(bytes) {
 		return false, err
 	}
 	l.space.Full.Waits(c.Owed())

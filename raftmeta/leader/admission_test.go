@@ -383,3 +383,19 @@ func TestSnapshots_WaitForTheTrashInEachShortage(t *testing.T) {
 		f.want("s")
 	})
 }
+
+func TestWrite_OnASmallFullDiskFailsAtOnce(t *testing.T) {
+	testFilled(t, func(t *testing.T, f *filled) {
+		const total = 40 * mib
+		for i := range f.nodes {
+			f.nodes[i].Load = fs.Load{DiskTotalBytes: total, DiskFreeBytes: space.Writes.Bytes(total) + mib - 1}
+		}
+		if wait, err := f.admit(0, mib); wait || !errors.Is(err, fs.ErrNoSpace) || f.l.GivesWay() {
+			t.Errorf("nothing can be freed, and the write waits: %v, %v", wait, err)
+		}
+		f.remove(2)
+		if wait, err := f.admit(0, mib); !wait || err != nil {
+			t.Errorf("the trash has a blob, and the write waits: %v, %v", wait, err)
+		}
+	})
+}

@@ -48,7 +48,7 @@ func (l *Leader) GivesWay() (does bool) {
 	case obstacle == space.DisksFull:
 		var c freeing.Capacity
 		c, err = localValue(l, l.space.Recent)
-		does = c.Available(space.Worthwhile) > 0
+		does = c.IsWorthWaiting(fs.BlobMax)
 	}
 	return does && err == nil
 }

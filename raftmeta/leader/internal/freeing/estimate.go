@@ -45,6 +45,12 @@ func (c *Capacity) Available(above space.Level) int64 {
 	return c.FreeSoon(above) + int64(c.Sum()+c.unreported) - c.overdue
 }
 
+// IsWorthWaiting reports whether a write of so many bytes should wait for the unused data to give way.
+// On a small disk, less than one write lies between the levels Writes and Worthwhile.
+func (c *Capacity) IsWorthWaiting(bytes int64) bool {
+	return c.Available(space.Worthwhile) > 0 && c.Available(space.Writes) >= bytes
+}
+
 // Estimator computes the Capacity during one leader term. Its methods may be called from any goroutine.
 type Estimator struct {
 	Nodes    func() fs.Event
