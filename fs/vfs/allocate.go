@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,8 @@ import (
 	"dfs/fs/vfs/writeback"
 )
 
-// Allocate is fallocate(2); Ino and Time of op are set here.
+// Allocate is fallocate(2); Ino and Time of op are set here. It fails with ErrQuota or ErrNoSpace if the
+// holes in the range cannot be filled now, but reserves nothing.
 func (h *Handle) Allocate(ctx context.Context, op fs.Allocate) error {
 	ctx, err := h.beginWrite(ctx)
 	if err != nil {
@@ -22,6 +24,11 @@ func (h *Handle) Allocate(ctx context.Context, op fs.Allocate) error {
 	}
 	if off > fs.SizeMax || length > fs.SizeMax-off {
 		return fmt.Errorf("allocate up to %d: %w", off+length, fs.ErrFileTooBig)
+	}
+	if op.Mode != fs.AllocatePunch {
+		if err := h.checkFillable(ctx, fs.Range{From: off, To: off + length}); err != nil {
+			return err
+		}
 	}
 	if op.Mode == fs.AllocatePlain && op.KeepSize && !op.KillPriv {
 		return nil // space is not reserved for single files
@@ -39,6 +46,33 @@ func (h *Handle) Allocate(ctx context.Context, op fs.Allocate) error {
 		return step, nil
 	})
 	return err
+}
+
+// checkFillable is CheckRoom for the holes in a range.
+func (h *Handle) checkFillable(ctx context.Context, r fs.Range) error {
+	holes := r.To - r.From
+	if h.f.fitsForCertain(int64(holes)) {
+		return nil
+	}
+	if err := h.n.Flush(ctx); err != nil { // the leader must know the file, and its data
+		return err
+	}
+	for r.From < r.To {
+		step, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
+		lay, err := h.f.client.LayoutAround(step, h.Ino(), r)
+		cancel()
+		if err != nil {
+			return fs.UnavailableIfUnknown(err)
+		}
+		end := min(cmp.Or(lay.More, r.To), r.To)
+		for _, e := range lay.Extents {
+			if from, to := max(e.Off, r.From), min(e.End(), end); from < to {
+				holes -= to - from
+			}
+		}
+		r.From = end
+	}
+	return h.CheckRoom(ctx, int64(holes))
 }
 
 // allocate is one step of Allocate.

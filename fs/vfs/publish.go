@@ -18,11 +18,15 @@ import (
 // uncheckedMax is the length of an upload that fits for certain unless space is limited, bytes.
 const uncheckedMax = 64 << 20
 
+func (f *FS) fitsForCertain(size int64) bool {
+	return size <= 0 || size <= uncheckedMax && !f.client.Nodes.Limited()
+}
+
 // CheckRoom returns ErrQuota or ErrNoSpace if h's file certainly cannot take size bytes. An upload can
 // then be refused before its content is sent. Writes still report all other errors.
 func (h *Handle) CheckRoom(ctx context.Context, size int64) error {
 	c := h.f.client
-	if size <= 0 || size <= uncheckedMax && !c.Nodes.Limited() {
+	if h.f.fitsForCertain(size) {
 		return nil
 	}
 	_, err := c.Reserve(c.Begin(ctx), &fs.Addition{Ino: h.Ino(), Announced: uint64(size)}, fs.Return{})

@@ -52,6 +52,7 @@ type call struct {
 	allCopies   bool        // it refuses to go on with only the minimum of copies
 	contested   bool        // it may fail with EBUSY or a conflict when other calls interfere
 	atQuota     bool        // at some moment, a quota had no room for it
+	punches     bool        // it is an fallocate that needs no room
 	missesMount bool        // its snapshot may lack the work of a silent mount
 	linked      fs.Ino      // the file to which it adds a name
 	blobBytes   uint64      // that the log has mapped to blobs with the time of this call

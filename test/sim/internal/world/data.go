@@ -166,6 +166,9 @@ func (c *caller) fallocate() {
 	op := fs.Allocate{Off: c.blocks.bytes(off), Len: c.blocks.bytes(count), Mode: fs.AllocateMode(c.pick(3))}
 	op.KeepSize = op.Mode == fs.AllocatePunch || op.Mode == fs.AllocateZero && c.pick(3) == 0
 	k := c.beginOn(h, "fallocate %d at %d+%d, mode %d, keep size %t", h.Ino(), off, count, op.Mode, op.KeepSize).changing()
+	if op.Mode == fs.AllocatePunch {
+		k.punches, k.atQuota = true, false
+	}
 	c.end(k, h.Allocate(k.ctx, op))
 	c.change(k, func(f *model.File) {
 		if f.Allow(model.Mtime, model.Is(0)); op.Mode != fs.AllocatePlain {

@@ -46,6 +46,11 @@ func (w *world) additionOf(k *call) (most fs.Usage, payers []state.Payer) {
 		most.Bytes = w.blocks.bytes(1)
 	case "write":
 		most.Bytes = w.blocks.bytes(countMax)
+	case "fallocate":
+		if k.punches {
+			return most, nil
+		}
+		most.Bytes = w.blocks.bytes(countMax)
 	case "create", "tmpfile", "mkdir", "mknod", "symlink":
 		most.Inodes, owner = 1, &user.UID
 	case "copy", "move", "replace": // a copy may fill holes
