@@ -32,10 +32,12 @@ func (t *Tree) retry(ctx context.Context, p Path, pre Condition, change func(Tar
 		if err != nil {
 			return err
 		}
-		if err := pre.check(&x.Attr); err != nil {
+		switch err := pre.check(&x.Attr); {
+		case x.Exists() && errors.Is(err, fs.ErrNotExist): // it was removed or replaced after the lookup
+			continue
+		case err != nil:
 			return err
-		}
-		if !x.Exists() {
+		case !x.Exists():
 			return fs.ErrNotExist
 		}
 		if err := t.mayRemove(ctx, &x); err != nil {

@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -77,7 +78,10 @@ func (t *Tree) destination(ctx context.Context, p Path, o *Put) (d destination, 
 			err = t.May(ctx, &d.Attr, state.PermWrite)
 		}
 		if err == nil {
-			return d, o.If.check(&d.Attr)
+			err = o.If.check(&d.Attr)
+			if !d.Exists() {
+				return d, err
+			}
 		}
 		if !errors.Is(err, fs.ErrNotExist) { // else it was removed or replaced after the lookup
 			return d, err
@@ -232,7 +236,7 @@ func fill(from io.Reader, p []byte) (n int, err error) {
 }
 
 // Publish makes the content of h, which NewFile returned, visible under a path. It creates the file
-// or replaces the content of the existing one, in one transaction. made is true if the file is new.
+// or replaces the existing one, in one transaction. made is true if the file is new.
 // Under a tight quota the content moves, so h must not be read afterwards.
 func (t *Tree) Publish(ctx context.Context, h *vfs.Handle, p Path, pre Condition) (a fs.Attr, made bool, err error) {
 	done, err := t.PublishWith(ctx, h, p, Put{If: pre})
@@ -250,7 +254,7 @@ func (t *Tree) PublishWith(ctx context.Context, h *vfs.Handle, p Path, o Put) (P
 		if done.Made = !d.Exists(); done.Made {
 			done.Attr, done.Dirs, err = h.LinkWith(ctx, t.newName(&d), m)
 		} else {
-			done.Attr, err = h.MoveOver(ctx, d.entry(), asideName(), m)
+			done.Attr, err = h.MoveOver(ctx, d.entry(), ".dfs-upload-"+rand.Text(), m)
 		}
 		return done, overtaken(err)
 	})

@@ -25,11 +25,14 @@ func (t *Tree) Xattr(ctx context.Context, a *fs.Attr, name string) ([]byte, erro
 
 // UpdateXattr replaces an extended attribute in the namespace "user." by what update makes of it;
 // nil stands for none. No concurrent update is lost: update is called again if the inode has
-// changed.
+// changed. ErrNotExist: it was removed, or replaced by another inode.
 func (t *Tree) UpdateXattr(ctx context.Context, ino fs.Ino, name string, pre Condition,
 	update func(old []byte) ([]byte, error)) error {
 	for range changeTries {
 		a, err := t.Files().Getattr(ctx, ino)
+		if err == nil && a.Nlink == 0 {
+			err = fs.ErrNotExist
+		}
 		if err != nil {
 			return err
 		}

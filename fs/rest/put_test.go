@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"dfs/fs"
@@ -16,6 +17,19 @@ import (
 	"dfs/raftmeta/state"
 	"dfs/test/must"
 )
+
+func TestPut_LeavesTheOldContentToAProgramThatReadsIt(t *testing.T) {
+	t.Parallel()
+	w, old := newWorld(t, Config{}), noise(100_000)
+	_, h, _, err := w.mount.Open(t.Context(), w.write("f", old).Ino, syscall.O_RDONLY)
+	must.Succeed(t, err)
+	defer h.Release()
+	w.put("/f", strings.Repeat("new", 50_000)).is(t, 204, "")
+	got := make([]byte, 2*len(old))
+	if n := must.Get(h.Read(t.Context(), got, 0)); string(got[:n]) != old {
+		t.Errorf("the reader has %d bytes, which are not the old ones", n)
+	}
+}
 
 func TestPut_AndMountSeeEachOthersChangesAtOnce(t *testing.T) {
 	t.Parallel()

@@ -122,6 +122,9 @@ func versionTag(a *fs.Attr) string { return strings.Trim(access.ETag(a), `"`) }
 // that has replaced the one with these attributes. Otherwise a reply would have the metadata of
 // neither.
 func (t *tree) currentMetadata(a *fs.Attr) (metadata, error) {
+	if a.Nlink == 0 { // the rename has changed its ctime
+		return metadata{}, errReplaced
+	}
 	m, err := t.metadataOf(a)
 	if err != nil || m.stored || m.Ctime == 0 {
 		return m, err

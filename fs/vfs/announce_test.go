@@ -186,7 +186,7 @@ func TestUpload_GetsTheCreditOfOneThatHasEnded(t *testing.T) {
 		const size = 1 << 20
 		w, ctx := limited(t, size), ctxT(t)
 		m := w.mount(t, Config{WriteThrough: true}).knows()
-		m.stored("f", pattern(1, size))
+		m.stored("f", pattern(1, size)).Release() // a replaced file counts while it is open
 		must.Get(m.TmpfileFor(ctx, Caller{}, fs.RootIno, 0o600, m.entryOf("f").Attr.Ino)).Release()
 		m.upload("f", pattern(2, size))
 		m.upload("f", nil)

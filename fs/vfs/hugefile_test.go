@@ -366,7 +366,7 @@ func TestMoveOver_KeepsAttributesAndLinks(t *testing.T) {
 	for _, c := range []struct {
 		old, new         int
 		linked, newInode bool
-	}{{10, 10, false, false}, {1000, 10, false, true}, {10, 1000, false, true}, {1000, 1000, true, false}} {
+	}{{0, 10, false, false}, {10, 10, false, true}, {10, 10, true, false}, {1000, 10, false, true}, {10, 1000, false, true}, {1000, 1000, true, false}} {
 		for _, named := range []bool{false, true} {
 			t.Run(fmt.Sprint(c, named), func(t *testing.T) {
 				withNarrow(t, 100, func(t *testing.T, w *world, m *mount, _ *narrow) {

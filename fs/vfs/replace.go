@@ -22,17 +22,16 @@ func (h *Handle) Replace(ctx context.Context, g Guard) (fs.Attr, error) {
 
 // ReplaceWith is Replace that also sets metadata, in the same transaction.
 func (h *Handle) ReplaceWith(ctx context.Context, g Guard, m Metadata) (fs.Attr, error) {
-	return h.replaceContent(ctx, g, nil, m, false, forExtents)
+	return h.replaceContent(ctx, g, nil, m, false)
 }
 
 // MoveInto is ReplaceWith for a caller that needs h's file no more. If a quota has no room for the
 // content twice, and that file has no name, it is left with a hole.
 func (h *Handle) MoveInto(ctx context.Context, g Guard, m Metadata) (fs.Attr, error) {
-	return h.replaceContent(ctx, g, nil, m, true, forExtents)
+	return h.replaceContent(ctx, g, nil, m, true)
 }
 
-func (h *Handle) replaceContent(ctx context.Context, g Guard, keep *fs.KeepContent, m Metadata, mayMove bool,
-	divides dividing) (fs.Attr, error) {
+func (h *Handle) replaceContent(ctx context.Context, g Guard, keep *fs.KeepContent, m Metadata, mayMove bool) (fs.Attr, error) {
 	if g.Ino == h.Ino() {
 		return fs.Attr{}, fmt.Errorf("replace inode %d by itself: %w", g.Ino, fs.ErrInvalid)
 	}
@@ -69,9 +68,9 @@ func (h *Handle) replaceContent(ctx context.Context, g Guard, keep *fs.KeepConte
 		return fs.Attr{}, err
 	}
 	r, err := withBestCut(keep, func(cut cutter) (fs.Result, error) {
-		r, err := h.f.replace(ctx, g, &src, m, false, divides, cut)
+		r, err := h.f.replace(ctx, g, &src, m, false, cut)
 		if mayMove && errors.Is(err, fs.ErrQuota) && src.Nlink == 0 {
-			return h.f.replace(ctx, g, &src, m, true, divides, cut)
+			return h.f.replace(ctx, g, &src, m, true, cut)
 		}
 		return r, err
 	})
@@ -86,8 +85,7 @@ func (h *Handle) replaceContent(ctx context.Context, g Guard, keep *fs.KeepConte
 // many extents.
 var replaceSteps = [...]uint64{1, 8, 64, 512}
 
-func (f *FS) replace(ctx context.Context, g Guard, src *fs.Attr, m Metadata, moves bool,
-	divides dividing, cut cutter) (fs.Result, error) {
+func (f *FS) replace(ctx context.Context, g Guard, src *fs.Attr, m Metadata, moves bool, cut cutter) (fs.Result, error) {
 	var err error
 	old := uint64(0)
 	for _, steps := range replaceSteps {
@@ -115,7 +113,7 @@ func (f *FS) replace(ctx context.Context, g Guard, src *fs.Attr, m Metadata, mov
 				return r, nil
 			}
 		}
-		if !divides.after(err) || !moves && errors.Is(err, fs.ErrQuota) {
+		if !forExtents.after(err) || !moves && errors.Is(err, fs.ErrQuota) {
 			break
 		}
 	}
@@ -191,17 +189,17 @@ func cloneOps(dst, src fs.Ino, size, steps uint64, now fs.Time) (ops []fs.Op) {
 // MoveRange, and the emptied file gets the name aside, in its directory. dst is the Version of the
 // file whose content is replaced.
 func (f *FS) ReplaceFrom(ctx context.Context, dst *fs.Attr, from Entry, aside string, m Metadata) (fs.Attr, error) {
-	return f.replaceFrom(ctx, dst, nil, from, aside, m, forExtents)
+	return f.replaceFrom(ctx, dst, nil, from, aside, m)
 }
 
-func (f *FS) replaceFrom(ctx context.Context, dst *fs.Attr, keep *fs.KeepContent, from Entry, aside string, m Metadata,
-	divides dividing) (fs.Attr, error) {
+func (f *FS) replaceFrom(ctx context.Context, dst *fs.Attr, keep *fs.KeepContent, from Entry, aside string,
+	m Metadata) (fs.Attr, error) {
 	if dst.Ino == from.Attr.Ino {
 		return fs.Attr{}, fmt.Errorf("replace inode %d by itself: %w", dst.Ino, fs.ErrInvalid)
 	}
 	g := Guards{{Ino: dst.Ino, Version: dst.Version}, from.guard()}
 	return withBestCut(keep, func(cut cutter) (fs.Attr, error) {
-		return f.commitMove(ctx, g, dst.Ino, divides, func(steps uint64, now fs.Time) []fs.Op {
+		return f.commitMove(ctx, g, dst.Ino, forExtents, func(steps uint64, now fs.Time) []fs.Op {
 			return slices.Concat(
 				cut(dst.Ino, dst.Size, from.Attr.Size, steps, now),
 				moveOps(fs.Clone{Src: from.Attr.Ino, Dst: dst.Ino, Len: from.Attr.Size, Time: now}, steps),
@@ -211,51 +209,70 @@ func (f *FS) replaceFrom(ctx context.Context, dst *fs.Attr, keep *fs.KeepContent
 	})
 }
 
-// MoveOver is MoveInto for files of any size, if h's file has no name. A huge file gets a new inode; see
-// DESIGN.md, "Huge files". temp is a name that is free in the directory of dst. The old content goes to
-// the trash, from feature level 16 on.
+// MoveOver replaces the file dst by h's file, which has no name, in one transaction. If possible that is
+// a rename, so that programs which have dst open keep reading the old content; see DESIGN.md,
+// "Publishing". temp is a name that is free in the directory of dst. The old content goes to the trash.
+// The errors are those of Replace.
 func (h *Handle) MoveOver(ctx context.Context, dst Entry, temp string, m Metadata) (fs.Attr, error) {
 	ctx = h.f.client.Begin(ctx)
+	if !staysInPlace(&dst.Attr) {
+		a, err := h.renameOver(ctx, dst, temp, m)
+		if !slices.Contains(keepsInode, fs.CodeOf(err)) {
+			return a, h.orLost(ctx, err)
+		}
+	}
 	keep, err := h.f.keepOp(ctx, &dst)
 	if err != nil {
 		return fs.Attr{}, err
 	}
-	a, err := h.replaceContent(ctx, dst.guard(), keep, m, true, forQuota)
-	if !errors.Is(err, fs.ErrTooManyExtents) {
-		return a, err
-	}
-	from := Entry{Parent: dst.Parent, Name: temp}
-	if from.Attr, err = h.n.Refresh(ctx); err == nil {
-		err = h.n.BeginLink()
-	}
-	if err == nil {
-		a, err = h.f.renameOver(ctx, from, dst, m)
-	}
-	if slices.Contains(keepsInode, fs.CodeOf(err)) {
-		a, err = h.replaceContent(ctx, dst.guard(), keep, m, true, forExtents)
-		return a, explainTooLarge(err)
-	}
-	return a, h.orLost(ctx, err)
+	a, err := h.replaceContent(ctx, dst.guard(), keep, m, true)
+	return a, explainTooLarge(err)
 }
 
-// MoveOverFrom is ReplaceFrom for files of any size, as MoveOver is. It may leave no emptied file.
+// renameOver is FS.renameOver for h's file, unless some of its data is lost.
+func (h *Handle) renameOver(ctx context.Context, dst Entry, temp string, m Metadata) (fs.Attr, error) {
+	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
+	defer cancel()
+	if err := h.n.Lock(ctx); err != nil {
+		return fs.Attr{}, err
+	}
+	err := h.complete(ctx)
+	h.n.Unlock()
+	if err == nil {
+		err = h.n.BeginLink()
+	}
+	if err != nil {
+		return fs.Attr{}, err
+	}
+	from, err := h.n.Refresh(ctx)
+	if err != nil {
+		return fs.Attr{}, err
+	}
+	return h.f.renameOver(ctx, Entry{Parent: dst.Parent, Name: temp, Attr: from}, dst, m)
+}
+
+// MoveOverFrom is MoveOver for a file that has a name. If only its content moves, the emptied file gets
+// the name aside, as in ReplaceFrom.
 func (f *FS) MoveOverFrom(ctx context.Context, dst, from Entry, aside string, m Metadata) (fs.Attr, error) {
 	ctx = f.client.Begin(ctx)
+	if !staysInPlace(&dst.Attr) && from.Attr.Nlink == 1 && from.Attr.Ino != dst.Attr.Ino {
+		a, err := f.renameOver(ctx, from, dst, m)
+		if !slices.Contains(keepsInode, fs.CodeOf(err)) {
+			return a, err
+		}
+	}
 	keep, err := f.keepOp(ctx, &dst)
 	if err != nil {
 		return fs.Attr{}, err
 	}
-	a, err := f.replaceFrom(ctx, &dst.Attr, keep, from, aside, m, forQuota)
-	if !errors.Is(err, fs.ErrTooManyExtents) {
-		return a, err
-	}
-	a, err = f.renameOver(ctx, from, dst, m)
-	if slices.Contains(keepsInode, fs.CodeOf(err)) {
-		a, err = f.replaceFrom(ctx, &dst.Attr, keep, from, aside, m, forExtents)
-		return a, explainTooLarge(err)
-	}
-	return a, err
+	a, err := f.replaceFrom(ctx, &dst.Attr, keep, from, aside, m)
+	return a, explainTooLarge(err)
 }
+
+// staysInPlace reports whether a file keeps its inode when it is replaced. After a rename, its other hard
+// links would show the old content. An empty file has nothing that a reader could mix with the new
+// content, and must stay out of the trash; see keepOp.
+func staysInPlace(file *fs.Attr) bool { return file.Nlink > 1 || file.Size == 0 }
 
 // explainTooLarge adds advice to the error of the last way to replace a file.
 func explainTooLarge(err error) error {
@@ -266,14 +283,11 @@ func explainTooLarge(err error) error {
 }
 
 // keepsInode has the refusals of renameOver after which the content may still be replaced in place.
-var keepsInode = []fs.Code{fs.CodeTooManyLinks, fs.CodeAccess, fs.CodePermission, fs.CodeQuota, fs.CodeCrossDevice}
+var keepsInode = []fs.Code{fs.CodeAccess, fs.CodePermission, fs.CodeQuota, fs.CodeCrossDevice}
 
 // renameOver gives a file the name of dst, and all attributes that dst would keep if its content were
 // replaced, in one transaction. A file without a name gets that of from first.
 func (f *FS) renameOver(ctx context.Context, from, dst Entry, m Metadata) (fs.Attr, error) {
-	if dst.Attr.Nlink > 1 || from.Attr.Nlink > 1 { // the other names would show the wrong file
-		return fs.Attr{}, fs.ErrTooManyLinks
-	}
 	ino := from.Attr.Ino
 	kept, err := f.imitate(ctx, &from.Attr, &dst.Attr)
 	if err != nil {

@@ -317,6 +317,23 @@ func TestConcurrentChangesOfProperties_AreAllKept(t *testing.T) {
 	}
 }
 
+func TestProperties_ThatChangeDuringUploadsAreAllKept(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, nil)
+	w.put("/f", "first").is(t, 201)
+	var uploads sync.WaitGroup
+	const rounds = 100
+	for n := range rounds {
+		uploads.Go(func() { w.put("/f", fmt.Sprint("content ", n)) })
+		w.ask("root", "PROPPATCH", "/f", setProperty(fmt.Sprint("round-", n))).is(t, 207)
+		uploads.Wait()
+	}
+	got := w.ask("root", "PROPFIND", "/f", nil, "Depth: 0").is(t, 207).text
+	if n := strings.Count(got, "<round-"); n != rounds {
+		t.Errorf("the file has %d of %d properties", n, rounds)
+	}
+}
+
 func TestCopy_KeepsPermissionsAndProperties(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil)

@@ -81,14 +81,23 @@ func (q *request) addLockProperties(name string, props map[xml.Name]webdav.Prope
 }
 
 func (f *download) Patch(patches []webdav.Proppatch) (changed []webdav.Propstat, err error) {
-	err = f.request.tree.UpdateXattr(f.ctx, f.attr.Ino, propertiesXattr, f.request.pre, func(old []byte) ([]byte, error) {
+	update := func(old []byte) ([]byte, error) {
 		props := decode(old)
 		if changed = patch(props, patches); len(props) == 0 {
 			return nil, nil
 		}
 		return json.Marshal(slices.Collect(maps.Values(props)))
-	})
-	return changed, f.request.failed(f.name, err)
+	}
+	q, a := f.request, f.attr
+	for range openTries {
+		if err = q.tree.UpdateXattr(f.ctx, a.Ino, propertiesXattr, q.pre, update); !errors.Is(err, fs.ErrNotExist) {
+			return changed, q.failed(f.name, err)
+		}
+		if a, err = q.find(f.ctx, f.name); err != nil { // an upload may have replaced the file
+			return nil, q.failed(f.name, err)
+		}
+	}
+	return nil, q.failed(f.name, fs.ErrBusy)
 }
 
 // patch applies changes to props, and returns which properties they were.

@@ -56,6 +56,17 @@ func TestObserver_LearnsWhichTruncationsDiscardContent(t *testing.T) {
 	}
 }
 
+func TestObserver_LearnsWhichNamesAnUploadUses(t *testing.T) {
+	before := []fs.Op{mkfile(1, "f", 2), mkfile(1, "named", 3), &fs.Create{Near: 1, Ino: 4, Type: fs.TypeRegular}}
+	for ino, want := range map[fs.Ino]bool{3: false, 4: true} {
+		list := observed(t, before, &fs.Link{Ino: ino, Parent: 1, Name: "temp"},
+			&fs.Rename{Parent: 1, Name: "temp", NewParent: 1, NewName: "f"})
+		if len(list) != 2 || list[0].Uploads != want || list[1].Uploads != want {
+			t.Errorf("inode %d: %+v", ino, list)
+		}
+	}
+}
+
 func TestPathBeyondTheLimits_KeepsItsEndAndIsNotMissedSilently(t *testing.T) {
 	for name, levels := range map[string]fs.Ino{"d": depthMax + 9, strings.Repeat("d", 250): 99} {
 		p := entries{}

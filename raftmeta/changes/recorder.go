@@ -36,6 +36,9 @@ type Observation struct {
 	// Discards says that Op has shortened a file, or has set its size to 0. If a transaction does that in
 	// steps, only the last one has it.
 	Discards bool
+	// Uploads says that Op is one of two with which a file without a name replaces another one: the Link
+	// that gives it a temporary name, or the Rename that follows at once.
+	Uploads bool
 }
 
 // Observe makes the Recorder follow the log from the entry after applied on, and pass each change to fn,
@@ -147,8 +150,22 @@ func (s *Step) After(r *fs.TxResult) {
 		by := s.tx.Actors.Of(i).Under(s.owner.Scope.Squash)
 		s.cause = Observation{Op: op, Attr: &r.Results[i].Attr, By: by, Certificate: s.owner.Name}
 		s.cause.Discards = s.followSize(i, s.cause.Attr)
+		s.cause.Uploads = s.isUploadAt(r.Results, i) || s.isUploadAt(r.Results, i-1)
 		s.emitOp(op, &r.Results[i], written)
 	}
+}
+
+// isUploadAt reports whether the operations of Observation.Uploads begin at an index.
+func (s *Step) isUploadAt(results []fs.Result, i int) bool {
+	ops := s.tx.Ops
+	if i < 0 || i+1 >= len(ops) {
+		return false
+	}
+	link, isLink := ops[i].(*fs.Link)
+	rename, isRename := ops[i+1].(*fs.Rename)
+	return isLink && isRename && results[i].Attr.Nlink == 1 && rename.Parent == link.Parent && rename.Name == link.Name &&
+		rename.NewParent == link.Parent && rename.Flags == 0 && results[i+1].Replaced.Ino != 0 &&
+		s.tx.Actors.Of(i) == s.tx.Actors.Of(i+1)
 }
 
 // emit numbers a change and adds it to the entry. It counts changes without a location too, because

@@ -66,6 +66,12 @@ func OfChange(c *changes.Observation) (l Line, ok bool) {
 	switch _, isTree := c.Op.(*fs.RemoveTree); {
 	case isTree:
 		l.Event = "remove-tree"
+	case c.Uploads: // one line, without the temporary name
+		if c.Kind != fs.ChangeRename {
+			return l, false
+		}
+		l.Event, l.Detail = "replace", fmt.Sprintf("replaces inode %d", c.Replaced)
+		l.Path, l.PathBytes, l.To, l.ToBytes = l.To, l.ToBytes, "", nil
 	case c.Kind == fs.ChangeUnlink, c.Kind == fs.ChangeRmdir:
 	case c.Kind == fs.ChangeRename:
 		if c.Replaced != 0 {

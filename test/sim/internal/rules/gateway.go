@@ -15,8 +15,8 @@ func (s *step) entryOf(n *node) vfs.Entry {
 	return vfs.Entry{Parent: n.parent.ino, Name: n.name(), Attr: must.Get(s.cluster.View().Getattr(n.ino))}
 }
 
-// upload replaces the content of a file. A quota may refuse only the announcement, and only if the difference
-// does not fit. An upload that is given up must leave no charge.
+// upload replaces a file. A quota may refuse only the announcement, and only if the difference does not
+// fit. An upload that is given up must leave no charge.
 func (s *step) upload() {
 	s = s.asAdmin()
 	n := s.find(func(n *node) bool { // the upload must get the group of the file
@@ -25,6 +25,10 @@ func (s *step) upload() {
 	if n == nil {
 		return
 	}
+	renames := n.links() == 1 && len(n.blocks) > 0
+	if renames {
+		s.closeEverywhere(n)
+	}
 	s.awaitLinks()
 	time.Sleep(barrierMax)
 	s.settle()
@@ -32,6 +36,7 @@ func (s *step) upload() {
 	after.blocks = slices.Repeat([]byte{s.pickValue()}, 1+s.dice.IntN(6))
 	h, err := s.vfs.TmpfileFor(s.ctx, vfs.Caller{UID: n.owner.uid, GID: n.owner.gid}, old.Parent, 0o600, n.ino)
 	s.judge(err, "begin an upload for %d", n.ino)
+	after.ino, after.btime = h.Ino(), s.during
 	defer s.listQuotas()
 	defer h.Release()
 	s.recharges([]*node{n}, after)
@@ -49,8 +54,18 @@ func (s *step) upload() {
 		_, err = h.Write(s.ctx, expand(after.blocks[off:off+1]), uint64(off)*block)
 		s.judge(err, "upload block %d to %d", off, h.Ino())
 	}
-	_, err = h.MoveOver(s.ctx, old, "temp", vfs.Metadata{})
+	a, err := h.MoveOver(s.ctx, old, "temp", vfs.Metadata{})
 	s.judge(err, "move %d over %d", h.Ino(), n.ino)
+	if (a.Ino == h.Ino()) != renames {
+		s.cfg.Failf("an upload over inode %d with %d names has given inode %d", n.ino, n.links(), a.Ino)
+	}
+	if renames {
+		s.noteDeleted(n, old.Name)
+		s.setName(n.parent, old.Name, after)
+		s.modified(after)
+		s.recent = after
+		return
+	}
 	s.checkKept(n)
 	n.blocks, s.clonedAt = after.blocks, time.Now()
 	s.modified(n)

@@ -129,8 +129,13 @@ func (c *caller) replaceFrom() {
 	}
 	k := c.begin(0, "move the content of %d to %d", src.Ino, dst.Ino).changing().reporting()
 	k.guards = append(guardsOf(src, dst), vfs.Guard{Name: to, Ino: dst.Ino}, vfs.Guard{Name: n, Ino: src.Ino})
-	_, err := c.proc.MoveOverFrom(k.ctx, vfs.Entry{Parent: to.Dir, Name: to.Name, Attr: dst},
-		vfs.Entry{Parent: n.Dir, Name: n.Name, Attr: src}, n.Name, vfs.Metadata{})
+	from := vfs.Entry{Parent: n.Dir, Name: n.Name, Attr: src}
+	var err error
+	if dst.Nlink > 1 || src.Nlink > 1 { // otherwise it renames, which the workout of the rules checks
+		_, err = c.proc.MoveOverFrom(k.ctx, vfs.Entry{Parent: to.Dir, Name: to.Name, Attr: dst}, from, n.Name, vfs.Metadata{})
+	} else {
+		_, err = c.proc.ReplaceFrom(k.ctx, &dst, from, n.Name, vfs.Metadata{})
+	}
 	c.end(k, err)
 	c.noteNaming(k, src.Ino)
 	c.history.Change(&k.Call, model.Ino(src.Ino), func(f *model.File) {
