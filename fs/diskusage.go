@@ -165,7 +165,7 @@ func (e *UsageEntry) KeepNameBytes() {
 	}
 }
 
-// UseNameBytes undoes KeepNameBytes, after the entry was decoded.
+// UseNameBytes restores the exact names in an entry that was decoded from JSON, and in those below it.
 func (e *UsageEntry) UseNameBytes() {
 	if e.NameBytes != nil {
 		e.Name, e.NameBytes = string(e.NameBytes), nil

@@ -49,8 +49,8 @@ type link struct {
 	names uint32        // that the walk has not met
 	last  chan struct{} // closed when the name that the walk has met last is done; nil before the first
 
-	// copies belongs to the name whose turn it is. It has more than one inode if the names lie on both
-	// sides of a border that links cannot cross.
+	// copies lists the inodes that were made for the file in the target. There are several if a hard link
+	// could not cross the border of a quota or policy. inTurn lets only one job at a time use the list.
 	copies []fs.Ino
 }
 

@@ -209,10 +209,10 @@ func (f *FS) replaceFrom(ctx context.Context, dst *fs.Attr, keep *fs.KeepContent
 	})
 }
 
-// MoveOver replaces the file dst by h's file, which has no name, in one transaction. If possible that is
-// a rename, so that programs which have dst open keep reading the old content; see DESIGN.md,
-// "Publishing". temp is a name that is free in the directory of dst. The old content goes to the trash.
-// The errors are those of Replace.
+// MoveOver replaces dst with the temporary file of h, in one transaction. It renames the file if it can,
+// so that programs which have dst open keep reading the old content. Otherwise it overwrites dst; see
+// DESIGN.md, "Publishing". temp must be an unused name in the directory of dst. The old content goes to
+// the trash. The errors are those of Replace.
 func (h *Handle) MoveOver(ctx context.Context, dst Entry, temp string, m Metadata) (fs.Attr, error) {
 	ctx = h.f.client.Begin(ctx)
 	if !staysInPlace(&dst.Attr) {
@@ -251,8 +251,8 @@ func (h *Handle) renameOver(ctx context.Context, dst Entry, temp string, m Metad
 	return h.f.renameOver(ctx, Entry{Parent: dst.Parent, Name: temp, Attr: from}, dst, m)
 }
 
-// MoveOverFrom is MoveOver for a file that has a name. If only its content moves, the emptied file gets
-// the name aside, as in ReplaceFrom.
+// MoveOverFrom is like MoveOver, but the new file already has a name. If dst must be overwritten in
+// place, the new file is left empty, and is renamed to aside.
 func (f *FS) MoveOverFrom(ctx context.Context, dst, from Entry, aside string, m Metadata) (fs.Attr, error) {
 	ctx = f.client.Begin(ctx)
 	if !staysInPlace(&dst.Attr) && from.Attr.Nlink == 1 && from.Attr.Ino != dst.Attr.Ino {
@@ -269,9 +269,9 @@ func (f *FS) MoveOverFrom(ctx context.Context, dst, from Entry, aside string, m 
 	return a, explainTooLarge(err)
 }
 
-// staysInPlace reports whether a file keeps its inode when it is replaced. After a rename, its other hard
-// links would show the old content. An empty file has nothing that a reader could mix with the new
-// content, and must stay out of the trash; see keepOp.
+// staysInPlace reports whether an upload must overwrite a file instead of renaming another one over it.
+// If the file has several hard links, a rename would leave the old content under the other names. If it
+// is empty, a rename would put it into the trash, where it would hide the last version with content.
 func staysInPlace(file *fs.Attr) bool { return file.Nlink > 1 || file.Size == 0 }
 
 // explainTooLarge adds advice to the error of the last way to replace a file.

@@ -30,9 +30,10 @@ func IsOwnUser(uid uint32) bool { return uid == 0 || int(uid) == os.Geteuid() }
 // any goroutine.
 type Listeners struct {
 	insecure bool
-	// anyFirst: the first listener may belong to any user, because nothing says who runs the node.
+	// anyFirst is set if this process cannot know which user runs the node. It then trusts the owner of
+	// the first port to which it connects.
 	anyFirst bool
-	first    atomic.Pointer[uint32] // the user of that listener
+	first    atomic.Pointer[uint32] // the uid of that owner; nil before the first connection
 }
 
 // NodeListeners returns the Listeners of a node, which trust only the users of mayRunNode.
@@ -76,7 +77,8 @@ func (l *Listeners) Check(ctx context.Context, conn *net.TCPConn) error {
 	return nil
 }
 
-// admit reports whether a user is trusted, and remembers the first one.
+// admit reports whether this process accepts a port of the given user as a node. With anyFirst, the
+// first call also records the user, who is accepted from then on.
 func (l *Listeners) admit(uid uint32) bool {
 	if l.anyFirst {
 		l.first.CompareAndSwap(nil, &uid)

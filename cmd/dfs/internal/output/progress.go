@@ -79,7 +79,8 @@ func (p *Progress) Reporter() func(done, all uint64) {
 	return p.Update
 }
 
-// ReporterAfterCounting is Reporter that shows Counting until the callee reports a total.
+// ReporterAfterCounting returns a callback that updates the progress display, like Reporter. Until the
+// callback gets a total above 0, the display says that files are being counted.
 func (p *Progress) ReporterAfterCounting() func(done, all uint64) {
 	if p.Out == nil {
 		return nil

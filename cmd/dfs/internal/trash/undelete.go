@@ -144,8 +144,7 @@ func alternatives(from oldCopy) string {
 	return fmt.Sprintf("%s, and --snapshot %s brings it back as it was then", all, from.snapshot)
 }
 
-// splitMissing cuts a path behind its first name that is no directory. It returns the path up to there,
-// and the names that follow.
+// splitMissing splits a path at its first missing component. If only /a exists, /a/b/c gives /a/b and [c].
 func splitMissing(path string) (first string, below []string) {
 	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
 		if dir, err := os.Stat(filepath.Dir(path)); err == nil && dir.IsDir() || err != nil && !isMissing(err) {

@@ -51,7 +51,8 @@ func (c *credentials) checkMaker(maker string) error {
 	return err
 }
 
-// revokesOperator reports whether a revoked name covers the certificate of an operator.
+// revokesOperator reports whether revoking a name also revokes an operator's certificate. For example,
+// revoking "ops" revokes the certificates "ops" and "ops-admin".
 func revokesOperator(revoked, operator string) bool {
 	return operator == revoked || fs.MachineOf(operator, "admin") == revoked
 }

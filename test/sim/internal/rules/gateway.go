@@ -15,8 +15,8 @@ func (s *step) entryOf(n *node) vfs.Entry {
 	return vfs.Entry{Parent: n.parent.ino, Name: n.name(), Attr: must.Get(s.cluster.View().Getattr(n.ino))}
 }
 
-// upload replaces a file. A quota may refuse only the announcement, and only if the difference does not
-// fit. An upload that is given up must leave no charge.
+// upload replaces a file, as a gateway does. A quota may refuse it only at the start, and only if the
+// file would grow beyond the limit. An abandoned upload must not count against any quota.
 func (s *step) upload() {
 	s = s.asAdmin()
 	n := s.find(func(n *node) bool { // the upload must get the group of the file
