@@ -16,6 +16,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 func (d repository) encrypted(t *testing.T, secret string) repository {
@@ -70,6 +71,20 @@ func TestEncryptedBackup_ShowsNothingAndStaysIncremental(t *testing.T) {
 }
 
 func TestEncryptedBackup_NoticesEachChangeOfAnObject(t *testing.T) {
+	requireChangesNoticed(t, func(was string, _ map[string]string) []string {
+		flipped := []byte(was)
+		flipped[len(was)/2] ^= 1
+		return []string{"", was[:len(was)-1], was + "x", string(flipped), was}
+	})
+}
+
+func TestEncryptedBackup_NoticesEachObjectInThePlaceOfEachOther(t *testing.T) {
+	tier.Slow.Test(t)
+	requireChangesNoticed(t, func(_ string, all map[string]string) []string { return slices.Collect(maps.Values(all)) })
+}
+
+// requireChangesNoticed gives each object of an encrypted backup each of some contents, and verifies the backup.
+func requireChangesNoticed(t *testing.T, contents func(was string, all map[string]string) []string) {
 	synctest.Test(t, func(t *testing.T) {
 		w, plain := newWorld(t), openDir(t)
 		d := plain.encrypted(t, "one")
@@ -87,10 +102,7 @@ func TestEncryptedBackup_NoticesEachChangeOfAnObject(t *testing.T) {
 		}
 		files := d.stored(t)
 		for path, was := range files {
-			flipped := []byte(was)
-			flipped[len(was)/2] ^= 1
-			for i, content := range append([]string{"", was[:len(was)-1], was + "x", string(flipped)},
-				slices.Collect(maps.Values(files))...) {
+			for i, content := range contents(was, files) {
 				must.Succeed(w.t, os.WriteFile(path, []byte(content), 0o600))
 				if intact() != (content == was) {
 					t.Errorf("%s with content %d: changed is %v, but Verify disagrees", path, i, content != was)
