@@ -81,6 +81,33 @@ func AnonymousHTTPClient(caFile string) (*http.Client, error) {
 	return client, nil
 }
 
+// WithTrust makes a client of HTTPClient or AnonymousHTTPClient refuse the nodes that the pki.Trust for their
+// host refuses. It returns the client. Without TLS it changes nothing.
+func WithTrust(client *http.Client, trustAt func(host string) pki.Trust) *http.Client {
+	transport := client.Transport.(*http.Transport)
+	dial := transport.DialTLSContext
+	if dial == nil {
+		return client
+	}
+	transport.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		host, _, _ := net.SplitHostPort(addr) // dial has checked it
+		node, err := pki.PeerOf(conn.(*tls.Conn).ConnectionState())
+		if err == nil && trustAt(host).Check(&node) != nil {
+			err = rpc.FormerNode(&node)
+		}
+		if err != nil {
+			endpoint.Drop(conn)
+			return nil, err
+		}
+		return conn, nil
+	}
+	return client
+}
+
 func dialHTTPS(ctx context.Context, addr string, config *tls.Config) (net.Conn, error) {
 	raw, err := endpoint.Names.Dial(ctx, &net.Dialer{Timeout: rpc.ConnectTimeout}, addr)
 	if err != nil {

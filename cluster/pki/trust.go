@@ -1,7 +1,9 @@
 package pki
 
 import (
+	"crypto/x509"
 	"fmt"
+	"slices"
 
 	"dfs/fs"
 )
@@ -26,9 +28,33 @@ var (
 		`run "dfs join" on its machine again, or replace it with "dfs ca renew": %w`, fs.ErrPermission)
 )
 
+// Roots identify the authorities that a machine trusts. Extending an authority does not change its id.
+type Roots []fs.CertificateID
+
+// ReadRoots returns the authorities in a CA file.
+func ReadRoots(caFile string) (Roots, error) {
+	list, err := readCerts(caFile)
+	return rootsOf(list), err
+}
+
+func rootsOf(list []*x509.Certificate) (roots Roots) {
+	for _, c := range list {
+		roots = append(roots, holderOf(c).id())
+	}
+	return roots
+}
+
+// Authority identifies the root that has signed the certificate, as Roots do.
+func (c *Credentials) Authority() fs.CertificateID { return holderOf(c.current().root).id() }
+
+// Trust is that method of the Roots in the machine's CA file.
+func (c *Credentials) Trust(revoked []string, known []fs.CertificateID) Trust {
+	return rootsOf(c.current().roots).Trust(revoked, known)
+}
+
 // Trust returns the Trust for a cluster's revoked names and recorded certificates. A cluster that
 // has recorded none is in a rolling upgrade, and cannot do without the issuer.
-func (c *Credentials) Trust(revoked []string, known []fs.CertificateID) Trust {
+func (roots Roots) Trust(revoked []string, known []fs.CertificateID) Trust {
 	t := Trust{revoked: make(map[string]bool, len(revoked))}
 	for _, name := range revoked {
 		t.revoked[name] = true
@@ -37,11 +63,8 @@ func (c *Credentials) Trust(revoked []string, known []fs.CertificateID) Trust {
 		return t
 	}
 	t.known = make(map[fs.CertificateID]bool, len(known))
-	for _, id := range known {
+	for _, id := range slices.Concat(known, roots) {
 		t.known[id] = true
-	}
-	for _, root := range c.current().roots {
-		t.known[holderOf(root).id()] = true
 	}
 	return t
 }
@@ -56,6 +79,11 @@ func (c *Credentials) TrustOf(revoked []fs.RevokedCertificate, known []fs.KnownC
 		ids[i] = known[i].ID
 	}
 	return c.Trust(names, ids)
+}
+
+// OfNodes returns those of some records that have the role node.
+func OfNodes(known []fs.KnownCertificate) []fs.KnownCertificate {
+	return slices.DeleteFunc(slices.Clone(known), func(k fs.KnownCertificate) bool { return k.Role != string(RoleNode) })
 }
 
 // Check returns ErrRevoked or ErrUnknown if the cluster does not accept a peer's certificate.

@@ -74,7 +74,7 @@ func (f *finder) failIfRefused(s *search) bool {
 	case refused:
 		f.log.Error("the cluster refuses this machine's certificate; calls fail until that is mended", "err", problem)
 	default:
-		f.log.Error("no node has a certificate that is valid by this machine's clock", "err", problem)
+		f.log.Error("no node has a certificate that this machine accepts", "err", problem)
 	}
 	if refused {
 		f.failLocked(s, &certificateError{problem})

@@ -44,7 +44,8 @@ type Dialer struct {
 	plaintext endpoint.PlaintextPolicy
 	listeners *endpoint.Listeners
 	tls       *pki.Credentials // nil: plaintext
-	revoked   *revoked         // nil for all but nodes
+	revoked   *revoked
+	isNode    bool // revoked follows the replicated state, and not a file
 	faults    fs.Faults
 	log       *slog.Logger
 	cluster   atomic.Pointer[string] // see SetCluster; nil before
@@ -65,7 +66,7 @@ func NewDialer(cfg DialerConfig) *Dialer {
 	return &Dialer{
 		plaintext: plaintext, listeners: plaintext.ClientListeners(), tls: cfg.TLS, faults: cfg.Faults,
 		log: endpoint.Logger(cfg.Log), clients: make(map[string]*nodeClient), open: make(map[string]map[*dialled]struct{}),
-		breaks: make(map[string]uint64),
+		breaks: make(map[string]uint64), revoked: newRevoked(),
 	}
 }
 

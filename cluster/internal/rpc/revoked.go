@@ -16,9 +16,9 @@ import (
 	"dfs/fs"
 )
 
-// revoked has a node's pki.Trust and its TLS connections, which end when the certificate of the
+// revoked has a process's pki.Trust and its TLS connections, which end when the certificate of the
 // peer is no longer accepted. It applies to both directions: a node neither accepts such a peer nor
-// connects to one. A nil *revoked, which mounts have, accepts all.
+// connects to one.
 type revoked struct {
 	mu       sync.Mutex
 	trust    pki.Trust
@@ -51,7 +51,7 @@ var errRetired = errors.New("this node was removed from the cluster")
 
 // check returns the error of pki.Trust.Check, and remembers a certificate that it accepts.
 func (r *revoked) check(peer *pki.Peer) error {
-	if r == nil || peer == nil {
+	if peer == nil {
 		return nil
 	}
 	r.mu.Lock()
@@ -70,23 +70,22 @@ func (r *revoked) check(peer *pki.Peer) error {
 // add registers a TCP connection until remove. A certificate that is revoked later ends it, and one
 // that was revoked before is found by a check that follows.
 func (r *revoked) add(c net.Conn, peer *pki.Peer) {
-	if r != nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.open[c] = peer
-		if len(r.seen) < seenMax {
-			r.seen[peer.Name] = true
-		}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.open[c] = peer
+	if len(r.seen) < seenMax {
+		r.seen[peer.Name] = true
 	}
 }
 
 func (r *revoked) remove(c net.Conn) {
-	if r != nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		delete(r.open, c)
-	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.open, c)
 }
+
+// TrustNodes says which nodes a client accepts. Its connections with others end, and it makes no new ones.
+func (d *Dialer) TrustNodes(trust pki.Trust) { d.revoked.set(trust, nil) }
 
 // SetTrust says which certificates the node accepts. Connections with the holders of others end,
 // and no new ones are made or accepted. A node with a retired name is told that it was removed.
@@ -104,12 +103,11 @@ func (t *Transport) CertificatesSeen() []string {
 // certificate will be among the Unreported ones.
 func (t *Transport) Admit(peer *pki.Peer) error { return t.mux.revoked.check(peer) }
 
-// Trust returns what was given to SetTrust.
-func (t *Transport) Trust() pki.Trust {
-	r := t.mux.revoked
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.trust
+// Trust returns what was given to TrustNodes or to Transport.SetTrust.
+func (d *Dialer) Trust() pki.Trust {
+	d.revoked.mu.Lock()
+	defer d.revoked.mu.Unlock()
+	return d.revoked.trust
 }
 
 // AdmitHTTP returns fs.ErrPermission if the client of a server of package httpserver has shown a revoked or

@@ -50,6 +50,15 @@ func (s *tlsConn) Close() error {
 	return s.Conn.Close()
 }
 
+// errFormerNode says that a client's pki.Trust refuses the listener.
+var errFormerNode = errors.New("is no longer a node of the cluster, or its certificate was made by a removed one; if that " +
+	`is out of date, as after a restore, delete the file "revoked" in --tls-dir, and start this program again`)
+
+// FormerNode returns the error for a listener that a client's pki.Trust refuses. It is fs.ErrPermission.
+func FormerNode(p *pki.Peer) error {
+	return fmt.Errorf("%w: %q %w", fs.ErrPermission, p.Name, errFormerNode)
+}
+
 // startTLS does the dialler's half of the TLS handshake. Without credentials it returns raw itself.
 func (d *Dialer) startTLS(ctx context.Context, raw *net.TCPConn) (net.Conn, error) {
 	if d.tls == nil {
@@ -65,6 +74,9 @@ func (d *Dialer) startTLS(ctx context.Context, raw *net.TCPConn) (net.Conn, erro
 	}
 	if err := d.revoked.check(&s.peer); err != nil {
 		endpoint.Drop(s)
+		if !d.isNode {
+			err = FormerNode(&s.peer)
+		}
 		return nil, err
 	}
 	return s, nil

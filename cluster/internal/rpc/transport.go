@@ -72,7 +72,7 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 			ProtocolRaft, ProtocolGRPC),
 		addr: addr,
 	}
-	t.Dialer.revoked, t.Dialer.listeners = t.mux.revoked, t.plaintext.NodeListeners()
+	t.Dialer.revoked, t.Dialer.isNode, t.Dialer.listeners = t.mux.revoked, true, t.plaintext.NodeListeners()
 	return t, nil
 }
 

@@ -19,12 +19,13 @@ import (
 type verdictKind int
 
 const (
-	verdictNone      verdictKind = iota // the node was not reached
-	verdictAccepted                     // both certificates are good
-	verdictNodeDates                    // the node's certificate is not valid by this machine's clock
-	verdictUntrusted                    // the node refuses ours, and does not say why
-	verdictDates                        // ours is not valid by the node's clock
-	verdictStranger                     // see pki.ErrUnknown
+	verdictNone       verdictKind = iota // the node was not reached
+	verdictAccepted                      // both certificates are good
+	verdictFormerNode                    // this machine's pki.Trust refuses the node
+	verdictNodeDates                     // the node's certificate is not valid by this machine's clock
+	verdictUntrusted                     // the node refuses ours, and does not say why
+	verdictDates                         // ours is not valid by the node's clock
+	verdictStranger                      // see pki.ErrUnknown
 	verdictRevoked
 	verdictRetired // this node was removed
 )
@@ -73,6 +74,8 @@ func verdictOf(err error) verdict {
 		return verdict{kind: verdictAccepted}
 	}
 	switch {
+	case errors.Is(err, errFormerNode):
+		return verdict{kind: verdictFormerNode}
 	case errors.Is(err, errOwnRetired):
 		return verdict{kind: verdictRetired}
 	case errors.Is(err, errOwnRevoked):
@@ -97,8 +100,8 @@ func verdictOf(err error) verdict {
 // text stays the same while the problem does.
 //
 // The error is fs.ErrPermission if the nodes refuse the present certificate of this process, unless
-// more of them accept it: a single node may have a wrong clock. Another error means that no node has a
-// certificate that is valid by this machine's clock, which may pass by itself.
+// more of them accept it: a single node may have a wrong clock. Another error means that this process
+// accepts the certificate of no node that it has reached, which may pass by itself.
 func (d *Dialer) CertificateProblem() error {
 	if d.tls == nil {
 		return nil
@@ -147,6 +150,8 @@ func (vs *verdicts) problem(own *x509.Certificate, now time.Time, isConnected fu
 		return &refusalError{explainRefusal(worst.kind, own, now)}
 	case accepted == 0 && worst.kind == verdictNodeDates:
 		return errors.New(explainNodeDates(worst.node, own, now))
+	case accepted == 0 && worst.kind == verdictFormerNode:
+		return fmt.Errorf("each node that answers %w", errFormerNode)
 	}
 	return nil
 }

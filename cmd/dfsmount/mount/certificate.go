@@ -75,6 +75,7 @@ func (c *Client) renewAt(configured []string) pki.Sign {
 	return func(ctx context.Context, own *x509.Certificate, csr []byte) ([]byte, error) {
 		dialer := cluster.NewDialer(cluster.DialerConfig{TLS: c.tls, Faults: c.deps.Faults})
 		defer dialer.Close() // an error must not discard the new certificate
+		dialer.TrustNodes(c.dialer.Trust())
 		return cluster.RenewAt(dialer, func() []string { return c.nodes(configured) })(ctx, own, csr)
 	}
 }

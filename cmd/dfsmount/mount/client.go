@@ -74,6 +74,7 @@ type Client struct {
 
 	tls          *pki.Credentials                   // nil without TLS, or if Deps.Dialer is set
 	stopRenewing func() error                       // nil in the same cases
+	stopGuarding func()                             // nil in the same cases
 	source       atomic.Pointer[func() fs.Activity] // see CountBy
 	cfg          Config
 	deps         Deps
@@ -132,6 +133,9 @@ func Connect(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) 
 		return nil, err
 	}
 	if c.tls != nil {
+		guard := knownnodes.NewGuard(cfg.TLS, addrs)
+		c.dialer.TrustNodes(guard.Trust())
+		c.stopGuarding = guard.Follow(c.meta, c.tls, c.dialer.TrustNodes, deps.Logger)
 		c.stopRenewing = c.tls.KeepRenewed(c.renewAt(addrs))
 	}
 	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout)
@@ -346,6 +350,7 @@ func (c *Client) Close(ctx context.Context) error {
 		errs = append(errs, c.FS.Close(ctx))
 	}
 	if c.stopRenewing != nil {
+		c.stopGuarding()
 		errs = append(errs, c.stopRenewing())
 	}
 	if c.cache != nil {

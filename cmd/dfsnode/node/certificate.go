@@ -23,6 +23,7 @@ type certificates struct {
 	gossipKey    []byte           // nil: plaintext
 	revoking     chan struct{}    // capacity 1; held while the leader revokes or records certificates
 	knowsRevoked atomic.Bool      // the node has read the revoked certificates
+	revokedNodes atomic.Pointer[revokedNodes]
 }
 
 // obtain gets this machine's certificate from the cluster if there is a join token and no

@@ -90,6 +90,15 @@ type nodeMachines struct {
 	n *Node
 }
 
+// Machines gives a mount only the nodes.
+func (m nodeMachines) Machines(ctx context.Context) (fs.Machines, error) {
+	all, err := m.MachineRegistry.Machines(ctx)
+	if fs.CallerOf(ctx).Owner.Role != string(pki.RoleMount) {
+		return all, err
+	}
+	return fs.Machines{Certificates: pki.OfNodes(all.Certificates)}, err
+}
+
 // ReportCertificates judges the certificates again, by the newest state. The reporting node may
 // have accepted them only because it is behind.
 func (m nodeMachines) ReportCertificates(ctx context.Context, r metarpc.CertificateReport) error {

@@ -72,6 +72,32 @@ type nodeCertificates struct {
 	n *Node
 }
 
+// RevokedCertificates implements fs.Certificates. A mount gets only the names of nodes, and the issuer's.
+func (c nodeCertificates) RevokedCertificates(ctx context.Context) ([]fs.RevokedCertificate, error) {
+	all, err := c.Certificates.RevokedCertificates(ctx)
+	if err != nil || fs.CallerOf(ctx).Owner.Role != string(pki.RoleMount) {
+		return all, err
+	}
+	if last := c.n.certs.revokedNodes.Load(); last != nil && slices.Equal(last.among, all) {
+		return last.nodes, nil
+	}
+	m, err := c.n.meta.Machines(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found, nodes := &revokedNodes{among: all}, pki.OfNodes(m.Certificates)
+	for _, r := range all {
+		if r.Name == fs.IssuerName || slices.ContainsFunc(nodes, func(k fs.KnownCertificate) bool { return k.Name == r.Name }) {
+			found.nodes = append(found.nodes, fs.RevokedCertificate{Name: r.Name})
+		}
+	}
+	c.n.certs.revokedNodes.Store(found)
+	return found.nodes, nil
+}
+
+// revokedNodes keeps the reply to mounts, which all ask every few seconds.
+type revokedNodes struct{ nodes, among []fs.RevokedCertificate }
+
 // RevokeCertificate implements fs.Certificates. A leader that revokes its own certificate would cut
 // itself off from the cluster. If all nodes have the same name, it would cut off all of them.
 //

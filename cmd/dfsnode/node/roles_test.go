@@ -27,7 +27,7 @@ import (
 var allowed = map[pki.Role]string{
 	pki.RoleNode: `
 		/dfs.meta.v1.History/Note /dfs.meta.v1.History/Read
-		/dfs.meta.v1.Backups/Note /dfs.meta.v1.Machines/List /dfs.meta.v1.Machines/Report
+		/dfs.meta.v1.Backups/Note /dfs.meta.v1.Machines/List /dfs.meta.v1.Machines/Report /dfs.meta.v1.Cluster/RevokedCertificates
 		/dfs.cluster.v1.Cluster/Hello /dfs.cluster.v1.Cluster/Promise
 		/dfs.cluster.v1.Certificates/Renew /dfs.meta.v1.DiskUsage/Count /dfs.meta.v1.Mirrors/Delta /dfs.meta.v1.Pieces/Send
 		/dfs.meta.v1.Cluster/DumpMetadata /dfs.meta.v1.Cluster/AccountSecrets
@@ -46,7 +46,7 @@ var allowed = map[pki.Role]string{
 		/dfs.blob.v1.Catalog/Judge /dfs.blob.v1.Catalog/Expected /dfs.blob.v1.Catalog/Blob /dfs.blob.v1.Catalog/Committed
 		/dfs.blob.v1.Catalog/MayStage /dfs.blob.v1.Catalog/MayGet /dfs.blob.v1.Catalog/Overview /dfs.meta.v1.Anchors/Set`,
 	pki.RoleMount: `
-		/dfs.meta.v1.Backups/Note
+		/dfs.meta.v1.Backups/Note /dfs.meta.v1.Machines/List /dfs.meta.v1.Cluster/RevokedCertificates
 		/dfs.cluster.v1.Certificates/Renew /dfs.meta.v1.DiskUsage/Count /dfs.meta.v1.Mirrors/Delta /dfs.meta.v1.Pieces/Send
 		/dfs.meta.v1.Cluster/Status /dfs.meta.v1.Cluster/Watch /dfs.meta.v1.Cluster/DumpMetadata /dfs.meta.v1.Cluster/AccountSecrets
 		/grpc.health.v1.Health/Check /grpc.health.v1.Health/List /grpc.health.v1.Health/Watch

@@ -1,10 +1,10 @@
-// Package knownnodes keeps the addresses of a cluster's nodes in a file beside a machine's certificates.
-// So the machine finds its cluster also when the nodes that its settings name are down, or were replaced.
+// Package knownnodes keeps what a machine knows of its cluster's nodes, in files beside its certificates.
+// With their addresses, it finds the cluster also when the nodes that its settings name are down, or were
+// replaced. With the revoked names, it refuses nodes that have left.
 package knownnodes
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,18 +23,17 @@ func Save(dir string, members, named []string) error {
 	if slices.Equal(all, load(dir)) {
 		return nil
 	}
-	path := filepath.Join(dir, File)
-	if err := durable.WriteFile(path, []byte(strings.Join(all, "\n")+"\n"), 0o644); err != nil {
+	if err := durable.WriteFile(filepath.Join(dir, File), []byte(strings.Join(all, "\n")+"\n"), 0o644); err != nil {
 		return fmt.Errorf("save the addresses of the nodes: %w", err)
 	}
-	return os.Chmod(path, 0o644) // whatever the umask is
+	return nil
 }
 
 // With returns the known addresses and the named ones. If it knows none of the named ones, it returns only
 // those: they may belong to another cluster with the same authority.
 func With(dir string, named []string) []string {
 	known := load(dir)
-	if !slices.ContainsFunc(named, func(addr string) bool { return slices.Contains(known, addr) }) {
+	if countIn(known, named) == 0 {
 		return named
 	}
 	return union(known, named)
@@ -54,6 +53,16 @@ func load(dir string) []string {
 		return nil
 	}
 	return addrs
+}
+
+// countIn returns how many of some addresses are in a list.
+func countIn(list, addrs []string) (n int) {
+	for _, addr := range addrs {
+		if slices.Contains(list, addr) {
+			n++
+		}
+	}
+	return n
 }
 
 func union(first, second []string) []string {

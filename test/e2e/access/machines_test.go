@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -48,7 +49,7 @@ func TestNodeRemove_EndsAllAccessOfItsMachine_AndOfNoOther(t *testing.T) {
 	a.await("dfs status --ready")
 	a.run("mv /etc/dfs/ca /var/dfs-ca; echo private > /var/f; dfs cp /var/f dfs:/f")
 	b.setUp(joins[0])
-	client.run(joins[1])
+	client.setUp(joins[1])
 	b.await("dfs node ls | grep '^b .*voter.*alive'; dfs node ok-to-stop --each || true")
 	client.run("dfs ca refresh")
 	a.run("dfs ca issue --dir /etc/dfs/tls --role admin --name idle --out /var/idle")
@@ -57,6 +58,7 @@ func TestNodeRemove_EndsAllAccessOfItsMachine_AndOfNoOther(t *testing.T) {
 	ops.await("dfs ca refresh --tls-dir /var 2>&1 || true", "no node is known")
 	b.awaitMachines("a admin,mount,node no", "b admin,mount,node no", "client mount no", "idle admin,mount no")
 
+	b.await("dfs ca revoke colleague --force")
 	b.await("dfs node remove a --force --yes")
 	a.await("! pgrep dfsnode; cat /var/log/boot", "was removed from its cluster")
 	at := " --addr " + fabric.Address("b") + " --tls-dir "
@@ -71,6 +73,22 @@ func TestNodeRemove_EndsAllAccessOfItsMachine_AndOfNoOther(t *testing.T) {
 	ops.await("dfs cat dfs:/f", "private")
 	b.awaitMachines("b admin,mount,node no", "client mount no", "idle admin,mount no", "ops admin,mount no",
 		"spare admin no")
+
+	// The client has only its running mount to learn from.
+	client.await("cat /etc/dfs/tls/revoked", `"Revoked":["a","issuer"]`)
+	client.run("rm /etc/dfs/tls/nodes") // so that its commands ask only the node that they name
+	a.run("dfs ca issue --dir /etc/dfs/tls --role node --name b --out /var/forged; cp /etc/dfs/tls/gossip.key /var/forged")
+	for i, certificate := range []string{"/etc/dfs/tls", "/var/forged"} {
+		a.run(fmt.Sprintf("dfsnode --dir /var/again%d --tls-dir %s --listen %s --gossip %[3]s:7411 >>/var/log/boot 2>&1 &",
+			i, certificate, fabric.Address("a")))
+		former := " --timeout 1s --addr " + fabric.Address("a")
+		a.await("dfs status --ready --tls-dir /var/dfs-ca/spare" + former) // that directory knows of no removal
+		client.awaitRefusal("dfs ls /"+former, "no longer a node of the cluster")
+		b.awaitRefusal("dfs status"+former, "no longer a node of the cluster")
+		a.run("pkill -KILL dfsnode")
+		a.await("! pgrep dfsnode")
+	}
+	client.await("cat /mnt/dfs/f", "private")
 
 	b.run("dfs ca revoke ops")
 	ops.awaitRefusal("dfs status", "revoked")

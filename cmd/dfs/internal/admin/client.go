@@ -112,7 +112,7 @@ func (a *Options) WithRole(ctx context.Context, role pki.Role, fn clientFunc) (e
 	if credentials != nil {
 		defer func() { err = errors.Join(err, credentials.Close()) }()
 	}
-	dialer := cluster.NewDialer(cluster.DialerConfig{Insecure: a.Insecure, TLS: credentials})
+	dialer := a.NewDialer(credentials)
 	defer func() { err = errors.Join(err, dialer.Close()) }()
 	client, err := metarpc.NewClient(metarpc.Config{
 		Peers:      addrs,
@@ -126,6 +126,9 @@ func (a *Options) WithRole(ctx context.Context, role pki.Role, fn clientFunc) (e
 		return err
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
+	if credentials != nil {
+		defer a.guard().Follow(client, credentials, dialer.TrustNodes, slog.New(slog.DiscardHandler))()
+	}
 	err = fn(client, credentials)
 	// A user who has named other nodes knows the option.
 	if a.Addr == config.DefaultAddr && errors.Is(err, fs.ErrUnavailable) &&

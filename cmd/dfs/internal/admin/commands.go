@@ -35,8 +35,12 @@ func (a *Options) Run(do action) func(*cobra.Command, []string) error {
 // RunLong returns the handler for a command that may take as long as it needs; see WithClient.
 func (a *Options) RunLong(do action) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		return a.WithClient(cmd.Context(), func(c *metarpc.Client, _ *pki.Credentials) error {
-			return do(cmd.Context(), cmd, c, args)
+		return a.WithClient(cmd.Context(), func(c *metarpc.Client, credentials *pki.Credentials) error {
+			if err := do(cmd.Context(), cmd, c, args); err != nil {
+				return err
+			}
+			_ = a.LearnRevoked(cmd.Context(), c, credentials) // do may have removed a node; "dfs ca refresh" reports failures
+			return nil
 		})
 	}
 }

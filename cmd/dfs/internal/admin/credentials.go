@@ -31,7 +31,7 @@ func (a *Options) OpenCredentials(ctx context.Context, role pki.Role) (*pki.Cred
 		if err != nil {
 			return nil, err
 		}
-		dialer := cluster.NewDialer(cluster.DialerConfig{TLS: credentials})
+		dialer := a.NewDialer(credentials)
 		defer dialer.Close() // an error must not discard the new certificate
 		chain, err := cluster.RenewAt(dialer, func() []string { return addrs })(ctx, own, csr)
 		if err != nil {

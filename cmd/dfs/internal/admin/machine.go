@@ -69,9 +69,9 @@ func (a *Options) KnowsNodes(flags *pflag.FlagSet) bool {
 }
 
 // ContactNodes asks the cluster for its members, and so makes it record the certificate for role. It
-// saves the members' addresses if the options are those of config.MachineFile.
+// saves the revoked names, and the members' addresses if the options are those of config.MachineFile.
 func (a *Options) ContactNodes(ctx context.Context, role pki.Role) error {
-	return a.WithRole(ctx, role, func(c *metarpc.Client, _ *pki.Credentials) error {
+	return a.WithRole(ctx, role, func(c *metarpc.Client, credentials *pki.Credentials) error {
 		s, err := c.Status(ctx)
 		if err != nil {
 			return fmt.Errorf("ask for the addresses of the nodes: %w", err)
@@ -79,8 +79,9 @@ func (a *Options) ContactNodes(ctx context.Context, role pki.Role) error {
 		if !s.Quorum { // the node may have left the cluster long ago
 			return fmt.Errorf("ask for the addresses of the nodes: %w", fs.ErrUnavailable)
 		}
+		err = a.LearnRevoked(ctx, c, credentials)
 		if a.ownNodes == nil {
-			return nil
+			return err
 		}
 		var members []string
 		for _, n := range s.Nodes {
@@ -88,7 +89,7 @@ func (a *Options) ContactNodes(ctx context.Context, role pki.Role) error {
 				members = append(members, n.Addr)
 			}
 		}
-		return knownnodes.Save(a.TLS.Dir, members, a.ownNodes)
+		return errors.Join(err, knownnodes.Save(a.TLS.Dir, members, a.ownNodes))
 	})
 }
 

@@ -77,7 +77,7 @@ func (p *proxy) run(cmd *cobra.Command, listen string) (err error) {
 		if credentials != nil {
 			defer credentials.Close() // it never fails
 		}
-		*transport = cluster.HTTPClient(a.Insecure, credentials).Transport
+		*transport = a.GuardHTTP(cluster.HTTPClient(a.Insecure, credentials)).Transport
 	}
 	if err := p.findNode(ctx); err != nil {
 		return err

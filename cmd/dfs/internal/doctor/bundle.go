@@ -223,7 +223,7 @@ func packMetrics(ctx context.Context, a *admin.Options, b *bundle, p *packer) {
 	if credentials != nil {
 		defer func() { _ = credentials.Close() }() // Close only stops watching the files
 	}
-	client := cluster.HTTPClient(a.Insecure, credentials)
+	client := a.GuardHTTP(cluster.HTTPClient(a.Insecure, credentials))
 	defer client.CloseIdleConnections()
 	for i, addr := range b.metrics {
 		data, err := scrapeEither(ctx, a, client, addr, credentials != nil)

@@ -20,6 +20,7 @@ Other commands renew only the one that they use. So run this daily on a machine 
 
 On such a machine, it also saves the addresses of all nodes in the file "nodes" beside the certificates.
 dfs and the machine's mounts use them, so they still find the cluster after its nodes were replaced.
+On any machine it saves the revoked names in the file "revoked", so that clients refuse a removed node.
 
 The command connects with each certificate, even if no renewal is due, so that the cluster records it.
 If it knows the address of no node, it only warns about that; give --addr.`,

@@ -89,7 +89,11 @@ func withCertificates(cmd *cobra.Command, a *admin.Options,
 		if self == nil {
 			return admin.UsageError("certificates need a cluster with TLS: set --tls-dir")
 		}
-		return fn(ctx, c, self)
+		if err := fn(ctx, c, self); err != nil {
+			return err
+		}
+		_ = a.LearnRevoked(ctx, c, self) // fn may have changed them; "dfs ca refresh" reports failures
+		return nil
 	})
 }
 

@@ -88,6 +88,9 @@ func (c *Client) logIn(ctx context.Context, a *admin.Options, hasSecret bool) (e
 	case a.Lacks(pki.RoleMount):
 		err = fmt.Errorf("%w. To use an account instead, give its secret with --token-file", err)
 	}
+	if err == nil {
+		c.HTTP = a.GuardHTTP(c.HTTP)
+	}
 	return err
 }
 

@@ -1,0 +1,111 @@
+package knownnodes
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"dfs/cluster/pki"
+	"dfs/cmd/internal/config"
+	"dfs/fs"
+	"dfs/raftmeta/state"
+	"dfs/test/must"
+)
+
+type fakeLeader struct {
+	cluster string
+	revoked []string
+	nodes   []*pki.Peer
+}
+
+func (l fakeLeader) Status(context.Context) (*fs.Status, error) {
+	return &fs.Status{Cluster: l.cluster, Quorum: true, Level: state.LevelMachines}, nil
+}
+
+func (l fakeLeader) RevokedCertificates(context.Context) (list []fs.RevokedCertificate, _ error) {
+	for _, name := range l.revoked {
+		list = append(list, fs.RevokedCertificate{Name: name})
+	}
+	return list, nil
+}
+
+func (l fakeLeader) Machines(context.Context) (m fs.Machines, _ error) {
+	for _, p := range l.nodes {
+		m.Certificates = append(m.Certificates, p.Record())
+	}
+	return m, nil
+}
+
+// issue returns the directory of a new node's certificate, and its holder. by is an authority or a node.
+func issue(t *testing.T, by, name string) (string, *pki.Peer) {
+	dir := filepath.Join(t.TempDir(), name)
+	must.Succeed(t, pki.Issue(by, dir, pki.Request{Role: pki.RoleNode, Name: name}))
+	return dir, new(must.Get(must.Get(pki.FilesIn(dir, pki.RoleNode)).Holder()))
+}
+
+func newAuthority(t *testing.T) string {
+	ca := filepath.Join(t.TempDir(), "ca")
+	must.Succeed(t, pki.InitCA(ca))
+	return ca
+}
+
+func TestGuard_RefusesFormerNodesAfterARestart_AndOnlyInTheirCluster(t *testing.T) {
+	ca := newAuthority(t)
+	goneDir, gone := issue(t, ca, "gone")
+	memberDir, member := issue(t, goneDir, "member")
+	_, forged := issue(t, goneDir, "member")
+	_, later := issue(t, memberDir, "later")
+	tls := config.TLS{Dir: t.TempDir(), CA: filepath.Join(ca, pki.CACertFile)}
+	authority, file := must.Get(pki.ReadRoots(tls.CA))[0], filepath.Join(tls.Dir, RevokedFile)
+	learn := func(from fakeLeader, addrs ...string) *Guard {
+		t.Helper()
+		g := NewGuard(tls, addrs)
+		must.Succeed(t, g.Learn(t.Context(), from, authority))
+		return g
+	}
+	want := func(p *pki.Peer, accepted bool, addrs ...string) {
+		t.Helper()
+		if err := NewGuard(tls, addrs).Trust().Check(p); (err == nil) != accepted {
+			t.Errorf("%s at %s: %v, but accepted should be %v", p.Name, addrs, err, accepted)
+		}
+	}
+
+	learn(fakeLeader{cluster: "primary"}, "a:1", "b:1")
+	if files := must.Get(os.ReadDir(tls.Dir)); len(files) > 0 {
+		t.Errorf("nothing is revoked, but there are the files %v", files)
+	}
+	removed := fakeLeader{"primary", []string{"gone", fs.IssuerName}, []*pki.Peer{gone, member}}
+	running := learn(removed, "a:1", "b:1")
+	removed.nodes = append(removed.nodes, later)
+	learn(removed, "c:1")
+	saved := must.Get(os.ReadFile(file))
+	must.Succeed(t, running.Learn(t.Context(), removed, authority))
+	if !bytes.Equal(saved, must.Get(os.ReadFile(file))) {
+		t.Error("a running client has overwritten what a later one has learnt")
+	}
+
+	want(gone, true, "x:1", "y:1", "b:1") // another cluster has got b's machine
+	learn(fakeLeader{cluster: "mirror", revoked: []string{"member"}}, "x:1", "y:1", "b:1")
+	want(member, false, "x:1")
+	_, newest := issue(t, memberDir, "newest")
+	for _, addrs := range [][]string{{"a:1"}, {"c:1"}, {"a:1", "b:1"}} {
+		want(gone, false, addrs...)
+		want(forged, false, addrs...)
+		want(member, true, addrs...)
+		want(newest, true, addrs...)
+	}
+
+	learn(fakeLeader{cluster: "primary"}, "c:1") // after "dfs ca revoke --undo"
+	want(gone, true, "a:1")
+
+	must.Succeed(t, os.WriteFile(file, []byte(`[{"Addrs":`), 0o644))
+	learn(removed, "a:1")
+	want(forged, false, "a:1")
+
+	other := newAuthority(t)
+	_, namesake := issue(t, other, "gone")
+	tls.CA = filepath.Join(other, pki.CACertFile)
+	want(namesake, true, "a:1")
+}
