@@ -62,6 +62,11 @@ func TestManual_MirrorWorksAsPrinted(t *testing.T) {
 		for f in first second third; do dfs cat /$f --addr x,y,z | cmp - numbers; done
 		dfs cat /.snapshots/$(dfs snapshot ls | grep -o 'before-mirror[^ ]*')/unmirrored | cmp - numbers`)
 	p.WantAllUsed()
+
+	run("dfs ca revoke only-here --force --addr x,y,z")
+	w.Await("ops", ops+"dfs node remove z --force --yes --addr x,y,z")
+	run(`dfs mirror follow dfs://a,b,c --addr x,y,z --once; echo revoked: $(dfs ca revoked | awk 'NR > 1 { print $1 }')`,
+		"revoked: issuer laptop z\n")
 }
 
 // sortedManifest is manifest for trees whose directories have their entries in different orders.

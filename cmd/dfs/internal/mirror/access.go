@@ -52,27 +52,49 @@ func (p *Process) copyAccessOf(ctx context.Context, to *Cluster, from Source) er
 	if err != nil {
 		return fmt.Errorf("read the source's revoked certificates: %w", err)
 	}
-	return p.copyAccess(ctx, to, a)
+	err = p.copyAccess(ctx, to, a)
+	if to.Authority == source.Of.Authority {
+		err = errors.Join(err, p.copyFormerNodes(ctx, source.Of, to))
+	}
+	return err
 }
 
-// copyAccess makes the mirror refuse what the source refuses, and know the source's machines. It only
-// adds, so the mirror's own revocations stay.
-func (p *Process) copyAccess(ctx context.Context, to *Cluster, source access) error {
+// copyFormerNodes makes the source refuse the nodes that the mirror has revoked, and what they can still sign.
+// It records no certificate, so the source accepts nothing more than before.
+func (p *Process) copyFormerNodes(ctx context.Context, source, mirror *Cluster) error {
+	a, err := mirror.readAccess(ctx)
+	if err != nil {
+		return fmt.Errorf("read the mirror's revoked certificates: %w", err)
+	}
+	former := map[string]bool{fs.IssuerName: true}
+	for _, k := range a.known {
+		former[k.Name] = former[k.Name] || k.Node != "" // records from the source name no node
+	}
+	revoked := slices.DeleteFunc(a.revoked, func(r fs.RevokedCertificate) bool { return !former[r.Name] })
+	if len(revoked) == 0 {
+		return nil
+	}
+	return p.copyAccess(ctx, source, access{revoked: revoked})
+}
+
+// copyAccess makes a cluster refuse what the other one refuses, and know its machines. It only adds, so
+// the cluster's own revocations stay.
+func (p *Process) copyAccess(ctx context.Context, to *Cluster, other access) error {
 	if to.Certificates == nil {
 		return nil
 	}
 	own, err := to.readAccess(ctx)
 	if err == nil && to.Level >= state.LevelMachines {
-		err = addMissing(ctx, to.Certificates, source.known, own.known)
+		err = addMissing(ctx, to.Certificates, other.known, own.known)
 	}
 	if err != nil {
-		return fmt.Errorf("copy the source's list of machines: %w", err)
+		return fmt.Errorf("update the list of machines of the cluster %s: %w", to.ID, err)
 	}
 	isRevoked := map[string]bool{}
 	for _, r := range own.revoked {
 		isRevoked[r.Name] = true
 	}
-	missing := slices.DeleteFunc(source.revoked, func(r fs.RevokedCertificate) bool {
+	missing := slices.DeleteFunc(other.revoked, func(r fs.RevokedCertificate) bool {
 		return isRevoked[r.Name] || r.Name == fs.IssuerName && to.Level < state.LevelMachines
 	})
 	if len(missing) == 0 {
@@ -84,10 +106,10 @@ func (p *Process) copyAccess(ctx context.Context, to *Cluster, source access) er
 	}
 	for _, r := range missing {
 		if slices.Contains(inUse, r.Name) {
-			p.Logger.Warn("the source has revoked a name that a node of the mirror or this command has, so the mirror "+
-				"still accepts it; give that machine a certificate with another name", "name", r.Name)
+			p.Logger.Warn("one cluster has revoked a name that a node of the other one or this command has, so the other "+
+				"one still accepts it; give that machine a certificate with another name", "name", r.Name, "accepted_by", to.ID)
 		} else if failure := to.Certificates.RevokeCertificate(ctx, r.Name); failure != nil {
-			err = errors.Join(err, fmt.Errorf("revoke %s, as the source has: %w", r.Name, failure))
+			err = errors.Join(err, fmt.Errorf("revoke %s in the cluster %s, too: %w", r.Name, to.ID, failure))
 		}
 	}
 	return err
@@ -114,7 +136,7 @@ func addMissing(ctx context.Context, to Certificates, source, own []fs.KnownCert
 	return nil
 }
 
-// namesInUse returns the names without which the mirror would stop: those of its nodes, and this process's.
+// namesInUse returns the names without which the cluster or the rounds would stop: those of its nodes, and this process's.
 func (c *Cluster) namesInUse(ctx context.Context, known []fs.KnownCertificate) ([]string, error) {
 	s, err := c.Status(ctx)
 	if err != nil {

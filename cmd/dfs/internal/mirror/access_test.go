@@ -18,7 +18,7 @@ type recordedAccess struct {
 }
 
 func (r *recordedAccess) RevokedCertificates(context.Context) ([]fs.RevokedCertificate, error) {
-	return r.revoked, nil
+	return slices.Clone(r.revoked), nil
 }
 
 func (r *recordedAccess) Machines(context.Context) (fs.Machines, error) {
@@ -54,5 +54,24 @@ func TestAccess_IsCopiedOnce_MachinesFirst_AndNeverStopsTheMirror(t *testing.T) 
 	}
 	if want := []string{"add a", "revoke issuer", "revoke laptop"}; !slices.Equal(own.changes, want) {
 		t.Errorf("the changes are %q, want %q", own.changes, want)
+	}
+}
+
+func TestAccess_OfTheMirrorsFormerNodesEndsAtTheSource_IfBothHaveOneAuthority(t *testing.T) {
+	status := func(context.Context) (*fs.Status, error) { return &fs.Status{}, nil }
+	for authority, want := range map[fs.CertificateID][]string{{1}: {"revoke issuer", "revoke x"}, {2}: nil} {
+		atSource := &recordedAccess{}
+		atMirror := &recordedAccess{access: access{
+			revoked: []fs.RevokedCertificate{{Name: "a"}, {Name: fs.IssuerName}, {Name: "laptop"}, {Name: "x"}},
+			known:   []fs.KnownCertificate{{Name: "a"}, {Name: "x", Node: "x"}, {Name: "x"}, {Name: "y", Node: "y"}},
+		}}
+		source := &Cluster{Level: state.LevelMachines, Certificates: atSource, Authority: fs.CertificateID{1}, Status: status}
+		mirror := &Cluster{Level: state.LevelMachines, Certificates: atMirror, Authority: authority, Status: status}
+		for range 2 {
+			must.Succeed(t, (&Process{}).copyAccessOf(t.Context(), mirror, Snapshots{Of: source}))
+		}
+		if !slices.Equal(atSource.changes, want) {
+			t.Errorf("the changes at the source are %q, want %q", atSource.changes, want)
+		}
 	}
 }

@@ -20,9 +20,11 @@ type Cluster struct {
 	Level uint64 // the feature level when the connection was made
 	Admin
 	Data Data
-	// Certificates is nil without TLS. Operator is the name of the certificate that it uses.
+	// Certificates is nil without TLS. Operator is the name of the certificate that it uses, and Authority
+	// has signed that.
 	Certificates Certificates
 	Operator     string
+	Authority    fs.CertificateID
 	// Status returns the report of the leader.
 	Status func(context.Context) (*fs.Status, error)
 	// Mount calls fn with a new mount, whose sessions have the name as their path.

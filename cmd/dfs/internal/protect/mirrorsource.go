@@ -117,6 +117,7 @@ func withCluster(cmd *cobra.Command, a *admin.Options, level uint64, fn func(*mi
 				Mount: mountAs}
 			if self != nil {
 				connection.Certificates, connection.Operator = client, self.Leaf().Subject.CommonName
+				connection.Authority = self.Authority()
 			}
 			return fn(connection)
 		})
