@@ -61,6 +61,29 @@ func TestRevokedCertificate_EndsConnectionsInBothDirections(t *testing.T) {
 	})
 }
 
+func TestClient_LeavesANodeThatItLearnsIsRevoked_AndReturnsAfterAnUndo(t *testing.T) {
+	ca := testCA(t)
+	a := listen(t, Config{TLS: credentialsFor(t, ca, pki.RoleNode)})
+	serveHealth(t, a)
+	mount := dialer(t, DialerConfig{TLS: credentialsFor(t, ca, pki.RoleMount)})
+	ctx := clustertest.Context(t, 20*time.Second)
+	must.Succeed(t, checkHealth(ctx, t, mount, a.Addr()))
+
+	mount.TrustNodes(mount.tls.Trust([]string{"the-node"}, nil))
+	if err := checkHealth(ctx, t, mount, a.Addr()); err == nil {
+		t.Error("the open connection still works")
+	}
+	must.Happen(t, 10*time.Second, "the client says why it has no cluster", func() bool {
+		return checkHealth(ctx, t, mount, a.Addr()) != nil && errors.Is(mount.CertificateProblem(), errFormerNode)
+	})
+	if errors.Is(mount.CertificateProblem(), fs.ErrPermission) {
+		t.Error("the client takes its own certificate for refused")
+	}
+
+	mount.TrustNodes(pki.Trust{})
+	must.Happen(t, 10*time.Second, "it connects again", func() bool { return checkHealth(ctx, t, mount, a.Addr()) == nil })
+}
+
 // An HTTP request that runs when its sender's certificate is revoked ends, too: an upload could take
 // hours.
 func TestRevokedCertificate_EndsRunningHTTPRequests(t *testing.T) {

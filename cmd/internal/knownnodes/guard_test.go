@@ -3,13 +3,17 @@ package knownnodes
 import (
 	"bytes"
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/config"
 	"dfs/fs"
+	"dfs/fs/durable"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
 )
@@ -108,4 +112,31 @@ func TestGuard_RefusesFormerNodesAfterARestart_AndOnlyInTheirCluster(t *testing.
 	_, namesake := issue(t, other, "gone")
 	tls.CA = filepath.Join(other, pki.CACertFile)
 	want(namesake, true, "a:1")
+}
+
+// silentLeader has gone since it has sent its status.
+type silentLeader struct{ fakeLeader }
+
+func (silentLeader) RevokedCertificates(context.Context) ([]fs.RevokedCertificate, error) {
+	return nil, fs.ErrUnavailable
+}
+
+func TestGuard_WaitsForARenewalsLock_AndKeepsItsRecordThroughAnOutage(t *testing.T) {
+	ca := newAuthority(t)
+	_, gone := issue(t, ca, "gone")
+	tls := config.TLS{Dir: t.TempDir(), CA: filepath.Join(ca, pki.CACertFile)}
+	authority, addrs := must.Get(pki.ReadRoots(tls.CA))[0], []string{"a:1"}
+	synctest.Test(t, func(t *testing.T) {
+		lock := must.Get(durable.Lock(tls.Dir))
+		time.AfterFunc(3*time.Second, func() { must.Succeed(t, durable.Unlock(lock)) })
+		must.Succeed(t, NewGuard(tls, addrs).Learn(t.Context(), fakeLeader{revoked: []string{"gone"}}, authority))
+	})
+
+	g := NewGuard(tls, addrs)
+	if err := g.Learn(t.Context(), silentLeader{}, authority); !errors.Is(err, fs.ErrUnavailable) {
+		t.Errorf("without a leader: %v", err)
+	}
+	if g.Trust().Check(gone) == nil || NewGuard(tls, addrs).Trust().Check(gone) == nil {
+		t.Error("the revoked node is accepted")
+	}
 }
