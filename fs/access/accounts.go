@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/fs/vfs"
 )
 
@@ -68,7 +69,8 @@ func (a *Account) Tree(ctx context.Context, f *vfs.FS) (*Tree, error) {
 
 // Accounts knows the accounts of the cluster. It asks the cluster again when a request comes and
 // its list is older than a second. So a removed account can send no request after that time. If the
-// cluster does not respond, nobody can log in.
+// cluster does not respond, nobody can log in. Before it refuses a request, it asks again, so a new
+// account works at once.
 type Accounts struct {
 	source func(context.Context) ([]fs.Account, error)
 
@@ -88,8 +90,9 @@ type listed struct {
 }
 
 const (
-	accountsAge  = time.Second      // of the list, at most
-	accountsWait = 10 * time.Second // for the cluster's reply
+	accountsAge   = time.Second            // of the list, at most
+	accountsPause = 100 * time.Millisecond // between two questions, however many wrong secrets arrive
+	accountsWait  = 10 * time.Second       // for the cluster's reply
 )
 
 // NewAccounts returns the accounts that source lists, which is fs.Accounts.AccountSecrets of a node.
@@ -115,16 +118,16 @@ func (a *Accounts) Find(ctx context.Context, name string) (*Account, error) {
 // findSecret is Find for the account with a secret. Unless name is empty, the account must also
 // have that name.
 func (a *Accounts) findSecret(ctx context.Context, name, secret string) (*Account, error) {
-	found, err := a.find(ctx, func() *listed {
+	return a.account(a.find(ctx, func() *listed {
+		found := a.byName[name]
 		if name == "" {
-			return a.bySecret[sha256.Sum256([]byte(secret))]
+			found = a.bySecret[sha256.Sum256([]byte(secret))]
 		}
-		return a.byName[name]
-	})
-	if found == nil || !isSecret(secret, found.Secret) {
-		return nil, err
-	}
-	return a.account(found, nil)
+		if found == nil || !isSecret(secret, found.Secret) {
+			return nil
+		}
+		return found
+	}))
 }
 
 // isSecret takes the same time for all wrong secrets.
@@ -133,21 +136,36 @@ func isSecret(shown string, secret fs.Secret) bool {
 	return subtle.ConstantTimeCompare(given[:], right[:]) == 1
 }
 
+// find calls get on a recent list. If that finds nothing, it does so on a list that is no older than the call.
 func (a *Accounts) find(ctx context.Context, get func() *listed) (*listed, error) {
 	if a == nil {
 		return nil, nil
 	}
-	now := time.Now()
+	arrival := time.Now()
+	found, asked, err := a.findSince(ctx, arrival.Add(-accountsAge), get)
+	if found != nil || err != nil || !asked.Before(arrival) {
+		return found, err
+	}
+	if err := retry.Sleep(ctx, time.Until(asked.Add(accountsPause))); err != nil {
+		return nil, fs.Unavailable(err)
+	}
+	found, _, err = a.findSince(ctx, asked, get)
+	return found, err
+}
+
+// findSince calls get on a list for which the cluster was asked after some time. Requests that wait at the same
+// time share that list.
+func (a *Accounts) findSince(ctx context.Context, since time.Time, get func() *listed) (_ *listed, asked time.Time, _ error) {
 	select {
 	case a.lock <- struct{}{}:
 		defer func() { <-a.lock }()
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: %w", fs.ErrUnavailable, ctx.Err())
+		return nil, asked, fs.Unavailable(ctx.Err())
 	}
-	if now.Sub(a.asked) >= accountsAge { // several requests that wait use the same reply
+	if !a.asked.After(since) {
 		a.ask(ctx)
 	}
-	return get(), a.err
+	return get(), a.asked, a.err
 }
 
 // ask gets a new list. Other requests wait for it, too, so it does not end with this one.
