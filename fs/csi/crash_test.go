@@ -12,6 +12,7 @@ import (
 	"dfs/fs/vfs"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 var anyUse = []*csi.VolumeCapability{{AccessType: &csi.VolumeCapability_Mount{Mount: &csi.VolumeCapability_MountVolume{}},
@@ -142,6 +143,7 @@ func (w *world) checkNothingLeft(c *controller) {
 // The process dies before or after each change that it makes, and a new one takes over. A volume is
 // then either missing or complete, and the repeated call completes what was begun.
 func TestCrashAtAnyStep_NeverShowsAnIncompleteVolume(t *testing.T) {
+	tier.Slow.Test(t)
 	t.Parallel()
 	w := newWorld(t)
 	first := w.start(nil)

@@ -18,6 +18,7 @@ import (
 	"dfs/cmd/internal/manage"
 	"dfs/fs"
 	"dfs/test/must"
+	"dfs/test/tier"
 )
 
 // world is a cluster in fake time, whose leader judges every ten seconds.
@@ -196,6 +197,7 @@ func TestFlappingPart_GivesFewMessages(t *testing.T) {
 }
 
 func TestStorm_GivesFewMessagesAndDelaysNoCriticalOneForLong(t *testing.T) {
+	tier.Slow.Test(t)
 	inWorld(t, func(w *world) {
 		var storm []diagnosis.Finding
 		long := strings.Repeat("<\x01", 2000)
