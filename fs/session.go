@@ -86,6 +86,10 @@ func (m *Mount) IsGateway() bool {
 	return strings.HasPrefix(m.Path, RestPath) || m.Path == S3Path || m.Path == WebDAVPath
 }
 
+// LockTimeouts is for how many session time-outs a courteous session that is silent keeps its locks,
+// although others ask for them: 90 s by default, as with the NFS server of Linux.
+const LockTimeouts = 9
+
 // AwayMax is how long one leader keeps a courteous session that is silent.
 const AwayMax = 24 * time.Hour
 

@@ -94,6 +94,28 @@ func (t *Table) Count(s fs.SessionID) int {
 	return 0
 }
 
+// Inodes yields the inodes on which a session holds a lock, waits for one, or decides about them. It may
+// yield an inode several times.
+func (t *Table) Inodes(s fs.SessionID) iter.Seq[fs.Ino] {
+	return func(yield func(fs.Ino) bool) {
+		e := t.sessions[s]
+		if e == nil {
+			return
+		}
+		for h := range e.holders {
+			if !yield(h.ino) {
+				return
+			}
+		}
+		for _, w := range e.waits {
+			if !yield(w.lock.Ino) {
+				return
+			}
+		}
+		maps.Keys(e.delegated)(yield)
+	}
+}
+
 // Withdraw removes a session's requests from the queues, so that none of them is granted. Its locks
 // stay. If the mount repeats a request with its ticket, that is queued anew.
 func (t *Table) Withdraw(s fs.SessionID) {

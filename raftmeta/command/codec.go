@@ -209,6 +209,10 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		wire.Uint(c, &m.Epoch)
 		wire.Uint(c, &m.Mark)
 		wire.Uint(c, &m.Locked)
+	case *NoteLocks:
+		wire.Uint(c, &m.Session)
+		wire.Uint(c, &m.Epoch)
+		WireLockNote(c, &m.Note)
 	case *MarkAbsence:
 		wire.Uint(c, &m.Session)
 		wire.Uint(c, &m.Epoch)

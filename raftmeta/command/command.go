@@ -79,6 +79,27 @@ type Suspend struct {
 	Locked  fs.Ino // a file on which another session is about to get a lock; 0: none
 }
 
+// NoteLocks records on which files a session may have locks. It changes nothing if there is no such
+// session, or if that has a note with a higher number. It needs feature level 19.
+type NoteLocks struct {
+	Session fs.SessionID
+	Epoch   fs.Epoch
+	Note    LockNote
+}
+
+// LockNote tells a new leader which files a silent session may have locked.
+type LockNote struct {
+	Number uint64
+	Slots  LockSlots
+}
+
+// LockSlots is a set of files, with one bit for all inode numbers that have the same hash.
+type LockSlots uint64
+
+// LockSlotOf returns the set with only the bit of ino. Fibonacci hashing separates neighbours, and also the first
+// files of sessions, whose numbers differ by a power of two. Notes are stored, so the hash must not change.
+func LockSlotOf(ino fs.Ino) LockSlots { return 1 << (uint64(ino) * 0x9e3779b97f4a7c15 >> 58) }
+
 // AllocInos allocates inode numbers to a session.
 type AllocInos struct {
 	Session fs.SessionID
@@ -408,6 +429,7 @@ var commandTypes = []reflect.Type{
 	56: reflect.TypeFor[PutDocument](),
 	66: reflect.TypeFor[AddCertificates](),
 	67: reflect.TypeFor[SetGateway](),
+	68: reflect.TypeFor[NoteLocks](),
 }
 
 func (*Tx) isCommand()                 {}
@@ -460,5 +482,6 @@ func (*NoteHistory) isCommand()        {}
 func (*PutDocument) isCommand()        {}
 func (*NoteBackup) isCommand()         {}
 func (*SetRepair) isCommand()          {}
+func (*NoteLocks) isCommand()          {}
 func (*Suspend) isCommand()            {}
 func (*MarkAbsence) isCommand()        {}

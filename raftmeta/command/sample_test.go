@@ -114,6 +114,7 @@ func commands() []Command {
 		&AddCertificates{[]fs.KnownCertificate{{ID: fs.CertificateID{1}, Name: "n", Role: "r",
 			Restrictions: "s", Expires: 1, Node: "m"}}},
 		&SetGateway{Machine: "n", IsGateway: true},
+		&NoteLocks{Session: 1, Epoch: 2, Note: LockNote{Number: 3, Slots: 4}},
 	}
 }
 

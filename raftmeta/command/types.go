@@ -241,3 +241,9 @@ func WireRateLimit(c *wire.Coder, l *fs.RateLimit) {
 	c.Uint64(&l.Calls)
 	c.EndTags()
 }
+
+// WireLockNote encodes or decodes a note, for commands and for the state.
+func WireLockNote(c *wire.Coder, n *LockNote) {
+	c.Uint64(&n.Number)
+	wire.Uint(c, &n.Slots)
+}

@@ -26,6 +26,7 @@ func (t *sessionTable) arbitrate() {
 			return
 		}
 		t.checkSilent()
+		t.locks.renewLockNotes()
 		t.trimLeases()
 		t.limitMemory()
 		for _, id := range t.absent() {
@@ -229,15 +230,16 @@ func (t *sessionTable) makeWay(e *session, reason string) {
 	}
 }
 
-// needLocksOrPins is called when the locks or open files of an away session block others. It ends
-// the session if this leader knows those locks and files, and otherwise calls makeWay. mu is held.
+// needLocksOrPins is called when the locks or open files of an away session block others. If this
+// leader knows those locks and files, it ends the session once its locks have lapsed. Otherwise it calls
+// makeWay. mu is held.
 func (t *sessionTable) needLocksOrPins(e *session, reason string) {
 	switch {
 	case !e.life.GivesWay(t.clock.Now()):
-	case e.life.HasReported():
-		t.step(e, lifecycle.Expire, reason)
-	default:
+	case !e.life.HasReported():
 		t.makeWay(e, reason)
+	case !t.locks.keepsLocks(e):
+		t.step(e, lifecycle.Expire, reason)
 	}
 }
 
@@ -290,11 +292,11 @@ func (t *sessionTable) takeDirs(e *session, needs []leases.Need, dirs inoSet) (l
 	return left
 }
 
-// endIfAway ends those of some sessions that are away, because session by needs something that they
-// hold. mu is held.
+// endIfAway ends those of some sessions that are away and keep no locks, because session by needs
+// something that they hold. mu is held.
 func (t *sessionTable) endIfAway(holders []fs.SessionID, by fs.SessionID, what string) {
 	for _, id := range holders {
-		if e := t.sessions[id]; e != nil && e.life.GivesWay(t.clock.Now()) && id != by {
+		if e := t.sessions[id]; e != nil && e.life.GivesWay(t.clock.Now()) && !t.locks.keepsLocks(e) && id != by {
 			t.step(e, lifecycle.Expire, t.neededBy(by, what))
 		}
 	}

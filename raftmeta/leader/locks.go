@@ -70,11 +70,19 @@ func (ls *lockService) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.Lo
 		var returned <-chan struct{}
 		var check *lockchecks.Check
 		var note *command.Suspend
+		var own *command.NoteLocks
 		err = ls.t.withSession(ctx, s, func(e *session) (err error) {
 			if err := e.checkActive(); err != nil {
 				return err
 			}
-			if note = ls.unnotedLock(c); note != nil {
+			var refused bool
+			if a, refused = ls.refuseForAbsent(c, e); refused {
+				return nil
+			}
+			if note = ls.unrecordedLockOfOther(c); note != nil {
+				return nil
+			}
+			if own = ls.missingNote(e, c); own != nil {
 				return nil
 			}
 			if check = ls.checkLocks(e, c, checked); check != nil {
@@ -83,14 +91,18 @@ func (ls *lockService) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.Lo
 			}
 			returned = ls.recallDelegation(e.ID, c.Lock.Ino)
 			a, err = ls.lock(e, c)
-			asks := c.Action == fs.LockTry || c.Action == fs.LockTest || c.Action == fs.LockWait
-			if asks && (a.State == fs.LockLater || a.State == fs.LockQueued) {
+			if isRequest(c) && (a.State == fs.LockLater || a.State == fs.LockQueued) {
 				ls.beginLockWait(wait, ls.Obstacles(e.ID, &c.Lock))
 			}
 			return err
 		})
 		if note != nil {
-			if err = ls.noteLock(ctx, note); err == nil {
+			if err = ls.recordLockOfOther(ctx, note); err == nil {
+				continue
+			}
+		}
+		if own != nil {
+			if err = ls.applyNote(ctx, own); err == nil {
 				continue
 			}
 		}
@@ -125,6 +137,9 @@ func (ls *lockService) checkLocks(s *session, c *fs.LockCall, checked []fs.Sessi
 	if holder == nil || holder == s || !holder.checksLocks && !holder.life.IsAway() || slices.Contains(checked, holder.ID) {
 		return nil
 	}
+	if holder.life.IsAway() && ls.keepsLocks(holder) { // it would not reply
+		return nil
+	}
 	check := ls.checks.Begin(ls.t.l.term, holder.ID, c.Lock.Ino)
 	if holder.stream != nil {
 		holder.stream.out.CheckLocks(c.Lock.Ino, check.Number)
@@ -138,9 +153,9 @@ type lockWait struct {
 	holder fs.SessionID // 0: the call has not waited yet
 }
 
-// beginLockWait is called when a call cannot be decided because of other sessions. Those that are away
-// end now. If the call waits, it does so for the first one, which ends if it goes away meanwhile. mu is
-// held.
+// beginLockWait is called when a call cannot be decided because of other sessions. Those whose locks
+// have lapsed end now. If the call waits, it does so for the first one, which ends if its locks lapse
+// meanwhile. mu is held.
 func (ls *lockService) beginLockWait(w *lockWait, holders []fs.SessionID) {
 	if len(holders) > 0 {
 		for _, id := range holders {
@@ -273,10 +288,10 @@ func (ls *lockService) awaitDelegations(ctx context.Context, ino fs.Ino) {
 	}
 }
 
-// unnotedLock returns a command that must be applied before a lock call: a suspended session may
+// unrecordedLockOfOther returns a command that must be applied before a lock call: a suspended session may
 // have a lock on the file that this leader does not know. mu is held.
-func (ls *lockService) unnotedLock(c *fs.LockCall) *command.Suspend {
-	if c.Action != fs.LockTry && c.Action != fs.LockWait && c.Action != fs.LockTest { // a test may reply that nobody has the lock
+func (ls *lockService) unrecordedLockOfOther(c *fs.LockCall) *command.Suspend {
+	if !isRequest(c) { // a test may reply that nobody has the lock
 		return nil
 	}
 	for _, e := range ls.t.sessions {
@@ -287,7 +302,7 @@ func (ls *lockService) unnotedLock(c *fs.LockCall) *command.Suspend {
 	return nil
 }
 
-func (ls *lockService) noteLock(ctx context.Context, cmd *command.Suspend) error {
+func (ls *lockService) recordLockOfOther(ctx context.Context, cmd *command.Suspend) error {
 	_, err := ls.t.l.change(ctx, cmd)
 	ls.t.mu.Lock()
 	defer ls.t.mu.Unlock()

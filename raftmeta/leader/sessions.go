@@ -64,6 +64,7 @@ type session struct {
 	flushing   time.Duration     // when it last flushed or had to wait, by sessionTable.clock
 
 	lockedByOthers state.LockedInos // as far as the state is known to have them
+	lockNotes      lockNotes
 
 	confirms        bool   // its mount confirms fs.Event.Barrier and Tidy
 	barrier, tidied uint64 // from its last keepalive
@@ -172,7 +173,7 @@ func (t *sessionTable) add(s *state.SessionRecord, isNew bool) {
 		return
 	}
 	e := &session{Session: s.Session, owner: s.Owner, mount: s.Mount, heard: t.clock.Now(), life: lifecycle.Opened(),
-		pins: map[fs.Ino]uint64{}, lockedByOthers: s.LockedByOthers}
+		pins: map[fs.Ino]uint64{}, lockedByOthers: s.LockedByOthers, lockNotes: inheritedLockNotes(s.Locks)}
 	t.sessions[s.ID] = e
 	if isNew {
 		t.leases.Open(s.ID)

@@ -18,6 +18,8 @@ const (
 	expiry = timeout + timeout/4 + time.Second
 	// absence is long enough for a session to be away.
 	absence = 2 * timeout
+	// lockGrace is how long it keeps its locks.
+	lockGrace = 9 * timeout
 )
 
 // peer is a mount that sends keepalives until it falls asleep. It releases no lease.
@@ -213,8 +215,12 @@ func (s *scene) awaitLock() {
 	}
 }
 
-// The other mount asks right after the laptop has fallen asleep, or long after.
-func TestSilentSession_EndsWhenSomebodyNeedsWhatItHolds(t *testing.T) {
+func pinAndTry(s *scene) {
+	s.other.pin(s.file)
+	s.other.mustLock(s.file, tryLock, fs.LockGranted)
+}
+
+func TestSilentSession_EndsForARequestOnlyWhenItsLocksHaveLapsed(t *testing.T) {
 	locked := func(s *scene) { s.laptop.mustLock(s.file, tryLock, fs.LockGranted) }
 	delegated := func(s *scene) {
 		s.file = s.laptop.create("own")
@@ -223,7 +229,51 @@ func TestSilentSession_EndsWhenSomebodyNeedsWhatItHolds(t *testing.T) {
 			s.t.Fatalf("%+v", a)
 		}
 	}
-	pinAndTry := func(s *scene) { s.other.pin(s.file); s.other.mustLock(s.file, tryLock, fs.LockGranted) }
+	for name, test := range map[string]struct{ holds, needs func(*scene) }{
+		"F_SETLK":      {locked, pinAndTry},
+		"F_SETLKW":     {locked, (*scene).awaitLock},
+		"F_GETLK":      {locked, func(s *scene) { s.other.mustLock(s.file, fs.LockCall{Action: fs.LockTest}, fs.LockGranted) }},
+		"a delegation": {delegated, pinAndTry},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inScene(t, func(t *testing.T, s *scene) {
+				test.holds(s)
+				s.laptop.sleep()
+				time.Sleep(lockGrace - timeout)
+				s.other.pin(s.file)
+				s.other.mustLock(s.file, tryLock, fs.LockBusy)
+				s.other.mustLock(s.file, fs.LockCall{Action: fs.LockTest}, fs.LockBusy)
+				s.want(s.laptop, "away")
+
+				time.Sleep(timeout + time.Second)
+				began := time.Now()
+				if test.needs(s); time.Since(began) > 100*time.Millisecond {
+					t.Errorf("the call took %v", time.Since(began))
+				}
+				s.wantGivenWay(s.laptop)
+				s.want(s.other, "present")
+			})
+		})
+	}
+}
+
+func TestSilentSessionWithALock_KeepsItsReservationUntilTheLockHasLapsed(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.limitInodes(100)
+		s.laptop.reserve(s.dir, fs.Usage{Inodes: 1})
+		s.laptop.mustLock(s.file, tryLock, fs.LockGranted)
+		s.laptop.sleep()
+		began := time.Now()
+		s.other.reserve(s.dir, fs.Usage{Inodes: 40})
+		if took := time.Since(began); (took - lockGrace).Abs() > timeout/2 {
+			t.Errorf("the call took %v", took)
+		}
+		s.wantGivenWay(s.laptop)
+	})
+}
+
+// The other mount asks right after the laptop has fallen asleep, or long after.
+func TestSilentSession_EndsWhenSomebodyNeedsWhatItHolds(t *testing.T) {
 	restarted := func(s *scene) { s.laptop.sleep(); s.restart() }
 	for name, test := range map[string]struct{ holds, needs func(*scene) }{
 		"a read of a file that it has changed": {func(s *scene) { s.laptop.lease(s.file, fs.LeaseExclusive) },
@@ -232,10 +282,6 @@ func TestSilentSession_EndsWhenSomebodyNeedsWhatItHolds(t *testing.T) {
 			func(s *scene) { s.chmod(s.dir) }},
 		"a change of a file that it has read": {func(s *scene) { s.laptop.lease(s.file, fs.LeaseShared) },
 			func(s *scene) { s.chmod(s.file) }},
-		"F_SETLK":      {locked, pinAndTry},
-		"F_SETLKW":     {locked, (*scene).awaitLock},
-		"F_GETLK":      {locked, func(s *scene) { s.other.mustLock(s.file, fs.LockCall{Action: fs.LockTest}, fs.LockGranted) }},
-		"a delegation": {delegated, pinAndTry},
 		"a reservation": {func(s *scene) { s.limitInodes(100); s.laptop.reserve(s.dir, fs.Usage{Inodes: 1}) },
 			func(s *scene) { s.other.reserve(s.dir, fs.Usage{Inodes: 40}) }},
 		"a lease of a new leader": {restarted, func(s *scene) { s.other.lease(s.dir, fs.LeaseShared) }},
@@ -431,7 +477,7 @@ func TestSessionThatIsAway_GetsOneTimeOutToAttachAfterItsFirstCall(t *testing.T)
 		inScene(t, func(t *testing.T, s *scene) {
 			s.laptop.mustLock(s.file, tryLock, fs.LockGranted)
 			s.laptop.sleep()
-			time.Sleep(absence)
+			time.Sleep(lockGrace + timeout)
 			s.laptop.pin(s.dir)
 			s.other.mustLock(s.file, waitLock, fs.LockQueued)
 			time.Sleep(timeout / 2)

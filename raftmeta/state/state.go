@@ -103,6 +103,7 @@ const (
 	LevelMovedHistory      = record.LevelMovedHistory
 	LevelPacking           = record.LevelPacking
 	LevelAlerts            = record.LevelAlerts
+	LevelLockNotes         = record.LevelLockNotes
 	LevelMachines          = record.LevelMachines
 	LevelCheckBackups      = record.LevelCheckBackups
 	LevelPlacement         = record.LevelPlacement

@@ -16,14 +16,20 @@ var mountFaults = []fault{
 		{"fs/vfs/locktable/table.go", "o.held.Lowered(l.Start, l.End)\n\t\tt.setHeld(o, lowered)", "o.held.Lowered(l.Start, l.End)\n\t\tt.setHeld(o, lowered[:0])"},
 	}},
 	{"locks: a test overlooks the lock of a suspended session", storedPlan("lock-test-beside-a-suspended-holder"), []edit{
-		{"raftmeta/leader/locks.go", " && c.Action != fs.LockTest { // a test may", " { // a test may"},
+		{"raftmeta/leader/locks.go", "!isRequest(c) { // a test may", "!isRequest(c) || c.Action == fs.LockTest { // a test may"},
+	}},
+	{"locks: a new leader ignores the note of a silent session", inVFS("TestLock_OutlivesASilence"), []edit{
+		{"raftmeta/leader/lockgrace.go", "e.lockNotes.applied&command.LockSlotOf(c.Lock.Ino) != 0", "false"},
+	}},
+	{"locks: they lapse with the leases", inVFS("TestLock_OutlivesASilence"), []edit{
+		{"raftmeta/leader/arbiter.go", "case !t.locks.keepsLocks(e):", "default:"},
 	}},
 	{"fsync of a file that is open for reading flushes no other mount", inVFS("TestFsync_OfAnotherMounts"), []edit{
 		{"fs/vfs/fsync.go", "if alone {", "if alone || !h.writable() {"},
 	}},
 	{"locks: a waiting request is not recorded for a suspended session",
 		test{"./raftmeta/memleader", "TestSuspendedSession_KeepsItsLock"}, []edit{
-			{"raftmeta/leader/locks.go", "c.Action != fs.LockWait && c.Action != fs.LockTest { //", "c.Action != fs.LockTest { //"},
+			{"raftmeta/leader/locks.go", "!isRequest(c) { // a test may", "!isRequest(c) || c.Action == fs.LockWait { // a test may"},
 		}},
 	{"the leader does not repeat a read that a flush has overtaken", test{"./raftmeta/memleader", "TestRead_ThatAFlush"}, []edit{
 		{"raftmeta/leader/reads.go", "there && r.overtaken(q.Ino)", "false"},

@@ -120,7 +120,7 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.IntVar(&n.MinReplicas, "min-replicas", 0, "copies that must be on disk before fsync returns, "+
 		"at most one for each node; only used when the cluster is formed (default: a majority of --replicas)")
 	flags.DurationVar(&n.SessionTimeout, "session-timeout", 10*time.Second,
-		"how long others wait for a mount that is silent; "+
+		"how long others wait for a mount that is silent, and nine times as long for its file locks; "+
 			"only used when the cluster is formed")
 	flags.DurationVar(&n.ReplaceAfter, "replace-after", 10*time.Minute,
 		"copy the data of a node to others when it has not worked for this time")

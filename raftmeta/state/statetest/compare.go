@@ -264,7 +264,7 @@ func (m *Model) compareCluster(v state.View) error {
 		now := s.Session
 		now.MinReplicas = m.minReplicas()
 		want = append(want, state.SessionRecord{Session: now, Owner: s.owner, Mount: s.mount, Done: s.done, Inos: s.inos,
-			Absence: s.absence, Suspended: s.suspended, Suspension: s.number, LockedByOthers: s.locked})
+			Absence: s.absence, Suspended: s.suspended, Suspension: s.number, LockedByOthers: s.locked, Locks: s.locks})
 	}
 	if !reflect.DeepEqual(sessions, want) {
 		return fmt.Errorf("sessions %+v, in the model %+v", sessions, want)

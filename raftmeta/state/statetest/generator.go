@@ -160,6 +160,10 @@ func (g *Generator) housekeeping(c *client) command.Command {
 			return &command.Suspend{Session: c.ID, Epoch: c.Epoch, Mark: command.AbsenceMark(g.step % 4),
 				Locked: fs.Ino(g.step % 3)}
 		}
+		if g.level >= state.LevelLockNotes && g.step%3 == 0 {
+			return &command.NoteLocks{Session: c.ID, Epoch: c.Epoch,
+				Note: command.LockNote{Number: uint64(g.step % 5), Slots: command.LockSlots(g.step)}}
+		}
 		if g.level >= state.LevelAbsences && g.step%2 == 0 {
 			return &command.MarkAbsence{Session: c.ID, Epoch: c.Epoch, Mark: command.AbsenceMark(g.step % 5)}
 		}

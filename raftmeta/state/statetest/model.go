@@ -85,6 +85,7 @@ type session struct {
 	suspended bool
 	number    state.Suspension
 	locked    []fs.Ino
+	locks     command.LockNote
 	results   map[uint64]*fs.TxResult
 }
 
@@ -157,6 +158,10 @@ func (m *Model) apply(cmd command.Command) state.Reply {
 				s.suspended, s.number, s.locked = false, 0, nil
 			}
 			s.absence = max(s.absence, c.Mark)
+		}
+	case *command.NoteLocks:
+		if s := m.sessions[c.Session]; s != nil && s.Epoch == c.Epoch && c.Note.Number > s.locks.Number {
+			s.locks = c.Note
 		}
 	case *command.Suspend:
 		if s := m.sessions[c.Session]; s != nil && s.Epoch == c.Epoch && c.Mark >= s.absence && c.Mark.Away() {

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/fs"
 	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
 	"dfs/test/must"
@@ -102,12 +103,12 @@ func TestFileLocks_HoldAcrossMounts(t *testing.T) {
 	}
 	must.Succeed(t, unix.Flock(int(b.Fd()), unix.LOCK_UN))
 
-	// The mount that holds the lock dies. Its lock is released when its session ends.
+	// The mount that holds the lock dies. Its lock lapses after nine session time-outs.
 	must.Succeed(t, unix.Flock(int(a.Fd()), unix.LOCK_EX|unix.LOCK_NB))
 	waits = rig.InBackground(func() error { return unix.Flock(int(b.Fd()), unix.LOCK_EX) })
 	rig.WaitForLockQueue(t, c, 1)
 	ma.Kill()
-	rig.MustEnd(t, "the lock of a dead mount", waits, 20*time.Second)
+	rig.MustEnd(t, "the lock of a dead mount", waits, (fs.LockTimeouts-1)*3*time.Second+20*time.Second)
 }
 
 func TestSQLite_OfTwoMountsAtOnceLosesNoRow(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/fs"
 	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
 )
@@ -164,5 +165,5 @@ func TestMapping_StoresUnderALockSurviveTheirMount(t *testing.T) {
 			return nil
 		})
 	})
-	rig.MustEnd(t, "the lock after the mount died", seen, 30*time.Second)
+	rig.MustEnd(t, "the lock after the mount died", seen, (fs.LockTimeouts-1)*rig.ShortSession+30*time.Second)
 }

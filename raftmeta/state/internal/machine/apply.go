@@ -68,6 +68,8 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		err = c.sessions.endSession(m)
 	case *command.Suspend:
 		err = c.sessions.suspend(m)
+	case *command.NoteLocks:
+		err = c.sessions.noteLocks(m)
 	case *command.MarkAbsence:
 		err = c.sessions.markAbsence(m)
 	case *command.AllocInos:

@@ -123,6 +123,15 @@ func (c *sessionTable) suspend(m *command.Suspend) error {
 	return c.Put(record.SessionKey(s.ID), s)
 }
 
+func (c *sessionTable) noteLocks(m *command.NoteLocks) error {
+	s, err := record.ReadSession(c.KV, m.Session)
+	if err != nil || s == nil || s.Epoch != m.Epoch || s.Locks.Number >= m.Note.Number {
+		return err
+	}
+	s.Locks = m.Note
+	return c.Put(record.SessionKey(s.ID), s)
+}
+
 func (c *sessionTable) allocInos(m *command.AllocInos) (fs.InoRange, error) {
 	s, err := c.session(m.Session, m.Epoch)
 	if err == nil {

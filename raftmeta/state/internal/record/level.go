@@ -171,6 +171,8 @@ const (
 	// LevelBackupHosts lets the first command.NoteBackup that names the host of a place take over the
 	// entry that has only its path.
 	LevelBackupHosts = 19
+	// LevelLockNotes adds command.NoteLocks.
+	LevelLockNotes = 19
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = levelAccountUsers
@@ -273,6 +275,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		}
 	case *command.AddCertificates, *command.SetGateway:
 		needs = LevelMachines
+	case *command.NoteLocks:
+		needs = LevelLockNotes
 	case *command.PutDocument:
 		needs = LevelAlerts
 	case *command.SetSnapshotHold:

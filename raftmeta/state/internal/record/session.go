@@ -28,6 +28,7 @@ type SessionRecord struct {
 	Suspended      bool
 	Suspension     Suspension // 0 if it was suspended below LevelSuspensionNumbers
 	LockedByOthers LockedInos
+	Locks          command.LockNote
 }
 
 // Suspension numbers the suspensions of all sessions, from 1. KeySuspensions has the last number. It is
@@ -64,6 +65,7 @@ func (r *SessionRecord) wire(c *wire.Coder) {
 	wire.Required(c, 2, &r.Suspended, (*wire.Coder).Bool)
 	wire.Required(c, 3, &r.Suspension, wire.Uint)
 	wire.Required(c, 4, &r.LockedByOthers, wireLocked)
+	wire.Required(c, 5, &r.Locks, command.WireLockNote)
 	if c.Decoding() {
 		r.Squash = r.Owner.Scope.Squash
 	}

@@ -52,8 +52,10 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 		w.mayHaveMoved = true
 	case *command.MarkAbsence:
 		w.Reached[away]++
+		w.noteAbsence(cmd.Session, cmd.Mark)
 		w.noteResumed(cmd.Session)
 	case *command.Suspend:
+		w.noteAbsence(cmd.Session, cmd.Mark)
 		w.suspended(cmd)
 	case *command.SetQuota, *command.SetPolicy:
 		w.limited, w.treesChanged = time.Now().Add(limitLag), w.moment

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/command"
 	"dfs/test/sim/internal/model"
 )
 
@@ -26,6 +27,7 @@ type claim struct {
 	request   *call
 	state     fs.LockState // 0: the request has failed
 	disturbed bool         // the mount has attached anew during the request
+	answered  time.Time
 
 	released model.Moment // the beginning of the first call that may have ended it; 0: none has begun
 	unlocked bool         // that call was an unlock, and has reported no loss
@@ -146,7 +148,7 @@ func (c *caller) requestLock(h *handle, l fs.Lock, wait bool) {
 	}
 	c.Notef(c.name, "#%d granted: %t", k.ID, state == fs.LockGranted)
 	for _, o := range claims {
-		o.state, o.disturbed = state, disturbed
+		o.state, o.disturbed, o.answered = state, disturbed, time.Now()
 	}
 	if state != fs.LockGranted {
 		free(k, claims)
@@ -335,6 +337,24 @@ func (w *world) checkExclusion(l *claim, others []*claim) {
 		if other := w.certain(o); max(held.Begin, other.Begin) < min(held.End, other.End) {
 			w.failf("locks: #%d and #%d were both granted", o.request.ID, l.request.ID)
 		}
+		w.checkLockGrace(o, l)
+		w.checkLockGrace(l, o)
+	}
+}
+
+// checkLockGrace fails the run if a suspension has given a lock away although its holder cannot have been
+// silent for long enough. The two claims conflict.
+func (w *world) checkLockGrace(held, next *claim) {
+	isPromised := w.plan.Has(courteous) && !w.plan.Has(oldLevel)
+	if !isPromised || held.state != fs.LockGranted || next.state != fs.LockGranted || held.doubted != 0 {
+		return
+	}
+	granted, until := next.request.End, min(held.released, cmp.Or(w.ended[held.request.session], math.MaxInt))
+	isLive := next.request.session == next.request.lastSession && granted < w.certain(next).End
+	if isLive && held.request.End < next.request.Begin && granted < until &&
+		next.answered.Sub(held.request.began) < (fs.LockTimeouts-1)*w.sessionTimeout() {
+		w.failf("lock grace: #%d was granted, although the session of #%d had been silent only briefly", next.request.ID,
+			held.request.ID)
 	}
 }
 
@@ -343,7 +363,24 @@ func (w *world) checkRefusal(k *call, l fs.Lock, named *fs.Lock) {
 	if !slices.ContainsFunc(w.claims[l.Ino], func(o *claim) bool {
 		isNamed := named == nil || o.Type == named.Type && named.Start <= o.cell && o.cell <= named.End
 		return isNamed && o.conflicts(l, k.Mount) && w.mayBlock(o, k)
-	}) {
+	}) && !w.excuse("refusal for an absent mount", w.mayBeAbsentWithLock(k, l.Ino)) {
 		w.failf("locks: #%d was refused, but nobody held a conflicting lock", k.ID)
+	}
+}
+
+// mayBeAbsentWithLock reports whether a call may have met another mount that was away, and had asked for a lock
+// on a file. The leader does not learn which of its locks such a mount has released.
+func (w *world) mayBeAbsentWithLock(k *call, ino fs.Ino) bool {
+	return slices.ContainsFunc(w.claims[ino], func(o *claim) bool {
+		r := o.request
+		return r.Mount != k.Mount && r.Begin < k.End && (w.back[r.session] > k.Begin || w.back[r.lastSession] > k.Begin)
+	})
+}
+
+// noteAbsence records until when a session has been away.
+func (w *world) noteAbsence(id fs.SessionID, mark command.AbsenceMark) {
+	w.back[id] = math.MaxInt
+	if !mark.Away() {
+		w.back[id] = w.tick()
 	}
 }
