@@ -17,6 +17,7 @@ import (
 	"dfs/fs/fusefs/internal/inotify"
 	"dfs/fs/fusefs/internal/mounthelper"
 	"dfs/fs/fusefs/internal/mountpoint"
+	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/fusefs/internal/randomreads"
 	"dfs/fs/fusefs/internal/virtual"
@@ -129,7 +130,8 @@ func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFil
 	}
 	s.handler.Can = s.detectFeatures()
 	if s.handler.Can.LateWriteBack() {
-		s.cfg.FS.SetLateWriteBack()
+		dev := s.point.Dev()
+		s.cfg.FS.SetLateWriteBack(func(pid uint32, ino fs.Ino) bool { return procfs.MapsForWriting(pid, dev, uint64(ino)) })
 	}
 	for _, limit := range s.limits() {
 		s.cfg.Logger.Info("this mount has a limit: " + limit)

@@ -92,7 +92,7 @@ func TestLock_OfAFileWithLateStoresIsRefusedWhileAnotherMountHasItOpen(t *testin
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{TimeoutMillis: 1000})
 		a, b := w.mount(t, Config{}), w.mount(t, Config{})
-		a.SetLateWriteBack()
+		a.SetLateWriteBack(mapsNothing)
 		h := a.createKnown("f")
 		h.mustWrite(t, []byte("data"), 0)
 		mustLock(t, h, rangeLock(1, fs.LockRead, 0, 0), fs.LockGranted)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"dfs/fs"
+	"dfs/fs/vfs/locks"
 )
 
 // Lock requests a lock on the handle's file for l.Owner; l.Ino is set here. With wait it waits
@@ -79,6 +80,6 @@ func (e lostEarlier) Error() string { return string(e) }
 func (lostEarlier) Unwrap() error   { return fs.ErrFenced }
 
 // SetLateWriteBack says that the front end's kernel may write back stores to a mapping after
-// DropPages has returned. Then Lock returns LockFull for a file that programs store to while
-// another mount has it open.
-func (f *FS) SetLateWriteBack() { f.locks.SetLateWriteBack() }
+// DropPages has returned. Then Lock returns LockFull for a file that programs have stored to, or that
+// the caller may store to, while another mount has it open.
+func (f *FS) SetLateWriteBack(mayStore locks.MayStore) { f.locks.SetLateWriteBack(mayStore) }

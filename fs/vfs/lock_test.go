@@ -681,13 +681,15 @@ func TestLock_OfAFileWithLateStoresFailsIfItsOtherUsersAreUnknown(t *testing.T) 
 		w := newWorld(t, memleader.Config{})
 		w.wrap = func(m fs.Meta) fs.Meta { return failingLockTests{m} }
 		m := w.mount(t, Config{})
-		m.SetLateWriteBack()
+		m.SetLateWriteBack(mapsNothing)
 		h := m.createKnown("f")
 		h.mustWrite(t, []byte("data"), 0)
 		must.Get(h.WritePages(ctxT(t), []byte("DATA"), 0))
 		mustBeErr(t, errOf(h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false)), fs.ErrInvalid)
 	})
 }
+
+func mapsNothing(uint32, fs.Ino) bool { return false }
 
 // fullUnlock is a leader that cannot split another range.
 type fullUnlock struct{ fs.Meta }

@@ -17,7 +17,7 @@ func (m *Manager) Lock(ctx context.Context, h *Handle, l *fs.Lock, wait bool) (f
 	}
 	o := m.table.Use(l)
 	defer m.table.Release(o)
-	switch refused, err := m.mayLoseStores(ctx, o, h); {
+	switch refused, err := m.mayLoseStores(ctx, o, h, l.PID); {
 	case err != nil:
 		return 0, err
 	case refused:

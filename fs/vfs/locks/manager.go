@@ -43,7 +43,7 @@ type Manager struct {
 	tasks  *tasks.Group
 	life   context.Context // ends when the mount gives up on what is left
 
-	lateWriteBack atomic.Bool // see SetLateWriteBack
+	lateWriteBack atomic.Pointer[MayStore] // see SetLateWriteBack
 	lateLogged    sync.Once
 }
 

@@ -119,23 +119,33 @@ func Interruptible(request context.Context) (_ context.Context, interrupt func()
 // localTimeout bounds waits for the kernel and for this mount. These must end on a hard mount, too.
 func (m *Manager) localTimeout() time.Duration { return min(m.cfg.OpTimeout, time.Minute) }
 
+// MayStore reports whether a process has a shared, writable mapping of a file. It may be slow.
+type MayStore func(pid uint32, ino fs.Ino) bool
+
 // SetLateWriteBack says that the kernel may send stores to a mapping after it has reported the
 // pages as dropped. Then an unlock cannot pass them on to another mount.
-func (m *Manager) SetLateWriteBack() { m.lateWriteBack.Store(true) }
+func (m *Manager) SetLateWriteBack(mayStore MayStore) { m.lateWriteBack.Store(&mayStore) }
 
 // mayLoseStores reports whether a lock must be refused, because stores to mappings of the file that
-// are made under it could be lost: the kernel writes back late, programs here store to the file,
-// and another mount has it open.
-func (m *Manager) mayLoseStores(ctx context.Context, o *locktable.Owner, h *Handle) (bool, error) {
-	if !m.lateWriteBack.Load() || !h.Inode.HasHadStores() {
+// are made under it could be lost: the kernel writes back late, programs here store to the file
+// or the caller is about to, and another mount has it open.
+func (m *Manager) mayLoseStores(ctx context.Context, o *locktable.Owner, h *Handle, pid uint32) (bool, error) {
+	mayStore := m.lateWriteBack.Load()
+	if mayStore == nil {
 		return false, nil
+	}
+	if !h.Inode.HasHadStores() { // the kernel tells of stores only later, and of mappings never
+		isAlone, recalled := m.table.Delegated(h.Ino())
+		if isAlone && !recalled || !h.Inode.HasWriters() || !(*mayStore)(pid, h.Ino()) {
+			return false, nil
+		}
 	}
 	a, err := m.call(ctx, o, fs.LockCall{Action: fs.LockTest, Lock: noLock(h.Ino())}, func(fs.LockState) {})
 	if err != nil || !a.OpenElsewhere {
 		return false, err
 	}
 	m.lateLogged.Do(func() {
-		m.cfg.Logger.Error("locks on a file fail with ENOLCK: programs store to a shared mapping of it, "+
+		m.cfg.Logger.Error("locks on a file fail with ENOLCK: programs map it for writing, "+
 			"another mount has it open, and kernels before Linux 6.16 can lose such stores; "+
 			"use the file (SQLite in WAL mode, for example) from one mount, or a newer kernel",
 			"ino", h.Ino())
