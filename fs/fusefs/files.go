@@ -48,6 +48,9 @@ func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOu
 		flags := f.vfsFlags(in.Flags)
 		if flags&unix.O_TRUNC != 0 {
 			r.NameActor()
+			if err := f.refuseCopyOntoItself(r); err != nil {
+				return err
+			}
 		}
 		if in.Mode&fuse.OPEN_KILL_SUIDGID != 0 {
 			flags |= vfs.OpenKillPriv
@@ -74,6 +77,23 @@ func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOu
 		}
 		return nil
 	})
+}
+
+// refuseCopyOntoItself is called before an open truncates a file. It fails if the caller has just opened the same
+// file through another mount. cp(1) compares device numbers, so it would not notice that, and destroy the file.
+func (f *handler) refuseCopyOntoItself(r *protocol.Request) error {
+	source, found := procfs.UnreadElsewhere(r.Pid, uint64(r.Ino()), f.DeviceNumber)
+	if !found {
+		return nil
+	}
+	a, err := f.FS.Getattr(r, r.Ino())
+	if err != nil {
+		return protocol.StaleInode(err)
+	}
+	if a.Size != source.Size || !a.Mtime.Std().Equal(source.Mtime) { // it is a file of another cluster
+		return nil
+	}
+	return fmt.Errorf("the caller is about to read this file through another mount: %w", fs.ErrBusy)
 }
 
 // Create implements fuse.RawFileSystem. If another mount has just created the name, and O_EXCL is

@@ -12,12 +12,13 @@ type stat []byte
 
 // Numbers of fields, as in proc_pid_stat(5).
 const (
-	stateField  = 3 // the first one after the program's name
-	parentField = 4
-	groupField  = 5
-	flagsField  = 9
-	utimeField  = 14
-	startField  = 22
+	stateField   = 3 // the first one after the program's name
+	parentField  = 4
+	groupField   = 5
+	flagsField   = 9
+	utimeField   = 14
+	threadsField = 20
+	startField   = 22
 )
 
 func readStat(pid uint32) stat {

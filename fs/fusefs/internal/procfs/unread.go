@@ -1,0 +1,57 @@
+package procfs
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/mounttable"
+)
+
+// Unread is a file that a thread has open on a mount of dfs, and has not read yet.
+type Unread struct {
+	Size  uint64
+	Mtime time.Time
+}
+
+// descriptorsMax bounds the search of UnreadElsewhere.
+const descriptorsMax = 64
+
+// UnreadElsewhere looks for a file with an inode number on another mount than that with a device (MAJOR:MINOR).
+// It ends at the thread's first free descriptor, because a file that has just been opened lies below that. It
+// leaves out the standard streams, and sends no request to any mount.
+func UnreadElsewhere(tid uint32, ino uint64, device string) (Unread, bool) {
+	for fd := 3; fd < descriptorsMax; fd++ {
+		var s unix.Statx_t
+		err := unix.Statx(unix.AT_FDCWD, fmt.Sprintf("/proc/%d/fd/%d", tid, fd), unix.AT_STATX_DONT_SYNC, unix.STATX_BASIC_STATS, &s)
+		if err != nil {
+			break
+		}
+		if s.Ino != ino || s.Size == 0 || s.Mode&unix.S_IFMT != unix.S_IFREG {
+			continue
+		}
+		if on := fmt.Sprintf("%d:%d", s.Dev_major, s.Dev_minor); on != device && isDFS(tid, on) && isUnreadBy(tid, fd) {
+			return Unread{s.Size, time.Unix(s.Mtime.Sec, int64(s.Mtime.Nsec))}, true
+		}
+	}
+	return Unread{}, false
+}
+
+func isDFS(tid uint32, device string) bool {
+	mounts, _ := mountsOf(tid)
+	return slices.ContainsFunc(mounts, func(m mounttable.Mount) bool { return m.Device() == device && m.IsDFS() })
+}
+
+// isUnreadBy returns false in a process with several threads, where the descriptor may belong to other work.
+func isUnreadBy(tid uint32, fd int) bool {
+	thread, err := procfs.NewProc(int(tid))
+	if err != nil || readStat(tid).number(threadsField) != 1 {
+		return false
+	}
+	info, err := thread.FDInfo(strconv.Itoa(fd))
+	return err == nil && info.Pos == "0"
+}
