@@ -81,16 +81,29 @@ func (m *mounter) mount(ctx context.Context, deps mount.Deps) (*mount.Client, *f
 	if err := checkMountPoint(m.Dir); err != nil {
 		return nil, nil, err
 	}
-	client, err := mount.Connect(ctx, m.Mount, deps)
+	client, cover, err := m.openCovered(ctx, deps)
+	if cover != nil {
+		err = errors.Join(err, cover.Lift())
+	}
+	var server *fusefs.Server
+	if err == nil {
+		server, err = fusefs.Mount(m.serverConfig(client, deps))
+	}
 	if err != nil {
+		if cover != nil {
+			err = errors.Join(err, cover.Close())
+		}
+		if client != nil {
+			err = errors.Join(err, closeClient(ctx, client))
+		}
 		return nil, nil, err
 	}
-	if err := client.Start(ctx, nil); err != nil {
-		return nil, nil, errors.Join(err, closeClient(ctx, client))
-	}
-	server, err := fusefs.Mount(m.serverConfig(client, deps))
-	if err != nil {
-		return nil, nil, errors.Join(err, closeClient(ctx, client))
+	if cover != nil {
+		go func() { // it ends by itself within seconds
+			if err := cover.Redirect(); err != nil {
+				deps.Logger.Warn("calls that have waited for the mount fail", "err", err)
+			}
+		}()
 	}
 	return client, server, nil
 }

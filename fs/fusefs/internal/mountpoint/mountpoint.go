@@ -160,7 +160,8 @@ func prepare(dir string, o *Options, mounter mounter) error {
 			return checkDir(dir)
 		}
 		dead, err := Probe(dir)
-		ours := top.FSType == "fuse."+o.Subtype || top.FSType == blockType+"."+o.Subtype
+		_, subtype, _ := strings.Cut(top.FSType, ".")
+		ours := strings.TrimSuffix(subtype, coverSuffix) == strings.TrimSuffix(o.Subtype, coverSuffix)
 		switch {
 		case err != nil:
 			return err

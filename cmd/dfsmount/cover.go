@@ -1,0 +1,61 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"dfs/cmd/dfsmount/mount"
+	"dfs/fs/fusefs"
+	"dfs/fs/retry"
+)
+
+// coverDelay is how long a new mount looks for its cluster before it covers its mount point.
+const coverDelay = time.Second
+
+var errUncovered = errors.New("the mount point was unmounted before the cluster had answered")
+
+// openCovered is open. If the cluster does not answer at once, as after a power cut, it covers the mount point,
+// because programs would otherwise use the empty directory. It returns that cover, or nil, also after an error.
+func (m *mounter) openCovered(ctx context.Context, deps mount.Deps) (*mount.Client, *fusefs.Cover, error) {
+	opening, end := context.WithCancelCause(ctx)
+	covered := make(chan *fusefs.Cover, 1)
+	go func() { covered <- m.coverUntil(opening, deps, func() { end(errUncovered) }) }()
+	client, err := m.open(opening, deps)
+	if end(nil); err != nil && errors.Is(context.Cause(opening), errUncovered) {
+		err = errUncovered
+	}
+	return client, <-covered, err
+}
+
+// coverUntil returns when ctx has ended, or after it has called unmounted.
+func (m *mounter) coverUntil(ctx context.Context, deps mount.Deps, unmounted func()) *fusefs.Cover {
+	if retry.Sleep(ctx, coverDelay) != nil {
+		return nil
+	}
+	cfg := m.kernelConfig(deps)
+	cfg.FsName = m.source
+	cover, err := fusefs.MountCover(cfg)
+	if err != nil { // the real mount will report it
+		return nil
+	}
+	deps.Logger.Info("the cluster has not answered yet; calls on the mount point wait for it", "dir", m.Dir)
+	if cover.AwaitUnmount(ctx) != nil {
+		return cover
+	}
+	unmounted()
+	_ = cover.Close() // nothing was written to it
+	return nil
+}
+
+// open finds the cluster, and opens the first session.
+func (m *mounter) open(ctx context.Context, deps mount.Deps) (*mount.Client, error) {
+	client, err := mount.Connect(ctx, m.Mount, deps)
+	if err != nil {
+		return nil, err
+	}
+	if err := client.Start(ctx, nil); err != nil {
+		return nil, errors.Join(err, closeClient(ctx, client))
+	}
+	return client, nil
+}
