@@ -49,8 +49,8 @@ Options for -o are comma-separated, as in fstab:
     noexec                    do not allow programs to run
     noatime, nodiratime       do not record read times (default: relatime; strictatime is refused)
 
-Every long flag is a mount option, too: -o tls-dir=/etc/dfs/tls,read-policy=p2c. The opposite of hard
-is soft, the default. dfsmount ignores options for mount(8) and systemd, such as noauto, nofail,
+Every long flag is a mount option, too: -o tls-dir=/etc/dfs/tls,read-policy=p2c. The opposite of hard,
+the default, is soft. dfsmount ignores options for mount(8) and systemd, such as noauto, nofail,
 _netdev and x-….
 
 The packages install dfsmount as /sbin/mount.dfs, too. It then works in /etc/fstab; see
@@ -127,7 +127,7 @@ MOUNT OPTIONS
     nosuid, nodev, noexec
     relatime                   record the first read after each change, and one a day (default)
     noatime, nodiratime        record no reads, or none of directories; strictatime is refused
-    soft, hard                 without a cluster, calls fail after op_timeout (default), or wait
+    hard, soft                 without a cluster, calls wait (default), or fail after op_timeout
     insecure                   allow unencrypted, unauthenticated traffic beyond loopback
     tls_dir=DIR                use TLS with the certificate in DIR, made by "dfs ca issue"
     log_level=…, log_file=…    and every other long flag of dfsmount(8), with _ or -

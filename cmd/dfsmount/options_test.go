@@ -133,7 +133,7 @@ func TestSwitchWithAValue_IsNotTakenForItsOpposite(t *testing.T) {
 }
 
 func TestHardAndSoft_TheLastOneCounts(t *testing.T) {
-	for args, want := range map[string]bool{"-o soft": false, "-o hard": true, "-o hard,soft": false, "-o soft,hard": true,
+	for args, want := range map[string]bool{"": true, "-o soft": false, "-o hard": true, "-o hard,soft": false, "-o soft,hard": true,
 		"--hard -o soft": true} {
 		if m, err := parse(t, nil, append(strings.Fields(args), "/x")...); err != nil || m.Hard != want {
 			t.Errorf("%s: %t, %v", args, m.Hard, err)

@@ -53,6 +53,6 @@ func describeOutage(f *vfs.FS) string {
 	if !is {
 		return ""
 	}
-	return fmt.Sprintf("DOES NOT ANSWER, still trying: %s; system calls have waited for up to %s, because of -o hard; "+
-		"run dfs doctor to find out why", o.Cause, time.Since(o.Since).Round(time.Second))
+	return fmt.Sprintf("%s%s; system calls have waited for up to %s; run dfs doctor to find out why",
+		fusefs.WaitsPrefix, o.Cause, time.Since(o.Since).Round(time.Second))
 }

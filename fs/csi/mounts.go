@@ -20,6 +20,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/fusefs"
+	"dfs/fs/mounttable"
 	"dfs/fs/retry"
 )
 
@@ -198,16 +199,33 @@ func bind(staged fusefs.Mounted, from, to string, readOnly bool) error {
 		return nil
 	}
 	// An earlier process may have ended between these two steps.
-	var s unix.Statfs_t
-	if err = unix.Statfs(to, &s); err == nil && s.Flags&unix.ST_RDONLY == 0 {
-		// Remounting removes all flags that it does not set.
-		const kept = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC | unix.MS_NOATIME | unix.MS_NODIRATIME
-		err = unix.Mount("", to, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY|uintptr(s.Flags)&kept, "")
+	flags, err := mountFlags(to)
+	if err == nil && flags&unix.MS_RDONLY == 0 { // remounting removes all flags that it does not set
+		err = unix.Mount("", to, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY|flags, "")
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("make %s read-only: %w", to, err), unmount(to))
 	}
 	return nil
+}
+
+// mountFlags returns the flags of the topmost mount at dir. Unlike statfs(2), it does not wait for the cluster.
+func mountFlags(dir string) (flags uintptr, err error) {
+	all, err := mounttable.Read(mounttable.Self)
+	if err != nil {
+		return 0, err
+	}
+	known := map[string]uintptr{"ro": unix.MS_RDONLY, "nosuid": unix.MS_NOSUID, "nodev": unix.MS_NODEV,
+		"noexec": unix.MS_NOEXEC, "noatime": unix.MS_NOATIME, "nodiratime": unix.MS_NODIRATIME}
+	for _, m := range slices.Backward(all) {
+		if m.Mountpoint == dir {
+			for option := range strings.SplitSeq(m.Options, ",") {
+				flags |= known[option]
+			}
+			return flags, nil
+		}
+	}
+	return 0, fmt.Errorf("nothing is mounted on %s: %w", dir, fs.ErrNotExist)
 }
 
 // unpublish unmounts a directory and removes it.

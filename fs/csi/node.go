@@ -1,10 +1,12 @@
 package csi
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"sync"
 
@@ -166,6 +168,9 @@ func (n *node) NodeGetVolumeStats(_ context.Context, r *csi.NodeGetVolumeStatsRe
 	if health != nil {
 		return nil, fmt.Errorf("%s: %w", health.Message, fs.ErrUnavailable)
 	}
+	if waitsForCluster(path) { // statfs would keep the mount busy until the outage ends
+		return nil, fmt.Errorf("the mount on %s waits for its cluster: %w", path, fs.ErrUnavailable)
+	}
 	var s unix.Statfs_t
 	if err := unix.Statfs(path, &s); err != nil {
 		return nil, fmt.Errorf("statfs %s: %w: %w", path, err, fs.ErrUnavailable)
@@ -175,6 +180,11 @@ func (n *node) NodeGetVolumeStats(_ context.Context, r *csi.NodeGetVolumeStatsRe
 			Used: int64(s.Blocks-s.Bfree) * s.Bsize},
 		{Unit: csi.VolumeUsage_INODES, Total: int64(s.Files), Available: int64(s.Ffree), Used: int64(s.Files - s.Ffree)},
 	}}, nil
+}
+
+func waitsForCluster(mountPoint string) bool {
+	status, _ := os.ReadFile(filepath.Join(mountPoint, fs.StatusDir, "status")) // without it, statfs reports the error
+	return bytes.Contains(status, []byte(fusefs.WaitsPrefix))
 }
 
 // NodeGetVolumeHealth reports a mount that does not work as inaccessible.

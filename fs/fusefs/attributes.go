@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -141,8 +142,9 @@ func (f *handler) Access(cancel <-chan struct{}, in *fuse.AccessIn) fuse.Status 
 
 func (f *handler) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	return f.Do(OpStatfs, cancel, in, func(r *protocol.Request) error {
-		if err := f.beforeUmount(r); err != nil {
-			return err
+		if procfs.IsProgram(r.Pid, "umount") { // it wants no figures, and must not wait for them in an outage
+			fillStatfs(out, &fs.Statfs{})
+			return f.beforeUmount(r)
 		}
 		s, err := f.FS.Statfs(r, r.Ino())
 		if err != nil {

@@ -26,6 +26,9 @@ const (
 // LostPrefix begins the line of the status file that tells of losses.
 const LostPrefix = "LOST: "
 
+// WaitsPrefix begins the value of "cluster" in the status file while calls wait for the cluster.
+const WaitsPrefix = "DOES NOT ANSWER, still trying: "
+
 // RescuePrefix begins the lines of the status file that say where unsynced files are saved.
 const RescuePrefix = "RESCUE: "
 

@@ -5,19 +5,15 @@ import (
 	"fmt"
 
 	"dfs/fs"
-	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
 )
 
 // This file commits for the ways to unmount that reach neither the helper of umount(8) nor DESTROY. See
 // DESIGN.md, "Sync and losses".
 
-// beforeUmount is called for STATFS. For an absolute path, umount(8) takes the type from statfs(2), which
+// beforeUmount serves the STATFS of umount(8). For an absolute path, that takes the type from statfs(2), which
 // has no subtype, and so misses the helper. If statfs fails, it reads the table of mounts, and runs the helper.
 func (f *handler) beforeUmount(r *protocol.Request) error {
-	if !procfs.IsProgram(r.Pid, "umount") {
-		return nil
-	}
 	if err := f.FS.Commit(r); err != nil {
 		return err
 	}

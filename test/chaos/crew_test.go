@@ -14,8 +14,8 @@ import (
 	"dfs/test/must"
 )
 
-// waitMax is how long the writers may take to go on after a failure. All system calls end within the
-// mount's --op-timeout, or soon after the cluster works again.
+// waitMax is how long the writers may take to go on after a failure. All system calls end soon
+// after the cluster works again.
 const waitMax = 2 * time.Minute
 
 // crew is a process whose writers work in one directory of a mount.

@@ -96,9 +96,9 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 	flags.DurationVar(&m.ConnectTimeout, "connect-timeout", 10*time.Second,
 		"give up mounting if no cluster answers within this time")
 	flags.DurationVar(&m.OpTimeout, "op-timeout", 30*time.Second,
-		"a system call fails (\"No route to host\") if the cluster does not answer within this time")
-	flags.BoolVar(&m.Hard, "hard", false,
-		"wait for the cluster for as long as it takes, instead of failing after --op-timeout; waiting programs can be killed")
+		"with -o soft, a system call fails (\"No route to host\") if the cluster does not answer within this time")
+	flags.BoolVar(&m.Hard, "hard", true,
+		"calls wait for the cluster for as long as it takes, and waiting programs can be killed; false is -o soft")
 	flags.StringVar(&m.RescueDir, "rescue-dir", "", "directory on a local disk for unsynced files that the mount can no "+
 		"longer flush, or \"none\" (default: /var/lib/dfs-rescue for root, ~/.local/state/dfs/rescue for others)")
 	flags.BoolVar(&m.Insecure, "insecure", false, "allow unencrypted, unauthenticated traffic beyond loopback")

@@ -34,7 +34,7 @@ func Backoff() retry.Backoff {
 // Bounded makes a call to the cluster that takes at most OpTimeout. If the leader says that the
 // call waits for a mount that is still flushing, it is repeated, for at most WaitsMax times
 // OpTimeout. After that the error is ErrUnavailable. If OpTimeout is Forever, the call is also
-// repeated whenever the metadata client gives up.
+// repeated whenever the metadata client gives up, unless another cluster has replaced this one.
 func Bounded[T any](ctx context.Context, c *Client, call func(context.Context) (T, error)) (T, error) {
 	if c.cfg.Tasks.Stopped() {
 		var none T
@@ -48,7 +48,7 @@ func Bounded[T any](ctx context.Context, c *Client, call func(context.Context) (
 		if errors.Is(err, fs.ErrStillFlushing) && ctx.Err() == nil && time.Now().Before(end) {
 			continue
 		}
-		if c.cfg.OpTimeout == Forever && IsOutage(err) {
+		if c.cfg.OpTimeout == Forever && IsOutage(err) && !errors.Is(err, fs.ErrForeignNode) {
 			if c.cfg.Tasks.Stopped() {
 				return v, fs.ErrClosed
 			}

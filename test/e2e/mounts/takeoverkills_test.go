@@ -110,7 +110,7 @@ func TestWorkerCrash_WhileTheClusterIsDown(t *testing.T) {
 	s.b.write("f", largeContent)
 	s.b.sync()
 	s.a.open("f", "f", unix.O_RDONLY)
-	s.upgrade("--op-timeout=1s")
+	s.upgrade("-o", "soft,op-timeout=1s")
 	worker, node := s.a.WorkerPID(), s.cluster.Nodes[0]
 	node.Kill()
 	s.kill(worker)

@@ -134,7 +134,7 @@ func TestMountCutOff_LosesNothingIfNobodyNeedsIt(t *testing.T) {
 	t.Parallel()
 	c, fabric := harness.StartNetnsCluster(t, 1, "--session-timeout", rig.ShortSession.String(), "--sweep-interval", "1s")
 	other := agent.NewSide(t, c)
-	l := startWork(t, c, c.MountAt("laptop", rig.LongFlush, "--op-timeout", "6s"), other)
+	l := startWork(t, c, c.MountAt("laptop", rig.LongFlush, "-o", "soft,op-timeout=6s"), other)
 	fabric.CutHost("laptop")
 	if got := l.Begin(agent.Request{Do: "fsync", Handle: "home/open"}).End(); got.Err == "" {
 		t.Error("fsync succeeds without a network")
@@ -186,7 +186,7 @@ func TestMountThatIsAway_DoesNotHoldUpOthers(t *testing.T) {
 	writer.Signal(syscall.SIGSTOP)
 	locker.Signal(syscall.SIGSTOP)
 	laptop{writer, c}.awaitAway(*absence)
-	laptop{locker, c}.awaitAway(*absence)
+	laptop{locker, c}.awaitAway(max(*absence, fs.LockTimeouts*timeout+time.Second))
 
 	began := time.Now()
 	if got := other.Does(agent.Request{Do: "read", Path: "file"}); got != "synced" {

@@ -52,12 +52,25 @@ func awaitOutage(t *testing.T, m *harness.Mount, least time.Duration) (lasted ti
 	return lasted
 }
 
+func TestUmount_OfAMountWithoutWorkDoesNotWaitForTheCluster(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 1)
+	m := c.Mount()
+	m.Sh(agent.WaitMax, "echo x >f; sync f .")
+	c.Nodes[0].Kill()
+	awaitStatus(t, m, "DOES NOT ANSWER")
+	harness.Shell(t, agent.WaitMax, t.TempDir(), "umount "+m.Dir)
+	if deviceAt(t, m.Dir) != "" {
+		t.Error("it is still mounted")
+	}
+}
+
 // Each blob has one replica, so reads must also wait for the node that comes back after the election.
 func TestHardMount_SurvivesARestartOfTheWholeCluster(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "bash", "flock")
 	c := harness.StartCluster(t, 3, "--replicas", "1")
-	hard, other := c.Mount("-o", "hard,op-timeout=1s,flush-age=1m"), c.Mount()
+	hard, other := c.Mount("-o", "op-timeout=1s,flush-age=1m"), c.Mount()
 	local := t.TempDir()
 	harness.Shell(t, agent.WaitMax, local, "head -c 300000 /dev/urandom >data")
 	other.Sh(agent.WaitMax, "mkdir in out killed; for i in 1 2 3 4 5 6; do dd if="+local+"/data of=in/$i conv=fsync; done; touch out/lock")

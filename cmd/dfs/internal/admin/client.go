@@ -150,6 +150,7 @@ func (a *Options) WithMount(ctx context.Context, name string, deps mount.Deps, s
 	cfg := mount.Config{}
 	cfg.Register(pflag.NewFlagSet("", pflag.ContinueOnError)) // sets the defaults
 	cfg.Hosts, cfg.Dir, cfg.Insecure, cfg.TLS, cfg.ConnectTimeout = a.Addr, name, a.Insecure, a.TLS, a.Timeout
+	cfg.Hard = false // a command or a gateway must answer its caller
 	log := slog.New(repeatlog.New(warningsTo(stderr)))
 	deps.Version, deps.Logger = version.String(), log
 	c, err := mount.Open(ctx, cfg, deps)

@@ -29,6 +29,7 @@ func diagnose(x *examination) []diagnosis.Finding {
 	list := nameLosses(x, x.Findings())
 	list = append(list, certificateFindings(x)...)
 	if x.Machine != nil {
+		list = append(list, waitingFindings(x)...)
 		diagnoseMachine(x.Machine, func(k *kind.Kind, cause, remedy string) {
 			list = append(list, diagnosis.NewFinding(k, "", cause, remedy))
 		})
@@ -48,10 +49,6 @@ func diagnoseMachine(m *machine, add func(k *kind.Kind, cause, remedy string)) {
 	for _, dir := range m.Dead {
 		add(kind.MountDead, fmt.Sprintf("the dfsmount process of the mount at %s has died",
 			dir), "mount again, which replaces the dead mount, or unmount it: fusermount3 -u "+dir)
-	}
-	for _, dir := range m.Hung {
-		add(kind.MountHangs, fmt.Sprintf("the mount at %s does not answer",
-			dir), "its cluster does not answer, or is very slow; see cat "+dir+"/.dfs/status")
 	}
 	if m.DataError != "" {
 		add(kind.DataUnreadable, "the data directory was not examined: "+m.DataError,

@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/survey"
 	"dfs/fs"
+	"dfs/fs/fusefs"
 	"dfs/raftmeta/metarpc"
 )
 
@@ -163,6 +164,11 @@ func TestDoctor_FindsEachProblemAndNothingElse(t *testing.T) {
 		"a dead mount":        {func(x *examination) { x.Machine.Dead = []string{"/mnt/y"} }, []string{"mount-dead"}, "/mnt/y"},
 		"a hung mount": {func(x *examination) { x.Machine.Hung = []string{"/mnt/z"} }, []string{"mount-hangs"},
 			"/mnt/z/.dfs/status"},
+		"a mount that waits": {func(x *examination) {
+			x.Machine.Mounts = []string{"/mnt/z"}
+			status := "cluster: " + fusefs.WaitsPrefix + "no leader replies; calls have waited for 9s; run dfs doctor\n"
+			x.Reports = map[string]mountReport{"/mnt/z": parseMountReport(status)}
+		}, []string{"mount-hangs"}, "/mnt/z waits: no leader replies; calls have waited for 9s"},
 		"data in memory":  {func(x *examination) { x.Machine.DataType = "tmpfs" }, []string{"data-volatile"}, "power cut"},
 		"unreadable data": {func(x *examination) { x.Machine.DataError = "permission denied" }, []string{"data-unreadable"}, "denied"},
 		"data on NFS":     {func(x *examination) { x.Machine.DataType = "nfs" }, []string{"data-indirect"}, "nfs"},

@@ -72,8 +72,7 @@ func examineMachine(dir string) (*machine, error) {
 	return m, nil
 }
 
-// probeMountMax is how long probeMounts waits for a reply. A mount without a cluster responds only
-// after its --op-timeout.
+// probeMountMax is how long probeMounts waits for a reply. A mount without a cluster lets the call wait.
 const probeMountMax = time.Second
 
 // probeMounts calls ask for all mounts at the same time, and waits at most probeMountMax. For each

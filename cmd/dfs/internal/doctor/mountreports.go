@@ -22,6 +22,7 @@ type mountReport struct {
 	lost   string   // which unsynced changes are lost, if any
 	rescue string   // where the last rescue has saved files, if any
 	pid    string
+	waits  string // for what its calls wait, and since when, if they do
 	// certificate is the problem with certificates that keeps the mount from the cluster, if any.
 	certificate string
 }
@@ -58,6 +59,8 @@ func parseMountReport(text string) (r mountReport) {
 			r.pid = pid
 		} else if problem, ok := strings.CutPrefix(line, "certificate: "+diagnosis.CertificateProblem); ok {
 			r.certificate = problem
+		} else if outage, ok := strings.CutPrefix(line, "cluster: "+fusefs.WaitsPrefix); ok {
+			r.waits = outage[:max(0, strings.LastIndex(outage, "; "))] // without the advice to run this command
 		}
 	}
 	return r
@@ -87,6 +90,20 @@ func certificateFindings(x *examination) (list []diagnosis.Finding) {
 			list = append(list, diagnosis.NewFinding(kind.MountCertificate, "",
 				fmt.Sprintf("the mount at %s cannot use its cluster: %s", dir, problem),
 				"do as this says; the mount then goes on by itself"))
+		}
+	}
+	return list
+}
+
+// waitingFindings returns a finding for each mount of this machine on which calls wait.
+func waitingFindings(x *examination) (list []diagnosis.Finding) {
+	for _, dir := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(x.Machine.Mounts, x.Machine.Hung)))) {
+		if waits := x.Reports[dir].waits; waits != "" {
+			list = append(list, diagnosis.NewFinding(kind.MountHangs, "", fmt.Sprintf("the mount at %s waits: %s", dir, waits),
+				"check the network and the nodes; the mount then goes on by itself, and waiting programs can be killed"))
+		} else if slices.Contains(x.Machine.Hung, dir) {
+			list = append(list, diagnosis.NewFinding(kind.MountHangs, "", fmt.Sprintf("the mount at %s does not answer", dir),
+				"its cluster does not answer, or is very slow; see the mount's log, or cat "+dir+"/.dfs/status"))
 		}
 	}
 	return list
