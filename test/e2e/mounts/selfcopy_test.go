@@ -18,5 +18,6 @@ func TestCopyOfAFileOntoItself_ThroughTwoMountsKeepsItsContent(t *testing.T) {
 		cp -f $A/f $B/f; cmp want $A/f
 
 		echo other >$A/g; cp $A/g $B/f; cmp $A/g $A/f
+		flock $A/f sh -c "echo locked >$B/f"; test $(cat $A/f) = locked
 		exec 3<$A/f; cat <&3 >/dev/null; echo new >$B/f; test $(cat $A/f) = new`)
 }

@@ -1,12 +1,13 @@
 package procfs
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
-	"strconv"
 	"time"
 
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/mounttable"
@@ -28,10 +29,10 @@ func UnreadElsewhere(tid uint32, ino uint64, device string) (Unread, bool) {
 	for fd := 3; fd < descriptorsMax; fd++ {
 		var s unix.Statx_t
 		err := unix.Statx(unix.AT_FDCWD, fmt.Sprintf("/proc/%d/fd/%d", tid, fd), unix.AT_STATX_DONT_SYNC, unix.STATX_BASIC_STATS, &s)
-		if err != nil {
+		if errors.Is(err, unix.ENOENT) {
 			break
 		}
-		if s.Ino != ino || s.Size == 0 || s.Mode&unix.S_IFMT != unix.S_IFREG {
+		if err != nil || s.Ino != ino || s.Size == 0 || s.Mode&unix.S_IFMT != unix.S_IFREG {
 			continue
 		}
 		if on := fmt.Sprintf("%d:%d", s.Dev_major, s.Dev_minor); on != device && isDFS(tid, on) && isUnreadBy(tid, fd) {
@@ -46,12 +47,12 @@ func isDFS(tid uint32, device string) bool {
 	return slices.ContainsFunc(mounts, func(m mounttable.Mount) bool { return m.Device() == device && m.IsDFS() })
 }
 
-// isUnreadBy returns false in a process with several threads, where the descriptor may belong to other work.
+// isUnreadBy reports whether a descriptor is only for reading, at offset 0, and without a lock. It returns false in
+// a process with several threads, where the descriptor may belong to other work.
 func isUnreadBy(tid uint32, fd int) bool {
-	thread, err := procfs.NewProc(int(tid))
-	if err != nil || readStat(tid).number(threadsField) != 1 {
-		return false
-	}
-	info, err := thread.FDInfo(strconv.Itoa(fd))
-	return err == nil && info.Pos == "0"
+	info, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%d", tid, fd)) // empty after an error
+	var offset, flags uint64
+	_, err := fmt.Sscanf(string(info), "pos: %d\nflags: %o", &offset, &flags)
+	return err == nil && offset == 0 && flags&unix.O_ACCMODE == unix.O_RDONLY && !bytes.Contains(info, []byte("\nlock:")) &&
+		readStat(tid).number(threadsField) == 1
 }
