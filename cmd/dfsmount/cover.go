@@ -3,6 +3,9 @@ package main
 import (
 	"context"
 	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"dfs/cmd/dfsmount/mount"
@@ -15,8 +18,9 @@ const coverDelay = time.Second
 
 var errUncovered = errors.New("the mount point was unmounted before the cluster had answered")
 
-// openCovered is open. If the cluster does not answer at once, as after a power cut, it covers the mount point,
-// because programs would otherwise use the empty directory. It returns that cover, or nil, also after an error.
+// openCovered calls open. If the cluster does not answer at once, as after a power cut, it covers the mount point,
+// because programs would otherwise use the empty directory. The caller must lift and close a cover that is not nil,
+// even after an error.
 func (m *mounter) openCovered(ctx context.Context, deps mount.Deps) (*mount.Client, *fusefs.Cover, error) {
 	opening, end := context.WithCancelCause(ctx)
 	covered := make(chan *fusefs.Cover, 1)
@@ -30,7 +34,7 @@ func (m *mounter) openCovered(ctx context.Context, deps mount.Deps) (*mount.Clie
 
 // coverUntil returns when ctx has ended, or after it has called unmounted.
 func (m *mounter) coverUntil(ctx context.Context, deps mount.Deps, unmounted func()) *fusefs.Cover {
-	if retry.Sleep(ctx, coverDelay) != nil {
+	if m.needsMountPoint() || retry.Sleep(ctx, coverDelay) != nil {
 		return nil
 	}
 	cfg := m.kernelConfig(deps)
@@ -46,6 +50,14 @@ func (m *mounter) coverUntil(ctx context.Context, deps mount.Deps, unmounted fun
 	unmounted()
 	_ = cover.Close() // nothing was written to it
 	return nil
+}
+
+// needsMountPoint reports whether open uses files below the mount point. It would wait for its own cover.
+func (m *mounter) needsMountPoint() bool {
+	return slices.ContainsFunc([]string{m.CacheDir, m.TLS.Dir, m.TLS.CA, m.TLS.Cert, m.TLS.Key}, func(path string) bool {
+		abs, err := filepath.Abs(path)
+		return path != "" && err == nil && strings.HasPrefix(abs+"/", m.Dir+"/")
+	})
 }
 
 // open finds the cluster, and opens the first session.
