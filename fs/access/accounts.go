@@ -69,8 +69,8 @@ func (a *Account) Tree(ctx context.Context, f *vfs.FS) (*Tree, error) {
 
 // Accounts knows the accounts of the cluster. It asks the cluster again when a request comes and
 // its list is older than a second. So a removed account can send no request after that time. If the
-// cluster does not respond, nobody can log in. Before it refuses a request, it asks again, so a new
-// account works at once.
+// cluster does not respond, nobody can log in. Before it refuses a name or a secret, it asks again, so
+// a new account works at once. Only a signature by a replaced secret (S3) may be refused for that second.
 type Accounts struct {
 	source func(context.Context) ([]fs.Account, error)
 
@@ -153,7 +153,7 @@ func (a *Accounts) find(ctx context.Context, get func() *listed) (*listed, error
 	return found, err
 }
 
-// findSince calls get on a list for which the cluster was asked after some time. Requests that wait at the same
+// findSince calls get on a list that was requested later than since. Requests that wait at the same
 // time share that list.
 func (a *Accounts) findSince(ctx context.Context, since time.Time, get func() *listed) (_ *listed, asked time.Time, _ error) {
 	select {
