@@ -4,7 +4,9 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
+	"strings"
 
 	"dfs/cluster"
 	"dfs/cluster/pki"
@@ -25,6 +27,10 @@ func (a *Options) NewDialer(credentials *pki.Credentials) *cluster.Dialer {
 // GuardHTTP makes a client refuse the same nodes as NewDialer, and returns it.
 func (a *Options) GuardHTTP(client *http.Client) *http.Client {
 	return cluster.WithTrust(client, func(host string) pki.Trust {
+		named, _ := cluster.ParseAddrs(a.Addr, cluster.PortRPC) // with --http, it need not be valid
+		if slices.ContainsFunc(named, func(addr string) bool { return strings.HasPrefix(addr, net.JoinHostPort(host, "")) }) {
+			return a.guard().Trust()
+		}
 		return knownnodes.NewGuard(a.TLS, []string{net.JoinHostPort(host, strconv.Itoa(cluster.PortRPC))}).Trust()
 	})
 }
