@@ -11,8 +11,9 @@ import (
 // This file commits for the ways to unmount that reach neither the helper of umount(8) nor DESTROY. See
 // DESIGN.md, "Sync and losses".
 
-// beforeUmount serves the STATFS of umount(8). For an absolute path, that takes the type from statfs(2), which
-// has no subtype, and so misses the helper. If statfs fails, it reads the table of mounts, and runs the helper.
+// beforeUmount serves the STATFS of umount(8). For an absolute path, umount takes the type from statfs(2),
+// which has no subtype, and so misses the helper. If statfs fails, it reads the table of mounts, and
+// runs the helper.
 func (f *handler) beforeUmount(r *protocol.Request) error {
 	if err := f.FS.Commit(r); err != nil {
 		return err

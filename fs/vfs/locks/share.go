@@ -134,7 +134,7 @@ func (m *Manager) mayLoseStores(ctx context.Context, o *locktable.Owner, h *Hand
 	if mayStore == nil {
 		return false, nil
 	}
-	if !h.Inode.HasHadStores() { // the kernel tells of stores only later, and of mappings never
+	if !h.Inode.HasHadStores() { // the kernel reports stores late, and never reports mappings
 		isAlone, recalled := m.table.Delegated(h.Ino())
 		if isAlone && !recalled || !h.Inode.HasWriters() || !(*mayStore)(pid, h.Ino()) {
 			return false, nil
