@@ -11,6 +11,6 @@ type Cover = mountpoint.Cover
 
 // MountCover covers the mount point of a configuration that has no FS yet.
 func MountCover(cfg Config) (*Cover, error) {
-	return mountpoint.MountCover(cfg.Dir, &mountpoint.Options{FsName: cmp.Or(cfg.FsName, "dfs"), Subtype: cmp.Or(cfg.Subtype, "dfs"),
-		MaxWrite: defaultMaxWrite, AllowOther: cfg.AllowOther, Logger: cfg.Logger})
+	return mountpoint.MountCover(cfg.Dir, &mountpoint.Options{FsName: cmp.Or(cfg.FsName, "dfs"),
+		Subtype: cmp.Or(cfg.Subtype, "dfs"), MaxWrite: defaultMaxWrite, AllowOther: cfg.AllowOther, Logger: cfg.Logger})
 }

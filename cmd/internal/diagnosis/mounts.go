@@ -101,7 +101,8 @@ func (x *Examination) diagnoseMounts(r *report) {
 	slices.Sort(cutOff)
 	for _, name := range slices.Compact(cutOff) {
 		r.add(NewFinding(kind.MountCutOff, name,
-			fmt.Sprintf("MOUNT CUT OFF: %s reaches other nodes, but not the leader %s, so its calls wait or fail", name, x.Status.Leader),
+			fmt.Sprintf("MOUNT CUT OFF: %s reaches other nodes, but not the leader %s, so its calls wait or fail",
+				name, x.Status.Leader),
 			"check the firewall and the routes between that machine and the leader: a mount must reach all nodes"))
 	}
 	if r.has(kind.WritesFail, kind.MetadataFull, kind.DataUnavailable, kind.ReplicaLost) {

@@ -28,7 +28,8 @@ const descriptorsMax = 64
 func UnreadElsewhere(tid uint32, ino uint64, device string) (Unread, bool) {
 	for fd := 3; fd < descriptorsMax; fd++ {
 		var s unix.Statx_t
-		err := unix.Statx(unix.AT_FDCWD, fmt.Sprintf("/proc/%d/fd/%d", tid, fd), unix.AT_STATX_DONT_SYNC, unix.STATX_BASIC_STATS, &s)
+		path := fmt.Sprintf("/proc/%d/fd/%d", tid, fd)
+		err := unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC, unix.STATX_BASIC_STATS, &s)
 		if errors.Is(err, unix.ENOENT) {
 			break
 		}
