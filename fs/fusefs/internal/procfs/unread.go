@@ -48,12 +48,16 @@ func isDFS(tid uint32, device string) bool {
 	return slices.ContainsFunc(mounts, func(m mounttable.Mount) bool { return m.Device() == device && m.IsDFS() })
 }
 
-// isUnreadBy reports whether a descriptor is only for reading, at offset 0, and without a lock. It returns false in
-// a process with several threads, where the descriptor may belong to other work.
+// isUnreadBy reports whether a descriptor is only for reading, and at offset 0. It returns false if the descriptor
+// may belong to other work: if the process has several threads, or has inherited it, as from flock(1).
 func isUnreadBy(tid uint32, fd int) bool {
 	info, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%d", tid, fd)) // empty after an error
 	var offset, flags uint64
-	_, err := fmt.Sscanf(string(info), "pos: %d\nflags: %o", &offset, &flags)
-	return err == nil && offset == 0 && flags&unix.O_ACCMODE == unix.O_RDONLY && !bytes.Contains(info, []byte("\nlock:")) &&
-		readStat(tid).number(threadsField) == 1
+	if _, err := fmt.Sscanf(string(info), "pos: %d\nflags: %o", &offset, &flags); err != nil {
+		return false
+	}
+	process := readStat(tid)
+	ofParent, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%d", process.number(parentField), fd)) // the same
+	return offset == 0 && flags&unix.O_ACCMODE == unix.O_RDONLY && process.number(threadsField) == 1 &&
+		!bytes.Equal(info, ofParent)
 }
