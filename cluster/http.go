@@ -81,8 +81,9 @@ func AnonymousHTTPClient(caFile string) (*http.Client, error) {
 	return client, nil
 }
 
-// WithTrust makes a client of HTTPClient or AnonymousHTTPClient refuse the nodes that the pki.Trust for their
-// host refuses. It returns the client. Without TLS it changes nothing.
+// WithTrust makes a client check the certificate of each node against trustAt(host), and so refuse
+// revoked nodes. The client must come from HTTPClient or AnonymousHTTPClient, and is returned.
+// Without TLS, WithTrust changes nothing.
 func WithTrust(client *http.Client, trustAt func(host string) pki.Trust) *http.Client {
 	transport := client.Transport.(*http.Transport)
 	dial := transport.DialTLSContext

@@ -86,8 +86,9 @@ func (m *Mount) IsGateway() bool {
 	return strings.HasPrefix(m.Path, RestPath) || m.Path == S3Path || m.Path == WebDAVPath
 }
 
-// LockTimeouts is for how many session time-outs a courteous session that is silent keeps its locks,
-// although others ask for them: 90 s by default, as with the NFS server of Linux.
+// LockTimeouts is how long a silent mount keeps its file locks while other mounts wait for them, in
+// session time-outs. By default that is 90 s, as with the NFS server of Linux. It applies only to
+// courteous sessions; see Mount.Courteous.
 const LockTimeouts = 9
 
 // AwayMax is how long one leader keeps a courteous session that is silent.

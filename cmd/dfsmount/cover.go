@@ -18,9 +18,9 @@ const coverDelay = time.Second
 
 var errUncovered = errors.New("the mount point was unmounted before the cluster had answered")
 
-// openCovered calls open. If the cluster does not answer at once, as after a power cut, it covers the mount point,
-// because programs would otherwise use the empty directory. The caller must lift and close a cover that is not nil,
-// even after an error.
+// openCovered calls open. If the cluster does not answer within coverDelay, it mounts a placeholder
+// (fusefs.Cover) on which calls wait. Programs would otherwise use the empty local directory. If it
+// returns a Cover, the caller must unmount and close it, even after an error.
 func (m *mounter) openCovered(ctx context.Context, deps mount.Deps) (*mount.Client, *fusefs.Cover, error) {
 	opening, end := context.WithCancelCause(ctx)
 	covered := make(chan *fusefs.Cover, 1)

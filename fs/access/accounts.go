@@ -67,10 +67,11 @@ func (a *Account) Tree(ctx context.Context, f *vfs.FS) (*Tree, error) {
 	return t, nil
 }
 
-// Accounts knows the accounts of the cluster. It asks the cluster again when a request comes and
-// its list is older than a second. So a removed account can send no request after that time. If the
-// cluster does not respond, nobody can log in. Before it refuses a name or a secret, it asks again, so
-// a new account works at once. Only a signature by a replaced secret (S3) may be refused for that second.
+// Accounts caches the accounts of the cluster. It fetches the list again when a request comes and
+// the list is older than a second. So a removed account can send no request after that time. If the
+// cluster does not respond, nobody can log in. Accounts also fetches the list before it refuses a
+// name or a secret, so a new account works at once. After a reset, S3 may still check signatures
+// against the old secret for a second.
 type Accounts struct {
 	source func(context.Context) ([]fs.Account, error)
 
@@ -136,7 +137,8 @@ func isSecret(shown string, secret fs.Secret) bool {
 	return subtle.ConstantTimeCompare(given[:], right[:]) == 1
 }
 
-// find calls get on a recent list. If that finds nothing, it does so on a list that is no older than the call.
+// find looks an account up with get, in the cached list. If the account is missing, find fetches a
+// list that is no older than this call, and looks again.
 func (a *Accounts) find(ctx context.Context, get func() *listed) (*listed, error) {
 	if a == nil {
 		return nil, nil

@@ -209,7 +209,8 @@ func bind(staged fusefs.Mounted, from, to string, readOnly bool) error {
 	return nil
 }
 
-// mountFlags returns the flags of the topmost mount at dir. Unlike statfs(2), it does not wait for the cluster.
+// mountFlags returns the flags of the topmost mount at dir. Unlike statfs(2), it does not wait for
+// the cluster.
 func mountFlags(dir string) (flags uintptr, err error) {
 	all, err := mounttable.Read(mounttable.Self)
 	if err != nil {

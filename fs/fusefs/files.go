@@ -79,8 +79,9 @@ func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOu
 	})
 }
 
-// refuseCopyOntoItself is called before an open truncates a file. It fails if the caller has just opened the same
-// file through another mount. cp(1) compares device numbers, so it would not notice that, and destroy the file.
+// refuseCopyOntoItself is called before an open truncates a file. It fails if the caller has just
+// opened the same file through another mount. cp(1) compares device numbers, so it would not notice
+// that, and destroy the file.
 func (f *handler) refuseCopyOntoItself(r *protocol.Request) error {
 	source, found := procfs.UnreadElsewhere(r.Pid, uint64(r.Ino()), f.DeviceNumber)
 	if !found {

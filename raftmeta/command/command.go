@@ -96,8 +96,9 @@ type LockNote struct {
 // LockSlots is a set of files, with one bit for all inode numbers that have the same hash.
 type LockSlots uint64
 
-// LockSlotOf returns the set with only the bit of ino. Fibonacci hashing separates neighbours, and also the first
-// files of sessions, whose numbers differ by a power of two. Notes are stored, so the hash must not change.
+// LockSlotOf returns the set with only the bit of ino. Fibonacci hashing separates neighbours, and
+// also the first files of sessions, whose numbers differ by a power of two. Notes are stored, so
+// the hash must not change.
 func LockSlotOf(ino fs.Ino) LockSlots { return 1 << (uint64(ino) * 0x9e3779b97f4a7c15 >> 58) }
 
 // AllocInos allocates inode numbers to a session.

@@ -9,13 +9,15 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// A program that holds a lock does not notice that its mount is cut off. So a silent session keeps its locks
-// much longer than its leases, also across a change of leaders. See DESIGN.md, "The locks of a silent session".
+// A program that holds a lock does not notice that its mount is cut off. So a silent session keeps
+// its locks much longer than its leases, also across a change of leaders. See DESIGN.md, "The locks
+// of a silent session".
 
 // lockNotes is what the leader knows of the command.LockNote of a session.
 type lockNotes struct {
 	proposed command.LockNote // the newest one
-	// applied has the slots that the leader may rely on: the state has them, and no proposed note removes them.
+	// applied has the slots that the leader may rely on: the state has them, and no proposed note
+	// removes them.
 	applied command.LockSlots
 	removal uint64 // the number of the last note that has left out some slots
 
@@ -43,8 +45,8 @@ func (n *lockNotes) noteApplied(note command.LockNote) {
 	}
 }
 
-// haveLocksLapsed reports whether a session has been silent for so long that others may have its locks.
-// mu is held.
+// haveLocksLapsed reports whether a session has sent no keepalive for fs.LockTimeouts session
+// time-outs. The leader may then give the session's locks to others. mu is held.
 func (t *sessionTable) haveLocksLapsed(e *session) bool {
 	return (t.clock.Now()-e.heard)/fs.LockTimeouts > time.Duration(e.TimeoutMillis)*time.Millisecond
 }
@@ -109,8 +111,9 @@ func (ls *lockService) applyNote(ctx context.Context, cmd *command.NoteLocks) er
 	return err
 }
 
-// renewLockNotes brings the note of each session in line with the lock table, once in each session time-out.
-// So a note does not fill up over the years, and the next leader does not wait again for locks that have lapsed.
+// renewLockNotes brings the note of each session in line with the lock table, once in each session
+// time-out. So a note does not fill up over the years, and the next leader does not wait again for
+// locks that have lapsed.
 func (ls *lockService) renewLockNotes() {
 	t := ls.t
 	t.mu.Lock()

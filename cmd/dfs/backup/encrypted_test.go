@@ -83,7 +83,8 @@ func TestEncryptedBackup_NoticesEachObjectInThePlaceOfEachOther(t *testing.T) {
 	requireChangesNoticed(t, func(_ string, all map[string]string) []string { return slices.Collect(maps.Values(all)) })
 }
 
-// requireChangesNoticed gives each object of an encrypted backup each of some contents, and verifies the backup.
+// requireChangesNoticed overwrites each object of an encrypted backup with each result of contents.
+// Verify must report damage exactly if the object has changed.
 func requireChangesNoticed(t *testing.T, contents func(was string, all map[string]string) []string) {
 	synctest.Test(t, func(t *testing.T) {
 		w, plain := newWorld(t), openDir(t)

@@ -105,7 +105,8 @@ func (g *Guard) ask(ctx context.Context, from Leader, r record) error {
 	return nil
 }
 
-// Follow calls Learn again and again, and passes the Trust to apply, until stop is called.
+// Follow starts a goroutine that calls Learn every learnEvery, and then calls apply with the
+// current Trust. stop ends the goroutine, and waits for it.
 func (g *Guard) Follow(from Leader, own *pki.Credentials, apply func(pki.Trust), log *slog.Logger) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup

@@ -1,6 +1,6 @@
-// Package knownnodes keeps what a machine knows of its cluster's nodes, in files beside its certificates.
-// With their addresses, it finds the cluster also when the nodes that its settings name are down, or were
-// replaced. With the revoked names, it refuses nodes that have left.
+// Package knownnodes keeps two files beside a machine's certificates. One has the addresses of the
+// cluster's nodes, so the machine finds the cluster even if its configured nodes are down or were
+// replaced. The other has the revoked names, so the machine refuses nodes that were removed.
 package knownnodes
 
 import (

@@ -126,9 +126,10 @@ type MayStore func(pid uint32, ino fs.Ino) bool
 // pages as dropped. Then an unlock cannot pass them on to another mount.
 func (m *Manager) SetLateWriteBack(mayStore MayStore) { m.lateWriteBack.Store(&mayStore) }
 
-// mayLoseStores reports whether a lock must be refused, because stores to mappings of the file that
-// are made under it could be lost: the kernel writes back late, programs here store to the file
-// or the caller is about to, and another mount has it open.
+// mayLoseStores reports whether a lock must be refused, because writes to a memory mapping of the
+// file could be lost. That is so if three things hold. The kernel writes pages back late. Another
+// mount has the file open. And programs on this mount have written to a mapping of it, or the
+// caller has a writable one.
 func (m *Manager) mayLoseStores(ctx context.Context, o *locktable.Owner, h *Handle, pid uint32) (bool, error) {
 	mayStore := m.lateWriteBack.Load()
 	if mayStore == nil {

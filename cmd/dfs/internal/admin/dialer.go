@@ -24,7 +24,8 @@ func (a *Options) NewDialer(credentials *pki.Credentials) *cluster.Dialer {
 	return dialer
 }
 
-// GuardHTTP makes a client refuse the same nodes as NewDialer, and returns it.
+// GuardHTTP makes an HTTP client refuse the nodes that this machine knows to be removed or revoked.
+// It returns the client.
 func (a *Options) GuardHTTP(client *http.Client) *http.Client {
 	return cluster.WithTrust(client, func(host string) pki.Trust {
 		named, _ := cluster.ParseAddrs(a.Addr, cluster.PortRPC) // with --http, it need not be valid

@@ -59,8 +59,8 @@ func (p *Process) copyAccessOf(ctx context.Context, to *Cluster, from Source) er
 	return err
 }
 
-// copyFormerNodes makes the source refuse the nodes that the mirror has revoked, and what they can still sign.
-// It records no certificate, so the source accepts nothing more than before.
+// copyFormerNodes makes the source refuse the nodes that the mirror has revoked, and what they can
+// still sign. It records no certificate, so the source accepts nothing more than before.
 func (p *Process) copyFormerNodes(ctx context.Context, source, mirror *Cluster) error {
 	a, err := mirror.readAccess(ctx)
 	if err != nil {
@@ -136,7 +136,8 @@ func addMissing(ctx context.Context, to Certificates, source, own []fs.KnownCert
 	return nil
 }
 
-// namesInUse returns the names without which the cluster or the rounds would stop: those of its nodes, and this process's.
+// namesInUse returns the certificate names that must not be revoked in the cluster: those of its
+// nodes, and that of this process.
 func (c *Cluster) namesInUse(ctx context.Context, known []fs.KnownCertificate) ([]string, error) {
 	s, err := c.Status(ctx)
 	if err != nil {

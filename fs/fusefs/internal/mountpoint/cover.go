@@ -55,15 +55,15 @@ func (c *Cover) Close() error { return c.device.Close() }
 // redirectMax bounds Redirect, because a program may keep a descriptor of the cover (O_PATH) for ever.
 const redirectMax = 10 * time.Second
 
-// The FUSE protocol, as far as Redirect needs it.
+// Constants of the FUSE protocol for the reply to INIT.
 const (
 	opInit = 26
 	// plainMinor is a version whose reply to INIT needs no fields but the version.
 	plainMinor = 12
 )
 
-// Redirect fails all calls with ESTALE, and closes the cover. The kernel then walks their paths again (retry_estale
-// in Linux), which now lead to the real mount.
+// Redirect fails all calls with ESTALE, and closes the cover. The kernel then walks their paths
+// again (retry_estale in Linux), which now lead to the real mount.
 func (c *Cover) Redirect() (err error) {
 	defer func() { err = errors.Join(err, c.Close()) }()
 	if err := c.device.SetReadDeadline(time.Now().Add(redirectMax)); err != nil {

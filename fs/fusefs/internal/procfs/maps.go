@@ -6,8 +6,8 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// MapsForWriting reports whether a process has a shared, writable mapping of a file. It returns false if /proc
-// does not show the process.
+// MapsForWriting reports whether a process has a shared, writable mapping of a file. It returns
+// false if /proc does not show the process.
 func MapsForWriting(pid uint32, dev, ino uint64) bool {
 	process, err := procfs.NewProc(int(pid))
 	if err != nil {

@@ -22,9 +22,10 @@ type Unread struct {
 // descriptorsMax bounds the search of UnreadElsewhere.
 const descriptorsMax = 64
 
-// UnreadElsewhere looks for a file with an inode number on another mount than that with a device (MAJOR:MINOR).
-// It ends at the thread's first free descriptor, because a file that has just been opened lies below that. It
-// leaves out the standard streams, and sends no request to any mount.
+// UnreadElsewhere searches a thread's descriptors for the inode ino on another dfs mount. device
+// (MAJOR:MINOR) identifies the caller's own mount. The search starts after the standard streams,
+// and stops at the first free descriptor, because a file that was just opened has a lower one. It
+// sends no request to any mount.
 func UnreadElsewhere(tid uint32, ino uint64, device string) (Unread, bool) {
 	for fd := 3; fd < descriptorsMax; fd++ {
 		var s unix.Statx_t
@@ -48,8 +49,9 @@ func isDFS(tid uint32, device string) bool {
 	return slices.ContainsFunc(mounts, func(m mounttable.Mount) bool { return m.Device() == device && m.IsDFS() })
 }
 
-// isUnreadBy reports whether a descriptor is only for reading, and at offset 0. It returns false if the descriptor
-// may belong to other work: if the process has several threads, or has inherited it, as from flock(1).
+// isUnreadBy reports whether a descriptor is only for reading, and at offset 0. It returns false if
+// the descriptor may belong to other work: if the process has several threads, or has inherited it,
+// as from flock(1).
 func isUnreadBy(tid uint32, fd int) bool {
 	info, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%d", tid, fd)) // empty after an error
 	var offset, flags uint64

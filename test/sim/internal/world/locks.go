@@ -368,8 +368,9 @@ func (w *world) checkRefusal(k *call, l fs.Lock, named *fs.Lock) {
 	}
 }
 
-// mayBeAbsentWithLock reports whether a call may have met another mount that was away, and had asked for a lock
-// on a file. The leader does not learn which of its locks such a mount has released.
+// mayBeAbsentWithLock reports whether a call may have met another mount that was away, and had
+// asked for a lock on a file. The leader does not learn which of its locks such a mount has
+// released.
 func (w *world) mayBeAbsentWithLock(k *call, ino fs.Ino) bool {
 	return slices.ContainsFunc(w.claims[ino], func(o *claim) bool {
 		r := o.request
