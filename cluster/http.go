@@ -84,20 +84,24 @@ func AnonymousHTTPClient(caFile string) (*http.Client, error) {
 // WithTrust makes a client check the certificate of each node against trustAt(host), and so refuse
 // revoked nodes. The client must come from HTTPClient or AnonymousHTTPClient, and is returned.
 // Without TLS, WithTrust changes nothing.
-func WithTrust(client *http.Client, trustAt func(host string) pki.Trust) *http.Client {
+func WithTrust(client *http.Client, trustAt func(host string) (pki.Trust, error)) *http.Client {
 	transport := client.Transport.(*http.Transport)
 	dial := transport.DialTLSContext
 	if dial == nil {
 		return client
 	}
 	transport.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		host, _, _ := net.SplitHostPort(addr) // dial checks it
+		trust, err := trustAt(host)
+		if err != nil {
+			return nil, err
+		}
 		conn, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
-		host, _, _ := net.SplitHostPort(addr) // dial has checked it
 		node, err := pki.PeerOf(conn.(*tls.Conn).ConnectionState())
-		if err == nil && trustAt(host).Check(&node) != nil {
+		if err == nil && trust.Check(&node) != nil {
 			err = rpc.FormerNode(&node)
 		}
 		if err != nil {

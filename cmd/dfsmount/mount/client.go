@@ -133,7 +133,10 @@ func Connect(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) 
 		return nil, err
 	}
 	if c.tls != nil {
-		guard := knownnodes.NewGuard(cfg.TLS, addrs)
+		guard, err := knownnodes.NewGuard(cfg.TLS, addrs)
+		if err != nil {
+			return nil, err
+		}
 		c.dialer.TrustNodes(guard.Trust())
 		c.stopGuarding = guard.Follow(c.meta, c.tls, c.dialer.TrustNodes, deps.Logger)
 		c.stopRenewing = c.tls.KeepRenewed(c.renewAt(addrs))

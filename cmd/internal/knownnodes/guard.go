@@ -38,11 +38,15 @@ type Guard struct {
 
 // NewGuard returns a Guard that knows what the directory of the certificates has on record for the cluster
 // at addrs.
-func NewGuard(tls config.TLS, addrs []string) *Guard {
+func NewGuard(tls config.TLS, addrs []string) (*Guard, error) {
+	all, err := loadRecords(tls.Dir)
+	if err != nil {
+		return nil, err
+	}
 	g := &Guard{tls: tls, addrs: addrs}
 	g.readRoots()
-	g.known = findRecord(tls.Dir, g.roots, addrs)
-	return g
+	g.known = findRecord(all, g.roots, addrs)
+	return g, nil
 }
 
 // readRoots keeps the old roots if the file cannot be read. The Credentials report that.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,13 +66,13 @@ func TestGuard_RefusesFormerNodesAfterARestart_AndOnlyInTheirCluster(t *testing.
 	authority, file := must.Get(pki.ReadRoots(tls.CA))[0], filepath.Join(tls.Dir, RevokedFile)
 	learn := func(from fakeLeader, addrs ...string) *Guard {
 		t.Helper()
-		g := NewGuard(tls, addrs)
+		g := must.Get(NewGuard(tls, addrs))
 		must.Succeed(t, g.Learn(t.Context(), from, authority))
 		return g
 	}
 	want := func(p *pki.Peer, accepted bool, addrs ...string) {
 		t.Helper()
-		if err := NewGuard(tls, addrs).Trust().Check(p); (err == nil) != accepted {
+		if err := must.Get(NewGuard(tls, addrs)).Trust().Check(p); (err == nil) != accepted {
 			t.Errorf("%s at %s: %v, but accepted should be %v", p.Name, addrs, err, accepted)
 		}
 	}
@@ -104,7 +105,13 @@ func TestGuard_RefusesFormerNodesAfterARestart_AndOnlyInTheirCluster(t *testing.
 	learn(fakeLeader{cluster: "primary"}, "c:1") // after "dfs ca revoke --undo"
 	want(gone, true, "a:1")
 
-	must.Succeed(t, os.WriteFile(file, []byte(`[{"Addrs":`), 0o644))
+	for _, damaged := range []string{`[{"Addrs":`, ""} {
+		must.Succeed(t, os.WriteFile(file, []byte(damaged), 0o644))
+		if _, err := NewGuard(tls, []string{"a:1"}); err == nil || !strings.Contains(err.Error(), "delete "+file) {
+			t.Errorf("with the file %q: %v", damaged, err)
+		}
+	}
+	must.Succeed(t, os.Remove(file))
 	learn(removed, "a:1")
 	want(forged, false, "a:1")
 
@@ -129,14 +136,14 @@ func TestGuard_WaitsForARenewalsLock_AndKeepsItsRecordThroughAnOutage(t *testing
 	synctest.Test(t, func(t *testing.T) {
 		lock := must.Get(durable.Lock(tls.Dir))
 		time.AfterFunc(3*time.Second, func() { must.Succeed(t, durable.Unlock(lock)) })
-		must.Succeed(t, NewGuard(tls, addrs).Learn(t.Context(), fakeLeader{revoked: []string{"gone"}}, authority))
+		must.Succeed(t, must.Get(NewGuard(tls, addrs)).Learn(t.Context(), fakeLeader{revoked: []string{"gone"}}, authority))
 	})
 
-	g := NewGuard(tls, addrs)
+	g := must.Get(NewGuard(tls, addrs))
 	if err := g.Learn(t.Context(), silentLeader{}, authority); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("without a leader: %v", err)
 	}
-	if g.Trust().Check(gone) == nil || NewGuard(tls, addrs).Trust().Check(gone) == nil {
+	if g.Trust().Check(gone) == nil || must.Get(NewGuard(tls, addrs)).Trust().Check(gone) == nil {
 		t.Error("the revoked node is accepted")
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -37,9 +39,9 @@ type record struct {
 // findRecord returns the record of the cluster at addrs, or a zero one. It goes by the addresses, because
 // a former node can claim any cluster's id. Half of them must match, because the machine of a former node
 // may have joined another cluster.
-func findRecord(dir string, roots pki.Roots, addrs []string) (best record) {
+func findRecord(all []record, roots pki.Roots, addrs []string) (best record) {
 	most := 0
-	for _, r := range loadRecords(dir) {
+	for _, r := range all {
 		if n := countIn(r.Addrs, addrs); n > most && 2*n >= len(addrs) && slices.Contains(roots, r.Authority) {
 			best, most = r, n
 		}
@@ -47,21 +49,30 @@ func findRecord(dir string, roots pki.Roots, addrs []string) (best record) {
 	return best
 }
 
-// loadRecords returns nil if the file is missing or damaged. The next saveRecord mends that.
-func loadRecords(dir string) (all []record) {
+// loadRecords fails if the file is damaged, because a client would otherwise accept a removed node.
+func loadRecords(dir string) (all []record, err error) {
 	if dir == "" {
-		return nil
+		return nil, nil
 	}
-	text, err := textfile.Read(filepath.Join(dir, RevokedFile))
-	if err != nil || json.Unmarshal(text, &all) != nil {
-		return nil
+	path := filepath.Join(dir, RevokedFile)
+	text, err := textfile.Read(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
 	}
-	return all
+	if err == nil {
+		err = json.Unmarshal(text, &all)
+	}
+	if err != nil {
+		return nil, fmt.Errorf(`cannot tell which nodes were removed; delete %s, and run "dfs ca refresh" `+
+			"with the address of a member: %w", path, err)
+	}
+	return all, nil
 }
 
-// saveRecord replaces the record of a cluster, unless it is up to date.
+// saveRecord replaces the record of a cluster, unless it is up to date. It replaces a damaged file.
 func saveRecord(ctx context.Context, dir string, r record) error {
-	if dir == "" || withRecord(loadRecords(dir), r) == nil {
+	saved, _ := loadRecords(dir)
+	if dir == "" || withRecord(saved, r) == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, lockWaitMax)
@@ -75,7 +86,8 @@ func saveRecord(ctx context.Context, dir string, r record) error {
 		return err
 	}
 	defer durable.Unlock(lock) // nothing was written to it
-	all := withRecord(loadRecords(dir), r)
+	saved, _ = loadRecords(dir)
+	all := withRecord(saved, r)
 	if all == nil {
 		return nil
 	}

@@ -90,6 +90,11 @@ func TestNodeRemove_EndsAllAccessOfItsMachine_AndOfNoOther(t *testing.T) {
 	}
 	client.await("cat /mnt/dfs/f", "private")
 
+	ops.run("echo '[{' >/etc/dfs/tls/revoked")
+	ops.wantRefusal("dfs status", "delete /etc/dfs/tls/revoked")
+	ops.wantRefusal("dfs cat dfs:/f", "delete /etc/dfs/tls/revoked")
+	ops.await("rm /etc/dfs/tls/revoked; dfs ca refresh; cat /etc/dfs/tls/revoked", `"Revoked":["a",`)
+
 	b.run("dfs ca revoke ops")
 	ops.awaitRefusal("dfs status", "revoked")
 	ops.awaitRefusal("dfs cat dfs:/f", "revoked")

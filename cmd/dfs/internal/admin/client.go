@@ -112,7 +112,10 @@ func (a *Options) WithRole(ctx context.Context, role pki.Role, fn clientFunc) (e
 	if credentials != nil {
 		defer func() { err = errors.Join(err, credentials.Close()) }()
 	}
-	dialer := a.NewDialer(credentials)
+	dialer, guard, err := a.newGuardedDialer(credentials)
+	if err != nil {
+		return err
+	}
 	defer func() { err = errors.Join(err, dialer.Close()) }()
 	client, err := metarpc.NewClient(metarpc.Config{
 		Peers:      addrs,
@@ -126,8 +129,8 @@ func (a *Options) WithRole(ctx context.Context, role pki.Role, fn clientFunc) (e
 		return err
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
-	if credentials != nil {
-		defer a.guard().Follow(client, credentials, dialer.TrustNodes, slog.New(slog.DiscardHandler))()
+	if guard != nil {
+		defer guard.Follow(client, credentials, dialer.TrustNodes, slog.New(slog.DiscardHandler))()
 	}
 	err = fn(client, credentials)
 	// A user who has named other nodes knows the option.

@@ -31,7 +31,10 @@ func (a *Options) OpenCredentials(ctx context.Context, role pki.Role) (*pki.Cred
 		if err != nil {
 			return nil, err
 		}
-		dialer := a.NewDialer(credentials)
+		dialer, err := a.NewDialer(credentials)
+		if err != nil {
+			return nil, err
+		}
 		defer dialer.Close() // an error must not discard the new certificate
 		chain, err := cluster.RenewAt(dialer, func() []string { return addrs })(ctx, own, csr)
 		if err != nil {

@@ -16,23 +16,39 @@ import (
 
 // NewDialer returns a dialer that refuses the nodes of whose removal this machine has learnt. credentials
 // is nil without TLS. The caller has to close the dialer.
-func (a *Options) NewDialer(credentials *pki.Credentials) *cluster.Dialer {
-	dialer := cluster.NewDialer(cluster.DialerConfig{Insecure: a.Insecure, TLS: credentials})
-	if credentials != nil {
-		dialer.TrustNodes(a.guard().Trust())
+func (a *Options) NewDialer(credentials *pki.Credentials) (*cluster.Dialer, error) {
+	dialer, _, err := a.newGuardedDialer(credentials)
+	return dialer, err
+}
+
+// newGuardedDialer is NewDialer, and also returns the dialer's guard. That is nil without TLS.
+func (a *Options) newGuardedDialer(credentials *pki.Credentials) (*cluster.Dialer, *knownnodes.Guard, error) {
+	cfg := cluster.DialerConfig{Insecure: a.Insecure, TLS: credentials}
+	if credentials == nil {
+		return cluster.NewDialer(cfg), nil, nil
 	}
-	return dialer
+	guard, err := a.guard()
+	if err != nil {
+		return nil, nil, err
+	}
+	dialer := cluster.NewDialer(cfg)
+	dialer.TrustNodes(guard.Trust())
+	return dialer, guard, nil
 }
 
 // GuardHTTP makes an HTTP client refuse the nodes that this machine knows to be removed or revoked.
 // It returns the client.
 func (a *Options) GuardHTTP(client *http.Client) *http.Client {
-	return cluster.WithTrust(client, func(host string) pki.Trust {
-		named, _ := cluster.ParseAddrs(a.Addr, cluster.PortRPC) // with --http, it need not be valid
-		if slices.ContainsFunc(named, func(addr string) bool { return strings.HasPrefix(addr, net.JoinHostPort(host, "")) }) {
-			return a.guard().Trust()
+	return cluster.WithTrust(client, func(host string) (pki.Trust, error) {
+		addrs, _ := cluster.ParseAddrs(a.Addr, cluster.PortRPC) // with --http, it need not be valid
+		if !slices.ContainsFunc(addrs, func(addr string) bool { return strings.HasPrefix(addr, net.JoinHostPort(host, "")) }) {
+			addrs = []string{net.JoinHostPort(host, strconv.Itoa(cluster.PortRPC))}
 		}
-		return knownnodes.NewGuard(a.TLS, []string{net.JoinHostPort(host, strconv.Itoa(cluster.PortRPC))}).Trust()
+		guard, err := knownnodes.NewGuard(a.TLS, addrs)
+		if err != nil {
+			return pki.Trust{}, err
+		}
+		return guard.Trust(), nil
 	})
 }
 
@@ -41,10 +57,14 @@ func (a *Options) LearnRevoked(ctx context.Context, c *metarpc.Client, credentia
 	if credentials == nil {
 		return nil
 	}
-	return a.Timed(ctx, func(ctx context.Context) error { return a.guard().Learn(ctx, c, credentials.Authority()) })
+	guard, err := a.guard()
+	if err != nil {
+		return err
+	}
+	return a.Timed(ctx, func(ctx context.Context) error { return guard.Learn(ctx, c, credentials.Authority()) })
 }
 
-func (a *Options) guard() *knownnodes.Guard {
+func (a *Options) guard() (*knownnodes.Guard, error) {
 	addrs, _ := cluster.ParseAddrs(a.Addr, cluster.PortRPC) // the connection reports a bad address
 	return knownnodes.NewGuard(a.TLS, addrs)
 }

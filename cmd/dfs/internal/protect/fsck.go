@@ -80,7 +80,10 @@ func checkFiles(ctx context.Context, a *admin.Options, c *metarpc.Client, creden
 	if err != nil {
 		return nil, err
 	}
-	dialer := a.NewDialer(credentials)
+	dialer, err := a.NewDialer(credentials)
+	if err != nil {
+		return nil, err
+	}
 	defer func() { err = errors.Join(err, dialer.Close()) }()
 	if s.Cluster != "" { // another cluster's node may have a member's address by now
 		if err := dialer.SetCluster(s.Cluster); err != nil {
