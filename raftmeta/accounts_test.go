@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
@@ -42,6 +43,28 @@ func TestAccountSecrets_AreNotForRestrictedCertificates(t *testing.T) {
 		}
 		if _, err := storage.VerifyDump(&dump); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// Certificates have their times in whole seconds.
+func TestRemoveAccount_SeparatesTheCertificatesOfOneSecond(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		n, alice := c.leader(), fs.Account{Name: "alice", Secret: aliceSecret}
+		time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second + time.Millisecond)))
+		before := time.Now().Truncate(time.Second)
+		err := errors.Join(n.PutAccount(c.ctx(), alice), n.RemoveAccount(c.ctx(), "alice"), n.PutAccount(c.ctx(), alice))
+		if err != nil {
+			t.Fatal(err)
+		}
+		after := time.Now().Truncate(time.Second)
+		list, err := n.Accounts(c.ctx())
+		if err != nil || len(list) != 1 {
+			t.Fatalf("the accounts are %+v, %v", list, err)
+		}
+		if from := list[0].CertificatesFrom.Std().Truncate(time.Second); !before.Before(from) || after.Before(from) {
+			t.Errorf("certificates count from %s; the old account's is of %s, the new one's of %s", from, before, after)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 )
@@ -24,9 +25,14 @@ func (a *Admin) ResetAccount(ctx context.Context, name string, secret fs.Secret)
 	return describe("reset account", name, err)
 }
 
-// RemoveAccount implements fs.Accounts.
+// RemoveAccount implements fs.Accounts. A certificate has its time in whole seconds. So the removal counts
+// from the next one, and the reply waits for that: each certificate is clearly older or newer.
 func (a *Admin) RemoveAccount(ctx context.Context, name string) error {
-	_, err := a.node.Change(ctx, &command.RemoveAccountAt{Name: name, Now: fs.TimeOf(time.Now())})
+	at := time.Now().Truncate(time.Second).Add(time.Second)
+	_, err := a.node.Change(ctx, &command.RemoveAccountAt{Name: name, Now: fs.TimeOf(at)})
+	if err == nil {
+		_ = retry.Sleep(ctx, time.Until(at)) // the account is gone, even if the caller leaves
+	}
 	if errors.Is(err, fs.ErrNotSupported) { // some nodes still run an older version
 		_, err = a.node.Change(ctx, &command.RemoveAccount{Name: name})
 	}
