@@ -81,9 +81,9 @@ func AnonymousHTTPClient(caFile string) (*http.Client, error) {
 	return client, nil
 }
 
-// WithTrust makes a client check the certificate of each node against trustAt(host), and so refuse
-// revoked nodes. The client must come from HTTPClient or AnonymousHTTPClient, and is returned.
-// Without TLS, WithTrust changes nothing.
+// WithTrust makes an HTTP client refuse nodes whose certificates are revoked, and returns the
+// client. For each new connection, trustAt supplies the revocations of the host's cluster. The
+// client must come from HTTPClient or AnonymousHTTPClient. Without TLS, WithTrust changes nothing.
 func WithTrust(client *http.Client, trustAt func(host string) (pki.Trust, error)) *http.Client {
 	transport := client.Transport.(*http.Transport)
 	dial := transport.DialTLSContext

@@ -88,7 +88,7 @@ func (m *Mount) IsGateway() bool {
 
 // LockTimeouts is how long a silent mount keeps its file locks while other mounts wait for them, in
 // session time-outs. By default that is 90 s, as with the NFS server of Linux. It applies only to
-// courteous sessions; see Mount.Courteous.
+// mounts that set Mount.Courteous, which asks the leader to keep their session while they are away.
 const LockTimeouts = 9
 
 // AwayMax is how long one leader keeps a courteous session that is silent.

@@ -67,11 +67,11 @@ func (a *Account) Tree(ctx context.Context, f *vfs.FS) (*Tree, error) {
 	return t, nil
 }
 
-// Accounts caches the accounts of the cluster. It fetches the list again when a request comes and
-// the list is older than a second. So a removed account can send no request after that time. If the
-// cluster does not respond, nobody can log in. Accounts also fetches the list before it refuses a
-// name or a secret, so a new account works at once. After a reset, S3 may still check signatures
-// against the old secret for a second.
+// Accounts caches the cluster's list of accounts for one second. So a removed account stops working
+// within a second, and nobody can log in while the cluster does not respond.
+//
+// Before it refuses a name or a secret, Accounts fetches the list again, so a new account works at
+// once. After an account's secret is reset, S3 may use the old secret for one more second.
 type Accounts struct {
 	source func(context.Context) ([]fs.Account, error)
 

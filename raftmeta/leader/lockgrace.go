@@ -16,8 +16,8 @@ import (
 // lockNotes is what the leader knows of the command.LockNote of a session.
 type lockNotes struct {
 	proposed command.LockNote // the newest one
-	// applied has the slots that the leader may rely on: the state has them, and no proposed note
-	// removes them.
+	// applied is the set of files for which Raft has recorded that the session may hold locks. It
+	// leaves out files that a newer note, which may not be committed yet, removes again.
 	applied command.LockSlots
 	removal uint64 // the number of the last note that has left out some slots
 
@@ -46,7 +46,7 @@ func (n *lockNotes) noteApplied(note command.LockNote) {
 }
 
 // haveLocksLapsed reports whether a session has sent no keepalive for fs.LockTimeouts session
-// time-outs. The leader may then give the session's locks to others. mu is held.
+// time-outs. The leader may then give the session's locks to others. The caller holds t.mu.
 func (t *sessionTable) haveLocksLapsed(e *session) bool {
 	return (t.clock.Now()-e.heard)/fs.LockTimeouts > time.Duration(e.TimeoutMillis)*time.Millisecond
 }

@@ -62,8 +62,8 @@ var (
 		"dfs.meta.v1.History":    {"Note": forOperators, "Read": forOperators},
 		"dfs.meta.v1.Restraints": {"SetRateLimit": forAdmins, "EndSession": forAdmins},
 		"dfs.meta.v1.Documents":  {"Get": forAdmins, "Put": forAdmins}, // one has passwords
-		// Clients call List and RevokedCertificates to learn which nodes they may trust. For a
-		// mount, both replies contain only nodes.
+		// Clients call List and RevokedCertificates to learn which nodes they may trust. If the
+		// caller is a mount, the leader leaves all machines but nodes out of both replies.
 		"dfs.meta.v1.Machines":  {"List": forAll, "Report": forNodes, "Add": forAdmins, "SetGateway": forAdmins},
 		"dfs.meta.v1.Holds":     {"Set": forAdmins},
 		"dfs.meta.v1.Repair":    {"Set": forAdmins},

@@ -25,8 +25,9 @@ func (a *Admin) ResetAccount(ctx context.Context, name string, secret fs.Secret)
 	return describe("reset account", name, err)
 }
 
-// RemoveAccount implements fs.Accounts. A certificate has its time in whole seconds. So the removal counts
-// from the next one, and the reply waits for that: each certificate is clearly older or newer.
+// RemoveAccount implements fs.Accounts. A later account with the same name refuses certificates
+// that were issued before the removal, but X.509 has only whole seconds. So RemoveAccount rounds
+// the time of the removal up to a whole second, and returns only when that time has come.
 func (a *Admin) RemoveAccount(ctx context.Context, name string) error {
 	at := time.Now().Truncate(time.Second).Add(time.Second)
 	_, err := a.node.Change(ctx, &command.RemoveAccountAt{Name: name, Now: fs.TimeOf(at)})

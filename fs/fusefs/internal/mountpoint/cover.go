@@ -62,8 +62,9 @@ const (
 	plainMinor = 12
 )
 
-// Redirect fails all calls with ESTALE, and closes the cover. The kernel then walks their paths
-// again (retry_estale in Linux), which now lead to the real mount.
+// Redirect sends the system calls that wait on the cover to the real mount, and closes the cover.
+// It replies ESTALE to each call. Linux then resolves the call's path again (see retry_estale), and
+// finds the real mount.
 func (c *Cover) Redirect() (err error) {
 	defer func() { err = errors.Join(err, c.Close()) }()
 	if err := c.device.SetReadDeadline(time.Now().Add(redirectMax)); err != nil {

@@ -24,8 +24,8 @@ const descriptorsMax = 64
 
 // UnreadElsewhere searches a thread's descriptors for the inode ino on another dfs mount. device
 // (MAJOR:MINOR) identifies the caller's own mount. The search starts after the standard streams,
-// and stops at the first free descriptor, because a file that was just opened has a lower one. It
-// sends no request to any mount.
+// and stops at the first unused number. open(2) returns the lowest unused number, so a file that
+// was just opened comes before that. The search sends no request to any mount.
 func UnreadElsewhere(tid uint32, ino uint64, device string) (Unread, bool) {
 	for fd := 3; fd < descriptorsMax; fd++ {
 		var s unix.Statx_t
