@@ -172,9 +172,3 @@ func (r *Request) template(authority string) *x509.Certificate {
 	}
 	return t
 }
-
-// IssuedAt returns when a certificate was issued, in whole seconds. It is the inverse of validity: a
-// certificate is valid from a little earlier, for machines whose clocks are behind.
-func IssuedAt(c *x509.Certificate) time.Time {
-	return c.NotBefore.Add(min(clockSkewAllowance, life(c)/11).Round(time.Second))
-}

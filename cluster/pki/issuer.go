@@ -159,7 +159,7 @@ func (i *Issuer) reissue(old *x509.Certificate, public *ecdsa.PublicKey, until t
 	return i.sign(&x509.Certificate{
 		RawSubject: old.RawSubject, NotBefore: from, NotAfter: end, BasicConstraintsValid: true,
 		KeyUsage: old.KeyUsage, ExtKeyUsage: old.ExtKeyUsage, UnknownExtKeyUsage: old.UnknownExtKeyUsage,
-		ExtraExtensions: subjectAltName(old),
+		ExtraExtensions: append(subjectAltName(old), firstIssue(old)...),
 	}, old, public)
 }
 

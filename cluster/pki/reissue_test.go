@@ -81,6 +81,20 @@ func TestReissue_KeepsNameAndRestrictionsButNotTheKey(t *testing.T) {
 	})
 }
 
+func TestReissue_KeepsTheTimeAtWhichAnAccountsCertificateWasIssued(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca, first := authorityIn(t), time.Now()
+		dir := issue(t, ca, Request{Role: RoleAccount, Name: "alice", Days: 1})
+		for range 2 {
+			time.Sleep(day + time.Hour)
+			leaf := reissue(t, ca, dir).Certificates[0]
+			if got := IssuedAt(leaf); !got.Equal(first) || !validAt(leaf, time.Now()) {
+				t.Errorf("it counts as issued at %s, want %s; it is valid until %s", got, first, leaf.NotAfter)
+			}
+		}
+	})
+}
+
 func TestReissue_ExtendsAnExpiredAuthorityButRevivesNoOtherCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := authorityIn(t)

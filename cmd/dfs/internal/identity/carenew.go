@@ -15,8 +15,7 @@ import (
 const caRenewLong = `Replaces the certificates in directories that "dfs ca issue" has made, also if they have expired or
 were made by a wrong clock. Each keeps its name, role, restrictions and lifetime, and gets a new key.
 A name that is revoked stays revoked. Then copy each directory over the files on its machine. Running
-programs need no restart. A renewed certificate of an account is for the account that has its name now,
-so do not give it to the holder of a removed one.
+programs need no restart.
 
 If the authority expires within a year, or before the new certificates, the command extends it by ten
 years. Then every machine needs the new ca.crt, and every node the new issuer.crt, before the old ones
