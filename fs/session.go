@@ -171,6 +171,8 @@ type Stream interface {
 // what it has opened, closed and released.
 type Keepalive struct {
 	Seq uint64 // rises; the reply has the same number in Event.Ack
+	// Sent is set by the network client, not by the mount.
+	Sent SendTime
 	// Pins lists the inodes that the mount has opened without a call to the leader, under a lease
 	// that protects the inode from removal. The leader registers them before it handles Releases, which
 	// may end that protection. The first keepalive of a stream also lists the inodes that the mount

@@ -66,7 +66,7 @@ type Config struct {
 	Keys *keyring.Keys // encrypt everything in Dir; nil: nothing is encrypted
 
 	// NoLease disables read leases: while this node leads, it proves that by messages for every
-	// read. Read leases depend on the leader's clock; see consensus/DESIGN.md.
+	// read. See consensus/DESIGN.md.
 	NoLease bool
 
 	// MaxLevel holds the feature level during an upgrade: the node reports no higher one, so the
@@ -98,6 +98,8 @@ type Config struct {
 	scrubPause     time.Duration // see storage.StateDB.Scrub; default 5 min
 
 	beforeLevels bool // for tests: the node says and does what versions without feature levels do
+
+	since func(time.Time) time.Duration // for tests; see consensus.Config.Since
 }
 
 // Observer gets durations for metrics. Its functions may be nil, and must not block.

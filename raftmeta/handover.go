@@ -76,7 +76,7 @@ func (r *leaderTerm) transfer(wanted []fs.NodeID) error {
 	ctx, cancel := context.WithTimeout(n.ctx, 2*n.cfg.Timings.Election+time.Second) // it outlasts the term
 	defer cancel()
 	n.adapter.HandOver(r.term)
-	if err := r.proveFollowed(ctx, time.Now(), true); err != nil {
+	if err := r.proveFollowed(ctx, time.Now()); err != nil {
 		return err
 	}
 	return r.succession(r.term).Transfer(ctx, wanted)

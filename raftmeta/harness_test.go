@@ -42,8 +42,9 @@ type testCluster struct {
 	cut    map[fs.NodeID]bool
 	gossip map[fs.NodeID]fs.NodeInfo
 	faults map[fs.NodeID]map[string]func() error // by node and step
-	untold atomic.Bool                           // sessions tell a fresh leader nothing, unless the test does it
-	mounts sync.WaitGroup                        // see keepTelling
+	pauses map[fs.NodeID][]*pause
+	untold atomic.Bool    // sessions tell a fresh leader nothing, unless the test does it
+	mounts sync.WaitGroup // see keepTelling
 }
 
 // fast are short time-outs for tests.
@@ -67,7 +68,8 @@ func newClusterOf(t *testing.T, n int, init command.Init, tune func(*Config)) *t
 // emptyCluster returns a cluster in which no node runs yet. Its nodes have their directories in dir.
 func emptyCluster(t *testing.T, dir string, tune func(*Config)) *testCluster {
 	c := &testCluster{t: t, dir: dir, tune: tune, nodes: map[fs.NodeID]*Node{}, cut: map[fs.NodeID]bool{},
-		gossip: map[fs.NodeID]fs.NodeInfo{}, faults: map[fs.NodeID]map[string]func() error{}}
+		gossip: map[fs.NodeID]fs.NodeInfo{}, faults: map[fs.NodeID]map[string]func() error{},
+		pauses: map[fs.NodeID][]*pause{}}
 	c.net = &simnet.Network{Route: c.route, Timeout: 250 * time.Millisecond}
 	t.Cleanup(c.close)
 	return c
@@ -129,6 +131,7 @@ func (c *testCluster) config(id fs.NodeID, trans raft.Transport) Config {
 		Transport: trans, Timings: fast,
 		SnapshotInterval: time.Hour, Gossip: c.gossiped, Faults: func(step string) error { return c.fault(id, step) },
 		segmentSize: 1 << 20, stateTableSize: 4 << 20}
+	cfg.since = func(t time.Time) time.Duration { return c.since(id, t) }
 	cfg.Keys = testKeys(cfg.Dir)
 	if testing.Verbose() && os.Getenv("RAFTMETA_LOG") != "" {
 		cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))

@@ -77,9 +77,9 @@ func TestReads_AreNeverStale(t *testing.T) {
 				var reads [3]atomic.Int64
 				for i := range 3 { // a reader at every node, which mostly refuses
 					wg.Go(func() {
-						for ; ctx.Err() == nil; time.Sleep(latency) {
+						for clock := newCallerClock(); ctx.Err() == nil; time.Sleep(latency) {
 							want := acked.Load()
-							a, err := c.node(nodeID(i)).Getattr(ctx, file.Ino)
+							a, err := c.node(nodeID(i)).Getattr(clock.sent(ctx), file.Ino)
 							if err != nil {
 								_ = retry.Sleep(ctx, time.Millisecond)
 								continue
@@ -117,6 +117,10 @@ func TestStalledLeader_DoesNotAnswerFromThePast(t *testing.T) {
 				c := newCluster(t, 3, func(cfg *Config) { cfg.NoLease, cfg.Timings.Operation = noLease, time.Second })
 				s := c.session()
 				old := c.leader()
+				sent := newCallerClock().sent(c.ctx()) // the caller's clock stands still, so the leader's must tell
+				for range 3 {
+					must.Get(old.Getattr(sent, fs.RootIno))
+				}
 				stalled, release := make(chan struct{}), make(chan struct{})
 				var once sync.Once
 				c.onStep(old.cfg.ID, "log.store", func() error { // in Raft's main goroutine
@@ -136,7 +140,7 @@ func TestStalledLeader_DoesNotAnswerFromThePast(t *testing.T) {
 				if !old.IsLeader() {
 					t.Fatal("the stalled leader has noticed: this tests nothing")
 				}
-				if a, err := old.Lookup(c.ctx(), fs.RootIno, "new"); !errors.Is(err, fs.ErrUnavailable) &&
+				if a, err := old.Lookup(sent, fs.RootIno, "new"); !errors.Is(err, fs.ErrUnavailable) &&
 					!errors.Is(err, fs.ErrNotLeader) {
 					t.Errorf("the stalled leader answered %+v, %v", a, err)
 				}

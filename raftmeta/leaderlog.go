@@ -20,12 +20,18 @@ func (r *leaderTerm) Read(ctx context.Context, fn func(v state.View, index uint6
 	return r.readIn(ctx, func(s *storage.ReadView) error { return fn(s.View, s.Index) })
 }
 
+// proofsMax is how often AwaitProof asks for heartbeats at most in one heartbeat time-out.
+const proofsMax = 50
+
 // AwaitProof implements leader.Log.
 func (r *leaderTerm) AwaitProof(ctx context.Context, since time.Time) error {
-	if r.n.adapter.HasReadLease(r.term) {
+	if r.hasReadLease(ctx) {
 		return nil
 	}
-	return r.proveFollowed(ctx, since, false)
+	if last, _ := r.n.adapter.FollowedAt(r.term); last.Before(since) {
+		time.Sleep(time.Until(last.Add(r.n.cfg.Timings.Heartbeat / proofsMax)))
+	}
+	return r.proveFollowed(ctx, since)
 }
 
 // Propose implements leader.Log.

@@ -22,7 +22,7 @@ func (n *Node) bound(ctx context.Context) (context.Context, context.CancelFunc) 
 // read runs fn on a read view that contains every change that any node acknowledged before the call.
 //
 // It takes the view first, and then proves that this node leads. If this node was the leader at
-// any time after the call arrived, then it, or an earlier leader, had committed all changes
+// any time after the call was sent, then it, or an earlier leader, had committed all changes
 // acknowledged before. So none of them is above the commit index at the arrival.
 func (n *Node) read(ctx context.Context, fn func(*storage.ReadView) error) error {
 	ctx, cancel := n.bound(ctx)
@@ -37,9 +37,6 @@ func (n *Node) read(ctx context.Context, fn func(*storage.ReadView) error) error
 // readIn is read in one leader term. ctx must have a deadline.
 func (r *leaderTerm) readIn(ctx context.Context, fn func(*storage.ReadView) error) error {
 	arrival := time.Now()
-	if !r.n.adapter.HasReadLease(r.term) {
-		r.requestHeartbeats()
-	}
 	if err := r.n.progress.Wait(ctx, r.n.raft.Load().CommitIndex()); err != nil {
 		return err
 	}
@@ -53,18 +50,22 @@ func (r *leaderTerm) readIn(ctx context.Context, fn func(*storage.ReadView) erro
 // local runs fn on the state that this node has applied.
 func (n *Node) local(fn func(*storage.ReadView) error) error { return machine.Read(n.store.State, fn) }
 
-// ProveLeader returns nil if this node was the leader in this term at some time after since.
+// ProveLeader returns nil if this node was the leader in this term at some time after since, or
+// after the fs.SendTime in ctx.
 func (r *leaderTerm) ProveLeader(ctx context.Context, since time.Time) error {
-	if r.n.adapter.HasReadLease(r.term) {
+	if r.hasReadLease(ctx) {
 		return nil
 	}
-	return r.proveFollowed(ctx, since, true)
+	return r.proveFollowed(ctx, since)
 }
 
-// proveFollowed is ProveLeader without the read lease: it waits until a majority has replied
-// heartbeats that were sent after since. With atOnce it has them sent now, and otherwise it waits
-// for the next regular ones.
-func (r *leaderTerm) proveFollowed(ctx context.Context, since time.Time, atOnce bool) error {
+func (r *leaderTerm) hasReadLease(ctx context.Context) bool {
+	return r.n.adapter.HasReadLease(r.term, fs.SendTimeOf(ctx))
+}
+
+// proveFollowed is ProveLeader without the read lease: it has heartbeats sent, and waits until a
+// majority has replied to some that were sent after since.
+func (r *leaderTerm) proveFollowed(ctx context.Context, since time.Time) error {
 	for {
 		last, changed := r.n.adapter.FollowedAt(r.term)
 		// A sole voter gets no replies that would wake it, and the clock may not have advanced yet.
@@ -72,9 +73,7 @@ func (r *leaderTerm) proveFollowed(ctx context.Context, since time.Time, atOnce 
 		if followed && r.ctx.Err() == nil {
 			return nil
 		}
-		if atOnce {
-			r.requestHeartbeats()
-		}
+		r.requestHeartbeats()
 		select {
 		case <-changed:
 		case <-r.ctx.Done():

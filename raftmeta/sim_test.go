@@ -40,12 +40,22 @@ const (
 
 func TestSimulation_LosesNothingAcknowledged(t *testing.T) {
 	tier.Slow.Test(t)
+	simulate(t, drawFaults)
+}
+
+// Among all other faults, a pause rarely meets a valid read lease and a majority that can elect.
+func TestSimulation_PausedLeadersAnswerNothingOld(t *testing.T) {
+	tier.Slow.Test(t)
+	simulate(t, func(*rand.Rand) []fault { return []fault{(*simulation).pauseLeader} })
+}
+
+func simulate(t *testing.T, draw func(*rand.Rand) []fault) {
 	for i := range *simSeeds {
 		seed := *simSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			simnet.Test(t, func(t *testing.T) {
 				s := newSimulation(t, seed)
-				s.injectFaults()
+				s.injectFaults(draw)
 				s.recover()
 				s.checkAtRest()
 			})
@@ -59,6 +69,8 @@ type simulation struct {
 	seed  uint64
 	began time.Time
 	calls sync.WaitGroup // callers, and faults that go on in the background
+
+	mountClock callerClock
 
 	// Only the test's own goroutine uses these.
 	rng *rand.Rand
@@ -78,6 +90,7 @@ type simulation struct {
 func newSimulation(t *testing.T, seed uint64) *simulation {
 	s := &simulation{seed: seed, began: time.Now(), rng: rand.New(rand.NewPCG(seed, 0)), blocked: map[link]bool{},
 		chances: map[link]*rand.Rand{}, leaders: map[uint64]string{}, states: map[uint64]storage.Checkpoint{}}
+	s.mountClock = newCallerClock()
 	t.Cleanup(s.report)
 	nodes, trailing, noLease := pick(s.rng, 3, 3, 3, 5), pick[uint64](s.rng, 1, 1, 2, 16), pick(s.rng, false, false, true)
 	s.logf("%d nodes, %d trailing entries, NoLease %v", nodes, trailing, noLease)
@@ -105,7 +118,7 @@ func upTo(rng *rand.Rand, limit time.Duration) time.Duration {
 }
 
 // injectFaults injects faults while callers write and read.
-func (s *simulation) injectFaults() {
+func (s *simulation) injectFaults(draw func(*rand.Rand) []fault) {
 	ctx, stop := context.WithCancel(s.c.ctx())
 	defer s.calls.Wait()
 	defer stop()
@@ -114,7 +127,9 @@ func (s *simulation) injectFaults() {
 		s.calls.Go(func() { s.write(ctx, session, rng) })
 	}
 	s.calls.Go(func() { retry.Every(ctx, fast.Heartbeat/5, func() { s.read(ctx) }) })
-	faults := drawFaults(s.rng)
+	mount := s.c.session().Session
+	s.calls.Go(func() { s.keepAlive(ctx, mount) })
+	faults := draw(s.rng)
 	s.setRates(drawRates(s.rng))
 	for time.Since(s.began) < simLength {
 		time.Sleep(upTo(s.rng, pick(s.rng, fast.Heartbeat/10, fast.Heartbeat, 4*fast.Heartbeat)))
@@ -166,18 +181,63 @@ func (s *simulation) acknowledged() []string {
 	return s.acked
 }
 
-// read asks all leaders for the newest acknowledged file. They may fail, but must not deny it.
+// read asks all leaders for the newest acknowledged file, with and without a send time. They may
+// fail, but must not deny the file.
 func (s *simulation) read(ctx context.Context) {
 	acked := s.acknowledged()
 	for _, name := range acked[max(len(acked)-1, 0):] {
 		for _, n := range s.leading() {
-			s.calls.Go(func() {
-				if errors.Is(n.read(ctx, lookUp(name)), fs.ErrNotExist) {
-					s.violated("%s does not find %s, which was acknowledged", n.cfg.ID, name)
-				}
-			})
+			for _, sent := range []fs.SendTime{s.mountClock.now(), {}} {
+				s.calls.Go(func() {
+					if errors.Is(n.read(fs.WithSendTime(ctx, sent), lookUp(name)), fs.ErrNotExist) {
+						s.violated("%s does not find %s, which was acknowledged; sent at %+v", n.cfg.ID, name, sent)
+					}
+				})
+			}
 		}
 	}
+}
+
+// keepAlive attaches a session to one leader after the other, until ctx ends.
+func (s *simulation) keepAlive(ctx context.Context, session fs.Session) {
+	for retry.Sleep(ctx, fast.Heartbeat/5) == nil {
+		for _, n := range s.leading() {
+			if r, _ := n.leader.get(); r != nil {
+				s.sendKeepalives(ctx, r, session)
+			}
+		}
+	}
+}
+
+// sendKeepalives returns when the stream ends. A leader must not acknowledge a keepalive that was
+// sent after the election of a newer leader, because the newer one counts the time-out from then.
+func (s *simulation) sendKeepalives(ctx context.Context, r *leaderTerm, session fs.Session) {
+	attaching, cancel := context.WithTimeout(ctx, fast.Heartbeat)
+	defer cancel()
+	stream, err := r.leader.Attach(attaching, session, fs.Held{})
+	if err != nil {
+		return
+	}
+	defer stream.Close()
+	for seq := uint64(1); retry.Sleep(ctx, fast.Heartbeat/5) == nil; seq++ {
+		newest := s.newestTerm()
+		if stream.Send(fs.Keepalive{Seq: seq, Sent: s.mountClock.now()}) != nil {
+			return
+		}
+		if newest > r.term {
+			s.violated("%s acknowledges a keepalive in term %d, although term %d had a leader", r.n.cfg.ID, r.term, newest)
+		}
+	}
+}
+
+// newestTerm returns the highest term whose leader has sent a message.
+func (s *simulation) newestTerm() (newest uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for term := range s.leaders {
+		newest = max(newest, term)
+	}
+	return newest
 }
 
 func lookUp(name string) func(*storage.ReadView) error {

@@ -31,6 +31,7 @@ func drawFaults(rng *rand.Rand) []fault {
 		{(*s).burst},
 		{(*s).leaveBehind, (*s).leaveBehind},
 		{(*s).catchUp},
+		{(*s).pauseLeader},
 	} {
 		for range pick(rng, 0, 0, 1, 2) {
 			faults = append(faults, kind...)
@@ -86,15 +87,36 @@ func (s *simulation) cutOff(id fs.NodeID, rng *rand.Rand) {
 	}
 }
 
+// pauseLeader stops the machine of a leader together with its clock, often for so long that another
+// leader acknowledges changes.
+func (s *simulation) pauseLeader(rng *rand.Rand) {
+	leaders := s.leading()
+	if len(leaders) == 0 {
+		return
+	}
+	n := pick(rng, leaders...)
+	s.logf("%s and its clock stop", n.cfg.ID)
+	s.partition(func(l link) bool { return l.from == n.cfg.ID || l.to == n.cfg.ID })
+	resume := s.c.pause(n)
+	s.awaitFiles(rng.IntN(6))
+	resume()
+	s.heal(rng)
+}
+
+// awaitFiles waits for a limited time until some more files are acknowledged.
+func (s *simulation) awaitFiles(more int) {
+	want, end := len(s.acknowledged())+more, time.Now().Add(8*fast.Heartbeat)
+	for len(s.acknowledged()) < want && time.Now().Before(end) {
+		time.Sleep(pollPause)
+	}
+}
+
 // leaveBehind isolates a node until it needs a snapshot. Its link may then be so slow that further
 // snapshots overtake the entries.
 func (s *simulation) leaveBehind(rng *rand.Rand) {
 	id := s.victim(rng)
 	s.cutOff(id, rng)
-	want, end := len(s.acknowledged())+6, time.Now().Add(8*fast.Heartbeat)
-	for len(s.acknowledged()) < want && time.Now().Before(end) {
-		time.Sleep(pollPause)
-	}
+	s.awaitFiles(6)
 	s.snapshot(rng)
 	s.heal(rng)
 	if rng.IntN(3) == 0 {

@@ -42,7 +42,7 @@ func (n *Node) connect(replayEnd uint64) {
 	n.adapter = consensus.New(n.ctx, consensus.Config{
 		Self: n.server, Transport: c.Transport, Raft: n.raft.Load, Checkpoints: n.checkpoints, Level: c.newestLevel(),
 		Logger: n.logger, NoReadLease: c.NoLease, Log: n.store.Log, History: n.store.History, Space: n.space,
-		Compared: n.divergence.queueVerdict, Dropped: n.divergence.keepDropped,
+		Compared: n.divergence.queueVerdict, Dropped: n.divergence.keepDropped, Since: c.since,
 		Locate: func(id raft.ServerID) raft.ServerAddress { return membership.Locate(c.Gossip(), id) },
 		Timings: consensus.Timings{Heartbeat: t.Heartbeat, Election: t.Election, LeaderLease: t.LeaderLease,
 			ReadLease: t.ReadLease},

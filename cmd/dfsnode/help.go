@@ -134,9 +134,6 @@ all other voters answer. A copy that is started while its original runs is refus
 Never roll back a snapshot of a node's disk or virtual machine: the node cannot notice that, and the
 cluster may lose synced changes. Start the node with an empty data directory instead.
 
-If the clock of a virtual machine stops while it is suspended, start its node with --no-read-lease.
-Otherwise the node may answer reads with old metadata for half a second after it is resumed.
-
 DROPPED CHANGES
 If a node finds that the cluster lacks changes that were committed, it stops and keeps them, and
 "dfs doctor" says so. The node and the cluster then have two histories. Choose one:

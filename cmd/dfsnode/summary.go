@@ -50,7 +50,7 @@ var summaryGroups = []struct {
 		{"memory", "memory that the node tries not to exceed"},
 		{"witness", "vote, but store file data only while a server is away"},
 		{"metadata", "whether this node holds the metadata"},
-		{"no-read-lease", "for a virtual machine whose clock stops while it is suspended"},
+		{"no-read-lease", "as the leader, ask a majority before each read"},
 		{"pid-file", "file for the process id"},
 	}},
 	{"Cluster", []brief{

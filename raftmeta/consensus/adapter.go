@@ -32,6 +32,8 @@ type Config struct {
 	Space       Space        // nil: disks are never full
 	Logger      *slog.Logger
 
+	// Since replaces time.Since for the read lease, so tests can stop the clock. It may be nil.
+	Since func(time.Time) time.Duration
 	// Locate returns the address at which gossip hears a server now, or "". It must not block. It
 	// may be nil.
 	Locate func(raft.ServerID) raft.ServerAddress
@@ -59,6 +61,7 @@ type Adapter struct {
 	cfg        Config
 	ctx        context.Context // ends when the node stops
 	contacts   *contacts
+	callers    callers
 	routes     routes
 	receiver   *receiver
 	voter      *voter
@@ -83,6 +86,9 @@ type Addressed interface {
 
 // New returns an Adapter that works until ctx ends. Run must be called, too.
 func New(ctx context.Context, cfg Config) *Adapter {
+	if cfg.Since == nil {
+		cfg.Since = time.Since
+	}
 	d := newDelays(cfg.Timings.Heartbeat)
 	a := &Adapter{Transport: cfg.Transport, cfg: cfg, ctx: ctx, contacts: newContacts(),
 		preVotes: newPreVotes(&cfg.Timings, d), delays: d}
@@ -140,19 +146,6 @@ func (a *Adapter) Voters() []raft.ServerID {
 		}
 	}
 	return ids
-}
-
-// HasReadLease reports whether this node leads in a term and a majority of the voters has promised
-// to follow no other node yet.
-func (a *Adapter) HasReadLease(term uint64) bool {
-	if a.cfg.NoReadLease {
-		return false
-	}
-	since := a.contacts.promisedSince(term, a.Voters(), a.cfg.Self)
-	r := a.cfg.Raft()
-	// The clock is read first. So if the lease is still there afterwards, it was there at that time.
-	return time.Since(since) < a.cfg.Timings.ReadLease && r.State() == raft.Leader && r.CurrentTerm() == term &&
-		a.handover.Load() != term
 }
 
 // FollowedAt returns the latest time at which a majority of the voters certainly followed this node

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"dfs/fs"
 	"dfs/raftmeta/internal/simnet"
 	"dfs/test/must"
 )
@@ -109,14 +110,16 @@ func TestBusyMachine_SilentFollowersProveNothing(t *testing.T) {
 		r := leader.raft.Load()
 		term := r.CurrentTerm()
 		leader.delays.add(heartbeat)
+		sent := fs.SendTime{Clock: 1} // of a caller whose clock stands still
+		must.Happen(t, waitMax, "the leader has a read lease", func() bool { return leader.HasReadLease(term, sent) })
 		c.setCut(leader, true)
 		cut := time.Now()
 		time.Sleep(2 * heartbeat)
 		if r.State() != raft.Leader {
 			t.Errorf("the leader is %v", r.State())
 		}
-		if at, _ := leader.FollowedAt(term); at.After(cut) || leader.HasReadLease(term) {
-			t.Errorf("followed %v after the cut; read lease: %v", at.Sub(cut), leader.HasReadLease(term))
+		if at, _ := leader.FollowedAt(term); at.After(cut) || leader.HasReadLease(term, sent) {
+			t.Errorf("followed %v after the cut; read lease: %v", at.Sub(cut), leader.HasReadLease(term, sent))
 		}
 		if got := r.ReloadableConfig().HeartbeatTimeout; got != heartbeat {
 			t.Errorf("the leader sends heartbeats in every tenth of %v", got)

@@ -20,10 +20,11 @@ type Log interface {
 	Read(ctx context.Context, fn func(v state.View, index uint64) error) error
 
 	// ProveLeader returns nil if this node was the leader of the term at some moment after since.
+	// If ctx has an fs.SendTime, a moment after that time is enough.
 	ProveLeader(ctx context.Context, since time.Time) error
 
-	// AwaitProof is like ProveLeader, but has no heartbeats sent. It waits until the next regular
-	// ones have their replies.
+	// AwaitProof is like ProveLeader, but may first wait a few milliseconds, so that many callers
+	// share one round of heartbeats.
 	AwaitProof(ctx context.Context, since time.Time) error
 
 	// Propose commits and applies an encoded command. It enters the log in this term, or not at

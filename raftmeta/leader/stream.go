@@ -43,7 +43,7 @@ func (s *stream) Send(b fs.Keepalive) error {
 		return err
 	}
 	arrival, heard := time.Now(), s.t.clock.Now()
-	ctx, cancel := s.t.l.withDeadline(s.t.l.ctx)
+	ctx, cancel := s.t.l.withDeadline(fs.WithSendTime(s.t.l.ctx, b.Sent))
 	defer cancel()
 	err := s.process(ctx, &b, heard)
 	if err == nil {

@@ -996,6 +996,7 @@ type Wish struct {
 	Sorted        bool                   `protobuf:"varint,19,opt,name=sorted,proto3" json:"sorted,omitempty"`
 	SortedFrom    []byte                 `protobuf:"bytes,20,opt,name=sorted_from,json=sortedFrom,proto3" json:"sorted_from,omitempty"`
 	NeededUntil   uint64                 `protobuf:"varint,21,opt,name=needed_until,json=neededUntil,proto3" json:"needed_until,omitempty"`
+	Sent          *SendTime              `protobuf:"bytes,22,opt,name=sent,proto3" json:"sent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1175,6 +1176,13 @@ func (x *Wish) GetNeededUntil() uint64 {
 		return x.NeededUntil
 	}
 	return 0
+}
+
+func (x *Wish) GetSent() *SendTime {
+	if x != nil {
+		return x.Sent
+	}
+	return nil
 }
 
 // Leases is a list of leases, as arrays of equal length. Depending on the message it grants, lists,
@@ -3434,6 +3442,7 @@ type Beat struct {
 	ChecksWriters bool        `protobuf:"varint,16,opt,name=checks_writers,json=checksWriters,proto3" json:"checks_writers,omitempty"` // the mount answers Notice.writer_checks
 	WriterCheck   uint64      `protobuf:"varint,17,opt,name=writer_check,json=writerCheck,proto3" json:"writer_check,omitempty"`       // of the Notice that this answers
 	Writing       []uint64    `protobuf:"varint,18,rep,packed,name=writing,proto3" json:"writing,omitempty"`                           // those of its files that the mount is still writing
+	Sent          *SendTime   `protobuf:"bytes,19,opt,name=sent,proto3" json:"sent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3590,6 +3599,13 @@ func (x *Beat) GetWriterCheck() uint64 {
 func (x *Beat) GetWriting() []uint64 {
 	if x != nil {
 		return x.Writing
+	}
+	return nil
+}
+
+func (x *Beat) GetSent() *SendTime {
+	if x != nil {
+		return x.Sent
 	}
 	return nil
 }
@@ -10525,6 +10541,59 @@ func (x *ActorRun) GetProcess() uint64 {
 	return 0
 }
 
+// SendTime is an fs.SendTime. Mounts up to 0.5.0 send none.
+type SendTime struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Clock         uint64                 `protobuf:"fixed64,1,opt,name=clock,proto3" json:"clock,omitempty"`
+	Nanos         int64                  `protobuf:"varint,2,opt,name=nanos,proto3" json:"nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SendTime) Reset() {
+	*x = SendTime{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[133]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SendTime) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SendTime) ProtoMessage() {}
+
+func (x *SendTime) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[133]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SendTime.ProtoReflect.Descriptor instead.
+func (*SendTime) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{133}
+}
+
+func (x *SendTime) GetClock() uint64 {
+	if x != nil {
+		return x.Clock
+	}
+	return 0
+}
+
+func (x *SendTime) GetNanos() int64 {
+	if x != nil {
+		return x.Nanos
+	}
+	return 0
+}
+
 var File_raftmeta_metapb_meta_proto protoreflect.FileDescriptor
 
 const file_raftmeta_metapb_meta_proto_rawDesc = "" +
@@ -10588,7 +10657,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x06actors\x18\x04 \x03(\v2\x15.dfs.meta.v1.ActorRunR\x06actors\"R\n" +
 	"\vCommitReply\x12\x16\n" +
 	"\x06result\x18\x01 \x01(\fR\x06result\x12+\n" +
-	"\x06leases\x18\x02 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\"\xb1\x04\n" +
+	"\x06leases\x18\x02 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\"\xdc\x04\n" +
 	"\x04Wish\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
@@ -10613,7 +10682,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x06sorted\x18\x13 \x01(\bR\x06sorted\x12\x1f\n" +
 	"\vsorted_from\x18\x14 \x01(\fR\n" +
 	"sortedFrom\x12!\n" +
-	"\fneeded_until\x18\x15 \x01(\x04R\vneededUntil\"\xd6\x01\n" +
+	"\fneeded_until\x18\x15 \x01(\x04R\vneededUntil\x12)\n" +
+	"\x04sent\x18\x16 \x01(\v2\x15.dfs.meta.v1.SendTimeR\x04sent\"\xd6\x01\n" +
 	"\x06Leases\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x12\n" +
 	"\x04inos\x18\x02 \x03(\x04R\x04inos\x12\x14\n" +
@@ -10800,7 +10870,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x15\n" +
-	"\x06is_new\x18\x04 \x01(\bR\x05isNew\"\xa8\x04\n" +
+	"\x06is_new\x18\x04 \x01(\bR\x05isNew\"\xd3\x04\n" +
 	"\x04Beat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06unpins\x18\x02 \x03(\x04R\x06unpins\x12\x12\n" +
@@ -10820,7 +10890,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04load\x18\x0f \x01(\v2\x17.dfs.meta.v1.LoadReportR\x04load\x12%\n" +
 	"\x0echecks_writers\x18\x10 \x01(\bR\rchecksWriters\x12!\n" +
 	"\fwriter_check\x18\x11 \x01(\x04R\vwriterCheck\x12\x18\n" +
-	"\awriting\x18\x12 \x03(\x04R\awriting\"\x86\a\n" +
+	"\awriting\x18\x12 \x03(\x04R\awriting\x12)\n" +
+	"\x04sent\x18\x13 \x01(\v2\x15.dfs.meta.v1.SendTimeR\x04sent\"\x86\a\n" +
 	"\x06Notice\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12+\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\x12!\n" +
@@ -11455,7 +11526,10 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05known\x18\x02 \x01(\bR\x05known\x12\x10\n" +
 	"\x03uid\x18\x03 \x01(\rR\x03uid\x12\x18\n" +
 	"\aaccount\x18\x04 \x01(\fR\aaccount\x12\x18\n" +
-	"\aprocess\x18\x05 \x01(\x04R\aprocess2\x9f\b\n" +
+	"\aprocess\x18\x05 \x01(\x04R\aprocess\"6\n" +
+	"\bSendTime\x12\x14\n" +
+	"\x05clock\x18\x01 \x01(\x06R\x05clock\x12\x14\n" +
+	"\x05nanos\x18\x02 \x01(\x03R\x05nanos2\x9f\b\n" +
 	"\x04Meta\x12>\n" +
 	"\x06Commit\x12\x1a.dfs.meta.v1.CommitRequest\x1a\x18.dfs.meta.v1.CommitReply\x12<\n" +
 	"\x05Abort\x12\x19.dfs.meta.v1.AbortRequest\x1a\x18.dfs.meta.v1.CommitReply\x12<\n" +
@@ -11558,7 +11632,7 @@ func file_raftmeta_metapb_meta_proto_rawDescGZIP() []byte {
 	return file_raftmeta_metapb_meta_proto_rawDescData
 }
 
-var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 133)
+var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 134)
 var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*Empty)(nil),                    // 0: dfs.meta.v1.Empty
 	(*JoinToken)(nil),                // 1: dfs.meta.v1.JoinToken
@@ -11693,6 +11767,7 @@ var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*ConsumerLoad)(nil),             // 130: dfs.meta.v1.ConsumerLoad
 	(*LoadReport)(nil),               // 131: dfs.meta.v1.LoadReport
 	(*ActorRun)(nil),                 // 132: dfs.meta.v1.ActorRun
+	(*SendTime)(nil),                 // 133: dfs.meta.v1.SendTime
 }
 var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	1,   // 0: dfs.meta.v1.PutTokenRequest.token:type_name -> dfs.meta.v1.JoinToken
@@ -11702,270 +11777,272 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	17,  // 4: dfs.meta.v1.CommitRequest.wish:type_name -> dfs.meta.v1.Wish
 	132, // 5: dfs.meta.v1.CommitRequest.actors:type_name -> dfs.meta.v1.ActorRun
 	18,  // 6: dfs.meta.v1.CommitReply.leases:type_name -> dfs.meta.v1.Leases
-	19,  // 7: dfs.meta.v1.Leases.listings:type_name -> dfs.meta.v1.DirListing
-	26,  // 8: dfs.meta.v1.DirListing.entries:type_name -> dfs.meta.v1.Dirent
-	13,  // 9: dfs.meta.v1.AbortRequest.tx:type_name -> dfs.meta.v1.TxID
-	21,  // 10: dfs.meta.v1.AttrReply.attr:type_name -> dfs.meta.v1.Attr
-	18,  // 11: dfs.meta.v1.AttrReply.leases:type_name -> dfs.meta.v1.Leases
-	17,  // 12: dfs.meta.v1.LookupRequest.wish:type_name -> dfs.meta.v1.Wish
-	17,  // 13: dfs.meta.v1.InoRequest.wish:type_name -> dfs.meta.v1.Wish
-	17,  // 14: dfs.meta.v1.ReaddirRequest.wish:type_name -> dfs.meta.v1.Wish
-	21,  // 15: dfs.meta.v1.Dirent.attr:type_name -> dfs.meta.v1.Attr
-	26,  // 16: dfs.meta.v1.ReaddirReply.entries:type_name -> dfs.meta.v1.Dirent
-	18,  // 17: dfs.meta.v1.ReaddirReply.leases:type_name -> dfs.meta.v1.Leases
-	17,  // 18: dfs.meta.v1.LayoutRequest.wish:type_name -> dfs.meta.v1.Wish
-	14,  // 19: dfs.meta.v1.Extent.blob:type_name -> dfs.meta.v1.BlobID
-	14,  // 20: dfs.meta.v1.BlobInfo.id:type_name -> dfs.meta.v1.BlobID
-	21,  // 21: dfs.meta.v1.LayoutReply.attr:type_name -> dfs.meta.v1.Attr
-	30,  // 22: dfs.meta.v1.LayoutReply.extents:type_name -> dfs.meta.v1.Extent
-	31,  // 23: dfs.meta.v1.LayoutReply.blobs:type_name -> dfs.meta.v1.BlobInfo
-	18,  // 24: dfs.meta.v1.LayoutReply.leases:type_name -> dfs.meta.v1.Leases
-	17,  // 25: dfs.meta.v1.XattrRequest.wish:type_name -> dfs.meta.v1.Wish
-	18,  // 26: dfs.meta.v1.XattrReply.leases:type_name -> dfs.meta.v1.Leases
-	18,  // 27: dfs.meta.v1.ListxattrReply.leases:type_name -> dfs.meta.v1.Leases
-	39,  // 28: dfs.meta.v1.Session.squash:type_name -> dfs.meta.v1.Squash
-	38,  // 29: dfs.meta.v1.PinRequest.session:type_name -> dfs.meta.v1.Session
-	17,  // 30: dfs.meta.v1.PinRequest.wish:type_name -> dfs.meta.v1.Wish
-	38,  // 31: dfs.meta.v1.AllocInosRequest.session:type_name -> dfs.meta.v1.Session
-	38,  // 32: dfs.meta.v1.RoomRequest.session:type_name -> dfs.meta.v1.Session
-	46,  // 33: dfs.meta.v1.FromMount.hello:type_name -> dfs.meta.v1.Hello
-	48,  // 34: dfs.meta.v1.FromMount.beat:type_name -> dfs.meta.v1.Beat
-	38,  // 35: dfs.meta.v1.Hello.session:type_name -> dfs.meta.v1.Session
-	18,  // 36: dfs.meta.v1.Hello.leases:type_name -> dfs.meta.v1.Leases
-	47,  // 37: dfs.meta.v1.Hello.bases:type_name -> dfs.meta.v1.Base
-	80,  // 38: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
-	18,  // 39: dfs.meta.v1.Beat.acks:type_name -> dfs.meta.v1.Leases
-	53,  // 40: dfs.meta.v1.Beat.locks:type_name -> dfs.meta.v1.LockClaim
-	131, // 41: dfs.meta.v1.Beat.load:type_name -> dfs.meta.v1.LoadReport
-	57,  // 42: dfs.meta.v1.Notice.nodes:type_name -> dfs.meta.v1.NodeInfo
-	18,  // 43: dfs.meta.v1.Notice.recalls:type_name -> dfs.meta.v1.Leases
-	18,  // 44: dfs.meta.v1.Notice.optional_recalls:type_name -> dfs.meta.v1.Leases
-	129, // 45: dfs.meta.v1.Notice.rate_limits:type_name -> dfs.meta.v1.RateLimit
-	38,  // 46: dfs.meta.v1.LockRequest.session:type_name -> dfs.meta.v1.Session
-	50,  // 47: dfs.meta.v1.LockRequest.lock:type_name -> dfs.meta.v1.Lock
-	50,  // 48: dfs.meta.v1.LockRequest.held:type_name -> dfs.meta.v1.Lock
-	50,  // 49: dfs.meta.v1.LockReply.conflict:type_name -> dfs.meta.v1.Lock
-	50,  // 50: dfs.meta.v1.LockClaim.locks:type_name -> dfs.meta.v1.Lock
-	56,  // 51: dfs.meta.v1.LocksReply.locks:type_name -> dfs.meta.v1.LockStatus
-	50,  // 52: dfs.meta.v1.LockStatus.lock:type_name -> dfs.meta.v1.Lock
-	58,  // 53: dfs.meta.v1.NodeInfo.load:type_name -> dfs.meta.v1.Load
-	59,  // 54: dfs.meta.v1.Load.classes:type_name -> dfs.meta.v1.ClassSpace
-	57,  // 55: dfs.meta.v1.JoinRequest.node:type_name -> dfs.meta.v1.NodeInfo
-	63,  // 56: dfs.meta.v1.RemovalRequest.damaged:type_name -> dfs.meta.v1.DamagedCopies
-	14,  // 57: dfs.meta.v1.DamagedCopies.blobs:type_name -> dfs.meta.v1.BlobID
-	14,  // 58: dfs.meta.v1.GiveUpReplicasRequest.blobs:type_name -> dfs.meta.v1.BlobID
-	81,  // 59: dfs.meta.v1.StatusReply.nodes:type_name -> dfs.meta.v1.NodeStatus
-	82,  // 60: dfs.meta.v1.StatusReply.sessions:type_name -> dfs.meta.v1.SessionStatus
-	83,  // 61: dfs.meta.v1.StatusReply.blobs:type_name -> dfs.meta.v1.BlobsStatus
-	80,  // 62: dfs.meta.v1.StatusReply.activity:type_name -> dfs.meta.v1.Activity
-	79,  // 63: dfs.meta.v1.StatusReply.upkeep:type_name -> dfs.meta.v1.Upkeep
-	77,  // 64: dfs.meta.v1.StatusReply.relocation:type_name -> dfs.meta.v1.Relocation
-	75,  // 65: dfs.meta.v1.StatusReply.disks:type_name -> dfs.meta.v1.DiskStatus
-	72,  // 66: dfs.meta.v1.StatusReply.incidents:type_name -> dfs.meta.v1.Incident
-	73,  // 67: dfs.meta.v1.StatusReply.snapshots:type_name -> dfs.meta.v1.SnapshotsStatus
-	78,  // 68: dfs.meta.v1.StatusReply.repair:type_name -> dfs.meta.v1.RepairSettings
-	120, // 69: dfs.meta.v1.StatusReply.mirror:type_name -> dfs.meta.v1.Mirror
-	128, // 70: dfs.meta.v1.StatusReply.backups:type_name -> dfs.meta.v1.BackupStatus
-	130, // 71: dfs.meta.v1.StatusReply.consumers:type_name -> dfs.meta.v1.ConsumerLoad
-	129, // 72: dfs.meta.v1.StatusReply.rate_limits:type_name -> dfs.meta.v1.RateLimit
-	124, // 73: dfs.meta.v1.StatusReply.standing:type_name -> dfs.meta.v1.HistoryEntry
-	70,  // 74: dfs.meta.v1.StatusReply.ending_certificates:type_name -> dfs.meta.v1.EndingCertificate
-	71,  // 75: dfs.meta.v1.StatusReply.probes:type_name -> dfs.meta.v1.Probe
-	69,  // 76: dfs.meta.v1.StatusReply.failing_receivers:type_name -> dfs.meta.v1.FailingReceiver
-	14,  // 77: dfs.meta.v1.StatusReply.only_damaged:type_name -> dfs.meta.v1.BlobID
-	74,  // 78: dfs.meta.v1.SnapshotsStatus.expired:type_name -> dfs.meta.v1.ExpiredSnapshot
-	57,  // 79: dfs.meta.v1.NodeStatus.info:type_name -> dfs.meta.v1.NodeInfo
-	38,  // 80: dfs.meta.v1.SessionStatus.session:type_name -> dfs.meta.v1.Session
-	37,  // 81: dfs.meta.v1.SessionStatus.mount:type_name -> dfs.meta.v1.Mount
-	80,  // 82: dfs.meta.v1.SessionStatus.activity:type_name -> dfs.meta.v1.Activity
-	86,  // 83: dfs.meta.v1.TransactionsReply.transactions:type_name -> dfs.meta.v1.TxStatus
-	13,  // 84: dfs.meta.v1.TxStatus.id:type_name -> dfs.meta.v1.TxID
-	31,  // 85: dfs.meta.v1.TxStatus.blobs:type_name -> dfs.meta.v1.BlobInfo
-	89,  // 86: dfs.meta.v1.RaftReply.servers:type_name -> dfs.meta.v1.RaftServer
-	21,  // 87: dfs.meta.v1.ExplainReply.attr:type_name -> dfs.meta.v1.Attr
-	30,  // 88: dfs.meta.v1.ExplainReply.extents:type_name -> dfs.meta.v1.Extent
-	92,  // 89: dfs.meta.v1.ExplainReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
-	57,  // 90: dfs.meta.v1.ExplainReply.nodes:type_name -> dfs.meta.v1.NodeInfo
-	31,  // 91: dfs.meta.v1.BlobOrigin.info:type_name -> dfs.meta.v1.BlobInfo
-	13,  // 92: dfs.meta.v1.BlobOrigin.tx:type_name -> dfs.meta.v1.TxID
-	14,  // 93: dfs.meta.v1.BlobOrigin.stripe:type_name -> dfs.meta.v1.BlobID
-	93,  // 94: dfs.meta.v1.SetQuotaRequest.of:type_name -> dfs.meta.v1.QuotaOf
-	94,  // 95: dfs.meta.v1.SetQuotaRequest.limits:type_name -> dfs.meta.v1.Limits
-	96,  // 96: dfs.meta.v1.QuotasRequest.after:type_name -> dfs.meta.v1.QuotaID
-	96,  // 97: dfs.meta.v1.Quota.id:type_name -> dfs.meta.v1.QuotaID
-	94,  // 98: dfs.meta.v1.Quota.limits:type_name -> dfs.meta.v1.Limits
-	99,  // 99: dfs.meta.v1.Quota.policy:type_name -> dfs.meta.v1.Policy
-	99,  // 100: dfs.meta.v1.SetPolicyRequest.policy:type_name -> dfs.meta.v1.Policy
-	98,  // 101: dfs.meta.v1.QuotasReply.quotas:type_name -> dfs.meta.v1.Quota
-	103, // 102: dfs.meta.v1.WatchRequest.after:type_name -> dfs.meta.v1.Position
-	103, // 103: dfs.meta.v1.Changes.from:type_name -> dfs.meta.v1.Position
-	103, // 104: dfs.meta.v1.Changes.upto:type_name -> dfs.meta.v1.Position
-	105, // 105: dfs.meta.v1.Changes.list:type_name -> dfs.meta.v1.Change
-	103, // 106: dfs.meta.v1.Change.at:type_name -> dfs.meta.v1.Position
-	14,  // 107: dfs.meta.v1.BlobsRequest.after:type_name -> dfs.meta.v1.BlobID
-	92,  // 108: dfs.meta.v1.BlobsReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
-	14,  // 109: dfs.meta.v1.CheckRequest.lost:type_name -> dfs.meta.v1.BlobID
-	110, // 110: dfs.meta.v1.CheckReply.report:type_name -> dfs.meta.v1.MetadataReport
-	113, // 111: dfs.meta.v1.SnapshotsReply.snapshots:type_name -> dfs.meta.v1.Snapshot
-	114, // 112: dfs.meta.v1.SnapshotsReply.schedule:type_name -> dfs.meta.v1.SnapshotSchedule
-	116, // 113: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
-	118, // 114: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
-	116, // 115: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
-	122, // 116: dfs.meta.v1.Mirror.damaged:type_name -> dfs.meta.v1.UncopiedFile
-	121, // 117: dfs.meta.v1.Mirror.policies:type_name -> dfs.meta.v1.SourcePolicy
-	99,  // 118: dfs.meta.v1.SourcePolicy.policy:type_name -> dfs.meta.v1.Policy
-	99,  // 119: dfs.meta.v1.SourcePolicy.adopted:type_name -> dfs.meta.v1.Policy
-	124, // 120: dfs.meta.v1.HistoryEntries.entries:type_name -> dfs.meta.v1.HistoryEntry
-	130, // 121: dfs.meta.v1.LoadReport.consumers:type_name -> dfs.meta.v1.ConsumerLoad
-	15,  // 122: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
-	20,  // 123: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
-	23,  // 124: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
-	24,  // 125: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
-	25,  // 126: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
-	24,  // 127: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
-	29,  // 128: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
-	33,  // 129: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
-	24,  // 130: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
-	24,  // 131: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
-	37,  // 132: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
-	38,  // 133: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
-	45,  // 134: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
-	40,  // 135: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
-	41,  // 136: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
-	51,  // 137: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
-	42,  // 138: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
-	60,  // 139: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
-	62,  // 140: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
-	65,  // 141: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
-	66,  // 142: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
-	67,  // 143: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
-	2,   // 144: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
-	0,   // 145: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
-	4,   // 146: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
-	5,   // 147: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
-	6,   // 148: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
-	7,   // 149: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
-	8,   // 150: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
-	0,   // 151: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
-	0,   // 152: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
-	10,  // 153: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
-	10,  // 154: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
-	0,   // 155: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
-	0,   // 156: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
-	0,   // 157: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
-	76,  // 158: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
-	88,  // 159: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
-	84,  // 160: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
-	13,  // 161: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
-	0,   // 162: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
-	90,  // 163: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
-	54,  // 164: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
-	95,  // 165: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
-	93,  // 166: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
-	97,  // 167: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
-	100, // 168: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
-	112, // 169: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	112, // 170: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	0,   // 171: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
-	114, // 172: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
-	117, // 173: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
-	102, // 174: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
-	106, // 175: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
-	108, // 176: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
-	0,   // 177: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
-	0,   // 178: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
-	78,  // 179: dfs.meta.v1.Repair.Set:input_type -> dfs.meta.v1.RepairSettings
-	113, // 180: dfs.meta.v1.Holds.Set:input_type -> dfs.meta.v1.Snapshot
-	0,   // 181: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
-	120, // 182: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
-	123, // 183: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
-	123, // 184: dfs.meta.v1.Anchors.Set:input_type -> dfs.meta.v1.DeltaRequest
-	125, // 185: dfs.meta.v1.History.Note:input_type -> dfs.meta.v1.HistoryEntries
-	124, // 186: dfs.meta.v1.History.Read:input_type -> dfs.meta.v1.HistoryEntry
-	128, // 187: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
-	128, // 188: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
-	126, // 189: dfs.meta.v1.Documents.Get:input_type -> dfs.meta.v1.Document
-	126, // 190: dfs.meta.v1.Documents.Put:input_type -> dfs.meta.v1.Document
-	127, // 191: dfs.meta.v1.Pieces.Send:input_type -> dfs.meta.v1.PiecesRequest
-	129, // 192: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
-	38,  // 193: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
-	16,  // 194: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
-	16,  // 195: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
-	22,  // 196: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
-	22,  // 197: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
-	27,  // 198: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
-	28,  // 199: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
-	32,  // 200: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
-	34,  // 201: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
-	35,  // 202: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
-	36,  // 203: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
-	38,  // 204: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
-	0,   // 205: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
-	49,  // 206: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
-	22,  // 207: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
-	44,  // 208: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
-	52,  // 209: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
-	43,  // 210: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
-	61,  // 211: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
-	64,  // 212: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
-	0,   // 213: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
-	0,   // 214: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
-	0,   // 215: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
-	0,   // 216: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
-	3,   // 217: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
-	0,   // 218: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
-	0,   // 219: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
-	0,   // 220: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 221: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 222: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
-	9,   // 223: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
-	9,   // 224: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
-	0,   // 225: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
-	0,   // 226: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
-	12,  // 227: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
-	68,  // 228: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
-	0,   // 229: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
-	0,   // 230: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
-	0,   // 231: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
-	85,  // 232: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
-	86,  // 233: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
-	87,  // 234: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
-	91,  // 235: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
-	55,  // 236: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
-	0,   // 237: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
-	0,   // 238: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
-	101, // 239: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
-	0,   // 240: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
-	0,   // 241: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
-	0,   // 242: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
-	115, // 243: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
-	0,   // 244: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
-	119, // 245: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
-	104, // 246: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
-	107, // 247: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
-	109, // 248: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
-	111, // 249: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
-	0,   // 250: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
-	0,   // 251: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
-	0,   // 252: dfs.meta.v1.Holds.Set:output_type -> dfs.meta.v1.Empty
-	120, // 253: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
-	0,   // 254: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
-	111, // 255: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
-	0,   // 256: dfs.meta.v1.Anchors.Set:output_type -> dfs.meta.v1.Empty
-	0,   // 257: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
-	125, // 258: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
-	0,   // 259: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
-	0,   // 260: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
-	126, // 261: dfs.meta.v1.Documents.Get:output_type -> dfs.meta.v1.Document
-	0,   // 262: dfs.meta.v1.Documents.Put:output_type -> dfs.meta.v1.Empty
-	111, // 263: dfs.meta.v1.Pieces.Send:output_type -> dfs.meta.v1.DumpPart
-	0,   // 264: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
-	0,   // 265: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
-	194, // [194:266] is the sub-list for method output_type
-	122, // [122:194] is the sub-list for method input_type
-	122, // [122:122] is the sub-list for extension type_name
-	122, // [122:122] is the sub-list for extension extendee
-	0,   // [0:122] is the sub-list for field type_name
+	133, // 7: dfs.meta.v1.Wish.sent:type_name -> dfs.meta.v1.SendTime
+	19,  // 8: dfs.meta.v1.Leases.listings:type_name -> dfs.meta.v1.DirListing
+	26,  // 9: dfs.meta.v1.DirListing.entries:type_name -> dfs.meta.v1.Dirent
+	13,  // 10: dfs.meta.v1.AbortRequest.tx:type_name -> dfs.meta.v1.TxID
+	21,  // 11: dfs.meta.v1.AttrReply.attr:type_name -> dfs.meta.v1.Attr
+	18,  // 12: dfs.meta.v1.AttrReply.leases:type_name -> dfs.meta.v1.Leases
+	17,  // 13: dfs.meta.v1.LookupRequest.wish:type_name -> dfs.meta.v1.Wish
+	17,  // 14: dfs.meta.v1.InoRequest.wish:type_name -> dfs.meta.v1.Wish
+	17,  // 15: dfs.meta.v1.ReaddirRequest.wish:type_name -> dfs.meta.v1.Wish
+	21,  // 16: dfs.meta.v1.Dirent.attr:type_name -> dfs.meta.v1.Attr
+	26,  // 17: dfs.meta.v1.ReaddirReply.entries:type_name -> dfs.meta.v1.Dirent
+	18,  // 18: dfs.meta.v1.ReaddirReply.leases:type_name -> dfs.meta.v1.Leases
+	17,  // 19: dfs.meta.v1.LayoutRequest.wish:type_name -> dfs.meta.v1.Wish
+	14,  // 20: dfs.meta.v1.Extent.blob:type_name -> dfs.meta.v1.BlobID
+	14,  // 21: dfs.meta.v1.BlobInfo.id:type_name -> dfs.meta.v1.BlobID
+	21,  // 22: dfs.meta.v1.LayoutReply.attr:type_name -> dfs.meta.v1.Attr
+	30,  // 23: dfs.meta.v1.LayoutReply.extents:type_name -> dfs.meta.v1.Extent
+	31,  // 24: dfs.meta.v1.LayoutReply.blobs:type_name -> dfs.meta.v1.BlobInfo
+	18,  // 25: dfs.meta.v1.LayoutReply.leases:type_name -> dfs.meta.v1.Leases
+	17,  // 26: dfs.meta.v1.XattrRequest.wish:type_name -> dfs.meta.v1.Wish
+	18,  // 27: dfs.meta.v1.XattrReply.leases:type_name -> dfs.meta.v1.Leases
+	18,  // 28: dfs.meta.v1.ListxattrReply.leases:type_name -> dfs.meta.v1.Leases
+	39,  // 29: dfs.meta.v1.Session.squash:type_name -> dfs.meta.v1.Squash
+	38,  // 30: dfs.meta.v1.PinRequest.session:type_name -> dfs.meta.v1.Session
+	17,  // 31: dfs.meta.v1.PinRequest.wish:type_name -> dfs.meta.v1.Wish
+	38,  // 32: dfs.meta.v1.AllocInosRequest.session:type_name -> dfs.meta.v1.Session
+	38,  // 33: dfs.meta.v1.RoomRequest.session:type_name -> dfs.meta.v1.Session
+	46,  // 34: dfs.meta.v1.FromMount.hello:type_name -> dfs.meta.v1.Hello
+	48,  // 35: dfs.meta.v1.FromMount.beat:type_name -> dfs.meta.v1.Beat
+	38,  // 36: dfs.meta.v1.Hello.session:type_name -> dfs.meta.v1.Session
+	18,  // 37: dfs.meta.v1.Hello.leases:type_name -> dfs.meta.v1.Leases
+	47,  // 38: dfs.meta.v1.Hello.bases:type_name -> dfs.meta.v1.Base
+	80,  // 39: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
+	18,  // 40: dfs.meta.v1.Beat.acks:type_name -> dfs.meta.v1.Leases
+	53,  // 41: dfs.meta.v1.Beat.locks:type_name -> dfs.meta.v1.LockClaim
+	131, // 42: dfs.meta.v1.Beat.load:type_name -> dfs.meta.v1.LoadReport
+	133, // 43: dfs.meta.v1.Beat.sent:type_name -> dfs.meta.v1.SendTime
+	57,  // 44: dfs.meta.v1.Notice.nodes:type_name -> dfs.meta.v1.NodeInfo
+	18,  // 45: dfs.meta.v1.Notice.recalls:type_name -> dfs.meta.v1.Leases
+	18,  // 46: dfs.meta.v1.Notice.optional_recalls:type_name -> dfs.meta.v1.Leases
+	129, // 47: dfs.meta.v1.Notice.rate_limits:type_name -> dfs.meta.v1.RateLimit
+	38,  // 48: dfs.meta.v1.LockRequest.session:type_name -> dfs.meta.v1.Session
+	50,  // 49: dfs.meta.v1.LockRequest.lock:type_name -> dfs.meta.v1.Lock
+	50,  // 50: dfs.meta.v1.LockRequest.held:type_name -> dfs.meta.v1.Lock
+	50,  // 51: dfs.meta.v1.LockReply.conflict:type_name -> dfs.meta.v1.Lock
+	50,  // 52: dfs.meta.v1.LockClaim.locks:type_name -> dfs.meta.v1.Lock
+	56,  // 53: dfs.meta.v1.LocksReply.locks:type_name -> dfs.meta.v1.LockStatus
+	50,  // 54: dfs.meta.v1.LockStatus.lock:type_name -> dfs.meta.v1.Lock
+	58,  // 55: dfs.meta.v1.NodeInfo.load:type_name -> dfs.meta.v1.Load
+	59,  // 56: dfs.meta.v1.Load.classes:type_name -> dfs.meta.v1.ClassSpace
+	57,  // 57: dfs.meta.v1.JoinRequest.node:type_name -> dfs.meta.v1.NodeInfo
+	63,  // 58: dfs.meta.v1.RemovalRequest.damaged:type_name -> dfs.meta.v1.DamagedCopies
+	14,  // 59: dfs.meta.v1.DamagedCopies.blobs:type_name -> dfs.meta.v1.BlobID
+	14,  // 60: dfs.meta.v1.GiveUpReplicasRequest.blobs:type_name -> dfs.meta.v1.BlobID
+	81,  // 61: dfs.meta.v1.StatusReply.nodes:type_name -> dfs.meta.v1.NodeStatus
+	82,  // 62: dfs.meta.v1.StatusReply.sessions:type_name -> dfs.meta.v1.SessionStatus
+	83,  // 63: dfs.meta.v1.StatusReply.blobs:type_name -> dfs.meta.v1.BlobsStatus
+	80,  // 64: dfs.meta.v1.StatusReply.activity:type_name -> dfs.meta.v1.Activity
+	79,  // 65: dfs.meta.v1.StatusReply.upkeep:type_name -> dfs.meta.v1.Upkeep
+	77,  // 66: dfs.meta.v1.StatusReply.relocation:type_name -> dfs.meta.v1.Relocation
+	75,  // 67: dfs.meta.v1.StatusReply.disks:type_name -> dfs.meta.v1.DiskStatus
+	72,  // 68: dfs.meta.v1.StatusReply.incidents:type_name -> dfs.meta.v1.Incident
+	73,  // 69: dfs.meta.v1.StatusReply.snapshots:type_name -> dfs.meta.v1.SnapshotsStatus
+	78,  // 70: dfs.meta.v1.StatusReply.repair:type_name -> dfs.meta.v1.RepairSettings
+	120, // 71: dfs.meta.v1.StatusReply.mirror:type_name -> dfs.meta.v1.Mirror
+	128, // 72: dfs.meta.v1.StatusReply.backups:type_name -> dfs.meta.v1.BackupStatus
+	130, // 73: dfs.meta.v1.StatusReply.consumers:type_name -> dfs.meta.v1.ConsumerLoad
+	129, // 74: dfs.meta.v1.StatusReply.rate_limits:type_name -> dfs.meta.v1.RateLimit
+	124, // 75: dfs.meta.v1.StatusReply.standing:type_name -> dfs.meta.v1.HistoryEntry
+	70,  // 76: dfs.meta.v1.StatusReply.ending_certificates:type_name -> dfs.meta.v1.EndingCertificate
+	71,  // 77: dfs.meta.v1.StatusReply.probes:type_name -> dfs.meta.v1.Probe
+	69,  // 78: dfs.meta.v1.StatusReply.failing_receivers:type_name -> dfs.meta.v1.FailingReceiver
+	14,  // 79: dfs.meta.v1.StatusReply.only_damaged:type_name -> dfs.meta.v1.BlobID
+	74,  // 80: dfs.meta.v1.SnapshotsStatus.expired:type_name -> dfs.meta.v1.ExpiredSnapshot
+	57,  // 81: dfs.meta.v1.NodeStatus.info:type_name -> dfs.meta.v1.NodeInfo
+	38,  // 82: dfs.meta.v1.SessionStatus.session:type_name -> dfs.meta.v1.Session
+	37,  // 83: dfs.meta.v1.SessionStatus.mount:type_name -> dfs.meta.v1.Mount
+	80,  // 84: dfs.meta.v1.SessionStatus.activity:type_name -> dfs.meta.v1.Activity
+	86,  // 85: dfs.meta.v1.TransactionsReply.transactions:type_name -> dfs.meta.v1.TxStatus
+	13,  // 86: dfs.meta.v1.TxStatus.id:type_name -> dfs.meta.v1.TxID
+	31,  // 87: dfs.meta.v1.TxStatus.blobs:type_name -> dfs.meta.v1.BlobInfo
+	89,  // 88: dfs.meta.v1.RaftReply.servers:type_name -> dfs.meta.v1.RaftServer
+	21,  // 89: dfs.meta.v1.ExplainReply.attr:type_name -> dfs.meta.v1.Attr
+	30,  // 90: dfs.meta.v1.ExplainReply.extents:type_name -> dfs.meta.v1.Extent
+	92,  // 91: dfs.meta.v1.ExplainReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
+	57,  // 92: dfs.meta.v1.ExplainReply.nodes:type_name -> dfs.meta.v1.NodeInfo
+	31,  // 93: dfs.meta.v1.BlobOrigin.info:type_name -> dfs.meta.v1.BlobInfo
+	13,  // 94: dfs.meta.v1.BlobOrigin.tx:type_name -> dfs.meta.v1.TxID
+	14,  // 95: dfs.meta.v1.BlobOrigin.stripe:type_name -> dfs.meta.v1.BlobID
+	93,  // 96: dfs.meta.v1.SetQuotaRequest.of:type_name -> dfs.meta.v1.QuotaOf
+	94,  // 97: dfs.meta.v1.SetQuotaRequest.limits:type_name -> dfs.meta.v1.Limits
+	96,  // 98: dfs.meta.v1.QuotasRequest.after:type_name -> dfs.meta.v1.QuotaID
+	96,  // 99: dfs.meta.v1.Quota.id:type_name -> dfs.meta.v1.QuotaID
+	94,  // 100: dfs.meta.v1.Quota.limits:type_name -> dfs.meta.v1.Limits
+	99,  // 101: dfs.meta.v1.Quota.policy:type_name -> dfs.meta.v1.Policy
+	99,  // 102: dfs.meta.v1.SetPolicyRequest.policy:type_name -> dfs.meta.v1.Policy
+	98,  // 103: dfs.meta.v1.QuotasReply.quotas:type_name -> dfs.meta.v1.Quota
+	103, // 104: dfs.meta.v1.WatchRequest.after:type_name -> dfs.meta.v1.Position
+	103, // 105: dfs.meta.v1.Changes.from:type_name -> dfs.meta.v1.Position
+	103, // 106: dfs.meta.v1.Changes.upto:type_name -> dfs.meta.v1.Position
+	105, // 107: dfs.meta.v1.Changes.list:type_name -> dfs.meta.v1.Change
+	103, // 108: dfs.meta.v1.Change.at:type_name -> dfs.meta.v1.Position
+	14,  // 109: dfs.meta.v1.BlobsRequest.after:type_name -> dfs.meta.v1.BlobID
+	92,  // 110: dfs.meta.v1.BlobsReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
+	14,  // 111: dfs.meta.v1.CheckRequest.lost:type_name -> dfs.meta.v1.BlobID
+	110, // 112: dfs.meta.v1.CheckReply.report:type_name -> dfs.meta.v1.MetadataReport
+	113, // 113: dfs.meta.v1.SnapshotsReply.snapshots:type_name -> dfs.meta.v1.Snapshot
+	114, // 114: dfs.meta.v1.SnapshotsReply.schedule:type_name -> dfs.meta.v1.SnapshotSchedule
+	116, // 115: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
+	118, // 116: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
+	116, // 117: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
+	122, // 118: dfs.meta.v1.Mirror.damaged:type_name -> dfs.meta.v1.UncopiedFile
+	121, // 119: dfs.meta.v1.Mirror.policies:type_name -> dfs.meta.v1.SourcePolicy
+	99,  // 120: dfs.meta.v1.SourcePolicy.policy:type_name -> dfs.meta.v1.Policy
+	99,  // 121: dfs.meta.v1.SourcePolicy.adopted:type_name -> dfs.meta.v1.Policy
+	124, // 122: dfs.meta.v1.HistoryEntries.entries:type_name -> dfs.meta.v1.HistoryEntry
+	130, // 123: dfs.meta.v1.LoadReport.consumers:type_name -> dfs.meta.v1.ConsumerLoad
+	15,  // 124: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
+	20,  // 125: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
+	23,  // 126: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
+	24,  // 127: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
+	25,  // 128: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
+	24,  // 129: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
+	29,  // 130: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
+	33,  // 131: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
+	24,  // 132: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
+	24,  // 133: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
+	37,  // 134: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
+	38,  // 135: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
+	45,  // 136: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
+	40,  // 137: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
+	41,  // 138: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
+	51,  // 139: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
+	42,  // 140: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
+	60,  // 141: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
+	62,  // 142: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
+	65,  // 143: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
+	66,  // 144: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
+	67,  // 145: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
+	2,   // 146: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
+	0,   // 147: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
+	4,   // 148: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
+	5,   // 149: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
+	6,   // 150: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
+	7,   // 151: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
+	8,   // 152: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
+	0,   // 153: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
+	0,   // 154: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
+	10,  // 155: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
+	10,  // 156: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
+	0,   // 157: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
+	0,   // 158: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
+	0,   // 159: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
+	76,  // 160: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
+	88,  // 161: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
+	84,  // 162: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
+	13,  // 163: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
+	0,   // 164: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
+	90,  // 165: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
+	54,  // 166: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
+	95,  // 167: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
+	93,  // 168: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
+	97,  // 169: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
+	100, // 170: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
+	112, // 171: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	112, // 172: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	0,   // 173: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
+	114, // 174: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
+	117, // 175: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
+	102, // 176: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
+	106, // 177: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
+	108, // 178: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
+	0,   // 179: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
+	0,   // 180: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
+	78,  // 181: dfs.meta.v1.Repair.Set:input_type -> dfs.meta.v1.RepairSettings
+	113, // 182: dfs.meta.v1.Holds.Set:input_type -> dfs.meta.v1.Snapshot
+	0,   // 183: dfs.meta.v1.Mirrors.Get:input_type -> dfs.meta.v1.Empty
+	120, // 184: dfs.meta.v1.Mirrors.Set:input_type -> dfs.meta.v1.Mirror
+	123, // 185: dfs.meta.v1.Mirrors.Delta:input_type -> dfs.meta.v1.DeltaRequest
+	123, // 186: dfs.meta.v1.Anchors.Set:input_type -> dfs.meta.v1.DeltaRequest
+	125, // 187: dfs.meta.v1.History.Note:input_type -> dfs.meta.v1.HistoryEntries
+	124, // 188: dfs.meta.v1.History.Read:input_type -> dfs.meta.v1.HistoryEntry
+	128, // 189: dfs.meta.v1.Backups.Note:input_type -> dfs.meta.v1.BackupStatus
+	128, // 190: dfs.meta.v1.Backups.Unwatch:input_type -> dfs.meta.v1.BackupStatus
+	126, // 191: dfs.meta.v1.Documents.Get:input_type -> dfs.meta.v1.Document
+	126, // 192: dfs.meta.v1.Documents.Put:input_type -> dfs.meta.v1.Document
+	127, // 193: dfs.meta.v1.Pieces.Send:input_type -> dfs.meta.v1.PiecesRequest
+	129, // 194: dfs.meta.v1.Restraints.SetRateLimit:input_type -> dfs.meta.v1.RateLimit
+	38,  // 195: dfs.meta.v1.Restraints.EndSession:input_type -> dfs.meta.v1.Session
+	16,  // 196: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
+	16,  // 197: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
+	22,  // 198: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
+	22,  // 199: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
+	27,  // 200: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
+	28,  // 201: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
+	32,  // 202: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
+	34,  // 203: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
+	35,  // 204: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
+	36,  // 205: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
+	38,  // 206: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
+	0,   // 207: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
+	49,  // 208: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
+	22,  // 209: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
+	44,  // 210: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
+	52,  // 211: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
+	43,  // 212: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
+	61,  // 213: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
+	64,  // 214: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
+	0,   // 215: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
+	0,   // 216: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
+	0,   // 217: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
+	0,   // 218: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
+	3,   // 219: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
+	0,   // 220: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
+	0,   // 221: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
+	0,   // 222: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 223: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 224: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
+	9,   // 225: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
+	9,   // 226: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
+	0,   // 227: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
+	0,   // 228: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
+	12,  // 229: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
+	68,  // 230: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
+	0,   // 231: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
+	0,   // 232: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
+	0,   // 233: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
+	85,  // 234: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
+	86,  // 235: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
+	87,  // 236: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
+	91,  // 237: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
+	55,  // 238: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
+	0,   // 239: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
+	0,   // 240: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
+	101, // 241: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
+	0,   // 242: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
+	0,   // 243: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
+	0,   // 244: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
+	115, // 245: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
+	0,   // 246: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
+	119, // 247: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
+	104, // 248: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
+	107, // 249: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
+	109, // 250: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
+	111, // 251: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
+	0,   // 252: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
+	0,   // 253: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
+	0,   // 254: dfs.meta.v1.Holds.Set:output_type -> dfs.meta.v1.Empty
+	120, // 255: dfs.meta.v1.Mirrors.Get:output_type -> dfs.meta.v1.Mirror
+	0,   // 256: dfs.meta.v1.Mirrors.Set:output_type -> dfs.meta.v1.Empty
+	111, // 257: dfs.meta.v1.Mirrors.Delta:output_type -> dfs.meta.v1.DumpPart
+	0,   // 258: dfs.meta.v1.Anchors.Set:output_type -> dfs.meta.v1.Empty
+	0,   // 259: dfs.meta.v1.History.Note:output_type -> dfs.meta.v1.Empty
+	125, // 260: dfs.meta.v1.History.Read:output_type -> dfs.meta.v1.HistoryEntries
+	0,   // 261: dfs.meta.v1.Backups.Note:output_type -> dfs.meta.v1.Empty
+	0,   // 262: dfs.meta.v1.Backups.Unwatch:output_type -> dfs.meta.v1.Empty
+	126, // 263: dfs.meta.v1.Documents.Get:output_type -> dfs.meta.v1.Document
+	0,   // 264: dfs.meta.v1.Documents.Put:output_type -> dfs.meta.v1.Empty
+	111, // 265: dfs.meta.v1.Pieces.Send:output_type -> dfs.meta.v1.DumpPart
+	0,   // 266: dfs.meta.v1.Restraints.SetRateLimit:output_type -> dfs.meta.v1.Empty
+	0,   // 267: dfs.meta.v1.Restraints.EndSession:output_type -> dfs.meta.v1.Empty
+	196, // [196:268] is the sub-list for method output_type
+	124, // [124:196] is the sub-list for method input_type
+	124, // [124:124] is the sub-list for extension type_name
+	124, // [124:124] is the sub-list for extension extendee
+	0,   // [0:124] is the sub-list for field type_name
 }
 
 func init() { file_raftmeta_metapb_meta_proto_init() }
@@ -11985,7 +12062,7 @@ func file_raftmeta_metapb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftmeta_metapb_meta_proto_rawDesc), len(file_raftmeta_metapb_meta_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   133,
+			NumMessages:   134,
 			NumExtensions: 0,
 			NumServices:   12,
 		},

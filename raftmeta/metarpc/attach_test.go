@@ -76,7 +76,9 @@ func TestAttach_CarriesEveryFieldBothWays(t *testing.T) {
 		if err := s.Send(beat); err != nil {
 			t.Error(err)
 		}
-		if got := <-l.beats; !reflect.DeepEqual(got, beat) {
+		got := <-l.beats
+		beat.Sent = fs.SendTime{Clock: processClock, At: got.Sent.At} // the client sets it
+		if !reflect.DeepEqual(got, beat) {
 			t.Errorf("the keepalive %+v arrived as %+v", beat, got)
 		}
 		l.notices <- notice

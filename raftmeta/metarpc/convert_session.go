@@ -52,7 +52,7 @@ func toBeat(b fs.Keepalive) *metapb.Beat {
 		Flushed: b.Flushed, Late: b.Late, Load: toLoadReport(b.Load),
 		Barrier: b.Barrier, Tidy: b.Tidy, ChecksLocks: b.ChecksLocks,
 		ChecksWriters: b.ChecksWriters, WriterCheck: b.WriterCheck, Writing: each(b.Writing, toIno),
-		Version: []byte(b.Version), Pid: int64(b.PID), Courteous: b.Courteous}
+		Version: []byte(b.Version), Pid: int64(b.PID), Courteous: b.Courteous, Sent: sendTimeNow()}
 }
 
 func fromBeat(b *metapb.Beat) fs.Keepalive {
@@ -60,7 +60,8 @@ func fromBeat(b *metapb.Beat) fs.Keepalive {
 		Releases: fromAcks(b.GetAcks()), Activity: fromActivity(b.GetActivity()), Locks: fromLockClaim(b.GetLocks()),
 		Flushed: b.GetFlushed(), Late: b.GetLate(), Barrier: b.GetBarrier(), Tidy: b.GetTidy(), ChecksLocks: b.GetChecksLocks(),
 		ChecksWriters: b.GetChecksWriters(), WriterCheck: b.GetWriterCheck(), Writing: each(b.GetWriting(), fromIno),
-		Version: string(b.GetVersion()), PID: int(b.GetPid()), Courteous: b.GetCourteous(), Load: fromLoadReport(b.GetLoad())}
+		Version: string(b.GetVersion()), PID: int(b.GetPid()), Courteous: b.GetCourteous(), Load: fromLoadReport(b.GetLoad()),
+		Sent: fromSendTime(b.GetSent())}
 }
 
 func toNotice(n fs.Event) *metapb.Notice {

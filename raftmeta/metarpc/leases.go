@@ -24,12 +24,16 @@ func toWish(ctx context.Context) *metapb.Wish {
 	if c == nil {
 		return nil
 	}
-	return &metapb.Wish{Session: uint64(c.Session), Epoch: uint64(c.Epoch), Want: uint32(c.Want), Stray: c.Stray,
+	w := &metapb.Wish{Session: uint64(c.Session), Epoch: uint64(c.Epoch), Want: uint32(c.Want), Stray: c.Stray,
 		Page: c.Page, Journal: c.Journal, Open: each(c.Open, toIno), Also: each(c.Also, toIno), FirstOpen: c.FirstOpen,
 		Speculative: c.Speculative, Direct: c.Direct, Changed: each(c.Changed, func(ino fs.Ino) uint64 { return uint64(ino) }),
 		Name: []byte(c.Name), Upgrade: each(c.Upgrade, toIno), WalkEntries: count(c.Walk.Entries),
 		WalkDirs: each(c.Walk.Dirs, toIno), Acknowledged: c.Acknowledged, Compact: each(c.Compact, toIno),
 		Sorted: c.Sorted, SortedFrom: []byte(c.SortedFrom), NeededUntil: c.NeededUntil}
+	if fs.AllowsReadLease(ctx) {
+		w.Sent = sendTimeNow()
+	}
+	return w
 }
 
 // returnLeases hands the leases in a reply to the client's caller. Only the reply of the successful
@@ -54,8 +58,8 @@ func fromDirListing(l *metapb.DirListing) fs.DirListing {
 	return fs.DirListing{Dir: fs.Ino(l.GetDir()), Entries: each(l.GetEntries(), fromDirent)}
 }
 
-// withLeaseCall returns a context with the leases that the request asks for. The LeaseCall is nil
-// if it asks for none.
+// withLeaseCall returns a context with the leases that the request asks for, and its send time. The
+// LeaseCall is nil if it asks for none.
 func withLeaseCall(ctx context.Context, request any) (context.Context, *fs.LeaseCall, error) {
 	w, _ := request.(leaseRequest)
 	if w == nil || w.GetWish() == nil {
@@ -73,6 +77,7 @@ func withLeaseCall(ctx context.Context, request any) (context.Context, *fs.Lease
 		Compact: each(wish.GetCompact(), fromIno), NeededUntil: wish.GetNeededUntil(),
 		Sorted: wish.GetSorted(), SortedFrom: string(wish.GetSortedFrom()),
 		Walk: fs.Walk{Entries: int(wish.GetWalkEntries()), Dirs: each(wish.GetWalkDirs(), fromIno)}}
+	ctx = fs.WithSendTime(ctx, fromSendTime(wish.GetSent()))
 	return fs.WithLeases(ctx, c), c, nil
 }
 

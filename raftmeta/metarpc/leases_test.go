@@ -53,6 +53,29 @@ func TestLeases_TravelWithTheCallAndItsAnswer(t *testing.T) {
 	}
 }
 
+func TestSendTime_TravelsWithTheCallUnlessTheCallerForbidsIt(t *testing.T) {
+	n := newNetwork(t)
+	arrived := make(chan fs.SendTime, 1)
+	n.serve("a", leader(func(ctx context.Context, _ string, _ ...any) (any, error) {
+		arrived <- fs.SendTimeOf(ctx)
+		return fill[fs.Attr](), nil
+	}))
+	client := n.client("a")
+	send := func(ctx context.Context) fs.SendTime {
+		if _, err := client.Lookup(fs.WithLeases(ctx, sampleCall()), 1, "x"); err != nil {
+			t.Fatal(err)
+		}
+		return <-arrived
+	}
+	first, second := send(t.Context()), send(t.Context())
+	if first.Clock == 0 || second.Clock != first.Clock || second.At <= first.At {
+		t.Errorf("two calls were sent at %+v and %+v", first, second)
+	}
+	if got := send(fs.WithoutReadLease(t.Context())); got != (fs.SendTime{}) {
+		t.Errorf("without the read lease: %+v", got)
+	}
+}
+
 func TestLeases_OfAnAttemptThatFailedAreNotTaken(t *testing.T) {
 	n := newNetwork(t)
 	calls := 0

@@ -111,8 +111,8 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 		"file data only while a server is away (see TWO SERVERS AND A WITNESS in dfsnode --help)")
 	flags.BoolVar(&n.SoleVoter, "sole-voter", false,
 		"after a majority was lost for good: make this node the only voter, then exit (see LOST MAJORITY in dfsnode --help)")
-	flags.BoolVar(&n.NoReadLease, "no-read-lease", false, "for a virtual machine whose clock stops while it is "+
-		"suspended: when this node leads, it asks a majority before it answers a read, which takes one more round trip")
+	flags.BoolVar(&n.NoReadLease, "no-read-lease", false, "when this node leads, it asks a majority before it answers "+
+		"any read, which takes one more round trip; no guarantee depends on this")
 	flags.Uint64Var(&n.MaxFeatureLevel, "max-feature-level", 0,
 		"do not let the cluster rise above this feature level, so that the nodes can go back to the older version; "+
 			"set it to the level in \"dfs status\" before an upgrade, and remove it afterwards (0: no limit)")
