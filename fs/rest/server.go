@@ -190,6 +190,9 @@ func (c *call) run(rawPath string) (err error) {
 	if c.load, err = c.fs.Gate().Begin(c.ctx, account.Consumer()); err != nil {
 		return err
 	}
+	if err := access.ConfirmSession(c.ctx, c.fs.FS); err != nil {
+		return err
+	}
 	c.ctx = account.Acting(c.ctx)
 	if c.tree, err = account.Tree(c.ctx, c.fs.FS); err != nil {
 		return err

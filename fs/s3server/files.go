@@ -70,6 +70,12 @@ func (f *files) tree(ctx context.Context) (*tree, error) {
 			return nil, f.failed(err)
 		}
 	}
+	if !x.confirmed {
+		if err := access.ConfirmSession(f.life, f.fs); err != nil {
+			return nil, f.failed(err)
+		}
+		x.confirmed = true
+	}
 	t, err := a.Tree(f.life, f.fs)
 	return &tree{t, a.Acting(f.life), f.log, x.load}, f.failed(err)
 }

@@ -33,6 +33,7 @@ type extras struct {
 	deletion             fiber.Ctx // of a DeleteObjects, else nil
 	request              fiber.Ctx
 	load                 *load.Request // nil until the sender is known
+	confirmed            bool          // access.ConfirmSession has succeeded
 
 	amendments []func(fiber.Ctx) // for the parts of a reply that the library does not take from its backend
 }

@@ -82,6 +82,9 @@ func (s *Server) admit(a *response, r *http.Request) (*request, error) {
 	if err == nil {
 		a.load, err = s.cfg.FS.Gate().Begin(r.Context(), account.Consumer())
 	}
+	if err == nil {
+		err = access.ConfirmSession(r.Context(), s.cfg.FS)
+	}
 	var tree *access.Tree
 	if err == nil {
 		tree, err = account.Tree(r.Context(), s.cfg.FS)

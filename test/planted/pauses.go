@@ -14,4 +14,7 @@ var pauseFaults = []fault{
 	{"the read lease ignores the leader's clock", test{"./raftmeta", "TestStalledLeader_DoesNotAnswer"}, []edit{
 		{"raftmeta/consensus/readlease.go", "a.cfg.Since(since) < length && ", ""},
 	}},
+	{"a gateway trusts its own clock", test{"./fs/rest", "TestPausedGateway"}, []edit{
+		{"fs/access/session.go", "fs.InoMax", "fs.RootIno"},
+	}},
 }
