@@ -19,6 +19,13 @@ open files, and get EIO where unsynced changes or locks were lost. After ten fai
 supervisor gives up. Then, or if both processes are killed, mount again on the same directory. If the
 worker hangs, kill it with SIGKILL.
 
+SAVED FILES
+A mount that has to end before it can send its unsynced files saves them in --rescue-dir. The next
+writable mount of the same cluster and directory with that --rescue-dir delivers them in the
+background, and removes the copies. If somebody has changed a file's directory since, the file goes
+beside its name, as NAME.rescued-TIME. The log names each file. DIR/.dfs/status and 'dfs doctor' tell
+of files that stay; see 'dfs rescue'.
+
 UPGRADES AND NEW OPTIONS
 With --replace, this program takes over a mount that is in use; programs only notice a pause. Options
 that are given override those of the mount, and all others stay, also NODES. The kernel's options

@@ -1,11 +1,17 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
+	"dfs/cmd/dfsmount/delivery"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/supervisor"
 	"dfs/fs/fusefs"
 	"dfs/fs/vfs"
 )
@@ -25,6 +31,18 @@ func (m *mounter) rescueDirs() ([]string, error) {
 		return []string{m.RescueDir}, nil
 	}
 	return config.DefaultRescueDirs(), nil
+}
+
+// startDelivery starts to deliver the files that earlier mounts have saved.
+func (m *mounter) startDelivery(ctx context.Context, f *vfs.FS, log *slog.Logger) (stop func()) {
+	own, err1 := supervisor.MountAt(m.Dir)
+	all, err2 := supervisor.Mounts() // unlike m.Dir, their paths have no symlinks
+	i := slices.IndexFunc(all, func(other supervisor.Mount) bool { return other.Device == own.Device })
+	if err := cmp.Or(err1, err2); err != nil || i < 0 {
+		log.Info("this process delivers no saved files, because it cannot find its mount point", "err", err)
+		return func() {}
+	}
+	return m.delivery.Start(ctx, delivery.Mount{FS: f, Dir: all[i].Dir, Device: own.Device})
 }
 
 // describeRescues returns a line of the status file for each of the last rescues.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"dfs/cmd/dfsmount/delivery"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/profiles"
@@ -45,6 +46,7 @@ func (m *mounter) serve(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
+	m.delivery = delivery.New(rescueDirs, log)
 	deps := mount.Deps{Version: version.String(), ReadOnly: m.fuse.readOnly, Courteous: true, RescueDirs: rescueDirs,
 		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, WriteThrough: m.Dirsync,
 		LeasesMax: fs.ManyLeasesMax / 2, Faults: faults, Logger: log, Tracer: tracer}
@@ -151,17 +153,21 @@ func (m *mounter) serveUntilEnd(ctx context.Context, client *mount.Client, serve
 		return false, errors.Join(err, unmount(ctx, server))
 	}
 	for {
+		stopDelivery := m.startDelivery(ctx, client.FS, log)
 		select {
 		case timeout := <-leave:
+			stopDelivery()
 			if m.leave(ctx, server, timeout, log) {
 				return true, nil
 			}
 		case <-server.Done():
 			ending()
+			stopDelivery()
 			log.Info("unmounted")
 			return false, nil
 		case <-ctx.Done():
 			ending()
+			stopDelivery()
 			log.Info("unmounting after a signal; waiting for files in use", "timeout", busyMax)
 			return false, unmount(ctx, server)
 		}

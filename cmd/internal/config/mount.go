@@ -100,7 +100,8 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 	flags.BoolVar(&m.Hard, "hard", true,
 		"calls wait for the cluster for as long as it takes, and waiting programs can be killed; false is -o soft")
 	flags.StringVar(&m.RescueDir, "rescue-dir", "", "directory on a local disk for unsynced files that the mount can no "+
-		"longer flush, or \"none\" (default: /var/lib/dfs-rescue for root, ~/.local/state/dfs/rescue for others)")
+		"longer flush, and that the next mount delivers, or \"none\" "+
+		"(default: /var/lib/dfs-rescue for root, ~/.local/state/dfs/rescue for others)")
 	flags.BoolVar(&m.Insecure, "insecure", false, "allow unencrypted, unauthenticated traffic beyond loopback")
 	m.TLS.register(flags)
 	flags.StringVar(&m.JoinToken, "join-token", "", "token from \"dfs join-token --role mount\", or @FILE with the "+

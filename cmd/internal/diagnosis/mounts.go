@@ -13,6 +13,12 @@ import (
 	"dfs/fs"
 )
 
+// These begin the lines of a mount's status file about the files that earlier mounts have saved.
+const (
+	UndeliveredPrefix = "NOT DELIVERED: "
+	BesidePrefix      = "DELIVERED UNDER OTHER NAMES: "
+)
+
 // lossFindings returns a finding for each mount that has lost unsynced changes.
 func lossFindings(s *fs.Status) (list []Finding) {
 	for i := range s.Sessions {

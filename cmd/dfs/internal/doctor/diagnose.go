@@ -28,6 +28,7 @@ const (
 func diagnose(x *examination) []diagnosis.Finding {
 	list := nameLosses(x, x.Findings())
 	list = append(list, certificateFindings(x)...)
+	list = append(list, savedFileFindings(x)...)
 	if x.Machine != nil {
 		list = append(list, waitingFindings(x)...)
 		diagnoseMachine(x.Machine, func(k *kind.Kind, cause, remedy string) {

@@ -25,6 +25,8 @@ type mountReport struct {
 	waits  string // for what its calls wait, and since when, if they do
 	// certificate is the problem with certificates that keeps the mount from the cluster, if any.
 	certificate string
+	// undelivered and beside tell of the files that earlier mounts have saved, if they need attention.
+	undelivered, beside string
 }
 
 // readMountReports returns the reports of the mounts that respond, by their directories.
@@ -55,6 +57,10 @@ func parseMountReport(text string) (r mountReport) {
 			r.lost = lost
 		} else if rescue, ok := strings.CutPrefix(line, fusefs.RescuePrefix); ok {
 			r.rescue = rescue
+		} else if undelivered, ok := strings.CutPrefix(line, diagnosis.UndeliveredPrefix); ok {
+			r.undelivered = undelivered
+		} else if beside, ok := strings.CutPrefix(line, diagnosis.BesidePrefix); ok {
+			r.beside = beside
 		} else if pid, ok := strings.CutPrefix(line, "process: "); ok {
 			r.pid = pid
 		} else if problem, ok := strings.CutPrefix(line, "certificate: "+diagnosis.CertificateProblem); ok {
@@ -90,6 +96,27 @@ func certificateFindings(x *examination) (list []diagnosis.Finding) {
 			list = append(list, diagnosis.NewFinding(kind.MountCertificate, "",
 				fmt.Sprintf("the mount at %s cannot use its cluster: %s", dir, problem),
 				"do as this says; the mount then goes on by itself"))
+		}
+	}
+	return list
+}
+
+// savedFileFindings returns findings for the mounts of this machine that could not give all saved
+// files their names.
+func savedFileFindings(x *examination) (list []diagnosis.Finding) {
+	for _, dir := range slices.Sorted(maps.Keys(x.Reports)) {
+		r := x.Reports[dir]
+		if r.undelivered != "" {
+			list = append(list, diagnosis.NewFinding(kind.MountSavedFiles, "",
+				fmt.Sprintf("the mount at %s has not delivered %s", dir, r.undelivered),
+				"remove the cause, and the mount tries again by itself; or put the files back by hand, "+
+					"with dfs rescue or as README.txt there says, and remove that directory"))
+		}
+		if r.beside != "" {
+			list = append(list, diagnosis.NewFinding(kind.MountSavedFiles, "",
+				fmt.Sprintf("the mount at %s has delivered %s", dir, r.beside),
+				"compare each with the file that has the name, and keep the right one. This finding ends after a day, "+
+					"or when the mount is upgraded or mounted again"))
 		}
 	}
 	return list

@@ -9,37 +9,41 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/paths"
-	"dfs/cmd/dfs/internal/rescue"
 	"dfs/cmd/internal/config"
-	"dfs/fs/access"
+	"dfs/cmd/internal/rescue"
+	"dfs/fs/retry"
 )
 
 const rescueLong = `List or put back the unsynced files that mounts have saved on this machine.
 
+The next mount of the same filesystem puts saved files back by itself, and removes their copies. Use
+these commands for the files that it could not deliver, and for those that dfs 0.5.0 or older has saved.
+
 DIRECTORY is a --rescue-dir, one rescue in it, or the directory of one user in that. The default is
-where dfsmount saves files. Root handles the files of each user with that user's permissions.
+where dfsmount saves files. Only root sees the files that root's mounts have saved. It handles the
+files of each user with that user's permissions.
 
   new       the file never reached the cluster
   newer     nobody has changed the cluster's file since
   conflict  somebody has
-  same      the cluster has the saved content
+  same      the cluster has the saved content, or has got it earlier
 
 The files of one directory belong together, like a database and its journal. "apply" gives them
 their names only if all are whole, and nobody has changed anything in that directory since.
 Otherwise it puts each beside its name, as NAME.rescued-TIME.
 
-The commands remove nothing. Remove a rescue when you no longer need it.`
+The commands remove nothing, and mounts leave a rescue alone once "apply" has put all of it back.
+Remove a rescue when you no longer need it.`
 
-// appliedName marks the directory of a user whose files are all back.
-const appliedName = "APPLIED"
+// lockPoll is how often the command tries to lock saved files that are in use.
+const lockPoll = 100 * time.Millisecond
 
 // rescueRun is one run of "dfs rescue ls" or "dfs rescue apply".
 type rescueRun struct {
@@ -47,6 +51,7 @@ type rescueRun struct {
 	mount   string
 	applies bool
 	inPlace string // a directory of the mount
+	isChild bool   // root has opened and locked the one DIRECTORY; see asOwner
 }
 
 // RescueCommand returns the command "dfs rescue".
@@ -62,6 +67,8 @@ func rescueSubcommand(name, short string) *cobra.Command {
 	r.cmd = &cobra.Command{Use: name + " [DIRECTORY...]", Short: short, Long: rescueLong, Example: "  dfs rescue " + name,
 		RunE: func(_ *cobra.Command, args []string) error { return r.run(args) }}
 	r.cmd.Flags().StringVar(&r.mount, "mount", "", "where the filesystem is mounted now (default: where it was)")
+	r.cmd.Flags().BoolVar(&r.isChild, "child", false, "")
+	r.cmd.Flags().Lookup("child").Hidden = true
 	if r.applies {
 		r.cmd.Flags().StringVar(&r.inPlace, "in-place", "",
 			"apply only the files of this directory of the mount, and overwrite what others have changed")
@@ -70,6 +77,9 @@ func rescueSubcommand(name, short string) *cobra.Command {
 }
 
 func (r *rescueRun) run(args []string) (failed error) {
+	if r.isChild && len(args) == 1 {
+		return r.handle(args[0], rescue.InheritedDir())
+	}
 	var dirs []string
 	for _, arg := range args {
 		if _, err := os.ReadDir(arg); err != nil {
@@ -83,7 +93,11 @@ func (r *rescueRun) run(args []string) (failed error) {
 		dirs = append(dirs, savedDirs(arg, 2)...)
 	}
 	if len(dirs) == 0 {
-		return output.Printf(output.Prose(r.cmd), "no files are saved for you in %s\n", strings.Join(args, ", "))
+		failed = output.Printf(output.Prose(r.cmd), "no files are saved for you in %s\n", strings.Join(args, ", "))
+		if failed == nil && os.Geteuid() != 0 {
+			failed = output.Printf(output.Prose(r.cmd), "only root sees the files that root's mounts have saved\n")
+		}
+		return failed
 	}
 	if r.inPlace != "" && len(dirs) > 1 {
 		return fmt.Errorf("--in-place needs one DIRECTORY; choose from %s", strings.Join(dirs, ", "))
@@ -118,18 +132,25 @@ func savedDirs(dir string, depth int) (found []string) {
 	return found
 }
 
-// asOwner handles the directory of a user with the permissions of that user, who may have changed
-// its index. It adds CAP_CHOWN, because the user may not be in the group of a file.
+// asOwner handles the directory of a user with the permissions of that user.
 func (r *rescueRun) asOwner(dir string) error {
-	var st syscall.Stat_t
-	if err := syscall.Stat(dir, &st); err != nil {
+	locked, err := r.lock(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return output.Printf(output.Prose(r.cmd), "%s is gone; a mount removes the files that it has delivered\n", dir)
+	}
+	if err != nil {
 		return err
 	}
-	if int(st.Uid) == os.Geteuid() {
-		return r.handle(dir)
+	defer locked.Close()
+	uid, err := locked.Owner()
+	if err != nil {
+		return err
 	}
-	unprepared := r.createDirsFor(st.Uid, dir) // it matters only if the user fails, too
-	cmd := exec.CommandContext(r.cmd.Context(), "/proc/self/exe", "rescue", r.cmd.Name(), "--mount="+r.mount)
+	if int(uid) == os.Geteuid() {
+		return r.handle(dir, locked)
+	}
+	unprepared := r.createDirsFor(uid, dir, locked) // it matters only if the user fails, too
+	cmd := exec.CommandContext(r.cmd.Context(), "/proc/self/exe", "rescue", r.cmd.Name(), "--child", "--mount="+r.mount)
 	if r.inPlace != "" {
 		cmd.Args = append(cmd.Args, "--in-place="+r.inPlace)
 	}
@@ -138,16 +159,27 @@ func (r *rescueRun) asOwner(dir string) error {
 	}
 	cmd.Args = append(cmd.Args, "--", dir)
 	cmd.Env, cmd.Stdout, cmd.Stderr = []string{}, r.cmd.OutOrStdout(), r.cmd.ErrOrStderr()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: credentialOf(st.Uid), Setsid: true, AmbientCaps: []uintptr{unix.CAP_CHOWN}}
-	if err := cmd.Run(); err != nil {
-		return errors.Join(fmt.Errorf("as user %d: %w", st.Uid, err), unprepared)
+	if err := locked.RunAs(uid, cmd); err != nil {
+		return errors.Join(fmt.Errorf("as user %d: %w", uid, err), unprepared)
 	}
 	return nil
 }
 
+// lock waits until no mount and no other command uses the directory of a user.
+func (r *rescueRun) lock(dir string) (rescue.UserDir, error) {
+	locked, err := rescue.Lock(dir)
+	if errors.Is(err, rescue.ErrInUse) {
+		_ = output.Printf(r.cmd.ErrOrStderr(), "waiting for %s: %v\n", dir, err) // only a hint
+	}
+	for errors.Is(err, rescue.ErrInUse) && retry.Sleep(r.cmd.Context(), lockPoll) == nil {
+		locked, err = rescue.Lock(dir)
+	}
+	return locked, err
+}
+
 // createDirsFor creates the lost directories that only root can create for the files in dir.
-func (r *rescueRun) createDirsFor(uid uint32, dir string) error {
-	if !r.applies || os.Geteuid() != 0 || r.inPlace == "" && paths.Exists(filepath.Join(dir, appliedName)) {
+func (r *rescueRun) createDirsFor(uid uint32, dir string, locked rescue.UserDir) error {
+	if !r.applies || os.Geteuid() != 0 || r.inPlace == "" && locked.IsApplied() {
 		return nil
 	}
 	notes, err := rescue.CreateDirsFor(uid, filepath.Join(dir, ".."), r.mount, r.inPlace)
@@ -157,22 +189,12 @@ func (r *rescueRun) createDirsFor(uid uint32, dir string) error {
 	return err
 }
 
-// credentialOf gives a user whom this machine does not know the group "nogroup".
-func credentialOf(uid uint32) *syscall.Credential {
-	c := &syscall.Credential{Uid: uid, Gid: 65534}
-	if u, err := access.NamedUser(fmt.Sprint(uid)); err == nil {
-		c.Gid, c.Groups = u.GID, u.Groups
-	}
-	return c
-}
-
-func (r *rescueRun) handle(dir string) (failed error) {
-	applied := filepath.Join(dir, appliedName)
-	if r.inPlace == "" && paths.Exists(applied) { // its files may have been removed on purpose since
+func (r *rescueRun) handle(dir string, locked rescue.UserDir) (failed error) {
+	if r.inPlace == "" && locked.IsApplied() { // its files may have been removed on purpose since
 		return output.Printf(output.Prose(r.cmd),
 			"%s has been applied; remove it, or remove APPLIED there to apply it again\n", dir)
 	}
-	set, err := rescue.Open(dir, r.mount)
+	set, err := rescue.Open(rescue.ProcPath(locked.File), r.mount)
 	if err != nil {
 		return err
 	}
@@ -197,7 +219,7 @@ func (r *rescueRun) handle(dir string) (failed error) {
 	if err = errors.Join(failed, err, r.cmd.Context().Err()); err != nil || !r.applies || r.inPlace != "" {
 		return err
 	}
-	return os.WriteFile(applied, nil, 0o600)
+	return set.MarkApplied()
 }
 
 // savedDir is a line of JSON: the saved files of one directory of a mount.
@@ -218,10 +240,10 @@ type savedFile struct {
 
 // handlePlan lists or applies the files of one directory of the mount.
 func (r *rescueRun) handlePlan(dir string, set *rescue.Set, p *rescue.Plan) (failed error) {
+	p.Forced = r.inPlace != ""
 	if err := set.Examine(p); err != nil {
 		return err
 	}
-	p.Forced = r.inPlace != ""
 	if r.applies {
 		progress := output.NewProgress(r.cmd.ErrOrStderr(), filepath.Join(set.Mount, p.Dir), p.Bytes())
 		failed = set.Apply(r.cmd.Context(), p, progress.Add)

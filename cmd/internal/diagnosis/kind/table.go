@@ -200,6 +200,8 @@ var (
 		"a mount does not answer")
 	MountCertificate = row("mount-certificate", critical, "",
 		"a mount has a problem with certificates")
+	MountSavedFiles = row("mount-saved-files", warning, "",
+		"a mount cannot deliver saved files, or has put some beside their names within a day")
 	DataUnreadable = row("data-unreadable", warning, "",
 		"the data directory could not be examined")
 	DataVolatile = row("data-volatile", warning, "",

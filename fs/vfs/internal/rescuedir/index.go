@@ -26,6 +26,9 @@ type Index struct {
 	Others int // lost names, and files that are not saved or have gaps; only the notes have them
 	// Dirs has the directories of Files, by their paths. Older versions wrote none.
 	Dirs map[string]baseline.Directory
+	// IsForMounts is set only in the index of a whole Job. It lets a mount deliver the files. Versions
+	// up to 0.5.0 did not set it: they told users to copy the files back themselves.
+	IsForMounts bool
 }
 
 // Identity is one version of an inode.
@@ -112,19 +115,17 @@ func (u *userDir) writeIndex() error {
 	return u.replace(indexName, data.Bytes())
 }
 
-// writeRootIndex writes an Index that no user can change, with the paths and owners of their files, and
-// the directories. With it, root can create lost directories for them.
+// writeRootIndex writes an Index that no other user can change. It tells a mount whether the files
+// are from its filesystem. It also has the paths and owners of the users' files, and the
+// directories, so that root can create lost directories for them.
 func (j *Job) writeRootIndex(root *os.Root, users []*userDir) error {
-	index := Index{Mount: j.Mount, Root: j.Root, Time: j.Time, Dirs: map[string]baseline.Directory{}}
+	index := Index{Mount: j.Mount, Root: j.Root, Time: j.Time, Dirs: map[string]baseline.Directory{}, IsForMounts: true}
 	for _, u := range users {
 		for _, e := range u.entries {
 			if name := localName(e.Path); u.uid != 0 && e.tree != "" && !e.HasGaps {
 				index.Files, index.Dirs[path.Dir(name)] = append(index.Files, Saved{Path: name, UID: u.uid}), e.Dir
 			}
 		}
-	}
-	if os.Geteuid() != 0 || len(index.Files) == 0 {
-		return nil
 	}
 	file, err := root.OpenFile(indexName, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

@@ -1,11 +1,12 @@
 // Package rescuedir writes the unsynced files of a mount to a local disk.
 //
-//	DIR/2026-01-31T08-15-00Z-k3x7qa2m/  one for each Job
-//	    .index                          the paths of other users' files; only root may read it
-//	    .created                        the directories that "dfs rescue" has created as root
-//	    1000/                           one for each owner of files; only this user may enter it
+//	DIR/2026-01-31T08-15-00Z-k3x7qa2m/  one for each Job; only the user of the process may enter it
+//	    .index                          the cluster, and the paths of other users' files
+//	    .created                        the directories that root has created for these files
+//	    1000/                           one for each owner of files; locked with flock while in use
 //	        README.txt                  lists the files, and the real ranges of incomplete ones
-//	        .index                      the same for "dfs rescue"
+//	        .index                      the same for package rescue, which puts the files back
+//	        .progress, APPLIED          how far that package has got
 //	        files/PATH                  files as programs would have read them
 //	        incomplete/PATH             files with holes in place of content that is in the cluster
 //
@@ -13,7 +14,7 @@
 //
 // A user gets the directory only when nothing more is written in it. Until then it belongs to the
 // process. So root never follows a path that another user can change. Caveat: after a crash in
-// between, root must hand the directory over with chown -R.
+// between, the directory stays with root until a mount delivers it.
 package rescuedir
 
 import (
@@ -104,7 +105,7 @@ func (j *Job) Save(ctx context.Context) (Result, error) {
 
 	result := Result{}
 	for _, u := range users {
-		errs = append(errs, u.commit(), u.handOver(), u.firstFailure())
+		errs = append(errs, u.commit(), u.handOver(), u.firstFailure(), u.lock.Close())
 		result.Incomplete += len(u.incomplete())
 		result.Complete += u.countComplete()
 	}

@@ -107,7 +107,9 @@ func TestEachUser_GetsOnlyTheOwnFiles(t *testing.T) {
 	must.Succeed(t, err)
 	walk(t, openRoot(t, filepath.Dir(top)), ".", func(name string, info os.FileInfo) {
 		owner, mode := "0", "drwxr-xr-x"
-		if parts := strings.Split(name, "/"); len(parts) == 3 && parts[2] == indexName {
+		if parts := strings.Split(name, "/"); len(parts) == 2 {
+			mode = "drwx------" // the mount may have kept an owner from a file
+		} else if len(parts) == 3 && parts[2] == indexName {
 			mode = "-rw-------"
 		} else if len(parts) > 2 {
 			owner, mode = parts[2], map[string]string{"plan": "-rw-------", Notes: "-rw-------",
@@ -143,6 +145,30 @@ func TestUser_CannotEnterTheDirectoryWhileRootWritesInIt(t *testing.T) {
 	saved, err := newJob(top, f).Save(t.Context())
 	if must.Succeed(t, err); read(t, saved.Dir, "1001/files/f") != "newold" {
 		t.Error("the file has other content")
+	}
+}
+
+func TestJob_LocksItsFilesUntilTheyAreSaved(t *testing.T) {
+	top, f := t.TempDir(), newFile(2, "/f", "new")
+	lock := func() error {
+		dir := must.Get(os.Open(must.Get(filepath.Glob(top + "/*/0"))[0]))
+		defer dir.Close()
+		return unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+	}
+	var whileSaving error
+	f.Attr.Size, f.Committed = 6, 6
+	f.Fetch = func(context.Context, []fs.Range, WriteAt) error {
+		whileSaving = lock()
+		return nil
+	}
+	job := newJob(top, f)
+	job.Root = Identity{Cluster: "c", Ino: 7}
+	saved := must.Get(job.Save(t.Context()))
+	if after := lock(); !errors.Is(whileSaving, unix.EWOULDBLOCK) || after != nil {
+		t.Errorf("locking returns %v during the job, and %v after it", whileSaving, after)
+	}
+	if index := must.Get(ReadIndex(saved.Dir)); !index.IsForMounts || index.Root != job.Root {
+		t.Errorf("the index of the job is %+v", index)
 	}
 }
 

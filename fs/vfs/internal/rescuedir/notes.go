@@ -18,9 +18,10 @@ const Notes = "README.txt"
 const introduction = `Unsynced files of user %d on the dfs mount at %q, saved at %s.
 Cause: %v.
 
-The cluster may lack these changes, and others may have changed the files since. "dfs rescue ls"
-compares them, and "dfs rescue apply" puts them back.
-Nothing removes this directory; do that when you no longer need it.
+The cluster may lack these changes, and others may have changed the files since. The next mount
+of this filesystem puts the files back, logs that, and removes their copies here. "dfs rescue ls"
+compares the remaining files with the cluster, and "dfs rescue apply" puts them back by hand.
+If this directory stays, remove it when you no longer need it.
 
 If a program wrote to a file through a shared mapping (mmap), the copy lacks the stores that the
 kernel had not yet written back, even if the file is listed as complete.

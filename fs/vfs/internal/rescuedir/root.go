@@ -48,17 +48,18 @@ func (j *Job) createRootIn(dir string) (*os.Root, error) {
 		return nil, err
 	}
 	name := j.Time.UTC().Format("2006-01-02T15-04-05Z-") + strings.ToLower(rand.Text()[:8])
+	// Other users stay out. A directory in the mount may keep an owner from a file, now or later.
 	if err := parent.Mkdir(name, 0o700); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(parent.Chmod(name, sharedMode()), syncPath(parent, ".")); err != nil {
+	if err := errors.Join(parent.Chmod(name, 0o700), syncPath(parent, ".")); err != nil {
 		return nil, err
 	}
 	return parent.OpenRoot(name)
 }
 
-// sharedMode is the mode of the directories above those of users. They show only times and user
-// ids. Without root, all files stay with the user of the process.
+// sharedMode is the mode of the directories above those of jobs. They show only times. Without
+// root, all files stay with the user of the process.
 func sharedMode() os.FileMode {
 	if os.Geteuid() == 0 {
 		return 0o755

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"dfs/fs"
 )
 
@@ -27,6 +29,7 @@ type userDir struct {
 	job     *Job
 	uid     uint32
 	root    *os.Root // of the job
+	lock    *os.File // the directory itself
 	entries []*entry
 	names   []Name
 	dirs    map[string]bool // those that were made, in root
@@ -50,9 +53,17 @@ func (u *userDir) path(names ...string) string {
 
 func (e *entry) path() string { return e.user.path(e.tree, e.name) }
 
-func (u *userDir) create() error {
+// create makes the directory, and locks it so that nobody applies files that are still being saved.
+func (u *userDir) create() (err error) {
 	u.dirs[u.path()] = true
-	return u.root.Mkdir(u.path(), 0o700)
+	if err := u.root.Mkdir(u.path(), 0o700); err != nil {
+		return err
+	}
+	if u.lock, err = u.root.Open(u.path()); err != nil {
+		return err
+	}
+	_ = unix.Flock(int(u.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) // a disk without locks still gets the files
+	return nil
 }
 
 // createParents makes the directories above a path.

@@ -22,12 +22,13 @@ type Plan struct {
 	Files []File
 	// Obstacle says why the saved files get new names. If it is empty, they replace the originals.
 	Obstacle string
-	// Forced replaces the originals in spite of an obstacle. The caller may set it.
+	// Forced replaces the originals in spite of an obstacle. The caller may set it before Examine.
 	Forced bool
 	// Notes say what is left to the user.
 	Notes []string
 
 	openParent *parent // see findOpenParent
+	resumes    bool    // an interrupted run has begun to give the files their own names
 }
 
 // isPrivate reports whether only their owner may access the restored files. That is needed when a
@@ -55,7 +56,7 @@ func (s *Set) Plans() (plans []*Plan) {
 	byDir := map[string][]File{}
 	for i := range s.Files {
 		dir := path.Dir("/" + s.Files[i].Path)
-		byDir[dir] = append(byDir[dir], File{SavedFile: &s.Files[i]})
+		byDir[dir] = append(byDir[dir], File{SavedFile: &s.Files[i], number: i})
 	}
 	for _, dir := range slices.Sorted(maps.Keys(byDir)) {
 		plans = append(plans, &Plan{Dir: path.Clean("." + dir), Files: byDir[dir]})
@@ -66,7 +67,7 @@ func (s *Set) Plans() (plans []*Plan) {
 // Examine compares the files of a plan and their directory with the cluster.
 func (s *Set) Examine(p *Plan) (err error) {
 	for i := range p.Files {
-		if err := s.compare(&p.Files[i]); err != nil {
+		if err := s.compare(p, &p.Files[i]); err != nil {
 			return fmt.Errorf("%q: %w", p.Files[i].Path, err)
 		}
 	}
@@ -97,7 +98,7 @@ func (s *Set) findObstacle(p *Plan) (string, error) {
 		switch now, err := s.inspect(f.Path); {
 		case err != nil:
 			return "", err
-		case now.isBaseOf(f.SavedFile):
+		case now.isBaseOf(f.SavedFile), f.isPlaced && now.id == f.now.id:
 		case now.info != nil && now.id.Ino != f.Ino:
 			return fmt.Sprintf("another file has the name %q: a rename is lost, or somebody has created it", f.Path), nil
 		default:
@@ -116,6 +117,7 @@ func (s *Set) findChange(p *Plan, base *vfs.SavedDirectory) (string, error) {
 		return "", err
 	case now.info == nil || !now.info.IsDir():
 		return "the directory was moved or removed", nil
+	case p.resumes && now.id.Ino == base.Ino: // the interrupted run has changed the directory
 	case !base.IsNew && !base.Matches(now.id.Ino, now.id.Version, ctimeOf(now.info)):
 		return "the directory has changed since", nil
 	}

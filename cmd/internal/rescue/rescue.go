@@ -2,6 +2,9 @@
 // puts them back.
 //
 // The files of one directory are judged (plan.go) and applied (apply.go) together, through a mount.
+// "dfs rescue" does that on request. A mount does it unattended: it finds its rescues (find.go), and
+// removes the copies that it has delivered (deliver.go). Both lock the directory of a user (userdir.go),
+// and record each step there (progress.go), so either can go on after the other was killed.
 //
 // Caveat: the owner of saved files can change their index, so it must run as that user. Root only
 // creates directories for the user, from an index of its own (asroot.go).
@@ -24,7 +27,11 @@ import (
 type Set struct {
 	vfs.SavedFiles
 	saved, mount *os.Root
-	inos         map[fs.Ino]bool // of the saved files
+	inos         map[fs.Ino]bool // of the saved files, and of their drafts
+	progress     []progress      // for each of Files
+	hasGap       bool            // the disk has not taken all of progress
+	isUnattended bool            // see Deliver
+	faults       fs.Faults
 }
 
 // Open opens the directory of a user. If mountPoint is empty, it is that of the mount which has
@@ -36,6 +43,12 @@ func Open(dir, mountPoint string) (s *Set, err error) {
 	}
 	for i := range s.Files {
 		s.inos[s.Files[i].Ino] = true
+	}
+	if s.progress, err = readProgress(dir, len(s.Files)); err != nil {
+		return nil, err
+	}
+	for _, p := range s.progress {
+		s.inos[p.draft] = true
 	}
 	s.Mount = cmp.Or(mountPoint, s.Mount)
 	if s.mount, err = os.OpenRoot(s.Mount); err != nil {

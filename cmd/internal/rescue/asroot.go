@@ -27,7 +27,7 @@ func CreateDirsFor(uid uint32, rescueDir, mountPoint, only string) (notes []stri
 	if s == nil {
 		return nil, err
 	}
-	defer s.Close() // the sync of the files commits their directories
+	defer s.Close() // all is synced
 	s.Files = slices.DeleteFunc(s.Files, func(f vfs.SavedFile) bool { return f.UID != uid })
 	c, err := newDirCreator(s, uid)
 	if err != nil {
@@ -59,7 +59,7 @@ func openAsRoot(rescueDir, mountPoint string) (*Set, error) {
 	if now, err := permissionsOf(dir); err != nil || now.uid != 0 || now.mode&0o022 != 0 {
 		return nil, err
 	}
-	s, err := Open(fmt.Sprint("/proc/self/fd/", dir.Fd()), mountPoint) // the path may lead elsewhere by now
+	s, err := Open(ProcPath(dir), mountPoint) // the path may lead elsewhere by now
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
@@ -129,7 +129,7 @@ func (c *dirCreator) descend(at *os.Root, dirs []parent) error {
 		if !c.isLost(&dirs[1]) || !c.createsIn(&dirs[0], now) {
 			return nil
 		}
-		if err := c.create(here, &dirs[1]); err != nil {
+		if err := c.create(at, &dirs[1]); err != nil {
 			return err
 		}
 	}
@@ -154,20 +154,22 @@ func (c *dirCreator) createsIn(dir *parent, now permissions) bool {
 	return c.created[dir.path] || !userMayWrite
 }
 
-func (c *dirCreator) create(in *Set, dir *parent) error {
-	local := parent{path.Base(dir.path), dir.saved}
-	if !dir.saved.KnowsACL {
-		local.saved.Mode = 0o700
+// create syncs the directory, because createdName should not list one that a crash can still take away.
+func (c *dirCreator) create(above *os.Root, dir *parent) error {
+	saved := dir.saved
+	if !saved.KnowsACL {
+		saved.Mode = 0o700
 	}
-	if err := in.mount.Mkdir(local.path, 0o700); err != nil {
+	_ = syncFile(above, ".") // takes the error of the loss that is being mended
+	isRestored, err := createRestored(above, path.Base(dir.path), saved)
+	if err != nil {
 		return err
 	}
 	c.created[dir.path] = true
-	isRestored, err := in.restoreParent(&local)
-	if !isRestored || !dir.saved.KnowsACL {
+	if !isRestored || !saved.KnowsACL {
 		c.notes = append(c.notes, dir.noteLost())
 	}
-	return err
+	return syncFile(above, ".")
 }
 
 // openSubdir returns nil if the name is a symlink, or no directory.
