@@ -160,6 +160,9 @@ type LockAnswer struct {
 type LockReclaim struct {
 	Locks []Lock // all locks that the session holds
 	Seq   uint64 // the highest LockCall.Seq so far; the mount has given up all calls up to here
+	// Died is above the numbers of all calls by a process of the mount that has died. The leader
+	// forgets what these have asked for, and Locks takes the place of what they have got.
+	Died uint64
 }
 
 // Locker manages file locks. The leader keeps them in memory (see raftmeta/leader/DESIGN.md); after a

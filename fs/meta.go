@@ -30,7 +30,9 @@ type Committer interface {
 	// known: tx may have been applied before the session ended.
 	Commit(ctx context.Context, tx *Tx) (*TxResult, error)
 	// Abort ensures that tx has an outcome: it is aborted, unless it was decided before. The result
-	// says which of the two.
+	// says which of the two. With epoch 0 it asks about a session that has ended, and changes
+	// nothing. The result then has no Results, and is CodeAborted unless the cluster remembers a
+	// commit.
 	Abort(ctx context.Context, epoch Epoch, tx TxID) (*TxResult, error)
 }
 

@@ -222,7 +222,7 @@ func scriptCluster(s *scripter, c *harness.Cluster, m *harness.Mount) {
 
 // scriptRescue makes a mount lose a file: another mount changes its directory while it is stopped.
 func scriptRescue(s *scripter, c *harness.Cluster) {
-	m, other := c.Mount("--flush-age=1m"), c.Mount()
+	m, other := c.MountThatSaves("--flush-age=1m"), c.Mount()
 	m.Sh(time.Minute, "mkdir contested calm")
 	s.sh("dfs sync " + m.Dir)
 	m.Sh(time.Minute, "echo new >calm/f; mkdir contested/mine")

@@ -181,7 +181,7 @@ func TestRescueApply_ShowsATotalAndErasesIt(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "script")
 	c := harness.StartCluster(t, 1, "--session-timeout", "2s")
-	o, m, other := newOperator(t, c), c.Mount("--flush-age=1m"), c.Mount()
+	o, m, other := newOperator(t, c), c.MountThatSaves("--flush-age=1m"), c.Mount()
 	m.Sh(time.Minute, "mkdir contested calm")
 	o.sh("dfs sync " + m.Dir)
 	m.Sh(time.Minute, "echo new | tee calm/f calm/g; mkdir contested/mine")

@@ -14,10 +14,10 @@ mounts.md there.
 
 CRASHES
 A mount has two processes. The supervisor is the one in --pid-file. Its child, the worker, serves the
-mount. If the worker dies, the supervisor starts another one: programs keep their directories and
-open files, and get EIO where unsynced changes or locks were lost. After ten failures in a row the
-supervisor gives up. Then, or if both processes are killed, mount again on the same directory. If the
-worker hangs, kill it with SIGKILL.
+mount. If the worker dies, the supervisor starts another one: programs keep their directories,
+open files, locks and unsynced changes. After ten failures in a row the supervisor gives up. Then,
+or if both processes are killed, mount again on the same directory. If the worker hangs, kill it with
+SIGKILL.
 
 SAVED FILES
 A mount that has to end before it can send its unsynced files saves them in --rescue-dir. The next

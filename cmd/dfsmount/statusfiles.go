@@ -75,6 +75,8 @@ func (m *mounter) describeReadOnly(client *mount.Client, beganReadOnly bool) str
 	switch {
 	case m.ReadOnly || m.fuse.readOnly:
 		return "read-only: by an option of this mount\n"
+	case client.FS.IsHalted():
+		return "read-only: the unsynced work has crashed the worker again and again; mount again to write\n"
 	case client.FS.ReadOnly():
 		return "read-only: the cluster is a mirror (see dfs status), or the certificate allows no changes\n"
 	case beganReadOnly: // the kernel keeps that option

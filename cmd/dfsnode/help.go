@@ -176,7 +176,7 @@ disk or process hangs, but not one whose disk is full.
 
 TESTING
 DFS_FAILPOINTS="STEP=ACTION[@N],…" makes the process fail when it reaches a named step for the N-th
-time. ACTION is kill, stop, error or sleep:DURATION.`
+time. ACTION is kill, stop, error, refuse or sleep:DURATION.`
 
 const examples = `  # a cluster of one node on this machine; mount it with: dfsmount /mnt/x
   dfsnode

@@ -52,7 +52,7 @@ func (f *handler) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (
 		var n int
 		if in.WriteFlags&fuse.WRITE_CACHE != 0 {
 			f.cache.WroteBack(file.ino)
-			n, err = h.WritePages(vfs.WithJob(r, file.opener), data, in.Offset)
+			n, err = h.WritePages(r, data, in.Offset)
 		} else if err = file.lostBySibling(r); err == nil {
 			n, err = f.cache.Write(r, h, file.flags, in, data)
 		}

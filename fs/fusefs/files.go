@@ -19,7 +19,7 @@ const openFlags = unix.O_ACCMODE | unix.O_APPEND | unix.O_TRUNC | unix.O_NOATIME
 
 // fillOpened registers the handle, and fills in the reply for the kernel.
 func (f *handler) fillOpened(r *protocol.Request, out *fuse.OpenOut, a *fs.Attr, h *vfs.Handle, flags uint32, keepCache bool) {
-	out.Fh = f.files.Add(&file{h: h, ino: a.Ino, flags: flags & openFlags, opener: r.Job})
+	out.Fh = f.files.Add(&file{h: h, ino: a.Ino, flags: flags & openFlags})
 	h.Keep(out.Fh, r.In.Unique)
 	f.cache.NoteSize(a) // O_TRUNC
 	f.cache.Opened(a, canRead(flags))
@@ -46,6 +46,9 @@ func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOu
 	return f.Do(OpOpen, cancel, &in.InHeader, func(r *protocol.Request) error {
 		f.checked.EndRepeat(r)
 		flags := f.vfsFlags(in.Flags)
+		if r.Effect != nil {
+			flags &^= unix.O_TRUNC
+		}
 		if flags&unix.O_TRUNC != 0 {
 			r.NameActor()
 			if err := f.refuseCopyOntoItself(r); err != nil {
@@ -103,6 +106,9 @@ func (f *handler) refuseCopyOntoItself(r *protocol.Request) error {
 func (f *handler) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	return f.Do(OpCreate, cancel, &in.InHeader, func(r *protocol.Request) error {
 		r.Name = name
+		if r.Effect != nil {
+			return f.openCreated(r, in.Flags, out)
+		}
 		flags := f.vfsFlags(in.Flags) | unix.O_EXCL
 		a, h, err := f.FS.Create(r, r.Caller(in.Umask), r.Ino(), name, in.Mode&fs.ModeMask, flags)
 		if errors.Is(err, fs.ErrExist) && in.Flags&unix.O_EXCL == 0 {
@@ -116,6 +122,17 @@ func (f *handler) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string,
 		f.cache.Emptied(a.Ino)
 		return nil
 	})
+}
+
+// openCreated is the rest of a CREATE whose file an earlier process has made. Others may have
+// written to it since.
+func (f *handler) openCreated(r *protocol.Request, flags uint32, out *fuse.CreateOut) error {
+	a, h, _, err := f.FS.Open(r, r.Effect.Ino, f.vfsFlags(flags)&^unix.O_TRUNC)
+	if err == nil {
+		f.fillCreated(r, r.Name, &out.EntryOut, &a)
+		f.fillOpened(r, &out.OpenOut, &a, h, flags, false)
+	}
+	return err
 }
 
 // Tmpfile implements fuse.RawFileSystem: open(2) with O_TMPFILE.

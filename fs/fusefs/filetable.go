@@ -25,7 +25,6 @@ type file struct {
 	ino   fs.Ino
 	flags uint32 // of h
 
-	opener vfs.Job // counts as the author of stores to mappings; 0 under a later process
 	random randomreads.History
 
 	replaceToken atomic.Pointer[[16]byte] // see replace.go

@@ -122,7 +122,7 @@ func (s *Server) takeOver(p *Predecessor) error {
 	places := p.ledger.Places.Inherited()
 	past := slices.DeleteFunc(slices.Clone(places), func(at *ledger.Place) bool { return !protocol.IsPast(at.Node) })
 	err := s.assemble(p.device, past, func(raw fuse.RawFileSystem) (*dispatch.Server, error) {
-		return dispatch.Continue(&p.ledger.Requests, p.device, raw, s.options(), p.mount.Init)
+		return dispatch.Continue(p.ledger, p.device, raw, s.options(), p.mount.Init)
 	})
 	if err != nil {
 		return err
@@ -159,6 +159,9 @@ func (f *handler) inheritRecords(p *vfs.Predecessor, places []*ledger.Place, los
 	for _, c := range p.Changes {
 		f.moves.InheritName(c.Ino, &c.Name)
 	}
+	for _, b := range p.Bases {
+		f.moves.InheritName(b.Ino, &b.Name)
+	}
 	for _, at := range places {
 		if !protocol.IsPast(at.Node) {
 			f.moves.InheritPlace(at)
@@ -172,7 +175,10 @@ func (f *handler) inheritRecords(p *vfs.Predecessor, places []*ledger.Place, los
 // resume takes over the handles and the requests, and ends the pause.
 func (s *Server) resume(p *vfs.Predecessor) {
 	f, left := s.handler, cmp.Or(p.Handover, &ledger.Handover{})
-	requests := s.fuse.Inherit(left.Requests)
+	isLogged := p.Ledger.IsLogged()
+	hasLosses := slices.ContainsFunc(p.Changes, func(c *ledger.Change) bool { return c.Error.Load() != 0 })
+	requests := s.fuse.Inherit(left.Requests, dispatch.Repeat{Changes: isLogged, Syncs: isLogged && !hasLosses})
+	s.cfg.FS.KeepEffects(requests.Unanswered)
 	f.files.SetProcess(p.Ledger.Process.Load())
 	f.dirs.SetProcess(p.Ledger.Process.Load())
 	for _, record := range p.Handles { // before Resume, which drops pages

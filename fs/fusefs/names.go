@@ -85,6 +85,9 @@ func (f *handler) doCreate(op Op, cancel <-chan struct{}, in *fuse.InHeader, nam
 	create func(*protocol.Request) (fs.Attr, error)) fuse.Status {
 	return f.Do(op, cancel, in, func(r *protocol.Request) error {
 		r.Name = name
+		if r.Effect != nil {
+			create = func(r *protocol.Request) (fs.Attr, error) { return f.FS.Getattr(r, r.Effect.Ino) }
+		}
 		a, err := create(r)
 		if err == nil {
 			f.fillCreated(r, name, out, &a)
@@ -149,7 +152,10 @@ func (f *handler) Rmdir(cancel <-chan struct{}, in *fuse.InHeader, name string) 
 func (f *handler) doRemove(op Op, cancel <-chan struct{}, in *fuse.InHeader, name string,
 	remove func(*protocol.Request, vfs.Guards) error) fuse.Status {
 	return f.DoNamed(op, cancel, in, name, func(r *protocol.Request) error {
-		err := f.checked.Change(r, false, func(g vfs.Guards) error { return remove(r, g) })
+		var err error
+		if r.Effect == nil {
+			err = f.checked.Change(r, false, func(g vfs.Guards) error { return remove(r, g) })
+		}
 		if err == nil {
 			f.checked.Changed(r, fs.Name{Dir: r.Ino(), Name: name}, 0)
 		}
@@ -172,15 +178,7 @@ func (f *handler) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newNam
 			moves = append(moves, dentries.Move{From: r.To, To: from})
 		}
 		f.cache.Names.WillMove(r, moves...)
-		var done fs.Result
-		err = f.checked.Change(r, flags == fs.RenameNoReplace, func(g vfs.Guards) (err error) {
-			if in.Flags&unix.RENAME_WHITEOUT != 0 {
-				done, err = f.FS.RenameWhiteoutIf(r, g, r.Caller(0), op)
-			} else {
-				done, err = f.FS.RenameOp(r, g, op)
-			}
-			return err
-		})
+		done, err := f.rename(r, op, in.Flags&unix.RENAME_WHITEOUT != 0)
 		f.moves.AfterRename(r, &done)
 		if err != nil {
 			return err
@@ -198,6 +196,31 @@ func (f *handler) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newNam
 		f.cache.Names.Moved(moves...)
 		return nil
 	})
+}
+
+func (f *handler) rename(r *protocol.Request, op fs.Rename, leavesWhiteout bool) (done fs.Result, err error) {
+	if r.Effect != nil {
+		return fs.Result{Attr: f.attrOrNumber(r, r.Effect.Ino), Replaced: f.attrOrNumber(r, r.Effect.Replaced)}, nil
+	}
+	err = f.checked.Change(r, op.Flags == fs.RenameNoReplace, func(g vfs.Guards) (err error) {
+		if leavesWhiteout {
+			done, err = f.FS.RenameWhiteoutIf(r, g, r.Caller(0), op)
+		} else {
+			done, err = f.FS.RenameOp(r, g, op)
+		}
+		return err
+	})
+	return done, err
+}
+
+// attrOrNumber returns the attributes of an inode, or only its number if it is gone.
+func (f *handler) attrOrNumber(r *protocol.Request, ino fs.Ino) fs.Attr {
+	if ino != 0 {
+		if a, err := f.FS.Getattr(r, ino); err == nil {
+			return a
+		}
+	}
+	return fs.Attr{Ino: ino}
 }
 
 // renameFlags translates the flags of renameat2(2), except for RENAME_WHITEOUT.

@@ -80,7 +80,7 @@ func (s *Server) mount() (err error) {
 		return err
 	}
 	err = s.assemble(fd, nil, func(raw fuse.RawFileSystem) (*dispatch.Server, error) {
-		return dispatch.NewIn(&s.cfg.FS.Ledger().Requests, fd, raw, s.options())
+		return dispatch.NewIn(s.cfg.FS.Ledger(), fd, raw, s.options())
 	})
 	if err != nil {
 		return errors.Join(err, s.point.Detach())
@@ -124,7 +124,7 @@ func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFil
 			return pid != 0 && (pid == s.helpers[0].Pid.Load() || pid == s.helpers[1].Pid.Load())
 		}
 	}
-	s.fuse.Destroy = s.destroy
+	s.fuse.Destroy, s.fuse.Answered = s.destroy, s.cfg.FS.Answered
 	if !s.cfg.OldKernel { // a new kernel sends SYNCFS to every mount of the type fuseblk
 		s.fuse.Syncfs = s.handler.syncfs
 	}
@@ -184,14 +184,10 @@ func (s *Server) serve() {
 	s.removeAborted()
 }
 
-// jobsPoll is how often the mount looks for process groups that have ended before they were told of a loss.
-const jobsPoll = 5 * time.Second
-
 func (s *Server) startLoops() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var loops sync.WaitGroup
 	loops.Go(func() { s.commitWhenUnmounted(ctx) })
-	loops.Go(func() { retry.Every(ctx, jobsPoll, func() { s.cfg.FS.ForgetJobs(protocol.HasEnded) }) })
 	return func() {
 		cancel()
 		loops.Wait()

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PostgreSQL forks a process group for each client, so the job that has lost a write may have
+// PostgreSQL forks a process for each client, and the one that has lost a write may have
 // ended. Its siblings would read the old page, or the old size, and log changes on top of that. No
 // recovery can mend such a log. So they cannot use the file until an fsync has failed, which starts
 // the recovery.

@@ -11,6 +11,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/vfs"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -32,19 +33,24 @@ const WaitsPrefix = "DOES NOT ANSWER, still trying: "
 // RescuePrefix begins the lines of the status file that say where unsynced files are saved.
 const RescuePrefix = "RESCUE: "
 
-// Losses describes the changes that a mount has lost before they were synced, for example because
-// its session ended.
+// Losses describes the unsynced changes that have not arrived as programs made them, because the
+// cluster has refused them, or because of a conflict with another mount.
 type Losses struct {
 	Count uint64    // of files and directories, since the mount began
 	Paths []string  // the last ones, from the root of the mount; a directory ends with a slash
 	Last  time.Time // of the last loss
+	// Copies has, for some of Paths, where the version of this mount is: a name in the same
+	// directory, or a path.
+	Copies map[string]string
 }
 
 // String lists the paths, with quotes because they may contain any byte.
 func (l Losses) String() string {
 	quoted := make([]string, len(l.Paths))
 	for i, path := range l.Paths {
-		quoted[i] = fmt.Sprintf("%q", path)
+		if quoted[i] = fmt.Sprintf("%q", path); l.Copies[path] != "" {
+			quoted[i] += fmt.Sprintf(" (a conflict; this mount's version is %q)", l.Copies[path])
+		}
 	}
 	if more := l.Count - uint64(len(l.Paths)); more > 0 {
 		quoted = append(quoted, fmt.Sprintf("and %d more, which the log of the mount names", more))
@@ -64,9 +70,22 @@ func (f *handler) noteLoss(ino fs.Ino, err error) {
 	if errors.Is(err, fs.ErrStale) { // the file was removed
 		return
 	}
-	if path := f.pathOf(ino); f.losses.add(ino, path, err) {
+	path, message, copyName := f.pathOf(ino), "changes that were not synced are lost", ""
+	if c, is := errors.AsType[*vfs.Conflict](err); is {
+		message = "changes that were not synced conflict with those of another mount"
+		if ino == c.Name.Dir { // the report for the file has the same path
+			return
+		}
+		if c.Name.Dir != 0 {
+			path = strings.TrimSuffix(f.pathOf(c.Name.Dir), "/") + "/" + c.Name.Name
+		}
+		if copyName = c.Copy; c.StandIn != "" {
+			copyName = "/" + c.StandIn + "/" + c.Copy
+		}
+	}
+	if f.losses.add(ino, path, copyName, err) {
 		f.recordLosses()
-		f.Logger.Error("changes that were not synced are lost", "path", path, "ino", ino, "err", err)
+		f.Logger.Error(message, "path", path, "ino", ino, "err", err)
 	}
 }
 
@@ -77,17 +96,22 @@ func (f *handler) pathOf(ino fs.Ino) string {
 }
 
 // add reports whether the loss is a new one.
-func (l *lossRecord) add(ino fs.Ino, path string, err error) bool {
+func (l *lossRecord) add(ino fs.Ino, path, copyName string, err error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.unknown = err
 	now := time.Now()
-	if last, ok := l.reported.Get(ino); ok && now.Sub(last) < oneLoss {
+	if last, ok := l.reported.Get(ino); ok && now.Sub(last) < oneLoss && (copyName == "" || l.all.Copies[path] == copyName) {
 		return false
 	}
 	l.reported.Put(ino, now)
 	kept := l.all.Paths[max(0, len(l.all.Paths)+1-lostPathsMax):]
-	l.all = Losses{Count: l.all.Count + 1, Paths: append(kept[:len(kept):len(kept)], path), Last: now}
+	copies := map[string]string{}
+	for _, earlier := range kept {
+		copies[earlier] = l.all.Copies[earlier]
+	}
+	copies[path] = cmp.Or(copyName, copies[path])
+	l.all = Losses{Count: l.all.Count + 1, Paths: append(kept[:len(kept):len(kept)], path), Last: now, Copies: copies}
 	return true
 }
 

@@ -72,7 +72,7 @@ func (f *handler) ListXAttr(cancel <-chan struct{}, in *fuse.InHeader, dest []by
 
 func (f *handler) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {
 	return f.Do(OpSetxattr, cancel, &in.InHeader, func(r *protocol.Request) error {
-		if err := f.supported(name); err != nil {
+		if err := f.supported(name); err != nil || r.Effect != nil {
 			return err
 		}
 		if name == fs.XattrTrash {
@@ -88,7 +88,7 @@ func (f *handler) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, name str
 
 func (f *handler) RemoveXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
 	return f.Do(OpRemovexattr, cancel, in, func(r *protocol.Request) error {
-		if err := f.supported(name); err != nil {
+		if err := f.supported(name); err != nil || r.Effect != nil {
 			return err
 		}
 		if name == fs.XattrTrash {

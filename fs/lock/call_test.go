@@ -108,3 +108,23 @@ func TestConflict_NamesTheProcessThatLockedLast(t *testing.T) {
 		t.Errorf("the reply is %+v", a)
 	}
 }
+
+func TestReclaim_ReplacesWhatAProcessThatHasDiedHasLeftOnlyOnce(t *testing.T) {
+	s, known, missed, theirs := newScript(t), write(1, 1, 0, 9), write(2, 1, 0, 9), write(3, 1, 0, 9)
+	s.do(1, fs.LockTry, 0, known, fs.LockGranted)
+	s.do(1, fs.LockTry, 0, missed, fs.LockGranted)
+	s.do(2, fs.LockTry, 0, theirs, fs.LockGranted)
+	s.do(1, fs.LockWait, 7, theirs, fs.LockQueued)
+	s.do(2, fs.LockWait, 7, write(2, 2, 0, 9), fs.LockQueued)
+	claim := fs.LockReclaim{Locks: []fs.Lock{known}, Seq: 100, Died: 100}
+	if !s.Reclaim(1, 1, claim) || !slices.Equal(s.Take(), []Wake{{2, 7}}) {
+		t.Error("the lock that the process has missed does not pass on")
+	}
+	s.seq[1] = claim.Seq
+	s.do(2, fs.LockUnlock, 0, theirs, fs.LockGranted)
+	s.do(3, fs.LockTry, 0, theirs, fs.LockGranted)
+	s.do(1, fs.LockTry, 0, write(4, 1, 0, 9), fs.LockGranted)
+	s.Reclaim(1, 1, claim)
+	s.do(3, fs.LockTry, 0, known, fs.LockBusy)
+	s.do(3, fs.LockTry, 0, write(4, 1, 0, 9), fs.LockBusy)
+}

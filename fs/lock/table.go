@@ -102,12 +102,29 @@ func (t *Table) Unreported() int {
 // Reclaim records the locks that a session holds since an earlier term. It returns false, and
 // records nothing, if it has too many locks or another session has reclaimed a conflicting one.
 // If the session has nothing to reclaim, or has done so already, it returns true. Then only the
-// locks on inodes that are delegated to the session count, and their delegations end.
+// locks on inodes that are delegated to the session count, and their delegations end. But see
+// fs.LockReclaim.Died.
 func (t *Table) Reclaim(s fs.SessionID, at fs.Time, c fs.LockReclaim) bool {
 	if _, ok := t.unreclaimed[s]; !ok {
 		t.returnAll(s, at, &c)
-		return true
+		if c.Died == 0 || t.session(s).top >= c.Died {
+			return true
+		}
+		defer t.serveAll(t.removeSession(s))
+		return t.holdAll(s, at, &c)
 	}
+	if !t.holdAll(s, at, &c) {
+		return false
+	}
+	delete(t.unreclaimed, s)
+	if len(t.unreclaimed) == 0 {
+		t.endGrace()
+	}
+	return true
+}
+
+// holdAll gives a session without locks all those that it claims, or none.
+func (t *Table) holdAll(s fs.SessionID, at fs.Time, c *fs.LockReclaim) bool {
 	if len(c.Locks) > fs.LocksMax {
 		return false
 	}
@@ -124,10 +141,6 @@ func (t *Table) Reclaim(s fs.SessionID, at fs.Time, c fs.LockReclaim) bool {
 		}
 	}
 	e.top = max(e.top, c.Seq)
-	delete(t.unreclaimed, s)
-	if len(t.unreclaimed) == 0 {
-		t.endGrace()
-	}
 	return true
 }
 

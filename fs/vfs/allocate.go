@@ -5,14 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"dfs/fs"
-	"dfs/fs/vfs/internal/stride"
+	"dfs/fs/vfs/stride"
 	"dfs/fs/vfs/writeback"
 )
 
 // Allocate is fallocate(2); Ino and Time of op are set here. It fails with ErrQuota or ErrNoSpace if the
-// holes in the range cannot be filled now, but reserves nothing.
+// holes in the range cannot be filled now. It reserves them in quotas, but not on disks.
 func (h *Handle) Allocate(ctx context.Context, op fs.Allocate) error {
 	ctx, err := h.beginWrite(ctx)
 	if err != nil {
@@ -26,12 +27,12 @@ func (h *Handle) Allocate(ctx context.Context, op fs.Allocate) error {
 		return fmt.Errorf("allocate up to %d: %w", off+length, fs.ErrFileTooBig)
 	}
 	if op.Mode != fs.AllocatePunch {
-		if err := h.checkFillable(ctx, fs.Range{From: off, To: off + length}); err != nil {
+		if err := h.promise(ctx, fs.Range{From: off, To: off + length}); err != nil {
 			return err
 		}
 	}
 	if op.Mode == fs.AllocatePlain && op.KeepSize && !op.KillPriv {
-		return nil // space is not reserved for single files
+		return nil
 	}
 	if op.Mode == fs.AllocatePunch {
 		ctx = writeback.Urgent(ctx)
@@ -48,21 +49,43 @@ func (h *Handle) Allocate(ctx context.Context, op fs.Allocate) error {
 	return err
 }
 
-// checkFillable is CheckRoom for the holes in a range.
-func (h *Handle) checkFillable(ctx context.Context, r fs.Range) error {
-	holes := r.To - r.From
-	if h.f.fitsForCertain(int64(holes)) {
+// promise makes sure that the quotas let programs fill the holes in a range. An older cluster only
+// checks that.
+func (h *Handle) promise(ctx context.Context, r fs.Range) error {
+	if h.f.fitsForCertain(int64(r.To - r.From)) {
 		return nil
 	}
-	if err := h.n.Flush(ctx); err != nil { // the leader must know the file, and its data
+	holes, err := h.holesIn(ctx, r)
+	if err == nil {
+		err = h.CheckRoom(ctx, int64(holes))
+	}
+	if err != nil || !h.f.client.Nodes.Limited() {
 		return err
 	}
+	result, err := h.claimRoom(ctx, &fs.Promise{Ino: h.Ino(), Bytes: holes, End: r.To})
+	switch {
+	case err == nil:
+		h.f.writer.ObserveChange(result.Attr)
+	case errors.Is(err, fs.ErrBusy):
+		return fmt.Errorf("mounts have reserved the rest: %w", fs.ErrQuota)
+	case slices.Contains(unannounced, fs.CodeOf(err)):
+		return nil
+	}
+	return err
+}
+
+// holesIn flushes the file, and returns how many bytes of a range have no data.
+func (h *Handle) holesIn(ctx context.Context, r fs.Range) (uint64, error) {
+	if err := h.n.Flush(ctx); err != nil {
+		return 0, err
+	}
+	holes := r.To - r.From
 	for r.From < r.To {
 		step, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
 		lay, err := h.f.client.LayoutAround(step, h.Ino(), r)
 		cancel()
 		if err != nil {
-			return fs.UnavailableIfUnknown(err)
+			return 0, fs.UnavailableIfUnknown(err)
 		}
 		end := min(cmp.Or(lay.More, r.To), r.To)
 		for _, e := range lay.Extents {
@@ -72,7 +95,7 @@ func (h *Handle) checkFillable(ctx context.Context, r fs.Range) error {
 		}
 		r.From = end
 	}
-	return h.CheckRoom(ctx, int64(holes))
+	return holes, nil
 }
 
 // allocate is one step of Allocate.

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 
@@ -27,4 +28,26 @@ func TestAllocate_FailsIfTheHolesExceedTheQuota(t *testing.T) {
 		mustBeErr(t, h.Allocate(ctx, fs.Allocate{Off: size, Len: size/2 + 1}), fs.ErrQuota)
 		must.Succeed(t, h.Allocate(ctx, fs.Allocate{Mode: fs.AllocatePunch, KeepSize: true, Len: 2 * size}))
 	})
+}
+
+func TestAllocate_KeepsItsRangeWritableWhileOthersFillTheQuota(t *testing.T) {
+	for name, write := range map[string]func(*Handle, context.Context, []byte, uint64) (int, error){
+		"write": (*Handle).Write, "mapping": (*Handle).WritePages,
+	} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			const size = 1 << 20
+			w, ctx := limited(t, 2*size), ctxT(t)
+			m, other := w.mount(t, Config{}).knows(), w.mount(t, Config{}).knows()
+			h, greedy := m.create("f"), other.create("greedy")
+			greedy.mustWrite(t, []byte("its mount reserves more"), 0)
+			must.Succeed(t, h.Allocate(ctx, fs.Allocate{Len: size}))
+			greedy.mustWrite(t, pattern(1, size), 0)
+			mustBeErr(t, errOf(greedy.Write(ctxT(t), []byte("x"), size)), fs.ErrQuota)
+			greedy.mustFlush(t)
+			must.Get(write(h, ctxT(t), pattern(2, size), 0))
+			h.mustFlush(t)
+			other.open("f", rw).mustBe(t, pattern(2, size))
+			mustBeErr(t, errOf(h.Write(ctxT(t), []byte("x"), size)), fs.ErrQuota)
+		})
+	}
 }

@@ -65,16 +65,23 @@ const announceWait = 4 * fs.ReservationUse
 
 // commitAnnounce leaves the length out if mounts keep that room. Each write then competes with theirs.
 func (h *Handle) commitAnnounce(ctx context.Context, u *Upload) (fs.Result, error) {
-	try := func(length uint64) (fs.Result, error) {
-		op := &fs.Announce{Ino: h.Ino(), Length: length, Replaces: u.Replaces.Ino, Part: u.Part}
-		return h.f.writer.DoFlushed(ctx, h.Ino(), op)
+	op := fs.Announce{Ino: h.Ino(), Length: uint64(max(u.Length, 0)), Replaces: u.Replaces.Ino, Part: u.Part}
+	r, err := h.claimRoom(ctx, new(op))
+	if errors.Is(err, fs.ErrBusy) {
+		op.Length = 0
+		return h.f.writer.DoFlushed(ctx, h.Ino(), &op)
 	}
+	return r, err
+}
+
+// claimRoom commits an operation that takes room in quotas. ErrBusy: mounts keep that room reserved.
+func (h *Handle) claimRoom(ctx context.Context, op fs.Op) (fs.Result, error) {
 	for end := time.Now().Add(announceWait); time.Now().Before(end); {
 		// The leader waits before it refuses. If that reply is lost, the repetition gets ErrAborted.
-		r, err := try(uint64(max(u.Length, 0)))
+		r, err := h.f.writer.DoFlushed(ctx, h.Ino(), op)
 		if !errors.Is(err, fs.ErrBusy) && !errors.Is(err, fs.ErrAborted) || ctx.Err() != nil {
 			return r, err
 		}
 	}
-	return try(0)
+	return fs.Result{}, fs.ErrBusy
 }

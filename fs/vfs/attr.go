@@ -54,7 +54,7 @@ func (f *FS) Known(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool) {
 // extents is done in several transactions. If the file has unflushed data, the other changes are
 // committed with that data or after it (writeback/DESIGN.md, invariant 5).
 func (f *FS) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.Attr, error) {
-	ctx, err := f.writer.BeginChange(ctx)
+	ctx, err := f.client.BeginChange(ctx)
 	if err != nil {
 		return fs.Attr{}, err
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"dfs/fs"
-	"dfs/fs/vfs/internal/stride"
+	"dfs/fs/vfs/stride"
 	"dfs/fs/vfs/writeback"
 )
 

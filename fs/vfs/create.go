@@ -75,7 +75,7 @@ func (f *FS) create(ctx context.Context, who Caller, op fs.Create) (fs.Attr, err
 }
 
 func (e *engine) fillCreate(ctx context.Context, who Caller, op *fs.Create) error {
-	if _, err := e.writer.BeginChange(ctx); err != nil {
+	if _, err := e.client.BeginChange(ctx); err != nil {
 		return err
 	}
 	ino, err := e.client.NewIno(ctx)

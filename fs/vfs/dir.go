@@ -211,7 +211,7 @@ func (d *DirHandle) Fsync(ctx context.Context) error {
 	if err := d.f.writer.CommitJournal(ctx, d.Ino()); err != nil {
 		return fmt.Errorf("fsync directory %d: %w", d.Ino(), fs.UnavailableIfUnknown(err))
 	}
-	return d.f.orJobError(ctx, d.n.LateError(&d.errs))
+	return d.n.LateError(&d.errs)
 }
 
 // Release closes the handle.

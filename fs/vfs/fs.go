@@ -18,6 +18,7 @@ import (
 	"dfs/fs/vfs/locks"
 	"dfs/fs/vfs/locktable"
 	"dfs/fs/vfs/mapped"
+	"dfs/fs/vfs/redo"
 	"dfs/fs/vfs/tasks"
 	"dfs/fs/vfs/writeback"
 )
@@ -40,21 +41,23 @@ type FS struct {
 
 // engine has the components of a mount, which all parts of FS use.
 type engine struct {
-	cfg       Config
-	tasks     *tasks.Group
-	cache     *cache.Cache
-	client    *client.Client
-	writer    *writeback.Writer
-	reader    *blobreader.Reader
-	locks     *locks.Manager
-	lockTable *locktable.Table
-	mappings  *mapped.Files
-	atimes    *atime.Reads
-	queue     optionalQueue
-	outage    outageWatch
-	rescuer   *rescuer
-	ledger    *ledger.Ledger
-	kept      keptHandles
+	cfg         Config
+	tasks       *tasks.Group
+	cache       *cache.Cache
+	client      *client.Client
+	writer      *writeback.Writer
+	reader      *blobreader.Reader
+	locks       *locks.Manager
+	lockTable   *locktable.Table
+	mappings    *mapped.Files
+	atimes      *atime.Reads
+	queue       optionalQueue
+	outage      outageWatch
+	rescuer     *rescuer
+	ledger      *ledger.Ledger
+	redo        *redo.Log // nil: unflushed work ends with its session
+	kept        keptHandles
+	backlogPins []fs.Ino // see inheritWork
 	// detached says that the session is another process's: Resume has not been called yet, or Leave has.
 	detached atomic.Bool
 }
@@ -80,8 +83,11 @@ func assemble(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *led
 	if err != nil {
 		return nil, fmt.Errorf("vfs: %w", err)
 	}
-	e := &engine{cfg: cfg, tasks: tasks.New(ctx), mappings: mapped.NewFiles(), atimes: atime.New(),
+	e := &engine{cfg: cfg, tasks: tasks.New(ctx), mappings: mapped.NewFilesIn(l.SharedHeap()), atimes: atime.New(),
 		lockTable: locktable.NewIn(l), ledger: l}
+	if cfg.Mount.Courteous || l.IsShared() {
+		e.redo = redo.New(l)
+	}
 	f := &FS{engine: e, atimeUpdater: atimeUpdater{e, make(chan struct{}, 1)}}
 	f.cache = cache.New(cache.Config{LeasesMax: cfg.LeasesMax, BytesMax: cfg.MetadataMax, Mappings: f.mappings,
 		Logger: cfg.Logger, Ledger: l, Boottime: cfg.Boottime, Tuning: cfg.cacheTuning})
@@ -100,19 +106,23 @@ func assemble(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *led
 		InlineMax: cfg.InlineMax, OpTimeout: cfg.OpTimeout, WriteThrough: cfg.WriteThrough, CloseSync: cfg.CloseSync,
 		Now: cfg.Now, IsGateway: cfg.WriteThrough && !cfg.Mount.Courteous,
 		Ledger: l, Tracer: cfg.Tracer, Faults: cfg.Faults, Logger: cfg.Logger, Rescue: f.rescuer.hook(),
-		LostStores: f.kept.loseStores})
+		LostStores: f.kept.loseStores, Meta: meta, Redo: f.redo, ReadLayouts: f.readLayouts})
 	f.locks = locks.New(locks.Config{Meta: meta, Table: f.lockTable, Client: f.client, Cache: f.cache, Writer: f.writer,
 		Mappings: f.mappings, Tasks: f.tasks, Queue: &f.queue, OpTimeout: cfg.OpTimeout, Logger: cfg.Logger})
 	return f, nil
 }
 
 func (f *FS) start(awaitDrops func()) {
+	f.ledger.SetLogged()
 	f.client.Start(client.Hooks{CommitJournal: f.writer.CommitForRead, EndSession: f.endSession, Gone: f.writer.Gone,
 		Flushed: f.writer.Progress, Late: f.writer.IsLate, Recall: f.locks.ReturnDelegations, CheckLocks: f.locks.AnswerChecks,
 		Drain: f.queue.Drain, AwaitDrops: awaitDrops, AwaitLosses: f.writer.AwaitLosses,
 		ReleaseClean: f.writer.ReleaseClean, Bases: f.writer.Bases, DropReservations: f.writer.DropReservations,
-		CommitDeletions: f.writer.CommitDeletions, IsWriting: f.writer.IsWriting})
-	f.tasks.Loop(f.writer.FlushLoop, f.writer.PruneLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage, f.rescuer.watchRefusal)
+		CommitDeletions: f.writer.CommitDeletions, IsWriting: f.writer.IsWriting,
+		OwesDelivery: f.writer.OwesDelivery, Deliver: f.deliver, BacklogLeases: f.writer.BacklogLeases,
+		DropBacklog: f.writer.DropBacklog, LosingLocks: f.redo.Guard, Sending: f.writer.Sending})
+	f.tasks.Loop(f.writer.FlushLoop, f.writer.PruneLoop, f.writer.ShrinkLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage,
+		f.rescuer.watchRefusal)
 }
 
 // Gate returns what a front end needs to count its calls, and to delay them as rate limits demand.
@@ -152,6 +162,7 @@ func (f *FS) close(ctx context.Context) error {
 		err = errors.Join(err, fmt.Errorf("close: about %d bytes could not be flushed and are lost: %w", lost, fs.ErrUnavailable))
 	}
 	f.tasks.Cancel()
+	f.writer.DropBacklog(fmt.Errorf("the mount was closed before its unsynced work was delivered: %w", fs.ErrClosed))
 	f.rescuer.close()
 	f.cache.LoseAll()
 	f.client.Close(ctx)
@@ -221,6 +232,14 @@ func (f *FS) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
 		return space, err
 	})
 }
+
+// Conflict is the error of OnLoss and of fsync for unsynced work that has met the work of another
+// mount.
+type Conflict = redo.Conflict
+
+// IsHalted reports whether the mount refuses all changes, because its unsynced work has killed each
+// process that has tried to send it.
+func (f *FS) IsHalted() bool { return f.ledger.Halted.Load() }
 
 // OnLoss has fn called for each file or directory with changes that are lost, although their calls
 // had returned. fn may be called several times for one loss. It must neither block nor call f.

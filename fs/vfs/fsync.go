@@ -14,7 +14,6 @@ import (
 // It never clears the error: Fsync, Rename or Link reports it again.
 func (h *Handle) Flush(ctx context.Context) error {
 	h.f.locks.DescriptorClosed(&h.locks)
-	defer h.n.CloseMapper(&h.errs, false)
 	switch {
 	case !h.writable():
 		return nil
@@ -30,14 +29,6 @@ func (h *Handle) Flush(ctx context.Context) error {
 // processes have written. Attributes and data are committed together, so dataOnly makes no
 // difference.
 func (h *Handle) Fsync(ctx context.Context, dataOnly bool) error {
-	err := h.fsync(ctx)
-	if err != nil {
-		h.n.FsyncFailed(ctx, &h.errs, err, h.failed.Load())
-	}
-	return h.f.orJobError(ctx, err)
-}
-
-func (h *Handle) fsync(ctx context.Context) error {
 	alone := h.f.cache.IsUnreleased(h.Ino()) // then no other mount has unflushed data of it
 	if err := h.flushOwn(ctx, h.Lost); err != nil {
 		return err

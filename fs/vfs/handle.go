@@ -142,7 +142,6 @@ func (h *Handle) Release() {
 	if h.released.Swap(true) {
 		return
 	}
-	h.n.CloseMapper(&h.errs, true)
 	h.n.Close(h.writable())
 	h.locks.Record(nil)
 	h.f.locks.Close(&h.locks)

@@ -21,11 +21,12 @@ import (
 // lineage is a mount that one process after the other serves.
 type lineage struct {
 	*mount
-	w       *world
-	ledger  int                   // the supervisor's descriptor
-	handles map[uint64]*Handle    // by the number that keep has returned
-	dirs    map[uint64]*DirHandle // likewise
-	lastID  uint64
+	w          *world
+	ledger     int                   // the supervisor's descriptor
+	handles    map[uint64]*Handle    // by the number that keep has returned
+	dirs       map[uint64]*DirHandle // likewise
+	lastID     uint64
+	rescueDirs []string // of the next process
 
 	mu      sync.Mutex
 	lost    []fs.Ino
@@ -57,8 +58,8 @@ func (l *lineage) dup(fd int) int {
 
 func (l *lineage) begin(t testing.TB, newFS func(Config, fs.Meta, Blobs) (*FS, error)) {
 	sw := newSwitchboard(t)
-	f, err := newFS(Config{Mount: fs.Mount{Courteous: true}, FlushAge: time.Hour, Faults: sw.at, Boottime: uptime},
-		l.w.meta.Mount(sw.at), faultyBlobs{l.w.store, sw.at})
+	f, err := newFS(Config{Mount: fs.Mount{Courteous: true}, FlushAge: time.Hour, Faults: sw.at, Boottime: uptime,
+		RescueDirs: l.rescueDirs}, l.w.meta.Mount(sw.at), faultyBlobs{l.w.store, sw.at})
 	mustBeErr(t, err, nil)
 	l.mount, l.lost, l.dropped = &mount{FS: f, t: t, sw: sw}, nil, map[fs.Ino]bool{}
 	f.SetKernel(l)
@@ -114,6 +115,28 @@ func (l *lineage) upgrade() {
 func (l *lineage) crash(before func()) {
 	l.Ledger().Close()
 	l.abandon()
+	l.takeOver(before)
+}
+
+// crashWithoutLog is crash for a process of release 0.5.0, whose ledger only lists the inodes with
+// unsynced changes.
+func (l *lineage) crashWithoutLog(before func()) {
+	l.Ledger().Close()
+	l.abandon()
+	old := must.Get(ledger.Open(l.dup(l.ledger)))
+	must.Succeed(l.t, old.Load())
+	for _, item := range slices.Concat(old.Heap.Inherited(ledger.KindChange), old.Heap.Inherited(ledger.KindLocks),
+		old.Heap.Inherited(ledger.KindMapping), old.Heap.Inherited(ledger.KindTwin)) {
+		old.Heap.Remove(item)
+	}
+	for _, b := range old.Bases.Inherited() {
+		c := old.AddChange(b.Ino, b.IsNew)
+		c.Content = b.WrittenAt != 0
+		c.Unsynced.Store(true)
+		old.Bases.Remove(b)
+	}
+	old.LoggedFor.Store(0)
+	old.Close()
 	l.takeOver(before)
 }
 
@@ -181,7 +204,7 @@ func TestUpgrade_DropsWhatTheKernelHasWhenALeaseIsRevoked(t *testing.T) {
 	})
 }
 
-func TestCrash_FailsOnlyTheHandlesThatHaveLostSomething(t *testing.T) {
+func TestCrashWithoutLog_FailsOnlyTheHandlesThatHaveLostSomething(t *testing.T) {
 	inherited(t, func(t *testing.T, a *lineage, b *mount) {
 		synced, dirty, closed, removed := a.create("synced"), a.create("dirty"), a.create("closed"), a.create("removed")
 		for _, h := range []*Handle{synced, dirty, closed, removed} {
@@ -196,7 +219,7 @@ func TestCrash_FailsOnlyTheHandlesThatHaveLostSomething(t *testing.T) {
 		closed.mustWrite(t, []byte("new"), 0)
 		closed.Release()
 
-		a.crash(nil)
+		a.crashWithoutLog(nil)
 		if slices.Sort(a.lost); !slices.Equal(a.lost, []fs.Ino{dirty.Ino(), closed.Ino()}) || !a.hasDropped(closed.Ino()) {
 			t.Errorf("lost %v", a.lost)
 		}
@@ -224,7 +247,7 @@ func TestCrash_FailsOnlyTheHandlesThatHaveLostSomething(t *testing.T) {
 	})
 }
 
-func TestCrash_WithALockFailsItsHandleAndAllWriters(t *testing.T) {
+func TestCrashWithoutLog_WithALockFailsItsHandleAndAllWriters(t *testing.T) {
 	inherited(t, func(t *testing.T, a *lineage, b *mount) {
 		writer := a.keep(a.create("f"))
 		locker, reader := a.keep(a.open("f", syscall.O_RDONLY)), a.keep(a.open("f", syscall.O_RDONLY))
@@ -232,7 +255,7 @@ func TestCrash_WithALockFailsItsHandleAndAllWriters(t *testing.T) {
 		mustLock(t, a.handles[reader], rangeLock(2, fs.LockRead, 0, 9), fs.LockGranted)
 		mustBeErr(t, a.handles[reader].CloseLocks(ctxT(t), 2), nil)
 		a.upgrade()
-		a.crash(nil)
+		a.crashWithoutLog(nil)
 		if a.OriginOf(1).MayRead() == nil || a.OriginOf(2).MayChange() != nil {
 			t.Error("only requests from before the crash must fail")
 		}
@@ -256,14 +279,14 @@ func TestCrash_ThenCloseEndsTheSessionOfTheDeadProcess(t *testing.T) {
 	})
 }
 
-func TestCrash_FailsARenameOnlyIfTheFileHasLostData(t *testing.T) {
+func TestCrashWithoutLog_FailsARenameOnlyIfTheFileHasLostData(t *testing.T) {
 	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
 		a.stored("moved", []byte("old")).Release()
 		h := a.stored("written", []byte("old"))
 		h.mustWrite(t, []byte("new"), 0)
 		h.Release()
 		a.mustRename("moved", "elsewhere")
-		a.crash(nil)
+		a.crashWithoutLog(nil)
 		a.crash(nil)
 		time.Sleep(time.Minute)
 		a.mustRename("moved", "elsewhere")
@@ -277,10 +300,10 @@ func TestCrash_FailsARenameOnlyIfTheFileHasLostData(t *testing.T) {
 func TestLostWrite_IsNotClearedByClose(t *testing.T) {
 	losses := map[string]func(a *lineage) (*Handle, error){
 		"refusal": func(a *lineage) (*Handle, error) { return a.loseAWrite("f"), errFinal },
-		"crash": func(a *lineage) (*Handle, error) {
+		"crash without a log": func(a *lineage) (*Handle, error) {
 			id := a.keep(a.stored("f", []byte("first")))
 			a.handles[id].mustWrite(a.t, []byte("second"), 5)
-			a.crash(nil)
+			a.crashWithoutLog(nil)
 			return a.handles[id], fs.ErrFenced
 		},
 	}
@@ -320,12 +343,12 @@ func TestLostWrite_IsNotClearedByClose(t *testing.T) {
 	}
 }
 
-func TestCrash_KeepsAnOpenDirectoryWhoseFsyncReportsLostNames(t *testing.T) {
+func TestCrashWithoutLog_KeepsAnOpenDirectoryWhoseFsyncReportsLostNames(t *testing.T) {
 	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
 		a.stored("synced", nil).Release()
 		id := a.keepDir(fs.RootIno)
 		a.create("lost").Release()
-		a.crash(func() { a.sw.set("*", fs.ErrUnavailable) })
+		a.crashWithoutLog(func() { a.sw.set("*", fs.ErrUnavailable) })
 		if got := a.dirs[id].n.Attr(); !got.IsDir() {
 			t.Errorf("before the first reply, the directory is %+v", got)
 		}
@@ -363,11 +386,12 @@ func TestUpgrade_FromAProcessWithoutCursorsReportsItsErrorsOnce(t *testing.T) {
 }
 
 // Other mounts may have changed the file since the kernel has read the page.
-func TestCrash_RefusesPagesThatTheKernelHasNotDroppedYet(t *testing.T) {
+func TestCrashWithoutALog_RefusesPagesThatTheKernelHasNotDroppedYet(t *testing.T) {
 	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
 		page, dropped := make([]byte, mapped.PageSize), make(chan struct{})
 		id := a.keep(a.stored("f", page))
-		a.crash(func() { a.SetKernel(pageDropper(func() { <-dropped })) })
+		a.handles[id].mapPage(t)
+		a.crashWithoutLog(func() { a.SetKernel(pageDropper(func() { <-dropped })) })
 		defer close(dropped)
 		mustBeErr(t, errOf(a.handles[id].WritePages(ctxT(t), page, 0)), fs.ErrFenced)
 	})
@@ -431,9 +455,9 @@ func TestUpgrade_ReportsEachLossOnceToADescriptor(t *testing.T) {
 		ino := a.stored("f", nil).Ino()
 		told, behind := a.keep(a.open("f", rw)), a.keep(a.open("f", rw))
 		fsync := func(id uint64) error { return a.handles[id].Fsync(ctxT(t), false) }
-		a.writer.Losses().Record(ino, losses.OfData, fs.ErrNoSpace, nil)
+		a.writer.Losses().Record(ino, losses.OfData, fs.ErrNoSpace)
 		mustBeErr(t, fsync(behind), fs.ErrNoSpace)
-		a.writer.Losses().Record(ino, losses.OfData, fs.ErrNoSpace, nil)
+		a.writer.Losses().Record(ino, losses.OfData, fs.ErrNoSpace)
 		mustBeErr(t, fsync(told), fs.ErrNoSpace)
 		a.upgrade()
 		mustBeErr(t, fsync(told), nil)
@@ -513,7 +537,7 @@ func TestLostStores_FailOnlyTheirFileAndOnlyUntilItIsClosed(t *testing.T) {
 func TestUpgrade_DoesNotFailAFileThatWasOpenedAfterALossOfLocks(t *testing.T) {
 	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
 		mustLock(t, a.handles[a.keep(a.stored("locked", nil))], rangeLock(1, fs.LockWrite, 0, 0), fs.LockGranted)
-		a.crash(nil)
+		a.crashWithoutLog(nil)
 		f := a.keep(a.create("f"))
 		a.upgrade()
 		a.handles[f].mustWrite(t, []byte("x"), 0)

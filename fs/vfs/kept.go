@@ -76,7 +76,7 @@ func (k *keptHandles) all() map[*ledger.Handle]Kept {
 // number for it, and request that of the request which has opened it.
 func (h *Handle) Keep(id, request uint64) {
 	h.record = h.f.keep(h.Ino(), Kept{File: h}, id, request, h.flags, h.lockLosses)
-	h.locks.Record(&h.record.State)
+	h.locks.Record(h.record)
 }
 
 // Keep is Handle.Keep for a directory.

@@ -288,7 +288,7 @@ func TestLossDuringAnOpen_IsReportedByTheNewDescriptor(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
 		m, other := w.leased(t, Config{}), w.leased(t, Config{})
 		loseDuringPin := func(ino fs.Ino) fs.Ino {
-			m.once("pin", func() { m.writer.Losses().Record(ino, losses.OfName, fs.ErrQuota, nil) })
+			m.once("pin", func() { m.writer.Losses().Record(ino, losses.OfName, fs.ErrQuota) })
 			return ino
 		}
 		dir, err := other.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"dfs/fs"
-	"dfs/fs/vfs/internal/stride"
 	"dfs/fs/vfs/journal"
+	"dfs/fs/vfs/stride"
 )
 
 // Entry is one Version of a file, with its name.
@@ -105,9 +105,6 @@ func (f *FS) commitMove(ctx context.Context, g Guards, dst fs.Ino, divides divid
 	ops func(steps uint64, now fs.Time) []fs.Op) (a fs.Attr, err error) {
 	ctx, cancel := context.WithTimeout(f.client.Begin(ctx), f.cfg.OpTimeout)
 	defer cancel()
-	if err := f.writer.JobError(ctx); err != nil {
-		return fs.Attr{}, err
-	}
 	whole := ops(1, f.now())
 	if err := f.client.ReportPinOfRemoved(ctx, whole[len(whole)-1]); err != nil {
 		return fs.Attr{}, err

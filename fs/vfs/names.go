@@ -187,7 +187,7 @@ func (f *FS) RenameWhiteoutIf(ctx context.Context, g Guards, who Caller, op fs.R
 // RenameOp is RenameIf that returns what was moved and replaced. Time of op is set here. The
 // operations in then are part of the same transaction.
 func (f *FS) RenameOp(ctx context.Context, g Guards, op fs.Rename, then ...fs.Op) (fs.Result, error) {
-	ctx, err := f.writer.BeginChange(ctx)
+	ctx, err := f.client.BeginChange(ctx)
 	if err != nil {
 		return fs.Result{}, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -185,5 +186,23 @@ func TestFsync_IsNotFailedByARefusalThatWasInFlightWhenItBegan(t *testing.T) {
 		m.refuse("stage", fs.CodeOK)
 		<-refused
 		must.Succeed(t, m.f.Fsync(ctxT(t), false))
+	})
+}
+
+func TestWriteBeyondAQuota_IsSavedUntilItsFileIsRemoved(t *testing.T) {
+	runInFakeTime(t, "", func(t *testing.T) {
+		m := newCrampedMount(t, Config{})
+		m.refuse("result", fs.CodeQuota)
+		mustBeErr(t, m.f.Fsync(ctxT(t), false), fs.ErrQuota)
+		m.refuse("result", fs.CodeOK)
+		must.Happen(t, time.Minute, "the file is saved", func() bool { r := m.Rescues(); return len(r) == 1 && r[0].LacksRoom })
+		saved := m.Rescues()[0]
+		wantSaved(t, saved, "files", m.f, m.data)
+		for _, want := range [][]fs.Ino{nil, {m.f.Ino()}} {
+			if got := m.SupersededIn(ctxT(t), saved.Dir).Files; !slices.Equal(got, want) {
+				t.Errorf("superseded are %v, want %v", got, want)
+			}
+			_ = m.other.Unlink(ctxT(t), fs.RootIno, "f") // it fails the second time
+		}
 	})
 }

@@ -116,7 +116,6 @@ func (h *Handle) WritePages(ctx context.Context, p []byte, off uint64) (int, err
 	if h.released.Load() || !h.writable() {
 		return 0, h.canWrite()
 	}
-	h.n.AddMapper(ctx, &h.errs)
 	n, err := h.writePages(ctx, p, off)
 	if err == nil {
 		return n, nil
@@ -124,7 +123,7 @@ func (h *Handle) WritePages(ctx context.Context, p []byte, off uint64) (int, err
 	if errors.As(err, new(lostEarlier)) {
 		err = cmp.Or(h.n.StoreRefusal(), err)
 	}
-	h.n.LoseStores(ctx, err)
+	h.n.LoseStores(err)
 	if errors.Is(h.n.StoreRefusal(), err) {
 		return len(p), nil
 	}
@@ -153,6 +152,7 @@ func (h *Handle) writePages(ctx context.Context, p []byte, off uint64) (int, err
 	if err != nil {
 		return 0, err
 	}
+	h.f.mappings.Stored(h.Ino(), off, uint64(len(p)))
 	return len(p), nil
 }
 

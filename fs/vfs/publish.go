@@ -82,9 +82,6 @@ func (to *NewName) created(results []fs.Result) (dirs []fs.Attr) {
 func (h *Handle) LinkWith(ctx context.Context, to NewName, m Metadata) (file fs.Attr, dirs []fs.Attr, err error) {
 	ctx, cancel := context.WithTimeout(h.f.client.Begin(ctx), h.f.cfg.OpTimeout)
 	defer cancel()
-	if err := h.f.writer.JobError(ctx); err != nil {
-		return fs.Attr{}, nil, err
-	}
 	ops, parent, err := h.f.createDirs(ctx, &to)
 	if err != nil {
 		return fs.Attr{}, nil, err
@@ -139,9 +136,6 @@ func (h *Handle) complete(ctx context.Context) error {
 func (f *FS) RenameWith(ctx context.Context, from Entry, to NewName, m Metadata) (file fs.Attr, dirs []fs.Attr, err error) {
 	ctx, cancel := context.WithTimeout(f.client.Begin(ctx), f.cfg.OpTimeout)
 	defer cancel()
-	if err := f.writer.JobError(ctx); err != nil {
-		return fs.Attr{}, nil, err
-	}
 	ops, parent, err := f.createDirs(ctx, &to)
 	if err != nil {
 		return fs.Attr{}, nil, err

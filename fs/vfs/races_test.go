@@ -432,7 +432,9 @@ func TestResume_FailsIfAnotherMountHasChangedTheFile(t *testing.T) {
 		theirs.mustFlush(t)
 		a.sw.set("*", nil)
 		must.Happen(t, waitMax, "the mount is back", a.cache.Valid)
-		mustBeErr(t, a.Sync(ctxT(t)), fs.ErrFenced)
+		if err := a.Sync(ctxT(t)); !errors.As(err, new(*Conflict)) {
+			t.Errorf("sync: %v", err)
+		}
 		theirs.mustBe(t, []byte("theirs"))
 	})
 }

@@ -1,22 +1,19 @@
 package vfs
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"dfs/fs"
 	"dfs/fs/vfs/mapped"
 	"dfs/test/must"
 )
 
-// refusedMapping is a mapped file of a job, all of whose stores the leader refuses.
+// refusedMapping is a mapped file, all of whose stores the leader refuses.
 type refusedMapping struct {
 	*crampedMount
 	t     *testing.T
-	job   context.Context
 	h     *Handle
 	cause error
 }
@@ -24,8 +21,7 @@ type refusedMapping struct {
 func withRefusedMapping(t *testing.T, test func(*testing.T, *refusedMapping)) {
 	for _, code := range []fs.Code{fs.CodeQuota, fs.CodeNoSpace, fs.CodeAccess, fs.CodePermission} {
 		runInFakeTime(t, fmt.Sprint(code), func(t *testing.T) {
-			m := &refusedMapping{crampedMount: newCrampedMount(t, Config{}), t: t, job: WithJob(t.Context(), 1),
-				cause: fs.FromCode(code)}
+			m := &refusedMapping{crampedMount: newCrampedMount(t, Config{}), t: t, cause: fs.FromCode(code)}
 			m.h = m.f
 			m.h.mustFlush(t)
 			m.h.Keep(1, 1)
@@ -38,7 +34,7 @@ func withRefusedMapping(t *testing.T, test func(*testing.T, *refusedMapping)) {
 
 func (m *refusedMapping) store(page uint64) {
 	m.t.Helper()
-	must.Succeed(m.t, errOf(m.h.WritePages(m.job, pattern(7, mapped.PageSize), page*mapped.PageSize)))
+	must.Succeed(m.t, errOf(m.h.WritePages(m.t.Context(), pattern(7, mapped.PageSize), page*mapped.PageSize)))
 }
 
 // lose returns when the mount has dropped the stores. On a full cluster it does so only for another mount.
@@ -51,29 +47,20 @@ func (m *refusedMapping) lose() {
 }
 
 func (m *refusedMapping) mkdir(name string) error {
-	return errOf(m.Mkdir(m.job, Caller{}, fs.RootIno, name, 0o755))
+	return errOf(m.Mkdir(m.t.Context(), Caller{}, fs.RootIno, name, 0o755))
 }
 
 func TestRefusedStores_StayWithTheirFileIfFsyncHasReportedThem(t *testing.T) {
 	withRefusedMapping(t, func(t *testing.T, m *refusedMapping) {
-		mustBeErr(t, m.h.Fsync(m.job, false), m.cause)
+		mustBeErr(t, m.h.Fsync(m.t.Context(), false), m.cause)
 		m.lose()
-		mustBeErr(t, m.h.Fsync(m.job, false), m.cause)
+		mustBeErr(t, m.h.Fsync(m.t.Context(), false), m.cause)
 		m.store(1) // munmap writes back the rest
-		mustBeErr(t, m.h.Flush(m.job), m.cause)
+		mustBeErr(t, m.h.Flush(m.t.Context()), m.cause)
 		m.h.Release()
 		must.Succeed(t, m.mkdir("d"))
-		must.Succeed(t, m.open("old", rw).Fsync(m.job, false))
-		must.Succeed(t, m.Unlink(m.job, fs.RootIno, "f"))
-	})
-}
-
-func TestRefusedStores_SpareTheJobThatClosesAfterFsyncAndBeforeTheLoss(t *testing.T) {
-	withRefusedMapping(t, func(t *testing.T, m *refusedMapping) {
-		mustBeErr(t, m.h.Fsync(m.job, false), m.cause)
-		m.h.Release()
-		m.lose()
-		must.Succeed(t, m.mkdir("d"))
+		must.Succeed(t, m.open("old", rw).Fsync(m.t.Context(), false))
+		must.Succeed(t, m.Unlink(m.t.Context(), fs.RootIno, "f"))
 	})
 }
 
@@ -83,28 +70,24 @@ func TestRefusedStores_FailNoOtherCallBeforeFsync(t *testing.T) {
 		m.lose()
 		m.store(1)
 		must.Succeed(t, m.mkdir("d"))
-		mustBeErr(t, m.h.Fsync(m.job, false), m.cause)
+		mustBeErr(t, m.h.Fsync(m.t.Context(), false), m.cause)
 		m.h.Release()
 		must.Succeed(t, m.mkdir("e"))
 	})
 }
 
-func TestRefusedStores_FailTheJobThatWasNotTold(t *testing.T) {
+func TestRefusedStores_AreReportedAfterTheFileIsClosed(t *testing.T) {
 	for name, end := range map[string]func(*refusedMapping){
-		"close":            func(m *refusedMapping) { m.lose(); mustBeErr(m.t, m.h.Flush(m.job), m.cause) },
+		"close":            func(m *refusedMapping) { m.lose(); mustBeErr(m.t, m.h.Flush(m.t.Context()), m.cause); m.h.Release() },
 		"munmap":           func(m *refusedMapping) { m.lose(); m.h.Release() },
 		"loss after close": func(m *refusedMapping) { m.h.Release(); m.lose() },
-		"fsync of another job": func(m *refusedMapping) {
-			m.lose()
-			mustBeErr(m.t, m.open("f", rw).Fsync(WithJob(m.t.Context(), 2), false), m.cause)
-			m.h.Release()
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRefusedMapping(t, func(t *testing.T, m *refusedMapping) {
 				end(m)
-				time.Sleep(time.Minute)
-				mustBeErr(t, m.mkdir("d"), ErrJobLost)
+				mustBeErr(t, m.Rename(m.t.Context(), fs.RootIno, "f", fs.RootIno, "done", 0), m.cause)
+				mustBeErr(t, m.open("f", rw).Fsync(m.t.Context(), false), m.cause)
+				mustBeErr(t, m.Sync(m.t.Context()), m.cause)
 			})
 		})
 	}
@@ -113,7 +96,7 @@ func TestRefusedStores_FailTheJobThatWasNotTold(t *testing.T) {
 func TestRefusedStores_DoNotClaimThatTheSessionHasEnded(t *testing.T) {
 	withRefusedMapping(t, func(t *testing.T, m *refusedMapping) {
 		m.lose()
-		err := m.h.CloseLocks(m.job, 1)
+		err := m.h.CloseLocks(m.t.Context(), 1)
 		if mustBeErr(t, err, fs.ErrFenced); strings.Contains(err.Error(), "session") {
 			t.Error(err)
 		}

@@ -37,9 +37,6 @@ func (h *Handle) replaceContent(ctx context.Context, g Guard, keep *fs.KeepConte
 	}
 	ctx, cancel := context.WithTimeout(h.f.client.Begin(ctx), h.f.cfg.OpTimeout)
 	defer cancel()
-	if err := h.f.writer.JobError(ctx); err != nil {
-		return fs.Attr{}, err
-	}
 	done, _, err := h.f.client.Acquire(ctx, g.Ino, h.Ino()) // both, or two mounts could wait for each other's source
 	if err = h.orLost(ctx, err); fs.CodeOf(err) == fs.CodeNotExist {
 		return fs.Attr{}, fmt.Errorf("%v: %w", err, fs.ErrConflict)

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"sort"
 	"sync"
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/broadcast"
 	"dfs/fs/retry"
 	"dfs/fs/vfs/blobreader"
 	"dfs/fs/vfs/client"
@@ -44,6 +46,7 @@ type Rescue struct {
 	Complete   int    // files that are as programs would have read them
 	Incomplete int    // files of which only the changed parts are saved
 	Failed     int    // files that are not saved
+	LacksRoom  bool   // the cause is a full cluster or quota
 }
 
 // String is for people.
@@ -75,6 +78,30 @@ func (f *FS) Rescues() []Rescue {
 	}
 	return list
 }
+
+// NextRescue returns a channel that is closed when the next rescue is done.
+func (f *FS) NextRescue() <-chan struct{} { return f.rescuer.done.Next() }
+
+// Superseded says which parts of a rescue must not be delivered.
+type Superseded struct {
+	Files []fs.Ino
+	Names bool // all renames, links and symlinks
+}
+
+// SupersededIn returns what has been committed or removed since this process has saved it in a
+// Rescue.Dir.
+func (f *FS) SupersededIn(ctx context.Context, dir string) Superseded {
+	r := f.rescuer
+	r.mu.Lock()
+	saved, isKnown := r.contents[filepath.Base(dir)]
+	r.mu.Unlock()
+	isNeeded := func(ino fs.Ino) bool { return !f.writer.IsSuperseded(ctx, ino) }
+	return Superseded{Files: slices.DeleteFunc(slices.Clone(saved.files), isNeeded),
+		Names: isKnown && !slices.ContainsFunc(saved.names, isNeeded)}
+}
+
+// contents are the inodes of a rescue: those with a copy, and those of which only names are listed.
+type contents struct{ files, names []fs.Ino }
 
 type (
 	// SavedFiles lists what one rescue has saved for one user.
@@ -116,15 +143,17 @@ type rescuer struct {
 	stopFetching context.CancelCauseFunc
 	running      sync.WaitGroup
 	slots        chan struct{} // a token for each running rescue
+	done         broadcast.Change
 
-	mu     sync.Mutex
-	pathOf func(fs.Ino) string
-	last   []*Rescue
-	closed bool
+	mu       sync.Mutex
+	pathOf   func(fs.Ino) string
+	last     []*Rescue
+	contents map[string]contents // of those among last in which no file is missing, by the name of Dir
+	closed   bool
 }
 
 func newRescuer(e *engine) *rescuer {
-	r := &rescuer{engine: e, slots: make(chan struct{}, rescuesRunningMax),
+	r := &rescuer{engine: e, slots: make(chan struct{}, rescuesRunningMax), contents: map[string]contents{},
 		pathOf: func(ino fs.Ino) string { return fmt.Sprintf("(inode %d)", ino) }}
 	r.fetching, r.stopFetching = context.WithCancelCause(context.Background())
 	return r
@@ -165,16 +194,25 @@ func (r *rescuer) start(unsynced []writeback.Unsynced, cause error) {
 	}
 	job := rescuedir.Job{Dirs: r.cfg.RescueDirs, Mount: r.cfg.Mount.Path, Cause: cause, Time: r.cfg.Now(),
 		Root: Identity{Cluster: r.client.Cluster(), Ino: r.client.Root()}}
-	for i := range unsynced {
+	var inos contents
+	for i, u := range unsynced {
 		r.addTo(&job, &unsynced[i])
+		if u.OnlyName {
+			inos.names = append(inos.names, u.Attr.Ino)
+		} else {
+			inos.files = append(inos.files, u.Attr.Ino)
+		}
 	}
 	record := &Rescue{}
+	if len(r.last) >= rescuesKept {
+		delete(r.contents, filepath.Base(r.last[0].Dir))
+	}
 	r.last = append(slices.Clone(r.last[max(0, len(r.last)+1-rescuesKept):]), record)
 	select {
 	case r.slots <- struct{}{}:
 		r.running.Go(func() {
 			defer func() { <-r.slots }()
-			r.save(&job, record)
+			r.save(&job, record, inos)
 		})
 	default:
 		*record = Rescue{Done: true, Failed: len(job.Files)}
@@ -196,7 +234,7 @@ func (r *rescuer) addTo(job *rescuedir.Job, u *writeback.Unsynced) {
 		}})
 }
 
-func (r *rescuer) save(job *rescuedir.Job, record *Rescue) {
+func (r *rescuer) save(job *rescuedir.Job, record *Rescue, inos contents) {
 	ctx, cancel := context.WithCancelCause(r.fetching)
 	defer cancel(nil)
 	defer time.AfterFunc(rescueFetchMax, func() { cancel(errFetchTime) }).Stop()
@@ -209,7 +247,8 @@ func (r *rescuer) save(job *rescuedir.Job, record *Rescue) {
 	})
 	saved, err := job.Save(ctx)
 	result := Rescue{Dir: saved.Dir, Done: true, Complete: saved.Complete, Incomplete: saved.Incomplete,
-		Failed: len(job.Files) - saved.Complete - saved.Incomplete}
+		Failed:    len(job.Files) - saved.Complete - saved.Incomplete,
+		LacksRoom: errors.Is(job.Cause, fs.ErrNoSpace) || errors.Is(job.Cause, fs.ErrQuota)}
 	if err != nil {
 		r.cfg.Logger.Error("cannot save all unsynced files on the local disk", "files", result.Failed, "err", err)
 	}
@@ -220,7 +259,11 @@ func (r *rescuer) save(job *rescuedir.Job, record *Rescue) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	*record = result
+	if result.LacksRoom && result.Failed == 0 && slices.Contains(r.last, record) {
+		r.contents[filepath.Base(result.Dir)] = inos
+	}
 	r.record()
+	r.done.Announce()
 }
 
 // fetch gets ranges of a file's committed content, as it was when the mount changed the file. Blobs
@@ -278,6 +321,23 @@ func (r *rescuer) fetchPiece(ctx context.Context, piece *blobreader.Piece) ([]by
 		}
 	}
 	return r.reader.Fetch(ctx, piece)
+}
+
+// readLayouts implements writeback.Config.ReadLayouts.
+func (e *engine) readLayouts(ctx context.Context, layouts []*fs.Layout, write func([]byte, uint64) error) error {
+	for _, l := range layouts {
+		for _, piece := range blobreader.Pieces(l, fs.Range{To: l.Attr.Size}) {
+			step, cancel := context.WithTimeout(ctx, e.cfg.softTimeout)
+			data, err := e.reader.Fetch(step, &piece)
+			if cancel(); err == nil {
+				err = write(data, piece.Off)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // overlapping returns those of some sorted ranges that overlap r.

@@ -150,7 +150,7 @@ func TestFencedSession_SavesNewFilesBeforeTheNextOneBegins(t *testing.T) {
 func TestFencedSession_DoesNotCallAFileWithLostWritesComplete(t *testing.T) {
 	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
 		h := m.stored("f", []byte("old"))
-		m.writer.Losses().Record(h.Ino(), losses.OfData, fs.ErrNoSpace, nil)
+		m.writer.Losses().Record(h.Ino(), losses.OfData, fs.ErrNoSpace)
 		h.mustWrite(t, []byte("end"), 10)
 		r := m.fence()
 		wantCounts(t, r, 0, 1)

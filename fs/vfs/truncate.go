@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"dfs/fs"
-	"dfs/fs/vfs/internal/stride"
+	"dfs/fs/vfs/stride"
 	"dfs/fs/vfs/writeback"
 )
 
@@ -26,6 +26,7 @@ func (f *FS) truncateInSteps(ctx context.Context, s fs.Setattr) (a fs.Attr, err 
 	}
 	// The call has succeeded, and the leader frees what this loop leaves. But the caller waits
 	// here, where no time-out applies, so that its next write need not.
+	ctx = WithRequest(ctx, 0)
 	for t.hasTail && err == nil && ctx.Err() == nil {
 		err = steps.Do(ctx, func(ctx context.Context) error { return t.commit(ctx, fs.Setattr{Set: fs.SetTail}) })
 	}

@@ -44,7 +44,7 @@ func (h *Handle) appends() bool { return h.flags&syscall.O_APPEND != 0 }
 // beginWrite begins a request that changes the file. The request gets its origin first: a handle
 // that is usable afterwards has lost no lock with an earlier session.
 func (h *Handle) beginWrite(ctx context.Context) (context.Context, error) {
-	ctx, err := h.f.writer.BeginChange(ctx)
+	ctx, err := h.f.client.BeginChange(ctx)
 	if err = cmp.Or(err, h.canWrite()); err != nil {
 		return ctx, err
 	}

@@ -398,7 +398,7 @@ func wireTx(c *wire.Coder, t *fs.Tx) {
 	wireTxID(c, &t.ID)
 	wire.Uint(c, &t.Epoch)
 	c.Uint64(&t.Done)
-	wire.Slice(c, &t.Ops, wireOp)
+	wire.Slice(c, &t.Ops, WireOp)
 	wire.Slice(c, &t.Blobs, WireBlobInfo)
 	wire.Int(c, &t.Replicas)
 }

@@ -46,7 +46,7 @@ func (d *Delta) wire(c *wire.Coder) {
 		wireName(c, &f.At.Dir, &f.At.Name)
 	})
 	wire.Slice(c, &d.Blobs, WireBlobInfo)
-	wire.Slice(c, &d.Ops, wireOp)
+	wire.Slice(c, &d.Ops, WireOp)
 	c.Bool(&d.Empty)
 }
 

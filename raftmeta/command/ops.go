@@ -34,6 +34,7 @@ var opTypes = []reflect.Type{
 	18: reflect.TypeFor[fs.KeepContent](),
 	19: reflect.TypeFor[fs.CheckName](),
 	20: reflect.TypeFor[fs.EmptyTrash](),
+	21: reflect.TypeFor[fs.Promise](),
 }
 
 // OpTypes returns the struct types of all operations, for tests that must cover each of them.
@@ -43,7 +44,8 @@ func kindOf(op fs.Op) opKind { return opKind(kindIn(opTypes, op)) }
 
 func newOp(k opKind) fs.Op { return newOfKind[fs.Op](opTypes, int(k)) }
 
-func wireOp(c *wire.Coder, p *fs.Op) {
+// WireOp encodes or decodes an operation.
+func WireOp(c *wire.Coder, p *fs.Op) {
 	var k opKind
 	if !c.Decoding() {
 		k = kindOf(*p)
@@ -151,6 +153,10 @@ func wireOp(c *wire.Coder, p *fs.Op) {
 		c.Uint64(&o.Length)
 		wire.Uint(c, &o.Replaces)
 		c.Bool(&o.Part)
+	case *fs.Promise:
+		wire.Uint(c, &o.Ino)
+		c.Uint64(&o.Bytes)
+		c.Uint64(&o.End)
 	case *fs.KeepContent:
 		wire.Uint(c, &o.Ino)
 		wireName(c, &o.Parent, &o.Name)

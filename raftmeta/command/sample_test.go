@@ -35,6 +35,7 @@ func ops() []fs.Op {
 		&fs.KeepContent{Ino: 1, Parent: 2, Name: "n", Copy: 3, Time: 4, Large: true},
 		&fs.CheckName{Parent: 1, Name: "n", Ino: 2},
 		&fs.EmptyTrash{Dir: 1, Owner: 2, Time: 3},
+		&fs.Promise{Ino: 1, Bytes: 2, End: 3},
 	}
 }
 

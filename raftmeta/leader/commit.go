@@ -71,6 +71,14 @@ func (m committer) commandFor(tx *fs.Tx, level uint64) *command.Tx {
 
 // Abort implements fs.Committer.
 func (l *Leader) Abort(ctx context.Context, epoch fs.Epoch, tx fs.TxID) (*fs.TxResult, error) {
+	if epoch == 0 {
+		return readValue(ctx, l, func(v *readView) (*fs.TxResult, error) {
+			if was, err := v.WasCommittedLast(tx); was || err != nil {
+				return &fs.TxResult{}, err
+			}
+			return &fs.TxResult{Err: fs.CodeAborted}, nil
+		})
+	}
 	if err := l.mayUse(ctx, fs.Session{ID: tx.Session, Epoch: epoch}); err != nil {
 		return nil, fmt.Errorf("abort: %w", err)
 	}

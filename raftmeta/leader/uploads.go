@@ -14,21 +14,31 @@ import (
 
 const claimPause = 50 * time.Millisecond
 
-// claimAnnounced waits until an fs.Announce takes no room that mounts have reserved: they would lose
-// writes that have succeeded. The room is not reserved again until the caller calls release, which it
-// must do after an error, too. ErrBusy: the reservations have not ended within shortWait, which is less
-// than one attempt of an RPC may take. The session asks again.
+// claimAnnounced waits until an fs.Announce or fs.Promise takes no room that mounts have reserved:
+// they would lose writes that have succeeded. The room is not reserved again until the caller calls
+// release, which it must do after an error, too. ErrBusy: the reservations have not ended within
+// shortWait, which is less than one attempt of an RPC may take. The session asks again.
 func (l *Leader) claimAnnounced(ctx context.Context, s fs.Session, tx *fs.Tx) (release func(), _ error) {
 	release = func() {}
 	if len(tx.Ops) != 1 {
 		return release, nil
 	}
-	op, is := tx.Ops[0].(*fs.Announce)
-	if !is {
+	var ino fs.Ino
+	var growth func() (uint64, error)
+	// partial: the other operations use the reservations of their mounts
+	switch op := tx.Ops[0].(type) {
+	case *fs.Announce:
+		ino, growth = op.Ino, func() (uint64, error) { return l.announcedGrowth(op) }
+	case *fs.Promise:
+		ino, growth = op.Ino, func() (uint64, error) { return l.promisedGrowth(op) }
+	default:
 		return release, nil
 	}
 	read := func() ([]reservations.Account, error) {
-		quotas, err := l.quotasOf(&fs.Addition{Ino: op.Ino})
+		quotas, err := localValue(l, func(v state.View) ([]state.Payer, error) {
+			_, payers, err := v.PayersOfAddition(&fs.Addition{Ino: ino})
+			return payers, err
+		})
 		return accountsOf(quotas), unlessGone(err)
 	}
 	accounts, err := read()
@@ -36,11 +46,11 @@ func (l *Leader) claimAnnounced(ctx context.Context, s fs.Session, tx *fs.Tx) (r
 		return release, err
 	}
 	if s.HidesFiles() {
-		if _, err := l.payers(ctx, s, &fs.Addition{Ino: op.Ino}); err != nil {
+		if _, err := l.payers(ctx, s, &fs.Addition{Ino: ino}); err != nil {
 			return release, unlessGone(err)
 		}
 	}
-	bytes, err := l.announcedGrowth(op)
+	bytes, err := growth()
 	if bytes == 0 || err != nil {
 		return release, err
 	}
@@ -64,6 +74,11 @@ func (l *Leader) announcedGrowth(op *fs.Announce) (uint64, error) {
 	}
 	credit, err := localValue(l, func(v state.View) (uint64, error) { return v.Credit(op.Ino, op.Replaces) })
 	return op.Length - min(op.Length, credit), unlessGone(err)
+}
+
+func (l *Leader) promisedGrowth(op *fs.Promise) (uint64, error) {
+	bytes, err := localValue(l, func(v state.View) (uint64, error) { return v.GrowthBy(op) })
+	return bytes, unlessGone(err)
 }
 
 // unlessGone leaves an inode that does not exist for the session to the state machine.

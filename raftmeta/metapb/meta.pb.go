@@ -4144,6 +4144,7 @@ type LockClaim struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Locks         []*Lock                `protobuf:"bytes,1,rep,name=locks,proto3" json:"locks,omitempty"`
 	Seq           uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	Died          uint64                 `protobuf:"varint,3,opt,name=died,proto3" json:"died,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4188,6 +4189,13 @@ func (x *LockClaim) GetLocks() []*Lock {
 func (x *LockClaim) GetSeq() uint64 {
 	if x != nil {
 		return x.Seq
+	}
+	return 0
+}
+
+func (x *LockClaim) GetDied() uint64 {
+	if x != nil {
+		return x.Died
 	}
 	return 0
 }
@@ -10953,10 +10961,11 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\bconflict\x18\x02 \x01(\v2\x11.dfs.meta.v1.LockR\bconflict\x12\x10\n" +
 	"\x03own\x18\x03 \x01(\bR\x03own\x12%\n" +
 	"\x0eopen_elsewhere\x18\x04 \x01(\bR\ropenElsewhere\x12\x1c\n" +
-	"\tdelegated\x18\x05 \x01(\bR\tdelegated\"F\n" +
+	"\tdelegated\x18\x05 \x01(\bR\tdelegated\"Z\n" +
 	"\tLockClaim\x12'\n" +
 	"\x05locks\x18\x01 \x03(\v2\x11.dfs.meta.v1.LockR\x05locks\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"6\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +
+	"\x04died\x18\x03 \x01(\x04R\x04died\"6\n" +
 	"\fLocksRequest\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"y\n" +

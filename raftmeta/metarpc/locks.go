@@ -79,11 +79,11 @@ func toLockClaim(c fs.LockReclaim) *metapb.LockClaim {
 	if c.Seq == 0 && c.Locks == nil {
 		return nil
 	}
-	return &metapb.LockClaim{Locks: each(c.Locks, toLock), Seq: c.Seq}
+	return &metapb.LockClaim{Locks: each(c.Locks, toLock), Seq: c.Seq, Died: c.Died}
 }
 
 func fromLockClaim(c *metapb.LockClaim) fs.LockReclaim {
-	return fs.LockReclaim{Locks: each(c.GetLocks(), fromLock), Seq: c.GetSeq()}
+	return fs.LockReclaim{Locks: each(c.GetLocks(), fromLock), Seq: c.GetSeq(), Died: c.GetDied()}
 }
 
 func toLockList(l *fs.LockList) *metapb.LocksReply {

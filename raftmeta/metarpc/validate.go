@@ -71,12 +71,7 @@ func checkTxID(t *metapb.TxID) error {
 	return nil
 }
 
-func checkAbort(r *metapb.AbortRequest) error {
-	if r.GetEpoch() == 0 {
-		return invalid("epoch 0")
-	}
-	return checkTxID(r.GetTx())
-}
+func checkAbort(r *metapb.AbortRequest) error { return checkTxID(r.GetTx()) }
 
 func checkMount(m *metapb.Mount) error {
 	for _, text := range [][]byte{m.GetHost(), m.GetPath(), m.GetVersion()} {

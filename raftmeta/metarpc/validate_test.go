@@ -76,10 +76,6 @@ func TestServer_RefusesMalformedRequests(t *testing.T) {
 			_, err := m.Abort(ctx, &metapb.AbortRequest{Epoch: 1})
 			return err
 		}, fs.ErrInvalid},
-		"abort without an epoch": {func() error {
-			_, err := m.Abort(ctx, &metapb.AbortRequest{Tx: &metapb.TxID{Session: 1, Seq: 1}})
-			return err
-		}, fs.ErrInvalid},
 		"token of a short id": {func() error {
 			_, err := c.RevokeToken(ctx, &metapb.RevokeTokenRequest{Id: "x"})
 			return err

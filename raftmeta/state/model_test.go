@@ -127,10 +127,11 @@ func TestApply_AgreesWithTheModelOverLongRuns(t *testing.T) {
 	t.Log(codes)
 	wanted := []string{"MakeStripe", "DissolveStripe", "end of a stripe", "changed policies of blobs"}
 	for _, op := range command.OpTypes() {
-		// Check changes nothing. RemoveTree has TestTrash_AgreesWithItsModel, and HoldSnapshot stage_test.go.
-		// The model has no quotas and no trash, so Announce and KeepContent have uploads_test.go, and
-		// EmptyTrash has trashowners_test.go.
-		if !slices.Contains([]string{"Check", "RemoveTree", "HoldSnapshot", "EmptyTrash", "Announce", "KeepContent"}, op.Name()) {
+		// Check changes nothing. RemoveTree has TestTrash_AgreesWithItsModel, and HoldSnapshot
+		// stage_test.go. The model has no quotas and no trash, so Announce, Promise and KeepContent
+		// have uploads_test.go, and EmptyTrash has trashowners_test.go.
+		if !slices.Contains([]string{"Check", "RemoveTree", "HoldSnapshot", "EmptyTrash", "Announce", "Promise",
+			"KeepContent"}, op.Name()) {
 			wanted = append(wanted, op.Name())
 		}
 	}

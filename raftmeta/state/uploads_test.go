@@ -122,3 +122,21 @@ func TestParts_BecomeNoLastingFileBeyondTheQuota(t *testing.T) {
 		c.ok(publish...)
 	}
 }
+
+func TestPromise_CountsUntilItIsWrittenOrTakenBack(t *testing.T) {
+	c := withUploads(t)
+	c.make(fs.TypeRegular, 2, 7, "g")
+	c.refused(fs.CodeInvalid, &fs.Promise{Ino: 2, Bytes: 1, End: 1})
+	c.refused(fs.CodeQuota, &fs.Promise{Ino: 7, Bytes: 1<<64 - 1, End: 1<<64 - 1})
+	c.ok(&fs.Promise{Ino: 7, Bytes: 4, End: 4}, &fs.Promise{Ino: 7, Bytes: 6, End: 10}, &fs.Promise{Ino: 7, Bytes: 10, End: 10})
+	c.refused(fs.CodeQuota, writeZeros(4, 1))
+	c.ok(&fs.Setattr{Ino: 7, Set: fs.SetSize, Size: 10}, writeZeros(7, 8))
+	c.uses(treeID(2), 50, 6)
+	c.ok(&fs.Allocate{Ino: 7, Mode: fs.AllocatePunch, KeepSize: true, Off: 7, Len: 100})
+	c.uses(treeID(2), 47, 6)
+	c.ok(&fs.Promise{Ino: 7, Bytes: 3, End: 10}, &fs.Setattr{Ino: 7, Set: fs.SetSize, Size: 8})
+	c.uses(treeID(2), 48, 6)
+	c.ok(&fs.Unlink{Parent: 2, Name: "g"})
+	c.reapAll(7)
+	c.uses(treeID(2), 40, 5)
+}

@@ -19,7 +19,7 @@ const backupWindow = 1 << 19
 const notInBackups = string(record.KeyHistory) + string(record.KeySnapshot) + string(record.KeyTrash) +
 	string(record.KeyOrphan) + string(record.KeyYoung) + string(record.KeyUncoded) + string(record.KeyReplica) +
 	string(record.KeyUnderReplicated) + string(record.KeyMisplaced) + string(record.KeyGarbage) +
-	string(record.KeyResult) + string(record.KeyLogin) + string(record.KeyToken)
+	string(record.KeyResult) + string(record.KeyCommitted) + string(record.KeyLogin) + string(record.KeyToken)
 
 // EachBackupRecord calls fn for the records that a restore reads, in the order of their keys. They describe
 // the files of a snapshot, or the present ones for "". Snapshots, the trash, the data of orphans and the

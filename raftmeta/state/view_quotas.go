@@ -224,8 +224,8 @@ func (v View) PayersOfAddition(of *fs.Addition) (tree fs.Ino, list []Payer, err 
 	return i.Tree, list, err
 }
 
-// Prepaid returns by how many bytes an upload can grow before its quotas count more; see fs.Announce.
-// whole says that this is all that the upload still lacks.
+// Prepaid returns by how many bytes a file can grow before its quotas count more; see fs.Announce and
+// fs.Promise. whole says that this is all that an upload still lacks.
 func (v View) Prepaid(ino fs.Ino) (bytes uint64, whole bool, _ error) {
 	i, err := v.inode(ino)
 	if err != nil {
@@ -234,7 +234,16 @@ func (v View) Prepaid(ino fs.Ino) (bytes uint64, whole bool, _ error) {
 	if i.Size < i.Upload.Length {
 		return i.Upload.Length - i.Size, true, nil
 	}
-	return i.Upload.Credit - min(i.Upload.Credit, i.Used), false, nil
+	return max(i.Upload.Credit, i.Promised, i.Used) - i.Used, false, nil
+}
+
+// GrowthBy returns for how many bytes more a file counts after an operation.
+func (v View) GrowthBy(o *fs.Promise) (uint64, error) {
+	i, err := v.inode(o.Ino)
+	if err != nil {
+		return 0, err
+	}
+	return i.GrowthBy(o), nil
 }
 
 // Credit returns the bytes that an upload need not pay if it replaces a file; see fs.Announce.

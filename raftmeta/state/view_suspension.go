@@ -66,16 +66,8 @@ func (v View) isCurrent(s *SessionRecord, b fs.Base, own fs.Attr) (bool, error) 
 // ownChanges returns the newest attributes in the stored results of a session. Their replies may be
 // lost.
 func (v View) ownChanges(id fs.SessionID) (map[fs.Ino]fs.Attr, error) {
-	newest, prefix := map[fs.Ino]fs.Attr{}, record.Key1(record.KeyResult, uint64(id))
-	return newest, record.Scan(v.r, prefix, record.PrefixEnd(prefix), func(key, _ []byte) (bool, error) {
-		seq, err := record.KeyNumber(key, len(prefix))
-		if err != nil {
-			return false, err
-		}
-		tx, err := record.ReadResult(v.r, fs.TxID{Session: id, Seq: seq})
-		if err != nil {
-			return false, err
-		}
+	newest := map[fs.Ino]fs.Attr{}
+	return newest, record.EachResult(v.r, id, func(_ fs.TxID, tx *fs.TxResult) {
 		for _, r := range tx.Results {
 			for _, a := range []fs.Attr{r.Attr, r.Parent, r.Replaced} {
 				if a.Version > newest[a.Ino].Version {
@@ -83,6 +75,14 @@ func (v View) ownChanges(id fs.SessionID) (map[fs.Ino]fs.Attr, error) {
 				}
 			}
 		}
-		return true, nil
 	})
+}
+
+// WasCommittedLast reports whether a transaction is among the last ones of its session, and was
+// committed.
+func (v View) WasCommittedLast(tx fs.TxID) (bool, error) {
+	if r, err := record.ReadResult(v.r, tx); r != nil || err != nil { // the mount has given the session up
+		return err == nil && r.Err == fs.CodeOK, err
+	}
+	return record.Get(v.r, record.CommittedKey(tx), &record.Empty{})
 }

@@ -20,6 +20,7 @@ var failpoints = []string{
 	"restart.prepare", "restore.filled", "restore.pair", "schedule.hurry", "snapshot.persist", "stage.before",
 	"state.catchup", "state.drop", "state.read", "takeover.left", "takeover.mount.after", "takeover.mount.before",
 	"takeover.prepared", "takeover.start", "term.prepare", "trash.start",
+	"deliver.decide.before", "deliver.decide.after",
 	"rescue.filled", "rescue.publish", "rescue.published", "rescue.rename", "rescue.recorded",
 	// raftmeta/memleader
 	"abort", "allocinos", "attach", "beat", "closesession", "commit", "commit.answer", "getattr", "getxattr",

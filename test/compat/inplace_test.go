@@ -23,13 +23,13 @@ func TestOldMount_IsUpgradedInPlace(t *testing.T) {
 			c.WaitFormed(1)
 			c.awaitLevel(state.NewestLevel)
 		})
-		m.Sh(stepTime, harness.Program(t, "dfs")+" sync .")
+		m.Sh(stepTime, "seq 30000 >unsynced")
 		m.KillWorker()
 		if program, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", m.WorkerPID())); program != harness.Program(t, "dfsmount") {
 			t.Errorf("the worker after a crash is %q: %v", program, err)
 		}
 		for _, m := range []*harness.Mount{m, other} {
-			m.Sh(stepTime, written+`; printf 'before\nafter\n' | cmp - open`)
+			m.Sh(stepTime, written+`; printf 'before\nafter\n' | cmp - open; seq 30000 | cmp - unsynced`)
 		}
 		m.Unmount()
 	})

@@ -24,7 +24,7 @@ type workload struct {
 }
 
 var workloads = []workload{
-	{"create", nil, createFiles, cost{18, 4, 7, 51_190, 5614, 5036, 148_000, 47_040_000}},
+	{"create", nil, createFiles, cost{18, 4, 7, 51_190, 5614, 5036, 144_000, 47_040_000}},
 	{"unpack", nil, unpackFiles, cost{18, 4, 7, 91_070, 6619, 5040, 183_000, 50_000_000}},
 	{"read", createFiles, readFiles, cost{8, 20, 1, 20_880, 9529, 1002, 145_400, 35_800_000}},
 	{"remove", createFiles, removeFiles, cost{20, 0, 5, 17_800, 19_700, 11_020, 292_700, 26_550_000}},

@@ -140,7 +140,7 @@ func TestKilledWorker_LosesNoChangeOfNamesByNFS(t *testing.T) {
 	}
 }
 
-func TestKilledWorker_ClientsLearnThatTheirLocksAreLost(t *testing.T) {
+func TestEndedSession_ClientsLearnThatTheirLocksAreLost(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.a.startSamba()
@@ -156,6 +156,11 @@ func TestKilledWorker_ClientsLearnThatTheirLocksAreLost(t *testing.T) {
 		c.do("lock exclusive 0 10")
 	}
 	s.a.own.KillWorker()
+	for _, c := range clients {
+		c.do("write 0 old")
+		c.wantContent(c.file, "old")
+	}
+	s.a.own.EndSession()
 	for _, c := range clients {
 		c.wantError(c.ioError, "write 0 late")
 		_, _ = c.try("close") // may report the loss once more

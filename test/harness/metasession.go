@@ -157,7 +157,10 @@ func DialMeta(t testing.TB, addrs string) *metarpc.Client {
 
 // EndSession has the leader end the session of a mount that is stopped meanwhile, and waits for the
 // next session. It works only without TLS.
-func (m *Mount) EndSession() {
+func (m *Mount) EndSession() { m.EndSessionAnd(func() {}) }
+
+// EndSessionAnd is EndSession that calls meanwhile before the mount continues.
+func (m *Mount) EndSessionAnd(meanwhile func()) {
 	t := m.cluster.t
 	t.Helper()
 	old := m.sessionAfter(0)
@@ -165,9 +168,11 @@ func (m *Mount) EndSession() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	err := DialMeta(t, m.cluster.Addrs()).CloseSession(ctx, old)
-	if m.Signal(syscall.SIGCONT); err != nil {
-		t.Fatal(err)
+	if err == nil {
+		meanwhile()
 	}
+	m.Signal(syscall.SIGCONT)
+	must.Succeed(t, err)
 	m.sessionAfter(old.ID)
 }
 
@@ -186,4 +191,11 @@ func (m *Mount) sessionAfter(old fs.SessionID) (found fs.Session) {
 		return fmt.Errorf("%s has no session after %d", m.Dir, old)
 	})
 	return found
+}
+
+// MountThatSaves is Mount for a mount that saves the work of an ended session on the local disk, as
+// if the cluster had refused it.
+func (c *Cluster) MountThatSaves(flags ...string) *Mount {
+	c.t.Helper()
+	return c.MountWith([]string{"DFS_FAILPOINTS=deliver.decide.before=refuse"}, flags...)
 }

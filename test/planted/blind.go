@@ -158,9 +158,6 @@ var blindFaults = []fault{
 				"(decidesCode(b.Policy) || e.isTooWeak(s.code, &b)) && ",
 				"decidesCode(b.Policy) && "},
 		}},
-	{"the ledger notes unflushed data only in a new record", test{"./fs/vfs/writeback", "TestLedgerRecord_Says"}, []edit{
-		{"fs/vfs/writeback/handover.go", "\t}\n\tn.record.Content = n.hasData()", "\t\tn.record.Content = n.hasData()\n\t}"},
-	}},
 	{"the kernel's caches are dropped only at the first expiry",
 		inVFS("TestExpiredLeases_MakeTheKernel"), []edit{
 			{"fs/vfs/cache/kernel.go",
@@ -184,7 +181,7 @@ var blindFaults = []fault{
 	{"refused pages count as a loss of metadata only",
 		inVFS("TestRefusedPages_FailTheMapping"), []edit{
 			{"fs/vfs/writeback/losses.go",
-				"n.reportLoss(err, true, losses.Authors{", "n.reportLoss(err, false, losses.Authors{"},
+				"n.reportLoss(err, true)", "n.reportLoss(err, false)"},
 		}},
 	{"a rename onto a name ignores the flags of that name's directory",
 		test{"./raftmeta/state", "TestFlags_OfADirectoryForbid"}, []edit{

@@ -27,7 +27,7 @@ func allFaults() []fault {
 		list = append(list, fault{b.what, test{b.pkg, b.run}, []edit{{b.file, b.code, b.bad}}})
 	}
 	return slices.Concat(list, pastFaults, rareFaults, observedFaults, mountFaults, blindFaults, healthFaults, workoutFaults,
-		nameFaults, successionFaults, reportFaults, machineFaults, ageFaults, backupFaults, pauseFaults)
+		nameFaults, successionFaults, reportFaults, machineFaults, ageFaults, backupFaults, pauseFaults, acceptedFaults)
 }
 
 func main() {

@@ -5,7 +5,7 @@ func inVFS(run string) test { return test{"./fs/vfs", run} }
 // rareFaults were found by long searches of the simulation. Each has a scripted test or a stored plan.
 var rareFaults = []fault{
 	{"a new session and a new leader wait for each other", inVFS("TestNextSession_OpensAlthough"), []edit{
-		{"fs/vfs/client/session.go", "c.greet(waiting, s)", ""},
+		{"fs/vfs/client/prepare.go", "s.Timeout()/4 //", "s.Timeout()*100 //"},
 	}},
 	{"a read without a lease sees half of a later flush", test{"./raftmeta/leases", "TestLateRead_IsOvertaken"}, []edit{
 		{"fs/lease/queue.go", "own.changed = true", ""},

@@ -2,12 +2,6 @@ package main
 
 // reportFaults make an error or an inotify event untrue.
 var reportFaults = []fault{
-	{"refused stores fail the whole job", inVFS("TestRefusedStores_FailNoOtherCallBeforeFsync"), []edit{
-		{"fs/vfs/writeback/losses.go", "by = n.postponeBlame(err, by)", "n.postponeBlame(err, by)"},
-	}},
-	{"a job never learns of refused stores", inVFS("TestRefusedStores_FailTheJobThatWasNotTold"), []edit{
-		{"fs/vfs/writeback/refusedstores.go", "Blame(n.mappers[i].untold)", "Blame(nil)"},
-	}},
 	{"a writer counts as finished after its flush", inVFS("TestStillWriting_LastsUntilTheFileIsClosedAndCommitted"), []edit{
 		{"fs/vfs/writeback/inode.go", "n.HasWriters() || n.IsUnflushed()", "n.IsUnflushed()"},
 	}},

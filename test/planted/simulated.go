@@ -57,9 +57,6 @@ var pastFaults = []fault{
 	{"an extent stays in the cache when its layout is forgotten", test{"./raftmeta/state", "TestPartial_Forgets"}, []edit{
 		{"raftmeta/state/partial_apply.go", "p.files[i.Ino] = &fileMap{}", ""},
 	}},
-	{"a job is not told of what a crash has lost", inVFS("TestLoss_IsToldToItsJob"), []edit{
-		{"fs/vfs/internal/losses/jobs.go", "if old.Unsynced.Load() {", "if false {"},
-	}},
 	{"a suspended session resumes although its files have changed", inVFS("TestResume_FailsIf"), []edit{
 		{"raftmeta/state/view_suspension.go", "i.ChangedAfter < s.Suspension", "i.ChangedAfter <= s.Suspension"},
 	}},

@@ -13,8 +13,8 @@ var workoutFaults = []fault{
 			"first := Segment{off, l[0].Data[off-l[0].Off:]}",
 			"first := Segment{off, l[0].Data[:l[0].End()-off]}"},
 	}},
-	{"a crash is no new loss for a job that was told of an earlier one", inWorkout("losses"), []edit{
-		{"fs/vfs/internal/losses/jobs.go", "if old.Unsynced.Load() {", "if state == 0 && old.Unsynced.Load() {"},
+	{"a crash forgets that a file has lost data", inWorkout("losses"), []edit{
+		{"fs/vfs/writeback/handover.go", "w.losses.Inherit(changes)", ""},
 	}},
 	{"after a handover all ranges of an owner have one type", inWorkout("locks"), []edit{
 		{"fs/vfs/locktable/handover.go",

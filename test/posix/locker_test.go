@@ -65,8 +65,6 @@ func lockDo(f *os.File, words []string) string {
 		return errnoName(unix.Flock(int(fd), how))
 	}
 	switch verb {
-	case "new-job":
-		return errnoName(unix.Setpgid(0, 0))
 	case "close":
 		return errnoName(f.Close())
 	case "read":

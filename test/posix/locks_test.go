@@ -195,7 +195,6 @@ func TestSignal_ThatRestartsTheCallIsHarmless(t *testing.T) {
 func TestLostSession_MakesHandlesUseless(t *testing.T) {
 	r, first, second := twoMounts(t)
 	a, free, b := newLocker(t, first), newLocker(t, first), newLocker(t, second)
-	a.do("new-job", "ok") // the others lose no write
 	a.do("write x", "ok")
 	a.do("set w 0 0", "ok")
 	free.do("read", "ok")

@@ -71,8 +71,6 @@ func TestLostFiles_AreToldByName(t *testing.T) {
 	}
 	// The new name is lost separately from the data.
 	must.Happen(t, waitMax, "the log names the directory", func() bool { return strings.Contains(r.log.String(), "path=/new/ ") })
-	want(t, "the next change of the job that has lost work", os.Mkdir(dir+"/next", 0o755), unix.EIO)
-	want(t, "its next fsync, of any file", openFile(t, dir+"/untouched/old", os.O_RDONLY).Sync(), unix.EIO)
 	for d, errno := range map[string]unix.Errno{"/new": unix.EIO, "/changed": unix.EIO, "/untouched": 0} {
 		f := openFile(t, dir+d, os.O_RDONLY)
 		want(t, "fsync of "+d, f.Sync(), errno)

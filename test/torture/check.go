@@ -20,6 +20,7 @@ type Round struct {
 	Fault   Fault
 	// Outdated has the reads while a mount was away. They lack its unsynced work, so they are in no history.
 	Outdated []Record
+	Copies   []Copy // at the end of the round
 }
 
 // Slowest describes the operation that took longest.
@@ -31,24 +32,31 @@ func (round *Round) Slowest() string {
 // Fault is the fault that was injected in a round.
 type Fault struct {
 	Name string
-	// Ends is the mount whose session ended at some time between From and To; -1: none. Only its
-	// calls may fail without a definite answer, and only its unsynced changes may be lost.
+	// Ends is the mount whose session or worker ended at some time between From and To; -1: none.
+	// Only its calls may fail without a definite answer. Its unsynced changes may be lost, unless
+	// Late or Resumed is set.
 	Ends     int
 	From, To int64 // times as in a Record
 	Crashed  bool  // that mount has died, and a new one has taken its place before To
-	// Reopened is set if only the worker process of that mount has died, and the next one served before
-	// To. At this time, its programs have opened their files again.
+	Late     bool  // it has delivered these changes after Back, under its next session
+	Back     int64
+	Locks    bool // it may have had a lock in the directory of the round
+	Resumed  bool // only its worker process has died, and the next one went on with the session before To
+	// Reopened is set instead of Resumed if the worker had no redo log. At this time, the programs
+	// of the mount have opened their files again.
 	Reopened int64
 }
 
 // excuses reports whether r may fail without a definite answer.
 func (round *Round) excuses(r *Record) bool {
 	switch f := round.Fault; {
-	case r.Mount != f.Ends:
+	case r.Mount != f.Ends || r.Return < f.From:
 		return false
+	case f.Resumed:
+		return round.wasInFlight(r)
 	case f.Reopened == 0:
 		return !f.Crashed || r.Call < f.To
-	case r.Return < f.From || r.Errno != syscall.EIO && r.Path == "":
+	case r.Errno != syscall.EIO && r.Path == "":
 		return false
 	case r.Errno == syscall.EIO && (round.closeMayReportLoss(r) || round.mayTellJob(r)):
 		return true
@@ -75,6 +83,7 @@ type Result struct {
 	Steps      int          // of the operations on trees
 	Stale      int          // calls that returned ESTALE, see DESIGN.md
 	InDoubt    int          // failed operations that may or may not have taken effect
+	Copies     int          // conflict copies
 	Violations []string
 
 	undecided []history
@@ -91,6 +100,7 @@ func (t *Result) Add(other Result) {
 	t.Steps += other.Steps
 	t.Stale += other.Stale
 	t.InDoubt += other.InDoubt
+	t.Copies += other.Copies
 	t.undecided = append(t.undecided, other.undecided...)
 	t.Violations = append(t.Violations, other.Violations...)
 }
@@ -106,7 +116,7 @@ func (t *Result) Total() int {
 
 // Check compares a round with the models.
 func Check(round *Round) Result {
-	t := Result{Ops: map[Kind]int{}}
+	t := Result{Ops: map[Kind]int{}, Copies: len(round.Copies)}
 	title := fmt.Sprintf("round %d (%s; fault: %s): ", round.Number, round.Focus, round.Fault.Name)
 	for _, records := range [][]Record{round.Records, round.Outdated} {
 		for i := range records {
@@ -118,6 +128,9 @@ func Check(round *Round) Result {
 				t.checkAnswer(title, &r.Steps[k], round)
 			}
 		}
+	}
+	if len(round.Copies) > 0 && !round.Fault.Late {
+		t.Violations = append(t.Violations, fmt.Sprintf("%sconflict copies without late work: %v", title, round.Copies))
 	}
 	for _, h := range round.histories() {
 		h.of = title + h.of
@@ -135,7 +148,7 @@ func (t *Result) checkAnswer(title string, r *Record, round *Round) {
 		t.Violations = append(t.Violations, fmt.Sprintf("%s%s failed", title, r))
 	case !r.outcomeKnown():
 		t.InDoubt++
-	case r.Errno == syscall.ESTALE && r.Mount != round.Fault.Ends:
+	case r.Errno == syscall.ESTALE && (r.Mount != round.Fault.Ends || round.Fault.Resumed):
 		t.Violations = append(t.Violations, fmt.Sprintf("%s%s: a local disk has no such error", title, r))
 	case r.Errno == syscall.ESTALE:
 		t.Stale++
@@ -168,8 +181,8 @@ func (t *Result) judge(h history, most time.Duration) {
 		t.undecided = append(t.undecided, h)
 	case porcupine.Illegal:
 		_, info := porcupine.CheckOperationsVerbose(h.model, h.ops, checkMax)
-		t.Violations = append(t.Violations, fmt.Sprintf("%s: no order of these operations can produce their results:\n%s",
-			h.of, explain(h.ops, info)))
+		t.Violations = append(t.Violations, fmt.Sprintf("%s: no order of these operations can produce their results:\n%s%s",
+			h.of, explain(h.ops, info), describeCopies(h.copies)))
 	}
 }
 
@@ -180,6 +193,7 @@ type history struct {
 	ops   []porcupine.Operation
 	// unseen reports whether no read has returned the value of a failed write. The field may be nil.
 	unseen func(*Record) bool
+	copies []Copy // that the model knows
 }
 
 // check first tries without the unseen changes, because each of them doubles the search. An order of
@@ -208,10 +222,10 @@ func (round *Round) histories() []history {
 		switch r := &round.Records[i]; {
 		case r.onTree():
 			for k := range r.Steps {
-				steps = append(steps, &r.Steps[k])
+				steps = append(steps, r.Steps[k].definite())
 			}
 		case r.onContent():
-			content[r.File] = append(content[r.File], r.parts()...)
+			content[r.File] = append(content[r.File], r.definite().parts()...)
 		default:
 			names = append(names, r.parts()...)
 		}
@@ -221,21 +235,36 @@ func (round *Round) histories() []history {
 			part.Return = round.linkCountValidUntil(part)
 		}
 	}
-	fenced := round.Fault.Ends
-	all := append(splitTrees(steps, fenced), newHistory("names", namesModel{fenced}.model(), names))
+	l := round.lapse()
+	all := append(splitTrees(steps, l, round.copiesWith(Copy.isOfTree)), round.historyOfNames(names, l))
 	for f, records := range content {
-		m := newContentModel(f, fenced, records)
+		m := newContentModel(f, l, records, round.copiesWith(func(c Copy) bool { return c.isOf(f) }))
+		m.isGuarded = round.Fault.Locks
 		h := newHistory(fmt.Sprint("file ", f), m.model(), records)
-		h.unseen = m.unseen
+		h.unseen, h.copies = m.unseen, m.copies
 		all = append(all, h)
 	}
-	if fenced >= 0 {
-		ended := &Record{Op: Op{Kind: fence}, Mount: fenced, Call: round.Fault.From, Return: round.Fault.To}
+	if l.fenced >= 0 {
+		ended := &Record{Op: Op{Kind: fence}, Mount: l.fenced, Call: round.Fault.From, Return: round.Fault.To}
 		for i := range all {
 			all[i].add(ended)
 		}
 	}
 	return all
+}
+
+func (round *Round) historyOfNames(records []*Record, l lapse) history {
+	m := namesModel{lapse: l, copies: round.copiesWith(Copy.isOfName)}
+	h := newHistory("names", m.model(), records)
+	if l.isLate {
+		end := round.Fault.To
+		for _, r := range records {
+			end = max(end, r.Return)
+		}
+		h.add(&Record{Op: Op{Kind: collected}, Call: end + 1, Return: end + 1})
+		h.copies = m.copies
+	}
+	return h
 }
 
 func newHistory(of string, model porcupine.Model, records []*Record) history {
@@ -346,6 +375,13 @@ func explain(ops []porcupine.Operation, info porcupine.LinearizationInfo) string
 		describe(b, "? ", op, began)
 	}
 	return b.String()
+}
+
+func describeCopies(copies []Copy) (text string) {
+	for _, c := range copies {
+		text += fmt.Sprintf("  conflict copy %s: ino %d size %d %v\n", c.Path, c.Ino, c.Size, c.Values)
+	}
+	return text
 }
 
 // describe prints one operation with its times.

@@ -88,14 +88,14 @@ func (w *worker) doContent(r *Record) error {
 func (w *worker) onFile(f *openFile, r *Record) error {
 	switch at := layouts[r.File].offset(r.Slot); r.Kind {
 	case Write:
-		return w.write(f.fd, r.Op, at)
+		return w.write(f.fd, r, at)
 	case Append:
-		return w.write(f.append, r.Op, atTheEnd)
+		return w.write(f.append, r, atTheEnd)
 	case Truncate:
-		if err := unix.Ftruncate(f.fd, at); err != nil || !r.Op.Sync {
+		if err := unix.Ftruncate(f.fd, at); err != nil {
 			return err
 		}
-		return unix.Fsync(f.fd)
+		return r.accept(f.fd)
 	case Read:
 		if r.Cached {
 			return w.read(f.readOnly, r, r.Slot)
@@ -126,10 +126,10 @@ func (w *worker) onFile(f *openFile, r *Record) error {
 // atTheEnd is the offset of a write to a descriptor with O_APPEND.
 const atTheEnd = -1
 
-// write fills the slots of op with one system call.
-func (w *worker) write(fd int, op Op, at int64) (err error) {
-	l := layouts[op.File]
-	b := encode(w.buffer[:l.end(op.Slot+op.More)-l.offset(op.Slot)], op.Value)
+// write fills the slots of r with one system call.
+func (w *worker) write(fd int, r *Record, at int64) (err error) {
+	l := layouts[r.File]
+	b := encode(w.buffer[:l.end(r.Slot+r.More)-l.offset(r.Slot)], r.Value)
 	var n int
 	if at == atTheEnd {
 		n, err = unix.Write(fd, b)
@@ -143,7 +143,14 @@ func (w *worker) write(fd int, op Op, at int64) (err error) {
 		return syscall.EIO
 	case n != len(b):
 		return fmt.Errorf("%d of %d bytes written", n, len(b))
-	case op.Sync:
+	}
+	return r.accept(fd)
+}
+
+// accept records that a change has succeeded, and syncs it if the operation says so.
+func (r *Record) accept(fd int) error {
+	r.Accepted = true
+	if r.Op.Sync {
 		return unix.Fsync(fd)
 	}
 	return nil

@@ -42,26 +42,45 @@ func (c content) cut(slot int, l layout) content {
 	return content{l.offset(slot), values}
 }
 
-// contentState is the state of a file, as a list of versions. The last version is the current
-// content. The first one is durable. If the session of the fenced mount ends, any of the versions
-// may remain.
-type contentState []content
+// contentState is the state of a file, as a list of versions. The first one is durable. The others
+// are the unsynced changes of the fenced mount.
+type contentState struct {
+	versions []revision
+	// isEnded says that the session of that mount has ended. Before, everybody sees the last
+	// version. Now the other mounts see the first, and the rest has yet to arrive.
+	isEnded bool
+}
 
-// contentModel is the model of a file. fenced is the mount whose session ends, so that its unsynced
-// changes may be lost; -1: none.
+// revision is a version of a file, with the change that has made it.
+type revision struct {
+	content
+	first, end int   // the slots that the change has written
+	syncedAt   int64 // when the fsync of the change has returned; 0: it has none
+}
+
+// contentModel is the model of a file.
 type contentModel struct {
+	lapse
 	layout layout
-	fenced int
 	// read has the slot of each value that somebody has read. It spares the checker the orders of
 	// concurrent changes that nobody could tell apart, and those that a later read will refute.
 	read map[uint32]int
+
+	copies    []Copy // in which late changes may end
+	isGuarded bool   // they may end there although nobody else has changed the file, because of a lock
+	isOrphan  bool   // they may be dropped, because their mount may have known that the file is removed
 }
 
 // unread stands in the model for all values that nobody has read.
 const unread = math.MaxUint32
 
-func newContentModel(file, fenced int, records []*Record) contentModel {
-	m := contentModel{layouts[file], fenced, map[uint32]int{}}
+func newContentModel(file int, l lapse, records []*Record, copies []Copy) contentModel {
+	m := contentModel{lapse: l, layout: layouts[file], read: map[uint32]int{}, copies: copies}
+	for _, c := range copies {
+		for slot, value := range c.Values {
+			m.read[value] = slot
+		}
+	}
 	for _, r := range records {
 		first := r.Slot
 		if r.Kind == Count {
@@ -90,44 +109,64 @@ func (m contentModel) unseen(r *Record) bool {
 func (m contentModel) model() porcupine.Model {
 	seed := maphash.MakeSeed()
 	n := porcupine.NondeterministicModel{
-		Init: func() []any { return []any{fileState{versions: contentState{{}}}} },
+		Init: func() []any { return []any{fileState{contentState: contentState{versions: []revision{{}}}}} },
 		Step: func(state, input, _ any) []any {
 			var next []any
-			for _, s := range m.stepFile(state.(fileState), input.(*Record)) {
-				next = append(next, s)
+			r := input.(*Record)
+			for _, before := range m.arrivals(state.(fileState), r) {
+				for _, s := range m.stepFile(before, r) {
+					next = append(next, s)
+				}
 			}
 			return next
 		},
 		Equal: func(a, b any) bool {
 			x, y := a.(fileState), b.(fileState)
-			return slices.Equal(x.versions, y.versions) && slices.Equal(x.scans, y.scans)
+			return x.isEnded == y.isEnded && slices.Equal(x.versions, y.versions) && slices.Equal(x.scans, y.scans)
 		},
 		Hash: func(state any) uint64 {
-			s := state.(fileState).versions
-			return maphash.String(seed, s.now().values) + uint64(s.now().size) + uint64(len(s))<<32
+			s := state.(fileState)
+			return maphash.String(seed, s.now().values) + uint64(s.now().size) + uint64(len(s.versions))<<32
 		},
 	}
 	return n.ToModel()
 }
 
-func (s contentState) now() content { return s[len(s)-1] }
+// now returns what a call sees.
+func (s contentState) now() content {
+	if s.isEnded {
+		return s.versions[0].content
+	}
+	return s.versions[len(s.versions)-1].content
+}
 
-// persist returns s after all changes have become durable.
-func (s contentState) persist() contentState { return s[len(s)-1:] }
+// only returns s with one version.
+func (s contentState) only(c content) contentState {
+	return contentState{[]revision{{content: c}}, s.isEnded}
+}
+
+// from returns s after version i has become durable.
+func (s contentState) from(i int) contentState {
+	return contentState{append([]revision{{content: s.versions[i].content}}, s.versions[i+1:]...), s.isEnded}
+}
+
+// persist returns s after all changes that a call sees have become durable.
+func (s contentState) persist() contentState {
+	if s.isEnded || len(s.versions) == 1 {
+		return s
+	}
+	return s.only(s.now())
+}
 
 // step returns the possible states after r; none if r cannot have had its result.
 func (m contentModel) step(s contentState, r *Record) []contentState {
 	if r.Kind == fence {
-		var left []contentState
-		for i := range s {
-			left = append(left, s[i:i+1])
-		}
-		return left
+		return m.endSession(s)
 	}
 	if r.Mount != m.fenced {
 		s = s.persist()
 	}
-	if r.Op.changes() {
+	if r.Op.changes() || r.Kind == touched {
 		return m.change(s, r)
 	}
 	if !m.matches(s.now(), r) {
@@ -143,30 +182,35 @@ func (m contentModel) step(s contentState, r *Record) []contentState {
 // checker then places it after all other operations.
 func (m contentModel) change(s contentState, r *Record) []contentState {
 	next, ok := m.apply(s.now(), r)
-	if !ok {
-		if r.Errno != 0 {
-			return []contentState{s}
-		}
+	isSynced := r.Op.Sync && r.Errno == 0
+	mayBeLate := m.isLate && r.Return > m.from // its fsync may have waited for the delivery
+	switch {
+	case !ok && r.Errno != 0:
+		return []contentState{s}
+	case !ok, s.isLate() && !m.mayDivert(s):
 		return nil
+	case r.Mount != m.fenced, s.isEnded, isSynced && !mayBeLate:
+		return []contentState{s.only(next.content)}
+	case isSynced:
+		next.syncedAt = r.Return
 	}
-	after := contentState{next}
-	if r.Mount == m.fenced && (!r.Op.Sync || r.Errno != 0) {
-		after = append(slices.Clone(s), next)
-	}
-	return []contentState{after}
+	return []contentState{{versions: append(slices.Clone(s.versions), next)}}
 }
 
-// apply returns the content after a change. It returns false if the change cannot have happened to c.
-func (m contentModel) apply(c content, r *Record) (content, bool) {
+// apply returns the version after a change. It returns false if the change cannot have happened to
+// c.
+func (m contentModel) apply(c content, r *Record) (revision, bool) {
 	first := m.layout.slotFrom(c.size)
 	switch r.Kind {
+	case touched:
+		return revision{content: c}, true
 	case Truncate:
-		return c.cut(r.Slot, m.layout), true
+		return revision{content: c.cut(r.Slot, m.layout)}, true
 	case Write:
 		first = r.Slot
 	case Count: // the lock makes its read and its write one step
 		if c.size != r.Size || first > 0 && !slices.Equal(r.Values, []uint32{c.at(first - 1)}) {
-			return c, false
+			return revision{}, false
 		}
 	}
 	for i := range 1 + r.More {
@@ -174,11 +218,11 @@ func (m contentModel) apply(c content, r *Record) (content, bool) {
 		if slot, ok := m.read[value]; !ok {
 			value = unread
 		} else if slot != first+i {
-			return c, false
+			return revision{}, false
 		}
 		c = c.with(first+i, value, m.layout)
 	}
-	return c, true
+	return revision{content: c, first: first, end: first + 1 + r.More}, true
 }
 
 // matches reports whether r has returned what c contains.

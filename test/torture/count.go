@@ -78,5 +78,5 @@ func (w *worker) extend(fd int, r *Record) error {
 	}
 	time.Sleep(r.Think)
 	r.Size = st.Size
-	return w.write(fd, r.Op, st.Size)
+	return w.write(fd, r, st.Size)
 }

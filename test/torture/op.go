@@ -63,6 +63,8 @@ const (
 	scanBegin Kind = "begin"  // a read of a whole file begins; see scan.go
 	scanEnd   Kind = "end"    // it returns
 	fence     Kind = "fence"  // the session of a mount has ended
+	touched   Kind = "touch"  // a change of a file in a tree that its other history has
+	collected Kind = "copies" // the conflict copies are read, at the end of the round
 )
 
 // Name is one of the few names that operations use.
@@ -74,6 +76,7 @@ type Name struct {
 const (
 	dirs        = 2
 	namesPerDir = 3
+	plainNames  = dirs * namesPerDir
 )
 
 func (n Name) String() string { return fmt.Sprintf("d%d/%c", n.Dir, 'a'+n.Name) }
@@ -145,6 +148,9 @@ type Record struct {
 	Full  bool          `json:",omitempty"` // for Peek: the directory has its file
 	There bool          `json:",omitempty"` // for one name of a listing: it exists
 	Size  int64         `json:",omitempty"` // bytes
+	// Accepted says that a write or truncation has succeeded. An Errno is that of the fsync or
+	// close after it.
+	Accepted bool `json:",omitempty"`
 	// Values are the values read. When a whole file is read, there is one per slot.
 	Values []uint32 `json:",omitempty"`
 	Wrong  string   `json:",omitempty"` // describes an answer that no filesystem may give
@@ -176,13 +182,23 @@ func (r *Record) outcomeKnown() bool {
 	return false
 }
 
+// definite returns r without an fsync or close that has failed after its change.
+func (r *Record) definite() *Record {
+	if !r.Accepted || r.Errno == 0 {
+		return r
+	}
+	change := *r
+	change.Errno, change.Op.Sync = 0, false
+	return &change
+}
+
 func (r *Record) overlaps(o *Record) bool { return o.Call <= r.Return && r.Call <= o.Return }
 
 func (r *Record) String() string {
 	b := &strings.Builder{}
 	fmt.Fprintf(b, "m%d.w%d %s", r.Mount, r.Worker, r.Kind)
 	switch {
-	case r.Kind == fence:
+	case r.Kind == fence, r.Kind == collected:
 	case r.Path != "":
 		fmt.Fprintf(b, " %s", r.Path)
 	case r.onContent():

@@ -13,6 +13,10 @@ type Injection struct {
 	Name   string
 	Lasts  time.Duration
 	Effect Effect // on the mount Script.Victim
+	// NoRedo says that this mount is of release 0.5.0, which loses its unsynced work with its
+	// session or its worker.
+	NoRedo         bool
+	SessionTimeout time.Duration // of the cluster; for Restarts
 	// Begin and End run on the goroutine that calls Play. After a crash, End mounts again on the same
 	// directory.
 	Begin, End func()
@@ -23,9 +27,9 @@ type Effect int
 
 const (
 	Harmless    Effect = iota // no call may fail, and nothing may be lost
-	EndsSession               // the mount's calls may fail, and its unsynced changes may be lost
-	Crashes                   // the same, but calls may only fail until it is mounted again
-	Restarts                  // Begin kills its worker and waits for the next one; see Fault.Reopened
+	EndsSession               // the mount's calls may fail, and its unsynced changes arrive late
+	Crashes                   // they may be lost, and calls may fail until it is mounted again
+	Restarts                  // Begin kills its worker and waits for the next one; only changes in flight may fail
 	Absents                   // it is away while the other mounts only read its files, which must be harmless
 )
 
@@ -36,10 +40,7 @@ const beforeEnd = 100 * time.Millisecond
 // a worker hangs or dies, or if a call fails that is not an operation of the script.
 func (c *Crew) Play(s *Script, fault Injection) (*Round, error) {
 	p := &play{crew: c, script: s, dir: fmt.Sprint("r", s.Number),
-		round: &Round{Number: s.Number, Focus: s.Focus, Fault: Fault{Name: fault.Name, Ends: -1}}}
-	if fault.Effect != Harmless && fault.Effect != Absents {
-		p.round.Fault.Ends, p.round.Fault.Crashed = s.Victim, fault.Effect == Crashes
-	}
+		round: &Round{Number: s.Number, Focus: s.Focus, Fault: fault.expected(s)}}
 	first, last := s.Number%Workers, (s.Number+1)%Workers
 	p.tell("make", only(first))
 	p.tell("enter", everybody)
@@ -54,16 +55,27 @@ func (c *Crew) Play(s *Script, fault Injection) (*Round, error) {
 	default:
 		p.inject(fault)
 	}
-	if fault.Effect == EndsSession && s.Locks { // after the loss of a lock, open files fail for good
+	// After the loss of a lock, open files fail for good.
+	if (fault.Effect == EndsSession || p.round.Fault.Late) && s.Locks {
 		p.tell("reenter", p.isVictim)
 	}
 	for w := range Workers {
 		p.wait(p.start(look, only(w)))
 	}
 	p.tell("leave", everybody)
+	p.tell("collect", only(first))
 	p.tell("remove", only(last))
 	p.tell("miss", everybody)
 	return p.round, p.err
+}
+
+// expected returns what the checker must know of the fault, apart from its times.
+func (i Injection) expected(s *Script) Fault {
+	if i.Effect == Harmless || i.Effect == Absents {
+		return Fault{Name: i.Name, Ends: -1}
+	}
+	return Fault{Name: i.Name, Ends: s.Victim, Crashed: i.Effect == Crashes, Locks: s.Locks,
+		Late: i.Effect == EndsSession && !i.NoRedo, Resumed: i.Effect == Restarts && !i.NoRedo}
 }
 
 // play is a round that is running. After the first error it gives the workers no more tasks.
@@ -88,6 +100,7 @@ func (p *play) inject(fault Injection) {
 	shifts = append(shifts, p.start(ending, func(w int) bool { return fault.Effect != Crashes || !p.isVictim(w) }))
 	time.Sleep(beforeEnd)
 	p.round.Fault.To = now()
+	p.round.Fault.Back = p.round.Fault.To
 	fault.End()
 	if fault.Effect == Crashes {
 		p.tell("reenter", p.isVictim)
@@ -96,18 +109,30 @@ func (p *play) inject(fault Injection) {
 	p.wait(append(shifts, p.start(after, everybody))...)
 }
 
-// restart is inject for a crash of the victim's worker process. The victim uses its old descriptors
-// for one more phase.
+// restart is inject for a crash of the victim's worker process. The victim goes on with its old
+// descriptors; without a redo log, for only one more phase.
 func (p *play) restart(fault Injection) {
 	first := p.start(during, everybody)
 	time.Sleep(dice.N(headStart))
 	p.round.Fault.From = now()
 	fault.Begin()
 	p.round.Fault.To = now()
+	p.round.Fault.allowAbsence(fault.SessionTimeout)
 	second := p.start(ending, everybody)
-	p.tell("recover", p.isVictim)
-	p.round.Fault.Reopened = now()
+	if fault.NoRedo {
+		p.tell("recover", p.isVictim)
+		p.round.Fault.Reopened = now()
+	}
 	p.wait(first, second, p.start(after, everybody))
+}
+
+// allowAbsence expects late work if the next worker has taken so long that the session may have
+// timed out. Its last keepalive is older than the crash.
+func (f *Fault) allowAbsence(sessionTimeout time.Duration) {
+	if f.Resumed && time.Duration(f.To-f.From) >= sessionTimeout/2 {
+		f.Resumed, f.Late, f.Back = false, true, f.From
+		f.Name += ", next one slow"
+	}
 }
 
 // absent is inject for a mount that keeps its work. While it is away, the others fill their caches with
@@ -160,5 +185,10 @@ func (p *play) wait(shifts ...*shift) {
 	for _, s := range shifts {
 		records, err := s.wait()
 		p.round.Records, p.err = append(p.round.Records, records...), errors.Join(p.err, err)
+		for _, r := range s.reports {
+			if r != nil {
+				p.round.Copies = append(p.round.Copies, r.Copies...)
+			}
+		}
 	}
 }

@@ -9,8 +9,8 @@ import "slices"
 
 // fileState is the state of a file and of its running scans.
 type fileState struct {
-	versions contentState
-	scans    []scan
+	contentState
+	scans []scan
 }
 
 // scan is a running scan. Bit i of seen is set once slot i has had the value that was read. The bit
@@ -34,15 +34,15 @@ func (m contentModel) stepFile(s fileState, r *Record) (next []fileState) {
 	case scanBegin:
 		scans := append(slices.Clone(s.scans), scan{read: r})
 		slices.SortStableFunc(scans, func(a, b scan) int { return a.read.Worker - b.read.Worker })
-		return m.advance(fileState{s.versions, scans}, 0)
+		return m.advance(fileState{s.contentState, scans}, 0)
 	case scanEnd:
 		i := slices.IndexFunc(s.scans, func(x scan) bool { return x.read == r.begin })
 		if i < 0 || !s.scans[i].complete() {
 			return nil
 		}
-		return []fileState{{s.versions, slices.Delete(slices.Clone(s.scans), i, i+1)}}
+		return []fileState{{s.contentState, slices.Delete(slices.Clone(s.scans), i, i+1)}}
 	}
-	for _, versions := range m.step(s.versions, r) {
+	for _, versions := range m.step(s.contentState, r) {
 		next = append(next, m.advance(fileState{versions, s.scans}, 0)...)
 	}
 	return next
@@ -54,12 +54,16 @@ func (m contentModel) advance(s fileState, i int) []fileState {
 	if i == len(s.scans) {
 		return []fileState{s}
 	}
-	looked := fileState{s.versions, slices.Clone(s.scans)}
-	looked.scans[i] = m.look(s.scans[i], s.versions.now())
-	if looked.scans[i] == s.scans[i] || s.scans[i].read.Mount == m.fenced || len(s.versions) == 1 {
+	isFenced := s.scans[i].read.Mount == m.fenced
+	if isFenced && s.isLate() { // the scan waits for the delivery
+		return m.advance(s, i+1)
+	}
+	looked := fileState{s.contentState, slices.Clone(s.scans)}
+	looked.scans[i] = m.look(s.scans[i], s.now())
+	if looked.scans[i] == s.scans[i] || isFenced || s.isEnded || len(s.versions) == 1 {
 		return m.advance(looked, i+1)
 	}
-	looked.versions = s.versions.persist()
+	looked.contentState = s.persist()
 	return append(m.advance(looked, i+1), m.advance(s, i+1)...)
 }
 

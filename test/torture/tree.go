@@ -8,10 +8,12 @@ import (
 // node is the inode that a name means; id 0: none. The id is the inode number, or a negative number
 // while nobody knows the inode number.
 type node struct {
-	id    int64
-	dir   bool
-	full  bool // a directory has its file
-	owner uint32
+	id        int64
+	key       int64 // the first id, which stays when the number becomes known
+	dir       bool
+	full      bool // a directory has its file
+	isForeign bool // another mount has changed the file while late work has yet to arrive
+	owner     uint32
 }
 
 // isProtected reports whether the sticky bit keeps a user from removing the inode from a name.
@@ -19,8 +21,14 @@ func (n node) isProtected(at Name, user uint32) bool {
 	return at.Dir == stickyDir && n.id != 0 && user != 0 && n.owner != user
 }
 
-// tree is what each name means.
-type tree [dirs * namesPerDir]node
+// tree is what each name means. After the plainNames it has the inodes with conflict names, in no
+// order. Late work needs a second one for a name only if the first could not be removed.
+type tree [3 * plainNames]node
+
+// find returns a place of an inode, or -1.
+func (t *tree) find(key int64) int {
+	return slices.IndexFunc(t[:], func(n node) bool { return n.key == key })
+}
 
 // links returns how many names an inode has, and how many names have an unknown inode number.
 func (t *tree) links(id int64) (known, unknown int) {
@@ -87,7 +95,7 @@ func (t tree) apply(r *Record) (tree, bool) {
 		t[r.Name.index()] = node{}
 		return t, here.dir && !here.isProtected(r.Name, r.User)
 	case Bring:
-		t[r.Name.index()] = node{id: int64(r.Ino), dir: true, full: true, owner: r.User}
+		t[r.Name.index()] = node{id: int64(r.Ino), key: int64(r.Ino), dir: true, full: true, owner: r.User}
 		return t, (here.id == 0 || here.dir && !here.full) && !here.isProtected(r.Name, r.User)
 	case Rename, NoReplace, Exchange:
 		return t.rename(r, here, there)
@@ -106,7 +114,7 @@ func (t tree) create(r *Record, here node) (tree, bool) {
 		id = -r.Call
 	}
 	known, _ := t.links(id)
-	t[r.Name.index()] = node{id: id, dir: r.Kind == Mkdir, owner: r.User}
+	t[r.Name.index()] = node{id: id, key: id, dir: r.Kind == Mkdir, owner: r.User}
 	return t, here.id == 0 && known == 0
 }
 

@@ -5,6 +5,18 @@ import (
 	"syscall"
 )
 
+// This file says which calls may fail after the worker process of a mount has died.
+
+// wasInFlight reports whether r can have had a change or an fsync in flight when the mount's worker
+// died. That is true of at most one call of each process.
+func (round *Round) wasInFlight(r *Record) bool {
+	hasFailed := round.has(func(o *Record) bool { return o.Worker == r.Worker && o.Return < r.Call && !o.outcomeKnown() })
+	mayChange := r.changes() || r.Kind == Sync || r.Kind == SyncDir
+	return mayChange && r.Errno == syscall.EIO && r.Call < round.Fault.To && !hasFailed
+}
+
+// The rest is about a worker without a redo log, whose unsynced work is lost.
+
 // mayTellJob reports whether r can be the one call that tells a worker of a lost change. That is
 // its first change after the crash, because it then begins a new job.
 func (round *Round) mayTellJob(r *Record) bool {

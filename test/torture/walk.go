@@ -75,7 +75,7 @@ func (t *walker) appendTo(name string, open Kind, value uint32) {
 		flags |= unix.O_CREAT | unix.O_EXCL
 	}
 	t.with(open, flags, Op{Kind: Append, Path: name, Value: value}, func(fd int, r *Record) error {
-		return t.write(fd, r.Op, atTheEnd)
+		return t.write(fd, r, atTheEnd)
 	})
 }
 
@@ -106,6 +106,7 @@ func (t *walker) visit(dir string) {
 	}
 	for _, e := range entries {
 		switch name := path.Join(dir, e.Name); {
+		case isConflictName(e.Name): // it stays for the check at the end of the round
 		case e.IsDir:
 			t.visit(name)
 		case t.of.Kind == Walk:

@@ -14,19 +14,26 @@ import (
 
 // treeHistories sorts the steps of the operations on trees into histories.
 type treeHistories struct {
-	fenced         int
+	lapse
+	rivals         []*Record // the steps that late work may conflict with
+	copies         []Copy
 	names, content map[string][]*Record // by path
 	children       map[string][]string  // the paths that were created or listed in each directory
 }
 
-func splitTrees(steps []*Record, fenced int) []history {
-	t := &treeHistories{fenced, map[string][]*Record{}, map[string][]*Record{}, map[string][]string{}}
+func splitTrees(steps []*Record, l lapse, copies []Copy) []history {
+	t := &treeHistories{l, nil, copies, map[string][]*Record{}, map[string][]*Record{}, map[string][]string{}}
 	for _, r := range steps {
+		if l.mayConflict(r) {
+			t.rivals = append(t.rivals, r)
+		}
 		if r.Kind == Create || r.Kind == Mkdir {
 			t.note(r.Path)
 		}
 		for _, e := range r.Names {
-			t.note(path.Join(r.Path, e.Name))
+			if !isConflictName(e.Name) {
+				t.note(path.Join(r.Path, e.Name))
+			}
 		}
 	}
 	for _, r := range steps {
@@ -36,12 +43,16 @@ func splitTrees(steps []*Record, fenced int) []history {
 	}
 	var all []history
 	for _, name := range slices.Sorted(maps.Keys(t.names)) {
-		all = append(all, newHistory("the name "+name, namesModel{fenced}.model(), t.names[name]))
+		m := namesModel{lapse: l, mayLeaveOut: t.mayLeaveOut(name)}
+		all = append(all, newHistory("the name "+name, m.model(), slices.Concat(t.names[name], t.touches(t.content[name]))))
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.content)) {
-		records := t.withoutExcepted(name)
-		model := newContentModel(t.content[name][0].File, fenced, records).model()
-		all = append(all, newHistory(fmt.Sprint("the content of ", name), model, records))
+		records := append(t.withoutExcepted(name), t.touches(t.names[name])...)
+		m := newContentModel(t.content[name][0].File, l, records, copies)
+		m.isOrphan = t.mayBeOrphan(name)
+		h := newHistory(fmt.Sprint("the content of ", name), m.model(), records)
+		h.copies = copies
+		all = append(all, h)
 	}
 	return all
 }

@@ -27,13 +27,14 @@ type workerConfig struct {
 // task is one task for a worker. The worker reads tasks as JSON, one per line, and answers each
 // with a report.
 type task struct {
-	Do    string // "make", "enter", "run", "reenter", "recover", "leave", "remove", "miss"
+	Do    string // "make", "enter", "run", "reenter", "recover", "leave", "collect", "remove", "miss"
 	Round string // directory of the round
 	Ops   []Op
 }
 
 type report struct {
 	Records []Record
+	Copies  []Copy
 	Err     string // why the task failed
 }
 
@@ -84,7 +85,7 @@ type worker struct {
 	crashed bool  // the mount has died: the worker skips all operations until it enters again
 }
 
-func (w *worker) execute(t *task, r *report) error {
+func (w *worker) execute(t *task, r *report) (err error) {
 	switch dir := w.Dir + "/" + t.Round; t.Do {
 	case "make":
 		return makeRound(dir)
@@ -103,8 +104,11 @@ func (w *worker) execute(t *task, r *report) error {
 		return w.recover(dir)
 	case "leave":
 		return w.leave()
+	case "collect":
+		r.Copies, err = w.collect(dir)
+		return err
 	case "remove":
-		return os.RemoveAll(dir)
+		return w.remove(dir)
 	case "miss":
 		if _, err := os.Lstat(dir); !errors.Is(err, syscall.ENOENT) {
 			return fmt.Errorf("lstat of the removed directory %s has returned %v", dir, err)
@@ -166,8 +170,8 @@ func (w *worker) enter(dir string) (err error) {
 	return nil
 }
 
-// recover opens everything again after a crash of the mount's worker process, and takes the errors that
-// are reported once.
+// recover opens everything again after the crash of a worker process that had no redo log, and
+// takes the errors that are reported once.
 func (w *worker) recover(dir string) error {
 	_ = w.leave() // descriptors of files with lost changes fail until they are closed
 	if err := w.enter(dir); err != nil {

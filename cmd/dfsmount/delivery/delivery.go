@@ -1,9 +1,9 @@
 // Package delivery lets a mount deliver the files that earlier mounts have saved on the local disk.
 //
 // A goroutine looks for rescues of the mount's filesystem. It locks the directory of one user at a
-// time, and starts a helper process (helper.go) that applies the files through the mount, with package
-// rescue. The helper may be killed at any moment, and the next one goes on. So the mount simply kills
-// it when it ends, is upgraded, or loses the cluster.
+// time, and starts a helper process (helper.go) that applies the files through the mount, with
+// package rescue. The helper may be killed at any moment, and the next one goes on. So the mount
+// simply kills it when it ends, is upgraded, or loses the cluster.
 //
 // Caveat: the process that serves the mount must make no system call on it. If it were killed during
 // one, it would wait for its own reply.
@@ -33,14 +33,15 @@ const (
 	// scanPeriod is how often the mount looks for rescues. A predecessor that was unmounted during an
 	// outage saves its files only a minute later.
 	scanPeriod = 20 * time.Second
-	// After a failure, the time until the next attempt grows from retryDelayMin to retryDelayMax. An attempt
-	// may write much before it fails, so the mount also rests for restFactor times as long, up to restMax.
+	// After a failure, the time until the next attempt grows from retryDelayMin to retryDelayMax.
+	// An attempt may write much before it fails, so the mount also rests for restFactor times as
+	// long, up to restMax.
 	retryDelayMin = 2 * time.Second
 	retryDelayMax = time.Minute
 	restFactor    = 10
 	restMax       = 10 * time.Minute
-	// attemptLimitFirst bounds the first attempt, so that the files of one user cannot hold up all others.
-	// The limit doubles each time that it is reached.
+	// attemptLimitFirst bounds the first attempt, so that the files of one user cannot hold up all
+	// others. The limit doubles each time that it is reached.
 	attemptLimitFirst = 2 * time.Minute
 	// watchPeriod is how often the mount checks whether a running helper must end.
 	watchPeriod = 200 * time.Millisecond
@@ -62,6 +63,8 @@ type FS interface {
 	ReadOnly() bool
 	SinceContact() (since time.Duration, gone bool)
 	Rescues() []vfs.Rescue
+	NextRescue() <-chan struct{}
+	SupersededIn(ctx context.Context, dir string) vfs.Superseded
 }
 
 // Mount is the mount through which files are delivered.
@@ -97,7 +100,12 @@ func (d *Deliverer) Start(ctx context.Context, m Mount) (stop func()) {
 		defer close(done)
 		l := &loop{Deliverer: d, Mount: m, skipped: map[string]bool{}, own: map[string]bool{}}
 		for ctx.Err() == nil {
-			_ = retry.Sleep(ctx, l.round(ctx)) // it fails only if ctx has ended
+			saved := m.FS.NextRescue()
+			select {
+			case <-time.After(l.round(ctx)):
+			case <-saved:
+			case <-ctx.Done():
+			}
 		}
 	}()
 	return func() {
@@ -115,7 +123,7 @@ type loop struct {
 	Mount
 	tasks   []*task
 	skipped map[string]bool // the directories that the log has named as not delivered
-	own     map[string]bool // the names of the rescues that this mount has made
+	own     map[string]bool // the names of the rescues that this mount has made, and leaves alone
 }
 
 // task is the directory of one user that is not delivered yet.
@@ -156,7 +164,8 @@ func (l *loop) round(ctx context.Context) (wait time.Duration) {
 
 // find returns the rescues to deliver, the newest first: the newest copy of a file gets its name.
 //
-// It leaves out those of this mount. Its programs were told of the loss, and may be repeating the work.
+// It leaves out those of this mount, unless only room was lacking. The cluster would refuse them
+// again.
 func (l *loop) find() (found []*rescue.Rescue) {
 	for _, dir := range l.rescueDirs {
 		if vfs.CheckRescueDir(dir, l.Dir) == nil { // a default may be in a dfs mount
@@ -165,7 +174,7 @@ func (l *loop) find() (found []*rescue.Rescue) {
 	}
 	isSaving := false // then any of them may be this mount's
 	for _, r := range l.FS.Rescues() {
-		l.own[filepath.Base(r.Dir)] = true
+		l.own[filepath.Base(r.Dir)] = !r.LacksRoom
 		isSaving = isSaving || !r.Done
 	}
 	found = slices.DeleteFunc(found, func(r *rescue.Rescue) bool {
@@ -186,8 +195,8 @@ func (l *loop) skip(dir string, why error) {
 	l.skipped[dir] = true
 }
 
-// updateTasks makes a task for each user in the rescues. Root comes first in each, because it can give
-// lost directories their owners.
+// updateTasks makes a task for each user in the rescues. Root comes first in each, because it can
+// give lost directories their owners.
 func (l *loop) updateTasks(rescues []*rescue.Rescue) {
 	known := map[string]*task{}
 	for _, t := range l.tasks {
@@ -248,7 +257,8 @@ func (l *loop) runWatched(ctx context.Context, t *task, dir rescue.UserDir) erro
 	defer cancel(nil)
 	ended := make(chan error, 1)
 	go func() {
-		ended <- l.runHelper(ctx, attempt{l.Dir, t.rescue, dir}, func(r rescue.Report) { l.report(t, r) })
+		a := attempt{l.Dir, t.rescue, dir, l.FS.SupersededIn(ctx, t.rescue.Path)}
+		ended <- l.runHelper(ctx, a, func(r rescue.Report) { l.report(t, r) })
 	}()
 	watch, limit := time.NewTicker(watchPeriod), time.After(t.limit)
 	defer watch.Stop()

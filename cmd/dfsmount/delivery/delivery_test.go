@@ -62,11 +62,14 @@ func (r *rig) Write(p []byte) (int, error) {
 	return r.logged.Write(p)
 }
 
-func (r *rig) Cluster() string                     { return "c" }
-func (r *rig) Root() fs.Ino                        { return fs.RootIno }
-func (r *rig) ReadOnly() bool                      { return r.get().isReadOnly }
-func (r *rig) SinceContact() (time.Duration, bool) { return 0, r.get().isGone }
-func (r *rig) Rescues() []vfs.Rescue               { return r.get().own }
+func (r *rig) Cluster() string                                     { return "c" }
+func (r *rig) Root() fs.Ino                                        { return fs.RootIno }
+func (r *rig) ReadOnly() bool                                      { return r.get().isReadOnly }
+func (r *rig) SinceContact() (time.Duration, bool)                 { return 0, r.get().isGone }
+func (r *rig) NextRescue() <-chan struct{}                         { return nil }
+func (r *rig) SupersededIn(context.Context, string) vfs.Superseded { return vfs.Superseded{} }
+
+func (r *rig) Rescues() []vfs.Rescue { return r.get().own }
 
 func withRig(t *testing.T, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -152,7 +155,7 @@ func TestLockedFiles_WaitForTheirLock(t *testing.T) {
 	})
 }
 
-func TestMount_LeavesItsOwnRescuesAlone(t *testing.T) {
+func TestMount_DeliversItsOwnRescuesOnlyIfRoomWasLacking(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.set(state{own: []vfs.Rescue{{}}})
 		dir := r.save("1")
@@ -161,6 +164,8 @@ func TestMount_LeavesItsOwnRescuesAlone(t *testing.T) {
 		r.set(state{own: []vfs.Rescue{{Dir: filepath.Dir(dir), Done: true}}})
 		r.save("2")
 		r.want(time.Minute, "", "2")
+		r.set(state{own: []vfs.Rescue{{Dir: filepath.Dir(r.save("3")), Done: true, LacksRoom: true}}})
+		r.want(time.Minute, "", "3")
 	})
 }
 

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/gob"
@@ -16,6 +17,7 @@ import (
 
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/rescue"
+	"dfs/fs/vfs"
 )
 
 // A helper is this program under another name, with the mount point as its argument. It inherits the
@@ -40,6 +42,7 @@ type attempt struct {
 	mountPoint string
 	rescue     *rescue.Rescue
 	dir        rescue.UserDir
+	superseded vfs.Superseded // goes to the standard input
 }
 
 // message is what a helper writes to its standard output.
@@ -57,6 +60,11 @@ func helperCommand(ctx context.Context, name, mountPoint string, dirs ...*os.Fil
 // runHelper returns when the helper has ended. It kills the helper when ctx ends.
 func runHelper(ctx context.Context, a attempt, report func(rescue.Report)) error {
 	cmd := helperCommand(ctx, helperName, a.mountPoint, a.dir.File, a.rescue.File)
+	var input bytes.Buffer
+	if err := gob.NewEncoder(&input).Encode(a.superseded); err != nil {
+		return err
+	}
+	cmd.Stdin = &input
 	return collect(cmd, report, func() error {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 		runtime.LockOSThread() // Pdeathsig is about the thread
@@ -151,15 +159,15 @@ func (h *helper) deliverAsOwner(rescueDir *os.File, mountPoint string) error {
 		mountPoint = ""
 	}
 	cmd := helperCommand(context.Background(), userHelperName, mountPoint, root)
-	cmd.Env = []string{}
+	cmd.Env, cmd.Stdin = []string{}, os.Stdin
 	if err := collect(cmd, h.report, func() error { return h.dir.RunAs(uid, cmd) }); err != nil {
 		return errors.Join(fmt.Errorf("as user %d: %w", uid, err), unprepared)
 	}
 	return nil
 }
 
-// deliverAsUser has got the mount past the local directories above it, as a container gets its volume.
-// A user who may have changed the saved files must also be able to reach mountPoint.
+// deliverAsUser has got the mount past the local directories above it, as a container gets its
+// volume. A user who may have changed the saved files must also be able to reach mountPoint.
 func (h *helper) deliverAsUser(root *os.File, mountPoint string) error {
 	if err := unix.Access(cmp.Or(mountPoint, rescue.ProcPath(root)), unix.X_OK); err != nil {
 		return fmt.Errorf("enter the mount, which needs -o allow_other: %w", err)
@@ -172,16 +180,22 @@ func (h *helper) deliver(root *os.File) error {
 	if err != nil {
 		return err
 	}
+	var superseded vfs.Superseded
+	if err := gob.NewDecoder(os.Stdin).Decode(&superseded); err != nil {
+		return err
+	}
 	set, err := rescue.Open(rescue.ProcPath(h.dir.File), rescue.ProcPath(root))
 	if err != nil {
 		return err
 	}
 	defer set.Close() // all files are synced
+	set.Superseded = superseded
 	return set.Deliver(context.Background(), faults, h.report)
 }
 
-// openMount opens the root of a mount. If possible, it opens a private copy of the mount (open_tree(2)),
-// because umount(8) fails while files of the mount itself are open. Only root can make such a copy.
+// openMount opens the root of a mount. If possible, it opens a private copy of the mount
+// (open_tree(2)), because umount(8) fails while files of the mount itself are open. Only root can
+// make such a copy.
 func openMount(mountPoint string) (*os.File, error) {
 	if fd, err := unix.OpenTree(unix.AT_FDCWD, mountPoint, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC); err == nil {
 		return os.NewFile(uintptr(fd), mountPoint), nil

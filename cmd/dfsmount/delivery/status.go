@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// besideReported is how long the status file, and so dfs doctor, tells of files beside their names.
+	// besideReported is how long the status file, and so dfs doctor, tells of files beside their
+	// names.
 	besideReported = 24 * time.Hour
 	// dirsNamedMax is how many directories a line of the status file names.
 	dirsNamedMax = 3

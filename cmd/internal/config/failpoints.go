@@ -24,6 +24,7 @@ var errInjected = errors.New("injected by " + failpointsEnv)
 //	kill          the process kills itself with SIGKILL
 //	stop          the process stops itself until it gets SIGCONT
 //	error         the step returns an error
+//	refuse        the step returns an error that no retry overcomes
 //	sleep:100ms   the step is delayed
 //
 // The code that contains a step names it, for example "flush.decide.before".
@@ -89,6 +90,8 @@ func parseAction(action string) (*failpoint, error) {
 		p.act = stopSelf
 	case "error":
 		p.act = func() error { return errInjected }
+	case "refuse":
+		p.act = func() error { return fmt.Errorf("%w: %w", errInjected, fs.ErrAccess) }
 	case "sleep":
 		d, err := ParseDuration(arg)
 		if err != nil {
@@ -96,7 +99,7 @@ func parseAction(action string) (*failpoint, error) {
 		}
 		p.act = func() error { time.Sleep(d); return nil }
 	default:
-		return nil, fmt.Errorf("want kill, stop, error or sleep:DURATION")
+		return nil, fmt.Errorf("want kill, stop, error, refuse or sleep:DURATION")
 	}
 	return p, nil
 }

@@ -39,8 +39,9 @@ func LossFinding(m *fs.SessionStatus, lost, rescue string) Finding {
 	}
 	f := NewFinding(kind.MountLostChanges, fmt.Sprint("session ", m.ID),
 		fmt.Sprintf("the mount at %s on %s has lost %s", m.Mount.Path, m.Mount.Host, lost),
-		fmt.Sprintf("write these files again; %s on that machine names them, and %s. This finding ends after "+
-			"a day, or when the filesystem is mounted again", filepath.Join(m.Mount.Path, fs.StatusDir, "status"), saved))
+		fmt.Sprintf("write these files again, or compare them with their copies named *.conflict-*; %s on that machine "+
+			"names them, and %s. This finding ends after a day, or when the filesystem is mounted again",
+			filepath.Join(m.Mount.Path, fs.StatusDir, "status"), saved))
 	return *f.sized(m.Activity.LostFiles)
 }
 

@@ -141,8 +141,8 @@ func (c *dirCreator) descend(at *os.Root, dirs []parent) error {
 	return c.descend(next, dirs[1:])
 }
 
-// createsIn reports whether root creates the lost subdirectories of dir. It leaves that to a user who can
-// do it, because the saved files in dir get their names only while dir is unchanged.
+// createsIn reports whether root creates the lost subdirectories of dir. It leaves that to a user
+// who can do it, because the saved files in dir get their names only while dir is unchanged.
 func (c *dirCreator) createsIn(dir *parent, now permissions) bool {
 	saved := &dir.saved
 	if !saved.IsKnown || now.uid != saved.UID || now.gid != saved.GID || now.mode|0o700 != saved.Mode|0o700 ||
@@ -154,7 +154,8 @@ func (c *dirCreator) createsIn(dir *parent, now permissions) bool {
 	return c.created[dir.path] || !userMayWrite
 }
 
-// create syncs the directory, because createdName should not list one that a crash can still take away.
+// create syncs the directory, because createdName should not list one that a crash can still take
+// away.
 func (c *dirCreator) create(above *os.Root, dir *parent) error {
 	saved := dir.saved
 	if !saved.KnowsACL {

@@ -36,7 +36,7 @@ func (s *Set) Deliver(ctx context.Context, faults fs.Faults, report func(Report)
 			failed = errors.Join(failed, fmt.Errorf("directory %q: %w", p.Dir, err))
 		}
 	}
-	if s.Others > 0 {
+	if s.Others > 0 && !s.Superseded.Names {
 		left := fmt.Errorf("%s lists %d lost names or files, which you must mend yourself", notesName, s.Others)
 		failed = errors.Join(failed, left)
 	}

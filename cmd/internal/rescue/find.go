@@ -19,8 +19,8 @@ import (
 // The functions in this file are for mounts. They access only the local disk, and read nothing that
 // another user can write.
 
-// ErrManual means that mounts leave a rescue to "dfs rescue". Users may have copied the files of an old
-// rescue back long ago, and changed or removed them since.
+// ErrManual means that mounts leave a rescue to "dfs rescue". Users may have copied the files of an
+// old rescue back long ago, and changed or removed them since.
 var ErrManual = errors.New("an older version has saved them, or the mount could not finish their index")
 
 // Rescue is the open directory of one rescue that a mount may deliver.
@@ -57,7 +57,8 @@ func Find(rescueDir string, root vfs.Identity, skip func(dir string, why error))
 	return found
 }
 
-// openRescue returns nil for the rescue of another filesystem, and for a directory without saved files.
+// openRescue returns nil for the rescue of another filesystem, and for a directory without saved
+// files.
 func openRescue(path string, root vfs.Identity) (r *Rescue, err error) {
 	dir, err := openTrusted(path, false)
 	if err != nil {
@@ -104,8 +105,8 @@ func (r *Rescue) isLeftToUser(uid uint32) bool {
 	return !dir.IsApplied()
 }
 
-// openTrusted opens a directory in which no other user can have put or replaced our files. Anybody can
-// make one in /var/tmp, which is a default. The top directory may also be root's, or sticky.
+// openTrusted opens a directory in which no other user can have put or replaced our files. Anybody
+// can make one in /var/tmp, which is a default. The top directory may also be root's, or sticky.
 func openTrusted(path string, isTop bool) (*os.File, error) {
 	flags := os.O_RDONLY | syscall.O_DIRECTORY
 	if !isTop {

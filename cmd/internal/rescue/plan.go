@@ -55,6 +55,9 @@ func (p *Plan) Bytes() (bytes int64) {
 func (s *Set) Plans() (plans []*Plan) {
 	byDir := map[string][]File{}
 	for i := range s.Files {
+		if slices.Contains(s.Superseded.Files, s.Files[i].Ino) {
+			continue
+		}
 		dir := path.Dir("/" + s.Files[i].Path)
 		byDir[dir] = append(byDir[dir], File{SavedFile: &s.Files[i], number: i})
 	}

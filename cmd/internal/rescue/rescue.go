@@ -2,9 +2,10 @@
 // puts them back.
 //
 // The files of one directory are judged (plan.go) and applied (apply.go) together, through a mount.
-// "dfs rescue" does that on request. A mount does it unattended: it finds its rescues (find.go), and
-// removes the copies that it has delivered (deliver.go). Both lock the directory of a user (userdir.go),
-// and record each step there (progress.go), so either can go on after the other was killed.
+// "dfs rescue" does that on request. A mount does it unattended: it finds its rescues (find.go),
+// and removes the copies that it has delivered (deliver.go). Both lock the directory of a user
+// (userdir.go), and record each step there (progress.go), so either can go on after the other was
+// killed.
 //
 // Caveat: the owner of saved files can change their index, so it must run as that user. Root only
 // creates directories for the user, from an index of its own (asroot.go).
@@ -26,6 +27,7 @@ import (
 // Set is the files that one rescue has saved for one user.
 type Set struct {
 	vfs.SavedFiles
+	Superseded   vfs.Superseded // is left out; the caller may set it before Plans
 	saved, mount *os.Root
 	inos         map[fs.Ino]bool // of the saved files, and of their drafts
 	progress     []progress      // for each of Files

@@ -49,7 +49,8 @@ func lock(dir string, flags int) (UserDir, error) {
 	return UserDir{f}, nil
 }
 
-// InheritedDir returns the directory that the parent has passed as its first extra file, as RunAs does.
+// InheritedDir returns the directory that the parent has passed as its first extra file, as RunAs
+// does.
 func InheritedDir() UserDir { return UserDir{os.NewFile(3, "the directory with the saved files")} }
 
 // Owner returns the user whose permissions apply to the files.

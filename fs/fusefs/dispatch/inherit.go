@@ -19,9 +19,11 @@ func (s *Server) Agreed() []byte { return s.agreed }
 // Continue is NewIn for a connection that another process has served. agreed is the result of its
 // Agreed. Continue neither reads nor writes the device, and the server begins with a pause of all
 // requests.
-func Continue(records *ledger.Table[ledger.Request], fd int, fs fuse.RawFileSystem, options *fuse.MountOptions,
-	agreed []byte) (*Server, error) {
-	s := newServer(records, fd, fs, options)
+func Continue(l *ledger.Ledger, fd int, fs fuse.RawFileSystem, options *fuse.MountOptions, agreed []byte) (_ *Server, err error) {
+	s := newServer(l, fd, fs, options)
+	if s.inherited, err = l.Buffers.Inherited(s.readBytes()); err != nil {
+		return nil, err
+	}
 	if status := statusOf(s.initialize(agreed)); !status.Ok() {
 		return nil, fmt.Errorf("repeat the kernel's INIT: %w", unix.Errno(status))
 	}
@@ -38,9 +40,27 @@ type Inherited struct {
 	failed []message
 }
 
+// Repeat says which requests may be served again, besides those that change nothing.
+type Repeat struct {
+	Changes bool // the filesystem knows which have taken effect
+	Syncs   bool // none of them can have consumed the report of a loss
+}
+
+func (r Repeat) allows(h *fuse.InHeader) bool {
+	switch h.Opcode {
+	case opFsync, opFsyncdir, opSyncfs:
+		return r.Syncs
+	case opWrite: // it may have O_SYNC
+		return r.Changes && (r.Syncs || (*fuse.WriteIn)(unsafe.Pointer(h)).Flags&unix.O_DSYNC == 0)
+	case opIoctl: // it may have done any part of a clone or a restore
+		return false
+	}
+	return r.Changes || isRepeatable(h)
+}
+
 // Inherit takes over the requests without a reply. held is the result of Held if the earlier process has
 // left in order. The caller must call Fail and Resume.
-func (s *Server) Inherit(held [][]byte) *Inherited {
+func (s *Server) Inherit(held [][]byte, repeat Repeat) *Inherited {
 	q := &s.queue
 	q.reading.Lock()
 	defer q.reading.Unlock()
@@ -56,19 +76,22 @@ func (s *Server) Inherit(held [][]byte) *Inherited {
 	var waiting []message
 	for _, r := range held {
 		if h := request(r).header(); h.Opcode != opInterrupt { // isAwaited has brought these back
-			waiting = append(waiting, s.newMessage(r, records[h.Unique]))
+			waiting = append(waiting, s.heldMessage(r, records[h.Unique]))
 			delete(records, h.Unique)
 		}
 	}
 	for _, unique := range slices.Sorted(maps.Keys(records)) {
-		r := request(records[unique].Bytes[:])
-		m := s.newMessage(r[:min(int(r.header().Length), len(r))], records[unique])
-		if len(*m.buf) == int(r.header().Length) && isRepeatable(r.header()) {
+		m := s.inheritedMessage(records[unique])
+		if len(*m.buf) == int(m.header().Length) && repeat.allows(m.header()) {
 			waiting = append(waiting, m)
 		} else {
 			in.failed = append(in.failed, m)
 		}
 	}
+	for _, unused := range s.inherited {
+		q.buffers.Put(unused)
+	}
+	s.inherited = nil
 	for _, m := range waiting {
 		q.track(m.header())
 	}
@@ -82,19 +105,48 @@ func (s *Server) Inherit(held [][]byte) *Inherited {
 	return in
 }
 
-// Fail replies with EIO to the inherited requests that may have changed something. The kernel's caches
+// heldMessage is newMessage that keeps a long request in the ledger, as read does.
+func (s *Server) heldMessage(r request, record *ledger.Request) message {
+	if len(r) <= len(ledger.Request{}.Bytes) {
+		return s.newMessage(r, record)
+	}
+	large := s.queue.buffers.Get(s.readBytes())
+	copy(large.Bytes, r)
+	large.Request.Store(r.header().Unique)
+	return message{buf: new(large.Bytes[:len(r)]), record: record, large: large}
+}
+
+// inheritedMessage returns the request of a record. It is incomplete if its buffer is missing. The
+// process may have died just after its last read: then that buffer is still marked as Reading, and
+// all others have their numbers.
+func (s *Server) inheritedMessage(record *ledger.Request) message {
+	r := request(record.Bytes[:])
+	length, unique := int(r.header().Length), r.header().Unique
+	for _, mark := range []uint64{unique, ledger.Reading} {
+		i := slices.IndexFunc(s.inherited, func(b *ledger.Buffer) bool { return b.Request.Load() == mark })
+		if i >= 0 && length > len(r) {
+			large := s.inherited[i]
+			s.inherited = slices.Delete(s.inherited, i, i+1)
+			copy(large.Bytes, r)
+			large.Request.Store(unique)
+			return message{buf: new(large.Bytes[:length]), record: record, large: large}
+		}
+	}
+	return s.newMessage(r[:min(length, len(r))], record)
+}
+
+// Fail replies with EIO to the inherited requests that cannot be served again. The kernel's caches
 // must be invalidated first.
 func (s *Server) Fail(in *Inherited) (count int) {
 	for _, m := range in.failed {
 		s.send(replyHeader(m.header().Unique, fuse.EIO, 0))
-		s.queue.records.Remove(m.record)
+		s.free(m)
 	}
 	return len(in.failed)
 }
 
-// isRepeatable reports whether a request may be served again although a process that has died may have
-// served it. What that process has opened or locked is gone. An fsync is not repeated, because it may
-// have consumed the report of a loss.
+// isRepeatable reports whether it does no harm to serve a request twice. What a process that has
+// died has opened for it is gone.
 func isRepeatable(h *fuse.InHeader) bool {
 	switch h.Opcode {
 	case opLookup, opGetattr, opStatx, opReadlink, opRead, opLseek, opStatfs, opGetxattr, opListxattr, opAccess, opPoll,

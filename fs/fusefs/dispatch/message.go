@@ -19,12 +19,14 @@ const (
 	opWrite       = 16
 	opStatfs      = 17
 	opRelease     = 18
+	opFsync       = 20
 	opGetxattr    = 22
 	opListxattr   = 23
 	opFlush       = 25
 	opOpendir     = 27
 	opReaddir     = 28
 	opReleasedir  = 29
+	opFsyncdir    = 30
 	opGetlk       = 31
 	opSetlk       = 32
 	opSetlkw      = 33
@@ -58,7 +60,8 @@ func (r request) header() *fuse.InHeader { return (*fuse.InHeader)(unsafe.Pointe
 
 // message is a request that has been read, until its reply is sent.
 type message struct {
-	buf    *[]byte         // from Server.buffers
+	buf    *[]byte // from Server.buffers, or in large
+	large  *ledger.Buffer
 	record *ledger.Request // nil for some that expect no reply
 }
 

@@ -34,7 +34,7 @@ type poller struct {
 
 // read reads one request from a non-blocking device. It returns EAGAIN if none has come for
 // sleepMillis.
-func (p *poller) read(q *queue, buf []byte) (int, *ledger.Request, error) {
+func (p *poller) read(q *queue, buf *ledger.Buffer) (int, *ledger.Request, error) {
 	n, record, err := q.read(buf)
 	if err != unix.EAGAIN {
 		return n, record, err

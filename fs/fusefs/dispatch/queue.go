@@ -16,6 +16,7 @@ import (
 type queue struct {
 	fd      int
 	records *ledger.Table[ledger.Request]
+	buffers *ledger.Buffers
 
 	reading sync.Mutex      // held from a read until its request is recorded; taken before mu
 	newest  uint64          // the highest number of a request so far
@@ -35,13 +36,13 @@ type openRequest struct {
 
 // read reads a request into buf, and returns its length and its record. The error is EAGAIN if there is
 // none, and ENODEV if the connection has ended or the queue is closed.
-func (q *queue) read(buf []byte) (int, *ledger.Request, error) {
+func (q *queue) read(buf *ledger.Buffer) (int, *ledger.Request, error) {
 	q.reading.Lock()
 	defer q.reading.Unlock()
 	return q.readLocked(buf)
 }
 
-func (q *queue) readLocked(buf []byte) (int, *ledger.Request, error) {
+func (q *queue) readLocked(buf *ledger.Buffer) (int, *ledger.Request, error) {
 	if q.closed {
 		return 0, nil, unix.ENODEV
 	}
@@ -49,13 +50,17 @@ func (q *queue) readLocked(buf []byte) (int, *ledger.Request, error) {
 		q.next = q.records.Reserve()
 	}
 	record := q.next
-	n, err := readNow(q.fd, record.Bytes[:], buf[len(record.Bytes):])
+	buf.Request.Store(ledger.Reading)
+	n, err := readNow(q.fd, record.Bytes[:], buf.Bytes[len(record.Bytes):])
 	if err != nil {
+		buf.Request.Store(0)
 		return 0, nil, err
 	}
 	q.next = nil
-	copy(buf[:n], record.Bytes[:])
-	q.track(request(buf).header())
+	copy(buf.Bytes[:n], record.Bytes[:])
+	h := request(buf.Bytes).header()
+	buf.Request.Store(h.Unique)
+	q.track(h)
 	return n, record, nil
 }
 

@@ -31,6 +31,9 @@ type Server struct {
 	// Barred reports whether the requests of a thread fail with EPERM. It may be set before Serve, and may
 	// be nil.
 	Barred func(thread uint32) bool
+	// Answered is called after the reply to a request that may change something. It may be set
+	// before Serve, and may be nil.
+	Answered func(unique uint64)
 
 	offered  uint64
 	agreed   request // see Agreed
@@ -45,6 +48,8 @@ type Server struct {
 	running  sync.WaitGroup
 	ended    chan struct{} // closed when the kernel has ended the connection, or after Stop
 
+	inherited []*ledger.Buffer // until Inherit
+
 	spares    atomic.Int32 // goroutines in waitAsSpare
 	wakeSpare chan struct{}
 }
@@ -52,21 +57,22 @@ type Server struct {
 // New replies to the kernel's first request (INIT) on the device fd, which it makes non-blocking. The
 // caller must call Serve, and keep fd open until that returns. options must have MaxWrite and Logger.
 func New(fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) (*Server, error) {
-	return NewIn(new(ledger.Table[ledger.Request]), fd, fs, options)
+	return NewIn(ledger.Private(), fd, fs, options)
 }
 
 // NewIn is New for a server that keeps the requests without a reply in a ledger.
-func NewIn(records *ledger.Table[ledger.Request], fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) (*Server, error) {
-	s := newServer(records, fd, fs, options)
+func NewIn(l *ledger.Ledger, fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) (*Server, error) {
+	s := newServer(l, fd, fs, options)
 	if err := s.serveInit(); err != nil {
 		return nil, fmt.Errorf("answer the kernel's INIT: %w", err)
 	}
 	return s, s.watch()
 }
 
-func newServer(records *ledger.Table[ledger.Request], fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) *Server {
-	s := &Server{fd: fd, options: options, queue: queue{fd: fd, records: records, open: map[uint64]openRequest{}},
-		gate: gate{waitingLocks: map[uint64]bool{}}, ended: make(chan struct{}), wakeSpare: make(chan struct{})}
+func newServer(l *ledger.Ledger, fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) *Server {
+	s := &Server{fd: fd, options: options,
+		queue: queue{fd: fd, records: &l.Requests, buffers: &l.Buffers, open: map[uint64]openRequest{}},
+		gate:  gate{waitingLocks: map[uint64]bool{}}, ended: make(chan struct{}), wakeSpare: make(chan struct{})}
 	s.protocol = fuse.NewProtocolServer(directReads{fs, s}, options)
 	return s
 }

@@ -10,13 +10,8 @@ import (
 	"dfs/fs/internal/ledger"
 )
 
-const (
-	// copiedMax is the length of the longest request that is copied out of the large read buffer,
-	// bytes. Thousands of requests may wait, for example for a lock, and should not keep such a buffer.
-	copiedMax = 64<<10 + headersMax
-	// errorPause is how long a worker waits after a read has failed although the connection exists.
-	errorPause = time.Second
-)
+// errorPause is how long a worker waits after a read has failed although the connection exists.
+const errorPause = time.Second
 
 // serveInit waits for the first request, and replies to it.
 func (s *Server) serveInit() error {
@@ -51,7 +46,7 @@ func (s *Server) readBytes() int { return max(s.options.MaxWrite, xattrMax) + he
 
 // work serves requests as long as this goroutine has the token.
 func (s *Server) work() {
-	poll := func(buf []byte) (int, *ledger.Request, error) { return s.poller.read(&s.queue, buf) }
+	poll := func(buf *ledger.Buffer) (int, *ledger.Request, error) { return s.poller.read(&s.queue, buf) }
 	for {
 		m, err := s.read(poll)
 		switch err {
@@ -73,25 +68,38 @@ func (s *Server) work() {
 	}
 }
 
-// read returns the request that next reads, in one of s.buffers.
-func (s *Server) read(next func([]byte) (int, *ledger.Request, error)) (message, error) {
-	large := s.buffers.Get(s.readBytes())
-	n, record, err := next(*large)
-	if err == nil && n > copiedMax {
-		*large = (*large)[:n]
-		return message{large, record}, nil
+// read returns the request that next reads. If it fits into its record, it does not keep the large
+// buffer: thousands of such requests may wait, for example for a lock.
+func (s *Server) read(next func(*ledger.Buffer) (int, *ledger.Request, error)) (message, error) {
+	large := s.queue.buffers.Get(s.readBytes())
+	n, record, err := next(large)
+	if err == nil && n > len(record.Bytes) {
+		return message{buf: new(large.Bytes[:n]), record: record, large: large}, nil
 	}
-	defer s.buffers.Put(large)
+	defer s.queue.buffers.Put(large)
 	if err != nil {
 		return message{}, err
 	}
-	return s.newMessage((*large)[:n], record), nil
+	return s.newMessage(large.Bytes[:n], record), nil
 }
 
 func (s *Server) newMessage(r request, record *ledger.Request) message {
 	buf := s.buffers.Get(len(r))
 	copy(*buf, r)
-	return message{buf, record}
+	return message{buf: buf, record: record}
+}
+
+// free is called after the reply to a request.
+func (s *Server) free(m message) {
+	if h := m.header(); s.Answered != nil && !isRepeatable(h) {
+		s.Answered(h.Unique)
+	}
+	s.queue.records.Remove(m.record)
+	if m.large != nil {
+		s.queue.buffers.Put(m.large)
+	} else {
+		s.buffers.Put(m.buf)
+	}
 }
 
 // serve handles a request and frees its buffer. It reports whether this worker still has the token.
@@ -124,8 +132,7 @@ func (s *Server) respond(m message, handled func(unique uint64)) {
 		s.gate.leave(m)
 		if !withdrawn {
 			s.queue.replied(opcode, unique)
-			s.queue.records.Remove(m.record)
-			s.buffers.Put(m.buf)
+			s.free(m)
 			return
 		}
 		s.isAwaited(unique) // a signal may have come, too

@@ -35,10 +35,14 @@ type Ledger struct {
 	Changes  Records[Change]
 	Places   Records[Place]
 	Helpers  Records[Helper]
-	Jobs     Records[Job]
 	Dentries Records[Dentry]
 	Unclosed Records[Unclosed]
 	Access   Records[Access]
+	Bases    Records[Base]
+	Receipts Records[Receipt]
+	Heap     Heap
+	Buffers  Buffers
+	unused   Table[unused]
 
 	Mount    Note[Mount]
 	Sessions Note[Sessions]
@@ -48,8 +52,9 @@ type Ledger struct {
 	Handover Note[Handover]
 	Rescues  Note[[]Rescue]
 
-	file  file
-	namer atomic.Pointer[Namer]
+	file     file
+	isLogged bool
+	namer    atomic.Pointer[Namer]
 }
 
 // header is the beginning of the file.
@@ -74,7 +79,7 @@ func New() (*Ledger, error) {
 		return nil, fmt.Errorf("create shared memory: %w", err)
 	}
 	l := &Ledger{file: file{fd: fd}}
-	first, _, err := l.file.addChunk()
+	first, _, err := l.file.addChunk(chunkBytes)
 	if err != nil {
 		l.Close()
 		return nil, err
@@ -89,7 +94,7 @@ func New() (*Ledger, error) {
 // an error. Until Load, the caller may only read notes.
 func Open(fd int) (*Ledger, error) {
 	l := &Ledger{file: file{fd: fd}}
-	first, err := l.file.mapChunk(0)
+	first, err := l.file.mapChunk(0, chunkBytes)
 	if err != nil {
 		l.Close()
 		return nil, err
@@ -113,11 +118,14 @@ func Open(fd int) (*Ledger, error) {
 func (l *Ledger) bind(h *header) {
 	l.Counters = &h.counters
 	l.Handles, l.Leases, l.Changes = new(Table[Handle]), new(Table[Lease]), new(Table[Change])
-	l.Places, l.Helpers, l.Jobs = new(Table[Place]), new(Table[Helper]), new(Table[Job])
+	l.Places, l.Helpers = new(Table[Place]), new(Table[Helper])
 	l.Dentries, l.Unclosed, l.Access = new(Table[Dentry]), new(Table[Unclosed]), new(Table[Access])
+	l.Bases, l.Receipts = new(Table[Base]), new(Table[Receipt])
 	for i, t := range l.tables() {
 		t.bind(&l.file, &h.tables[i])
 	}
+	l.Heap.bind(&l.file, h.tables[heapTables:], &h.counters.LastItem)
+	l.Buffers.file, l.Buffers.newest = &l.file, &h.counters.NewestBuffer
 	l.Mount = &note[Mount]{&l.file, &h.notes[0]}
 	l.Sessions = &note[Sessions]{&l.file, &h.notes[1]}
 	l.Nodes = &note[[]fs.NodeInfo]{&l.file, &h.notes[2]}
@@ -127,13 +135,17 @@ func (l *Ledger) bind(h *header) {
 	l.Rescues = &note[[]Rescue]{&l.file, &h.notes[6]}
 }
 
+// heapTables is the first of the three places in header.tables that the Heap has.
+const heapTables = 13
+
 type table interface {
 	bind(*file, *atomic.Uint64)
 	load() error
 }
 
 func (l *Ledger) tables() []table {
-	return []table{&l.Requests, l.Handles, l.Leases, l.Changes, l.Places, l.Helpers, l.Jobs, l.Dentries, l.Unclosed, l.Access}
+	return []table{&l.Requests, l.Handles, l.Leases, l.Changes, l.Places, l.Helpers, &l.unused, l.Dentries, l.Unclosed,
+		l.Access, l.Bases, l.Receipts}
 }
 
 // Load reads the tables after the process before has left or died. From then on this process may
@@ -144,8 +156,31 @@ func (l *Ledger) Load() error {
 			return err
 		}
 	}
+	if err := l.Heap.load(); err != nil {
+		return err
+	}
+	if l.isLogged = l.LoggedFor.Load() > l.Process.Load(); l.isLogged {
+		l.LoggedFor.Store(l.Process.Load() + 2) // this process may die before it has taken over
+	}
 	l.Process.Add(1)
 	return nil
+}
+
+// IsLogged reports whether Load has found the ledger of a process that has called SetLogged.
+func (l *Ledger) IsLogged() bool { return l.isLogged }
+
+// SetLogged says that the Heap has all unsynced work and all locks from now on.
+func (l *Ledger) SetLogged() { l.LoggedFor.Store(l.Process.Load() + 1) }
+
+// IsShared reports whether the ledger outlives this process.
+func (l *Ledger) IsShared() bool { return l.file.isShared() }
+
+// Shrink returns memory to the kernel that the Heap and the Buffers do not use.
+func (l *Ledger) Shrink() {
+	if l.IsShared() {
+		l.Heap.shrink()
+		l.Buffers.shrink()
+	}
 }
 
 // Descriptor returns the descriptor for Open, or -1 if the ledger is private. Close closes it.
@@ -165,7 +200,7 @@ func (l *Ledger) Close() {
 		return
 	}
 	for offset, chunk := range f.chunks {
-		_, err := unix.MmapPtr(f.fd, offset, unsafe.Pointer(&chunk[0]), chunkBytes, unix.PROT_READ|unix.PROT_WRITE,
+		_, err := unix.MmapPtr(f.fd, offset, unsafe.Pointer(&chunk[0]), uintptr(len(chunk)), unix.PROT_READ|unix.PROT_WRITE,
 			unix.MAP_PRIVATE|unix.MAP_FIXED)
 		must(os.NewSyscallError("mmap", err))
 	}
@@ -190,30 +225,60 @@ func (f *file) end() (int64, error) {
 	return (st.Size + chunkBytes - 1) / chunkBytes * chunkBytes, os.NewSyscallError("fstat", err)
 }
 
+func (f *file) isShared() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.fd >= 0
+}
+
+// grow adds a chunk of zeros to a chain. newest has the offset of a chunk, which begins with the
+// offset of the one before.
+func (f *file) grow(newest *atomic.Uint64, size int) []byte {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	chunk, offset, err := f.addChunk(size)
+	must(err)
+	linkOf(chunk).Store(newest.Load())
+	newest.Store(uint64(offset))
+	return chunk
+}
+
+// chain maps the chunks that grow has added in earlier processes.
+func (f *file) chain(newest *atomic.Uint64, size int) (chunks [][]byte, _ error) {
+	for offset := newest.Load(); offset != 0; {
+		chunk, err := f.mapChunk(int64(offset), size)
+		if err != nil {
+			return nil, err
+		}
+		chunks, offset = append(chunks, chunk), linkOf(chunk).Load()
+	}
+	return chunks, nil
+}
+
 // addChunk returns a chunk of zeros and its offset; mu is held, or nobody else has f.
-func (f *file) addChunk() (chunk []byte, offset int64, err error) {
+func (f *file) addChunk(size int) (chunk []byte, offset int64, err error) {
 	if f.fd < 0 {
-		return make([]byte, chunkBytes), 0, nil
+		return make([]byte, size), 0, nil
 	}
 	if offset, err = f.end(); err != nil {
 		return nil, 0, err
 	}
-	if err := unix.Ftruncate(f.fd, offset+chunkBytes); err != nil {
+	if err := unix.Ftruncate(f.fd, offset+int64(size)); err != nil {
 		return nil, 0, fmt.Errorf("extend shared memory: %w", err)
 	}
-	chunk, err = f.mapChunk(offset)
+	chunk, err = f.mapChunk(offset, size)
 	return chunk, offset, err
 }
 
-func (f *file) mapChunk(offset int64) ([]byte, error) {
+func (f *file) mapChunk(offset int64, size int) ([]byte, error) {
 	end, err := f.end()
 	if err != nil {
 		return nil, err
 	}
-	if offset+chunkBytes > end {
+	if offset+int64(size) > end {
 		return nil, fmt.Errorf("the state of the mount ends before offset %d: %w", offset, fs.ErrInvalid)
 	}
-	chunk, err := unix.Mmap(f.fd, offset, chunkBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	chunk, err := unix.Mmap(f.fd, offset, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return nil, fmt.Errorf("map shared memory: %w", err)
 	}
@@ -231,4 +296,12 @@ func must(err error) {
 		fmt.Fprintln(os.Stderr, "fatal error: keep the state of the mount:", err)
 		os.Exit(2)
 	}
+}
+
+// SharedHeap returns nil if no other process can take over.
+func (l *Ledger) SharedHeap() *Heap {
+	if !l.IsShared() {
+		return nil
+	}
+	return &l.Heap
 }

@@ -56,7 +56,7 @@ func TestTables_KeepExactlyThePublishedRecords(t *testing.T) {
 			want = append(want, ino)
 		}
 		if ino%100 == 0 {
-			l.AddChange(ino, true, false)
+			l.AddChange(ino, false)
 		}
 	}
 	l.Leases.Reserve()
@@ -133,9 +133,15 @@ func TestOpen_RefusesOtherFormatsAndFiles(t *testing.T) {
 // raise the constant Format, and add code that still reads the previous layout.
 func TestFormat_HasTheseLayouts(t *testing.T) {
 	for typ, want := range map[reflect.Type]string{
-		reflect.TypeFor[header]():   "320: magic@0 format@8 tables@16 notes@144 counters@272",
-		reflect.TypeFor[Counters](): "48: Process@0 LockLosses@8 SyncError@16 Replayed@24 LockedUpto@32 DentriesFor@40",
-		reflect.TypeFor[Request]():  "512: _@0 Bytes@0",
+		reflect.TypeFor[header](): "360: magic@0 format@8 tables@16 notes@144 counters@272",
+		reflect.TypeFor[Counters](): "88: Process@0 LockLosses@8 SyncError@16 Replayed@24 LockedUpto@32 DentriesFor@40 " +
+			"LoggedFor@48 LastItem@56 NewestBuffer@64 Deliveries@72 IsLate@76 Halted@80",
+		reflect.TypeFor[Base](): "336: Ino@0 Stand@8 Version@16 Size@24 WrittenAt@32 UID@40 GID@44 Mode@48 Type@52 " +
+			"IsNew@53 IsLeased@54 IsUnnamed@55 IsForeign@56 IsCopy@57 Name@64",
+		reflect.TypeFor[Receipt](): "64: Request@0 Item@8 TxSeq@16 TxSession@24 Ino@32 Replaced@40 Bytes@48 Op@56 IsUnknown@60",
+		reflect.TypeFor[piece]():   "16: number@0 offset@8 length@12",
+		reflect.TypeFor[head]():    "40: piece@0 kind@16 itemLength@20 txSession@24 txSeq@32",
+		reflect.TypeFor[Request](): "512: _@0 Bytes@0",
 		reflect.TypeFor[Handle](): "328: Ino@0 ID@8 Request@16 LockLosses@24 Until@32 Flags@40 IsDir@44 " +
 			"LostStores@45 LossesSeen@46 State@48 Name@56",
 		reflect.TypeFor[HandleState](): "8: Locks@0 Failed@4",
@@ -145,7 +151,6 @@ func TestFormat_HasTheseLayouts(t *testing.T) {
 		reflect.TypeFor[Dentry]():      "296: Dir@0 Name@8 Reply@280",
 		reflect.TypeFor[Reply]():       "16: Unique@0 Thread@8",
 		reflect.TypeFor[Helper]():      "16: PID@0 Start@8",
-		reflect.TypeFor[Job]():         "16: ID@0 Unsynced@8 Lost@12",
 		reflect.TypeFor[Unclosed]():    "296: Ino@0 Writer@8 IfOpen@16 Name@24",
 		reflect.TypeFor[Access]():      "32: Ino@0 Process@8 Mode@16 UID@20 GID@24",
 		reflect.TypeFor[Name]():        "272: Dir@0 IsDir@8 len@9 bytes@10",

@@ -33,13 +33,15 @@ type Rescue struct {
 	Dir                          string
 	Done                         bool
 	Complete, Incomplete, Failed int
+	LacksRoom                    bool
 }
 
 // Losses is fusefs.Losses.
 type Losses struct {
-	Count uint64
-	Paths []string
-	Last  time.Time
+	Count  uint64
+	Paths  []string
+	Last   time.Time
+	Copies map[string]string `json:",omitempty"`
 }
 
 // Handover is what a process adds when it leaves in order. It has committed all changes before. The
@@ -89,6 +91,10 @@ type CachedFile struct {
 // leaves may still take a number, to send access times or to return a delegation.
 const NumbersSkipped = 1 << 20
 
+// FirstNumber is where this process begins to count its calls in a session whose last process has
+// died. Each process before it has begun at least 2^44 lower.
+func (c *Counters) FirstNumber() uint64 { return c.Process.Load() << 44 }
+
 // Session has the numbers that a session has used.
 type Session struct {
 	Tx, Blob  uint64
@@ -99,6 +105,7 @@ type Session struct {
 // Locks are the file locks of a session.
 type Locks struct {
 	Call, Ticket uint64 // the numbers that were used last
+	Died         uint64 // see fs.LockReclaim
 	Owners       []LockOwner
 	Delegations  []Delegation
 }
@@ -128,4 +135,5 @@ type Mapping struct {
 	Ino           fs.Ino
 	Stale, Fenced bool
 	Twins         map[uint64][]byte // by page
+	Replaced      []fs.Range        // whose write-back is skipped
 }

@@ -19,6 +19,17 @@ type Counters struct {
 	// DentriesFor is the Process that finds all of the kernel's names in Dentries. Releases up to 0.3.0
 	// record none.
 	DentriesFor atomic.Uint64
+
+	// LoggedFor is the last Process that finds all unsynced work and all locks in the Heap.
+	// Releases up to 0.5.0 keep neither there.
+	LoggedFor    atomic.Uint64
+	LastItem     atomic.Uint64 // the number of the newest Item
+	NewestBuffer atomic.Uint64 // the offset of its chunk
+	// Deliveries counts the processes that have begun to deliver the redo log since it was last
+	// shortened.
+	Deliveries atomic.Uint32
+	IsLate     atomic.Bool // the redo log is of a session that has ended
+	Halted     atomic.Bool // the mount has given up on its redo log, and refuses all changes
 }
 
 // Request is the beginning of a request of the kernel that has no reply yet. read(2) copies it here,
@@ -53,7 +64,8 @@ type HandleState struct {
 // Lease says that the kernel may have cached names or attributes of an inode.
 type Lease struct{ Ino fs.Ino }
 
-// Change is an inode with changes that are not committed yet, or that are lost.
+// Change is an inode with changes that are lost. Releases up to 0.5.0 also record their unsynced
+// ones.
 type Change struct {
 	Ino fs.Ino
 	// Error is the fs.Code of the inode's last loss. Unreported: no descriptor that was opened
@@ -67,12 +79,37 @@ type Change struct {
 	Name       Name
 }
 
-// Job is a group of programs with changes that are not committed yet, or that are lost.
-type Job struct {
-	ID       uint64
-	Unsynced atomic.Bool
-	Lost     atomic.Uint32 // which calls must still fail; see package losses. Older versions use it as a bool
+// Base is the committed state of an inode that entries of the redo log change.
+type Base struct {
+	Ino           fs.Ino
+	Stand         fs.Ino // the inode that takes these changes in its place; 0: none
+	Version, Size uint64 // of that inode, after the mount's last commit
+	WrittenAt     fs.Time
+	UID, GID      uint32
+	Mode          uint32
+	Type          fs.FileType
+	IsNew         bool // the log has its creation
+	IsLeased      bool // the session has the exclusive lease
+	IsUnnamed     bool // the mount has removed its last name
+	IsForeign     bool // others have changed it, or may rely on it as it is
+	IsCopy        bool // Stand is a conflict copy
+	Name          Name
 }
+
+// Receipt says what a request without a reply has changed. If Item or TxSeq is not 0, the request
+// has taken effect only if the Heap has that item, or if that transaction is committed.
+type Receipt struct {
+	Request       uint64
+	Item, TxSeq   atomic.Uint64
+	TxSession     fs.SessionID
+	Ino, Replaced fs.Ino
+	Bytes         uint64      // that it has written
+	Op            uint32      // the operation of the transaction whose result has Ino and Replaced
+	IsUnknown     atomic.Bool // the request has several effects
+}
+
+// unused is the record of a table that only keeps the places of the later ones in the header.
+type unused [2]uint64
 
 // Place says where the kernel has a directory, or where the path of an inode in a snapshot leads today.
 type Place struct {
@@ -173,12 +210,12 @@ func (l *Ledger) Name(ino fs.Ino, name *Name) {
 	}
 }
 
-// AddChange records that an inode has changes. The caller removes the record from Changes.
-func (l *Ledger) AddChange(ino fs.Ino, unsynced, created bool) *Change {
+// AddChange records that an inode has lost changes. The caller removes the record from Changes.
+func (l *Ledger) AddChange(ino fs.Ino, created bool) *Change {
 	c := l.Changes.Reserve()
 	c.Error.Store(0)
 	c.Unreported.Store(false)
-	c.Unsynced.Store(unsynced)
+	c.Unsynced.Store(false)
 	c.Created, c.Content, c.Losses = created, false, 0
 	l.Name(ino, &c.Name)
 	l.Changes.Publish(c, uint64(ino))

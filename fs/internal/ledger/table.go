@@ -9,7 +9,7 @@ import (
 // Record is the types of which there are tables. They contain no pointers. The first eight bytes of a
 // record are its key, which is not zero.
 type Record interface {
-	Request | Handle | Lease | Change | Place | Helper | Job | Dentry | Unclosed | Access
+	Request | Handle | Lease | Change | Place | Helper | unused | Dentry | Unclosed | Access | Base | Receipt
 }
 
 // Records is a *Table. Go compiles a generic struct again for each package that can reach it through
@@ -77,13 +77,7 @@ func (t *Table[T]) grow() []byte {
 	if t.file == nil {
 		return make([]byte, chunkBytes)
 	}
-	t.file.mu.Lock()
-	defer t.file.mu.Unlock()
-	chunk, offset, err := t.file.addChunk()
-	must(err)
-	linkOf(chunk).Store(t.newest.Load())
-	t.newest.Store(uint64(offset))
-	return chunk
+	return t.file.grow(t.newest, chunkBytes)
 }
 
 func linkOf(chunk []byte) *atomic.Uint64 { return (*atomic.Uint64)(unsafe.Pointer(&chunk[0])) }
@@ -101,13 +95,9 @@ func (t *Table[T]) addSlots(chunk []byte) {
 }
 
 func (t *Table[T]) load() error {
-	for offset := t.newest.Load(); offset != 0; {
-		chunk, err := t.file.mapChunk(int64(offset))
-		if err != nil {
-			return err
-		}
+	chunks, err := t.file.chain(t.newest, chunkBytes)
+	for _, chunk := range chunks {
 		t.addSlots(chunk)
-		offset = linkOf(chunk).Load()
 	}
-	return nil
+	return err
 }

@@ -175,7 +175,6 @@ func (c *Cache) addToBatch(b *journal.Batch, ops []fs.Op, results []fs.Result, i
 				c.unlisted = make(chan struct{})
 			}
 			c.addEntry(create.Ino)
-			c.recordChange(create.Ino, true)
 			inos = append(inos, create.Ino)
 		}
 	}
@@ -183,25 +182,9 @@ func (c *Cache) addToBatch(b *journal.Batch, ops []fs.Op, results []fs.Result, i
 		c.noteChanging(ino)
 		c.contention.Changed(ino)
 		if c.markChanged(ino); c.pending[ino] != b {
-			if c.pending[ino] != nil { // the batch that creates the inode may be committed without this one
-				c.changes[ino].Created = false
-			}
 			c.pending[ino] = b
-			c.recordChange(ino, false)
 			b.Inos = append(b.Inos, ino)
 		}
-	}
-	for _, op := range ops {
-		if ino := fs.Changed(op); ino != 0 {
-			c.changes[ino].Content = true
-		}
-	}
-}
-
-// recordChange adds an inode that the journal changes to the ledger.
-func (c *Cache) recordChange(ino fs.Ino, created bool) {
-	if c.changes[ino] == nil {
-		c.changes[ino] = c.cfg.Ledger.AddChange(ino, true, created)
 	}
 }
 
@@ -213,8 +196,6 @@ func (c *Cache) EndBatch(b *journal.Batch) {
 	for _, ino := range b.Inos {
 		if c.pending[ino] == b {
 			delete(c.pending, ino)
-			c.cfg.Ledger.Changes.Remove(c.changes[ino])
-			delete(c.changes, ino)
 			c.markChanged(ino) // replies to calls from before the commit may be older
 		}
 	}

@@ -22,7 +22,7 @@ type Config struct {
 	BytesMax  int64 // how many bytes of leases and records to keep, about
 	Mappings  *mapped.Files
 	Logger    *slog.Logger
-	Ledger    *ledger.Ledger // has the leases, and the inodes that the journal changes; nil: a private one
+	Ledger    *ledger.Ledger // has the leases; nil: a private one
 	// Boottime is a clock that goes on while the machine sleeps. nil means CLOCK_BOOTTIME.
 	Boottime func() time.Duration
 	Tuning
@@ -50,11 +50,10 @@ type Cache struct {
 	*reader
 	*releaser
 
-	manyLeases bool                      // see fs.Event.ManyLeases and ShedLeases
-	absentKept int                       // how many names the last forgetAbsent has kept
-	batches    []*journal.Batch          // the uncommitted batches of the journal
-	changes    map[fs.Ino]*ledger.Change // for each inode in pending
-	squash     fs.Squash                 // of the mount's certificate
+	manyLeases bool             // see fs.Event.ManyLeases and ShedLeases
+	absentKept int              // how many names the last forgetAbsent has kept
+	batches    []*journal.Batch // the uncommitted batches of the journal
+	squash     fs.Squash        // of the mount's certificate
 }
 
 // New returns a cache without leases. SetHooks must be called before it gets any.
@@ -75,7 +74,6 @@ func New(cfg Config) *Cache {
 	kernel := &kernelCache{table: t}
 	alive := &keepalives{table: t, due: make(chan struct{}, 1), sentAt: map[uint64]time.Duration{}}
 	return &Cache{table: t, kernelCache: kernel, keepalives: alive, reader: &reader{t, kernel},
-		changes: map[fs.Ino]*ledger.Change{},
 		releaser: &releaser{table: t, kernel: kernel, keepalives: alive, releasing: map[fs.Ino]*release{},
 			yields: yields{byIno: map[fs.Ino]yield{}}}}
 }

@@ -38,9 +38,6 @@ func TestJournal_KeepsAnInodeUntilItsLastBatchHasEnded(t *testing.T) {
 	s.hold(fs.LeaseExclusive, inoD)
 	s.lookUp(inoD, "new")
 	first := s.journal(createNew())
-	if c := s.changes[inoNew]; !c.Created || c.Content {
-		t.Errorf("after the create the ledger says: created %v, content %v", c.Created, c.Content)
-	}
 	second := s.journal(&fs.Setattr{Ino: inoNew, Set: fs.SetSize, Size: 1})
 	if _, committed := s.IsCommitted(inoNew); committed {
 		t.Error("the file counts as committed")
@@ -48,11 +45,7 @@ func TestJournal_KeepsAnInodeUntilItsLastBatchHasEnded(t *testing.T) {
 	if s.commitBatch(first); s.Pending(inoNew) != second {
 		t.Fatal("the second batch is forgotten")
 	}
-	if c := s.changes[inoNew]; c.Created || !c.Content {
-		t.Errorf("after the truncation the ledger says: created %v, content %v", c.Created, c.Content)
-	}
-	record := s.changes[inoNew]
-	if s.EndBatch(second); record.Ino != 0 || len(s.batches) > 0 {
+	if s.EndBatch(second); s.Pending(inoNew) != nil || len(s.batches) > 0 {
 		t.Error("a batch that has ended stays")
 	}
 }

@@ -47,6 +47,19 @@ type Hooks struct {
 	// AwaitLosses returns when the flushes of the ended session have failed. Under the next session
 	// their data would hide what other mounts have written since. It may be nil.
 	AwaitLosses func()
+	// OwesDelivery reports whether there may be work of an earlier session or process. Deliver
+	// commits that, before anything else uses the session. Until then the client keeps the leases
+	// that BacklogLeases returns. DropBacklog is called if there will be no further session. All
+	// four may be nil.
+	OwesDelivery  func() bool
+	Deliver       func(context.Context, *session.Session) error
+	BacklogLeases func() []fs.Base
+	DropBacklog   func(error)
+	// Sending is called by CommitOrAbort. It gets the result if that becomes known; nil: the
+	// transaction is aborted. It may be nil.
+	Sending func(context.Context, *fs.Tx) (decided func(*fs.TxResult))
+	// LosingLocks is called with the locked files before their session ends. It may be nil.
+	LosingLocks func([]fs.Ino)
 	// Gone is called for an open inode that the cluster has deleted between two sessions.
 	Gone func(fs.Ino)
 	// Flushed and Late return these fields of a Keepalive.
@@ -93,9 +106,11 @@ type Client struct {
 	turnover    sync.Mutex                 // held while a session ends
 	latest      atomic.Pointer[fs.Session] // the session that was opened last, even if it has ended
 	lastContact atomic.Pointer[time.Time]
-	lastCommit  atomic.Int64   // see LastCommit
-	keeping     sync.WaitGroup // keepSession
-	abandoned   []fs.Session   // of processes that have died; only keepSession uses them
+	lastCommit  atomic.Int64                    // see LastCommit
+	keeping     sync.WaitGroup                  // keepSession
+	starting    atomic.Pointer[session.Session] // is being prepared, or is inherited and about to be
+	attached    atomic.Pointer[session.Session] // starting, once the leader has answered for it
+	abandoned   []fs.Session                    // of processes that have died; only keepSession uses them
 
 	admission  chan error    // has the first result of Attach that is nil or ErrBusy
 	suspension uint64        // the fs.Event.Suspension that the next Attach answers; only keepSession uses it
@@ -217,8 +232,10 @@ func (c *Client) Cluster() string { return c.latest.Load().Cluster }
 func (c *Client) Root() fs.Ino { return max(c.latest.Load().Root, fs.RootIno) }
 
 // ReadOnly reports whether the mount may change nothing, because of its configuration or its
-// certificate.
-func (c *Client) ReadOnly() bool { return c.cfg.ReadOnly || c.latest.Load().ReadOnly }
+// certificate, or because it has given up on its redo log.
+func (c *Client) ReadOnly() bool {
+	return c.cfg.ReadOnly || c.latest.Load().ReadOnly || c.cfg.Ledger.Halted.Load()
+}
 
 // MayChange returns ErrReadOnly or ErrClosed if the mount accepts no changes.
 func (c *Client) MayChange() error {
@@ -248,18 +265,21 @@ func (c *Client) NewIno(ctx context.Context) (fs.Ino, error) {
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
-	return retryInSession(ctx, c, func(ctx context.Context, s *session.Session) (fs.Ino, error) {
-		for {
-			if ino, ok := s.TakeIno(); ok {
-				return ino, nil
-			}
-			more, err := c.meta.AllocInos(ctx, s.Session, inoRange)
-			if err != nil {
-				return 0, fmt.Errorf("get inode numbers: %w", err)
-			}
-			s.AddInos(more)
+	return retryInSession(ctx, c, c.NewInoOf)
+}
+
+// NewInoOf is one attempt of NewIno, under a session. One goroutine may call it at a time.
+func (c *Client) NewInoOf(ctx context.Context, s *session.Session) (fs.Ino, error) {
+	for {
+		if ino, ok := s.TakeIno(); ok {
+			return ino, nil
 		}
-	})
+		more, err := c.meta.AllocInos(ctx, s.Session, inoRange)
+		if err != nil {
+			return 0, fmt.Errorf("get inode numbers: %w", err)
+		}
+		s.AddInos(more)
+	}
 }
 
 // Reserve asks the leader to reserve space for an addition, and returns earlier reservations.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -23,6 +24,19 @@ func Continue(cfg Config, before *ledger.Sessions, used *ledger.Session) *Client
 	c.noteContact()
 	return c
 }
+
+// Recover is Continue for a process that has died, and has left a redo log. The latest session goes
+// on once that is delivered, unless it has ended meanwhile.
+func Recover(cfg Config, before *ledger.Sessions) *Client {
+	c := Continue(cfg, before, nil)
+	c.abandoned = before.Abandoned
+	c.starting.Store(session.Inherit(before.Latest, cfg.Ledger.FirstNumber()))
+	return c
+}
+
+// Inherited returns the session that goes on from the process before, or nil. It is called before
+// Start.
+func (c *Client) Inherited() *session.Session { return cmp.Or(c.Session(), c.starting.Load()) }
 
 // recordSessions writes the sessions into the ledger, before the latest one holds anything.
 func (c *Client) recordSessions() {

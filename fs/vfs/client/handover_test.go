@@ -20,6 +20,7 @@ func TestProcessAfterTwoCrashes_EndsBothSessionsOnceTheKernelHasDroppedItsCache(
 			return n
 		}
 		c, aliveAtDrops := Continue(first.cfg, &ledger.Sessions{Abandoned: dead[:1:1], Latest: dead[1]}, nil), 0
+		c.hooks = first.hooks
 		c.hooks.AwaitDrops = func() { aliveAtDrops = alive() }
 		if must.Succeed(t, c.openNextSession(t.Context())); aliveAtDrops != 2 || alive() != 0 {
 			t.Errorf("%d sessions were alive during the drops, and %d are now", aliveAtDrops, alive())

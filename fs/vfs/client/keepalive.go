@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"dfs/fs"
@@ -34,16 +35,23 @@ type stream struct {
 	cancel  func() // closes the stream, which also ends a Send that blocks
 	events  chan fs.Event
 	broken  chan error
-	seq     uint64 // of the last keepalive
+	seq     uint64          // of the last keepalive
+	backlog map[fs.Ino]bool // the leases that are kept for Hooks.Deliver
+	onAck   func()          // may be nil
 }
 
 // serveStream attaches a session and sends keepalives until the stream breaks. answered reports
 // whether the leader acknowledged one.
-func (c *Client) serveStream(ctx context.Context, s *session.Session) (replied bool, err error) {
+func (c *Client) serveStream(ctx context.Context, s *session.Session, onAck func()) (replied bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	st := &stream{session: s, cancel: cancel, events: make(chan fs.Event), broken: make(chan error, 1)}
-	if st.Stream, err = c.attach(ctx, s); err != nil {
+	st := &stream{session: s, cancel: cancel, events: make(chan fs.Event), broken: make(chan error, 1),
+		backlog: map[fs.Ino]bool{}, onAck: onAck}
+	backlog := c.backlogLeases()
+	for _, b := range backlog {
+		st.backlog[b.Ino] = true
+	}
+	if st.Stream, err = c.attach(ctx, s, backlog); err != nil {
 		return false, err
 	}
 	// The stream outlives the context that it was opened with, and a Send may block in it.
@@ -63,7 +71,7 @@ func (c *Client) serveStream(ctx context.Context, s *session.Session) (replied b
 
 // attach opens the stream. Pins that were requested while Attach ran may have reached the old
 // leader only. So the first keepalive reports those that Attach did not.
-func (c *Client) attach(ctx context.Context, s *session.Session) (fs.Stream, error) {
+func (c *Client) attach(ctx context.Context, s *session.Session, backlog []fs.Base) (fs.Stream, error) {
 	if s.Ended() {
 		return nil, fs.ErrFenced
 	}
@@ -73,7 +81,14 @@ func (c *Client) attach(ctx context.Context, s *session.Session) (fs.Stream, err
 	// Leases come first: a file that is closed meanwhile must not be listed without its lease.
 	held := fs.Held{Leases: c.cache.Reclaim(), Pins: c.Pins.List(), Flushed: c.hooks.Flushed()}
 	if held.CanResume = c.hooks.Bases != nil; c.suspension != 0 {
-		held.Work = fs.Work{Suspension: c.suspension, Bases: c.hooks.Bases(held.Leases), Locked: c.cfg.Locks.Locked(s)}
+		held.Work = fs.Work{Suspension: c.suspension, Bases: append(c.hooks.Bases(held.Leases), backlog...),
+			Locked: c.cfg.Locks.Locked(s)}
+	}
+	cached := held.Leases // those of mappings
+	for _, b := range backlog {
+		if !slices.ContainsFunc(cached, func(l fs.Lease) bool { return l.Ino == b.Ino }) {
+			held.Leases = append(held.Leases, fs.Lease{Ino: b.Ino, Mode: b.Mode})
+		}
 	}
 	st, err := c.meta.Attach(ctx, s.Session, held)
 	if err == nil || errors.Is(err, fs.ErrBusy) {
@@ -145,7 +160,11 @@ func (c *Client) keepAlive(ctx context.Context, st *stream) (replied bool, err e
 				silence.Reset(silenceMax)
 				replied = true
 			}
+			event.Revocations = st.withoutBacklog(event.Revocations)
 			c.handleEvent(st.session, &event)
+			if event.Ack != 0 && st.onAck != nil {
+				st.onAck()
+			}
 			if event.WriterCheck != 0 && c.hooks.IsWriting != nil {
 				err = c.answerWriterCheck(st, &event)
 			}
@@ -242,7 +261,7 @@ func (c *Client) noteContact() {
 // there is no session, or that the leader has been silent for half of its time-out.
 func (c *Client) SinceContact() (since time.Duration, gone bool) {
 	since = time.Since(*c.lastContact.Load())
-	s := c.Session()
+	s := cmp.Or(c.Session(), c.attached.Load())
 	return since, s == nil || since > s.Timeout()/2
 }
 

@@ -68,13 +68,13 @@ func TestAttach_IsRepeatedIfItsLeasesLapseMeanwhile(t *testing.T) {
 	withClient(t, func(t *testing.T, c *Client, l *line) {
 		c.cfg.Mount.Courteous = true
 		ctx, stop := context.WithCancel(t.Context())
-		go func() { _, _ = c.serveStream(ctx, c.Session()) }()
+		go func() { _, _ = c.serveStream(ctx, c.Session(), nil) }()
 		synctest.Wait()
 		must.Get(c.Getattr(t.Context(), fs.RootIno))
 		stop()
 		synctest.Wait()
 		l.attach = func(fs.Held) { l.slept.Store(int64(time.Hour)) }
-		if _, err := c.attach(t.Context(), c.Session()); !errors.Is(err, fs.ErrTimeout) {
+		if _, err := c.attach(t.Context(), c.Session(), nil); !errors.Is(err, fs.ErrTimeout) {
 			t.Errorf("the error is %v", err)
 		}
 	})

@@ -5,51 +5,51 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
 
 	"dfs/fs"
-	"dfs/fs/retry"
 	"dfs/fs/vfs/session"
 )
 
-// repinsMax is how many inodes a new session pins at the same time. That must not take long,
-// because no keepalives are sent for the session yet.
-const repinsMax = 64
-
 // keepSession keeps the session alive until ctx ends, and opens the next one when it is fenced.
 func (c *Client) keepSession(ctx context.Context) {
-	wait := Backoff()
 	for ctx.Err() == nil {
 		// Wait while Fenced copies the unsynced files for the rescue. A new session pins all open files
 		// at the leader. It would get ErrNotExist for uncommitted files, and drop their data uncopied.
 		c.turnover.Lock()
 		s := c.Session()
 		c.turnover.Unlock()
-		if s == nil {
-			if err := c.openNextSession(ctx); err != nil {
-				c.log.Error("this mount cannot go on; all calls fail until it is mounted again", "err", err)
-				c.sessions.Fail(err)
-				return
+		if s != nil {
+			if c.keepAttached(ctx, s, nil) {
+				c.Fenced(s)
 			}
-			wait, c.suspension = Backoff(), 0
-			continue
+		} else if err := c.openNextSession(ctx); err != nil {
+			c.log.Error("this mount cannot go on; all calls fail until it is mounted again", "err", err)
+			if c.hooks.DropBacklog != nil {
+				c.hooks.DropBacklog(err)
+			}
+			c.sessions.Fail(err)
+			return
 		}
-		replied, err := c.serveStream(ctx, s)
+	}
+}
+
+// keepAttached serves streams for a session until that is over, or until ctx ends. onAck may be nil.
+func (c *Client) keepAttached(ctx context.Context, s *session.Session, onAck func()) (isOver bool) {
+	c.suspension = 0
+	for wait := Backoff(); ctx.Err() == nil; {
+		replied, err := c.serveStream(ctx, s, onAck)
 		if errors.Is(err, errSuspended) {
-			c.log.Info("others have gone on while this mount was away; it keeps its work unless they have changed that",
+			c.log.Info("others have gone on while this mount was away; it goes on unless they have changed its work",
 				"session", s.ID)
 			c.hooks.ReleaseClean(ctx)
 			continue
 		}
 		// After the certificate was replaced by one with another name, the session is not ours any more.
 		if errors.Is(err, fs.ErrFenced) || fs.CodeOf(err) == fs.CodePermission {
-			c.Fenced(s)
-			continue
+			return true
 		}
 		if ctx.Err() != nil {
-			return
+			break
 		}
 		level := slog.LevelDebug
 		if replied || wait == Backoff() { // log the first failure, not each repetition
@@ -58,23 +58,28 @@ func (c *Client) keepSession(ctx context.Context) {
 		c.log.Log(ctx, level, "the connection to the leader broke; attaching again", "session", s.ID, "err", err)
 		_ = wait.SleepOr(ctx, s.Over())
 	}
+	return false
 }
 
-// Fenced must be called when a call has shown that a session is over. What was not flushed under it
-// is lost. The client opens the next session.
-func (c *Client) Fenced(s *session.Session) {
+// Fenced must be called when a call has shown that a session is over. The client opens the next one.
+func (c *Client) Fenced(s *session.Session) { c.end(s, c.sessions.Drop) }
+
+// end drops all that belongs to a session, if drop returns true.
+func (c *Client) end(s *session.Session, drop func(*session.Session) bool) {
 	c.turnover.Lock()
 	defer c.turnover.Unlock()
 	c.hooks.EndSession(func() bool {
-		if !c.sessions.Drop(s) {
+		if !drop(s) {
 			return false
+		}
+		if c.hooks.LosingLocks != nil {
+			c.hooks.LosingLocks(c.cfg.Locks.Locked(s))
 		}
 		// The handles fail first, so that no request of the next session gets through one of them.
 		hadLocks := c.cfg.Locks.EndSession(s)
 		c.Origins.End(hadLocks, c.hooks.Drain())
 		if !c.cfg.Mount.ReadOnly {
-			c.log.Error("the session was fenced; if it had unsynced changes, they are lost; a new session is opened",
-				"session", s.ID, "epoch", s.Epoch)
+			c.log.Error("the session was fenced; a new session is opened", "session", s.ID, "epoch", s.Epoch)
 		}
 		if hadLocks {
 			c.log.Error("file locks are lost: all files that are open for writing, or locked, " +
@@ -87,6 +92,9 @@ func (c *Client) Fenced(s *session.Session) {
 // openNextSession opens a new session, pins what is open here and makes the session the current
 // one. It returns an error if there can be no further session.
 func (c *Client) openNextSession(ctx context.Context) error {
+	if s := c.starting.Load(); s != nil && c.resumeInherited(ctx, s) {
+		return nil
+	}
 	if c.hooks.AwaitLosses != nil {
 		c.hooks.AwaitLosses()
 	}
@@ -99,7 +107,6 @@ func (c *Client) openNextSession(ctx context.Context) error {
 			err = c.prepareSession(ctx, s)
 		}
 		if err == nil {
-			c.sessions.Set(s)
 			c.log.Info("a new session is open", "session", s.ID, "epoch", s.Epoch)
 			return nil
 		}
@@ -156,70 +163,3 @@ var errOtherSquash = fmt.Errorf("the new certificate is for other users than the
 
 // Squash returns the users that the mount's certificate may act as. It never changes.
 func (c *Client) Squash() fs.Squash { return c.latest.Load().Squash }
-
-// prepareSession pins what is open under a new session. If that fails, the next session ends this one.
-func (c *Client) prepareSession(ctx context.Context, s *session.Session) error {
-	err := c.endAbandoned(ctx, s)
-	if err == nil {
-		err = c.repinAll(ctx, s)
-	}
-	if err != nil {
-		c.abandoned = append(c.abandoned, s.Session)
-	}
-	return err
-}
-
-// repinAll pins everything that is open under a new session.
-func (c *Client) repinAll(ctx context.Context, s *session.Session) error {
-	var greeting sync.WaitGroup
-	defer greeting.Wait()
-	waiting, cancel := context.WithCancel(ctx)
-	defer cancel()
-	greeting.Go(func() {
-		for retry.Sleep(waiting, s.Timeout()/4) == nil {
-			c.greet(waiting, s)
-		}
-	})
-	pinning, ctx := errgroup.WithContext(ctx)
-	pinning.SetLimit(repinsMax)
-	for _, ino := range c.Pins.All() {
-		pinning.Go(func() error {
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			return c.repin(ctx, s, ino)
-		})
-	}
-	return pinning.Wait()
-}
-
-// greet sends one keepalive for a session that is not in use yet. After a change of leader, the calls
-// of all mounts wait for it, and so do the session's own pins. After an error the caller tries again.
-func (c *Client) greet(ctx context.Context, s *session.Session) {
-	ctx, cancel := context.WithTimeout(ctx, s.Timeout()/2)
-	defer cancel()
-	stream, err := c.meta.Attach(ctx, s.Session, fs.Held{Pins: c.Pins.All()})
-	if err != nil {
-		return
-	}
-	context.AfterFunc(ctx, func() { _ = stream.Close() }) // the pins stay
-	err = stream.Send(fs.Keepalive{Seq: 1, Courteous: c.cfg.Mount.Courteous})
-	for event := (fs.Event{}); err == nil && event.Ack == 0; {
-		event, err = stream.Recv()
-	}
-}
-
-func (c *Client) repin(ctx context.Context, s *session.Session, ino fs.Ino) error {
-	defer c.Pins.Requested(ino)
-	ctx, cancel := context.WithTimeout(ctx, 2*s.Timeout()) // after an outage, it may be suspended by then
-	defer cancel()
-	_, err := Bounded(ctx, c, func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) })
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) {
-		c.hooks.Gone(ino) // deleted, or moved to a place that the session may not see
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("pin inode %d again: %w", ino, err)
-	}
-	return nil
-}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -60,7 +61,7 @@ func TestLocks_AreNamedAfterASuspensionUnlessTheLeaderHasTakenThem(t *testing.T)
 			{Held: []fs.Lock{{Ino: 8, Type: fs.LockWrite, End: 1}}}}}, nil)
 		c.handleEvent(s, &fs.Event{LostLocks: []fs.Ino{6, 8}})
 		l.attach, c.suspension = func(held fs.Held) { locked = held.Work.Locked }, 1
-		if stream, err := c.attach(t.Context(), s); err == nil {
+		if stream, err := c.attach(t.Context(), s, nil); err == nil {
 			must.Succeed(t, stream.Close())
 		}
 		if !slices.Equal(locked, []fs.Ino{7}) {
@@ -89,12 +90,16 @@ func TestNextSession_MustBeOfTheSameCluster(t *testing.T) {
 	}
 }
 
-func TestGreetingOfANewSession_KeepsItsPins(t *testing.T) {
+func TestNewSession_IsAttachedWithItsPinsWhileItIsPrepared(t *testing.T) {
 	withClient(t, func(t *testing.T, c *Client, l *line) {
 		var pins []fs.Ino
 		l.attach = func(held fs.Held) { pins = held.Pins }
 		c.Pins.HoldAgain(fs.RootIno)
-		if c.greet(t.Context(), c.Session()); len(pins) != 1 {
+		must.Succeed(t, c.start(t.Context(), c.Session(), func(context.Context) error {
+			time.Sleep(c.Session().Timeout() / 2)
+			return nil
+		}))
+		if len(pins) != 1 {
 			t.Errorf("it pins %v", pins)
 		}
 	})

@@ -74,6 +74,10 @@ func (c *Client) CommitOrAbort(ctx context.Context, s *session.Session, tx *fs.T
 		}
 		defer end()
 	}
+	decided := func(*fs.TxResult) {}
+	if c.hooks.Sending != nil {
+		decided = c.hooks.Sending(ctx, tx)
+	}
 	o := c.CommitWith(ctx, &Tx{Tx: tx, Session: s, Failpoint: "op.decide"}, leases)
 	if o.isUnknown() {
 		o = c.abort(s, tx, o)
@@ -85,6 +89,9 @@ func (c *Client) CommitOrAbort(ctx context.Context, s *session.Session, tx *fs.T
 		c.unresolved.add(unresolvedTx{s, tx.ID, tx.Ops})
 		c.cache.InvalidateChanged(tx.Ops)
 		return Outcome{Err: fmt.Errorf("the outcome is unknown: %w", o.Err), InDoubt: true}
+	}
+	if o.Result != nil || !errors.Is(o.Err, fs.ErrFenced) {
+		decided(o.Result)
 	}
 	s.End(tx.ID)
 	if errors.Is(o.Err, fs.ErrFenced) {

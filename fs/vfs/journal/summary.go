@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"cmp"
 	"slices"
 
 	"dfs/fs"
@@ -15,7 +14,7 @@ func Ctimes(batches []*Batch) map[fs.Ino][]fs.Time {
 		for _, op := range b.Ops {
 			e, named := op.Effects(), b.Named(op)
 			for _, ino := range slices.Concat(e.Changes, named[:], []fs.Ino{e.Creates}) {
-				last[ino] = cmp.Or(e.Time, timeOf(op))
+				last[ino] = TimeOf(op)
 			}
 		}
 		for ino, ctime := range last {
@@ -25,7 +24,8 @@ func Ctimes(batches []*Batch) map[fs.Ino][]fs.Time {
 	return all
 }
 
-func timeOf(op fs.Op) fs.Time {
+// TimeOf returns the ctime that an operation gives to the inodes that it changes.
+func TimeOf(op fs.Op) fs.Time {
 	// partial: Effects has the time of the other operations of a journal
 	switch op := op.(type) {
 	case *fs.Create:
@@ -43,7 +43,7 @@ func timeOf(op fs.Op) fs.Time {
 	case *fs.Removexattr:
 		return op.Time
 	}
-	return 0
+	return op.Effects().Time
 }
 
 // DirsLosingNames returns the directories in which consecutive batches remove or rename a name that

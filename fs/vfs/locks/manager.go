@@ -56,7 +56,7 @@ func New(cfg Config) *Manager {
 type Handle struct {
 	Inode *writeback.Inode
 	lost  atomic.Bool
-	state atomic.Pointer[ledger.HandleState] // nil: the handle is in no ledger
+	state atomic.Pointer[ledger.Handle] // nil: the handle is in no ledger
 }
 
 // errLost is returned by all calls on a handle whose user relies on a lock that is gone.
@@ -77,18 +77,26 @@ func (h *Handle) Ino() fs.Ino { return h.Inode.Ino() }
 func (h *Handle) LoseLock() {
 	h.lost.Store(true)
 	if s := h.state.Load(); s != nil {
-		s.Failed.Store(true)
+		s.State.Failed.Store(true)
 	}
 }
 
 // Record makes the handle keep its state in a ledger. After a call with nil and Manager.Close, it does
 // not touch the record any more.
-func (h *Handle) Record(s *ledger.HandleState) { h.state.Store(s) }
+func (h *Handle) Record(s *ledger.Handle) { h.state.Store(s) }
+
+// LedgerID implements locktable.Handle.
+func (h *Handle) LedgerID() uint64 {
+	if s := h.state.Load(); s != nil {
+		return s.ID
+	}
+	return 0
+}
 
 // CountOwners is called by the lock table when owners get or lose their locks through the handle.
 func (h *Handle) CountOwners(change int) {
 	if s := h.state.Load(); s != nil {
-		s.Locks.Add(int32(change))
+		s.State.Locks.Add(int32(change))
 	}
 }
 

@@ -8,9 +8,9 @@ import (
 
 func TestLostLock_IsRecordedForTheNextProcess(t *testing.T) {
 	var h Handle
-	var state ledger.HandleState
-	h.Record(&state)
-	if h.LoseLock(); !state.Failed.Load() {
+	var record ledger.Handle
+	h.Record(&record)
+	if h.LoseLock(); !record.State.Failed.Load() {
 		t.Error("the ledger says that the handle works")
 	}
 }

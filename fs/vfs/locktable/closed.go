@@ -48,6 +48,7 @@ func (t *Table) Close(h Handle) (owners []*Owner) {
 		}
 		delete(o.handles, h)
 		countOwners(h, -min(len(o.held), 1))
+		t.record(o)
 		if len(o.handles) == 0 && len(o.held) > 0 {
 			o.users++
 			owners = append(owners, o)

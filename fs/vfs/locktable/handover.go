@@ -24,7 +24,7 @@ func (t *Table) IsSettled() bool {
 func (t *Table) Save(ids map[Handle]uint64) ledger.Locks {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	saved := ledger.Locks{Call: t.seq + ledger.NumbersSkipped, Ticket: t.ticket + ledger.NumbersSkipped}
+	saved := ledger.Locks{Call: t.seq + ledger.NumbersSkipped, Ticket: t.ticket + ledger.NumbersSkipped, Died: t.died}
 	for _, owners := range t.owners {
 		for _, o := range owners {
 			if len(o.held) == 0 {
@@ -55,7 +55,7 @@ func (t *Table) Restore(s *session.Session, saved *ledger.Locks, handles map[uin
 		}
 		for _, id := range owner.Handles {
 			if h, ok := handles[id]; ok {
-				o.addHandle(h)
+				t.addHandle(o, h)
 			}
 		}
 		t.mu.Unlock()
@@ -63,7 +63,7 @@ func (t *Table) Restore(s *session.Session, saved *ledger.Locks, handles map[uin
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.seq, t.ticket = saved.Call, saved.Ticket
+	t.seq, t.ticket, t.died = saved.Call, saved.Ticket, saved.Died
 	for _, d := range saved.Delegations {
 		t.delegations[d.Ino] = &delegation{session: s, seq: d.Call, ending: true, recalled: d.Recalled}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/lock"
 	"dfs/fs/vfs/session"
 )
@@ -14,6 +15,8 @@ type Handle interface {
 	// LoseLock is called when a lock that was taken through the handle is lost. All later calls on
 	// the handle must fail, because its user relies on the lock.
 	LoseLock()
+	// LedgerID returns the ledger.Handle.ID, or 0 if there is none.
+	LedgerID() uint64
 }
 
 // ownerCounter is a Handle that counts the owners which hold locks through it. The table's mutex is
@@ -43,6 +46,7 @@ type Owner struct {
 
 	// The rest is guarded by Table.mu.
 	users         int
+	record        *ledger.Item // nil: it holds nothing
 	held          lock.Ranges
 	session       *session.Session // under which held was granted
 	pid           uint32
@@ -96,10 +100,11 @@ func (o *Owner) lock(r lock.Range) fs.Lock {
 	return fs.Lock{Ino: o.key.ino, Kind: o.key.kind, Owner: o.key.owner, PID: o.pid, Type: r.Type, Start: r.Start, End: r.End}
 }
 
-// addHandle adds a handle to an owner that holds locks. Table.mu is held.
-func (o *Owner) addHandle(h Handle) {
+// addHandle adds a handle to an owner that holds locks. mu is held.
+func (t *Table) addHandle(o *Owner, h Handle) {
 	if _, has := o.handles[h]; !has {
 		o.handles[h] = struct{}{}
 		countOwners(h, 1)
+		t.record(o)
 	}
 }

@@ -20,6 +20,7 @@ type Table struct {
 	Calls chan struct{}
 
 	losses *atomic.Uint64
+	heap   *ledger.Heap // nil: no other process can take over
 
 	mu          sync.Mutex
 	owners      map[fs.Ino]map[key]*Owner // no empty maps
@@ -29,6 +30,7 @@ type Table struct {
 	changed     broadcast.Change // announced when generation grows
 	seq         uint64           // of the newest call
 	inFlight    map[uint64]*Call
+	died        uint64                   // see fs.LockReclaim
 	tickets     map[uint64]chan struct{} // of blocked requests; see NewTicket
 	ticket      uint64                   // the newest one
 	closing     map[fs.Ino]int           // closed handles whose locks are still being released
@@ -44,11 +46,11 @@ type Call struct {
 // New returns an empty table.
 func New() *Table { return NewIn(ledger.Private()) }
 
-// NewIn returns an empty table whose count of Losses is in a ledger.
+// NewIn returns an empty table that keeps its locks and its count of Losses in a ledger.
 func NewIn(l *ledger.Ledger) *Table {
 	return &Table{Calls: make(chan struct{}, fs.LockOpenMax), losses: &l.LockLosses, owners: map[fs.Ino]map[key]*Owner{},
 		delegations: map[fs.Ino]*delegation{}, inFlight: map[uint64]*Call{},
-		tickets: map[uint64]chan struct{}{}, closing: map[fs.Ino]int{}}
+		tickets: map[uint64]chan struct{}{}, closing: map[fs.Ino]int{}, heap: l.SharedHeap()}
 }
 
 // Use returns the owner of l, and creates it if necessary. The caller must call Release.
@@ -106,13 +108,14 @@ func (t *Table) setHeld(o *Owner, held lock.Ranges) {
 		}
 	}
 	o.held = held
+	t.record(o)
 }
 
 // Grant adds a lock that was taken through a handle. Only the apply function of Accept or Decide
 // may call it.
 func (t *Table) Grant(o *Owner, h Handle, l *fs.Lock) {
 	t.setHeld(o, o.held.Set(l.Start, l.End, l.Type))
-	o.addHandle(h)
+	t.addHandle(o, h)
 	o.fdClosed = false
 }
 
@@ -145,6 +148,7 @@ func (t *Table) Requesting(o *Owner, l *fs.Lock) {
 	}
 	if l.Type == fs.LockRead {
 		o.downgrades[l] = struct{}{}
+		t.recordIfLowered(o, l)
 	}
 }
 
@@ -163,6 +167,16 @@ func (t *Table) Requested(o *Owner, l *fs.Lock, granted bool) {
 	}
 	if len(o.downgrades) == 0 {
 		o.reclaimedLess = false
+	}
+	if isDowngrade {
+		t.recordIfLowered(o, l)
+	}
+}
+
+// recordIfLowered is record for the beginning and the end of a request for a read lock; mu is held.
+func (t *Table) recordIfLowered(o *Owner, l *fs.Lock) {
+	if _, holdsWrite := o.held.Lowered(l.Start, l.End); holdsWrite {
+		t.record(o)
 	}
 }
 
@@ -273,7 +287,7 @@ func (t *Table) Held(o *Owner) (held lock.Ranges, all int) {
 func (t *Table) Reclaim(s *session.Session) fs.LockReclaim {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := fs.LockReclaim{Seq: t.seq}
+	all := fs.LockReclaim{Seq: t.seq, Died: t.died}
 	for ino, owners := range t.owners {
 		d := t.delegations[ino]
 		exact := d != nil && !d.ending // all requests were decided locally

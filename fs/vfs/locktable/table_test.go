@@ -17,6 +17,7 @@ type handle struct {
 
 func (*handle) Ino() fs.Ino              { return 1 }
 func (h *handle) CountOwners(change int) { h.owners += change }
+func (h *handle) LedgerID() uint64       { return 0 }
 func (h *handle) LoseLock()              { h.lost = true }
 
 // grant makes a call whose reply grants l.

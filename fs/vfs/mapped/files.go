@@ -2,11 +2,11 @@ package mapped
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/dirty"
 	"dfs/fs/vfs/session"
 )
@@ -23,6 +23,8 @@ const (
 // Files knows which pages the kernel may have of files that programs of this mount can change
 // through mappings. Its methods may be called from any goroutine. Its lock is a leaf.
 type Files struct {
+	heap *ledger.Heap // nil: no other process can take over
+
 	mu          sync.Mutex
 	files       map[fs.Ino]*file
 	bytes       int64                    // memory for all twins
@@ -32,12 +34,16 @@ type Files struct {
 
 // file is what the kernel may have of one file.
 type file struct {
-	session *session.Session // under which the kernel has last read of it
+	ino      fs.Ino
+	record   *ledger.Item
+	recorded []byte           // the content of record
+	session  *session.Session // under which the kernel has last read of it
 	// A removal from this moment on removes all pages that were read under earlier sessions; 0:
 	// there are none.
 	outlived uint64
 	newest   uint64 // the moment of the last read: a later removal removes all pages
 	stale    uint64 // one more than the moment of the last read without a lease; 0: none
+	alone    uint64 // the same for the last read under the exclusive lease, which has no twins
 	twins    map[uint64]twin
 	replaced []fs.Range // oldest first; see replaced.go
 }
@@ -48,11 +54,15 @@ type twin struct {
 	data    []byte
 	moment  uint64 // of the read
 	session *session.Session
+	record  *ledger.Item // may lag behind data; see Stored
 }
 
 // NewFiles returns an empty Files.
-func NewFiles() *Files {
-	return &Files{files: map[fs.Ino]*file{}, writingBack: map[fs.Ino]struct{}{}, reads: map[chan struct{}]fs.Ino{}}
+func NewFiles() *Files { return NewFilesIn(nil) }
+
+// NewFilesIn returns an empty Files that keeps a copy of its state in a heap, unless that is nil.
+func NewFilesIn(heap *ledger.Heap) *Files {
+	return &Files{heap: heap, files: map[fs.Ino]*file{}, writingBack: map[fs.Ino]struct{}{}, reads: map[chan struct{}]fs.Ino{}}
 }
 
 // BeginRead notes that the kernel begins to read pages of a file at a moment. The caller calls done
@@ -62,8 +72,7 @@ func (m *Files) BeginRead(ino fs.Ino, moment uint64) (done func()) {
 	defer m.mu.Unlock()
 	f := m.files[ino]
 	if f == nil {
-		f = &file{twins: map[uint64]twin{}}
-		m.files[ino] = f
+		f = m.add(ino)
 	}
 	f.newest = max(f.newest, moment)
 	ended := make(chan struct{})
@@ -74,6 +83,13 @@ func (m *Files) BeginRead(ino fs.Ino, moment uint64) (done func()) {
 		delete(m.reads, ended)
 		close(ended)
 	}
+}
+
+// add adds a file without pages; mu is held.
+func (m *Files) add(ino fs.Ino) *file {
+	f := &file{ino: ino, twins: map[uint64]twin{}}
+	m.files[ino] = f
+	return f
 }
 
 // AwaitReads waits until the reads of a file's pages that are under way now have ended.
@@ -128,9 +144,12 @@ func (m *Files) Given(ino fs.Ino, r *Read) (remove bool) {
 		f.stale = r.Moment + 1
 	}
 	var p []byte
-	if !alone {
+	if alone {
+		f.alone = max(f.alone, r.Moment+1)
+	} else {
 		p = slices.Concat(r.Data...)
 	}
+	m.record(f)
 	for at := 0; at < r.Length; at += PageSize {
 		page := (r.Off + uint64(at)) / PageSize
 		m.removeTwin(f, page)
@@ -148,11 +167,13 @@ func (t *twin) cost() int64 { return int64(len(t.data)) + dirty.SegmentOverhead 
 func (m *Files) addTwin(f *file, page uint64, t twin) {
 	f.twins[page] = t
 	m.bytes += t.cost()
+	m.recordTwin(f, page)
 }
 
 func (m *Files) removeTwin(f *file, page uint64) {
 	if t, ok := f.twins[page]; ok {
 		m.bytes -= t.cost()
+		m.erase(t.record)
 		delete(f.twins, page)
 	}
 }
@@ -251,6 +272,7 @@ func (m *Files) Wrote(ino fs.Ino, off uint64, p []byte) {
 		page := off / PageSize
 		part := p[:min(uint64(len(p)), (page+1)*PageSize-off)]
 		m.setTwin(f, off, part)
+		m.recordTwin(f, page)
 		off, p = off+uint64(len(part)), p[len(part):]
 	}
 }
@@ -259,9 +281,10 @@ func (m *Files) Wrote(ino fs.Ino, off uint64, p []byte) {
 func (m *Files) setTwin(f *file, off uint64, p []byte) {
 	page := off / PageSize
 	if t, ok := f.twins[page]; ok {
-		m.removeTwin(f, page)
+		m.bytes -= t.cost()
 		t.set(int(off%PageSize), p)
-		m.addTwin(f, page, t)
+		m.bytes += t.cost()
+		f.twins[page] = t
 	}
 }
 
@@ -281,6 +304,7 @@ func (m *Files) Zeroed(ino fs.Ino, from, to uint64) {
 			t.data = slices.Clone(t.data) // twins of one read share memory
 			clear(t.data[a-start : b-start])
 			f.twins[page] = t
+			m.recordTwin(f, page)
 		}
 	}
 }
@@ -294,22 +318,22 @@ func (m *Files) Dropped(ino fs.Ino, moment uint64) {
 	if f == nil {
 		return
 	}
-	maps.DeleteFunc(f.twins, func(_ uint64, t twin) bool {
-		old := t.moment < moment
-		if old {
-			m.bytes -= t.cost()
+	for page, t := range f.twins {
+		if t.moment < moment {
+			m.removeTwin(f, page)
 		}
-		return old
-	})
-	if f.stale <= moment {
-		f.stale = 0
 	}
-	if f.outlived <= moment {
-		f.outlived = 0
+	for _, last := range []*uint64{&f.stale, &f.alone, &f.outlived} {
+		if *last <= moment {
+			*last = 0
+		}
 	}
-	if f.newest < moment {
-		delete(m.files, ino)
+	if f.newest >= moment {
+		m.record(f)
+		return
 	}
+	delete(m.files, ino)
+	m.erase(f.record)
 }
 
 // Forget is called when no program of this mount has the file open any more.

@@ -134,7 +134,7 @@ func TestPages_OfAFencedSessionAreNotWrittenBackByTheNextProcess(t *testing.T) {
 	m.Given(5, &Read{Session: old, Length: PageSize, Covered: true})
 	session.NewCurrent(old).Drop(old)
 	next := NewFiles()
-	next.Restore(session.New(fs.Session{ID: 2}), &m.Save()[0])
+	next.Restore(session.New(fs.Session{ID: 2}), &m.Save()[0], false)
 	if _, err := next.Changed(5, 0, []byte{1}); !errors.Is(err, fs.ErrFenced) {
 		t.Errorf("got %v", err)
 	}
@@ -212,7 +212,7 @@ func TestOldPage_KeepsItsStoresAroundTheNewestCall(t *testing.T) {
 func TestNextProcess_KnowsTheTwinsAndTheStalePages(t *testing.T) {
 	m, next := NewFiles(), NewFiles()
 	readPage(m, 0, Read{})
-	if next.Restore(nil, &m.Save()[0]); !next.MayBeStale(5) {
+	if next.Restore(nil, &m.Save()[0], false); !next.MayBeStale(5) {
 		t.Error("the page without a lease counts as current")
 	}
 	wantChanged(t, next, ones(1))
@@ -226,7 +226,7 @@ func TestPagesWithoutTwins_StayRefusedUnderTheNextProcess(t *testing.T) {
 		m, next, s := NewFiles(), NewFiles(), session.New(fs.Session{ID: 1})
 		readPage(m, 0, Read{Session: s, Alone: true})
 		refuse(m, s)
-		next.Restore(session.New(fs.Session{ID: 2}), &m.Save()[0])
+		next.Restore(session.New(fs.Session{ID: 2}), &m.Save()[0], false)
 		if _, err := next.Changed(5, 0, ones(1)); !errors.Is(err, fs.ErrFenced) {
 			t.Errorf("%s: got %v", name, err)
 		}
@@ -264,7 +264,7 @@ func TestAddedTwins_LastUntilThePagesAreDropped(t *testing.T) {
 func TestAddedTwinsAndRestoredPages_EndWithTheirSession(t *testing.T) {
 	m, next, s := NewFiles(), NewFiles(), session.New(fs.Session{ID: 1})
 	readPage(m, 0, Read{Session: s, Alone: true})
-	next.Restore(s, &m.Save()[0])
+	next.Restore(s, &m.Save()[0], false)
 	m.AddTwins(5, ones(1))
 	session.NewCurrent(s).Drop(s)
 	for name, files := range map[string]*Files{"added": m, "restored": next} {

@@ -11,7 +11,7 @@ func (m *Files) Save() (saved []ledger.Mapping) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for ino, f := range m.files {
-		s := ledger.Mapping{Ino: ino, Stale: f.stale > 0, Twins: map[uint64][]byte{},
+		s := ledger.Mapping{Ino: ino, Stale: f.stale > 0, Twins: map[uint64][]byte{}, Replaced: f.replaced,
 			Fenced: f.outlived > 0 || f.session != nil && f.session.Ended()}
 		for page, t := range f.twins {
 			if t.session != nil && t.session.Ended() {
@@ -26,11 +26,18 @@ func (m *Files) Save() (saved []ledger.Mapping) {
 }
 
 // Restore adds a file of which the kernel has read pages under a session, from an earlier process. The
-// first removal removes them all.
-func (m *Files) Restore(s *session.Session, saved *ledger.Mapping) {
+// first removal removes them all. isAlone says that the mount has the exclusive lease.
+func (m *Files) Restore(s *session.Session, saved *ledger.Mapping, isAlone bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	f := &file{session: s, twins: map[uint64]twin{}}
+	f := m.files[saved.Ino]
+	if f == nil {
+		f = m.add(saved.Ino)
+	}
+	f.session, f.replaced = s, saved.Replaced
+	if isAlone {
+		f.alone = 1
+	}
 	if saved.Stale {
 		f.stale = 1
 	}
@@ -40,5 +47,5 @@ func (m *Files) Restore(s *session.Session, saved *ledger.Mapping) {
 	for page, data := range saved.Twins {
 		m.addTwin(f, page, twin{data: data, session: s})
 	}
-	m.files[saved.Ino] = f
+	m.record(f)
 }

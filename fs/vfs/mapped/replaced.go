@@ -25,6 +25,7 @@ func (m *Files) Replaced(ino fs.Ino, off, n uint64) {
 	if f == nil {
 		return
 	}
+	defer m.record(f)
 	if last := len(f.replaced) - 1; last >= 0 && f.replaced[last].To == off { // one call may take any number of steps
 		f.replaced[last].To += n
 		return
@@ -37,8 +38,9 @@ func (m *Files) Replaced(ino fs.Ino, off, n uint64) {
 func (m *Files) Refreshed(ino fs.Ino, off, n uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if f := m.files[ino]; f != nil {
+	if f := m.files[ino]; f != nil && len(f.replaced) > 0 {
 		f.replaced = newest(without(f.replaced, fs.Range{From: off, To: off + n}))
+		m.record(f)
 	}
 }
 

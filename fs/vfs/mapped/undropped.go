@@ -27,6 +27,8 @@ func (m *Files) AddTwins(ino fs.Ino, content []byte) {
 			m.addTwin(f, page, twin{data: content[from:to:to], moment: f.newest, session: f.session})
 		}
 	}
+	f.alone = 0
+	m.record(f)
 }
 
 // RefuseWithoutTwins makes Changed return ErrFenced for the pages of a file that the kernel has
@@ -35,6 +37,7 @@ func (m *Files) RefuseWithoutTwins(ino fs.Ino) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if f := m.files[ino]; f != nil {
-		f.outlived = f.newest + 1
+		f.outlived, f.alone = f.newest+1, 0
+		m.record(f)
 	}
 }

@@ -67,6 +67,9 @@ func OfChown(a fs.Attr, s *fs.Setattr) *fs.Addition {
 	if s.Apply(&after); after.UID == a.UID && after.GID == a.GID {
 		return nil
 	}
+	if a.Type == fs.TypeRegular { // its holes may count; see fs.Promise
+		a.Used = max(a.Used, a.Size)
+	}
 	return &fs.Addition{Ino: s.Ino, UID: new(after.UID), GID: new(after.GID), Usage: fs.Usage{Bytes: a.Used, Inodes: 1}}
 }
 

@@ -17,8 +17,9 @@ import (
 // methods may be called from any goroutine.
 type Session struct {
 	fs.Session
-	life context.Context // ends when the mount knows that the session has ended
-	end  context.CancelFunc
+	IsInherited bool            // from a process that has died
+	life        context.Context // ends when the mount knows that the session has ended
+	end         context.CancelFunc
 
 	index atomic.Uint64 // see NoteCommitted
 
@@ -46,6 +47,17 @@ func Continue(s fs.Session, used *ledger.Session) *Session {
 	next.seq, next.blobs, next.inos, next.allocated = used.Tx, used.Blob, used.Inos, used.Allocated
 	return next
 }
+
+// Inherit returns the session of a process that has died. first is above all numbers that it has
+// used.
+func Inherit(s fs.Session, first uint64) *Session {
+	next := Continue(s, &ledger.Session{Tx: first, Blob: first})
+	next.IsInherited = true
+	return next
+}
+
+// Abandon marks a session as ended that has never been the current one.
+func (s *Session) Abandon() { s.end() }
 
 // Used returns the numbers that the session has used, for Continue.
 func (s *Session) Used() *ledger.Session {

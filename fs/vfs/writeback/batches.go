@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"dfs/fs/broadcast"
-	"dfs/fs/vfs/internal/losses"
+	"dfs/fs/vfs/session"
 )
 
 // A bulk job commits small batches while other programs commit small changes. See DESIGN.md, "Bulk jobs".
@@ -39,10 +39,10 @@ func (s *shared) isBatch(ops int) bool {
 // noteSmallSync is called for an fsync that does not wait for the journal. The leader cannot tell
 // the programs of one mount apart. A job does not give way to its own fsyncs.
 func (s *shared) noteSmallSync(ctx context.Context) {
-	q, own := &s.journal, losses.Authors{losses.JobOf(ctx)}
+	q, own := &s.journal, []session.Job{session.JobOf(ctx)}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.flushes) > 1 && len(q.flushes[0].batch.Ops) >= ownBatchOps && !slices.Equal(q.flushes[0].authors, own) {
+	if len(q.flushes) > 1 && len(q.flushes[0].batch.Ops) >= ownBatchOps && !slices.Equal(q.flushes[0].jobs, own) {
 		s.crowdedAt.Store(new(time.Now()))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/redo"
 )
 
 // InlineBytesMax is how many bytes of inline data fit in one transaction. The rest goes into a
@@ -37,11 +38,12 @@ type attempt struct {
 	parts   []*attemptPart
 	ops     []fs.Op
 	actors  fs.Actors
-	owners  []*part    // the part that each operation belongs to; nil for those of the journal
-	applied int        // how many operations come from the journal; they are the first ones
-	blob    *blob.Blob // nil if all data is inline
-	writes  int        // how many operations map data
-	longest uint64     // the longest range of a file that one of them maps, bytes
+	entries []*redo.Entry // of the operations from the journal
+	owners  []*part       // the part that each operation belongs to; nil for those of the journal
+	applied int           // how many operations come from the journal; they are the first ones
+	blob    *blob.Blob    // nil if all data is inline
+	writes  int           // how many operations map data
+	longest uint64        // the longest range of a file that one of them maps, bytes
 
 	toCompact []fs.Ino // see fs.LeaseCall.Compact
 
@@ -63,7 +65,8 @@ type attemptPart struct {
 // it.
 func (c *committer) build(fl *flush) *attempt {
 	ops := c.journal.opsOf(fl)
-	a := &attempt{parts: fl.nextParts(), applied: len(ops), actors: c.journal.actorsOf(fl, ops)}
+	a := &attempt{parts: fl.nextParts(), applied: len(ops), actors: c.journal.actorsOf(fl, ops),
+		entries: c.journal.entriesOf(ops, fl)}
 	for _, op := range ops {
 		a.add(nil, op)
 	}

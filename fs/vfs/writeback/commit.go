@@ -15,8 +15,9 @@ type committer struct {
 	inodes *inodeTable
 	stages chan struct{} // a token for each blob that is being stored
 	batch  chan struct{} // one token; see commitPaced
-	// rescueFlush is called before a flush gives up for lack of space.
-	rescueFlush func(fl *flush, cause error)
+	// rescueFlush is called before a flush gives up for lack of space, and rescueRefused before it
+	// drops what the leader has refused.
+	rescueFlush, rescueRefused func(fl *flush, cause error)
 
 	retrying atomic.Int32  // how many unfinished flushes have failed and were tried again
 	ticks    atomic.Uint64 // Writer.Progress raises it while there are such flushes, and Steps for each step
@@ -29,7 +30,9 @@ func (c *committer) recordCommit(fl *flush, a *attempt, result *fs.TxResult) {
 	if fl.lackedSpace {
 		c.fullness.end()
 	}
+	c.redo.Observe(a.ops, result.Results)
 	if a.applied > 0 {
+		c.redo.Committed(a.entries...) // before releaseUnnamed: the log has entries only under their leases
 		c.journal.mu.Lock()
 		fl.batch.Ops = nil
 		c.journal.mu.Unlock()
@@ -98,12 +101,19 @@ func (c *committer) failBlob(fl *flush, a *attempt, err error) error {
 // finish ends a flush. Its remaining parts and operations fail with err.
 func (c *committer) finish(fl *flush, err error) {
 	for _, p := range fl.parts {
+		if c.postpones(err, p.entries...) {
+			p.entries = nil
+			p.end(func() { c.cache.Kernel().DropAttr(p.n.ino) })
+			continue
+		}
 		if err != errClosing {
 			c.log.Error("a write is lost", "ino", p.n.ino, "bytes", p.segs.Bytes(), "err", err)
 		}
 		p.fail(err)
 	}
-	if ops := c.journal.opsOf(fl); len(ops) > 0 {
+	if ops := c.journal.opsOf(fl); len(ops) > 0 && c.postpones(err, c.journal.entriesOf(ops, fl)...) {
+		c.cache.Invalidate(fl.batch.Inos)
+	} else if len(ops) > 0 {
 		fl.lost = err
 		c.log.Error("changes of names and attributes are lost", "operations", len(ops), "err", err)
 		if err != errClosing && !errors.Is(err, fs.ErrFenced) { // otherwise the later flushes fail, too
@@ -133,7 +143,7 @@ func (p *part) fail(err error) {
 	n := p.n
 	p.end(func() {
 		p.lost = err
-		n.reportLoss(err, len(p.segs) > 0, p.authors)
+		n.reportLoss(err, len(p.segs) > 0)
 		isLost := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || errors.Is(err, fs.ErrStale) ||
 			n.gone || p.refused && len(p.segs) == 0
 		if p.set != nil && !isLost {
@@ -163,7 +173,6 @@ func (p *part) retryAttributes() {
 			n.rightsBy = p.rightsBy
 		}
 		n.setPending(again)
-		n.w.losses.AddAuthors(&n.authors, p.authors...)
 	}
 }
 
@@ -173,7 +182,7 @@ func (p *part) end(record func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	record()
-	n.w.losses.ClearAuthors(&p.authors)
+	n.w.redo.Remove(p.entries...)
 	n.inFlight = slices.DeleteFunc(n.inFlight, func(other *part) bool { return other == p })
 	n.w.budget.Give(p.segs.Cost())
 	n.updateTracked()

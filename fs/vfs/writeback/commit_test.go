@@ -2,11 +2,9 @@ package writeback
 
 import (
 	"context"
-	"slices"
 	"testing"
 
 	"dfs/fs"
-	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/session"
 	"dfs/test/must"
 )
@@ -44,17 +42,17 @@ func TestChmodInFlight_IsNotRepeatedUnderTheNextSession(t *testing.T) {
 	})
 }
 
-func TestChmodBehindLostData_KeepsItsUserAndItsJob(t *testing.T) {
+func TestChmodBehindLostData_KeepsItsUser(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		n, user := r.createSynced("f"), fs.Actor{Known: true, UID: 7}
 		r.write(n, blobData, 0)
-		r.setattr(losses.WithJob(session.WithActor(t.Context(), user), 1), n, fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+		r.setattr(session.WithActor(t.Context(), user), n, fs.Setattr{Set: fs.SetMode, Mode: 0o600})
 		r.startDoomedWrite(n)
 		r.setattr(t.Context(), n, fs.Setattr{Set: fs.SetAtime, Atime: 5})
 		n.rightsBy = fs.Actor{} // as after a later change by somebody else
 		r.wantErr(n.Flush(t.Context()), errFinal)
-		if n.rightsBy != user || !slices.Contains(n.authors, 1) {
-			t.Errorf("the chmod is pending for the user %+v and the jobs %v", n.rightsBy, n.authors)
+		if n.rightsBy != user {
+			t.Errorf("the chmod is pending for the user %+v", n.rightsBy)
 		}
 	})
 }
@@ -118,15 +116,15 @@ func TestFlushOfAFile_CommitsItsOperationsAfterItsData(t *testing.T) {
 func TestRefusedPart_IsLostAloneAndKeepsAChmodOnlyBehindItsData(t *testing.T) {
 	for name, hasData := range map[string]bool{"data": true, "a bare chmod": false} {
 		runRig(t, name, func(t *testing.T, r *rig) {
-			other, n, job := r.createSynced("other"), r.createSynced("f"), losses.WithJob(t.Context(), 1)
+			other, n := r.createSynced("other"), r.createSynced("f")
 			r.write(other, []byte("x"), 0)
 			if r.write(n, []byte("x"), 0); !hasData {
 				r.packUnstarted(n)
 			}
-			r.setattr(job, n, fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+			r.setattr(t.Context(), n, fs.Setattr{Set: fs.SetMode, Mode: 0o600})
 			fl := r.packUnstarted(other, n)
 			r.dropRefused(fl, r.build(fl), &fs.TxResult{Err: fs.CodeQuota, Failed: 1})
-			r.wantErr(r.JobError(job), losses.ErrJob)
+			r.wantErr(r.losses.ForSync(), fs.ErrQuota)
 			if r.losses.Has(other.ino) || r.losses.IsIncomplete(n.ino) != hasData || (n.pending != nil) != hasData {
 				t.Errorf("the files %v have losses, and %+v is pending", r.losses.Inodes(), n.pending)
 			}
@@ -150,22 +148,16 @@ func TestRefusedOperation_IsLostWithoutTheOnesBeforeIt(t *testing.T) {
 	})
 }
 
-func TestLostFlush_StopsItsJobsAndThoseThatRelyOnIt(t *testing.T) {
+func TestLostFlush_IsReportedForTheOperationsThatRelyOnIt(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
-		n, _ := r.createSynced("a"), r.createSynced("b")
-		job := func(j losses.Job) context.Context { return losses.WithJob(t.Context(), j) }
-		must.Get(r.Do(job(1), renameOp("a", "a2")))
-		must.Get(r.Do(job(2), renameOp("b", "b2")))
+		a, b := r.createSynced("a"), r.createSynced("b")
+		must.Get(r.Do(t.Context(), renameOp("a", "a2")))
 		r.delayOnce("flush.decide.before", errFinal)
 		r.startAll()
-		must.Get(r.Do(job(3), renameOp("a2", "a3")))
+		must.Get(r.Do(t.Context(), renameOp("b", "a2")))
 		r.wantErr(r.Sync(t.Context()), errFinal)
-		chmod := &fs.Setattr{Ino: n.ino, Set: fs.SetMode}
-		for j := range losses.Job(3) {
-			_, err := r.Do(job(1+j), chmod)
-			r.wantErr(err, losses.ErrJob)
-			_, err = r.DoFlushed(job(1+j), n.ino, chmod)
-			r.wantErr(err, losses.ErrJob)
+		if !r.losses.Has(a.ino) || !r.losses.Has(b.ino) {
+			t.Errorf("only the inodes %v have losses", r.losses.Inodes())
 		}
 	})
 }

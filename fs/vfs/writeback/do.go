@@ -9,7 +9,6 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
-	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/reservation"
 	"dfs/fs/vfs/session"
@@ -35,7 +34,7 @@ func (w *Writer) Do(ctx context.Context, ops ...fs.Op) ([]fs.Result, error) {
 
 // DoAfter is Do for operations that may only be committed after some data; see PrepareName.
 func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Result, error) {
-	ctx, err := w.BeginChange(ctx)
+	ctx, err := w.client.BeginChange(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +97,7 @@ func (w *Writer) DoFlushed(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result
 // withInode acquires an inode, and calls change with its operation lock held.
 func (w *Writer) withInode(ctx context.Context, ino fs.Ino,
 	change func(context.Context, *Inode) (fs.Result, error)) (fs.Result, error) {
-	ctx, err := w.BeginChange(ctx)
+	ctx, err := w.client.BeginChange(ctx)
 	if err != nil {
 		return fs.Result{}, err
 	}
@@ -172,7 +171,7 @@ func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Re
 	if w.client.Nodes.Limited() {
 		reserved = w.space.table
 	}
-	origin, author, q := session.OriginOf(ctx), losses.JobOf(ctx), &w.journal
+	origin, job, q := session.OriginOf(ctx), session.JobOf(ctx), &w.journal
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	s := w.client.Session() // under mu, so that EndSession closes every flush of that session
@@ -182,21 +181,38 @@ func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Re
 	if s == nil {
 		return nil, &cache.Obstacle{}, nil
 	}
+	changes, before := withoutNameChecks(ops), w.attrBefore(ops[len(ops)-1])
+	var fl *flush
 	results, obstacle, err := w.cache.Apply(ops, reserved, func() *journal.Batch {
-		fl := w.openFlush(s)
+		fl = w.openFlush(s)
 		fl.needs = append(fl.needs, needs...)
-		w.losses.AddAuthors(&fl.authors, author)
-		changes := withoutNameChecks(ops)
-		for _, op := range changes {
-			fl.madeBy[op] = maker{author, session.ActorOf(ctx)}
+		if job != 0 && !slices.Contains(fl.jobs, job) {
+			fl.jobs = append(fl.jobs, job)
 		}
 		fl.batch.Join(changes)
 		return fl.batch
 	})
+	if fl != nil && len(changes) > 0 {
+		by := session.ActorOf(ctx)
+		entry := w.redo.AddOps(requestOf(ctx), changes, results, by, &before)
+		for _, op := range changes {
+			fl.madeBy[op] = maker{by, entry}
+		}
+	}
 	if q.open != nil && (q.open.batch.IsFull(&s.Session) || w.isBatch(len(q.open.batch.Ops))) {
 		q.closeLocked()
 	}
 	return results, obstacle, err
+}
+
+// attrBefore returns the attributes that an operation is about to change, if the redo log needs them.
+func (w *Writer) attrBefore(op fs.Op) (a fs.Attr) {
+	// partial: the results of the others say enough
+	switch op.(type) {
+	case *fs.Setattr, *fs.Allocate, *fs.Setxattr, *fs.Removexattr:
+		a, _ = w.cache.Cached(op.Effects().Changes[0])
+	}
+	return a
 }
 
 // withoutNameChecks returns the operations that go into the journal; see cache.Cache.Apply.
@@ -293,6 +309,7 @@ func (w *Writer) transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 		return nil, err
 	}
 	results, err := w.client.Transact(ctx, ops)
+	w.redo.Decided(ops, results)
 	w.forgetTreesOfMoved(ops, results)
 	return results, err
 }

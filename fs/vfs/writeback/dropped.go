@@ -26,7 +26,7 @@ func (d *droppedFiles) add(ino fs.Ino) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.note(ino)
-	if d.records = append(d.records, d.ledger.AddChange(ino, false, true)); len(d.records) > droppedRecordsMax {
+	if d.records = append(d.records, d.ledger.AddChange(ino, true)); len(d.records) > droppedRecordsMax {
 		d.ledger.Changes.Remove(d.records[0])
 		d.records = d.records[1:]
 	}

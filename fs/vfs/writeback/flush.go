@@ -144,6 +144,9 @@ func (f *flusher) awaitWithProgress(ctx context.Context, parts []*part) (lost, e
 		lost, err = awaitParts(ctx, parts)
 		return err
 	})
+	if err == nil {
+		err = f.awaitDelivery(ctx)
+	}
 	return lost, err
 }
 

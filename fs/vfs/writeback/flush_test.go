@@ -77,7 +77,7 @@ func TestSyncThatGivesUp_LeavesAnEarlierLossToTheNext(t *testing.T) {
 	for _, cause := range []error{fs.ErrUnavailable, fs.ErrNoSpace} {
 		withRig(t, func(t *testing.T, r *rig) {
 			r.write(r.createSynced("f"), blobData, 0)
-			r.losses.Record(7, losses.OfData, errFinal, nil)
+			r.losses.Record(7, losses.OfData, errFinal)
 			r.on("flush.prepare.before", func() error { return cause })
 			r.startAll()
 			time.Sleep(2 * (fullAfter + reclaimWait))

@@ -16,26 +16,8 @@ import (
 // ErrDied is the late error for changes that a process of the mount had not committed when it died.
 var ErrDied = fmt.Errorf("the process of the mount has died: %w", fs.ErrFenced)
 
-// updateRecord brings the ledger up to date with the inode; mu is held. It is called before a change
-// is acknowledged, and after a loss is recorded.
-func (n *Inode) updateRecord() {
-	if !n.isDirty() {
-		n.w.losses.ClearAuthors(&n.authors)
-	}
-	l := n.w.cfg.Ledger
-	if !n.unflushed() {
-		l.Changes.Remove(n.record)
-		n.record = nil
-		return
-	}
-	if n.record == nil {
-		n.record = l.AddChange(n.ino, true, false)
-	}
-	n.record.Content = n.hasData()
-}
-
 // InheritErrors takes over the losses of the process before, and adds the changes that it has not
-// committed. The caller removes the records.
+// committed, if it had no redo log. The caller removes the records.
 func (w *Writer) InheritErrors(changes []*ledger.Change) {
 	slices.SortFunc(changes, func(a, b *ledger.Change) int { return cmp.Compare(a.Ino, b.Ino) })
 	w.losses.Inherit(changes)
@@ -46,7 +28,7 @@ func (w *Writer) InheritErrors(changes []*ledger.Change) {
 	}
 	for _, c := range changes {
 		if c.Unsynced.Load() && !c.Created { // the directory of a new file has a record, and so has its data
-			w.losses.Record(c.Ino, kindOfLoss(w.dropped.remove(c.Ino) || c.Content), ErrDied, nil) // it may have its name again
+			w.losses.Record(c.Ino, kindOfLoss(w.dropped.remove(c.Ino) || c.Content), ErrDied) // it may have its name again
 		}
 	}
 }
@@ -99,4 +81,6 @@ func (t *inodeTable) InheritDropped(inos []fs.Ino) {
 }
 
 // IsIdle reports whether there is nothing to commit.
-func (w *Writer) IsIdle() bool { return !w.AnyUnflushed() && len(w.journal.all()) == 0 }
+func (w *Writer) IsIdle() bool {
+	return !w.AnyUnflushed() && len(w.journal.all()) == 0 && !w.redo.IsDue()
+}

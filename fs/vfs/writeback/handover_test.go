@@ -6,28 +6,16 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
-	"dfs/fs/vfs/dirty"
 )
 
 // After a crash, the record decides whether a rename of the file fails.
-func TestLedgerRecord_SaysWhetherDataIsUnflushed(t *testing.T) {
-	n := newRig(t).Use(7)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.pending = &fs.Setattr{Set: fs.SetMtime}
-	for _, n.dirty = range []dirty.Segments{nil, {{Data: []byte("new")}}, nil} {
-		if n.updateRecord(); n.record.Content != (n.dirty != nil) {
-			t.Errorf("with the data %v, the record has Content %t", n.dirty, n.record.Content)
-		}
-	}
-}
-
 func TestNextProcess_KnowsWhichFilesHaveLostTheirData(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		const removed, namedAgain, handedOver = 5, 6, 7
 		l := ledger.Private()
-		r.InheritErrors([]*ledger.Change{l.AddChange(removed, false, true), l.AddChange(namedAgain, false, true),
-			l.AddChange(namedAgain, true, false)})
+		unsynced := l.AddChange(namedAgain, false) // as 0.5.0 leaves it
+		unsynced.Unsynced.Store(true)
+		r.InheritErrors([]*ledger.Change{l.AddChange(removed, true), l.AddChange(namedAgain, true), unsynced})
 		r.InheritDropped([]fs.Ino{handedOver})
 		r.wantErr(r.Use(removed).CheckWhole(), fs.ErrNotExist)
 		r.wantErr(r.Use(handedOver).CheckWhole(), fs.ErrNotExist)

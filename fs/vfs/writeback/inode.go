@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 
 	"dfs/fs"
-	"dfs/fs/internal/ledger"
-	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/internal/oplock"
 	"dfs/fs/vfs/session"
 )
@@ -34,10 +32,8 @@ type Inode struct {
 	mu sync.Mutex // never held during I/O
 	changes
 	handles int
-	writers int            // handles that may write
-	authors losses.Authors // of the dirty data and the pending attributes
-	record  *ledger.Change // nil: nothing is unsynced
-	mappers []*mapper
+	writers int // handles that may write
+	logged  logged
 	refusal error // see StoreRefusal
 	// privateIn is the session that has created the file, as long as no other mount can know the file.
 	privateIn *session.Session
@@ -155,7 +151,7 @@ func (n *Inode) IsUnflushed() bool {
 
 // updateTracked sets tracked while something is unflushed, and clears it otherwise; mu is held.
 func (n *Inode) updateTracked() {
-	n.updateRecord()
+	n.logPending(0)
 	if n.tracked == n.unflushed() {
 		return
 	}
@@ -183,15 +179,20 @@ func (n *Inode) flushesInFlight() (list []*flush) {
 	return list
 }
 
-// loseDirty drops the dirty data and pending attributes, and records err as a late error. Parts in
-// flight fail with their flushes.
+// loseDirty drops the dirty data and pending attributes, and records err as a late error, unless
+// the redo log delivers them. Parts in flight fail with their flushes.
 func (n *Inode) loseDirty(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.isDirty() {
 		return
 	}
-	n.reportLoss(err, len(n.dirty) > 0, n.authors)
+	if n.w.postpones(err, append(n.logged.data, n.logged.attr)...) {
+		n.logged = logged{}
+		n.w.cache.Kernel().DropAttr(n.ino)
+	} else {
+		n.reportLoss(err, len(n.dirty) > 0)
+	}
 	n.dropDirty()
 }
 
@@ -199,6 +200,7 @@ func (n *Inode) loseDirty(err error) {
 func (n *Inode) dropDirty() {
 	n.w.budget.Give(n.dirty.Cost())
 	n.dirty, n.pending, n.removes = nil, nil, 0
+	n.w.redo.Remove(n.takeAllEntries()...)
 	n.updateTracked()
 }
 

@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 
 	"dfs/fs"
-	"dfs/fs/vfs/internal/losses"
 )
 
 func TestInodeWithoutALease_IgnoresOlderReplies(t *testing.T) {
@@ -50,26 +49,14 @@ func TestRemovalOfAFileWithAnUnreportedPin_ReportsThePinAtOnce(t *testing.T) {
 	})
 }
 
-func TestLostChange_FailsEachJobThatHasAShareInIt(t *testing.T) {
-	for name, s := range map[string]fs.Setattr{"truncation": {Set: fs.SetSize, Size: 1}, "chmod": {Set: fs.SetMode}} {
-		runRig(t, name, func(t *testing.T, r *rig) {
-			n, job := r.createSynced("f"), losses.WithJob(t.Context(), 1)
-			r.write(n, []byte("of no job"), 0)
-			r.setattr(job, n, s)
-			r.endSession()
-			r.wantErr(r.JobError(job), losses.ErrJob)
-		})
-	}
-}
-
 func TestBareChmodOfAFileThatIsGone_IsLost(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
-		n, job := r.createSynced("f"), losses.WithJob(t.Context(), 1)
+		n := r.createSynced("f")
 		r.write(n, []byte("x"), 0)
 		r.packUnstarted(n)
-		r.setattr(job, n, fs.Setattr{Set: fs.SetMode})
+		r.setattr(t.Context(), n, fs.Setattr{Set: fs.SetMode})
 		r.Gone(n.ino)
-		r.wantErr(r.JobError(job), losses.ErrJob)
+		r.wantErr(r.losses.ForSync(), fs.ErrStale)
 		r.wantErr(n.Usable(), fs.ErrStale)
 	})
 }

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"dfs/fs"
-	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/journal"
+	"dfs/fs/vfs/redo"
 	"dfs/fs/vfs/session"
 )
 
@@ -159,7 +159,7 @@ func (f *flusher) commitJournalFlushes(ctx context.Context, flushes []*flush) er
 			return fmt.Errorf("the journal is lost: %w", fl.lost)
 		}
 	}
-	return nil
+	return f.awaitDelivery(ctx)
 }
 
 // sealAfterEarlier seals a journal flush once the flushes before it have finished. It could not be
@@ -191,14 +191,13 @@ func (sh *shared) removeFromJournal(fl *flush) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	sh.cache.EndBatch(fl.batch)
-	sh.losses.ClearAuthors(&fl.authors)
 	q.flushes = slices.DeleteFunc(q.flushes, func(other *flush) bool { return other == fl })
 }
 
 // maker is the origin of an operation in the journal.
 type maker struct {
-	job   losses.Job
 	actor fs.Actor
+	entry *redo.Entry
 }
 
 func (q *journalFlushes) actorsOf(fl *flush, ops []fs.Op) (actors fs.Actors) {
@@ -210,16 +209,16 @@ func (q *journalFlushes) actorsOf(fl *flush, ops []fs.Op) (actors fs.Actors) {
 	return actors
 }
 
-// authorsOf returns who has made some operations of unfinished flushes.
-func (q *journalFlushes) authorsOf(ops []fs.Op) (by losses.Authors) {
+// entriesOf returns the entries for some operations of some flushes.
+func (q *journalFlushes) entriesOf(ops []fs.Op, flushes ...*flush) (entries []*redo.Entry) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, fl := range q.flushes {
+	for _, fl := range flushes {
 		for _, op := range ops {
-			if m, ok := fl.madeBy[op]; ok && !slices.Contains(by, m.job) {
-				by = append(by, m.job)
+			if e := fl.madeBy[op].entry; e != nil {
+				entries = append(entries, e)
 			}
 		}
 	}
-	return by
+	return slices.Compact(entries)
 }

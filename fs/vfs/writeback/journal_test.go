@@ -10,7 +10,6 @@ import (
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/client"
-	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/session"
 	"dfs/test/must"
 )
@@ -91,18 +90,6 @@ func TestOlderLeader_GetsNeitherAJournalNorDataToMove(t *testing.T) {
 	}
 }
 
-func TestLostJournal_FailsEachOfItsJobs(t *testing.T) {
-	withRig(t, func(t *testing.T, r *rig) {
-		r.createSynced("f")
-		first, second := losses.WithJob(t.Context(), 1), losses.WithJob(t.Context(), 2)
-		must.Get(r.Do(first, renameOp("f", "g")))
-		must.Get(r.Do(second, renameOp("g", "h")))
-		r.endSession()
-		r.wantErr(r.JobError(first), losses.ErrJob)
-		r.wantErr(r.JobError(second), losses.ErrJob)
-	})
-}
-
 func TestJournalFlush_NamesItsUsersAndTheOpenFilesThatItRemoves(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		replaced, _ := r.createSynced("b"), r.createSynced("a")
@@ -164,15 +151,4 @@ func TestJournal_TakesNoOperationOnAFileWhoseChangeTheLeaderDecides(t *testing.T
 			change(t.Context(), r, n)
 		})
 	}
-}
-
-// The next process tells these jobs of the loss.
-func TestJournal_RecordsItsJobsForACrash(t *testing.T) {
-	withRig(t, func(t *testing.T, r *rig) {
-		r.createSynced("f")
-		must.Get(r.Do(losses.WithJob(t.Context(), 1), renameOp("f", "g")))
-		if got := r.journal.current().authors; !slices.Contains(got, 1) {
-			t.Errorf("the jobs are %v", got)
-		}
-	})
 }

@@ -7,11 +7,10 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/retry"
-	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/internal/losses"
 )
 
-// This file connects inodes and requests with the table of losses.
+// This file connects inodes with the table of losses.
 
 // ErrorCursor records which losses of an inode a handle has reported.
 type ErrorCursor = losses.Cursor
@@ -36,16 +35,20 @@ func (sh *shared) OnLoss(fn func(fs.Ino, error)) { sh.losses.OnLoss(fn) }
 func (sh *shared) Losses() *losses.Table { return sh.losses }
 
 // reportLoss records that data or attributes of the file are lost; mu is held.
-func (n *Inode) reportLoss(err error, ofData bool, by losses.Authors) {
+func (n *Inode) reportLoss(err error, ofData bool) {
 	if ofData {
-		by = n.postponeBlame(err, by)
+		n.refusal = nil
+	}
+	if ofData && n.hadStores && isRefusal(err) {
+		n.refusal = err
 	}
 	if ofData && n.hadStores && n.w.cfg.LostStores != nil {
 		n.w.cfg.LostStores(n.ino)
 	}
 	n.w.cache.Kernel().DropAttr(n.ino) // it may have the size and the times of the lost changes
 	n.lastLoss.Store(&err)
-	n.w.losses.Record(n.ino, kindOfLoss(ofData), err, by)
+	n.w.fates.note(n.ino, changesLost)
+	n.w.losses.Record(n.ino, kindOfLoss(ofData), err)
 }
 
 func kindOfLoss(ofData bool) losses.Kind {
@@ -56,40 +59,25 @@ func kindOfLoss(ofData bool) losses.Kind {
 }
 
 // LoseStores records that the mount has refused pages of a mapping. The kernel does not send them again.
-func (n *Inode) LoseStores(ctx context.Context, err error) {
+func (n *Inode) LoseStores(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.hadStores = true
-	n.reportLoss(err, true, losses.Authors{losses.JobOf(ctx)})
+	n.reportLoss(err, true)
 }
 
-// BeginChange is client.BeginChange that also returns the error of JobError.
-func (sh *shared) BeginChange(ctx context.Context) (context.Context, error) {
-	ctx, err := sh.client.BeginChange(ctx)
-	if err != nil {
-		return ctx, err
-	}
-	return ctx, sh.JobError(ctx)
+// isRefusal reports whether err is a verdict on one file, and says nothing about the rest of the
+// mount.
+func isRefusal(err error) bool {
+	code := fs.CodeOf(err)
+	return code == fs.CodeQuota || code == fs.CodeNoSpace || code == fs.CodeAccess || code == fs.CodePermission
 }
 
-// JobError returns an error if the job of a request may change nothing, because it has lost changes.
-func (sh *shared) JobError(ctx context.Context) error { return sh.askForJob(ctx, sh.losses.ForChange) }
-
-// JobFsyncError returns an error for the first fsync of a job that has lost changes.
-func (sh *shared) JobFsyncError(ctx context.Context) error {
-	return sh.askForJob(ctx, sh.losses.ForJobFsync)
-}
-
-func (sh *shared) askForJob(ctx context.Context, report func(losses.Job) error) error {
-	if losses.JobOf(ctx) == 0 {
-		return nil
-	}
-	if sh.client.Session() == nil { // all losses of a session are recorded before the next one begins
-		if _, err := client.Bounded(ctx, sh.client, sh.client.AwaitSession); err != nil {
-			return err
-		}
-	}
-	return report(losses.JobOf(ctx))
+// StoreRefusal returns the cause of the file's last loss of data, if that was a refusal of stores.
+func (n *Inode) StoreRefusal() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.refusal
 }
 
 // pruneMin is the number of inodes with losses from which on the mount looks for deleted ones.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/vfs/internal/losses"
 	"dfs/test/must"
 )
 
@@ -75,7 +74,7 @@ func TestRecordsOfMappings_AreKeptUntilTheLastClose(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		n := r.createSynced("f")
 		r.cfg.Mappings.BeginRead(n.ino, 0)()
-		n.LoseStores(t.Context(), errFinal)
+		n.LoseStores(errFinal)
 		if n.ForgetMappings(); !n.HasHadStores() || !r.cfg.Mappings.Has(n.ino) {
 			t.Error("the mapping of an open file is forgotten")
 		}
@@ -91,11 +90,10 @@ func TestStoresThatTimeOutWaitingForMemory_AreBufferedNevertheless(t *testing.T)
 	})
 }
 
-func TestRefusedStores_AreLostDataOfTheirJob(t *testing.T) {
+func TestRefusedStores_AreLostData(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
-		n, job := r.createSynced("f"), losses.WithJob(t.Context(), 1)
-		n.LoseStores(job, errFinal)
-		r.wantErr(r.JobError(job), losses.ErrJob)
+		n := r.createSynced("f")
+		n.LoseStores(errFinal)
 		r.wantErr(r.losses.ForRename(n.ino), errFinal)
 	})
 }

@@ -22,6 +22,9 @@ type Data []*part
 // for DoAfter. If no space is reserved for the data, it waits for the flush instead, so that a lack
 // of space fails the operation. It also fails, once, if the file has lost data unnoticed.
 func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err error) {
+	if err := w.awaitDelivery(ctx); err != nil { // the backlog may have the data
+		return nil, err
+	}
 	w.ifInUse(ino, func(n *Inode) {
 		if n.IsUnflushed() {
 			needs, err = n.prepareName(ctx)
@@ -157,16 +160,20 @@ func (c *committer) dropOps(fl *flush, err error, ops ...fs.Op) {
 // reportLostOps records that acknowledged operations will never be committed. inos are all inodes that
 // they change.
 func (c *committer) reportLostOps(ops []fs.Op, inos []fs.Ino, err error) {
-	kinds, by := kindsOfLoss(ops), c.journal.authorsOf(ops)
+	kinds := kindsOfLoss(ops)
+	for _, op := range ops {
+		c.fates.note(op.Effects().Creates, creationLost)
+	}
 	for _, ino := range inos {
+		c.fates.note(ino, changesLost)
 		if c.inodes.dropped.remove(ino) { // it has its name again, but not its last writes
 			kinds[ino] = losses.OfData
 		}
 		n := c.inodes.Use(ino) // its release removes an entry that has no reader
-		c.losses.Record(ino, kinds[ino], err, by)
+		c.losses.Record(ino, kinds[ino], err)
 		n.Release()
-		by = nil // they are told once
 	}
+	c.redo.Remove(c.journal.entriesOf(ops, c.journal.all()...)...)
 }
 
 // kindsOfLoss returns what inodes lose with some operations. For all others, that is losses.OfName.

@@ -25,7 +25,7 @@ func TestFileWithLostData_GetsNoName(t *testing.T) {
 			return r.Do(ctx, exchange)
 		},
 		"as the source of an exchange": func(ctx context.Context, r *rig, _ *Inode) ([]fs.Result, error) {
-			r.losses.Record(999, losses.OfData, errFinal, nil) // so each name is checked
+			r.losses.Record(999, losses.OfData, errFinal) // so each name is checked
 			op := renameOp("f", "other")
 			op.Flags = fs.RenameExchange
 			return r.Do(ctx, op)

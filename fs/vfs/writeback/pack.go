@@ -97,21 +97,27 @@ func (p *packer) pack(n *Inode, pick picker) {
 // whether the bytes are stored inline. packMu and mu are held.
 func (n *Inode) moveDirtyToFlushes(pick picker, into func(bytes int64, size uint64) (fl *flush, inline bool)) {
 	size := n.size()
-	for _, s := range pick(&n.dirty, n.w.cfg.BlobSize) {
+	taken := pick(&n.dirty, n.w.cfg.BlobSize)
+	var p *part
+	for _, s := range taken {
 		fl, inline := into(int64(len(s.Data)), size)
-		p := fl.partOf(n, size)
+		p = fl.partOf(n, size)
 		p.segs, p.small, p.unreserved = append(p.segs, s), inline, n.unreserved
 		fl.bytes += int64(len(s.Data))
 		fl.ops++
 	}
+	if p != nil {
+		p.entries = append(p.entries, n.takeEntries(taken)...)
+	}
 	n.resetRemovesIfClean() // a part and the remaining dirty data may both remove privileges
 	if n.pending != nil && len(n.dirty) == 0 {
 		fl, _ := into(0, size)
-		p := fl.partOf(n, size)
+		p = fl.partOf(n, size)
 		p.set, p.rightsBy, n.pending = n.pending, n.rightsBy, nil
+		p.entries = append(p.entries, n.takeAllEntries()...)
 		fl.ops++
 	}
-	n.updateRecord()
+	n.logPending(0)
 }
 
 // flushFor returns the flush for a number of bytes of n, a file of that size. If a journal flush
@@ -166,14 +172,12 @@ func (fl *flush) acceptsData(bytes, max int64) bool {
 // partOf returns the last part of fl if it belongs to n, and otherwise adds a part. n.mu is held.
 func (fl *flush) partOf(n *Inode, size uint64) *part {
 	if k := len(fl.parts) - 1; k >= 0 && fl.parts[k].n == n {
-		n.w.losses.AddAuthors(&fl.parts[k].authors, n.authors...)
 		return fl.parts[k]
 	}
 	if last := len(n.inFlight) - 1; last >= 0 {
 		fl.after = append(fl.after, n.inFlight[last].flush)
 	}
 	p := &part{n: n, flush: fl, size: size, mtime: n.mtime, removes: n.removes, dirtiedAt: n.dirtiedAt}
-	n.w.losses.AddAuthors(&p.authors, n.authors...)
 	fl.parts, n.inFlight = append(fl.parts, p), append(n.inFlight, p)
 	return p
 }

@@ -139,11 +139,12 @@ func (w *Writer) flushAndRelease(ino fs.Ino) {
 func (w *Writer) isClean(ino fs.Ino) bool { return !w.IsUnflushed(ino) }
 
 // Progress implements client.Hooks.Flushed. The number grows while data is flushed for other
-// mounts, and is 0 if no lease is being released. It counts all flushes, because older data uses
-// the same link and goes first. It also grows while flushes wait for storage nodes or are tried again,
-// so that the session survives while those nodes stall, restart or free space. Each of Steps raises it, too.
+// mounts, and is 0 if no lease is being released or kept for the backlog. It counts all flushes,
+// because older data uses the same link and goes first. It also grows while flushes wait for
+// storage nodes or are tried again, so that the session survives while those nodes stall, restart
+// or free space. Each of Steps raises it, too.
 func (w *Writer) Progress() uint64 {
-	if !w.cache.AnyReleasing() {
+	if !w.cache.AnyReleasing() && !w.backlog.isDelivering.Load() {
 		return 0
 	}
 	if w.IsRetrying() || len(w.stages) > 0 {

@@ -87,10 +87,12 @@ func (c *committer) commitFlush(ctx context.Context, fl *flush) (err error) {
 		if o.needs(ctx, fl, sameID) && c.prepareRetry(ctx, fl, a, o, &wait) {
 			continue
 		}
+		if o.err == nil { // before end, which lets the cluster forget the result
+			c.recordCommit(fl, a, o.result)
+		}
 		a.end(fl.session)
 		switch {
 		case o.err == nil:
-			c.recordCommit(fl, a, o.result)
 		case o.needs(ctx, fl, newID) && c.prepareRetry(ctx, fl, a, o, &wait):
 		default:
 			err = c.dropFailed(ctx, fl, a, o)
@@ -127,7 +129,12 @@ func (c *committer) prepareRetry(ctx context.Context, fl *flush, a *attempt, o o
 
 // dropFailed drops what a final failure is about. It returns nil if the rest of the flush goes on.
 func (c *committer) dropFailed(ctx context.Context, fl *flush, a *attempt, o outcome) error {
-	switch code := fs.CodeOf(o.err); {
+	code := fs.CodeOf(o.err)
+	isOver := code == fs.CodeFenced || fl.session.Ended() || ctx.Err() != nil || code == fs.CodePermission && o.result == nil
+	if !isOver && code != fs.CodeNotExist && (code != fs.CodeNoSpace || o.phase == refusedOp) { // see giveUp
+		c.rescueRefused(fl, o.err)
+	}
+	switch {
 	case o.phase == refusedOp:
 		c.dropRefused(fl, a, o.result)
 		return nil

@@ -16,8 +16,8 @@ import (
 	"dfs/fs/retry"
 	"dfs/fs/spans"
 	"dfs/fs/vfs/dirty"
-	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/journal"
+	"dfs/fs/vfs/redo"
 	"dfs/fs/vfs/session"
 )
 
@@ -50,7 +50,7 @@ type flush struct {
 	batch    *journal.Batch // the operations, which come before the data
 	openedAt time.Time
 	sealed   bool
-	authors  losses.Authors  // of the operations; guarded by journal.mu
+	jobs     []session.Job   // that have made the operations; guarded by journal.mu
 	madeBy   map[fs.Op]maker // the same
 	needs    Data            // must be durable before the operations
 	lost     error           // why operations were lost; read it only when done is closed
@@ -73,8 +73,8 @@ type flush struct {
 type part struct {
 	n         *Inode
 	flush     *flush
-	authors   losses.Authors // guarded by the inode's mu
 	segs      dirty.Segments // immutable
+	entries   []*redo.Entry  // that its commit makes unnecessary; also those of the parts that were packed with it
 	mtime     fs.Time        // of the last write in segs
 	removes   Privileges     // that the commit of segs removes from the file
 	set       *fs.Setattr    // attributes set after segs were written, for the same transaction; may be nil

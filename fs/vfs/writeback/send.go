@@ -14,6 +14,7 @@ import (
 	"dfs/fs/spans"
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/journal"
+	"dfs/fs/vfs/redo"
 	"dfs/fs/vfs/session"
 )
 
@@ -60,6 +61,12 @@ func (c *committer) send(ctx context.Context, fl *flush, a *attempt) (o outcome)
 		}
 		tx := fl.session.Tx(a.id, a.ops, a.staged)
 		tx.Actors = a.actors
+		redo.Mark(a.id, a.entries...)
+		for _, p := range a.parts {
+			if p.whole {
+				redo.Mark(a.id, p.entries...)
+			}
+		}
 		a.commit = c.client.BeginCommit(&client.Tx{Tx: tx, Session: fl.session, Applied: a.applied,
 			Failpoint: "flush.decide"}, c.leasesFor(fl, a))
 	}
@@ -80,12 +87,18 @@ func (a *attempt) decide(ctx context.Context) outcome {
 	ctx, span := spans.Start(ctx, "decide", trace.SpanKindInternal)
 	o := a.commit.Try(ctx)
 	span.End(o.Err)
-	switch r := o.Result; {
-	case r == nil:
+	if o.Result == nil {
 		return outcome{err: o.Err, phase: deciding}
+	}
+	return outcomeOf(o.Result, len(a.ops))
+}
+
+// outcomeOf returns the outcome of a decided transaction with so many operations.
+func outcomeOf(r *fs.TxResult, ops int) outcome {
+	switch {
 	case r.Err == fs.CodeOK:
 		return outcome{result: r}
-	case r.Failed < len(a.ops):
+	case r.Failed < ops:
 		return outcome{r, fs.FromCode(r.Err), refusedOp}
 	case r.Err == fs.CodeConflict:
 		// A vote is void, or a node was added and more votes are needed. The leader's next event

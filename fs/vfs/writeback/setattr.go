@@ -7,8 +7,8 @@ import (
 	"dfs/fs"
 	"dfs/fs/lazycontext"
 	"dfs/fs/vfs/cache"
-	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/journal"
+	"dfs/fs/vfs/redo"
 	"dfs/fs/vfs/session"
 )
 
@@ -97,12 +97,17 @@ func (n *Inode) truncateDirty(ctx context.Context, s fs.Setattr) (a fs.Attr, don
 		max(flushed.Size, n.attr.Size) > s.Size || s.Size == 0 || !n.dirty.Has(s.Size-1) {
 		return fs.Attr{}, false
 	}
-	w.budget.Give(n.dirty.Cut(s.Size))
+	cut, removed := n.dirty.Cut(s.Size), n.removes
+	w.budget.Give(cut)
 	if n.removePrivileges(Capabilities); s.KillPriv {
 		n.removePrivileges(SetID)
 	}
 	n.noteModified(s.Time)
-	w.losses.AddAuthors(&n.authors, losses.JobOf(ctx))
+	if cut > 0 || n.removes != removed {
+		n.logCut(requestOf(ctx), s)
+	}
+	w.redo.Touch(n.ino, n.mtime)
+	n.logPending(0)
 	return n.mergedAttr(), true
 }
 
@@ -142,6 +147,7 @@ func (n *Inode) truncateInJournal(ctx context.Context, s fs.Setattr) (a fs.Attr,
 		n.clearPendingSetID()
 	}
 	w.budget.Give(n.dirty.Cut(s.Size))
+	w.redo.Remove(n.takeEntries(nil)...)
 	n.resetRemovesIfClean()
 	n.noteModified(s.Time) // pending times must not set the mtime back
 	n.updateTracked()
@@ -197,6 +203,7 @@ func (n *Inode) changeACLInJournal(ctx context.Context, op fs.Op) (r fs.Result, 
 	n.keepIfNewest(r.Attr)
 	n.pending = rest
 	n.keepCtime(&r.Attr)
+	n.logPending(0)
 	return r, true, nil
 }
 
@@ -245,18 +252,17 @@ func (n *Inode) deferSetattr(ctx context.Context, s fs.Setattr) (a fs.Attr, ok b
 		}
 		n.rightsBy = by
 	}
-	n.addPending(s, losses.JobOf(ctx))
+	n.addPending(s, requestOf(ctx))
 	return n.mergedAttr(), true
 }
 
 // addPending is deferSetattr without its checks; mu is held.
-func (n *Inode) addPending(s fs.Setattr, by losses.Job) {
+func (n *Inode) addPending(s fs.Setattr, request redo.Request) {
 	if !n.isDirty() {
 		n.dirtiedAt = n.w.cfg.Now()
 	}
 	n.setPending(s)
-	n.w.losses.AddAuthors(&n.authors, by)
-	n.updateRecord()
+	n.logPending(request)
 }
 
 // keepCtime makes the ctime in a result pending, so that the flush of older data does not set it back;

@@ -47,7 +47,7 @@ type journalChange struct {
 func (w *Writer) Rescue(cause error) {
 	w.packMu.Lock()
 	defer w.packMu.Unlock()
-	w.rescue(cause)
+	w.save(append(w.copyUnsynced(), w.unsyncedOf(w.redo.Unsent())...), cause)
 }
 
 // rescueOnce is Rescue, unless an earlier call has covered the changes of fl.
@@ -65,12 +65,40 @@ func (w *Writer) rescueOnce(fl *flush, cause error) {
 	}
 }
 
-// rescue calls Config.Rescue, if there is anything to save; packMu is held.
-func (w *Writer) rescue(cause error) {
-	if w.cfg.Rescue == nil {
+// rescueFilesOf is rescueOnce for the files of one flush, unless they have lost data before. The
+// other flushes go on.
+func (w *Writer) rescueFilesOf(fl *flush, cause error) {
+	w.packMu.Lock()
+	defer w.packMu.Unlock()
+	if fl.rescued || w.cfg.Rescue == nil {
 		return
 	}
-	if files := w.copyUnsynced(); len(files) > 0 {
+	fl.rescued = true
+	inos := map[fs.Ino]bool{}
+	for _, p := range fl.parts {
+		inos[p.n.ino] = !p.n.HasHadStores() // the mount takes no more of these, so a copy would be incomplete
+	}
+	if fl.batch != nil {
+		for _, ino := range fl.batch.Inos {
+			inos[ino] = true
+		}
+	}
+	files := slices.DeleteFunc(w.copyUnsynced(), func(u Unsynced) bool { return !inos[u.Attr.Ino] || u.HasGaps })
+	w.fates.add(files)
+	w.save(files, cause)
+}
+
+// rescue gives Config.Rescue the files that are unflushed; packMu is held.
+func (w *Writer) rescue(cause error) {
+	if w.cfg.Rescue != nil {
+		files := w.copyUnsynced()
+		w.fates.add(files)
+		w.save(files, cause)
+	}
+}
+
+func (w *Writer) save(files []Unsynced, cause error) {
+	if w.cfg.Rescue != nil && len(files) > 0 {
 		w.cfg.Rescue(files, cause)
 	}
 }

@@ -93,7 +93,7 @@ func TestCopyOfAnExtendedFile_IsNotNewAndKnowsItsGaps(t *testing.T) {
 		n := r.createSynced("f")
 		r.setattr(t.Context(), n, fs.Setattr{Set: fs.SetSize, Size: 10})
 		r.write(n, []byte("x"), 0)
-		r.losses.Record(n.ino, losses.OfData, errFinal, nil)
+		r.losses.Record(n.ino, losses.OfData, errFinal)
 		if files := r.copyUnsynced(); len(files) != 1 || !files[0].HasGaps {
 			t.Errorf("the copies are %+v", files)
 		}

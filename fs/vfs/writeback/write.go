@@ -9,7 +9,6 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/dirty"
-	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/session"
 )
 
@@ -176,7 +175,7 @@ func (wr *write) writeToMemory(ctx context.Context, p []byte, off uint64) error 
 	if err := wr.takeMemory(ctx, estimate); err != nil {
 		return err
 	}
-	cost, full, err := wr.addDirty(p, off, tree, losses.JobOf(ctx))
+	cost, full, err := wr.addDirty(ctx, p, off, tree)
 	n.w.budget.Give(estimate - cost)
 	if err == nil && full {
 		n.w.launch([]*Inode{n}, (*dirty.Segments).TakeFull) // it need not wait for more data
@@ -211,7 +210,7 @@ func (wr *write) takeMemory(ctx context.Context, bytes int64) error {
 // session before and after. If the session ends between the checks, EndSession misses the inode
 // unless that was in the dirty set before. So addDirty then drops p. In all other cases EndSession
 // finds p, together with the earlier data.
-func (wr *write) addDirty(p []byte, off uint64, tree fs.Ino, by losses.Job) (cost int64, full bool, err error) {
+func (wr *write) addDirty(ctx context.Context, p []byte, off uint64, tree fs.Ino) (cost int64, full bool, err error) {
 	n := wr.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -231,10 +230,10 @@ func (wr *write) addDirty(p []byte, off uint64, tree fs.Ino, by losses.Job) (cos
 	cost, full = n.dirty.Write(off, p, n.w.cfg.BlobSize)
 	n.noteModified(fs.TimeOf(now))
 	n.removePrivileges(wr.removes)
-	n.w.losses.AddAuthors(&n.authors, by)
+	n.logWrite(requestOf(ctx), p, off, wr.removes, wr.session != nil || n.w.cache.IsAlone(n.ino))
 	n.updateTracked()
 	if !wasTracked && fenced() {
-		n.reportLoss(fs.ErrFenced, false, nil) // the write itself fails
+		n.reportLoss(fs.ErrFenced, false) // the write itself fails
 		n.dropDirty()
 		return cost, false, fs.ErrFenced
 	}

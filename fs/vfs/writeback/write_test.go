@@ -13,7 +13,7 @@ func TestWrite_IsNotBufferedUnderTheLeaseOfAnEndedSession(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		wr := write{n: r.createSynced("f"), session: r.client.Session()}
 		r.endSession()
-		_, _, err := wr.addDirty([]byte("x"), 0, 0, 0)
+		_, _, err := wr.addDirty(t.Context(), []byte("x"), 0, 0)
 		r.wantErr(err, fs.ErrFenced)
 	})
 }
@@ -48,7 +48,7 @@ func TestFirstWrite_IsDroppedIfItsSessionEndsWhileItIsBuffered(t *testing.T) {
 			r.client.Origins.End(false, 0)
 			return time.Now()
 		}
-		_, _, err := wr.addDirty([]byte("x"), 0, 0, 0)
+		_, _, err := wr.addDirty(t.Context(), []byte("x"), 0, 0)
 		if r.wantErr(err, fs.ErrFenced); wr.n.IsUnflushed() {
 			t.Error("the next session would flush the data")
 		}

@@ -20,6 +20,7 @@ import (
 	"dfs/fs/vfs/dirty"
 	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/mapped"
+	"dfs/fs/vfs/redo"
 	"dfs/fs/vfs/reservation"
 	"dfs/fs/vfs/tasks"
 	"dfs/fs/vfs/uplink"
@@ -36,12 +37,14 @@ type Store interface {
 // Config is what a Writer needs. vfs.Config describes the options, and has their defaults.
 type Config struct {
 	Client    *client.Client
+	Meta      fs.Meta   // for the backlog of Redo
+	Redo      *redo.Log // nil: unflushed work ends with its session
 	Cache     *cache.Cache
 	Store     Store
 	BlobCache *blobcache.Cache // gets the blobs of small files
 	Mappings  *mapped.Files
 	Tasks     *tasks.Group
-	Ledger    *ledger.Ledger // has the files with unflushed data or late errors; nil: a private one
+	Ledger    *ledger.Ledger // has the late errors; nil: a private one
 
 	DirtyMax     int64
 	FlushAge     time.Duration
@@ -62,6 +65,8 @@ type Config struct {
 	Rescue func(files []Unsynced, cause error)
 	// LostStores is called when stores to a mapping of a file are lost. The same rules apply.
 	LostStores func(fs.Ino)
+	// ReadLayouts calls write for the bytes that some layouts map. It needs no session.
+	ReadLayouts func(ctx context.Context, layouts []*fs.Layout, write func(p []byte, off uint64) error) error
 }
 
 // Writer has the unflushed changes of one mount. Its methods may be called from any goroutine.
@@ -76,7 +81,8 @@ type Writer struct {
 	*inodeTable
 	*committer
 	*flusher
-	space *reserver
+	space   *reserver
+	backlog backlog
 }
 
 // shared is the state that all parts of a Writer use.
@@ -88,12 +94,14 @@ type shared struct {
 	life   context.Context // ends when the mount stops flushing
 	log    *slog.Logger
 
+	redo    *redo.Log
 	losses  *losses.Table
 	journal journalFlushes
 	budget  *dirty.Budget
 	uplink  *uplink.Meter
 
 	fullness  fullness
+	fates     fates
 	crowdedAt atomic.Pointer[time.Time] // see noteSmallSync
 }
 
@@ -103,13 +111,14 @@ func New(cfg Config) *Writer {
 		cfg.Ledger = ledger.Private()
 	}
 	s := &shared{cfg: cfg, client: cfg.Client, cache: cfg.Cache, tasks: cfg.Tasks, life: cfg.Tasks.Context(),
-		log: cfg.Logger, budget: dirty.NewBudget(cfg.DirtyMax)}
+		log: cfg.Logger, redo: cfg.Redo, budget: dirty.NewBudget(cfg.DirtyMax)}
 	s.uplink = uplink.New(cfg.DirtyMax, s.budget.SetMax)
 	w := &Writer{shared: s}
 	w.inodeTable = &inodeTable{w: w, inUse: map[fs.Ino]*Inode{}, dirty: dirtySet{inodes: map[*Inode]struct{}{}}}
-	w.losses, w.dropped.ledger = losses.New(cfg.Ledger, cfg.Cache.Boottime), cfg.Ledger
+	w.losses, w.dropped.ledger = losses.New(cfg.Ledger), cfg.Ledger
 	w.committer = &committer{shared: s, inodes: w.inodeTable, stages: make(chan struct{}, stagesMax(cfg.DirtyMax)),
-		batch: make(chan struct{}, 1), rescueFlush: w.rescueOnce}
+		batch: make(chan struct{}, 1), rescueFlush: w.rescueOnce,
+		rescueRefused: w.rescueFilesOf}
 	w.flusher = &flusher{shared: s, inodes: w.inodeTable, committer: w.committer}
 	w.syncQueues = newSyncQueues(w.flusher)
 	w.space = &reserver{shared: s, flusher: w.flusher, table: reservation.New(), slots: semaphore.NewWeighted(reserveSlotsMax)}
@@ -127,15 +136,21 @@ func (w *Writer) Stop() {
 	w.rescue(errClosing)
 }
 
-// EndSession implements client.Hooks.EndSession: all unflushed data, the journal, the leases and
-// the reservations are lost. Config.Rescue gets a copy of the files.
+// EndSession implements client.Hooks.EndSession: the leases and the reservations are lost. The
+// unflushed data and the journal become the backlog of the redo log. Without one, they are lost,
+// too, and Config.Rescue gets a copy of the files.
 func (w *Writer) EndSession(end func() bool) {
 	w.packMu.Lock() // data that is packed after end would belong to the next session
 	defer w.packMu.Unlock()
 	if !end() {
 		return
 	}
-	w.rescue(fs.ErrFenced)
+	if w.redo == nil {
+		w.rescue(fs.ErrFenced)
+	} else {
+		w.redo.BeginBacklog(true)
+		w.backlog.files.Store(new(w.copyUnsynced()))
+	}
 	for _, n := range w.dirty.all() {
 		n.loseDirty(fs.ErrFenced)
 		w.doomed = append(w.doomed, n.flushesInFlight()...)
@@ -193,6 +208,16 @@ func (s *shared) hasNoClose(op fs.Op) bool {
 		return a.Type != fs.TypeRegular
 	}
 	return op.Effects().NewNames || isRename(op)
+}
+
+// shrinkEvery is after how long an idle mount returns the memory of its redo log.
+const shrinkEvery = 10 * time.Second
+
+// ShrinkLoop does that until ctx ends.
+func (w *Writer) ShrinkLoop(ctx context.Context) {
+	if w.redo != nil {
+		retry.Every(ctx, shrinkEvery, w.redo.Shrink)
+	}
 }
 
 // FlushLoop flushes what is old enough, until ctx ends.

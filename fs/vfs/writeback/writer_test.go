@@ -115,7 +115,7 @@ func TestLosses_AreKeptOnlyForFilesThatExist(t *testing.T) {
 	r := newRig(t)
 	exists := r.create("f").ino
 	for _, ino := range []fs.Ino{exists, exists + 1} {
-		r.losses.Record(ino, losses.OfData, fs.ErrNoSpace, nil)
+		r.losses.Record(ino, losses.OfData, fs.ErrNoSpace)
 		r.pruneIfDeleted(t.Context(), ino)
 	}
 	r.failOnce("getattr", fs.ErrUnavailable)
@@ -204,19 +204,21 @@ func TestWriteThatTimesOutWaitingForMemory_CanStillReleaseTheFile(t *testing.T) 
 	}
 }
 
-// The data of the ended session would hide what other mounts have written, and a job would miss its loss.
+// The data of the ended session would hide what other mounts have written, and Sync would miss the
+// loss.
 func TestNextSession_BeginsAfterAllLossesAreRecorded(t *testing.T) {
 	for name, change := range map[string]func(context.Context, *rig, *Inode){
 		"data":      func(ctx context.Context, r *rig, n *Inode) { must.Get(n.Write(ctx, blobData, 0, false, 0)) },
 		"operation": func(ctx context.Context, r *rig, _ *Inode) { must.Get(r.Do(ctx, renameOp("f", "g"))) },
 	} {
 		runRig(t, name, func(t *testing.T, r *rig) {
-			ctx := losses.WithJob(t.Context(), 1)
+			ctx := t.Context()
 			change(ctx, r, r.createSynced("f"))
 			r.delayOnce("flush.decide.before", fs.ErrUnavailable)
 			r.startAll()
 			r.endSession()
-			r.wantErr(r.JobError(ctx), losses.ErrJob)
+			must.Get(r.client.AwaitSession(ctx))
+			r.wantErr(r.losses.ForSync(), fs.ErrFenced)
 		})
 	}
 }

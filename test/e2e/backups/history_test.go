@@ -21,7 +21,7 @@ func TestBackup_IsDurableOnAFUSEMountOfAnOldKernel(t *testing.T) {
 	rig.Operate(t, c, 0, "backup", m.Path("backups"))
 	const names = "find backups | sort"
 	want := m.Sh(time.Minute, names)
-	m.KillWorker()
+	m.Crash()
 	if got := target.Mount().Sh(time.Minute, names); got != want {
 		t.Errorf("after a crash of the mount, the backup has\n%s\nwant\n%s", got, want)
 	}

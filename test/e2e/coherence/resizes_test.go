@@ -51,7 +51,7 @@ func TestStatAtTheStartOfAResize_SeesThatWriteAfterATakeover(t *testing.T) {
 		"upgrades": func(m *harness.Mount) error { return errors.Join(m.Upgrade(), m.Upgrade()) },
 		"crash":    func(m *harness.Mount) error { m.KillWorker(); return nil },
 	} {
-		b := c.Mount() // on a shared mount, the crash would lose the other case's unsynced truncations
+		b := c.Mount()
 		t.Run(name, func(t *testing.T) {
 			races := make([]resizeRace, 30)
 			for i := range races {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,6 +42,7 @@ type torment struct {
 	cluster  *harness.Cluster
 	fabric   *harness.Fabric
 	mounts   [torture.Mounts]*harness.Mount
+	isOld    [torture.Mounts]atomic.Bool // the mount's worker is of the newest release
 	crew     *torture.Crew
 	plan     torture.Plan
 	rounds   int
@@ -80,6 +82,9 @@ func (s *torment) directChanges() (counts [torture.Mounts]float64) {
 
 func mountHost(mount int) string { return fmt.Sprintf("mount%d", mount) }
 
+// startsOld reports whether a mount is of the newest release whenever it is mounted.
+func startsOld(mount int) bool { return mount == 0 && *tortureRelease }
+
 // staff starts the workers. They end before the mounts do.
 func (s *torment) staff() {
 	s.t.Helper()
@@ -100,7 +105,8 @@ func TestTorture_ThreeMountsAreAsOneMachine(t *testing.T) {
 	s.plan.Users = true
 	s.cluster, s.fabric = harness.StartNetnsCluster(t, 3, "--session-timeout", tortureSession.String())
 	for m := range s.mounts {
-		if m == 0 && *tortureRelease {
+		s.isOld[m].Store(startsOld(m))
+		if startsOld(m) {
 			s.mounts[m] = harness.NewestRelease.MountAt(s.cluster, mountHost(m), mountFlags...)
 		} else {
 			s.mounts[m] = s.cluster.MountAt(mountHost(m), mountFlags...)
@@ -122,6 +128,7 @@ func TestTorture_ThreeMountsAreAsOneMachine(t *testing.T) {
 	t.Logf("%d operations in %s and %d rounds; those on trees had %d steps", s.result.Total(), took.Round(time.Second),
 		s.rounds, s.result.Steps)
 	t.Logf("%d calls returned ESTALE, %d calls have an unknown outcome", s.result.Stale, s.result.InDoubt)
+	t.Logf("%d conflict copies", s.result.Copies)
 	t.Logf("operations: %v", s.result.Ops)
 	t.Logf("faults: %v", s.faults)
 	t.Logf("violations: %d", len(s.result.Violations))
@@ -148,16 +155,17 @@ func tortureRounds() (all []fault) {
 // round runs one round with a fault.
 func (s *torment) round(f fault) {
 	s.t.Helper()
-	s.faults[f.name]++
 	s.rounds++
 	s.plan.Absence = f.effect == torture.Absents
 	script := s.plan.Round(s.rounds)
-	injection := torture.Injection{Name: f.name, Lasts: f.lasts, Effect: f.effect}
+	injection := torture.Injection{Name: f.name, Lasts: f.lasts, Effect: f.effect, NoRedo: s.isOld[script.Victim].Load(),
+		SessionTimeout: tortureSession}
 	if f.aim != nil {
 		injection.Begin, injection.End = f.aim(s, script.Victim)
 	}
 	began := time.Now()
 	round, err := s.crew.Play(script, injection)
+	s.faults[round.Fault.Name]++
 	s.check(round)
 	if errors.Is(err, torture.ErrHang) {
 		harness.DescribeHang(s.mounts[:]...)
@@ -169,7 +177,7 @@ func (s *torment) round(f fault) {
 	}
 	if *tortureOps > 0 {
 		s.t.Logf("round %d (%s; fault: %s) took %s; slowest: %s; changes without a lease so far: %v", s.rounds,
-			script.Focus, f.name, time.Since(began).Round(time.Millisecond), round.Slowest(), s.directChanges())
+			script.Focus, round.Fault.Name, time.Since(began).Round(time.Millisecond), round.Slowest(), s.directChanges())
 	}
 	if f.aim != nil {
 		s.cluster.WaitFormed(len(s.cluster.Nodes))

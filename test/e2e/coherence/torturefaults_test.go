@@ -82,7 +82,7 @@ func (s *torment) silenceMount(mount int) (begin, end func()) {
 }
 
 // missed makes a silent mount lose its session: another mount changes a file that it has just
-// written. Otherwise it could keep its work, which the others have not seen meanwhile.
+// written. Otherwise its session could go on.
 func missed(silence func(*torment, int) (begin, end func())) func(*torment, int) (begin, end func()) {
 	return func(s *torment, mount int) (begin, end func()) {
 		file, writer := fmt.Sprint("held", s.rounds), agent.Start(s.t)
@@ -104,7 +104,10 @@ func missed(silence func(*torment, int) (begin, end func())) func(*torment, int)
 // crashMount kills a mount. A new one takes its place while the session of the old one still lives.
 func (s *torment) crashMount(mount int) (begin, end func()) {
 	m := s.mounts[mount]
-	return m.Crash, func() { m.Start(nil, mountFlags...) }
+	return m.Crash, func() {
+		m.Start(nil, mountFlags...)
+		s.isOld[mount].Store(startsOld(mount))
+	}
 }
 
 func (s *torment) killWorker(mount int) (begin, end func()) { return s.mounts[mount].KillWorker, nil }
@@ -114,6 +117,7 @@ func (s *torment) upgradeMount(mount int) (begin, end func()) {
 		if err := s.mounts[mount].Upgrade(); err != nil {
 			s.t.Error(err)
 		}
+		s.isOld[mount].Store(false)
 	}
 	return upgrade, upgrade
 }

@@ -104,13 +104,14 @@ func TestCloseWrite_WaitsForAFileThatIsOnlyTruncatedSoFar(t *testing.T) {
 	}
 }
 
-func TestCloseWrite_OutlastsUpgradesAndElections(t *testing.T) {
+func TestCloseWrite_OutlastsTakeoversAndElections(t *testing.T) {
 	f := newImportFolder(t, 3)
 	writer := f.hold(f.a, "exec 3>in/f; echo half >&3; sync in/f")
 	f.expect("in modify f")
 	for _, event := range []func(){
 		func() { must.Succeed(t, f.a.Upgrade()) },
 		func() { must.Succeed(t, f.b.Upgrade()) },
+		f.a.KillWorker,
 		f.b.KillWorker,
 		func() { f.c.Leader().Kill() },
 	} {
@@ -124,7 +125,7 @@ func TestCloseWrite_OutlastsUpgradesAndElections(t *testing.T) {
 func TestCloseWrite_ComesWhenTheWritersMountDies(t *testing.T) {
 	f := newImportFolder(t, 1)
 	for name, die := range map[string]func(*harness.Mount){
-		"worker": (*harness.Mount).KillWorker, "session": (*harness.Mount).EndSession, "machine": (*harness.Mount).Crash,
+		"session": (*harness.Mount).EndSession, "machine": (*harness.Mount).Crash,
 	} {
 		m := f.c.Mount()
 		writer := f.hold(m, fmt.Sprintf("exec 3>in/%s; echo half >&3; sync in/%[1]s", name))

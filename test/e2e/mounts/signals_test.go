@@ -31,16 +31,13 @@ func TestSignalToOneProcess_LeavesTheMountWorking(t *testing.T) {
 	c.Mount().Sh(time.Minute, "test -s f")
 }
 
-func TestCrash_IsToldToTheScriptThatHasLostFiles(t *testing.T) {
+func TestCloseSync_KeepsClosedFilesIfTheMachineDies(t *testing.T) {
 	harness.Parallel(t)
-	c := harness.StartCluster(t, 1)
-	const crash = `old=$(process .); kill -9 $old; while [ "$(process .)" = $old ]; do sleep 0.05; done`
-	c.Mount("--flush-age=1m").Sh(time.Minute, rig.ProcessFunc+`mkdir d; sync .; cp /etc/passwd d/lost; `+crash+`
-		setsid -w mkdir by-another-job
-		if chmod 755 d || cp -f /etc/passwd d/again || mkdir done || sync by-another-job; then exit 1; fi
-		test ! -e done; test ! -e d/lost`)
-	c.Mount("--flush-age=1m", "-oclose_sync").Sh(time.Minute, rig.ProcessFunc+`ln -s f d/link; cp /etc/passwd d/f; `+crash+`
-		cmp /etc/passwd d/link; mkdir nothing-is-lost`)
+	c := harness.StartCluster(t, 1, "--session-timeout", rig.ShortSession.String())
+	m := c.Mount("--flush-age=1m", "-oclose_sync")
+	m.Sh(time.Minute, "ln -s f link; cp /etc/passwd f")
+	m.Crash()
+	c.Mount().Sh(time.Minute, "cmp /etc/passwd link")
 }
 
 func TestUnmountWithoutTheHelper_Commits(t *testing.T) {
@@ -48,9 +45,9 @@ func TestUnmountWithoutTheHelper_Commits(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root for umount(2)")
 	}
-	c := harness.StartCluster(t, 1)
+	c := harness.StartCluster(t, 1, "--session-timeout", rig.ShortSession.String())
 	m := c.Mount("--flush-age=1m", "--block-device=false")
 	m.Sh(time.Minute, fmt.Sprintf("echo kept >f; cd /; unshare --mount umount %q", m.Dir)) // the mount sees only STATFS
-	m.KillWorker()
-	m.Sh(time.Minute, "grep -q kept f")
+	m.Crash()
+	c.Mount().Sh(time.Minute, "grep -q kept f")
 }

@@ -28,7 +28,6 @@ type scene struct {
 	t       *testing.T
 	cluster *harness.Cluster
 	a, b    place
-	crash   bool // the worker will be killed, so only what is synced must stay
 	replays bool // mount a has the flag --inotify
 }
 

@@ -54,7 +54,7 @@ var mountVariants = []struct {
 }
 
 func TestMountUpgrade_ProgramsKeepWhatTheyHold(t *testing.T) {
-	keepsHoldings(t, false, slices.Concat(holdings, lockHoldings()), func(s *scene) {
+	keepsHoldings(t, func(s *scene) {
 		s.upgrade()
 		s.upgrade("--flush-age=49s") // this worker hands over what it has inherited and not used
 		if err := rig.Want(s.a.Does(agent.Request{Do: "read", Path: ".dfs/config"}), "flush-age: 49s\n"); err != nil {
@@ -107,24 +107,23 @@ func TestTakeover_ASeekAfterAPageFaultSeesATruncation(t *testing.T) {
 	}
 }
 
-func TestWorkerCrash_ProgramsKeepWhatWasSynced(t *testing.T) {
-	keepsHoldings(t, true, holdings, func(s *scene) {
-		s.a.sync()
+func TestWorkerCrash_ProgramsKeepWhatTheyHold(t *testing.T) {
+	keepsHoldings(t, func(s *scene) {
 		s.a.KillWorker()
 		s.a.KillWorker()
 	})
 }
 
-func keepsHoldings(t *testing.T, crash bool, all []holding, takeOver func(*scene)) {
+func keepsHoldings(t *testing.T, takeOver func(*scene)) {
 	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, for --inotify and to follow moved directories")
 	}
-	c := harness.StartCluster(t, 1, endlessSession)
+	c, all := harness.StartCluster(t, 1, endlessSession), slices.Concat(holdings, lockHoldings())
 	for _, variant := range mountVariants {
 		t.Run(variant.name, func(t *testing.T) {
 			s := newScene(t, c, variant.env, append([]string{"--snapshot-dirs"}, variant.flags...)...)
-			s.crash, s.replays = crash, slices.Contains(variant.flags, "--inotify")
+			s.replays = slices.Contains(variant.flags, "--inotify")
 			var scenes []*scene
 			var checks []func()
 			for _, h := range all {
@@ -183,9 +182,6 @@ func holdRemovedFiles(s *scene) func() {
 		if remover, ok := removers[name]; ok {
 			remover.must(agent.Request{Do: "unlink", Path: name})
 		}
-		if s.crash {
-			s.a.must(fsyncOf(name))
-		}
 	}
 	return func() {
 		s.b.must(agent.Request{Do: "unlink", Path: "later"})
@@ -215,9 +211,6 @@ func holdAppend(s *scene) func() {
 func holdTmpfile(s *scene) func() {
 	s.a.open(".", "tmp", unix.O_RDWR|unix.O_TMPFILE)
 	s.a.must(pwriteOf("tmp", 0, largeContent))
-	if s.crash {
-		s.a.must(fsyncOf("tmp"))
-	}
 	return func() {
 		s.a.must(agent.Request{Do: "link", Handle: "tmp", Path: "named"})
 		s.a.must(closeOf("tmp"))
@@ -271,9 +264,6 @@ func holdSharedMapping(s *scene) func() {
 	s.a.must(agent.Request{Do: "mmap", Handle: "f", To: "f", Len: len(largeContent), Flags: 1})
 	s.a.must(closeOf("f")) // only the mapping keeps the handle
 	s.a.must(pokeOf("f", 0, "before"))
-	if s.crash {
-		s.a.must(agent.Request{Do: "msync", Handle: "f"})
-	}
 	return func() {
 		s.a.must(pokeOf("f", 64000, "after"))
 		s.a.must(agent.Request{Do: "msync", Handle: "f"})

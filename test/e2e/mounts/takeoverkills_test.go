@@ -6,6 +6,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -24,12 +25,12 @@ func TestWorkerCrash_AppliesNoRequestTwice(t *testing.T) {
 	s.a.must(agent.Request{Do: "put", Handle: "log", Data: []byte("new")})
 	fsync := s.a.start(fsyncOf("log"))
 	s.kill(s.awaitStopped(0))
-	fsync.Fails(unix.EIO)
+	fsync.OK()
 	s.b.has("log", "old new")
 	s.a.has("log", "old new")
 }
 
-func TestWorkerCrash_RepeatsOnlyRequestsThatChangeNothing(t *testing.T) {
+func TestWorkerCrash_ServesInterruptedRequestsAgain(t *testing.T) {
 	harness.Parallel(t)
 	s := newScene(t, harness.StartCluster(t, 1, endlessSession), nil)
 	s.b.must(agent.Request{Do: "mkdir", Path: "dir"})
@@ -62,8 +63,8 @@ func TestWorkerCrash_RepeatsOnlyRequestsThatChangeNothing(t *testing.T) {
 			t.Errorf("%s: %.20q, want %.20q", call.R.Do, got, want)
 		}
 	}
-	appended.Fails(unix.EIO)
-	if got := s.b.must(agent.Request{Do: "read", Path: "log"}); got != largeContent && got != largeContent+"new" {
+	appended.OK()
+	if got := s.b.must(agent.Request{Do: "read", Path: "log"}); got != largeContent+"new" {
 		t.Errorf("after the append the file ends with %q", got[len(got)-20:])
 	}
 }
@@ -136,7 +137,7 @@ func TestWorkerCrash_DuringTheRecoveryFromACrash(t *testing.T) {
 	for _, step := range successorSteps {
 		t.Run(step, func(t *testing.T) {
 			s := newScene(t, c, rig.StopAt(step))
-			check := loseWork(s)
+			check := unsyncedWork(s)
 			s.kill(s.a.WorkerPID())
 			first := s.awaitStopped(0)
 			s.kill(first)
@@ -148,22 +149,20 @@ func TestWorkerCrash_DuringTheRecoveryFromACrash(t *testing.T) {
 	}
 }
 
-// An upgrade flushes before the old worker leaves. So whichever process dies after that, no data is
-// lost. The lock must stay, or its holder must learn that it is gone.
+// Whichever process dies during an upgrade, the data and the lock stay.
 func TestWorkerCrash_DuringAnUpgrade(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, endlessSession)
 	for _, kill := range []struct {
-		step     string
-		old      bool // the old worker dies, and not the new one
-		harmless bool // no call may fail
+		step string
+		old  bool // the old worker dies, and not the new one
 	}{
-		{"takeover.prepared", false, true},
-		{"flush.decide.after", true, false},
-		{"takeover.left", true, true},
-		{"takeover.start", false, true},
-		{"takeover.mount.before", false, true},
-		{"takeover.mount.after", false, false},
+		{"takeover.prepared", false},
+		{"flush.decide.after", true},
+		{"takeover.left", true},
+		{"takeover.start", false},
+		{"takeover.mount.before", false},
+		{"takeover.mount.after", false},
 	} {
 		t.Run(kill.step, func(t *testing.T) {
 			env := map[bool][]string{kill.old: rig.StopAt(kill.step)}
@@ -182,12 +181,36 @@ func TestWorkerCrash_DuringAnUpgrade(t *testing.T) {
 			rig.MustEnd(t, "the upgrade", upgrade, agent.WaitMax)
 			s.a.gets("new", preadOf("reader"))
 			s.b.has("f", "new")
-			if theirs := s.b.start(flockKind.try("f", unix.F_WRLCK)).End(); kill.harmless || theirs.Err != "" {
-				s.b.fails(unix.EAGAIN, flockKind.try("f", unix.F_WRLCK))
-				s.a.must(fsyncOf("f"))
-			} else {
-				s.a.fails(unix.EIO, pwriteOf("f", 0, "bad"))
-			}
+			s.b.fails(unix.EAGAIN, flockKind.try("f", unix.F_WRLCK))
+			s.a.must(fsyncOf("f"))
 		})
 	}
+}
+
+// The script has no fsync, and checks no result but by "set -e".
+func TestWorkerCrash_AScriptNoticesNothing(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 1, endlessSession)
+	a, b, local := c.Mount(), c.Mount(), t.TempDir()
+	const script = `
+		step() (cd "$1"; mkdir -p d$(($2 % 7)); cd d$(($2 % 7)); echo $2 >>log; seq $(($2 % 11 * 3000)) >new; mv new f$(($2 % 5))
+			ln -s log l$2; mkdir sub; rmdir sub; rm l$2; flock lock sh -c "echo $2 >>../log")
+		n=0; until [ -e "$LOCAL/stop" ]; do n=$((n + 1)); step . $n; step "$LOCAL/tree" $n; echo $n >"$LOCAL/done"; done`
+	must.Succeed(t, os.Mkdir(local+"/tree", 0o755))
+	ended := rig.InBackground(func() error {
+		return harness.Command{Argv: []string{"bash", "-euc", script}, Env: []string{"LOCAL=" + local}, Dir: a.Dir,
+			Timeout: 5 * time.Minute}.Exec().Failure()
+	})
+	for range 8 {
+		before, _ := os.ReadFile(local + "/done") // it may not exist yet
+		must.Happen(t, agent.WaitMax, "the script goes on", func() bool {
+			now, _ := os.ReadFile(local + "/done")
+			return len(now) > 0 && string(now) != string(before) || len(ended) > 0
+		})
+		a.KillWorker()
+	}
+	must.Succeed(t, os.WriteFile(local+"/stop", nil, 0o644))
+	rig.MustEnd(t, "the script", ended, agent.WaitMax)
+	b.Sh(agent.WaitMax, fmt.Sprintf("diff -r . %q", local+"/tree"))
+	a.Unmount()
 }

@@ -155,12 +155,11 @@ func (l *followedLog) step() error {
 }
 
 func (l *followedLog) finish() error {
-	return errors.Join(l.printed(l.theirs, 0), l.printed(l.ours, int(l.kills.Load())))
+	return errors.Join(l.printed(l.theirs), l.printed(l.ours))
 }
 
-// printed checks that tail has printed every line once. If it has seen lines that were lost later, it
-// may begin again, at most restarts times.
-func (l *followedLog) printed(tail *harness.Process, restarts int) error {
+// printed checks that tail has printed every line once.
+func (l *followedLog) printed(tail *harness.Process) error {
 	for deadline := time.Now().Add(agent.WaitMax); tail.Tail(1)+"\n" != numberLine(l.lines); time.Sleep(stepPause) {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("the log has %d lines, but the output of tail ends with\n%s", l.lines, tail.Tail(5))
@@ -168,14 +167,10 @@ func (l *followedLog) printed(tail *harness.Process, restarts int) error {
 	}
 	last := 0
 	for line := range strings.Lines(tail.Output()) {
-		switch {
-		case numberIn(line) == last+1:
-			last++
-		case strings.HasSuffix(line, "file truncated\n") && restarts > 0:
-			last, restarts = 0, restarts-1
-		default:
+		if numberIn(line) != last+1 {
 			return fmt.Errorf("after line %d, tail has printed %q", last, line)
 		}
+		last++
 	}
 	return nil
 }

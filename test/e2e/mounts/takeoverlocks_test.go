@@ -1,17 +1,15 @@
 package mounts
 
 import (
-	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
 	"dfs/test/e2e/internal/agent"
 	"dfs/test/harness"
-	"dfs/test/must"
 )
 
-// lockHoldings outlive only upgrades.
+// lockHoldings outlive upgrades and crashes.
 func lockHoldings() (all []holding) {
 	for _, k := range lockKinds {
 		all = append(all, holding{k.name + " lock", k.hold}, holding{k.name + " request", k.await})
@@ -85,13 +83,13 @@ func awaitAndGiveUp(s *scene) func() {
 	}
 }
 
-func TestWorkerCrash_EndsLocksAndTellsTheirHolders(t *testing.T) {
+func TestTakeovers_KeepTellingTheHoldersOfLostLocks(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, endlessSession)
 	for _, k := range lockKinds {
 		t.Run(k.name, func(t *testing.T) {
 			s := newScene(t, c, nil)
-			for _, name := range []string{"w", "r", "guarded", "unread"} {
+			for _, name := range []string{"w", "r", "guarded"} {
 				s.b.write(name, "old")
 				s.b.open(name, name, unix.O_RDWR)
 			}
@@ -105,15 +103,7 @@ func TestWorkerCrash_EndsLocksAndTellsTheirHolders(t *testing.T) {
 			s.awaitWaiters(1, "w")
 			ours := k.block(s)
 
-			s.a.Signal(syscall.SIGSTOP)
-			readers := []agent.Pending{s.a.start(preadOf("reader")), s.a.start(agent.Request{Do: "read", Path: "unread"})}
-			must.Eventually(t, agent.WaitMax, func() error { return s.a.AwaitsReplies(len(readers)) })
-			s.a.KillWorker()
-			for _, reader := range readers {
-				if got := reader.OK(); got != "old" {
-					t.Errorf("%s: %q", reader.R.Do, got)
-				}
-			}
+			s.a.EndSession()
 			theirs.OK()
 			s.b.must(k.try("r", unix.F_WRLCK))
 			s.b.must(pwriteOf("guarded", 0, "new"))

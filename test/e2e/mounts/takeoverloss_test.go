@@ -14,7 +14,7 @@ import (
 	"dfs/test/must"
 )
 
-func TestWorkerCrash_NoLossIsSilent(t *testing.T) {
+func TestWorkerCrash_LosesNoUnsyncedWork(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, endlessSession)
 	for name, then := range map[string]func(*scene){
@@ -24,7 +24,7 @@ func TestWorkerCrash_NoLossIsSilent(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScene(t, c, nil)
-			check := loseWork(s)
+			check := unsyncedWork(s)
 			s.a.KillWorker()
 			then(s)
 			check()
@@ -32,9 +32,9 @@ func TestWorkerCrash_NoLossIsSilent(t *testing.T) {
 	}
 }
 
-// loseWork makes changes on mount a and does not sync them. It returns the check for after a crash,
-// which unmounts.
-func loseWork(s *scene) (check func()) {
+// unsyncedWork makes changes on mount a and does not sync them. It returns the check for after a
+// crash, which unmounts.
+func unsyncedWork(s *scene) (check func()) {
 	for _, name := range []string{"open", "closed", "clean", "removed", "moved", "mode"} {
 		s.a.write(name, "synced")
 	}
@@ -69,23 +69,20 @@ func loseWork(s *scene) (check func()) {
 					ours.Data, ours.Err, theirs.Data, theirs.Err)
 			}
 		}
-		s.b.has("open", "synced")
-		s.b.has("closed", "synced")
-
-		s.a.fails(unix.EIO, pwriteOf("clean", 0, "bad"))
-		s.a.must(agent.Request{Do: "new job"})
-		for _, r := range []agent.Request{pwriteOf("writer", 0, "bad"), preadOf("writer"), fsyncOf("writer"), fsyncOf("writer"),
-			pwriteOf("idle writer", 0, "bad"), closeOf("writer"), closeOf("idle writer")} {
-			s.a.fails(unix.EIO, r)
+		for name, want := range map[string]string{"open": "UNSYNCED", "closed": "UNSYNCED", "created": "UNSYNCED", "target": "synced"} {
+			s.b.has(name, want)
 		}
-		s.a.must(pwriteOf("clean", 0, "SYNCED"))
-		s.a.must(fsyncOf("clean"))
-		s.a.open("closed", "closed", unix.O_WRONLY)
-		s.a.fails(unix.EIO, fsyncOf("closed"))
-		s.a.must(fsyncOf("closed"))
-		s.a.write("open", "again")
-		s.b.has("open", "again")
-		s.reportsLoss("open", "closed")
+		s.b.fails(unix.ENOENT, agent.Request{Do: "stat", Path: "removed"})
+		s.b.fails(unix.ENOENT, agent.Request{Do: "stat", Path: "moved"})
+		s.b.gets("6 700", agent.Request{Do: "stat", Path: "mode"})
+		for _, r := range []agent.Request{pwriteOf("clean", 0, "SYNCED"), fsyncOf("clean"), pwriteOf("writer", 0, "un"),
+			pwriteOf("idle writer", 2, "s"), fsyncOf("writer"), closeOf("writer"), closeOf("idle writer")} {
+			s.a.must(r)
+		}
+		s.b.has("open", "unsYNCED")
+		s.a.sync()
+		s.a.Stop() // it has files open
+		s.a.Unmount()
 	}
 }
 
@@ -114,8 +111,8 @@ func (s *scene) reportsLoss(names ...string) {
 	}
 }
 
-// The session of a stopped mount ends because another mount needs its files. No program has learnt of
-// that when the mount is upgraded.
+// The session of a stopped mount ends because another mount changes its files. No program has
+// learnt of that when the mount is upgraded.
 func TestMountUpgrade_KeepsErrorsThatAreNotReportedYet(t *testing.T) {
 	harness.Parallel(t)
 	s := newScene(t, harness.StartCluster(t, 1, "--session-timeout", rig.ShortSession.String()), nil)
@@ -129,6 +126,7 @@ func TestMountUpgrade_KeepsErrorsThatAreNotReportedYet(t *testing.T) {
 	s.a.Signal(syscall.SIGSTOP)
 	s.b.has("open", "")
 	s.b.write("open", "theirs")
+	s.b.write("closed", "theirs")
 	s.a.Signal(syscall.SIGCONT)
 	must.Eventually(t, agent.WaitMax, func() error { return rig.Want(s.a.status(), s.a.dir+"open", s.a.dir+"closed") })
 
@@ -140,19 +138,21 @@ func TestMountUpgrade_KeepsErrorsThatAreNotReportedYet(t *testing.T) {
 	s.reportsLoss("open", "closed")
 }
 
-// Stores that the kernel has not written back are in no worker's memory. They must arrive, or fail.
-func TestWorkerCrash_LosesNoStoreToAMappingSilently(t *testing.T) {
+// Stores that the kernel has not written back are in no worker's memory. Another mount changes the
+// same page.
+func TestWorkerCrash_LosesNoStoreToAMapping(t *testing.T) {
 	harness.Parallel(t)
 	s := newScene(t, harness.StartCluster(t, 1, endlessSession), nil)
-	s.b.write("f", largeContent)
-	s.a.open("f", "f", unix.O_RDWR)
-	s.a.must(agent.Request{Do: "mmap", Handle: "f", To: "f", Len: len(largeContent), Flags: 1})
-	s.a.must(pokeOf("f", 0, "stored"))
-	s.a.KillWorker()
-	content := largeContent
-	if got := s.a.start(agent.Request{Do: "msync", Handle: "f"}).End(); got.Err == "" {
-		content = "stored" + largeContent[6:]
+	for name, creator := range map[string]place{"alone": s.a, "with twins": s.b} {
+		creator.write(name, largeContent)
+		s.a.open(name, name, unix.O_RDWR)
+		s.a.must(agent.Request{Do: "mmap", Handle: name, To: name, Len: len(largeContent), Flags: 1})
+		s.a.must(pokeOf(name, 0, "stored"))
+		s.a.KillWorker()
+		s.b.open(name, name, unix.O_WRONLY)
+		s.b.must(pwriteOf(name, 6, "theirs"))
+		s.a.must(agent.Request{Do: "msync", Handle: name})
+		s.b.has(name, "storedtheirs"+largeContent[12:])
+		s.a.has(name, "storedtheirs"+largeContent[12:])
 	}
-	s.b.has("f", content)
-	s.a.has("f", content)
 }

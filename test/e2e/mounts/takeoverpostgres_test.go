@@ -200,7 +200,7 @@ func (g *postgres) verify() error {
 
 // finish checks what a new server finds in the files.
 func (g *postgres) finish() error {
-	if g.kills.Load() == 0 {
+	if g.endedSessions.Load() == 0 {
 		for _, level := range []string{"WARNING:", "ERROR:", "PANIC:"} {
 			if strings.Contains(g.server.Output(), level) {
 				return fmt.Errorf("the server has logged %s\n%s", level, g.server.Tail(20))
@@ -230,15 +230,14 @@ for call in uses + [lambda: os.fsync(f)] + uses:
     except OSError as e: print(-e.errno, end=" ")
 `
 
-func TestLoss_StopsTheOtherProcessesOfAServerUntilFsync(t *testing.T) {
+func TestConflict_StopsTheOtherProcessesOfAServerUntilFsync(t *testing.T) {
 	harness.Parallel(t)
-	m := harness.StartCluster(t, 1).Mount(rig.LongFlush)
-	for name, lose := range map[string]func(){"a crash": m.KillWorker, "the end of the session": m.EndSession} {
-		m.Sh(agent.WaitMax, "printf old >table; sync table; printf newer 1<>table")
-		lose()
-		got := m.Sh(agent.WaitMax, "cat <>table 2>/dev/null || true; python3 -c '"+siblingScript+"'")
-		if want := "old-5 -5 -5 -5 b'old' 3 1"; strings.TrimSpace(got) != want {
-			t.Errorf("after %s: got %q, want %q", name, got, want)
-		}
+	c := harness.StartCluster(t, 1)
+	m, other := c.Mount(rig.LongFlush), c.Mount()
+	m.Sh(agent.WaitMax, "printf was >table; sync table; printf newer 1<>table")
+	m.EndSessionAnd(func() { other.Sh(agent.WaitMax, "printf old >table; sync table") })
+	got := m.Sh(agent.WaitMax, "cat <>table 2>/dev/null || true; python3 -c '"+siblingScript+"'")
+	if want := "old-5 -5 -5 -5 b'old' 3 1"; strings.TrimSpace(got) != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

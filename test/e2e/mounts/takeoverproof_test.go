@@ -30,19 +30,19 @@ var (
 // An activity uses mount a in steps, and checks what it finds. Only one goroutine calls it.
 type activity interface {
 	// step does a small piece of work. After a step has failed, the next one first recovers as a
-	// program would. The error is a breach if no crash can explain it.
+	// program would. The error is a breach if no ended session can explain it.
 	step() error
 	// finish checks the result of all steps. The last one has succeeded.
 	finish() error
 }
 
-// breach is an error that breaks a promise even if the worker has just crashed.
+// breach is an error that breaks a promise even if the session has just ended.
 type breach struct{ error }
 
 func breachf(format string, args ...any) error { return breach{fmt.Errorf(format, args...)} }
 
-// failedStepsMax is how many steps in a row one crash may fail: one through the old descriptors, and
-// two through errors that are reported once.
+// failedStepsMax is how many steps in a row one ended session may fail: one through the old
+// descriptors, and two through errors that are reported once.
 const failedStepsMax = 3
 
 // proof runs activities while the worker of mount a is replaced again and again.
@@ -50,7 +50,7 @@ type proof struct {
 	*scene
 	// These count takeovers. Activities rest from their first success after one until the next is due.
 	due, begun, ended atomic.Int64
-	kills             atomic.Int64 // that have begun; an ended session counts as one
+	endedSessions     atomic.Int64 // only these excuse an error
 	over              atomic.Bool
 	runners           []*runner
 	running           sync.WaitGroup
@@ -67,7 +67,6 @@ type runner struct {
 	pause    atomic.Int64 // the longest call, as a time.Duration
 }
 
-// The upgrades come first, because the mount remembers losses.
 func TestTakeoversUnderLoad(t *testing.T) {
 	harness.Parallel(t)
 	activities := makers{
@@ -80,10 +79,10 @@ func TestTakeoversUnderLoad(t *testing.T) {
 	p := startProof(t, activities)
 	defer p.end()
 	p.repeat("upgrades", *takeoverUpgrades, func() { p.upgrade() })
+	p.repeat("kills", *takeoverKills, p.a.KillWorker)
 	if status := p.a.status(); strings.Contains(status, fusefs.LostPrefix) {
 		t.Errorf("the mount reports a loss:\n%s", status)
 	}
-	p.repeat("kills", *takeoverKills, p.kill)
 }
 
 func TestDatabases_KeepEveryCommittedRow(t *testing.T) {
@@ -94,11 +93,11 @@ func TestDatabases_KeepEveryCommittedRow(t *testing.T) {
 	}
 	p := startProof(t, activities)
 	defer p.end()
+	p.repeat("kills", *takeoverKills, p.a.KillWorker)
 	p.repeat("ended sessions", *takeoverEnds, func() {
-		p.kills.Add(1)
+		p.endedSessions.Add(1)
 		p.a.EndSession()
 	})
-	p.repeat("kills", *takeoverKills, p.kill)
 }
 
 // makers make activities, by their names.
@@ -128,11 +127,6 @@ func startProof(t *testing.T, activities makers) *proof {
 func (p *proof) end() {
 	p.over.Store(true)
 	p.running.Wait()
-}
-
-func (p *proof) kill() {
-	p.kills.Add(1)
-	p.a.KillWorker()
 }
 
 // repeat makes some takeovers. Between two of them, each activity must succeed once.
@@ -210,16 +204,11 @@ func (p *proof) drive(r *runner, a activity) error {
 		}
 		r.failures.Add(1)
 		failed++
-		mayFail := p.kills.Load() > 0 && r.survived.Load() < p.begun.Load()
+		mayFail := p.endedSessions.Load() > 0 && r.survived.Load() < p.begun.Load()
 		if !mayFail || failed > failedStepsMax || errors.As(err, &breach{}) {
 			return err
 		}
-		p.t.Logf("%s, after %d kills: %.200q", r.name, p.kills.Load(), err)
-		c, _ := p.callers(r)
-		c.call(agent.Request{Do: "new job"})
-		if c.err != nil {
-			return c.err
-		}
+		p.t.Logf("%s, after %d ended sessions: %.200q", r.name, p.endedSessions.Load(), err)
 	}
 	return a.finish()
 }

@@ -103,7 +103,8 @@ func (d *delivery) awaitRemoval() {
 	})
 }
 
-// startUntil mounts, and returns the helper when that has stopped at a failpoint, such as "STEP=stop@2".
+// startUntil mounts, and returns the helper when that has stopped at a failpoint, such as
+// "STEP=stop@2".
 func (d *delivery) startUntil(failpoint string) (helper int) {
 	d.t.Helper()
 	d.Start([]string{"DFS_FAILPOINTS=" + failpoint}, allowOther()...)

@@ -181,7 +181,7 @@ func judge(t *testing.T, c agent.Change, looks []agent.Answer, changed time.Time
 	return fmt.Sprintf("%d calls, %d of which returned the old state", len(looks), stale)
 }
 
-func TestStoppedMount_LosesWhatWasNotSyncedAndSaysSoOnce(t *testing.T) {
+func TestStoppedMount_ReportsAConflictOnce(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--session-timeout", rig.ShortSession.String(), "--garbage-grace", "1s", "--sweep-interval", "1s")
 	a, b := c.Mount(rig.LongFlush), c.Mount()
@@ -231,7 +231,7 @@ func TestStoppedMount_LosesWhatWasNotSyncedAndSaysSoOnce(t *testing.T) {
 			t.Errorf("%s reads %q, want the synced content", m.Dir, got)
 		}
 	}
-	aa.Do(agent.Request{Do: "new job"})
+	b.Sh(agent.WaitMax, `test "$(cat lost.conflict-*)" = unsynced`)
 	open("lost", "again")
 	if got := aa.Begin(agent.Request{Do: "fsync", Handle: "again"}).End(); got.Errno != unix.EIO {
 		t.Errorf("the first fsync of a later descriptor: %q, want EIO", got.Err)
@@ -263,7 +263,6 @@ func TestMountStoppedInAFlush_ChangesNothingWhenItGoesOn(t *testing.T) {
 			harness.Shell(t, agent.WaitMax, b.Dir, "sync "+name)
 			aa := agent.Start(t)
 			aa.Do(agent.In(a, agent.Request{Do: "open", Path: name, To: "f", Flags: unix.O_RDWR}))
-			aa.Do(agent.Request{Do: "new job"})
 			aa.Do(agent.Request{Do: "pwrite", Handle: "f", Data: late})
 			sync := aa.Begin(agent.Request{Do: "fsync", Handle: "f"})
 			if got := ba.Do(agent.In(b, agent.Request{Do: "read", Path: name})); got != string(old) {
@@ -282,7 +281,6 @@ func TestMountStoppedInAFlush_ChangesNothingWhenItGoesOn(t *testing.T) {
 					t.Errorf("%s reads %.10q…", m.Dir, got)
 				}
 			}
-			aa.Do(agent.Request{Do: "new job"})
 			aa.Do(agent.Request{Do: "pwrite", Handle: "f", Data: late})
 			aa.Do(agent.Request{Do: "fsync", Handle: "f"})
 			aa.Do(agent.Request{Do: "close", Handle: "f"})

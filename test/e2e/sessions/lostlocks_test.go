@@ -75,7 +75,6 @@ func TestStoppedLockHolder_ChangesNothingOfItsSuccessor(t *testing.T) {
 	if got := aa.Do(agent.Request{Do: "pread", Handle: "reader", Len: 100}); got != string(now) {
 		t.Errorf("a file that was open for reading has %q", got)
 	}
-	aa.Do(agent.Request{Do: "new job"})
 	aa.Do(agent.In(a, agent.Request{Do: "write", Path: "new", Data: old}))
 }
 

@@ -137,10 +137,10 @@ func TestHardMount_SurvivesARestartOfTheWholeCluster(t *testing.T) {
 	other.Sh(agent.WaitMax, "for f in synced moved locked; do cmp out/$f "+local+"/data; done; test $(cat killed/f) = x")
 }
 
-func TestStoppedMount_SavesTheFilesThatAnotherMountNeeded(t *testing.T) {
+func TestRefusedWork_IsSavedAndNamed(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, "--session-timeout", rig.ShortSession.String())
-	a, b := c.Mount(rig.LongFlush), c.Mount()
+	a, b := c.MountThatSaves(rig.LongFlush), c.Mount()
 	aa, ba := agent.Start(t), agent.Start(t)
 	old := make([]byte, 300<<10)
 	_, _ = rand.Read(old) // it never fails

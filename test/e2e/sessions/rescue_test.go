@@ -21,7 +21,7 @@ func loseWork(t *testing.T, synced, unsynced, meanwhile string) (run func(script
 		flags = append(flags, "-oallow_other")
 		harness.Run(t, "chmod", "a+x", c.Dir, filepath.Dir(c.Dir))
 	}
-	a, b := c.Mount(flags...), c.Mount()
+	a, b := c.MountThatSaves(flags...), c.Mount()
 	run = func(script string) {
 		t.Helper()
 		a.Sh(time.Minute, fmt.Sprintf("dfs() { DFS_ADDR=%s %q \"$@\"; }; saved=%q; set -x\n%s",

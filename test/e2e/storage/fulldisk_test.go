@@ -2,6 +2,7 @@ package storage
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -312,4 +313,27 @@ func usage(t *testing.T, c *harness.Cluster, when string) (free []int64) {
 		t.Logf("%s: %s is running: %v, %d MiB free; MiB used: %s", when, n.Name, n.Alive(), n.Disk.Free()>>20, r.Out)
 	}
 	return free
+}
+
+// The mount has accepted the files before it learns that the disk is full. Listings make it give way.
+func TestFullDisk_KeepsClosedFilesUntilThereIsRoom(t *testing.T) {
+	harness.Parallel(t)
+	if os.Geteuid() != 0 {
+		t.Skip("needs root to mount a tmpfs")
+	}
+	disk, originals := t.TempDir(), t.TempDir()
+	harness.Run(t, "mount", "-t", "tmpfs", "-o", "size=8g", "none", disk)
+	t.Cleanup(func() { harness.Run(t, "umount", "-l", disk) })
+	c := harness.StartCluster(t, 1, "--store", disk)
+	a, b := c.Mount("--flush-age=1m"), c.Mount()
+	harness.Shell(t, time.Minute, originals, "for i in 1 2 3; do head -c 300K /dev/urandom >$i; done")
+	a.Sh(time.Minute, fmt.Sprintf("mkdir kept junk; sync .; cp %q/* kept; cp %[1]q/* junk", originals))
+	harness.Shell(t, time.Minute, disk, `mount -o remount,size=$(($(df -k --output=used . | tail -1) + 64))k "$PWD"`)
+	b.Sh(5*time.Minute, "ls -l kept; rm -r junk")
+	a.Sh(time.Minute, "until grep -q 'files are saved in' .dfs/status; do sleep 0.05; done")
+	harness.Run(t, "mount", "-o", "remount,size=8g", disk)
+	must.Eventually(t, 3*time.Minute, func() error {
+		return harness.Command{Argv: []string{"rmdir", a.RescueDir}}.Exec().Failure()
+	})
+	b.Sh(time.Minute, fmt.Sprintf(`diff -r kept %q; test "$(ls)" = kept`, originals))
 }

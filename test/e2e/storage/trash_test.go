@@ -147,7 +147,7 @@ func TestUndelete_IsDurableWhenItReturns(t *testing.T) {
 	run := trashScript(t, c, m)
 	awaitTrash(t, m)
 	run(m, "mkdir d; seq 3 >d/small; seq 30000 >d/large; dfs rm -r d; dfs undelete d >/dev/null", "")
-	m.KillWorker()
+	m.Crash()
 	run(other, "seq 3 | cmp - d/small; seq 30000 | cmp - d/large; ls -A", "bin\nd")
 }
 
@@ -160,7 +160,7 @@ func TestUndelete_IsDurableThroughABindMountOnAnOldKernel(t *testing.T) {
 	awaitTrash(t, m)
 	run(m, `mkdir -p part/d/sub; seq 3 >part/d/small; seq 30000 >part/d/sub/large; dfs rm -r part/d
 		unshare --mount sh -ec 'mount --bind part "$PWD"; cd "$PWD"; "$0" undelete d' `+harness.Program(t, "dfs")+" >/dev/null", "")
-	m.KillWorker()
+	m.Crash()
 	run(other, "cd part; seq 3 | cmp - d/small; seq 30000 | cmp - d/sub/large; ls -A", "d")
 }
 

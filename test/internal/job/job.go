@@ -1,4 +1,4 @@
-// Package job lets a test process go on after a loss, like a script that is started again. All
+// Package job lets a test process go on after a loss on a mount of release 0.5.0. There, all
 // changes by the process group that has lost work would fail for ten seconds.
 package job
 

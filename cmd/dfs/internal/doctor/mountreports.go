@@ -25,7 +25,8 @@ type mountReport struct {
 	waits  string // for what its calls wait, and since when, if they do
 	// certificate is the problem with certificates that keeps the mount from the cluster, if any.
 	certificate string
-	// undelivered and beside tell of the files that earlier mounts have saved, if they need attention.
+	// undelivered and beside tell of the files that earlier mounts have saved, if they need
+	// attention.
 	undelivered, beside string
 }
 

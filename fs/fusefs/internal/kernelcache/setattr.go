@@ -19,7 +19,13 @@ func (c *Cache) Setattr(r *protocol.Request, set fs.Setattr) (fs.Attr, error) {
 	if set.Set&fs.SetSize != 0 && set.Size > 0 {
 		c.Extending(r.Ino(), set.Size)
 	}
-	a, err := c.conn.FS.Setattr(r, r.Ino(), set)
+	var a fs.Attr
+	var err error
+	if r.Effect != nil {
+		a, err = c.conn.FS.Getattr(r, r.Ino())
+	} else {
+		a, err = c.conn.FS.Setattr(r, r.Ino(), set)
+	}
 	if err != nil {
 		return a, err
 	}

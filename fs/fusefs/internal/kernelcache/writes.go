@@ -48,6 +48,9 @@ func (c *Cache) Write(r *protocol.Request, h *vfs.Handle, flags uint32, in *fuse
 	if in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0 {
 		write = h.WriteKillPriv
 	}
+	if r.Effect != nil {
+		write = func(context.Context, []byte, uint64) (int, error) { return r.Effect.Bytes, nil }
+	}
 	c.beginWrite(ino)
 	defer func() { c.endWrite(ino, in.Offset, uint64(n), cached) }()
 	n, err = write(r, data, in.Offset)

@@ -190,5 +190,5 @@ func (c *Conn) userOf(r *Request) fs.Actor {
 
 // Background returns a context with the request's job and actor, for work that outlasts the request.
 func (r *Request) Background() context.Context {
-	return vfs.WithActor(vfs.WithJob(context.Background(), r.Job), r.conn.actorOf(r))
+	return vfs.WithActor(context.Background(), r.conn.actorOf(r))
 }

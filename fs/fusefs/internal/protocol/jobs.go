@@ -1,17 +1,16 @@
 package protocol
 
 import (
-	"errors"
-
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/vfs"
 )
 
-// userJob is added to a user id. Smaller jobs are process groups. The ledger stores these numbers.
+// userJob is added to a user id. Smaller jobs are process groups.
 const userJob vfs.Job = 1 << 32
 
+// needsJob reports whether a request may add to the journal, or sync.
 func needsJob(op Op) bool {
 	switch op {
 	case OpLookup, OpGetattr, OpStatx, OpRead, OpGetxattr, OpReaddir, OpFlush, OpRelease:
@@ -29,13 +28,4 @@ func jobOf(in *fuse.InHeader) vfs.Job {
 		}
 	}
 	return userJob + vfs.Job(in.Uid)
-}
-
-// HasEnded reports whether a job is a process group without processes.
-func HasEnded(job vfs.Job) bool {
-	if job >= userJob {
-		return false
-	}
-	_, err := unix.Getpriority(unix.PRIO_PGRP, int(job))
-	return errors.Is(err, unix.ESRCH)
 }

@@ -36,7 +36,7 @@ type Request struct {
 	In        *fuse.InHeader // valid until the request is done
 	Pid       uint32
 	Origin    *vfs.Origin
-	Job       vfs.Job         // 0 if the request can change nothing
+	Effect    *vfs.Effect     // not nil: a process that has died has made the change, and only the reply is missing
 	unique    uint64          // the kernel's number of the request
 	interrupt <-chan struct{} // go-fuse closes it at an INTERRUPT
 	Start     time.Time
@@ -67,8 +67,11 @@ func (c *Conn) DoNamed(op Op, interrupt <-chan struct{}, in *fuse.InHeader, name
 	r.Context = vfs.WithOrigin(&r.waiting, r.Origin)
 	defer r.waiting.End()
 	if needsJob(op) {
-		r.Job = jobOf(in)
-		r.Context = vfs.WithJob(r.Context, r.Job)
+		r.Context = vfs.WithJob(r.Context, jobOf(in))
+	}
+	hasReceipt := changesOneThing(op, in)
+	if hasReceipt {
+		r.Context = vfs.WithRequest(r.Context, in.Unique)
 	}
 	if by := c.actorOf(r); by.Known {
 		r.Context = vfs.WithActor(r.Context, by)
@@ -83,6 +86,9 @@ func (c *Conn) DoNamed(op Op, interrupt <-chan struct{}, in *fuse.InHeader, name
 	status := fuse.EIO // fn may panic
 	defer func() { c.account(r, status) }()
 	err := cmp.Or(abandoned, mayBegin(op, r.Origin))
+	if err == nil && hasReceipt {
+		r.Effect, err = c.FS.EffectOf(r)
+	}
 	if err == nil {
 		err = fn(r)
 	}
@@ -93,6 +99,20 @@ func (c *Conn) DoNamed(op Op, interrupt <-chan struct{}, in *fuse.InHeader, name
 	status = c.status(r, err)
 	c.AfterRequest(r, syscall.Errno(status))
 	return status
+}
+
+// changesOneThing reports whether a request must not take effect twice. The others that change
+// something, such as fallocate(2), may take several steps, and are simply repeated after a crash.
+func changesOneThing(op Op, in *fuse.InHeader) bool {
+	switch op {
+	case OpSetattr, OpSymlink, OpMknod, OpMkdir, OpUnlink, OpRmdir, OpRename, OpLink, OpSetxattr, OpRemovexattr, OpCreate:
+		return true
+	case OpOpen:
+		return (*fuse.OpenIn)(unsafe.Pointer(in)).Flags&syscall.O_TRUNC != 0
+	case OpWrite:
+		return (*fuse.WriteIn)(unsafe.Pointer(in)).WriteFlags&fuse.WRITE_CACHE == 0
+	}
+	return false
 }
 
 // MakeContext implements [lazycontext.Maker]. The context has an id for the logs, which consists of a

@@ -1,8 +1,8 @@
 // Package losses records the changes that a mount has acknowledged and then lost.
 //
-// A loss is written once, by [Table.Record], whether its cause is the end of a session, a refusal
-// or a crash. Each kind of reader has its own mark: descriptors, renames, Sync, and the [Job] that
-// has made the change. All marks are in the ledger, so they outlive the process.
+// A loss is written once, by [Table.Record], whether its cause is a refusal or a conflict. Each kind
+// of reader has its own mark: descriptors, renames, and Sync. All marks are in the ledger, so they
+// outlive the process.
 //
 // Caveat: the table has no bound, so that it forgets no loss. Its owner removes deleted files.
 package losses
@@ -14,7 +14,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
@@ -32,14 +31,12 @@ const (
 // Table has the losses of one mount. Its methods may be called from any goroutine.
 type Table struct {
 	ledger     *ledger.Ledger
-	clock      func() time.Duration
 	incomplete atomic.Int64 // how many entries have Content
 
 	mu      sync.Mutex
 	entries map[fs.Ino]*entry
 	forSync error
 	notify  func(fs.Ino, error)
-	authors map[Job]*author
 }
 
 // entry is the losses of one inode. In its record, Unreported is the mark for a descriptor that is
@@ -52,9 +49,9 @@ type entry struct {
 // countMax is the count of losses from which on each fsync fails, until the inode is closed.
 const countMax = math.MaxUint16
 
-// New returns an empty table. All processes of a mount must use the same clock.
-func New(l *ledger.Ledger, clock func() time.Duration) *Table {
-	return &Table{ledger: l, clock: clock, entries: map[fs.Ino]*entry{}, authors: map[Job]*author{}}
+// New returns an empty table.
+func New(l *ledger.Ledger) *Table {
+	return &Table{ledger: l, entries: map[fs.Ino]*entry{}}
 }
 
 // OnLoss has fn called by Record. fn must neither block nor use the table. It may be nil.
@@ -64,11 +61,10 @@ func (t *Table) OnLoss(fn func(fs.Ino, error)) {
 	t.notify = fn
 }
 
-// Record adds a loss of changes that some jobs have made. An fsync of the file's directory reports it, too.
-func (t *Table) Record(ino fs.Ino, kind Kind, cause error, by Authors) {
+// Record adds a loss. An fsync of the file's directory reports it, too.
+func (t *Table) Record(ino fs.Ino, kind Kind, cause error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.blame(by)
 	e := t.add(ino, kind, cause)
 	if t.ledger.Name(ino, &e.Name); e.Name.Dir != 0 && !e.Name.IsDir && fs.CodeOf(cause) != fs.CodeStale {
 		t.add(e.Name.Dir, OfMetadata, cause)
@@ -82,7 +78,7 @@ func (t *Table) Record(ino fs.Ino, kind Kind, cause error, by Authors) {
 func (t *Table) add(ino fs.Ino, kind Kind, cause error) *entry {
 	e := t.entries[ino]
 	if e == nil {
-		e = &entry{Change: t.ledger.AddChange(ino, false, false)}
+		e = &entry{Change: t.ledger.AddChange(ino, false)}
 		t.entries[ino] = e
 	}
 	e.last, e.Losses = cause, min(e.Losses, countMax-1)+1
@@ -103,7 +99,7 @@ func (t *Table) setForSync(cause error) {
 }
 
 // Inherit takes over the losses that earlier processes have recorded. The caller removes changes from
-// the ledger afterwards. Jobs that had unsynced changes have lost them.
+// the ledger afterwards.
 func (t *Table) Inherit(changes []*ledger.Change) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -116,7 +112,6 @@ func (t *Table) Inherit(changes []*ledger.Change) {
 			e.Losses = max(e.Losses, c.Losses) // version 0.1.0 has no count
 		}
 	}
-	t.inheritAuthors()
 }
 
 func unreportedKind(c *ledger.Change) Kind {

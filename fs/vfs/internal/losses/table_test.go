@@ -4,7 +4,6 @@ import (
 	"errors"
 	"syscall"
 	"testing"
-	"time"
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
@@ -12,17 +11,17 @@ import (
 )
 
 func TestReaders_ClearNothingForEachOther(t *testing.T) {
-	for first := range 5 {
-		table := New(ledger.Private(), func() time.Duration { return 0 })
+	for first := range 4 {
+		table := New(ledger.Private())
 		before := table.Open(7)
-		table.Record(7, OfData, fs.ErrFenced, Authors{1})
+		table.Record(7, OfData, fs.ErrFenced)
 		if table.ForClose(7, &before) == nil || table.ForClose(7, new(table.Open(7))) == nil {
 			t.Fatal("close reports nothing")
 		}
-		if first == 4 && table.ForRename(7) == nil {
+		if first == 3 && table.ForRename(7) == nil {
 			t.Fatal("the file can be renamed")
 		}
-		readers := []func() error{table.ForSync, func() error { return table.ForJobFsync(1) },
+		readers := []func() error{table.ForSync,
 			func() error { return table.ForFsync(7, &before) }, func() error { return table.ForFsync(7, new(table.Open(7))) }}
 		for i := range readers {
 			i = (first + i) % len(readers)
@@ -30,27 +29,26 @@ func TestReaders_ClearNothingForEachOther(t *testing.T) {
 				t.Errorf("reader %d after reader %d: got %v, and then %v", i, first, once, twice)
 			}
 		}
-		table.ForgetJobs(func(Job) bool { return true }) // its changes would fail for some more time
-		if table.Closed(7); table.AnyIncomplete() || len(table.entries)+len(table.authors) > 0 {
+		if table.Closed(7); table.AnyIncomplete() || len(table.entries) > 0 {
 			t.Error("the table is not empty")
 		}
 	}
 }
 
 func TestPeek_ReportsALossAndLeavesItForFsync(t *testing.T) {
-	table := New(ledger.Private(), func() time.Duration { return 0 })
+	table := New(ledger.Private())
 	c := table.Open(7)
-	table.Record(7, OfData, fs.ErrFenced, nil)
+	table.Record(7, OfData, fs.ErrFenced)
 	if table.Peek(7, &c) == nil || table.ForFsync(7, &c) == nil || table.Peek(7, &c) != nil {
 		t.Error("Peek must report the loss until an fsync has")
 	}
 }
 
 func TestCountThatOverflows_FailsEachFsync(t *testing.T) {
-	table := New(ledger.Private(), func() time.Duration { return 0 })
+	table := New(ledger.Private())
 	c := table.Open(7)
 	for range countMax + 1 {
-		table.Record(7, OfData, fs.ErrNoSpace, nil)
+		table.Record(7, OfData, fs.ErrNoSpace)
 		if table.ForFsync(7, &c) == nil {
 			t.Fatal("a loss is not reported")
 		}
@@ -59,48 +57,21 @@ func TestCountThatOverflows_FailsEachFsync(t *testing.T) {
 
 func TestRecordWithoutACount_IsReportedToOpenDescriptors(t *testing.T) {
 	l := ledger.Private()
-	old := l.AddChange(7, false, false)
+	old := l.AddChange(7, false)
 	old.Error.Store(uint32(fs.CodeQuota))
-	table := New(l, nil)
+	table := New(l)
 	table.Inherit([]*ledger.Change{old})
 	if err := table.ForFsync(7, new(CursorOf(&ledger.Handle{}))); !errors.Is(err, fs.ErrQuota) {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestCrash_IsANewLossForEachJobWithUnsyncedChanges(t *testing.T) {
-	l, err := ledger.New()
-	must.Succeed(t, err)
-	defer l.Close()
-	clock := func() time.Duration { return 0 }
-	table := New(l, clock)
-	var committed, unsynced Authors
-	table.AddAuthors(&committed, 1)
-	table.AddAuthors(&unsynced, 1, 2)
-	table.ClearAuthors(&committed)
-	table.Record(7, OfData, fs.ErrFenced, Authors{2})
-	if table.ForJobFsync(2) == nil {
-		t.Fatal("the first loss is not reported")
-	}
-
-	next := must.Get(ledger.Open(must.Get(syscall.Dup(l.Descriptor()))))
-	defer next.Close()
-	must.Succeed(t, next.Load())
-	table = New(next, clock)
-	table.Inherit(nil)
-	for _, job := range []Job{1, 2} {
-		if table.ForJobFsync(job) == nil {
-			t.Errorf("job %d is not told", job)
-		}
-	}
-}
-
 func TestLossOfData_OutlivesACloseAndACrash(t *testing.T) {
 	l := must.Get(ledger.New())
 	defer l.Close()
-	table := New(l, nil)
+	table := New(l)
 	c := table.Open(7)
-	table.Record(7, OfData, fs.ErrQuota, nil)
+	table.Record(7, OfData, fs.ErrQuota)
 	if once, twice := table.ForClose(7, &c), table.ForClose(7, &c); once == nil || twice != nil || table.Peek(7, &c) == nil {
 		t.Errorf("close reports %v, and then %v; Peek reports %v", once, twice, table.Peek(7, &c))
 	}
@@ -109,7 +80,7 @@ func TestLossOfData_OutlivesACloseAndACrash(t *testing.T) {
 	next := must.Get(ledger.Open(must.Get(syscall.Dup(l.Descriptor()))))
 	defer next.Close()
 	must.Succeed(t, next.Load())
-	table = New(next, nil)
+	table = New(next)
 	table.Inherit(next.Changes.Inherited())
 	for call, err := range map[string]error{
 		"rename": table.ForRename(7), "fsync": table.ForFsync(7, new(table.Open(7))), "sync": table.ForSync(),
@@ -128,8 +99,8 @@ func TestLossOfAFile_IsReportedByItsDirectoryIfThatIsOpenedLater(t *testing.T) {
 			name.Set(dir, "f", false)
 		}
 	})
-	table := New(l, nil)
-	table.Record(file, OfData, fs.ErrQuota, nil)
+	table := New(l)
+	table.Record(file, OfData, fs.ErrQuota)
 	if err := table.ForFsync(dir, new(table.Open(dir))); !errors.Is(err, fs.ErrQuota) {
 		t.Errorf("got %v", err)
 	}

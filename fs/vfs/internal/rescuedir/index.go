@@ -26,8 +26,8 @@ type Index struct {
 	Others int // lost names, and files that are not saved or have gaps; only the notes have them
 	// Dirs has the directories of Files, by their paths. Older versions wrote none.
 	Dirs map[string]baseline.Directory
-	// IsForMounts is set only in the index of a whole Job. It lets a mount deliver the files. Versions
-	// up to 0.5.0 did not set it: they told users to copy the files back themselves.
+	// IsForMounts is set only in the index of a whole Job. It lets a mount deliver the files.
+	// Versions up to 0.5.0 did not set it: they told users to copy the files back themselves.
 	IsForMounts bool
 }
 

@@ -120,6 +120,7 @@ func (a *audit) checkSmallTables() error {
 		{record.KeyResult, decoded(a.storedResult)}, {record.KeyToken, decoded(a.token)}, {record.KeyLogin, decoded(a.login)},
 		{record.KeyRevoked, a.revokedCertificate}, {record.KeyUser, a.account}, {record.KeyTree, a.account},
 		{record.KeyWalk, a.walk},
+		{record.KeyCommitted, func(_, value []byte) error { return record.Decode(value, &record.Empty{}) }},
 	} {
 		if err := a.scanAll(table.kind, table.read); err != nil {
 			return err
@@ -129,7 +130,7 @@ func (a *audit) checkSmallTables() error {
 }
 
 // knownKinds are the kinds of all keys, in order.
-const knownKinds = "!UYabcdefghijklmnopqrstuvwxyz"
+const knownKinds = "!RUYabcdefghijklmnopqrstuvwxyz"
 
 func (a *audit) checkUnknownKeys() error {
 	from := []byte(record.KeysFrom)

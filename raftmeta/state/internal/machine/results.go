@@ -63,3 +63,29 @@ func (c *sessionTable) deleteResults(s fs.SessionID, from, to uint64) error {
 	}
 	return nil
 }
+
+// sessionsRemembered is for how many of the newest sessions the last commits are kept.
+const sessionsRemembered = 1 << 16
+
+// retireResults deletes the results of a session that ends, and notes which of them were commits.
+// Its mount may have got no replies, and must not make these changes again under the next session.
+func (c *sessionTable) retireResults(s fs.SessionID) error {
+	var committed []fs.TxID
+	prefix := record.Key1(record.KeyResult, uint64(s))
+	err := record.EachResult(c.KV, s, func(id fs.TxID, r *fs.TxResult) {
+		if r.Err == fs.CodeOK && c.n.Level >= record.LevelLastCommits {
+			committed = append(committed, id)
+		}
+	})
+	for i := 0; i < len(committed) && err == nil; i++ {
+		err = c.Put(record.CommittedKey(committed[i]), &record.Empty{})
+	}
+	if err == nil && len(committed) > 0 && c.n.NextSession > sessionsRemembered {
+		oldest := fs.TxID{Session: c.n.NextSession - sessionsRemembered}
+		err = c.deleteRange(record.CommittedKey(fs.TxID{}), record.CommittedKey(oldest))
+	}
+	if err != nil {
+		return err
+	}
+	return c.deleteRange(prefix, record.PrefixEnd(prefix))
+}

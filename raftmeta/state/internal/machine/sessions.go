@@ -74,8 +74,7 @@ func (c *sessionTable) endSession(m *command.EndSession) error {
 	if err != nil || s == nil || s.Epoch != m.Epoch {
 		return err
 	}
-	prefix := record.Key1(record.KeyResult, uint64(s.ID))
-	if err := c.deleteRange(prefix, record.PrefixEnd(prefix)); err != nil {
+	if err := c.retireResults(s.ID); err != nil {
 		return err
 	}
 	return c.KV.Delete(record.SessionKey(s.ID))

@@ -118,6 +118,8 @@ func (c *change) applyOp(s *record.SessionRecord, op fs.Op) (posix.OpResult, err
 		}
 	case *fs.Announce:
 		return c.announce(o)
+	case *fs.Promise:
+		return c.promise(o)
 	case *fs.KeepContent:
 		return posix.OpResult{}, c.keepContent(s, o)
 	case *fs.HoldSnapshot:

@@ -42,6 +42,23 @@ func (c *change) announce(o *fs.Announce) (posix.OpResult, error) {
 	return posix.OpResult{Inode: i}, err
 }
 
+// promise implements fs.Promise, up to announcedMax for a file.
+func (c *change) promise(o *fs.Promise) (posix.OpResult, error) {
+	if c.n.Level < record.LevelPromises {
+		return posix.OpResult{}, record.Refuse(fs.ErrNotSupported)
+	}
+	i, err := c.Inode(o.Ino)
+	if i == nil {
+		return posix.OpResult{}, cmp.Or(err, record.Refuse(fs.ErrNotExist))
+	}
+	if i.Type != fs.TypeRegular {
+		return posix.OpResult{}, record.Refuse(fs.ErrInvalid)
+	}
+	i.Promised = min(max(i.Used, i.Promised)+i.GrowthBy(o), announcedMax)
+	c.Touch(i)
+	return posix.OpResult{Inode: i}, nil
+}
+
 // keepContent implements fs.KeepContent. Nobody has the copy open, so it is reaped at once, before a quota
 // is charged for it.
 func (c *change) keepContent(s *record.SessionRecord, o *fs.KeepContent) error {

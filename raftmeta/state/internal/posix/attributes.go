@@ -30,7 +30,7 @@ func (ns *Namespace) setattr(o *fs.Setattr) (OpResult, error) {
 		if err := ns.truncate(i, o.Size, leavesTail); err != nil {
 			return OpResult{}, err
 		}
-		i.Mtime = o.Time
+		i.Mtime, i.Promised = o.Time, min(i.Promised, o.Size)
 	}
 	if o.Set&fs.SetMode != 0 && i.Type == fs.TypeSymlink {
 		return OpResult{}, record.Refuse(fs.ErrNotSupported)

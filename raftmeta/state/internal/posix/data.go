@@ -96,7 +96,9 @@ func (ns *fileData) allocate(o *fs.Allocate) (OpResult, error) {
 			return OpResult{}, err
 		}
 	}
-	if o.Mode != fs.AllocatePunch && !o.KeepSize {
+	if o.Mode == fs.AllocatePunch {
+		i.Promised -= min(i.Promised, min(end, i.Size)-min(o.Off, i.Size))
+	} else if !o.KeepSize {
 		if err := ns.prepareGrowth(i, end); err != nil {
 			return OpResult{}, err
 		}

@@ -119,6 +119,8 @@ func (s Squashed) Permit(op fs.Op) error {
 		return s.with(fs.Changed(op), s.write)
 	case *fs.Announce:
 		return cmp.Or(s.with(o.Ino, s.write), s.with(o.Replaces, s.write))
+	case *fs.Promise:
+		return s.with(o.Ino, s.write)
 	case *fs.KeepContent:
 		return s.with(o.Ino, s.write)
 	case *fs.Clone:

@@ -35,6 +35,9 @@ type Inode struct {
 	// LentTo is the last upload that got the file's bytes as its Credit. It may have ended. It changes without
 	// a new Version, and mounts do not get it.
 	LentTo fs.Ino
+	// Promised is the least number of bytes for which the file counts; see fs.Promise. Mounts do
+	// not get it.
+	Promised uint64
 
 	// What the accounts contain for this inode. If it is not counted yet: what they will contain
 	// first.
@@ -118,6 +121,7 @@ func (r *Inode) wire(c *wire.Coder) {
 	wire.Required(c, 7, &r.Loan, wireLoan)
 	wire.Required(c, 8, &r.LentTo, wire.Uint)
 	wire.Required(c, 9, &r.Replaces, (*wire.Coder).Bool)
+	wire.Required(c, 10, &r.Promised, (*wire.Coder).Uint64)
 }
 
 func wireTail(c *wire.Coder, t *Tail) {
@@ -153,12 +157,18 @@ func (i *Inode) HintedNames(r Reader, dir fs.Ino) (names []string, all bool, err
 	return names, uint64(len(names)) == p.N, err
 }
 
+// GrowthBy returns for how many bytes more the file counts after an operation.
+func (i *Inode) GrowthBy(o *fs.Promise) uint64 {
+	before := max(i.Used, i.Promised)
+	return min(o.Bytes, max(i.Size, o.End, before)-before)
+}
+
 // CurrentCharge returns what the inode costs in its present state.
 func (i *Inode) CurrentCharge() Charge {
 	if i.Gone {
 		return Charge{}
 	}
-	u := fs.Usage{Bytes: i.Used + i.Upload.Length - min(i.Upload.Length, i.Size), Inodes: 1}
+	u := fs.Usage{Bytes: max(i.Used, i.Promised) + i.Upload.Length - min(i.Upload.Length, i.Size), Inodes: 1}
 	if i.Replaces {
 		u = fs.Usage{Bytes: u.Bytes - min(u.Bytes, i.Upload.Credit)}
 	}

@@ -34,6 +34,7 @@ const (
 	KeyName            = 'n' // n<dir><name>
 	KeyOrphan          = 'o' // o<ino>
 	KeyResult          = 'r' // r<session><seq>
+	KeyCommitted       = 'R' // R<session><seq>
 	KeySession         = 's' // s<session>
 	KeyToken           = 't' // t<token>
 	KeyTree            = 'q' // q<ino>

@@ -173,6 +173,10 @@ const (
 	LevelBackupHosts = 19
 	// LevelLockNotes adds command.NoteLocks.
 	LevelLockNotes = 19
+	// LevelPromises adds fs.Promise.
+	LevelPromises = 19
+	// LevelLastCommits adds CommittedKey.
+	LevelLastCommits = 19
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = levelAccountUsers
@@ -324,6 +328,8 @@ func levelOf(op fs.Op) uint64 {
 		return LevelUploads
 	case *fs.EmptyTrash:
 		return LevelTrashOwners
+	case *fs.Promise:
+		return LevelPromises
 	case *fs.CheckName:
 		return levelNameChecks
 	case *fs.Remap: // the state machine checks LevelPlacement

@@ -12,7 +12,7 @@ func ForMount(r Value) []byte {
 	// partial: mounts know all frozen fields of the other records
 	switch r := r.(type) {
 	case *Inode:
-		r.NameCookie, r.Tail, r.ChangedAfter = 0, Tail{}, 0
+		r.NameCookie, r.Tail, r.ChangedAfter, r.Promised = 0, Tail{}, 0, 0
 		r.Upload, r.Replaces, r.Loan, r.LentTo = Upload{}, false, Loan{}, 0
 	case *ParentCount:
 		r.Cookies = nil

@@ -138,3 +138,23 @@ func ReadResult(r Reader, tx fs.TxID) (*fs.TxResult, error) {
 	}
 	return result, nil
 }
+
+// CommittedKey exists for the last transactions that a session has committed before its end.
+func CommittedKey(tx fs.TxID) []byte { return key2(KeyCommitted, uint64(tx.Session), tx.Seq) }
+
+// EachResult calls fn for the stored results of a session.
+func EachResult(r Reader, s fs.SessionID, fn func(fs.TxID, *fs.TxResult)) error {
+	prefix := Key1(KeyResult, uint64(s))
+	return Scan(r, prefix, PrefixEnd(prefix), func(key, _ []byte) (bool, error) {
+		seq, err := KeyNumber(key, len(prefix))
+		if err != nil {
+			return false, err
+		}
+		id := fs.TxID{Session: s, Seq: seq}
+		result, err := ReadResult(r, id)
+		if err == nil {
+			fn(id, result)
+		}
+		return err == nil, err
+	})
+}

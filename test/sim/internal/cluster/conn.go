@@ -25,13 +25,14 @@ type Link struct {
 	Refused      func()                      // is called when the cluster has refused a transaction or a blob
 	RefusedOp    func(fs.Op, fs.Code)        // is called, too, if one operation is the reason
 	Attaches     func(fs.SessionID, fs.Held) // is called when an Attach reaches the leader
+	Sends        func(fs.TxID)               // is called by the goroutine that sends a transaction
 	Opens        func(*Conn)                 // is called when a process asks for a new session
 }
 
 // NewLink returns a link whose events nobody watches.
 func NewLink(name string) *Link {
 	return &Link{Name: name, Rejects: true, Refused: func() {}, RefusedOp: func(fs.Op, fs.Code) {},
-		Attaches: func(fs.SessionID, fs.Held) {}, Opens: func(*Conn) {}}
+		Attaches: func(fs.SessionID, fs.Held) {}, Sends: func(fs.TxID) {}, Opens: func(*Conn) {}}
 }
 
 // FullAfter is for how long all nodes must be full before a mount may give up work; see docs/guarantees.md.

@@ -73,7 +73,9 @@ func (h *History) Change(c *Call, ino Ino, op func(*File)) {
 // IsIdle reports whether nothing has changed a file during a span, apart from one call.
 func (h *History) IsIdle(ino Ino, during Span, except *Call) bool {
 	return !h.isChanged(ino, during, func(c *Call) bool { return c != except }) &&
-		!slices.ContainsFunc(slices.Concat(h.Losses, h.Hidden), func(l Loss) bool { return l.Ino == ino && l.Overlaps(during) })
+		!slices.ContainsFunc(slices.Concat(h.Losses, h.Hidden, h.Late), func(l Loss) bool {
+			return l.Ino == ino && l.Overlaps(during)
+		})
 }
 
 func (h *History) isChanged(ino Ino, during Span, by func(*Call) bool) bool {
@@ -172,8 +174,12 @@ func (h *History) fileEvents(ino Ino) (events []event[File]) {
 		}
 	}
 	for _, e := range list {
-		if e.role < changes && h.mayMiss(e.Call, ino) || e.role == changes && h.isLostBesideHidden(e.Call, ino) {
+		if e.role < changes && h.mayMissChanges(e.Call, ino) || e.role == changes && h.isLostBesideHidden(e.Call, ino) {
 			continue
+		}
+		if e.role == changes && h.isLostBeside(h.Late, e.Call, ino) { // the late work of the other mount may have won
+			e.Call = new(*e.Call)
+			e.Unknown = true
 		}
 		if e.role != seesIfIdle || h.IsIdle(ino, e.Span, nil) {
 			next := newEvent(e.effective(), e.Call, func(f File) iter.Seq[File] { return e.outcomes(f, losses) })

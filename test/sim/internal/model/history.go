@@ -8,6 +8,7 @@
 package model
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -40,10 +41,19 @@ type Call struct {
 	Unknown   bool   // the call has failed in a way that leaves its outcome open
 	Committed Moment // when the log first applied an operation of the call; 0: never
 	IsVoid    bool   // the log has applied it without a change, as a rename of a file onto itself
+	// Delivered is Committed for a call whose session has ended before. Other mounts have not seen
+	// its names until then.
+	Delivered Moment
+	// MayBeNeedless says that others may have made the same change of names before it could be
+	// delivered.
+	MayBeNeedless bool
 }
 
 // OK reports whether the call has succeeded.
 func (c *Call) OK() bool { return c.Refusal == 0 && !c.Unknown }
+
+// arrival returns when the log has applied the call, in time or late, or 0.
+func (c *Call) arrival() Moment { return cmp.Or(c.Committed, c.Delivered) }
 
 // effective returns the span in which the call may take effect.
 func (c *Call) effective() Span {
@@ -69,6 +79,9 @@ type History struct {
 	// Hidden has the times in which a suspended mount has kept changes of an inode that others
 	// could not see.
 	Hidden []Loss
+	// Late is Hidden for the time from the end of a session until its work is delivered. It hides
+	// no names.
+	Late []Loss
 	// Causes has the moments at which a mount has crashed, lost a session, or had a flush refused.
 	Causes map[Mount][]Moment
 	// Rest is the moment from which no mount may show a lost name any more.
@@ -122,10 +135,18 @@ func (h *History) mayMiss(c *Call, ino Ino) bool {
 	})
 }
 
+// mayMissChanges is mayMiss for the content and the attributes of an inode.
+func (h *History) mayMissChanges(c *Call, ino Ino) bool {
+	return h.mayMiss(c, ino) ||
+		slices.ContainsFunc(h.Late, func(l Loss) bool { return l.Ino == ino && l.Mount != c.Mount && l.Overlaps(c.Span) })
+}
+
 // isLostBesideHidden reports whether a call has changed an inode beside the work of a suspended
 // mount, and its own mount has lost that change before the other one resumed. Nothing of it may stay.
-func (h *History) isLostBesideHidden(c *Call, ino Ino) bool {
-	return slices.ContainsFunc(h.Hidden, func(hidden Loss) bool {
+func (h *History) isLostBesideHidden(c *Call, ino Ino) bool { return h.isLostBeside(h.Hidden, c, ino) }
+
+func (h *History) isLostBeside(work []Loss, c *Call, ino Ino) bool {
+	return slices.ContainsFunc(work, func(hidden Loss) bool {
 		return hidden.Ino == ino && hidden.Mount != c.Mount && hidden.Overlaps(c.Span) &&
 			slices.ContainsFunc(h.Losses, func(l Loss) bool {
 				return l.Ino == ino && l.Mount == c.Mount && l.End > c.Begin && l.Overlaps(hidden.Span)

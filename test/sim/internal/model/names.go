@@ -14,7 +14,7 @@ type nameEvent struct {
 }
 
 // isLost reports whether a change was acknowledged and never committed.
-func (e nameEvent) isLost() bool { return len(e.dirs) > 0 && e.OK() && e.Committed == 0 }
+func (e nameEvent) isLost() bool { return len(e.dirs) > 0 && e.OK() && e.arrival() == 0 }
 
 // Names adds a call that reads names, or changes names in some directories.
 func (h *History) Names(c *Call, op func(*Tree), changed ...Ino) {
@@ -111,8 +111,11 @@ func (h *History) reportOf(e nameEvent) (at Moment, ok bool) {
 func (h *History) checkJournals() error {
 	changes := slices.DeleteFunc(slices.Clone(h.names), func(e nameEvent) bool { return len(e.dirs) == 0 })
 	for _, e := range changes {
-		if e.Refusal != 0 && e.Committed != 0 {
+		if e.Refusal != 0 && e.arrival() != 0 {
 			return fmt.Errorf("refusal: #%d has failed, and yet it was committed", e.ID)
+		}
+		if e.isLost() && e.MayBeNeedless {
+			continue
 		}
 		if _, reported := h.reportOf(e); e.isLost() && !reported {
 			return fmt.Errorf("silent loss: #%d was never committed, and its mount has reported nothing", e.ID)
@@ -124,8 +127,8 @@ func (h *History) checkJournals() error {
 			return err
 		}
 		for _, later := range changes {
-			if later.Mount == e.Mount && e.Mount != 0 && later.Begin > e.End && later.Committed != 0 &&
-				(later.Committed < e.Committed || e.isLost() && later.Committed < h.lostFrom(e)) {
+			if later.Mount == e.Mount && e.Mount != 0 && later.Begin > e.End && later.arrival() != 0 &&
+				(later.arrival() < e.arrival() || e.isLost() && later.arrival() < h.lostFrom(e)) {
 				return fmt.Errorf("order: #%d was committed without the earlier #%d", later.ID, e.ID)
 			}
 		}
@@ -137,7 +140,7 @@ func (h *History) checkJournals() error {
 func (h *History) checkSynced(e nameEvent) error {
 	for _, s := range h.syncs {
 		covers := s.Mount == e.Mount && s.Begin > e.End && (s.ino == 0 || slices.Contains(e.dirs, s.ino))
-		if !covers || !s.OK() || e.Committed != 0 && e.Committed < s.End {
+		if !covers || !s.OK() || e.arrival() != 0 && e.arrival() < s.End {
 			continue
 		}
 		if !slices.ContainsFunc(h.syncs, func(o syncCall) bool {

@@ -80,7 +80,7 @@ func (h *History) checkTimes() error {
 func (h *History) checkClock(ino Ino, clock Clock, setters []touch) error {
 	list := h.sightings[ino]
 	for i, seen := range list {
-		if h.mayMiss(seen.Call, ino) {
+		if h.mayMissChanges(seen.Call, ino) {
 			continue
 		}
 		if err := h.checkLatest(ino, clock, seen, setters); err != nil {
@@ -121,12 +121,13 @@ func (c *Call) reach() Span {
 	if c.Unknown && c.Committed != 0 {
 		return Span{c.Begin, math.MaxInt}
 	}
-	return c.Span
+	return Span{c.Begin, max(c.End, c.Delivered)}
 }
 
 // mayVanish reports whether a change of an inode may have been lost or hidden during a span. A lost
 // change of a name is reported for its directory.
 func (h *History) mayVanish(ino Ino, during Span) bool {
 	concerns := func(l Loss) bool { return (l.Ino == ino || h.Kinds[l.Ino] == Directory) && l.Overlaps(during) }
-	return slices.ContainsFunc(h.Losses, concerns) || slices.ContainsFunc(h.Hidden, concerns)
+	return slices.ContainsFunc(h.Losses, concerns) || slices.ContainsFunc(h.Hidden, concerns) ||
+		slices.ContainsFunc(h.Late, concerns)
 }

@@ -25,6 +25,7 @@ var Workouts = []Workout{
 	{Name: "data", Fixed: 25, share: 3, steps: 200},
 	{Name: "names", Fixed: 10, share: 1, steps: 300},
 	{Name: "losses", Fixed: 15, share: 2, steps: 120},
+	{Name: "accepted", Fixed: 60, share: 4, steps: 120},
 	{Name: "writers", Fixed: 15, share: 1, steps: 150},
 	{Name: "rights", Fixed: 25, share: 3, steps: 250},
 	{Name: "badger", IsReal: true, Fixed: 5, share: 1, steps: 150},

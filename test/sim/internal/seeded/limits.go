@@ -60,7 +60,7 @@ var limits = []limit{
 	{"fs/vfs/atime/reads.go", "== ", "sendMax", 2},
 	{"fs/vfs/cache/keepalives.go", ">= ", "releasedMax", 4},
 	{"fs/vfs/cache/lookahead.go", "Limit: ", "lookAheadMax", 3},
-	{"fs/vfs/client/session.go", "SetLimit(", "repinsMax", 2},
+	{"fs/vfs/client/prepare.go", "SetLimit(", "repinsMax", 2},
 	{"fs/vfs/session/pins.go", "< ", "unpinsMax", 4},
 	{"raftmeta/state/internal/machine/policies.go", "<= ", "movedExtentsMax", 2},
 	{"raftmeta/state/internal/machine/policies.go", "> ", "movedExtentsMax", 2},

@@ -29,8 +29,17 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 		if !w.hasBlobs(&fs.Layout{Blobs: cmd.Blobs}) && w.life.Err() == nil {
 			w.failf("copies: transaction %v has committed a blob that no node has", cmd.ID)
 		}
+		m := w.sessions[cmd.ID.Session]
 		for i, op := range cmd.Ops {
-			w.committed(op, &reply.Tx.Results[i])
+			w.noteStored(op)
+			if w.deliveries[cmd.ID] && m.owed() != nil {
+				m.deliveredLate(op, &reply.Tx.Results[i])
+			} else {
+				w.committed(op, &reply.Tx.Results[i])
+			}
+			if w.deliveries[cmd.ID] && m.owed() == nil {
+				w.Reached[deliveredAfterCrash]++
+			}
 			w.noteChanged(cmd.ID.Session, op, &reply.Tx.Results[i])
 			w.noteVersion(op, &reply.Tx.Results[i].Attr)
 			w.noteEffect(op, &reply.Tx.Results[i])
@@ -38,7 +47,7 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 			w.noteMoved(op, &reply.Tx.Results[i])
 		}
 		w.checkSharing(cmd)
-		if m := w.sessions[cmd.ID.Session]; m != nil && w.plan.Has(audited) {
+		if m != nil && w.plan.Has(audited) {
 			go m.audit()
 		}
 		if w.plan.Has(eager) && w.Dice("eager").IntN(2) == 0 {
@@ -74,6 +83,7 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 		w.mayHaveMoved = true
 		for _, n := range cmd.Names {
 			w.unproven[n.Dir] = true
+			w.changes = append(w.changes, foreignChange{w.moment, nil, []fs.Ino{n.Dir}})
 			for _, s := range w.suspensions {
 				s.changed[n.Dir] = true
 			}
@@ -108,25 +118,29 @@ func (w *world) sessionEnded(cmd *command.EndSession) {
 	m.noteCause()
 	m.recovers.Announce()
 	w.noteEnd(cmd.Session)
+	m.beginLateness(cmd.Session)
 }
 
-func (w *world) committed(op fs.Op, r *fs.Result) {
-	k := w.stamps[timeOf(op)]
+func (w *world) noteStored(op fs.Op) {
 	if create, ok := op.(*fs.Create); ok {
 		w.history.Stored[model.Ino(create.Ino)] = true
 		w.exiles = append(w.exiles, exile{ino: create.Ino})
 		if create.Type == fs.TypeDir {
 			w.history.Kinds[model.Ino(create.Ino)] = model.Directory
 		}
-		if k != nil {
-			k.created = create.Ino
-		}
 	}
 	if link, ok := op.(*fs.Link); ok {
 		w.linked = append(w.linked, link.Ino)
 	}
+}
+
+func (w *world) committed(op fs.Op, r *fs.Result) {
+	k := w.stamps[timeOf(op)]
 	if k == nil {
 		return
+	}
+	if create, ok := op.(*fs.Create); ok {
+		k.created = create.Ino
 	}
 	w.noteTouched(k, op, r)
 	if rename, ok := op.(*fs.Rename); ok {
@@ -134,9 +148,15 @@ func (w *world) committed(op fs.Op, r *fs.Result) {
 	}
 	if k.applied != nil {
 		k.applied(op)
-	} else if _, isSetattr := op.(*fs.Setattr); k.ino != 0 || !isSetattr && fs.Changed(op) == 0 { // not only its ctime
+	} else if k.isCommittedBy(op) {
 		k.Committed = cmp.Or(k.Committed, w.tick())
 	}
+}
+
+// isCommittedBy reports whether an operation with the time of a call has more of it than the ctime.
+func (k *call) isCommittedBy(op fs.Op) bool {
+	_, isSetattr := op.(*fs.Setattr)
+	return k.ino != 0 || !isSetattr && fs.Changed(op) == 0
 }
 
 func timeOf(op fs.Op) fs.Time {

@@ -3,7 +3,6 @@ package world
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -196,7 +195,7 @@ func (c *caller) begin(ino fs.Ino, format string, args ...any) *call {
 			k.handle = h
 		}
 	}
-	ctx, interrupt := context.WithCancel(vfs.WithJob(c.proc.ctx, either(c.world, jobs, vfs.Job(1+slices.Index(c.callers, c)), 0)))
+	ctx, interrupt := context.WithCancel(c.proc.ctx)
 	if d := c.Dice(c.name); c.plan.Has(signals) && k.step != "" && d.IntN(10) == 0 {
 		time.AfterFunc(cluster.Between(d, 20*time.Microsecond, 20*time.Millisecond), interrupt)
 	}

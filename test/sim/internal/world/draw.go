@@ -20,6 +20,7 @@ const (
 	writeThrough  plan.Feature = "write-through" // mounts a and b have no journal, like gateways
 	hard          plan.Feature = "hard"
 	courteous     plan.Feature = "courteous"
+	noLog         plan.Feature = "no-log" // mounts have no redo log and no successor, like commands
 	shortSessions plan.Feature = "short-sessions"
 	rescue        plan.Feature = "rescue"
 	smallCaches   plan.Feature = "small-caches"
@@ -44,7 +45,6 @@ const (
 	eager         plan.Feature = "eager"       // steps tend to begin while the reply to a commit is in flight
 	watchful      plan.Feature = "watchful"    // callers look at what they have changed
 	flakyStore    plan.Feature = "flaky-store" // the store refuses single blobs
-	jobs          plan.Feature = "jobs"        // each caller is a process group
 	closeSync     plan.Feature = "close-sync"
 	stormy        plan.Feature = "stormy"        // faults are frequent
 	unreachable   plan.Feature = "unreachable"   // requests over a cut link fail at once
@@ -76,14 +76,14 @@ type chance struct {
 }
 
 var features = []chance{
-	{trash, 60}, {trashOffHere, 20}, {oldLevel, 10}, {subtree, 20}, {writeThrough, 25}, {hard, 20}, {courteous, 70},
+	{trash, 60}, {trashOffHere, 20}, {oldLevel, 10}, {subtree, 20}, {writeThrough, 25}, {hard, 20}, {courteous, 80},
 	{shortSessions, 60}, {rescue, 90}, {smallCaches, 25}, {smallBlobs, 40}, {littleMemory, 20}, {noInline, 20},
 	{tinyBlocks, 25}, {largeBlocks, 5}, {earlyFlush, 35}, {fastClock, 30}, {uncached, 40}, {fewFiles, 50}, {ownDirs, 30},
 	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 40}, {eager, 30},
-	{watchful, 40}, {flakyStore, 15}, {lateReplies, 45}, {roaming, 40}, {jobs, 50}, {closeSync, 10},
+	{watchful, 40}, {flakyStore, 15}, {lateReplies, 45}, {roaming, 40}, {closeSync, 10},
 	{stormy, 25}, {unreachable, 50}, {briefOpens, 25}, {longStalls, 40}, {flakyLog, 20}, {audited, 80},
 	{forgetful, 25}, {fileByFile, 35}, {manyNodes, 20}, {kernelCache, 50}, {smallLimits, 30}, {briefTrash, 20},
-	{locking, 12}, {processLocks, 40},
+	{locking, 12}, {processLocks, 40}, {noLog, 25},
 }
 
 // Each seed that is a multiple of turnsEvery has the feature inTurn, and only these others.
@@ -177,6 +177,9 @@ func Validate(p *plan.Plan) error {
 	if p.Workout != "" {
 		return nil
 	}
+	if p.Has(noLog) && p.Has(courteous) {
+		return fmt.Errorf("a mount with the feature %q has a redo log; remove %q", courteous, noLog)
+	}
 	known := Expected()
 	for _, f := range p.Features {
 		if f != plan.Timed && !slices.Contains(known, "feature "+string(f)) {
@@ -197,10 +200,10 @@ func Validate(p *plan.Plan) error {
 // Expected lists what a long run must reach.
 func Expected() []string {
 	list := []string{cluster.InDoubt, cluster.Dropped, cluster.Repeated, cluster.Collected, expiry, away, lossReported,
-		cluster.Denied, jobTold, suspendedSession, resumedWork, rescued, auditedRecord, auditedPin, oneMoment, chained}
+		cluster.Denied, suspendedSession, resumedWork, rescued, auditedRecord, auditedPin, oneMoment, chained}
 	list = append(list, storage.Expected...)
 	list = append(list, cachedName, cachedMissing, cachedAttr, severalLocks, expiredInTrash, purgedForSpace, checkedLease,
-		checkedOrphan, checkedSharedBlob, checkedSmallSync, strandedRead)
+		checkedOrphan, checkedSharedBlob, checkedSmallSync, strandedRead, deliveredAfterCrash, deliveredLate, conflictReported)
 	list = append(list, rules.Expected()...)
 	for _, f := range slices.Concat(features, nodeFeatures, turnFeatures) {
 		list = append(list, "feature "+string(f.Feature))
@@ -221,7 +224,7 @@ func Expected() []string {
 // rareMeetings says how many of a thousand runs must reach each, at least. That is a quarter of the
 // usual number or less, so that chance alone does not fail a search.
 var rareMeetings = map[string]int{
-	chained: 60, suspendedSession: 50, expiry: 50, lossReported: 100, jobTold: 50, oneMoment: 35, resumedWork: 8, rescued: 15,
+	chained: 60, suspendedSession: 50, expiry: 50, lossReported: 100, oneMoment: 35, resumedWork: 8, rescued: 15,
 	cluster.InDoubt: 10, "route direct write": 15, "route dropped operations": 15, "route in-doubt transaction": 40,
 }
 
@@ -249,6 +252,9 @@ func Draw(seed uint64) *plan.Plan {
 			return f == oldLevel || f == briefTrash || f == locking // the first has no void votes; the others would only cost time
 		})
 		faults = commonFaults
+	}
+	if p.Has(noLog) {
+		p.Features = slices.DeleteFunc(p.Features, func(f plan.Feature) bool { return f == courteous })
 	}
 	if p.Has(locking) {
 		p.Features = slices.DeleteFunc(p.Features, func(f plan.Feature) bool { return f == ownDirs || f == briefOpens || f == fileByFile })

@@ -32,15 +32,12 @@ func (c *caller) classify(k *call) {
 	if k.handle != nil && (code == fs.CodeFenced || code == fs.CodeStale || code == fs.CodeAccess) {
 		k.handle.broken = true
 	}
-	if errors.Is(k.err, vfs.ErrJobLost) {
-		c.checkJobError(k)
-	}
 	switch {
 	case k.err == errDied, k.ctx.Err() != nil && (errors.Is(k.err, context.Canceled) || fs.MayRetry(k.err)),
 		code == fs.CodeFenced && (c.hasLostSession(k) || c.hasRiskedLock(k)),
 		isTimeout(k.err) && (c.excuse("time-out", c.mayTimeOut(k)) || c.excuse("unreachable blob", c.mayLackBlob(k))):
 		k.Unknown = true
-	case errors.Is(k.err, vfs.ErrJobLost), c.isAboutLoss(k), c.isRefusedByFeature(k),
+	case c.isAboutLoss(k), c.isRefusedByFeature(k),
 		code == fs.CodeCorrupt && c.excuse("stranded copy", c.needsStrandedCopy(k)):
 		k.Refusal = model.Other
 	case refusals[code] != 0 && k.ino == 0:
@@ -127,16 +124,18 @@ func (m *mount) hasLostSession(k *call) bool {
 		k.source != nil && m.ended[k.source.session] != 0
 }
 
-// isLostFile reports whether the creation of an inode is lost.
+// isLostFile reports whether the creation of an inode is lost, or has arrived under another number.
 func (m *mount) isLostFile(ino fs.Ino) bool {
-	return !m.history.Stored[model.Ino(ino)] && slices.ContainsFunc(m.losses, func(l loss) bool { return l.ino == ino })
+	return !m.history.Stored[model.Ino(ino)] &&
+		(m.renumbered[ino] || slices.ContainsFunc(m.losses, func(l loss) bool { return l.ino == ino }))
 }
 
 // isAboutLoss reports whether a call returns the error of a loss: as one that reports losses, or because
 // it has waited for the flush.
 func (m *mount) isAboutLoss(k *call) bool {
 	return slices.ContainsFunc(m.losses, func(l loss) bool {
-		return l.code == fs.CodeOf(k.err) && (l.at > k.Begin || k.reports && (k.ino == 0 || k.ino == l.ino || k.source != nil))
+		isReported := k.reports && (k.ino == 0 || k.ino == l.ino || k.ino == l.dir || k.source != nil)
+		return l.code == fs.CodeOf(k.err) && (l.at > k.Begin || isReported)
 	})
 }
 
@@ -196,6 +195,7 @@ func (l *limitWatch) update(v state.View) {
 // loss is a report of lost changes.
 type loss struct {
 	ino    fs.Ino
+	dir    fs.Ino // whose fsync reports it, too; 0: the mount knows none
 	code   fs.Code
 	at     model.Moment
 	synced model.Moment // mount.synced at that time
@@ -219,13 +219,20 @@ func (m *mount) noteLoss(ino fs.Ino, err error) {
 	}
 	oldest := m.calls[i]
 	causes := m.history.Causes[m.id]
-	if len(causes) == 0 || !m.mayLose(ino, fs.CodeOf(err), oldest) {
+	if errors.As(err, new(*vfs.Conflict)) {
+		if m.Reached[conflictReported]++; !m.mayConflict() {
+			m.failf("false conflict: nothing was in the way of mount %s for inode %d: %v", m.link.Name, ino, err)
+		}
+	} else if len(causes) == 0 || !m.mayLose(ino, fs.CodeOf(err), oldest) {
 		m.failf("loss by %q: no fault explains why mount %s has lost changes of inode %d", fs.FromCode(fs.CodeOf(err)), m.link.Name, ino)
 	}
 	// Other mounts miss the changes from the end of the session on, long before this one reports them.
 	cause := cmp.Or(m.unseen[ino], m.hiddenSince(m.proc.Session()), causes[len(causes)-1])
+	if l := m.owed(); l != nil {
+		cause = min(cause, l.Begin)
+	}
 	delete(m.unseen, ino)
-	m.losses = append(m.losses, loss{ino, fs.CodeOf(err), now, m.synced})
+	m.losses = append(m.losses, loss{ino, either(m.world, noLog, 0, m.reached[ino].Dir), fs.CodeOf(err), now, m.synced})
 	m.history.Losses = append(m.history.Losses, model.Loss{Span: model.Span{Begin: cause, End: now}, Mount: m.id, Ino: model.Ino(ino)})
 }
 
@@ -233,7 +240,7 @@ func (m *mount) noteLoss(ino fs.Ino, err error) {
 func (m *mount) mayLose(ino fs.Ino, why fs.Code, oldest *call) bool {
 	switch why {
 	case fs.CodeFenced:
-		return m.hasLostSession(oldest)
+		return m.hasLostSession(oldest) && (!m.hasLog() || ino == m.mappedFile)
 	case fs.CodeNoSpace:
 		isFull := !m.link.FullSince.IsZero() && time.Since(m.link.FullSince) >= cluster.FullAfter
 		isGateway := m.isWriteThrough() && !m.plan.Has(courteous)

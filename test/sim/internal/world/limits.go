@@ -117,24 +117,12 @@ func (m *mount) mayBeOutOfReach(k *call) bool {
 	if snapshot, _ := k.ino.Snapshot(); snapshot != 0 {
 		return true // readSnapshot judges that
 	}
-	if slices.ContainsFunc(k.inodes, m.isLostFile) || slices.ContainsFunc(k.inodes, m.isLostInCrash) {
+	if slices.ContainsFunc(k.inodes, m.isLostFile) {
 		return true
 	}
 	return slices.ContainsFunc(m.exiles, func(e exile) bool {
 		return e.End > k.Begin && slices.Contains(k.inodes, e.ino) || e.Begin > k.Begin && k.ino == 0 // a name has led there
 	}) || k.ino == 0 && slices.ContainsFunc(m.losses, func(l loss) bool { return l.at > k.Begin })
-}
-
-// isLostInCrash reports whether the mount has crashed before it could store a new inode. It then
-// reports the loss only for the directory.
-func (m *mount) isLostInCrash(ino fs.Ino) bool {
-	if len(m.crashes) == 0 || m.history.Stored[model.Ino(ino)] {
-		return false
-	}
-	isTemporary, crash := m.history.Kinds[model.Ino(ino)] == model.Temporary, m.crashes[len(m.crashes)-1]
-	return slices.ContainsFunc(m.calls, func(k *call) bool {
-		return k.Mount == m.id && k.Begin < crash.at && (ino != 0 && k.created == ino || isTemporary && k.step == "tmpfile")
-	})
 }
 
 // hasWorkOutOfReach is mayBeOutOfReach for any change since a call.

@@ -150,6 +150,10 @@ func (c *caller) requestLock(h *handle, l fs.Lock, wait bool) {
 	for _, o := range claims {
 		o.state, o.disturbed, o.answered = state, disturbed, time.Now()
 	}
+	if k.err == errDied { // the next process may have the lock. A kernel would repeat the request there.
+		h.broken = true
+		return
+	}
 	if state != fs.LockGranted {
 		free(k, claims)
 		return
@@ -274,7 +278,8 @@ func (c *caller) closeLocks(k *call, h *handle) []*claim {
 	l.Kind, l.Owner = fs.LockRange, either(c.world, processLocks, c.processOwner(), h.id)
 	ranges := c.claimsOf(l)
 	all := slices.Concat(flocks, ranges)
-	if release(k, all); c.plan.Has(processLocks) && len(ranges) > 0 && h.CloseLocks(k.ctx, l.Owner) != nil {
+	if release(k, all); c.plan.Has(processLocks) && len(ranges) > 0 &&
+		(h.CloseLocks(k.ctx, l.Owner) != nil || c.proc.conn.Dead) {
 		return flocks
 	}
 	return all
@@ -300,7 +305,8 @@ func (w *world) mayBlock(o *claim, k *call) bool {
 	if o.state == fs.LockBusy {
 		return o.disturbed && o.request.Overlaps(k.Span) // the grant may be lost; see docs/guarantees.md
 	}
-	isFree := o.freed != 0 && o.freed < k.Begin && w.ended[o.request.session] > k.End
+	isFree := o.freed != 0 && o.freed < k.Begin && w.ended[o.request.session] > k.End &&
+		!slices.ContainsFunc(o.request.by.crashes, k.Overlaps) // the leader has not heard of the release yet
 	return o.request.Begin < k.End && !isFree
 }
 

@@ -2,19 +2,19 @@ package world
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"dfs/fs"
 	"dfs/fs/broadcast"
 	"dfs/fs/vfs"
-	"dfs/fs/vfs/vfstest"
 	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/kernel"
 	"dfs/test/sim/internal/model"
+	"dfs/test/sim/internal/supervisor"
 )
 
 // mount is a mount point, which one process after the other serves.
@@ -24,20 +24,23 @@ type mount struct {
 	link    cluster.Link
 	proc    *process
 	kernel  kernel.Cache
-	ledger  int          // the supervisor's descriptor
-	gate    sync.RWMutex // each step holds it shared, and a change of process exclusively
+	ledger  *supervisor.Ledger // nil: the mount has no redo log
+	gate    sync.RWMutex       // each step holds it shared, and a change of process exclusively
 	callers []*caller
 	handles map[uint64]*handle
 
 	home        fs.Ino
 	dirs, files []fs.Ino // the inodes that callers have last seen here, the newest first
 
+	reached map[fs.Ino]fs.Name      // the last name of each inode that a call has used
 	given   []fs.Name               // see pickNewName
 	synced  model.Moment            // the beginning of the last sync that has succeeded
 	resumed model.Moment            // when its last suspension ended
 	unseen  map[fs.Ino]model.Moment // since when others have missed resumed work, until it is committed or lost
 	losses  []loss
-	crashes []loss // without inodes
+	crashes []model.Span // until the next process is attached
+	late    []*lateness
+	courier uint64 // the goroutine that delivers the backlog
 	unsaved []rescuedFile
 
 	refusedOps []refusedOp
@@ -57,9 +60,9 @@ type process struct {
 }
 
 func newMount(w *world, index int) *mount {
-	m := &mount{world: w, id: model.Mount(index + 1), handles: map[uint64]*handle{}}
+	m := &mount{world: w, id: model.Mount(index + 1), handles: map[uint64]*handle{}, reached: map[fs.Ino]fs.Name{}}
 	m.link = cluster.Link{Name: string(rune('a' + index)), Refused: m.noteCause, RefusedOp: m.noteRefusedOp,
-		Attaches: m.noteAttach, Opens: m.auditTurnover}
+		Attaches: m.noteAttach, Sends: m.noteSent, Opens: m.auditTurnover}
 	return m
 }
 
@@ -89,6 +92,7 @@ func (m *mount) config() vfs.Config {
 		CloseSync:    w.plan.Has(closeSync),
 		Now:          w.now,
 		Boottime:     func() time.Duration { return time.Hour + w.Elapsed() },
+		Faults:       m.atFailpoint,
 		Logger:       w.Logger(m.link.Name),
 	}
 	if m.isSubtree() {
@@ -114,18 +118,26 @@ func (m *mount) spawn(open func(fs.Meta, vfs.Blobs) (*vfs.FS, error)) *process {
 			m.noteLoss(ino, err)
 		}
 	})
+	if m.hasLog() {
+		supervisor.SetNames(p.FS, func(ino fs.Ino) (fs.Name, bool) {
+			return m.reached[ino], m.history.Kinds[model.Ino(ino)] == model.Directory
+		})
+	}
 	p.SetPaths(func(ino fs.Ino) string { return m.noteRescue(p, ino) })
 	return p
 }
 
 func (m *mount) start() {
-	m.proc = m.spawn(func(c fs.Meta, b vfs.Blobs) (*vfs.FS, error) { return vfs.NewInheritable(m.life, m.config(), c, b) })
-	m.ledger, m.home = must.Get(syscall.Dup(m.proc.Ledger().Descriptor())), m.proc.Root()
+	open := either(m.world, noLog, vfs.New, vfs.NewInheritable)
+	m.proc = m.spawn(func(c fs.Meta, b vfs.Blobs) (*vfs.FS, error) { return open(m.life, m.config(), c, b) })
+	if m.home = m.proc.Root(); m.hasLog() {
+		m.ledger = supervisor.Hold(m.proc.FS)
+	}
 }
 
 // takeOver starts the next process; gate is held.
 func (m *mount) takeOver() {
-	before := must.Get(vfstest.Predecessor(must.Get(syscall.Dup(m.ledger))))
+	before := m.ledger.Predecessor()
 	p := m.spawn(func(c fs.Meta, b vfs.Blobs) (*vfs.FS, error) { return vfs.Continue(m.life, m.config(), c, b, before) })
 	for i, kept := range p.Resume(before, 1) {
 		if h := m.handles[before.Handles[i].ID]; h != nil {
@@ -137,27 +149,49 @@ func (m *mount) takeOver() {
 	m.proc = p
 }
 
-// crash kills the process. Its goroutines go on until they notice, but reach nobody.
-func (m *mount) crash() {
-	p := m.proc
+// crash kills the process. Its goroutines go on until they notice, but reach nobody. A mount
+// without a successor loses its session instead.
+func (c *caller) crash() {
+	m, p := c.mount, c.proc
+	if !m.hasLog() {
+		c.endSession()
+		return
+	}
 	if p.conn.Dead {
 		return
 	}
-	m.NoteDelay(&m.link, m.sessionTimeout()) // others may wait for its leases
+	absence := m.NoteDelay(&m.link, callTimeMax) // the next process waits until the steps of the callers have ended
 	m.noteCause()
-	m.noteEnd(p.Session())
-	p.conn.Dead, m.crashes = true, append(m.crashes, loss{at: m.tick(), synced: m.synced})
+	at, old := m.tick(), m.ledger
+	p.conn.Dead, m.crashes = true, append(m.crashes, model.Span{Begin: at, End: math.MaxInt})
 	p.pages.Cache = &kernel.Cache{} // a dead process invalidates nothing
-	p.Ledger().Close()
+	m.ledger = old.Copy()
 	p.kill()
-	m.faults.Go(func() { _ = p.Close(p.ctx) }) // what it cannot flush is lost
+	var closing sync.WaitGroup
+	closing.Go(func() { _ = p.Close(p.ctx) }) // it can flush nothing
+	defer old.Close()
+	defer closing.Wait()
 	m.gate.Lock()
 	defer m.gate.Unlock()
+	absence.End()
+	m.NoteDelay(&m.link, m.sessionTimeout()) // others may wait for its leases
 	m.takeOver()
+}
+
+// watchRecovery is called before each moment.
+func (m *mount) watchRecovery() {
+	for i := len(m.crashes) - 1; i >= 0 && m.crashes[i].End == math.MaxInt; i-- {
+		if !m.proc.conn.Dead && m.proc.conn.IsAttached() {
+			m.crashes[i].End = m.moment
+		}
+	}
 }
 
 // upgrade hands the session over to a new process, unless the cluster cannot be reached.
 func (m *mount) upgrade() {
+	if !m.hasLog() {
+		return
+	}
 	m.gate.Lock()
 	defer m.gate.Unlock()
 	p := m.proc

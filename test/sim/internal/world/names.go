@@ -22,6 +22,7 @@ func (c *caller) lookupAt(n fs.Name) (fs.Attr, bool) {
 	k := c.begin(0, "lookup %s", show(n))
 	a, err := c.resolve(k, n)
 	if c.end(k, err) {
+		c.reached[a.Ino] = n
 		c.sawAttr(k, a)
 	}
 	c.history.Names(&k.Call, func(t *model.Tree) { t.Lookup(nameOf(n), model.Ino(a.Ino)) })
@@ -63,7 +64,7 @@ func (c *caller) fsyncDir() {
 // endCreate ends a call that adds an inode under a name.
 func (c *caller) endCreate(k *call, n fs.Name, a fs.Attr, err error) {
 	if k.names = []fs.Name{n}; err == nil {
-		k.created = a.Ino
+		k.created, c.reached[a.Ino] = a.Ino, n
 		c.Notef(c.name, "#%d made %d", k.ID, a.Ino)
 		if a.IsDir() {
 			c.history.Kinds[model.Ino(a.Ino)] = model.Directory
@@ -180,7 +181,9 @@ func (c *caller) renameIf(guards vfs.Guards, from, to fs.Name, way int) {
 	k := c.begin(0, "%s %s %s%s", verb, show(from), show(to), showGuards(guards)).changing().reporting()
 	k.names = []fs.Name{from, to}
 	r, err := c.proc.RenameOp(k.ctx, guards, op)
-	c.end(k, err)
+	if c.end(k, err) {
+		c.reached[r.Attr.Ino] = to
+	}
 	c.history.Names(&k.Call, func(t *model.Tree) {
 		if k.OK() {
 			t.Lookup(nameOf(from), model.Ino(r.Attr.Ino))

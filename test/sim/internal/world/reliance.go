@@ -21,7 +21,7 @@ func (w *world) noteEffect(op fs.Op, r *fs.Result) {
 	}
 	w.largest = max(w.largest, r.Attr.Used)
 	w.mayHaveMoved = w.mayHaveMoved || len(e.Names) > 0
-	if k == nil || len(e.Names) == 0 {
+	if k == nil || len(e.Names) == 0 || k.Delivered != 0 { // a late change has preconditions instead
 		return
 	}
 	k.effect.names = append(k.effect.names, e.Names...)
@@ -37,7 +37,7 @@ func (w *world) noteEffect(op fs.Op, r *fs.Result) {
 func (w *world) checkReliance() {
 	for i, lost := range w.calls {
 		gaveName := len(lost.names) > 1 || lost.linked != 0 || lost.created != 0
-		if !gaveName || !lost.OK() || lost.Committed != 0 {
+		if !gaveName || !lost.OK() || lost.Committed != 0 || lost.Delivered != 0 {
 			continue
 		}
 		cause, _ := w.history.CauseAfter(lost.Mount, lost.Begin)

@@ -30,7 +30,8 @@ func (w *world) rest() {
 	}
 	w.compareAll()
 	for _, m := range w.mounts {
-		w.must("umount", errors.Join(m.proc.Close(w.life), syscall.Close(m.ledger)))
+		w.must("umount", m.proc.Close(w.life))
+		m.ledger.Close()
 		m.checkRescues()
 	}
 	w.must("fsck", w.Check())

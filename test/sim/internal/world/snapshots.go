@@ -173,16 +173,22 @@ func (w *world) adopt(k *call, made, source *image) {
 	for _, im := range made.all() {
 		w.stamps[im.Btime], w.stamps[im.Ctime] = k, k // other goroutines have read these times
 		w.touch(k, maySetAll, im.Ino)
-		w.history.Change(at, model.Ino(im.Ino), func(f *model.File) {
-			f.Write(0, values(im.content))
-			f.Set(model.Mode, model.Is(modeOf(im.Attr)))
-			f.Set(model.Setuid, model.IsTrue(im.Mode&fs.ModeSetuid != 0))
-			f.Set(model.Capability, model.Is(im.capability))
-			f.Set(model.Owner, model.Is(int(im.UID%user.UID)))
-			f.Set(model.Mtime, model.Is(mtimeOf(im.Attr)))
-			f.Set(model.Xattr, model.Is(im.xattr))
-		})
+		w.takeContent(at, im)
 	}
+}
+
+// takeContent tells the model what an inode has, which no call of a program has filled.
+func (w *world) takeContent(at *model.Call, im *image) {
+	w.history.Change(at, model.Ino(im.Ino), func(f *model.File) {
+		f.Truncate(0)
+		f.Write(0, values(im.content))
+		f.Set(model.Mode, model.Is(modeOf(im.Attr)))
+		f.Set(model.Setuid, model.IsTrue(im.Mode&fs.ModeSetuid != 0))
+		f.Set(model.Capability, model.Is(im.capability))
+		f.Set(model.Owner, model.Is(int(im.UID%user.UID)))
+		f.Set(model.Mtime, model.Is(mtimeOf(im.Attr)))
+		f.Set(model.Xattr, model.Is(im.xattr))
+	})
 }
 
 // compact moves some extents to a new blob, which no program may notice.

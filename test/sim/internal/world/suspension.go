@@ -55,6 +55,9 @@ func (w *world) noteChanged(by fs.SessionID, op fs.Op, r *fs.Result) {
 			delete(m.unseen, ino)
 		}
 	}
+	if len(e.Changes) > 0 {
+		w.changes = append(w.changes, foreignChange{w.moment, w.sessions[by], append(e.Changes, r.Attr.Ino, r.Replaced.Ino)})
+	}
 	if rename, ok := op.(*fs.Rename); ok && rename.Parent != rename.NewParent {
 		w.unproven[rename.Parent] = true
 	}

@@ -79,7 +79,7 @@ func isOntoItself(op *fs.Rename, r *fs.Result) bool {
 
 // sawTimes tells the model which calls the times of an inode come from.
 func (w *world) sawTimes(k *model.Call, a fs.Attr) {
-	if a.Nlink == 0 || a.Ino == w.mappedFile { // the kernel decides when stores are written
+	if a.Nlink == 0 || a.Ino == w.mappedFile || w.standIns[a.Ino] { // the kernel decides when stores are written
 		return
 	}
 	var times model.Times

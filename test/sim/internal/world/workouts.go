@@ -18,7 +18,7 @@ import (
 var workouts = map[string]func(*workout.Run){
 	"upkeep": storage.Workout, "blobs": tables.Blobs, "commands": tables.Commands, "leases": tables.Leases,
 	"locks": mounts.Locks, "data": mounts.Data, "names": mounts.Names, "losses": mounts.Losses, "rights": rules.Workout,
-	"witness": storage.WitnessWorkout, "writers": mounts.Writers,
+	"witness": storage.WitnessWorkout, "writers": mounts.Writers, "accepted": mounts.Accepted,
 }
 
 func runWorkout(p *plan.Plan, cfg Config) plan.Result {

@@ -82,6 +82,11 @@ type world struct {
 	entries      int // that the log has applied
 	committedTxs map[fs.TxID]bool
 
+	deliveries map[fs.TxID]bool // the transactions of backlogs
+	changes    []foreignChange
+	standIns   map[fs.Ino]bool // that a late delivery has made, in the place of the inodes that programs know
+	renumbered map[fs.Ino]bool // new inodes that have arrived under another number
+
 	endedByOperator []fs.SessionID
 }
 
@@ -105,6 +110,9 @@ func Run(p *plan.Plan, cfg Config) plan.Result {
 	w.form(env)
 	w.work()
 	w.rest()
+	for _, m := range w.mounts {
+		m.describeLateness()
+	}
 	if err := w.history.Check(); err != nil {
 		w.failf("%v", err)
 	}
@@ -143,6 +151,7 @@ func (w *world) form(env *cluster.Env) {
 	w.versions, w.sessions, w.ended = map[fs.Ino]uint64{}, map[fs.SessionID]*mount{}, map[fs.SessionID]model.Moment{}
 	w.claims, w.committedTxs, w.orphaned = map[fs.Ino][]*claim{}, map[fs.TxID]bool{}, map[fs.Ino]model.Moment{}
 	w.moved = map[fs.Ino]model.Moment{}
+	w.deliveries, w.standIns, w.renumbered = map[fs.TxID]bool{}, map[fs.Ino]bool{}, map[fs.Ino]bool{}
 	for _, f := range w.plan.Features {
 		if env.Reached["feature "+string(f)]++; f != stalls && f != plan.Timed {
 			w.timed.Features = append(w.timed.Features, f)
@@ -222,6 +231,10 @@ func (w *world) work() {
 
 // tick returns a new moment.
 func (w *world) tick() model.Moment {
+	for _, m := range w.mounts {
+		m.watchLateness()
+		m.watchRecovery()
+	}
 	w.moment++
 	return w.moment
 }

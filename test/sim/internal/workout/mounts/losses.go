@@ -1,9 +1,8 @@
 package mounts
 
 import (
-	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 	"time"
 
@@ -24,13 +23,6 @@ const (
 
 func (d *duty) raise(to duty) { *d = max(*d, to) }
 
-type job struct {
-	id            vfs.Job
-	ctx           context.Context
-	change, fsync duty
-	toldAt        time.Time // of the first report of its last loss; zero: there was none
-}
-
 type ledgerFile struct {
 	ino           fs.Ino
 	name          string
@@ -40,7 +32,6 @@ type ledgerFile struct {
 
 // change is acknowledged, and may not be committed.
 type change struct {
-	by          *job
 	of          *ledgerFile
 	isData      bool
 	isCommitted func(fs.Attr) bool // gets the attributes of the file in the cluster
@@ -51,38 +42,41 @@ type losses struct {
 	mount    *mount
 	dir      *ledgerFile
 	files    []*ledgerFile
-	jobs     []*job
 	unsynced []change
 	sync     duty
 	count    int // rises with each change
 }
 
-// Losses lets one mount lose its work again and again. The cluster's state shows what is lost, and
-// each reader must be told, whatever crashes and upgrades come in between.
+// Losses lets one mount lose its work again and again: with its session if it has no redo log, and
+// otherwise by refusals of the cluster. The cluster's state shows what is lost, and each reader
+// must be told, whatever crashes and upgrades come in between.
 func Losses(r *workout.Run) {
-	l := &losses{site: newSite(r, 1, vfs.Config{InlineMax: workout.Pick(r, 0, -1), FlushAge: workout.Pick(r, 0, 20*time.Millisecond),
-		WriteThrough: r.OneIn(5)}), dir: &ledgerFile{ino: fs.RootIno}}
-	l.mount = l.mounts[0]
+	l, hasLog := &losses{site: newSite(r, 0, vfs.Config{}), dir: &ledgerFile{ino: fs.RootIno}}, !r.OneIn(3)
+	cfg := vfs.Config{InlineMax: workout.Pick(r, 0, -1), FlushAge: workout.Pick(r, 0, 20*time.Millisecond),
+		WriteThrough: r.OneIn(5)}
+	if hasLog {
+		l.mount = l.addMount(cfg, vfs.NewInheritable)
+		r.Add("refusal", 4, l.refuse)
+		r.Add("crash", 4, func() { l.mount.restart(); l.checkDelivered() })
+		r.MayAdd("upgrade", 2, l.mount.upgrade)
+		r.MayAdd("expiry", 1, func() { l.mount.expire(); l.checkDelivered() })
+	} else {
+		l.mount = l.addMount(cfg, vfs.New)
+		r.Add("expiry", 4, func() { l.mount.expire(); l.assess() })
+	}
 	for i := range 1 + r.IntN(3) {
 		name := fmt.Sprint("f", i)
 		l.files = append(l.files, &ledgerFile{ino: l.create(name), name: name})
-		l.jobs = append(l.jobs, &job{id: vfs.Job(i + 1), ctx: vfs.WithJob(r.Ctx, vfs.Job(i+1))})
 	}
-	on := func(step func(*ledgerFile, *job)) func() {
-		return func() { step(workout.Pick(r, l.files...), workout.Pick(r, l.jobs...)) }
-	}
+	on := func(step func(*ledgerFile)) func() { return func() { step(workout.Pick(r, l.files...)) } }
 	r.Add("write", 12, on(l.write))
-	r.Add("crash", 4, func() { l.mount.restart(); l.assess() })
-	r.Add("wait", 2, func() { time.Sleep(workout.Pick(r, jobFailsFor/2, jobFailsFor+2*time.Second)) })
 	r.MayAdd("chown", 8, on(l.chown))
-	r.MayAdd("mkdir", 4, on(l.mkdir))
-	r.MayAdd("close", 3, on(func(f *ledgerFile, _ *job) { l.close(f) }))
+	r.MayAdd("mkdir", 4, l.mkdir)
+	r.MayAdd("close", 3, on(l.close))
 	r.MayAdd("fsync", 3, on(l.fsync))
 	r.MayAdd("rename", 4, on(l.rename))
 	r.MayAdd("sync", 1, l.syncAll)
 	r.MayAdd("pause", 3, func() { r.Pause(time.Second) })
-	r.MayAdd("upgrade", 2, l.mount.upgrade)
-	r.MayAdd("expiry", 1, l.expire)
 	r.Repeat()
 	l.syncAll()
 	l.unmount()
@@ -99,60 +93,40 @@ func (l *losses) judge(what string, d *duty, err error) {
 	*d = mustSucceed
 }
 
-// jobFailsFor is for how long all changes of a job fail, from the first report.
-const jobFailsFor = 10 * time.Second
-
-// try makes a change, unless its job is told of a loss.
+// try makes a change, which no earlier loss may fail.
 func (l *losses) try(c change, call func() error) {
-	j, want := c.by, c.by.change
-	if since := time.Since(j.toldAt); since < jobFailsFor-time.Second {
-		want = mustFail
-	} else if since < jobFailsFor+time.Second {
-		want.raise(mayFail)
-	}
 	l.count++
-	err := call()
-	l.judge(fmt.Sprintf("a change of inode %d by job %d", c.of.ino, j.id), &want, err)
-	if err == nil {
-		l.unsynced, j.change = append(l.unsynced, c), mustSucceed
-	} else {
-		j.noteReport()
-	}
+	l.judge(fmt.Sprint("a change of inode ", c.of.ino), new(mustSucceed), call())
+	l.unsynced = append(l.unsynced, c)
 }
 
-func (j *job) noteReport() {
-	if j.change == mustFail {
-		j.change, j.toldAt = mustSucceed, time.Now()
-	}
-}
-
-func (l *losses) write(f *ledgerFile, j *job) {
+func (l *losses) write(f *ledgerFile) {
 	if f.writer == nil {
 		f.writer = l.mount.open(f.ino, syscall.O_WRONLY)
 	}
 	off := uint64(l.count)
-	l.try(change{j, f, true, func(a fs.Attr) bool { return a.Size > off }}, func() error {
-		_, err := f.writer.Write(j.ctx, []byte{1}, off)
+	l.try(change{f, true, func(a fs.Attr) bool { return a.Size > off }}, func() error {
+		_, err := f.writer.Write(l.Ctx, []byte{1}, off)
 		return err
 	})
 }
 
-func (l *losses) chown(f *ledgerFile, j *job) {
+func (l *losses) chown(f *ledgerFile) {
 	op := fs.Setattr{Set: fs.SetUID, UID: uint32(l.count + 1)}
-	l.try(change{j, f, false, func(a fs.Attr) bool { return a.UID >= op.UID }}, func() error {
-		_, err := l.mount.Setattr(j.ctx, f.ino, op)
+	l.try(change{f, false, func(a fs.Attr) bool { return a.UID >= op.UID }}, func() error {
+		_, err := l.mount.Setattr(l.Ctx, f.ino, op)
 		return err
 	})
 }
 
-func (l *losses) mkdir(_ *ledgerFile, j *job) {
+func (l *losses) mkdir() {
 	name := fmt.Sprint("d", l.count)
 	exists := func(fs.Attr) bool {
 		_, err := l.cluster.View().Lookup(fs.RootIno, name)
 		return err == nil
 	}
-	l.try(change{j, l.dir, false, exists}, func() error {
-		_, err := l.mount.Mkdir(j.ctx, vfs.Caller{}, fs.RootIno, name, plainMode)
+	l.try(change{l.dir, false, exists}, func() error {
+		_, err := l.mount.Mkdir(l.Ctx, vfs.Caller{}, fs.RootIno, name, plainMode)
 		return err
 	})
 }
@@ -166,20 +140,15 @@ func (l *losses) close(f *ledgerFile) {
 	}
 }
 
-// fsync uses a new descriptor: first without a job, and then perhaps for one.
-func (l *losses) fsync(f *ledgerFile, j *job) {
+// fsync uses a new descriptor.
+func (l *losses) fsync(f *ledgerFile) {
 	h := l.mount.open(f.ino, syscall.O_RDONLY)
 	defer h.Release()
 	l.judge(fmt.Sprint("an fsync of inode ", f.ino), &f.fsync, h.Fsync(l.Ctx, false))
-	if f.rename = mustSucceed; l.OneIn(2) {
-		err := h.Fsync(j.ctx, false)
-		if l.judge(fmt.Sprint("an fsync by job ", j.id), &j.fsync, err); errors.Is(err, vfs.ErrJobLost) {
-			j.noteReport()
-		}
-	}
+	f.rename = mustSucceed
 }
 
-func (l *losses) rename(f *ledgerFile, _ *job) {
+func (l *losses) rename(f *ledgerFile) {
 	l.count++
 	name := fmt.Sprint("r", l.count)
 	var err error
@@ -209,19 +178,25 @@ func (l *losses) isLost(c change) bool {
 	return !c.isCommitted(must.Get(l.cluster.View().Getattr(c.of.ino)))
 }
 
-// expire has an operator end the session while the mount is cut off.
-func (l *losses) expire() {
-	must.Get(l.mount.Statfs(l.Ctx, fs.RootIno))
-	s, _, _ := l.cluster.View().Session(l.mount.Session())
-	l.mount.link.CutUntil = time.Now().Add(2 * sessionTimeout)
-	l.Must("expiry", l.cluster.Leader().EndSession(l.Ctx, s.Session))
-	for l.mount.Session() <= s.ID {
-		time.Sleep(time.Second)
-	}
+// refuse has the cluster refuse all writes and new names that the mount has not committed yet.
+func (l *losses) refuse() {
+	l.cluster.Denials = 1
+	_ = l.mount.Commit(l.Ctx) // assess finds out what has failed
+	l.Must("sync", l.mount.Settle(l.Ctx))
+	l.cluster.Denials = 0
 	l.assess()
 }
 
-// assess finds out what is lost, once the old session can commit nothing more.
+// checkDelivered demands that the redo log has delivered all changes. No reader has a new duty.
+func (l *losses) checkDelivered() {
+	must.Get(l.mount.Statfs(l.Ctx, fs.RootIno))
+	if i := slices.IndexFunc(l.unsynced, l.isLost); i >= 0 {
+		l.Failf("accepted work: a change of inode %d is missing after its delivery", l.unsynced[i].of.ino)
+	}
+	l.unsynced = nil
+}
+
+// assess finds out what is lost, once the mount can commit nothing more of it.
 func (l *losses) assess() {
 	time.Sleep(time.Second)
 	must.Get(l.mount.Statfs(l.Ctx, fs.RootIno))
@@ -231,7 +206,7 @@ func (l *losses) assess() {
 			d = mustFail
 		}
 		l.Notef("inode %d, data: %t, lost: %t", c.of.ino, c.isData, d == mustFail)
-		for _, reader := range []*duty{&l.sync, &c.by.change, &c.by.fsync, &c.of.fsync} {
+		for _, reader := range []*duty{&l.sync, &c.of.fsync} {
 			reader.raise(d)
 		}
 		if c.isData {

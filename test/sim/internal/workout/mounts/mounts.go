@@ -3,17 +3,15 @@ package mounts
 
 import (
 	"context"
-	"errors"
-	"syscall"
 	"time"
 
 	"dfs/fs"
 	"dfs/fs/vfs"
-	"dfs/fs/vfs/vfstest"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 	"dfs/test/must"
 	"dfs/test/sim/internal/cluster"
+	"dfs/test/sim/internal/supervisor"
 	"dfs/test/sim/internal/workout"
 )
 
@@ -33,9 +31,12 @@ type mount struct {
 	cfg     vfs.Config
 	link    *cluster.Link
 	conn    *cluster.Conn
-	ledger  int
-	handles []*handle // by their ids, from 1
+	ledger  *supervisor.Ledger // nil: the mount has no redo log, and no successor
+	handles []*handle          // by their ids, from 1; nil: it is closed
 	kernel  pageCaches
+	ctx     context.Context // ends when the process dies
+	cancel  context.CancelFunc
+	onStart func(*vfs.FS, *cluster.Conn) // is called before a successor takes over; may be nil
 }
 
 // handle stays valid when another process takes over.
@@ -44,17 +45,25 @@ type handle struct{ *vfs.Handle }
 func newSite(r *workout.Run, mounts int, cfg vfs.Config) *site {
 	s := &site{Run: r, cluster: cluster.New(r.Ctx, r.Env, cluster.Config{Level: state.NewestLevel, Trash: r.OneIn(2),
 		SessionTimeout: sessionTimeout, Applied: func(command.Command, *state.Reply) {}})}
-	cfg.Boottime = func() time.Duration { return time.Hour + r.Env.Elapsed() }
-	for i := range mounts {
-		m := &mount{site: s, cfg: cfg, link: cluster.NewLink(string(rune('a' + i))), kernel: pageCaches{}}
-		m.cfg.Mount.Path, m.cfg.Logger, m.conn = "/"+m.link.Name, r.Env.Logger(m.link.Name), s.cluster.Connect(m.link)
-		m.FS = must.Get(vfs.NewInheritable(r.Ctx, m.cfg, m.conn, m.conn))
-		m.SetKernel(m.kernel)
-		m.ledger = must.Get(syscall.Dup(m.Ledger().Descriptor()))
-		s.mounts = append(s.mounts, m)
+	for range mounts {
+		s.addMount(cfg, vfs.NewInheritable)
 	}
 	r.Env.Slow, r.Env.Late = workout.Pick(r, 0, 0.15), workout.Pick(r, 0, 0, 0.2)
 	return s
+}
+
+// addMount starts a mount with vfs.New or vfs.NewInheritable.
+func (s *site) addMount(cfg vfs.Config, open func(context.Context, vfs.Config, fs.Meta, vfs.Blobs) (*vfs.FS, error)) *mount {
+	m := &mount{site: s, cfg: cfg, link: cluster.NewLink(string(rune('a' + len(s.mounts)))), kernel: pageCaches{}}
+	m.cfg.Boottime = func() time.Duration { return time.Hour + s.Env.Elapsed() }
+	m.cfg.Mount.Path, m.cfg.Logger, m.conn = "/"+m.link.Name, s.Env.Logger(m.link.Name), s.cluster.Connect(m.link)
+	m.ctx, m.cancel = context.WithCancel(s.Ctx)
+	m.FS = must.Get(open(s.Ctx, m.cfg, m.conn, m.conn))
+	if m.SetKernel(m.kernel); m.Ledger().IsShared() {
+		m.ledger = supervisor.Hold(m.FS)
+	}
+	s.mounts = append(s.mounts, m)
+	return m
 }
 
 const plainMode = 0o755
@@ -75,7 +84,8 @@ func (s *site) failover() {
 
 func (s *site) unmount() {
 	for _, m := range s.mounts {
-		s.Must("umount", errors.Join(m.Close(s.Ctx), syscall.Close(m.ledger)))
+		s.Must("umount", m.Close(s.Ctx))
+		m.ledger.Close()
 	}
 	s.Must("fsck", s.cluster.Check())
 }
@@ -97,18 +107,63 @@ func (m *mount) upgrade() {
 	m.restart()
 }
 
+// expire has an operator end the session while the mount is cut off. It returns when the mount has
+// a new one.
+func (m *mount) expire() {
+	must.Get(m.Statfs(m.site.Ctx, m.Root()))
+	old := m.Session()
+	m.link.CutUntil = time.Now().Add(2 * sessionTimeout)
+	m.endSession()
+	for m.Session() <= old {
+		time.Sleep(time.Second)
+	}
+}
+
+// endSession ends the mount's session as an operator does, unless it has ended.
+func (m *mount) endSession() {
+	if s, exists, _ := m.site.cluster.View().Session(m.Session()); exists {
+		m.site.Must("expiry", m.site.cluster.Leader().EndSession(m.site.Ctx, s.Session))
+	}
+}
+
 // restart ends the process at once, and starts the next one.
 func (m *mount) restart() {
-	m.conn.Dead = true
-	m.Ledger().Close()
-	dead, kill := context.WithCancel(m.site.Ctx)
-	kill()
-	go m.Close(dead) // it reaches nobody
-	before := must.Get(vfstest.Predecessor(must.Get(syscall.Dup(m.ledger))))
-	m.conn = m.site.cluster.Connect(m.link)
-	m.FS = must.Get(vfs.Continue(m.site.Ctx, m.cfg, m.conn, m.conn, before))
-	m.SetKernel(m.kernel)
-	for i, kept := range m.Resume(before, 1) {
-		m.handles[before.Handles[i].ID-1].Handle = kept.File
+	m.kill()
+	m.takeOver()
+}
+
+// kill does not block.
+func (m *mount) kill() {
+	old, process, dead := m.ledger, m.FS, m.ctx
+	m.conn.Dead, m.ledger = true, old.Copy()
+	m.cancel()
+	go func() {
+		_ = process.Close(dead) // it reaches nobody
+		old.Close()
+	}()
+}
+
+func (m *mount) takeOver() {
+	before, conn := m.ledger.Predecessor(), m.site.cluster.Connect(m.link)
+	process := must.Get(vfs.Continue(m.site.Ctx, m.cfg, conn, conn, before))
+	if process.SetKernel(m.kernel); m.onStart != nil {
+		m.onStart(process, conn)
 	}
+	for i, kept := range process.Resume(before, 1) {
+		if h := m.handles[before.Handles[i].ID-1]; h != nil {
+			h.Handle = kept.File
+		} else {
+			kept.Release()
+		}
+	}
+	m.FS, m.conn = process, conn
+	m.ctx, m.cancel = context.WithCancel(m.site.Ctx)
+}
+
+// awaitProcess returns the connection of a process that lives.
+func (m *mount) awaitProcess() *cluster.Conn {
+	for m.conn.Dead {
+		time.Sleep(100 * time.Microsecond)
+	}
+	return m.conn
 }

@@ -8,7 +8,8 @@ import (
 	"dfs/fs"
 )
 
-// steady is after how many accepted steps in a row the steps grow. So about one in as many is refused.
+// steady is after how many accepted steps in a row the steps grow. So about one in as many is
+// refused.
 const steady = 8
 
 // Stride is the length of the next step. The zero value tries everything at once.
@@ -37,8 +38,8 @@ func (s *Stride) Note(step uint64, err error) error {
 	return err
 }
 
-// Through works through length bytes, and returns how many are done. do returns how many bytes it did,
-// 0 after an error. Fewer than its step end the work early.
+// Through works through length bytes, and returns how many are done. do returns how many bytes it
+// did, 0 after an error. Fewer than its step end the work early.
 func Through(length uint64, do func(done, step uint64) (uint64, error)) (done uint64, err error) {
 	var s Stride
 	for done < length && err == nil {

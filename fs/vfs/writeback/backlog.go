@@ -1,0 +1,143 @@
+package writeback
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"dfs/fs"
+	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/internal/baseline"
+	"dfs/fs/vfs/redo"
+	"dfs/fs/vfs/session"
+)
+
+// This file has the redo log deliver its backlog: the work of a process that has died, or of a
+// session that has ended.
+
+// backlog is what the Writer knows of that work, besides the log.
+type backlog struct {
+	files        atomic.Pointer[[]Unsynced] // as they were at the end of the session; nil after a crash
+	isDelivering atomic.Bool
+}
+
+// OwesDelivery implements client.Hooks.OwesDelivery.
+func (s *shared) OwesDelivery() bool { return s.redo.IsDue() }
+
+// BacklogLeases implements client.Hooks.BacklogLeases.
+func (s *shared) BacklogLeases() []fs.Base { return s.redo.Leases() }
+
+// awaitDelivery waits until the backlog is committed or lost. Whoever has waited for flushes calls
+// it afterwards, because these may have left their work to the log.
+func (s *shared) awaitDelivery(ctx context.Context) error {
+	if !s.redo.HasBacklog() {
+		return nil
+	}
+	return s.awaitSession(ctx)
+}
+
+func (s *shared) awaitSession(ctx context.Context) error {
+	if _, err := client.Bounded(ctx, s.client, s.client.AwaitSession); err != nil {
+		return fmt.Errorf("deliver unsynced work: %w", err)
+	}
+	return nil
+}
+
+// EffectOf implements vfs.FS.EffectOf.
+func (s *shared) EffectOf(ctx context.Context) (*redo.Effect, error) {
+	request := requestOf(ctx)
+	if !s.redo.MayBeRepeated(request) {
+		return nil, nil
+	}
+	if s.redo.IsDue() {
+		if err := s.awaitSession(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return s.redo.EffectOf(request)
+}
+
+// Sending implements client.Hooks.Sending.
+func (s *shared) Sending(ctx context.Context, tx *fs.Tx) func(*fs.TxResult) {
+	return s.redo.Sending(requestOf(ctx), tx)
+}
+
+// Deliver implements client.Hooks.Deliver.
+func (w *Writer) Deliver(ctx context.Context, s *session.Session) error {
+	w.backlog.isDelivering.Store(true)
+	defer w.backlog.isDelivering.Store(false)
+	to := &courier{Writer: w, session: s}
+	defer to.noteRetry(nil)
+	if err := w.redo.ResolveReceipts(ctx, to); err != nil {
+		return fmt.Errorf("find out what interrupted calls have done: %w", err)
+	}
+	var refusal error
+	lost, err := w.redo.Deliver(ctx, to, func(r redo.Report) {
+		if !errors.As(r.Err, new(*redo.Conflict)) {
+			refusal = r.Err
+		}
+		w.reportDelivery(r)
+	})
+	switch {
+	case errors.Is(err, redo.ErrFatal):
+		w.cfg.Ledger.Halted.Store(true)
+		w.log.Error("the mount refuses all changes until it is mounted again", "err", err)
+		w.DropBacklog(err)
+	case err != nil:
+		return fmt.Errorf("deliver unsynced work: %w", err)
+	default:
+		w.save(w.unsyncedOf(lost), refusal)
+		w.backlog.files.Store(nil)
+	}
+	return to.excludeEarlierProcesses(ctx)
+}
+
+func (w *Writer) reportDelivery(r redo.Report) {
+	n := w.Use(r.Ino) // its release removes an entry that has no reader
+	defer n.Release()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	w.fates.note(r.Ino, creationLost) // or its changes have gone to another inode
+	n.reportLoss(r.Err, r.OfData)
+}
+
+// DropBacklog gives up on the backlog. Config.Rescue gets its files. Deliver must not be running.
+func (w *Writer) DropBacklog(cause error) {
+	if !w.redo.IsDue() {
+		return
+	}
+	for _, ino := range w.redo.Inodes() {
+		w.reportDelivery(redo.Report{Ino: ino, OfData: true, Err: cause})
+	}
+	if w.redo.MayRead() {
+		w.save(w.unsyncedOf(w.redo.Unsent()), cause)
+	}
+	w.redo.Drop()
+	w.backlog.files.Store(nil)
+}
+
+// unsyncedOf returns what a rescue needs of some inodes in the backlog. After a crash the mount
+// knows nothing of their directories, so "dfs rescue" puts them beside their names.
+func (w *Writer) unsyncedOf(files []redo.File) (list []Unsynced) {
+	known := w.filesAtEnd()
+	for _, f := range files {
+		if u := known[f.Attr.Ino]; u != nil {
+			list = append(list, *u)
+		} else if f.Attr.Type == fs.TypeRegular && f.Attr.Nlink > 0 && (f.IsNew || len(f.Data) > 0) {
+			list = append(list, Unsynced{Attr: f.Attr, Data: f.Data, Committed: f.Committed, IsNew: f.IsNew,
+				Dir: baseline.Directory{Ino: w.directoryOf(f.Attr.Ino), IsPartial: true}})
+		}
+	}
+	return list
+}
+
+func (w *Writer) filesAtEnd() map[fs.Ino]*Unsynced {
+	known := map[fs.Ino]*Unsynced{}
+	if files := w.backlog.files.Load(); files != nil {
+		for i := range *files {
+			known[(*files)[i].Attr.Ino] = &(*files)[i]
+		}
+	}
+	return known
+}
