@@ -1,7 +1,11 @@
 package gateways
 
 import (
+	"fmt"
 	"testing"
+
+	"dfs/fs"
+	"dfs/test/must"
 )
 
 // handles are NFS file handles, in hexadecimal.
@@ -158,9 +162,17 @@ func TestEndedSession_ClientsLearnThatTheirLocksAreLost(t *testing.T) {
 	s.a.own.KillWorker()
 	for _, c := range clients {
 		c.do("write 0 old")
-		c.wantContent(c.file, "old")
+		c.want("old", "read")
+		s.mount.Sh(waitMax, "cat shared/"+c.file)
 	}
-	s.a.own.EndSession()
+	var session fs.SessionID
+	for _, m := range must.Get(s.cluster.Status()).Sessions {
+		if m.Mount.Path == s.a.own.Dir {
+			session = m.ID
+		}
+	}
+	must.Succeed(t, s.cluster.Dfs(s.cluster.Addrs(), "mount", "end", fmt.Sprint(session)).Failure())
+	s.a.own.WaitPrinted(waitMax, "file locks are lost")
 	for _, c := range clients {
 		c.wantError(c.ioError, "write 0 late")
 		_, _ = c.try("close") // may report the loss once more
