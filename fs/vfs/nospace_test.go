@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -199,10 +200,49 @@ func TestWriteBeyondAQuota_IsSavedUntilItsFileIsRemoved(t *testing.T) {
 		saved := m.Rescues()[0]
 		wantSaved(t, saved, "files", m.f, m.data)
 		for _, want := range [][]fs.Ino{nil, {m.f.Ino()}} {
-			if got := m.SupersededIn(ctxT(t), saved.Dir).Files; !slices.Equal(got, want) {
+			if got := m.SupersededIn(ctxT(t), saved.Dir); !slices.Equal(got, want) {
 				t.Errorf("superseded are %v, want %v", got, want)
 			}
 			_ = m.other.Unlink(ctxT(t), fs.RootIno, "f") // it fails the second time
 		}
 	})
+}
+
+func TestFullCluster_KeepsTheDataIfTheLocalDiskCannotTakeIt(t *testing.T) {
+	for _, code := range []fs.Code{fs.CodeNoSpace, fs.CodeQuota} {
+		for _, isLate := range []bool{false, true} {
+			runInFakeTime(t, fmt.Sprint(code, isLate), func(t *testing.T) {
+				m := newCrampedMount(t, Config{Hard: true, Mount: fs.Mount{Courteous: true}})
+				m.breakLocalDisk()
+				m.refuse("result", code)
+				if isLate {
+					must.Succeed(t, m.line.CloseSession(ctxT(t), m.client.Session().Session))
+				}
+				time.AfterFunc(90*time.Second, func() { m.refuse("result", fs.CodeOK) })
+				for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(time.Second) {
+					_, _ = m.other.Lookup(t.Context(), fs.RootIno, "f") // it may time out
+				}
+				must.Succeed(t, m.Sync(ctxT(t)))
+				m.other.open("f", rw).mustBe(t, m.data)
+			})
+		}
+	}
+}
+
+func TestWriteBeyondAQuota_ThatCannotBeSavedFailsFsyncUntilItsFileIsRemoved(t *testing.T) {
+	runInFakeTime(t, "", func(t *testing.T) {
+		m := newCrampedMount(t, Config{Hard: true})
+		m.breakLocalDisk()
+		m.refuse("result", fs.CodeQuota)
+		mustBeErr(t, m.f.Fsync(ctxT(t), false), fs.ErrNoSpace)
+		m.f.Release()
+		must.Do(m.Unlink(ctxT(t), fs.RootIno, "f"))
+		must.Happen(t, time.Minute, "the file is not pinned", func() bool { return !m.client.Pins.IsHeld(m.f.Ino()) })
+	})
+}
+
+// breakLocalDisk puts a file in the place of the rescue directory.
+func (m *crampedMount) breakLocalDisk() {
+	dir := m.cfg.RescueDirs[0]
+	must.Succeed(m.t, os.Remove(dir), os.WriteFile(dir, nil, 0o600))
 }

@@ -82,32 +82,23 @@ func (f *FS) Rescues() []Rescue {
 // NextRescue returns a channel that is closed when the next rescue is done.
 func (f *FS) NextRescue() <-chan struct{} { return f.rescuer.done.Next() }
 
-// Superseded says which parts of a rescue must not be delivered.
-type Superseded struct {
-	Files []fs.Ino
-	Names bool // all renames, links and symlinks
-}
-
-// SupersededIn returns what has been committed or removed since this process has saved it in a
-// Rescue.Dir.
-func (f *FS) SupersededIn(ctx context.Context, dir string) Superseded {
+// SupersededIn returns the inodes that have been committed or removed since this process has saved
+// them in a Rescue.Dir. They must not be delivered.
+func (f *FS) SupersededIn(ctx context.Context, dir string) []fs.Ino {
 	r := f.rescuer
 	r.mu.Lock()
-	saved, isKnown := r.contents[filepath.Base(dir)]
+	saved := slices.Clone(r.contents[filepath.Base(dir)])
 	r.mu.Unlock()
-	isNeeded := func(ino fs.Ino) bool { return !f.writer.IsSuperseded(ctx, ino) }
-	return Superseded{Files: slices.DeleteFunc(slices.Clone(saved.files), isNeeded),
-		Names: isKnown && !slices.ContainsFunc(saved.names, isNeeded)}
+	return slices.DeleteFunc(saved, func(ino fs.Ino) bool { return !f.writer.IsSuperseded(ctx, ino) })
 }
-
-// contents are the inodes of a rescue: those with a copy, and those of which only names are listed.
-type contents struct{ files, names []fs.Ino }
 
 type (
 	// SavedFiles lists what one rescue has saved for one user.
 	SavedFiles = rescuedir.Index
 	// SavedFile is one of SavedFiles.
 	SavedFile = rescuedir.Saved
+	// SavedSymlink is a symlink in SavedFiles.
+	SavedSymlink = rescuedir.Symlink
 	// SavedDirectory is the state of a directory on which SavedFiles build.
 	SavedDirectory = baseline.Directory
 	// SavedPermissions are those of a SavedDirectory, or of a directory above it.
@@ -148,12 +139,12 @@ type rescuer struct {
 	mu       sync.Mutex
 	pathOf   func(fs.Ino) string
 	last     []*Rescue
-	contents map[string]contents // of those among last in which no file is missing, by the name of Dir
+	contents map[string][]fs.Ino // of those among last for which the cluster had no room, by the name of Dir
 	closed   bool
 }
 
 func newRescuer(e *engine) *rescuer {
-	r := &rescuer{engine: e, slots: make(chan struct{}, rescuesRunningMax), contents: map[string]contents{},
+	r := &rescuer{engine: e, slots: make(chan struct{}, rescuesRunningMax), contents: map[string][]fs.Ino{},
 		pathOf: func(ino fs.Ino) string { return fmt.Sprintf("(inode %d)", ino) }}
 	r.fetching, r.stopFetching = context.WithCancelCause(context.Background())
 	return r
@@ -165,6 +156,12 @@ func (r *rescuer) hook() func([]writeback.Unsynced, error) {
 		return nil
 	}
 	return r.start
+}
+
+// hasRoom implements writeback.Config.CanRescue. A user who has switched rescues off accepts the loss.
+func (r *rescuer) hasRoom(bytes int64) bool {
+	return len(r.cfg.RescueDirs) == 0 ||
+		len(r.slots) < rescuesRunningMax && rescuedir.HasRoom(r.cfg.RescueDirs, r.cfg.Mount.Path, bytes)
 }
 
 // watchRefusal saves the unsynced files once when the cluster refuses the mount's certificate, until
@@ -194,14 +191,10 @@ func (r *rescuer) start(unsynced []writeback.Unsynced, cause error) {
 	}
 	job := rescuedir.Job{Dirs: r.cfg.RescueDirs, Mount: r.cfg.Mount.Path, Cause: cause, Time: r.cfg.Now(),
 		Root: Identity{Cluster: r.client.Cluster(), Ino: r.client.Root()}}
-	var inos contents
-	for i, u := range unsynced {
+	var inos []fs.Ino
+	for i := range unsynced {
 		r.addTo(&job, &unsynced[i])
-		if u.OnlyName {
-			inos.names = append(inos.names, u.Attr.Ino)
-		} else {
-			inos.files = append(inos.files, u.Attr.Ino)
-		}
+		inos = append(inos, unsynced[i].Attr.Ino)
 	}
 	record := &Rescue{}
 	if len(r.last) >= rescuesKept {
@@ -224,7 +217,8 @@ func (r *rescuer) start(unsynced []writeback.Unsynced, cause error) {
 func (r *rescuer) addTo(job *rescuedir.Job, u *writeback.Unsynced) {
 	path := r.pathOf(u.Attr.Ino)
 	if u.OnlyName {
-		job.Names = append(job.Names, rescuedir.Name{Path: path, UID: u.Attr.UID, Target: u.Target, OldName: u.OldName})
+		job.Names = append(job.Names, rescuedir.Name{Path: path, Ino: u.Attr.Ino, UID: u.Attr.UID, Target: u.Target,
+			OldName: u.OldName, Dir: u.Dir})
 		return
 	}
 	job.Files = append(job.Files, rescuedir.File{Path: path, Attr: u.Attr, Data: u.Data, Committed: u.Committed,
@@ -234,7 +228,7 @@ func (r *rescuer) addTo(job *rescuedir.Job, u *writeback.Unsynced) {
 		}})
 }
 
-func (r *rescuer) save(job *rescuedir.Job, record *Rescue, inos contents) {
+func (r *rescuer) save(job *rescuedir.Job, record *Rescue, inos []fs.Ino) {
 	ctx, cancel := context.WithCancelCause(r.fetching)
 	defer cancel(nil)
 	defer time.AfterFunc(rescueFetchMax, func() { cancel(errFetchTime) }).Stop()
@@ -259,7 +253,7 @@ func (r *rescuer) save(job *rescuedir.Job, record *Rescue, inos contents) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	*record = result
-	if result.LacksRoom && result.Failed == 0 && slices.Contains(r.last, record) {
+	if result.LacksRoom && slices.Contains(r.last, record) {
 		r.contents[filepath.Base(result.Dir)] = inos
 	}
 	r.record()
@@ -329,7 +323,8 @@ func (e *engine) readLayouts(ctx context.Context, layouts []*fs.Layout, write fu
 		for _, piece := range blobreader.Pieces(l, fs.Range{To: l.Attr.Size}) {
 			step, cancel := context.WithTimeout(ctx, e.cfg.softTimeout)
 			data, err := e.reader.Fetch(step, &piece)
-			if cancel(); err == nil {
+			cancel()
+			if err == nil {
 				err = write(data, piece.Off)
 			}
 			if err != nil {

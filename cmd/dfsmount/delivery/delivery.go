@@ -64,7 +64,7 @@ type FS interface {
 	SinceContact() (since time.Duration, gone bool)
 	Rescues() []vfs.Rescue
 	NextRescue() <-chan struct{}
-	SupersededIn(ctx context.Context, dir string) vfs.Superseded
+	SupersededIn(ctx context.Context, dir string) []fs.Ino
 }
 
 // Mount is the mount through which files are delivered.
@@ -323,6 +323,10 @@ func (l *loop) report(t *task, r rescue.Report) {
 	switch {
 	case r.Note != "":
 		l.log.Warn("saved files need attention", "dir", t.path, "note", r.Note)
+		return
+	case r.To == "":
+		l.log.Info("a saved file is not delivered, because it has been stored or removed since", "path", "/"+r.Path,
+			"from", t.path)
 		return
 	case r.To == r.Path:
 		l.log.Info("delivered a saved file", "path", "/"+r.Path, "from", t.path)

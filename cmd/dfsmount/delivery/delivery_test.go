@@ -62,12 +62,12 @@ func (r *rig) Write(p []byte) (int, error) {
 	return r.logged.Write(p)
 }
 
-func (r *rig) Cluster() string                                     { return "c" }
-func (r *rig) Root() fs.Ino                                        { return fs.RootIno }
-func (r *rig) ReadOnly() bool                                      { return r.get().isReadOnly }
-func (r *rig) SinceContact() (time.Duration, bool)                 { return 0, r.get().isGone }
-func (r *rig) NextRescue() <-chan struct{}                         { return nil }
-func (r *rig) SupersededIn(context.Context, string) vfs.Superseded { return vfs.Superseded{} }
+func (r *rig) Cluster() string                               { return "c" }
+func (r *rig) Root() fs.Ino                                  { return fs.RootIno }
+func (r *rig) ReadOnly() bool                                { return r.get().isReadOnly }
+func (r *rig) SinceContact() (time.Duration, bool)           { return 0, r.get().isGone }
+func (r *rig) NextRescue() <-chan struct{}                   { return nil }
+func (r *rig) SupersededIn(context.Context, string) []fs.Ino { return nil }
 
 func (r *rig) Rescues() []vfs.Rescue { return r.get().own }
 
@@ -233,7 +233,8 @@ func TestStop_DoesNotWaitForAHelperThatCannotBeKilled(t *testing.T) {
 		stop := r.start()
 		r.want(0, "delivering: ", "1")
 		began := time.Now()
-		if stop(); time.Since(began) > stopMax {
+		stop()
+		if time.Since(began) > stopMax {
 			r.t.Errorf("stop takes %s", time.Since(began))
 		}
 	})

@@ -17,7 +17,7 @@ import (
 
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/rescue"
-	"dfs/fs/vfs"
+	"dfs/fs"
 )
 
 // A helper is this program under another name, with the mount point as its argument. It inherits the
@@ -42,7 +42,7 @@ type attempt struct {
 	mountPoint string
 	rescue     *rescue.Rescue
 	dir        rescue.UserDir
-	superseded vfs.Superseded // goes to the standard input
+	superseded []fs.Ino // goes to the standard input
 }
 
 // message is what a helper writes to its standard output.
@@ -180,7 +180,7 @@ func (h *helper) deliver(root *os.File) error {
 	if err != nil {
 		return err
 	}
-	var superseded vfs.Superseded
+	var superseded []fs.Ino
 	if err := gob.NewDecoder(os.Stdin).Decode(&superseded); err != nil {
 		return err
 	}
@@ -189,8 +189,7 @@ func (h *helper) deliver(root *os.File) error {
 		return err
 	}
 	defer set.Close() // all files are synced
-	set.Superseded = superseded
-	return set.Deliver(context.Background(), faults, h.report)
+	return set.Deliver(context.Background(), superseded, faults, h.report)
 }
 
 // openMount opens the root of a mount. If possible, it opens a private copy of the mount

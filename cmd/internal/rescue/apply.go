@@ -40,8 +40,15 @@ type draft struct {
 // Apply writes the files of an examined plan to the mount, and syncs them. It first writes all of
 // them without names. So a lack of space or an interruption leaves the directory as it is. It
 // calls count with each part of Plan.Bytes that is done. If it is killed while it gives the files
-// their names, the next run goes on from there.
-func (s *Set) Apply(ctx context.Context, p *Plan, count func(bytes int64)) (failed error) {
+// their names, the next run goes on from there. Symlinks come last.
+func (s *Set) Apply(ctx context.Context, p *Plan, count func(bytes int64)) error {
+	if err := s.applyFiles(ctx, p, count); err != nil {
+		return err
+	}
+	return s.applySymlinks(p)
+}
+
+func (s *Set) applyFiles(ctx context.Context, p *Plan, count func(bytes int64)) (failed error) {
 	if !slices.ContainsFunc(p.Files, func(f File) bool { return f.State != Same || !s.progress[f.number].isDone }) {
 		return nil // their directory may have been removed on purpose since
 	}

@@ -18,8 +18,9 @@ import (
 // Plan says what Apply does with the saved files of one directory. They may belong together, like a
 // database and its journal. So either all get their names, or none does.
 type Plan struct {
-	Dir   string // from the root of the mount
-	Files []File
+	Dir      string // from the root of the mount
+	Files    []File
+	Symlinks []Symlink
 	// Obstacle says why the saved files get new names. If it is empty, they replace the originals.
 	Obstacle string
 	// Forced replaces the originals in spite of an obstacle. The caller may set it before Examine.
@@ -53,16 +54,32 @@ func (p *Plan) Bytes() (bytes int64) {
 
 // Plans returns an empty plan for each directory, parents first. Examine completes them.
 func (s *Set) Plans() (plans []*Plan) {
-	byDir := map[string][]File{}
-	for i := range s.Files {
-		if slices.Contains(s.Superseded.Files, s.Files[i].Ino) {
-			continue
+	byDir := map[string]*Plan{}
+	planOf := func(file string) *Plan {
+		dir := path.Dir("/" + file)
+		if byDir[dir] == nil {
+			byDir[dir] = &Plan{Dir: path.Clean("." + dir)}
 		}
-		dir := path.Dir("/" + s.Files[i].Path)
-		byDir[dir] = append(byDir[dir], File{SavedFile: &s.Files[i], number: i})
+		return byDir[dir]
+	}
+	for i := range s.Files {
+		if f := &s.Files[i]; !s.superseded[f.Ino] {
+			p := planOf(f.Path)
+			p.Files = append(p.Files, File{SavedFile: f, number: i})
+		}
+	}
+	for i := range s.Symlinks {
+		l := Symlink{SavedSymlink: &s.Symlinks[i], State: New, number: len(s.Files) + i}
+		if s.progress[l.number].isDone {
+			l.State = Same
+		}
+		if !s.superseded[l.Ino] {
+			p := planOf(l.Path)
+			p.Symlinks = append(p.Symlinks, l)
+		}
 	}
 	for _, dir := range slices.Sorted(maps.Keys(byDir)) {
-		plans = append(plans, &Plan{Dir: path.Clean("." + dir), Files: byDir[dir]})
+		plans = append(plans, byDir[dir])
 	}
 	return plans
 }

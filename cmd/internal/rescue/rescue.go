@@ -27,10 +27,10 @@ import (
 // Set is the files that one rescue has saved for one user.
 type Set struct {
 	vfs.SavedFiles
-	Superseded   vfs.Superseded // is left out; the caller may set it before Plans
 	saved, mount *os.Root
-	inos         map[fs.Ino]bool // of the saved files, and of their drafts
-	progress     []progress      // for each of Files
+	inos         map[fs.Ino]bool // of the saved files and symlinks, and of the drafts
+	superseded   map[fs.Ino]bool // see Deliver
+	progress     []progress      // for each of Files, and then of Symlinks
 	hasGap       bool            // the disk has not taken all of progress
 	isUnattended bool            // see Deliver
 	faults       fs.Faults
@@ -46,7 +46,10 @@ func Open(dir, mountPoint string) (s *Set, err error) {
 	for i := range s.Files {
 		s.inos[s.Files[i].Ino] = true
 	}
-	if s.progress, err = readProgress(dir, len(s.Files)); err != nil {
+	for _, l := range s.Symlinks {
+		s.inos[l.Ino] = true
+	}
+	if s.progress, err = readProgress(dir, len(s.Files)+len(s.Symlinks)); err != nil {
 		return nil, err
 	}
 	for _, p := range s.progress {

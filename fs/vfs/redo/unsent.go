@@ -97,7 +97,8 @@ func (f *File) apply(op fs.Op) {
 		a.Mtime = op.Time
 	case *fs.Write:
 		f.Data.Write(op.Extents[0].Off, op.Extents[0].Data, fs.BlobMax)
-		if a.Size, a.Mtime = max(a.Size, f.Data.End()), op.Time; op.KillPriv {
+		a.Size, a.Mtime = max(a.Size, f.Data.End()), op.Time
+		if op.KillPriv {
 			a.KillPriv()
 		}
 	case *fs.Allocate:
@@ -105,9 +106,22 @@ func (f *File) apply(op fs.Op) {
 			a.Size = max(a.Size, op.Off+op.Len)
 		}
 	case *fs.Setattr:
-		if op.Apply(a); op.Set&fs.SetSize != 0 {
+		op.Apply(a)
+		if op.Set&fs.SetSize != 0 {
 			f.Data.Cut(op.Size)
 			a.Size, f.Committed = op.Size, min(f.Committed, op.Size)
 		}
 	}
+}
+
+// Bytes returns about how much data the running delivery has not committed.
+func (l *Log) Bytes() (bytes int64) {
+	l.deliveryMu.Lock()
+	defer l.deliveryMu.Unlock()
+	if d := l.delivery; d != nil {
+		for _, s := range slices.Concat(d.rest, d.lost) {
+			bytes += int64(s.bytes)
+		}
+	}
+	return bytes
 }

@@ -68,7 +68,6 @@ func (w *Writer) Deliver(ctx context.Context, s *session.Session) error {
 	w.backlog.isDelivering.Store(true)
 	defer w.backlog.isDelivering.Store(false)
 	to := &courier{Writer: w, session: s}
-	defer to.noteRetry(nil)
 	if err := w.redo.ResolveReceipts(ctx, to); err != nil {
 		return fmt.Errorf("find out what interrupted calls have done: %w", err)
 	}

@@ -18,6 +18,8 @@ type committer struct {
 	// rescueFlush is called before a flush gives up for lack of space, and rescueRefused before it
 	// drops what the leader has refused.
 	rescueFlush, rescueRefused func(fl *flush, cause error)
+	// mayDrop reports whether a flush that the cluster has no room for can be saved.
+	mayDrop func(*flush) bool
 
 	retrying atomic.Int32  // how many unfinished flushes have failed and were tried again
 	ticks    atomic.Uint64 // Writer.Progress raises it while there are such flushes, and Steps for each step

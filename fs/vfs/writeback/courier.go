@@ -44,6 +44,9 @@ func (c *courier) noteRetry(cause error) {
 
 // persist repeats a call until it has a reply, or ctx ends.
 func persist[T any](ctx context.Context, c *courier, call func(context.Context) (T, error)) (T, error) {
+	if !c.isRetrying { // otherwise Commit is repeating a refused attempt
+		defer c.noteRetry(nil)
+	}
 	for wait := client.Backoff(); ; _ = wait.Sleep(ctx) {
 		step, cancel := context.WithTimeout(ctx, c.cfg.OpTimeout)
 		v, err := call(step)
@@ -52,7 +55,6 @@ func persist[T any](ctx context.Context, c *courier, call func(context.Context) 
 			return v, context.Cause(ctx)
 		}
 		if !fs.MayRetry(err) {
-			c.noteRetry(nil)
 			return v, err
 		}
 		c.noteRetry(err)
@@ -126,9 +128,11 @@ func (c *courier) ReadVersion(ctx context.Context, ino fs.Ino, version uint64, w
 	return c.cfg.ReadLayouts(ctx, u.Layouts, write)
 }
 
-// Commit repeats attempts by the rules of a flush. But it waits for space only until the cluster
-// counts as full, because no program can free any meanwhile.
+// Commit repeats attempts by the rules of a flush, with one exception. No program can free space
+// during a delivery. So Commit gives up once the cluster counts as full, if the local disk can take
+// the data.
 func (c *courier) Commit(ctx context.Context, ops []fs.Op, by fs.Actors, sending func(fs.TxID)) ([]fs.Result, error) {
+	defer c.noteRetry(nil)
 	for wait := client.Backoff(); ; _ = wait.Sleep(ctx) {
 		o := c.attempt(ctx, ops, by, sending)
 		if o.err == nil {
@@ -138,8 +142,11 @@ func (c *courier) Commit(ctx context.Context, ops []fs.Op, by fs.Actors, sending
 		if c.fullSince.IsZero() && errors.Is(o.err, fs.ErrNoSpace) {
 			c.fullSince = time.Now()
 		}
-		isFull := errors.Is(o.err, fs.ErrNoSpace) && time.Since(c.fullSince) > fullAfter
-		if isFull || ctx.Err() != nil || retryRuleOf(o.err, o.phase) == final || errors.Is(o.err, fs.ErrTooManyExtents) {
+		isFinal := retryRuleOf(o.err, o.phase) == final || errors.Is(o.err, fs.ErrTooManyExtents)
+		if errors.Is(o.err, fs.ErrQuota) || errors.Is(o.err, fs.ErrNoSpace) && (isFinal || time.Since(c.fullSince) > fullAfter) {
+			isFinal = c.canRescue(c.redo.Bytes())
+		}
+		if isFinal || ctx.Err() != nil {
 			return nil, c.asRefusal(ctx, o.err)
 		}
 		c.noteRetry(o.err)

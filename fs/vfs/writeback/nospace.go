@@ -15,7 +15,8 @@ import (
 )
 
 // A flush that is refused for lack of space keeps its data and tries again. It gives up only if the
-// cluster is full, and the flush keeps programs from freeing space. See DESIGN.md, "No space".
+// cluster is full, the flush keeps programs from freeing space, and the local disk can take the data.
+// See DESIGN.md, "No space".
 
 const (
 	// fullAfter is how long a shortage lasts before the cluster counts as full. It is below the
@@ -95,32 +96,56 @@ func (c *committer) awaitSpace(ctx context.Context, fl *flush, sentAt time.Time,
 	c.noteRetry(fl, refusal)
 	fl.lackedSpace = true
 	full := c.judgeRefusal(ctx)
-	if full && (fl.urgentCalls.Load() > 0 || slices.ContainsFunc(fl.parts, (*part).isDeleted) || c.journal.hasRemovalBehind(fl)) {
+	isInTheWay := fl.urgentCalls.Load() > 0 || c.journal.hasRemovalBehind(fl)
+	if full && (slices.ContainsFunc(fl.parts, (*part).isDeleted) || isInTheWay && c.mayDrop(fl)) {
 		return false
 	}
-	if full {
+	c.pauseForSpace(ctx, fl, sentAt, full)
+	return true
+}
+
+// awaitQuota is awaitSpace for a flush that exceeds a quota, and cannot be saved.
+func (c *committer) awaitQuota(ctx context.Context, fl *flush, sentAt time.Time, refusal error) {
+	if !c.dropDeleted(fl, refusal) {
+		c.noteRetry(fl, refusal)
+		c.pauseForSpace(ctx, fl, sentAt, true)
+	}
+}
+
+// pauseForSpace waits between two attempts. With isFull, the calls that wait for the flush fail.
+func (c *committer) pauseForSpace(ctx context.Context, fl *flush, sentAt time.Time, isFull bool) {
+	if isFull {
 		fl.foundFullAt.Store(&sentAt)
 		c.budget.Give(0) // wakes the writers that wait for memory
 	}
 	_ = fl.spacePause.SleepOr(ctx, fl.wake) // if ctx has ended, the next attempt fails
-	return true
 }
+
+// canRescue reports whether data that the cluster has no room for may leave the memory.
+func (s *shared) canRescue(bytes int64) bool { return s.cfg.CanRescue == nil || s.cfg.CanRescue(bytes) }
 
 // giveUp is called when awaitSpace has returned false. It drops the data of deleted files, and the
 // flush goes on without it. If there is none, giveUp has the unsynced files saved on the local
 // disk, and returns the refusal.
 func (c *committer) giveUp(fl *flush, refusal error) error {
 	fl.lackedSpace = false // a commit of the rest does not show that there is space
-	deleted := slices.DeleteFunc(slices.Clone(fl.parts), func(p *part) bool { return !p.isDeleted() })
-	if len(deleted) == 0 {
-		c.rescueFlush(fl, refusal)
-		return refusal
+	if c.dropDeleted(fl, refusal) {
+		return nil
 	}
+	c.rescueFlush(fl, refusal)
+	return refusal
+}
+
+// dropDeleted drops the data of deleted files, and reports whether there is any.
+func (c *committer) dropDeleted(fl *flush, refusal error) bool {
+	deleted := slices.DeleteFunc(slices.Clone(fl.parts), func(p *part) bool { return !p.isDeleted() })
 	for _, p := range deleted {
 		fl.failPart(p, refusal)
 	}
-	c.dropNamesOfLostData(fl)
-	return nil
+	if len(deleted) > 0 {
+		c.dropNamesOfLostData(fl)
+	}
+	return len(deleted) > 0
 }
 
 // isDeleted reports whether the part's file has neither names nor handles. The part pins that file,

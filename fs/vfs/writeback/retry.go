@@ -94,6 +94,8 @@ func (c *committer) commitFlush(ctx context.Context, fl *flush) (err error) {
 		switch {
 		case o.err == nil:
 		case o.needs(ctx, fl, newID) && c.prepareRetry(ctx, fl, a, o, &wait):
+		case errors.Is(o.err, fs.ErrQuota) && ctx.Err() == nil && !c.mayDrop(fl):
+			c.awaitQuota(ctx, fl, a.sentAt, o.err)
 		default:
 			err = c.dropFailed(ctx, fl, a, o)
 		}

@@ -50,6 +50,14 @@ func (w *Writer) Rescue(cause error) {
 	w.save(append(w.copyUnsynced(), w.unsyncedOf(w.redo.Unsent())...), cause)
 }
 
+// canRescueFlush reports whether Config.Rescue has got the changes of a flush, or has room for them.
+func (w *Writer) canRescueFlush(fl *flush) bool {
+	w.packMu.Lock()
+	isRescued := fl.rescued
+	w.packMu.Unlock()
+	return isRescued || w.canRescue(w.budget.InUse())
+}
+
 // rescueOnce is Rescue, unless an earlier call has covered the changes of fl.
 func (w *Writer) rescueOnce(fl *flush, cause error) {
 	w.packMu.Lock()
@@ -128,7 +136,7 @@ func (w *Writer) copyUnsynced() []Unsynced {
 		}
 		u.OnlyName = len(u.Data) == 0 && !(c.created && u.Attr.Type == fs.TypeRegular)
 		u.Target, u.OldName, u.IsNew = c.target, c.oldName, c.created
-		if u.Attr.Nlink > 0 && (!u.OnlyName || c.named || c.target != "") {
+		if u.Attr.Nlink > 0 && (!u.OnlyName || c.named && !c.created || c.target != "") {
 			files = append(files, u)
 		}
 	}
@@ -177,11 +185,15 @@ func (w *Writer) directoryOf(ino fs.Ino) fs.Ino {
 func (q *journalFlushes) summary() (ctimes map[fs.Ino][]fs.Time, losingNames map[fs.Ino]bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	var batches []*journal.Batch
+	batches := q.batchesLocked()
+	return journal.Ctimes(batches), journal.DirsLosingNames(batches)
+}
+
+func (q *journalFlushes) batchesLocked() (batches []*journal.Batch) {
 	for _, fl := range q.flushes {
 		batches = append(batches, fl.batch)
 	}
-	return journal.Ctimes(batches), journal.DirsLosingNames(batches)
+	return batches
 }
 
 // changes returns the inodes that uncommitted operations create, name or truncate.
@@ -191,7 +203,8 @@ func (q *journalFlushes) changes() map[fs.Ino]journalChange {
 	all := map[fs.Ino]journalChange{}
 	name := func(ino fs.Ino, oldName string) {
 		if c := all[ino]; ino != 0 {
-			if c.named = true; !c.created {
+			c.named = true
+			if !c.created {
 				c.oldName = cmp.Or(c.oldName, oldName)
 			}
 			all[ino] = c

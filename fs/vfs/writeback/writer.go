@@ -63,6 +63,9 @@ type Config struct {
 	// Rescue gets a copy of the unsynced files before the mount drops them, and the reason. It must
 	// not block or call the Writer. It may be nil.
 	Rescue func(files []Unsynced, cause error)
+	// CanRescue reports whether Rescue has room for so many bytes. It may block. If it is nil, Rescue
+	// always has.
+	CanRescue func(bytes int64) bool
 	// LostStores is called when stores to a mapping of a file are lost. The same rules apply.
 	LostStores func(fs.Ino)
 	// ReadLayouts calls write for the bytes that some layouts map. It needs no session.
@@ -118,7 +121,7 @@ func New(cfg Config) *Writer {
 	w.losses, w.dropped.ledger = losses.New(cfg.Ledger), cfg.Ledger
 	w.committer = &committer{shared: s, inodes: w.inodeTable, stages: make(chan struct{}, stagesMax(cfg.DirtyMax)),
 		batch: make(chan struct{}, 1), rescueFlush: w.rescueOnce,
-		rescueRefused: w.rescueFilesOf}
+		rescueRefused: w.rescueFilesOf, mayDrop: w.canRescueFlush}
 	w.flusher = &flusher{shared: s, inodes: w.inodeTable, committer: w.committer}
 	w.syncQueues = newSyncQueues(w.flusher)
 	w.space = &reserver{shared: s, flusher: w.flusher, table: reservation.New(), slots: semaphore.NewWeighted(reserveSlotsMax)}

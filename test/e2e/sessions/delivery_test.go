@@ -147,6 +147,16 @@ var deliveryCases = []deliveryCase{
 			}
 			d.Unmount()
 		}},
+	{name: "WithSymlinks", synced: "mkdir calm busy; echo old >calm/f",
+		unsynced: "ln -s f calm/l; echo new >calm/g; mkdir -m 750 new; ln -s ../calm/f new/l; ln -s f busy/l",
+		check: func(d *delivery) {
+			d.in(d.other, "echo theirs >busy/l; sync busy/l")
+			d.Start(nil)
+			d.awaitRemoval()
+			d.wantFiles("busy/l:theirs calm/f:old calm/g:new")
+			d.in(d.other, `test "$(readlink calm/l new/l busy/l.rescued-* | xargs)" = "f ../calm/f f"; test $(stat -c %a new) = 750`)
+			d.Unmount()
+		}},
 	{name: "AfterAKillBetweenTwoNames", synced: oldDatabase, unsynced: newDatabase,
 		check: func(d *delivery) {
 			d.startUntil("rescue.publish=stop@3")

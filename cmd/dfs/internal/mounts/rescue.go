@@ -250,14 +250,17 @@ func (r *rescueRun) handlePlan(dir string, set *rescue.Set, p *rescue.Plan) (fai
 		progress.Clear()
 	}
 	w := r.cmd.OutOrStdout()
+	saved := savedDir{dir, set.Mount, p.Dir, p.InPlace(), p.Obstacle, nil, p.Notes}
+	for _, f := range p.Files {
+		saved.Files = append(saved.Files, savedFile{f.Path, f.Size, f.State, f.Detail})
+	}
+	for _, l := range p.Symlinks {
+		saved.Files = append(saved.Files, savedFile{l.Path, uint64(len(l.Target)), l.State, fmt.Sprintf("a symlink to %q", l.Target)})
+	}
 	if output.WantsJSON(r.cmd) {
-		saved := savedDir{dir, set.Mount, p.Dir, p.InPlace(), p.Obstacle, nil, p.Notes}
-		for _, f := range p.Files {
-			saved.Files = append(saved.Files, savedFile{f.Path, f.Size, f.State, f.Detail})
-		}
 		return errors.Join(failed, output.WriteJSONLine(w, saved))
 	}
-	for _, f := range p.Files {
+	for _, f := range saved.Files {
 		if err := output.Printf(w, "  %-8s  %q, %d bytes: %s\n", f.State, f.Path, f.Size, f.Detail); err != nil {
 			return errors.Join(failed, err)
 		}

@@ -29,7 +29,8 @@ func TestReaders_ClearNothingForEachOther(t *testing.T) {
 				t.Errorf("reader %d after reader %d: got %v, and then %v", i, first, once, twice)
 			}
 		}
-		if table.Closed(7); table.AnyIncomplete() || len(table.entries) > 0 {
+		table.Closed(7)
+		if table.AnyIncomplete() || len(table.entries) > 0 {
 			t.Error("the table is not empty")
 		}
 	}

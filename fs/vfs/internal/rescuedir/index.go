@@ -19,12 +19,16 @@ const indexName = ".index"
 
 // Index lists the saved files of one user. It is a format: fields may be added, but not changed.
 type Index struct {
-	Mount  string   // the mount point
-	Root   Identity // of its root directory, without a Version
-	Time   time.Time
-	Files  []Saved
-	Others int // lost names, and files that are not saved or have gaps; only the notes have them
-	// Dirs has the directories of Files, by their paths. Older versions wrote none.
+	Mount    string   // the mount point
+	Root     Identity // of its root directory, without a Version
+	Time     time.Time
+	Files    []Saved
+	Symlinks []Symlink
+	// Others counts what only the notes have: lost renames and hard links, and files that are not
+	// saved or have gaps. Renamed has the inodes of the first two.
+	Others  int
+	Renamed []fs.Ino
+	// Dirs has the directories of Files and Symlinks, by their paths. Older versions wrote none.
 	Dirs map[string]baseline.Directory
 	// IsForMounts is set only in the index of a whole Job. It lets a mount deliver the files.
 	// Versions up to 0.5.0 did not set it: they told users to copy the files back themselves.
@@ -58,6 +62,13 @@ type Saved struct {
 	ACL            []byte // the value of fs.XattrACLAccess; empty: none
 }
 
+// Symlink is a new symlink in an Index.
+type Symlink struct {
+	Path   string // from the root of the mount
+	Target string
+	Ino    fs.Ino
+}
+
 // ReadIndex reads the Index in the directory of a user.
 func ReadIndex(dir string) (index Index, err error) {
 	data, err := os.ReadFile(filepath.Join(dir, indexName))
@@ -72,7 +83,9 @@ func (u *userDir) directories() map[string]baseline.Directory {
 	dirOf := func(file string) string { return path.Dir(localName(file)) }
 	partial := map[string]bool{}
 	for _, n := range u.job.Names {
-		partial[dirOf(n.Path)] = true
+		if n.Target == "" || n.UID != u.uid { // a symlink is applied with the files
+			partial[dirOf(n.Path)] = true
+		}
 	}
 	for i := range u.job.Files {
 		if f := &u.job.Files[i]; f.Attr.UID != u.uid { // each user's files are applied separately
@@ -90,11 +103,23 @@ func (u *userDir) directories() map[string]baseline.Directory {
 		d.IsPartial = d.IsPartial || e.Dir.IsPartial || partial[name] || e.tree == "" || e.HasGaps
 		dirs[name] = d
 	}
+	for _, n := range u.names {
+		if _, found := dirs[dirOf(n.Path)]; !found && n.Target != "" {
+			dirs[dirOf(n.Path)] = n.Dir
+		}
+	}
 	return dirs
 }
 
 func (u *userDir) writeIndex() error {
-	index := Index{Mount: u.job.Mount, Root: u.job.Root, Time: u.job.Time, Others: len(u.names), Dirs: u.directories()}
+	index := Index{Mount: u.job.Mount, Root: u.job.Root, Time: u.job.Time, Dirs: u.directories()}
+	for _, n := range u.names {
+		if n.Target == "" {
+			index.Others, index.Renamed = index.Others+1, append(index.Renamed, n.Ino)
+		} else {
+			index.Symlinks = append(index.Symlinks, Symlink{localName(n.Path), n.Target, n.Ino})
+		}
+	}
 	for _, e := range u.entries {
 		if e.tree == "" || e.HasGaps {
 			index.Others++

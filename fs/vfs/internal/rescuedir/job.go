@@ -75,8 +75,10 @@ type WriteAt func(p []byte, off uint64) error
 // else a hard link.
 type Name struct {
 	Path            string
+	Ino             fs.Ino
 	UID             uint32
 	Target, OldName string
+	Dir             baseline.Directory
 }
 
 // Result says what is on the disk.

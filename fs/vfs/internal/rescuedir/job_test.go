@@ -269,7 +269,7 @@ func TestIndex_DescribesEachSavedFile(t *testing.T) {
 		File{Path: "/new", Attr: attr, Data: data, IsNew: true},
 		File{Path: "/old", Attr: attr, Data: data, Committed: 4, ACL: []byte("acl"), KnowsACL: true, OwnCtimes: []fs.Time{6},
 			Fetch: func(context.Context, []fs.Range, WriteAt) error { return fs.ErrUnavailable }})
-	job.Root.Cluster, job.Names = "c", []Name{{Path: "/name"}}
+	job.Root.Cluster, job.Names = "c", []Name{{Path: "/name", Ino: 7}, {Path: "/link", Ino: 8, Target: "to"}}
 	index := must.Get(ReadIndex(filepath.Join(must.Get(job.Save(t.Context())).Dir, "0")))
 	want := []Saved{
 		{Path: "new", Copy: "files/new", Ino: 2, Size: 4, Mode: 0o640, GID: 8, Mtime: 5, Complete: true,
@@ -280,6 +280,9 @@ func TestIndex_DescribesEachSavedFile(t *testing.T) {
 	}
 	if !reflect.DeepEqual(index.Files, want) || index.Others != 1 {
 		t.Errorf("%d others and\n%+v, want 1 and\n%+v", index.Others, index.Files, want)
+	}
+	if !reflect.DeepEqual(index.Symlinks, []Symlink{{"link", "to", 8}}) || !reflect.DeepEqual(index.Renamed, []fs.Ino{7}) {
+		t.Errorf("the symlinks are %+v, and renamed are %v", index.Symlinks, index.Renamed)
 	}
 }
 

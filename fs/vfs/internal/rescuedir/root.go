@@ -15,8 +15,13 @@ import (
 	"dfs/fs/mounttable"
 )
 
-// symlinksMax is the kernel's limit for one path.
-const symlinksMax = 40
+const (
+	// symlinksMax is the kernel's limit for one path.
+	symlinksMax = 40
+	// overheadBytes is what a Job may need besides its data: a block for each file of a full journal,
+	// directories and lists.
+	overheadBytes = 64 << 20
+)
 
 // createRoot makes the directory of the job, in the first of Dirs that works.
 func (j *Job) createRoot() (*os.Root, error) {
@@ -31,8 +36,24 @@ func (j *Job) createRoot() (*os.Root, error) {
 	return nil, errors.Join(errs...)
 }
 
-func (j *Job) createRootIn(dir string) (*os.Root, error) {
-	dir, err := ResolveLocal(dir, j.Mount)
+// HasRoom reports whether a Job with these Dirs and Mount could save so many bytes of data now.
+func HasRoom(dirs []string, mount string, bytes int64) bool {
+	for _, dir := range dirs {
+		parent, err := openParent(dir, mount)
+		if err != nil {
+			continue
+		}
+		defer parent.Close()
+		if unix.Access(parent.Name(), unix.W_OK) == nil {
+			return freeBytes(parent) > uint64(bytes)+overheadBytes
+		}
+	}
+	return false
+}
+
+// openParent opens one of Job.Dirs, which it creates if it must.
+func openParent(dir, mount string) (*os.Root, error) {
+	dir, err := ResolveLocal(dir, mount)
 	if err == nil {
 		err = createDirs(dir)
 	}
@@ -43,10 +64,18 @@ func (j *Job) createRootIn(dir string) (*os.Root, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer parent.Close()
 	if err := checkTrusted(parent); err != nil {
+		return nil, errors.Join(err, parent.Close())
+	}
+	return parent, nil
+}
+
+func (j *Job) createRootIn(dir string) (*os.Root, error) {
+	parent, err := openParent(dir, j.Mount)
+	if err != nil {
 		return nil, err
 	}
+	defer parent.Close()
 	name := j.Time.UTC().Format("2006-01-02T15-04-05Z-") + strings.ToLower(rand.Text()[:8])
 	// Other users stay out. A directory in the mount may keep an owner from a file, now or later.
 	if err := parent.Mkdir(name, 0o700); err != nil {
