@@ -378,3 +378,28 @@ func TestQuota_WithoutTheMarginAMoveTakesNoRoomOfAcceptedData(t *testing.T) {
 		h.mustFlush(t)
 	})
 }
+
+func TestMoveOver_FarAboveAQuotaTearsNoReader(t *testing.T) {
+	runInFakeTime(t, "open", func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}})
+		gateway, reader := w.leased(t, Config{}), w.leased(t, Config{})
+		old := reader.createWith("f", pattern(1, 10_000))
+		must.Succeed(t, reader.Sync(ctxT(t)))
+		w.setQuota(t, "", 0, fs.Limits{Bytes: 100})
+		gateway.knows()
+		upload := func() error {
+			h := must.Get(gateway.TmpfileFor(ctxT(t), Caller{}, fs.RootIno, 0o600, old.Ino()))
+			defer h.Release()
+			must.Succeed(t, h.Announce(ctxT(t), Upload{Length: 5000, Replaces: gateway.entryOf("f").Attr}))
+			h.mustWrite(t, pattern(2, 5000), 0)
+			_, err := h.MoveOver(ctxT(t), gateway.entryOf("f"), "temp", Metadata{})
+			return err
+		}
+		mustBeErr(t, upload(), fs.ErrQuota)
+		old.mustBe(t, pattern(1, 10_000))
+		old.Release()
+		time.Sleep(5 * time.Second) // a keepalive reports the close
+		must.Succeed(t, upload())
+		reader.open("f", 0).mustBe(t, pattern(2, 5000))
+	})
+}

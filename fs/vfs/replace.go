@@ -214,7 +214,7 @@ func (h *Handle) MoveOver(ctx context.Context, dst Entry, temp string, m Metadat
 	ctx = h.f.client.Begin(ctx)
 	if !staysInPlace(&dst.Attr) {
 		a, err := h.renameOver(ctx, dst, temp, m)
-		if !slices.Contains(keepsInode, fs.CodeOf(err)) {
+		if !h.f.mayOverwriteAfter(ctx, err, dst.Attr.Ino) {
 			return a, h.orLost(ctx, err)
 		}
 	}
@@ -254,7 +254,7 @@ func (f *FS) MoveOverFrom(ctx context.Context, dst, from Entry, aside string, m 
 	ctx = f.client.Begin(ctx)
 	if !staysInPlace(&dst.Attr) && from.Attr.Nlink == 1 && from.Attr.Ino != dst.Attr.Ino {
 		a, err := f.renameOver(ctx, from, dst, m)
-		if !slices.Contains(keepsInode, fs.CodeOf(err)) {
+		if !f.mayOverwriteAfter(ctx, err, dst.Attr.Ino) {
 			return a, err
 		}
 	}
@@ -279,8 +279,19 @@ func explainTooLarge(err error) error {
 	return err
 }
 
-// keepsInode has the refusals of renameOver after which the content may still be replaced in place.
-var keepsInode = []fs.Code{fs.CodeAccess, fs.CodePermission, fs.CodeQuota, fs.CodeCrossDevice}
+// mayOverwriteAfter reports whether the content of a file may be replaced in place after an error of
+// renameOver. A quota counts a replaced file while it is open, and that is no reason to tear its
+// readers' content.
+func (f *FS) mayOverwriteAfter(ctx context.Context, err error, ino fs.Ino) bool {
+	switch fs.CodeOf(err) {
+	case fs.CodeAccess, fs.CodePermission, fs.CodeCrossDevice:
+		return true
+	case fs.CodeQuota:
+		isOpen, err := f.isOpenElsewhere(ctx, ino)
+		return err == nil && !isOpen
+	}
+	return false
+}
 
 // renameOver gives a file the name of dst, and all attributes that dst would keep if its content were
 // replaced, in one transaction. A file without a name gets that of from first.

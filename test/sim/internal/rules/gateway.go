@@ -56,6 +56,9 @@ func (s *step) upload() {
 	}
 	a, err := h.MoveOver(s.ctx, old, "temp", vfs.Metadata{})
 	s.judge(err, "move %d over %d", h.Ino(), n.ino)
+	if s.isOverQuota(n) { // it may have no room for the old file, and nobody has that open
+		renames = renames && a.Ino == h.Ino()
+	}
 	if (a.Ino == h.Ino()) != renames {
 		s.cfg.Failf("an upload over inode %d with %d names has given inode %d", n.ino, n.links(), a.Ino)
 	}

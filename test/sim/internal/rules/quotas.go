@@ -70,6 +70,17 @@ func (r *Run) exceeded(before []*node, after ...*node) (list []reason) {
 	return list
 }
 
+// isOverQuota reports whether a file counts for a quota whose bytes are exceeded already.
+func (r *Run) isOverQuota(n *node) bool {
+	all := r.root.all()
+	for id, limit := range r.quotas(all) {
+		if limit.Bytes > 0 && usage(id, []*node{n}).Inodes > 0 && usage(id, all).Bytes > limit.Bytes {
+			return true
+		}
+	}
+	return false
+}
+
 // recharges adds the refusals of quotas for a change of nodes, and charges those for a new node.
 func (s *step) recharges(before []*node, after ...*node) {
 	for _, r := range s.exceeded(before, after...) {
