@@ -48,7 +48,8 @@ type Losses struct {
 func (l Losses) String() string {
 	quoted := make([]string, len(l.Paths))
 	for i, path := range l.Paths {
-		if quoted[i] = fmt.Sprintf("%q", path); l.Copies[path] != "" {
+		quoted[i] = fmt.Sprintf("%q", path)
+		if l.Copies[path] != "" {
 			quoted[i] += fmt.Sprintf(" (a conflict; this mount's version is %q)", l.Copies[path])
 		}
 	}
@@ -79,7 +80,8 @@ func (f *handler) noteLoss(ino fs.Ino, err error) {
 		if c.Name.Dir != 0 {
 			path = strings.TrimSuffix(f.pathOf(c.Name.Dir), "/") + "/" + c.Name.Name
 		}
-		if copyName = c.Copy; c.StandIn != "" {
+		copyName = c.Copy
+		if c.StandIn != "" {
 			copyName = "/" + c.StandIn + "/" + c.Copy
 		}
 	}

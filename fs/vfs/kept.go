@@ -31,7 +31,8 @@ func (k *keptHandles) add(record *ledger.Handle, h Kept) {
 	if k.handles == nil {
 		k.handles = map[*ledger.Handle]Kept{}
 	}
-	if k.handles[record] = h; record.LostStores {
+	k.handles[record] = h
+	if record.LostStores {
 		k.lostStores = append(k.lostStores, record)
 	}
 }

@@ -46,7 +46,8 @@ func (m *mount) contents(dir fs.Ino) map[string]string {
 			continue
 		}
 		a := must.Get(m.Lookup(ctxT(m.t), dir, name))
-		if name = conflictMark.ReplaceAllString(name, "!"); a.IsDir() {
+		name = conflictMark.ReplaceAllString(name, "!")
+		if a.IsDir() {
 			all[name+"/"] = ""
 			for path, content := range m.contents(a.Ino) {
 				all[name+"/"+path] = content
@@ -210,7 +211,8 @@ func TestCrash_LeavesAFileAsProgramsHaveSeenIt(t *testing.T) {
 			span := []int{3000, 300_000, 2 * fs.BlobMax}[seed%3]
 			for i := range 60 {
 				set := fs.Setattr{Size: uint64(r.IntN(span)), Mode: uint32(r.IntN(0o1000)), Mtime: fs.Time(i)}
-				if set.Set = []fs.SetMask{fs.SetSize, fs.SetMode, fs.SetMtime, 11: 0}[r.IntN(12)]; set.Set != 0 {
+				set.Set = []fs.SetMask{fs.SetSize, fs.SetMode, fs.SetMtime, 11: 0}[r.IntN(12)]
+				if set.Set != 0 {
 					must.Get(a.Setattr(ctxT(t), h.Ino(), set))
 				} else {
 					h.mustWrite(t, pattern(i, 1+r.IntN(span/4)), uint64(r.IntN(span)))
@@ -511,7 +513,8 @@ func TestInterruptedCall_IsKnownToHaveTakenEffectOrNot(t *testing.T) {
 				if (effect != nil) != c.isDone || (err == nil) != c.isDone || c.isDone && effect.Ino != moved.Ino {
 					t.Errorf("the effect is %+v; the new name: %v", effect, err)
 				}
-				if a.Answered(8); len(a.redo.Requests()) > 0 {
+				a.Answered(8)
+				if len(a.redo.Requests()) > 0 {
 					t.Error("the receipt stays")
 				}
 			})

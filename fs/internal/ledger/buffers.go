@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Buffers are where read(2) puts the rest of a request that is longer than a Request. So the
-// process after a crash can serve it. All buffers of a mount have one size. The zero value is
+// Buffers hold the part of a FUSE request that does not fit into a Request, so that the next
+// process can serve it after a crash. All buffers of a mount have one size. The zero value is
 // private.
 type Buffers struct {
 	file   *file          // nil: the buffers are private

@@ -40,7 +40,8 @@ func TestHeap_GivesEachProcessTheItemsThatAreLeft(t *testing.T) {
 func TestLog_CountsForTheProcessAfterOneThatHasNotTakenOver(t *testing.T) {
 	l := ok(New())
 	defer l.Close()
-	if l = next(t, l); l.IsLogged() {
+	l = next(t, l)
+	if l.IsLogged() {
 		t.Fatal("the first process has kept no log")
 	}
 	l.SetLogged()

@@ -159,7 +159,8 @@ func (l *Ledger) Load() error {
 	if err := l.Heap.load(); err != nil {
 		return err
 	}
-	if l.isLogged = l.LoggedFor.Load() > l.Process.Load(); l.isLogged {
+	l.isLogged = l.LoggedFor.Load() > l.Process.Load()
+	if l.isLogged {
 		l.LoggedFor.Store(l.Process.Load() + 2) // this process may die before it has taken over
 	}
 	l.Process.Add(1)

@@ -45,7 +45,8 @@ func TestJournal_KeepsAnInodeUntilItsLastBatchHasEnded(t *testing.T) {
 	if s.commitBatch(first); s.Pending(inoNew) != second {
 		t.Fatal("the second batch is forgotten")
 	}
-	if s.EndBatch(second); s.Pending(inoNew) != nil || len(s.batches) > 0 {
+	s.EndBatch(second)
+	if s.Pending(inoNew) != nil || len(s.batches) > 0 {
 		t.Error("a batch that has ended stays")
 	}
 }

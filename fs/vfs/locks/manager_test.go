@@ -10,7 +10,8 @@ func TestLostLock_IsRecordedForTheNextProcess(t *testing.T) {
 	var h Handle
 	var record ledger.Handle
 	h.Record(&record)
-	if h.LoseLock(); !record.State.Failed.Load() {
+	h.LoseLock()
+	if !record.State.Failed.Load() {
 		t.Error("the ledger says that the handle works")
 	}
 }

@@ -212,7 +212,8 @@ func TestOldPage_KeepsItsStoresAroundTheNewestCall(t *testing.T) {
 func TestNextProcess_KnowsTheTwinsAndTheStalePages(t *testing.T) {
 	m, next := NewFiles(), NewFiles()
 	readPage(m, 0, Read{})
-	if next.Restore(nil, &m.Save()[0], false); !next.MayBeStale(5) {
+	next.Restore(nil, &m.Save()[0], false)
+	if !next.MayBeStale(5) {
 		t.Error("the page without a lease counts as current")
 	}
 	wantChanged(t, next, ones(1))

@@ -55,7 +55,8 @@ func (b *base) noteAccepted(s Step, after *fs.Attr) {
 		b.setName(e.Names[0])
 	}
 	if i := slices.Index(s.Was[:], b.Ino); i >= 0 {
-		if b.IsUnnamed = after.Nlink == 0; b.Name.Dir == 0 {
+		b.IsUnnamed = after.Nlink == 0
+		if b.Name.Dir == 0 {
 			b.setName(e.Names[i])
 		}
 	}
@@ -113,7 +114,8 @@ func (l *Log) followName(s Step) {
 	case *fs.Link:
 		set(op.Ino, op.Parent, op.Name)
 	case *fs.Rename:
-		if set(s.Was[0], op.NewParent, op.NewName); op.Flags&fs.RenameExchange != 0 {
+		set(s.Was[0], op.NewParent, op.NewName)
+		if op.Flags&fs.RenameExchange != 0 {
 			set(s.Was[1], op.Parent, op.Name)
 		}
 	}
@@ -153,7 +155,8 @@ func (l *Log) Guard(locked []fs.Ino) {
 	dirs := map[fs.Ino]bool{}
 	for _, ino := range locked {
 		var name ledger.Name
-		if l.ledger.Name(ino, &name); name.Dir != 0 {
+		l.ledger.Name(ino, &name)
+		if name.Dir != 0 {
 			dirs[name.Dir] = true
 		}
 	}

@@ -197,6 +197,9 @@ func (d *delivery) examineRename(ctx context.Context, s *step, op *fs.Rename) (i
 		if place := d.places[to]; place.Dir != 0 {
 			d.conflict(s, d.describe(to, place))
 		}
+		if place := d.places[from]; place.Dir != 0 && isExchange {
+			d.report(Report{Ino: s.Was[1], OfData: d.bases[s.Was[1]].Type == fs.TypeRegular, Err: d.describe(from, place)})
+		}
 		return false, nil
 	}
 	s.Was[1] = 0

@@ -68,8 +68,8 @@ func (d *delivery) freePlace(ctx context.Context, name fs.Name, b *ledger.Base) 
 	return d.freeName(ctx, dir.Ino, name.Name)
 }
 
-// standIn is a directory at the root of the mount, for the files that one user has in a directory
-// that is gone.
+// standIn identifies a directory that replaces a removed one, for the files of one user. The
+// delivery creates it at the root of the mount.
 type standIn struct {
 	gone  fs.Ino
 	owner uint32

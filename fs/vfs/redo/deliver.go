@@ -243,7 +243,8 @@ func (d *delivery) resolveDoubts(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if results[id] = result; result != nil && len(result.Results) == 0 {
+		results[id] = result
+		if result != nil && len(result.Results) == 0 {
 			blind = append(blind, sent[id]...)
 		}
 	}
@@ -303,7 +304,8 @@ func (d *delivery) nextBatch(size int) []*step {
 			otherBytes += s.bytes
 		}
 		if isData && write.Extents[0].End() > fs.InlineMax && !d.cluster.MayShareBlobs() {
-			if inBlob = cmp.Or(inBlob, write.Ino); inBlob != write.Ino {
+			inBlob = cmp.Or(inBlob, write.Ino)
+			if inBlob != write.Ino {
 				break
 			}
 		}
@@ -389,7 +391,8 @@ func (d *delivery) committed(steps []*step, results []fs.Result) {
 				// The result of a new name would make the rights that others have given to a
 				// directory look like old ones.
 				isAboutOthers := d.isLate && b.Type == fs.TypeDir && !b.IsNew && !changesRights(s.Op)
-				if b.IsNew = false; a != nil && !b.IsForeign && !isAboutOthers {
+				b.IsNew = false
+				if a != nil && !b.IsForeign && !isAboutOthers {
 					b.learn(a)
 				}
 			})

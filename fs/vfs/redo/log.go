@@ -144,7 +144,8 @@ func (l *Log) add(request Request, e *Entry, steps []Step, by fs.Actor, data []b
 	e.item = l.ledger.Heap.Prepare(ledger.KindChange, encode(steps, by), data)
 	effect := Effect{Ino: steps[0].subject(), Replaced: steps[0].Was[1], Bytes: len(data)}
 	r := l.promise(request, effect, e.item.Number(), fs.TxID{}, 0)
-	if e.item.Publish(); r != nil {
+	e.item.Publish()
+	if r != nil {
 		r.Item.Store(0)
 	}
 }

@@ -130,7 +130,8 @@ func (l *Log) ResolveReceipts(ctx context.Context, cluster Cluster) error {
 		if r != nil && result != nil {
 			l.settle(r, result)
 		}
-		if l.receiptsMu.Unlock(); result == nil {
+		l.receiptsMu.Unlock()
+		if result == nil {
 			l.Answered(request)
 		}
 	}

@@ -26,7 +26,8 @@ func (d *droppedFiles) add(ino fs.Ino) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.note(ino)
-	if d.records = append(d.records, d.ledger.AddChange(ino, true)); len(d.records) > droppedRecordsMax {
+	d.records = append(d.records, d.ledger.AddChange(ino, true))
+	if len(d.records) > droppedRecordsMax {
 		d.ledger.Changes.Remove(d.records[0])
 		d.records = d.records[1:]
 	}

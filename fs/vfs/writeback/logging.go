@@ -98,7 +98,8 @@ func (n *Inode) logPending(request redo.Request) {
 		return
 	}
 	old := l.attr
-	if l.attr, l.attrOf = nil, n.pending; n.pending != nil {
+	l.attr, l.attrOf = nil, n.pending
+	if n.pending != nil {
 		l.attr = n.w.redo.AddAttr(request, n.committedAttr(), *n.pending, n.rightsBy)
 	}
 	n.w.redo.Remove(old)

@@ -123,6 +123,9 @@ func (n *Inode) acquire(ctx context.Context) (s *session.Session, done func(), e
 			return s, done, nil
 		}
 		done()
+		if _, err := n.w.client.SessionFor(ctx); err != nil { // the leases outlast their session for a moment
+			return nil, nil, fs.Unavailable(err)
+		}
 	}
 }
 

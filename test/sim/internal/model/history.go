@@ -44,8 +44,8 @@ type Call struct {
 	// Delivered is Committed for a call whose session has ended before. Other mounts have not seen
 	// its names until then.
 	Delivered Moment
-	// MayBeNeedless says that others may have made the same change of names before it could be
-	// delivered.
+	// MayBeNeedless says that the call has changed no name, or that others may have made the same
+	// change before it could be delivered.
 	MayBeNeedless bool
 }
 

@@ -112,7 +112,8 @@ func (w *world) noteLateNames(now *model.Call, op fs.Op, r *fs.Result) {
 		if isOntoItself(op, r) {
 			return
 		}
-		if after[1] = r.Attr.Ino; op.Flags&fs.RenameExchange != 0 {
+		after[1] = r.Attr.Ino
+		if op.Flags&fs.RenameExchange != 0 {
 			after[0] = r.Replaced.Ino
 		}
 	}
@@ -167,7 +168,7 @@ func (m *mount) describeLateness() {
 				continue
 			}
 			// Others may have removed a name, too, or have given it to the same file.
-			k.MayBeNeedless = k.created == 0 && len(k.inodes) > 0 && m.isContested(l, k.inodes...)
+			k.MayBeNeedless = k.MayBeNeedless || k.created == 0 && len(k.inodes) > 0 && m.isContested(l, k.inodes...)
 			for _, ino := range append(k.inodes, k.ino) {
 				if ino != 0 && !inodes[ino] {
 					inodes[ino] = true

@@ -220,7 +220,8 @@ func (m *mount) noteLoss(ino fs.Ino, err error) {
 	oldest := m.calls[i]
 	causes := m.history.Causes[m.id]
 	if errors.As(err, new(*vfs.Conflict)) {
-		if m.Reached[conflictReported]++; !m.mayConflict() {
+		m.Reached[conflictReported]++
+		if !m.mayConflict() {
 			m.failf("false conflict: nothing was in the way of mount %s for inode %d: %v", m.link.Name, ino, err)
 		}
 	} else if len(causes) == 0 || !m.mayLose(ino, fs.CodeOf(err), oldest) {

@@ -183,6 +183,7 @@ func (c *caller) renameIf(guards vfs.Guards, from, to fs.Name, way int) {
 	r, err := c.proc.RenameOp(k.ctx, guards, op)
 	if c.end(k, err) {
 		c.reached[r.Attr.Ino] = to
+		k.MayBeNeedless = c.stamps[r.Parent.Ctime] != k // both names are of one file
 	}
 	c.history.Names(&k.Call, func(t *model.Tree) {
 		if k.OK() {

@@ -160,7 +160,8 @@ func (a *accepted) interfere(c *contest) {
 		}
 		way = removesDir
 	}
-	if c.names[name] = true; now[name] != nil {
+	c.names[name] = true
+	if now[name] != nil {
 		c.inodes[now[name].ino] = true
 	}
 	a.changeElsewhere(c, name, way)

@@ -116,7 +116,8 @@ func (a *accepted) serve(process *vfs.FS, conn *cluster.Conn) {
 
 // now is the wall clock of both mounts. It returns no time twice.
 func (a *accepted) now() time.Time {
-	if a.wall = a.wall.Add(1); a.wall.Before(time.Now()) {
+	a.wall = a.wall.Add(1)
+	if a.wall.Before(time.Now()) {
 		a.wall = time.Now()
 	}
 	return a.wall
@@ -128,7 +129,8 @@ func (a *accepted) call(what string, do func() error, isDone func() bool) {
 	for {
 		conn := a.worker.awaitProcess()
 		err := do()
-		if a.Notef("%s: %v", what, err); !conn.Dead {
+		a.Notef("%s: %v", what, err)
+		if !conn.Dead {
 			a.Must("wrongly refused: "+what, err)
 			return
 		}
@@ -142,7 +144,8 @@ func (a *accepted) call(what string, do func() error, isDone func() bool) {
 func (a *accepted) inoAt(name fs.Name) (ino fs.Ino) {
 	a.call(fmt.Sprint("lookup ", name), func() error {
 		found, err := a.worker.Lookup(a.worker.ctx, name.Dir, name.Name)
-		if ino = found.Ino; errors.Is(err, fs.ErrNotExist) {
+		ino = found.Ino
+		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		return err
@@ -168,7 +171,8 @@ func (a *accepted) onFile(step func(*node)) func() {
 		for n := range a.handles {
 			files = append(files, n)
 		}
-		if slices.SortFunc(files, byIno); len(files) > 0 {
+		slices.SortFunc(files, byIno)
+		if len(files) > 0 {
 			step(workout.Pick(a.Run, files...))
 		}
 	}
@@ -240,7 +244,8 @@ func (a *accepted) add(name fs.Name, typ fs.FileType) {
 func (a *accepted) change(n *node, setsMtime bool, what string, do func() error) {
 	began := fs.TimeOf(a.now())
 	a.call(fmt.Sprintf("inode %d: %s", n.ino, what), do, nil)
-	if a.note(nil, n); setsMtime {
+	a.note(nil, n)
+	if setsMtime {
 		n.mtimeMin, n.mtimeMax = began, fs.TimeOf(a.now())
 	}
 }
@@ -326,7 +331,8 @@ func (a *accepted) rename() {
 	a.call(fmt.Sprint("rename ", from, to, flags),
 		func() error { return a.worker.Rename(a.worker.ctx, from.Dir, from.Name, to.Dir, to.Name, flags) },
 		func() bool { return a.inoAt(to) == moved.ino })
-	if a.tree[to], a.tree[from] = moved, replaced; flags == 0 {
+	a.tree[to], a.tree[from] = moved, replaced
+	if flags == 0 {
 		delete(a.tree, from)
 	}
 	a.note([]fs.Name{from, to}, moved, replaced)
@@ -390,7 +396,8 @@ func (a *accepted) toggleLock(n *node) {
 		state, err = h.Lock(a.worker.ctx, wholeFile, true)
 		return err
 	}, nil)
-	if a.locked = n; state != fs.LockGranted {
+	a.locked = n
+	if state != fs.LockGranted {
 		a.Failf("locks: the lock on inode %d ends with the state %d", n.ino, state)
 	}
 }
@@ -411,7 +418,8 @@ func (a *accepted) watch() {
 	a.Must("wrongly refused: open", err)
 	defer h.Release()
 	p := make([]byte, len(want.bytes)+1)
-	if p = p[:must.Get(h.Read(a.Ctx, p, 0))]; !bytes.Equal(p, want.bytes) {
+	p = p[:must.Get(h.Read(a.Ctx, p, 0))]
+	if !bytes.Equal(p, want.bytes) {
 		a.Failf("accepted work: another mount reads other bytes of inode %d: %s", want.ino, difference(p, want.bytes))
 	}
 	if want == a.locked && must.Get(h.Lock(a.Ctx, wholeFile, false)) != fs.LockBusy {

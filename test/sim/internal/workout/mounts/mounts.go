@@ -59,7 +59,8 @@ func (s *site) addMount(cfg vfs.Config, open func(context.Context, vfs.Config, f
 	m.cfg.Mount.Path, m.cfg.Logger, m.conn = "/"+m.link.Name, s.Env.Logger(m.link.Name), s.cluster.Connect(m.link)
 	m.ctx, m.cancel = context.WithCancel(s.Ctx)
 	m.FS = must.Get(open(s.Ctx, m.cfg, m.conn, m.conn))
-	if m.SetKernel(m.kernel); m.Ledger().IsShared() {
+	m.SetKernel(m.kernel)
+	if m.Ledger().IsShared() {
 		m.ledger = supervisor.Hold(m.FS)
 	}
 	s.mounts = append(s.mounts, m)
@@ -146,7 +147,8 @@ func (m *mount) kill() {
 func (m *mount) takeOver() {
 	before, conn := m.ledger.Predecessor(), m.site.cluster.Connect(m.link)
 	process := must.Get(vfs.Continue(m.site.Ctx, m.cfg, conn, conn, before))
-	if process.SetKernel(m.kernel); m.onStart != nil {
+	process.SetKernel(m.kernel)
+	if m.onStart != nil {
 		m.onStart(process, conn)
 	}
 	for i, kept := range process.Resume(before, 1) {

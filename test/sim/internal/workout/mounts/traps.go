@@ -65,7 +65,8 @@ func (a *accepted) arm(traps []trap) {
 	if len(a.traps) > 0 && a.traps[0].timer != nil {
 		a.traps[0].timer.Stop()
 	}
-	if a.traps = traps; len(traps) > 0 && traps[0].failpoint == "" {
+	a.traps = traps
+	if len(traps) > 0 && traps[0].failpoint == "" {
 		t := &traps[0]
 		t.timer = time.AfterFunc(t.after, func() {
 			if len(a.traps) > 0 && t == &a.traps[0] {
@@ -102,7 +103,8 @@ func (a *accepted) atFailpoint(name string) error {
 	if len(a.traps) == 0 || a.traps[0].failpoint != name {
 		return nil
 	}
-	if a.traps[0].skips--; a.traps[0].skips >= 0 {
+	a.traps[0].skips--
+	if a.traps[0].skips >= 0 {
 		return nil
 	}
 	a.Notef("at %s", name)

@@ -125,7 +125,8 @@ func (a *accepted) committed() tree {
 			if n == nil {
 				n = a.stored(e.Attr.Ino)
 			}
-			if t[fs.Name{Dir: dirs[0], Name: e.Name}] = n; n.isDir {
+			t[fs.Name{Dir: dirs[0], Name: e.Name}] = n
+			if n.isDir {
 				dirs = append(dirs, n.ino)
 			}
 		}
