@@ -154,7 +154,16 @@ type Base struct {
 	Mode    LeaseMode
 	Version uint64 // 0: the inode is new, or the mount does not know
 	IsNew   bool   // the mount has created it, and does not know that to be committed
+
+	// Names is set if the inode is a directory in which the work only adds and removes these names.
+	// Others may then have changed its other names, as long as its rules are the same; see
+	// state.Partial.RulesOf.
+	Names []string
+	Rules uint64
 }
+
+// BaseNamesMax bounds the Names of all bases of a Work.
+const BaseNamesMax = 1 << 16
 
 // Stream connects a session with the leader. The mount sends keepalives and receives events. One
 // goroutine may call Send while another one calls Recv.

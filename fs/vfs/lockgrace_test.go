@@ -115,3 +115,51 @@ func TestLockNote_LosesTheFilesThatAreClosed(t *testing.T) {
 		}
 	})
 }
+
+func TestLock_OutlivesASilenceInWhichOthersChangeOtherNames(t *testing.T) {
+	create := func(name string) func(*mount, fs.Ino) {
+		return func(m *mount, dir fs.Ino) { m.mustMake(dir, name, fs.TypeRegular) }
+	}
+	for name, c := range map[string]struct {
+		meanwhile func(m *mount, dir fs.Ino)
+		keeps     bool
+	}{
+		"another name":  {create("theirs"), true},
+		"the same name": {create("ours"), false},
+		"a chmod": {func(m *mount, dir fs.Ino) {
+			must.Get(m.Setattr(ctxT(m.t), dir, fs.Setattr{Set: fs.SetMode, Mode: 0o700}))
+		}, false},
+	} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			w, cfg := newWorld(t, memleader.Config{Expires: true}), Config{Boottime: uptime, Hard: true}
+			other := w.leased(t, cfg)
+			dir := other.mkdir(fs.RootIno, "dir")
+			locked := other.mustMake(dir, "locked", fs.TypeRegular)
+			must.Succeed(t, other.Sync(ctxT(t)))
+			cfg.Mount = fs.Mount{Path: "/mnt", Courteous: true}
+			holder := w.leased(t, cfg)
+			_, h, _, err := holder.Open(ctxT(t), locked, rw)
+			must.Succeed(t, err)
+			defer h.Release()
+			mustLock(t, h, contestedLock, fs.LockGranted)
+			ours := holder.mustMake(dir, "ours", fs.TypeRegular)
+
+			holder.sw.set("*", fs.ErrUnavailable)
+			time.Sleep(15 * time.Second)
+			c.meanwhile(other, dir)
+			must.Succeed(t, other.Sync(ctxT(t)))
+			holder.sw.set("*", nil)
+			must.Happen(t, waitMax, "the mount is back", holder.cache.Valid)
+
+			if lost := h.LockLost(); (lost == nil) != c.keeps {
+				t.Fatalf("the loss of the lock is %v", lost)
+			}
+			if !c.keeps {
+				_ = holder.Sync(ctxT(t)) // takes the error of the conflict
+			} else {
+				must.Get(holder.Lookup(ctxT(t), dir, "theirs"))
+				other.mustFind(dir, "ours", ours)
+			}
+		})
+	}
+}

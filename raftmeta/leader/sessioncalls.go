@@ -124,8 +124,12 @@ func (l *Leader) AllocInos(ctx context.Context, s fs.Session, count int) (fs.Ino
 // Attach implements fs.Sessions. A session has one stream: a new one ends the one before. The first
 // keepalive on it completes the list of pins; see completePins.
 func (l *Leader) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Stream, error) {
-	pins := held.Pins
-	if len(pins) > pinsMax || len(held.Leases) > fs.ManyLeasesMax || len(held.Work.Bases) > fs.LeasesMax {
+	pins, names := held.Pins, 0
+	for _, b := range held.Work.Bases {
+		names += len(b.Names)
+	}
+	if len(pins) > pinsMax || len(held.Leases) > fs.ManyLeasesMax || len(held.Work.Bases) > fs.LeasesMax ||
+		names > fs.BaseNamesMax {
 		return nil, fmt.Errorf("attach with %d pins and %d leases: %w", len(pins), len(held.Leases), fs.ErrTooLarge)
 	}
 	t := l.sessions

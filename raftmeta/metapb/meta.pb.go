@@ -3358,6 +3358,8 @@ type Base struct {
 	Mode          uint32                 `protobuf:"varint,2,opt,name=mode,proto3" json:"mode,omitempty"`
 	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	IsNew         bool                   `protobuf:"varint,4,opt,name=is_new,json=isNew,proto3" json:"is_new,omitempty"`
+	Names         [][]byte               `protobuf:"bytes,5,rep,name=names,proto3" json:"names,omitempty"`
+	Rules         uint64                 `protobuf:"fixed64,6,opt,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3418,6 +3420,20 @@ func (x *Base) GetIsNew() bool {
 		return x.IsNew
 	}
 	return false
+}
+
+func (x *Base) GetNames() [][]byte {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *Base) GetRules() uint64 {
+	if x != nil {
+		return x.Rules
+	}
+	return 0
 }
 
 // Beat is a keepalive.
@@ -10873,12 +10889,14 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"suspension\x18\x06 \x01(\x04R\n" +
 	"suspension\x12'\n" +
 	"\x05bases\x18\a \x03(\v2\x11.dfs.meta.v1.BaseR\x05bases\x12\x16\n" +
-	"\x06locked\x18\b \x03(\x04R\x06locked\"]\n" +
+	"\x06locked\x18\b \x03(\x04R\x06locked\"\x89\x01\n" +
 	"\x04Base\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x15\n" +
-	"\x06is_new\x18\x04 \x01(\bR\x05isNew\"\xd3\x04\n" +
+	"\x06is_new\x18\x04 \x01(\bR\x05isNew\x12\x14\n" +
+	"\x05names\x18\x05 \x03(\fR\x05names\x12\x14\n" +
+	"\x05rules\x18\x06 \x01(\x06R\x05rules\"\xd3\x04\n" +
 	"\x04Beat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06unpins\x18\x02 \x03(\x04R\x06unpins\x12\x12\n" +

@@ -89,10 +89,12 @@ func fromNotice(n *metapb.Notice) fs.Event {
 }
 
 func toBase(b fs.Base) *metapb.Base {
-	return &metapb.Base{Ino: uint64(b.Ino), Mode: uint32(b.Mode), Version: b.Version, IsNew: b.IsNew}
+	return &metapb.Base{Ino: uint64(b.Ino), Mode: uint32(b.Mode), Version: b.Version, IsNew: b.IsNew,
+		Names: each(b.Names, func(name string) []byte { return []byte(name) }), Rules: b.Rules}
 }
 
 func fromBase(b *metapb.Base) fs.Base {
 	return fs.Base{Ino: fs.Ino(b.GetIno()), Mode: fs.LeaseMode(min(b.GetMode(), uint32(fs.LeaseExclusive))),
-		Version: b.GetVersion(), IsNew: b.GetIsNew()}
+		Version: b.GetVersion(), IsNew: b.GetIsNew(),
+		Names: each(b.GetNames(), func(name []byte) string { return string(name) }), Rules: b.GetRules()}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"slices"
 
 	"dfs/fs"
@@ -59,8 +60,64 @@ func (v View) isCurrent(s *SessionRecord, b fs.Base, own fs.Attr) (bool, error) 
 	if err != nil || s.Suspension == 0 {
 		return now.Version == max(b.Version, own.Version), err
 	}
-	i, err := record.ReadInode(v.r, b.Ino)
+	if isUnchanged, err := v.isUnchanged(s, b.Ino); isUnchanged || err != nil || len(b.Names) == 0 {
+		return isUnchanged, err
+	}
+	return v.hasOnlyOtherNamesChanged(s, b)
+}
+
+func (v View) isUnchanged(s *SessionRecord, ino fs.Ino) (bool, error) {
+	i, err := record.ReadInode(v.r, ino)
 	return i != nil && i.ChangedAfter < s.Suspension, err
+}
+
+// hasOnlyOtherNamesChanged reports whether others have left the rules and the names of a base
+// alone. An inode changes whenever it gets or loses a name. So a name that refers to an unchanged
+// inode is unchanged. If others have removed one of the names, the base of its inode fails.
+func (v View) hasOnlyOtherNamesChanged(s *SessionRecord, b fs.Base) (bool, error) {
+	seen := NewPartial() // as the mount would see the directory now
+	records, err := v.As(s).InodeRecords(b.Ino)
+	if err == nil {
+		err = seen.Learn(records, func(fs.Ino, bool) bool { return true })
+	}
+	if err != nil || b.Rules == 0 || seen.RulesOf(b.Ino) != b.Rules {
+		return false, err
+	}
+	for _, name := range b.Names {
+		a, err := v.As(s).Lookup(b.Ino, name)
+		switch fs.CodeOf(err) {
+		case fs.CodeNotExist:
+			continue
+		case fs.CodeAccess, fs.CodeNotDir, fs.CodeInvalid, fs.CodeNameTooLong:
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		if isUnchanged, err := v.isUnchanged(s, a.Ino); !isUnchanged {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// RulesOf returns a checksum of all that decides whether the names in a directory may be changed,
+// and what new inodes there inherit. It returns 0 if a record is missing.
+func (p *Partial) RulesOf(dir fs.Ino) uint64 {
+	i := p.inodes[dir]
+	if i == nil {
+		return 0
+	}
+	sum := fnv.New64a()
+	fmt.Fprintln(sum, i.Nlink > 0, i.Mode, i.UID, i.GID, uint64(i.Parent), uint64(i.Tree))
+	for _, name := range []string{fs.XattrACLAccess, fs.XattrACLDefault, fs.XattrInodeFlags} {
+		value, err := NewView(p).Getxattr(dir, name)
+		if err != nil && !errors.Is(err, fs.ErrNoXattr) {
+			return 0
+		}
+		fmt.Fprintf(sum, "%q", value)
+	}
+	return sum.Sum64()
 }
 
 // ownChanges returns the newest attributes in the stored results of a session. Their replies may be

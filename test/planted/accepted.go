@@ -3,7 +3,7 @@ package main
 // acceptedFaults lose work that a mount has accepted, or let it undo the work of others.
 var acceptedFaults = []fault{
 	{"the redo log lacks the attributes that wait for data", inWorkout("accepted"), []edit{
-		{"fs/vfs/writeback/logging.go", "nil, n.pending; n.pending != nil {", "nil, n.pending; false {"},
+		{"fs/vfs/writeback/logging.go", "if n.pending != nil {", "if false {"},
 	}},
 	{"a write leaves the redo log when a part of it is flushed", inWorkout("accepted"), []edit{
 		{"fs/vfs/writeback/logging.go", "n.logDirty(r)", "_ = r"},

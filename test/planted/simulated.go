@@ -60,6 +60,9 @@ var pastFaults = []fault{
 	{"a suspended session resumes although its files have changed", inVFS("TestResume_FailsIf"), []edit{
 		{"raftmeta/state/view_suspension.go", "i.ChangedAfter < s.Suspension", "i.ChangedAfter <= s.Suspension"},
 	}},
+	{"a suspended session resumes although others have taken one of its names", inVFS("TestLock_OutlivesASilenceInWhich"), []edit{
+		{"raftmeta/state/view_suspension.go", "range b.Names {", "range b.Names[:0] {"},
+	}},
 	{"close does not wait with close_sync", inVFS("TestCloseSync_"), []edit{
 		{"fs/vfs/fsync.go", "case h.f.cfg.CloseSync, ", "case "},
 	}},

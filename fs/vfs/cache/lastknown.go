@@ -15,6 +15,9 @@ import (
 func (rd *reader) LastKnown(ino fs.Ino) (a fs.Attr, layouts []*fs.Layout, ok bool) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
+	if former := rd.former(ino); former != nil {
+		return former.attr, nil, true
+	}
 	a, ok = rd.records.Attr(ino)
 	if e := rd.entries[ino]; !ok || e == nil || e.stale {
 		return fs.Attr{}, nil, false
@@ -34,9 +37,17 @@ func (rd *reader) LastKnown(ino fs.Ino) (a fs.Attr, layouts []*fs.Layout, ok boo
 func (rd *reader) LastACL(ino fs.Ino) (acl []byte, ok bool) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
+	if former := rd.former(ino); former != nil {
+		return former.acl, former.knowsACL
+	}
 	if e := rd.entries[ino]; e == nil || e.stale || !rd.records.Has(ino) {
 		return nil, false
 	}
+	return rd.accessACL(ino)
+}
+
+// accessACL reads the records of an inode; mu is held.
+func (rd *reader) accessACL(ino fs.Ino) (acl []byte, ok bool) {
 	acl, err := rd.xattr(ino, fs.XattrACLAccess)
 	return slices.Clone(acl), err == nil || errors.Is(err, fs.ErrNoXattr)
 }
@@ -46,6 +57,9 @@ func (rd *reader) LastACL(ino fs.Ino) (acl []byte, ok bool) {
 func (rd *reader) LastVersion(ino fs.Ino) uint64 {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
+	if former := rd.former(ino); former != nil {
+		return former.attr.Version
+	}
 	a, _ := rd.records.Attr(ino)
 	return a.Version
 }

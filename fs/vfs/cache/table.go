@@ -56,6 +56,7 @@ type entry struct {
 	lookups  lookups       // of a directory: which names the leader was asked for
 	located  time.Duration // no extent among the records is older, by Boottime
 	stale    bool          // the records may be wrong, so the lease is being released
+	former   *formerDirectory
 
 	releases       int  // how many releases have begun; all but the last have only lowered the mode
 	isOpenOnlyHere bool // see IsOpenOnlyHere

@@ -62,3 +62,25 @@ func DirsLosingNames(batches []*Batch) map[fs.Ino]bool {
 	}
 	return dirs
 }
+
+// NamesByDirectory returns the names that batches read or change. It leaves out the directories that
+// they also create, move, remove or give other attributes.
+func NamesByDirectory(batches []*Batch) map[fs.Ino][]string {
+	names, subjects := map[fs.Ino][]string{}, []fs.Ino{}
+	for _, b := range batches {
+		for _, op := range b.Ops {
+			e, named := op.Effects(), b.Named(op)
+			subjects = append(subjects, e.Creates, named[0], named[1], b.losers[op])
+			if len(e.Names) == 0 {
+				subjects = append(subjects, e.Changes...)
+			}
+			for _, name := range e.Names {
+				names[name.Dir] = append(names[name.Dir], name.Name)
+			}
+		}
+	}
+	for _, ino := range subjects {
+		delete(names, ino)
+	}
+	return names
+}

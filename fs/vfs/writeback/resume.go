@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/retry"
+	"dfs/fs/vfs/journal"
 )
 
 // The leader has taken all leases of a suspended session. The mount releases those without work,
@@ -19,6 +20,10 @@ const (
 	releaseCleanStep = 8192
 	releaseCleanMax  = 3 * time.Second
 	releaseCleanPoll = 5 * time.Millisecond
+	// baseNamesBytesMax bounds the fs.Base.Names of one Attach. Each counts with nameOverhead, so
+	// they are not more than fs.BaseNamesMax.
+	baseNamesBytesMax = 1 << 20
+	nameOverhead      = baseNamesBytesMax / fs.BaseNamesMax
 )
 
 // ReleaseClean implements client.Hooks.ReleaseClean.
@@ -30,6 +35,7 @@ func (w *Writer) ReleaseClean(ctx context.Context) {
 	for step := range slices.Chunk(inos, releaseCleanStep) {
 		w.releaseWithoutWork(ctx, step)
 	}
+	w.cache.InvalidateDirectories(slices.Sorted(maps.Keys(w.journal.namesByDirectory())))
 }
 
 func (w *Writer) releaseWithoutWork(ctx context.Context, inos []fs.Ino) {
@@ -59,13 +65,26 @@ func (w *Writer) Bases(leases []fs.Lease) (list []fs.Base) {
 	for _, l := range leases {
 		modes[l.Ino] = l.Mode
 	}
+	names, room := w.journal.namesByDirectory(), baseNamesBytesMax
 	for _, ino := range slices.Sorted(maps.Keys(modes)) {
 		b := fs.Base{Ino: ino, Mode: modes[ino], IsNew: changes[ino].created}
 		if !b.IsNew {
 			b.Version = w.cache.LastVersion(ino)
 			w.ifInUse(ino, func(n *Inode) { b.Version = max(b.Version, n.Attr().Version) })
 		}
+		for _, name := range names[ino] {
+			room -= len(name) + nameOverhead
+		}
+		if rules := w.cache.RulesBefore(ino); rules != 0 && room >= 0 {
+			b.Names, b.Rules = names[ino], rules
+		}
 		list = append(list, b)
 	}
 	return list
+}
+
+func (q *journalFlushes) namesByDirectory() map[fs.Ino][]string {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return journal.NamesByDirectory(q.batchesLocked())
 }

@@ -1,7 +1,7 @@
 package writeback
 
 import (
-	"slices"
+	"reflect"
 	"testing"
 
 	"dfs/fs"
@@ -27,7 +27,7 @@ func TestSuspendedSession_NamesTheBaseOfStoresWithoutALease(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		n := r.createSynced("f")
 		r.store(n, []byte("x"))
-		if got := r.Bases(nil); !slices.Equal(got, []fs.Base{{Ino: n.ino, Version: r.committed("f").Version}}) {
+		if got := r.Bases(nil); !reflect.DeepEqual(got, []fs.Base{{Ino: n.ino, Version: r.committed("f").Version}}) {
 			t.Errorf("the bases are %+v", got)
 		}
 	})
@@ -36,7 +36,7 @@ func TestSuspendedSession_NamesTheBaseOfStoresWithoutALease(t *testing.T) {
 func TestSuspendedSession_NamesTheVersionOfAnOpenFileWithoutARecord(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		r.Use(7).Observe(fs.Attr{Ino: 7, Version: 5})
-		if got := r.Bases([]fs.Lease{{Ino: 7}}); !slices.Equal(got, []fs.Base{{Ino: 7, Version: 5}}) {
+		if got := r.Bases([]fs.Lease{{Ino: 7}}); !reflect.DeepEqual(got, []fs.Base{{Ino: 7, Version: 5}}) {
 			t.Errorf("the bases are %+v", got)
 		}
 	})

@@ -161,7 +161,7 @@ func TestRefusedWork_IsSavedAndNamed(t *testing.T) {
 	if got := ba.Do(agent.In(b, agent.Request{Do: "read", Path: "work/log"})); got != string(old) {
 		t.Fatalf("the other mount reads %d bytes", len(got))
 	}
-	b.Sh(time.Minute, "touch work") // a change of what the stopped mount builds on
+	b.Sh(time.Minute, "chmod g+w work") // a change of what the stopped mount builds on
 	a.Signal(syscall.SIGCONT)
 
 	status := awaitStatus(t, a, "RESCUE: 2 unsynced files are saved in "+a.RescueDir)

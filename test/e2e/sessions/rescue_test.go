@@ -28,9 +28,9 @@ func loseWork(t *testing.T, synced, unsynced, meanwhile string) (run func(script
 			c.Addrs(), harness.Program(t, "dfs"), a.RescueDir, script))
 	}
 	run("mkdir contested; " + synced + "; dfs sync .")
-	run(unsynced + "; mkdir contested/mine")
+	run(unsynced + "; mkdir contested/both")
 	a.Signal(syscall.SIGSTOP)
-	b.Sh(time.Minute, "mkdir contested/theirs; sync contested; "+meanwhile)
+	b.Sh(time.Minute, "mkdir contested/both; sync contested; "+meanwhile)
 	a.Signal(syscall.SIGCONT)
 	run("until grep -q 'files are saved in' .dfs/status; do sleep 0.05; done")
 	return run

@@ -255,7 +255,8 @@ func (r *rescueRun) handlePlan(dir string, set *rescue.Set, p *rescue.Plan) (fai
 		saved.Files = append(saved.Files, savedFile{f.Path, f.Size, f.State, f.Detail})
 	}
 	for _, l := range p.Symlinks {
-		saved.Files = append(saved.Files, savedFile{l.Path, uint64(len(l.Target)), l.State, fmt.Sprintf("a symlink to %q", l.Target)})
+		detail := fmt.Sprintf("a symlink to %q", l.Target)
+		saved.Files = append(saved.Files, savedFile{l.Path, uint64(len(l.Target)), l.State, detail})
 	}
 	if output.WantsJSON(r.cmd) {
 		return errors.Join(failed, output.WriteJSONLine(w, saved))

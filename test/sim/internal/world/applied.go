@@ -32,7 +32,7 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 		m := w.sessions[cmd.ID.Session]
 		for i, op := range cmd.Ops {
 			w.noteStored(op)
-			if w.deliveries[cmd.ID] && m.owed() != nil {
+			if w.deliveries[cmd.ID] && m.owed() != nil || m != nil && m.isOvertaken(op) {
 				m.deliveredLate(op, &reply.Tx.Results[i])
 			} else {
 				w.committed(op, &reply.Tx.Results[i])
@@ -85,7 +85,7 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 			w.unproven[n.Dir] = true
 			w.changes = append(w.changes, foreignChange{w.moment, nil, []fs.Ino{n.Dir}})
 			for _, s := range w.suspensions {
-				s.changed[n.Dir] = true
+				s.changed[n.Dir], s.itself[n.Dir] = true, true
 			}
 			if ino, _ := w.View().Child(n.Dir, n.Name); ino == 0 {
 				w.history.Names(w.observer("prunes "+show(n).String()), func(t *model.Tree) { t.Prune(nameOf(n)) }, model.Ino(n.Dir))

@@ -32,16 +32,17 @@ type mount struct {
 	home        fs.Ino
 	dirs, files []fs.Ino // the inodes that callers have last seen here, the newest first
 
-	reached map[fs.Ino]fs.Name      // the last name of each inode that a call has used
-	given   []fs.Name               // see pickNewName
-	synced  model.Moment            // the beginning of the last sync that has succeeded
-	resumed model.Moment            // when its last suspension ended
-	unseen  map[fs.Ino]model.Moment // since when others have missed resumed work, until it is committed or lost
-	losses  []loss
-	crashes []model.Span // until the next process is attached
-	late    []*lateness
-	courier uint64 // the goroutine that delivers the backlog
-	unsaved []rescuedFile
+	reached   map[fs.Ino]fs.Name      // the last name of each inode that a call has used
+	given     []fs.Name               // see pickNewName
+	synced    model.Moment            // the beginning of the last sync that has succeeded
+	resumed   model.Moment            // when its last suspension ended
+	overtaken []fs.Ino                // see isOvertaken
+	unseen    map[fs.Ino]model.Moment // since when others have missed resumed work, until it is committed or lost
+	losses    []loss
+	crashes   []model.Span // until the next process is attached
+	late      []*lateness
+	courier   uint64 // the goroutine that delivers the backlog
+	unsaved   []rescuedFile
 
 	refusedOps []refusedOp
 	attached   model.Moment     // when its last Attach reached a leader
@@ -130,7 +131,8 @@ func (m *mount) spawn(open func(fs.Meta, vfs.Blobs) (*vfs.FS, error)) *process {
 func (m *mount) start() {
 	open := either(m.world, noLog, vfs.New, vfs.NewInheritable)
 	m.proc = m.spawn(func(c fs.Meta, b vfs.Blobs) (*vfs.FS, error) { return open(m.life, m.config(), c, b) })
-	if m.home = m.proc.Root(); m.hasLog() {
+	m.home = m.proc.Root()
+	if m.hasLog() {
 		m.ledger = supervisor.Hold(m.proc.FS)
 	}
 }

@@ -14,6 +14,7 @@ import (
 const (
 	suspendedSession = "fault session suspended"
 	resumedWork      = "fault session resumed with its work"
+	resumedBeside    = "fault session resumed beside new names"
 )
 
 // suspension is the time in which others go on without the unsynced work of a session.
@@ -22,8 +23,10 @@ type suspension struct {
 	began   time.Time
 	since   model.Moment
 	changed map[fs.Ino]bool // by others
-	written []fs.Ino        // those of them whose data has changed
-	work    fs.Work         // of its last Attach
+	itself  map[fs.Ino]bool // those of them of which more than the names in them has changed
+	names   map[fs.Name]bool
+	written []fs.Ino // those of them whose data has changed
+	work    fs.Work  // of its last Attach
 }
 
 func (w *world) suspended(cmd *command.Suspend) {
@@ -43,7 +46,8 @@ func (w *world) suspended(cmd *command.Suspend) {
 		for _, h := range m.handles {
 			h.unknown = cmp.Or(h.unknown, unknown)
 		}
-		w.suspensions[s.ID] = &suspension{record: s, began: time.Now(), since: w.tick(), changed: map[fs.Ino]bool{}}
+		w.suspensions[s.ID] = &suspension{record: s, began: time.Now(), since: w.tick(), changed: map[fs.Ino]bool{},
+			itself: map[fs.Ino]bool{}, names: map[fs.Name]bool{}}
 	}
 }
 
@@ -71,9 +75,24 @@ func (w *world) noteChanged(by fs.SessionID, op fs.Op, r *fs.Result) {
 		if len(e.Changes) > 0 {
 			for _, ino := range append(e.Changes, r.Attr.Ino, r.Replaced.Ino) {
 				s.changed[ino] = true
+				s.itself[ino] = s.itself[ino] || len(e.Names) == 0 || ino == r.Attr.Ino || ino == r.Replaced.Ino
+			}
+			for _, name := range e.Names {
+				s.names[name] = true
 			}
 		}
 	}
+}
+
+// isInTheWay reports whether others have changed what a base needs.
+func (w *world) isInTheWay(s *suspension, b fs.Base) bool {
+	if len(b.Names) == 0 || s.record.Suspension == 0 {
+		return s.changed[b.Ino]
+	}
+	return s.itself[b.Ino] || slices.ContainsFunc(b.Names, func(name string) bool {
+		child, _ := w.View().Child(b.Ino, name) // the directory may be gone
+		return s.names[fs.Name{Dir: b.Ino, Name: name}] || s.changed[child]
+	})
 }
 
 func (m *mount) noteAttach(id fs.SessionID, held fs.Held) {
@@ -97,15 +116,30 @@ func (w *world) noteResumed(id fs.SessionID) {
 	m.recovers.Announce()
 	w.backdateReleases(id, s)
 	m.resumed, m.unseen = w.tick(), map[fs.Ino]model.Moment{}
+	m.overtaken = nil
 	for _, b := range s.work.Bases {
+		if slices.ContainsFunc(b.Names, func(name string) bool { return s.names[fs.Name{Dir: b.Ino, Name: name}] }) {
+			m.overtaken = append(m.overtaken, b.Ino)
+		}
 		if b.Mode == fs.LeaseExclusive && slices.Contains(s.written, b.Ino) {
 			w.failf("suspension: session %d keeps its work on inode %d, although another has written to it", id, b.Ino)
+		}
+		if s.changed[b.Ino] && len(b.Names) > 0 {
+			w.Reached[resumedBeside]++
 		}
 		w.Reached[resumedWork]++
 		m.unseen[b.Ino] = s.since
 		w.history.Hidden = append(w.history.Hidden,
 			model.Loss{Span: model.Span{Begin: s.since, End: w.tick()}, Mount: m.id, Ino: model.Ino(b.Ino)})
 	}
+}
+
+// isOvertaken reports whether an operation from before a suspension is in a directory in which others
+// have used one of its mount's names meanwhile, and have left it free again.
+func (m *mount) isOvertaken(op fs.Op) bool {
+	k := m.stamps[timeOf(op)]
+	return k != nil && k.End != 0 && k.End < m.resumed && k.Committed == 0 &&
+		slices.ContainsFunc(op.Effects().Names, func(n fs.Name) bool { return slices.Contains(m.overtaken, n.Dir) })
 }
 
 // backdateReleases is called when a session resumes. If its programs have released all their locks on a file
@@ -131,7 +165,7 @@ func (w *world) checkEndOfSuspension(id fs.SessionID) {
 	if !slices.ContainsFunc(s.work.Bases, func(b fs.Base) bool {
 		a, err := w.View().Getattr(b.Ino)
 		lacksVersion := b.Ino == w.mappedFile || w.unproven[b.Ino] || !b.IsNew && b.Version == 0
-		return s.changed[b.Ino] || lacksVersion && w.plan.Has(oldLevel) && s.record.Suspension == 0 ||
+		return w.isInTheWay(s, b) || lacksVersion && w.plan.Has(oldLevel) && s.record.Suspension == 0 ||
 			!b.IsNew && (err != nil || a.Nlink == 0) || err == nil && w.View().As(&s.record).CheckAccess(b.Ino) != nil
 	}) {
 		w.failf("suspension: session %d has ended, although nobody has changed %v", id, s.work.Bases)
