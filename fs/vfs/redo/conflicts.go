@@ -215,7 +215,8 @@ func (d *delivery) examineContent(ctx context.Context, s *step) (isDone bool, er
 	case exists && !d.isForeign(ino):
 		return false, nil
 	case b.IsUnnamed && exists:
-		return d.leaveOut(s, (&base{Base: b}).name()), nil
+		d.tell(s, &Conflict{Name: (&base{Base: b}).name()}, true)
+		return true, nil
 	case b.IsUnnamed: // its open descriptors get ErrStale
 		return true, nil
 	case b.IsNew: // the cluster has refused its creation before the delivery

@@ -33,6 +33,12 @@ func (c *committer) recordCommit(fl *flush, a *attempt, result *fs.TxResult) {
 		c.fullness.end()
 	}
 	c.redo.Observe(a.ops, result.Results)
+	// The journal's operations get their Versions only now. Without these, a late reply from before
+	// them would look as new as they are, and the next entry of the redo log would get an old base.
+	for _, r := range slices.Backward(result.Results[:a.applied]) {
+		c.inodes.Observe(r.Attr)
+		c.inodes.Observe(r.Replaced)
+	}
 	if a.applied > 0 {
 		c.redo.Committed(a.entries...) // before releaseUnnamed: the log has entries only under their leases
 		c.journal.mu.Lock()
@@ -55,12 +61,6 @@ func (c *committer) recordCommit(fl *flush, a *attempt, result *fs.TxResult) {
 		}
 		p.end(func() { p.n.observe(attrs[p.part]) })
 		fl.parts = fl.parts[1:] // an attempt carries the first parts
-	}
-	// The journal's operations get their Versions only now. Without these, a late reply from before them
-	// would look as new as they are.
-	for _, r := range slices.Backward(result.Results[:a.applied]) {
-		c.inodes.Observe(r.Attr)
-		c.inodes.Observe(r.Replaced)
 	}
 }
 

@@ -159,6 +159,13 @@ func (m *mount) mayConflict() bool {
 	return m.isContested(l) || slices.ContainsFunc(m.losses, func(lost loss) bool { return lost.at > l.synced })
 }
 
+// hasRemoved reports whether the mount has moved a file to the trash before a lateness.
+func (m *mount) hasRemoved(ino fs.Ino, l *lateness) bool {
+	return slices.ContainsFunc(m.deletions, func(d deletion) bool {
+		return d.file == ino && d.call != nil && d.Mount == m.id && m.orphaned[ino] < l.Begin
+	})
+}
+
 // describeLateness tells the model which inodes other mounts may have seen without late work.
 func (m *mount) describeLateness() {
 	for _, l := range m.late {
@@ -169,6 +176,10 @@ func (m *mount) describeLateness() {
 			}
 			// Others may have removed a name, too, or have given it to the same file.
 			k.MayBeNeedless = k.MayBeNeedless || k.created == 0 && len(k.inodes) > 0 && m.isContested(l, k.inodes...)
+			isDropped := k.ino != 0 && k.Committed == 0 && k.Delivered == 0
+			if isDropped && m.excuse("change of a removed file", m.hasRemoved(k.ino, l)) {
+				k.Unknown = true
+			}
 			for _, ino := range append(k.inodes, k.ino) {
 				if ino != 0 && !inodes[ino] {
 					inodes[ino] = true

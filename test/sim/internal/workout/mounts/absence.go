@@ -252,6 +252,7 @@ func (a *accepted) checkOurs(got tree, c *contest) {
 		ours, base, have := a.tree[name], c.before[name], got[name]
 		switch {
 		case ours != nil && len(a.conflicts[ours.ino]) > 0, base != nil && len(a.conflicts[base.ino]) > 0:
+		case ours == nil && a.isReported(name):
 		case ours == nil && have != nil && have.ino == base.ino:
 			a.Failf("silent loss: the removal of %v is left out", name)
 		case ours == nil:
@@ -262,6 +263,16 @@ func (a *accepted) checkOurs(got tree, c *contest) {
 			a.Failf("silent loss: attributes of inode %d are left out", ours.ino)
 		}
 	}
+}
+
+// isReported reports whether a conflict has named a name, as that of any inode.
+func (a *accepted) isReported(name fs.Name) bool {
+	for _, conflicts := range a.conflicts {
+		if slices.ContainsFunc(conflicts, func(c *vfs.Conflict) bool { return c.Name == name }) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasChanges reports whether a file has the content of ours. A mixed copy needs only what differs
