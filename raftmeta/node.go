@@ -325,7 +325,11 @@ const stopTimeout = 2 * consensus.TransportTimeout
 func (n *Node) stopRaft() error {
 	done := make(chan error, 1)
 	r := n.raft.Load()
-	go func() { done <- r.Shutdown().Error() }() // ends with Raft or the process
+	go func() { // ends with Raft or the process
+		err := r.Shutdown().Error()
+		n.adapter.AwaitHeartbeats()
+		done <- err
+	}()
 	select {
 	case err := <-done:
 		return err

@@ -303,6 +303,13 @@ func (a *Adapter) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
+// AwaitHeartbeats returns when the heartbeats that are being handled have their replies. They run outside
+// Raft's goroutines, so its Shutdown does not wait for them, although they may store a term.
+func (a *Adapter) AwaitHeartbeats() {
+	a.voter.mu.Lock()
+	defer a.voter.mu.Unlock()
+}
+
 // annotateHeartbeat adds this node's state checksum, its feature level and padding to the reply to a
 // heartbeat.
 func (a *Adapter) annotateHeartbeat(m *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {

@@ -3,6 +3,8 @@ package consensus
 import (
 	"context"
 	"errors"
+	"runtime"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -102,6 +104,26 @@ func TestReceiver_WithholdsTheAnswerOfACandidate(t *testing.T) {
 		must.Happen(t, waitMax, "it is a candidate", func() bool { return f.raft.Load().State() == raft.Candidate })
 		if err := heartbeat(f.raft.Load().CurrentTerm()); err == nil {
 			t.Error("a candidate's success was passed on")
+		}
+	})
+}
+
+// Raft panics if a heartbeat finds its store closed.
+func TestAwaitHeartbeats_OutlastsOneThatIsBeingHandled(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		f := newCluster(t, 3, testHeartbeat).follower()
+		began, isHandled := make(chan struct{}), new(atomic.Bool)
+		go f.voter.heartbeat(raft.RPC{}, func(raft.RPC) {
+			close(began)
+			for range 1000 {
+				runtime.Gosched()
+			}
+			isHandled.Store(true)
+		}, nil)
+		<-began
+		f.AwaitHeartbeats()
+		if !isHandled.Load() {
+			t.Error("the heartbeat is still being handled")
 		}
 	})
 }
