@@ -254,6 +254,9 @@ func (l *Leader) pinnable(ctx context.Context, s fs.Session, pins []fs.Ino) (lis
 // not pinned before. DESIGN.md, "Pins and orphans", explains why none of them is being reaped.
 func (p *pinTable) pinCreated(ctx context.Context, s fs.Session, inos []fs.Ino) (fresh []fs.Ino, err error) {
 	err = p.t.withSession(ctx, s, func(e *session) error {
+		if ctx.Err() != nil { // the caller may have died, and its successor would never unpin them
+			return context.Cause(ctx)
+		}
 		if len(e.pins)+len(inos) > pinsMax {
 			// Not ErrTooLarge, which says that the transaction has not been decided: an earlier
 			// attempt may have been.
