@@ -163,6 +163,9 @@ type LockReclaim struct {
 	// Died is above the numbers of all calls by a process of the mount that has died. The leader
 	// forgets what these have asked for, and Locks takes the place of what they have got.
 	Died uint64
+	// From is the suspended session that has held these locks so far; see Event.Conflict. If the
+	// leader cannot prove that nobody else has had one of them, it ends the claiming session.
+	From SessionID
 }
 
 // Locker manages file locks. The leader keeps them in memory (see raftmeta/leader/DESIGN.md); after a

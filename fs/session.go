@@ -141,11 +141,12 @@ type Held struct {
 }
 
 // Work is what a suspended session wants to go on with. If another session has changed or locked
-// any of it, the session ends.
+// any of it, the session cannot go on.
 type Work struct {
 	Suspension uint64 // of the Event
 	Bases      []Base // one for each lease and each file with unflushed data
 	Locked     []Ino  // the files with locks
+	MovesLocks bool   // the mount understands Event.Conflict
 }
 
 // Base is the committed state of an inode that a mount's changes build on.
@@ -287,6 +288,10 @@ type Event struct {
 	// says nothing else, and is the only one of its stream. The mount must attach again, with
 	// Held.Work.
 	Suspension uint64
+	// Conflict comes with Suspension, in reply to a Work: others have changed its bases, but have had
+	// none of its locks. The session stays suspended. The mount opens a new one, moves the locks there
+	// (LockReclaim.From), and closes this one.
+	Conflict bool
 	// Barrier is not 0 while a quota or policy is about to be set. The mount drops its
 	// reservations, and then repeats the number in a keepalive.
 	Barrier uint64

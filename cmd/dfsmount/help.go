@@ -20,11 +20,10 @@ or if both processes are killed, mount again on the same directory. If the worke
 SIGKILL.
 
 SAVED FILES
-A mount that has to end before it can send its unsynced files saves them in --rescue-dir. The next
-writable mount of the same cluster and directory with that --rescue-dir delivers them in the
-background, and removes the copies. If somebody has changed a file's directory since, the file goes
-beside its name, as NAME.rescued-TIME. The log names each file. DIR/.dfs/status and 'dfs doctor' tell
-of files that stay; see 'dfs rescue'.
+A mount that has to end before it can send its unsynced work saves that in --rescue-dir. The next
+writable mount of the same cluster and directory with that --rescue-dir delivers it. If somebody has
+changed one of the files since, both versions stay. DIR/.dfs/status and 'dfs doctor' tell of work that
+cannot be delivered; see 'dfs rescue'.
 
 UPGRADES AND NEW OPTIONS
 With --replace, this program takes over a mount that is in use; programs only notice a pause. Options

@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster"
-	"dfs/cmd/dfsmount/delivery"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/localfs"
@@ -27,9 +26,6 @@ func main() {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a mount outlives the reader of its log
 	if filepath.Base(os.Args[0]) == callHelperName {
 		os.Exit(runCallHelper())
-	}
-	if delivery.IsHelper(os.Args) {
-		os.Exit(delivery.RunHelper(os.Args, os.Environ()))
 	}
 	if isUmountHelper(os.Args[0]) {
 		if cli.Main(umountHelperCommand(), os.Args[1:], os.Stdout, os.Stderr) != cli.ExitOK {
@@ -66,8 +62,6 @@ type mounter struct {
 	given  supervisor.Settings // the options that the user has set
 	worker *supervisor.Worker  // nil unless this process is the worker of a supervisor
 	orphan *supervisor.Orphan  // nil unless this process replaces a supervisor
-
-	delivery *delivery.Deliverer // set by serve
 }
 
 func command(args, env []string) *cobra.Command { return newCommand(&mounter{args: args, env: env}) }

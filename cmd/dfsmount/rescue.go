@@ -1,17 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
-	"slices"
 	"strings"
+	"sync"
 	"time"
 
-	"dfs/cmd/dfsmount/delivery"
 	"dfs/cmd/internal/config"
-	"dfs/cmd/internal/supervisor"
+	"dfs/cmd/internal/diagnosis"
 	"dfs/fs/fusefs"
 	"dfs/fs/vfs"
 )
@@ -33,16 +30,61 @@ func (m *mounter) rescueDirs() ([]string, error) {
 	return config.DefaultRescueDirs(), nil
 }
 
-// startDelivery starts to deliver the files that earlier mounts have saved.
-func (m *mounter) startDelivery(ctx context.Context, f *vfs.FS, log *slog.Logger) (stop func()) {
-	own, err1 := supervisor.MountAt(m.Dir)
-	all, err2 := supervisor.Mounts() // unlike m.Dir, their paths have no symlinks
-	i := slices.IndexFunc(all, func(other supervisor.Mount) bool { return other.Device == own.Device })
-	if err := cmp.Or(err1, err2); err != nil || i < 0 {
-		log.Info("this process delivers no saved files, because it cannot find its mount point", "err", err)
-		return func() {}
+// firstRoundMax bounds how long a new mount delays its start for saved work.
+const firstRoundMax = 10 * time.Second
+
+// delivery is a goroutine that delivers saved work.
+type delivery struct {
+	cancel     context.CancelFunc
+	idle, done chan struct{}
+}
+
+func startDelivery(ctx context.Context, f *vfs.FS) *delivery {
+	ctx, cancel := context.WithCancel(ctx)
+	d := &delivery{cancel: cancel, idle: make(chan struct{}), done: make(chan struct{})}
+	go func() {
+		defer close(d.done)
+		f.DeliverSaved(ctx, sync.OnceFunc(func() { close(d.idle) }))
+	}()
+	return d
+}
+
+// awaitFirstRound lets the programs that start after the mount find the saved work in place.
+func (d *delivery) awaitFirstRound() {
+	select {
+	case <-d.idle:
+	case <-d.done:
+	case <-time.After(firstRoundMax):
 	}
-	return m.delivery.Start(ctx, delivery.Mount{FS: f, Dir: all[i].Dir, Device: own.Device})
+}
+
+// stop may be repeated.
+func (d *delivery) stop() {
+	d.cancel()
+	<-d.done
+}
+
+// describeDelivery returns the lines of the status file about saved work that is not delivered.
+func describeDelivery(s vfs.SavedStatus) (text string) {
+	if len(s.Waiting) > 0 {
+		text += "delivering: the saved work in " + nameSome(s.Waiting) + "\n"
+	}
+	if len(s.Failed) > 0 {
+		why := "the log of the mount says why"
+		if s.IsReadOnly {
+			why = "the mount is read-only"
+		}
+		text += diagnosis.UndeliveredPrefix + "the saved work in " + nameSome(s.Failed) + "; " + why + "\n"
+	}
+	return text
+}
+
+func nameSome(dirs []string) string {
+	const namedMax = 3
+	if len(dirs) <= namedMax {
+		return strings.Join(dirs, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(dirs[:namedMax], ", "), len(dirs)-namedMax)
 }
 
 // describeRescues returns a line of the status file for each of the last rescues.

@@ -9,7 +9,6 @@ import (
 	"os"
 	"time"
 
-	"dfs/cmd/dfsmount/delivery"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/profiles"
@@ -46,7 +45,6 @@ func (m *mounter) serve(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	m.delivery = delivery.New(rescueDirs, log)
 	deps := mount.Deps{Version: version.String(), ReadOnly: m.fuse.readOnly, Courteous: true, RescueDirs: rescueDirs,
 		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, WriteThrough: m.Dirsync,
 		LeasesMax: fs.ManyLeasesMax / 2, Faults: faults, Logger: log, Tracer: tracer}
@@ -140,6 +138,11 @@ func (m *mounter) serveUntilEnd(ctx context.Context, client *mount.Client, serve
 	}
 	defer func() { err = errors.Join(err, stopMetrics()) }()
 	log.Info(event, "dir", m.Dir, "nodes", client.Source, "version", version.String())
+	delivery := startDelivery(ctx, client.FS)
+	defer func() { delivery.stop() }()
+	if !m.isSuccessor() {
+		delivery.awaitFirstRound()
+	}
 	var leave <-chan time.Duration
 	ending := func() {}
 	if m.worker == nil {
@@ -153,21 +156,19 @@ func (m *mounter) serveUntilEnd(ctx context.Context, client *mount.Client, serve
 		return false, errors.Join(err, unmount(ctx, server))
 	}
 	for {
-		stopDelivery := m.startDelivery(ctx, client.FS, log)
 		select {
 		case timeout := <-leave:
-			stopDelivery()
+			delivery.stop()
 			if m.leave(ctx, server, timeout, log) {
 				return true, nil
 			}
+			delivery = startDelivery(ctx, client.FS)
 		case <-server.Done():
 			ending()
-			stopDelivery()
 			log.Info("unmounted")
 			return false, nil
 		case <-ctx.Done():
 			ending()
-			stopDelivery()
 			log.Info("unmounting after a signal; waiting for files in use", "timeout", busyMax)
 			return false, unmount(ctx, server)
 		}

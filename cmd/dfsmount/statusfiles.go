@@ -23,7 +23,7 @@ func (m *mounter) statusFiles(client *mount.Client) map[string]func() string {
 		"config":  m.describeConfig,
 		"status": func() string {
 			return m.describeStatus(client, start) + m.describeReadOnly(client, beganReadOnly) + m.describeCrashes() +
-				describeRescues(client.FS) + m.delivery.Status()
+				describeRescues(client.FS) + describeDelivery(client.FS.SavedStatus())
 		},
 		"nodes": func() string { return describeNodes(client) },
 	}

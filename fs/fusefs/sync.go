@@ -78,7 +78,7 @@ func (f *handler) noteLoss(ino fs.Ino, err error) {
 			return
 		}
 		if c.Name.Dir != 0 {
-			path = strings.TrimSuffix(f.pathOf(c.Name.Dir), "/") + "/" + c.Name.Name
+			path = strings.TrimSuffix(cmp.Or(c.DirPath, f.pathOf(c.Name.Dir)), "/") + "/" + c.Name.Name
 		}
 		copyName = c.Copy
 		if c.StandIn != "" {

@@ -123,6 +123,15 @@ func (t *Table) Reclaim(s fs.SessionID, at fs.Time, c fs.LockReclaim) bool {
 	return true
 }
 
+// Move is Reclaim for the locks that the session c.From has held so far, which loses all of them. No
+// waiting request is granted in between. It may be repeated.
+func (t *Table) Move(to fs.SessionID, at fs.Time, c fs.LockReclaim) bool {
+	t.Owe(to)
+	t.Drop(c.From)
+	t.removeSession(to)
+	return t.Reclaim(to, at, c)
+}
+
 // holdAll gives a session without locks all those that it claims, or none.
 func (t *Table) holdAll(s fs.SessionID, at fs.Time, c *fs.LockReclaim) bool {
 	if len(c.Locks) > fs.LocksMax {

@@ -36,7 +36,8 @@ type Config struct {
 	// the waits that nobody could cancel.
 	Hard bool
 	// RescueDirs are local directories, by absolute paths. The first one that works gets the
-	// unsynced files that the mount can no longer flush. Without any, such files are only reported.
+	// unsynced work that the mount can no longer flush; see FS.DeliverSaved. Without any, the loss of
+	// such work is only reported.
 	RescueDirs []string
 	// WriteThrough has the leader commit each change of names and attributes before the call
 	// returns. It is for front ends whose users expect that a decided request is durable.
@@ -59,8 +60,9 @@ type Config struct {
 	Faults   fs.Faults
 	Logger   *slog.Logger // the default logs nothing
 
-	cacheTuning cache.Tuning  // for tests
-	softTimeout time.Duration // OpTimeout as it was given, also if Hard has replaced it
+	cacheTuning    cache.Tuning  // for tests
+	isForSavedWork bool          // see deliverLog
+	softTimeout    time.Duration // OpTimeout as it was given, also if Hard has replaced it
 }
 
 func (c *Config) setDefaults() {

@@ -47,7 +47,7 @@ func (f *FS) Create(ctx context.Context, who Caller, parent fs.Ino, name string,
 		if err == nil {
 			a, h, _, err = f.Open(ctx, a.Ino, flags)
 		}
-		if !errors.Is(err, fs.ErrNotExist) {
+		if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrStale) {
 			return a, h, err
 		}
 		// The file was removed in between, so create it after all.

@@ -85,7 +85,7 @@ func assemble(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *led
 	}
 	e := &engine{cfg: cfg, tasks: tasks.New(ctx), mappings: mapped.NewFilesIn(l.SharedHeap()), atimes: atime.New(),
 		lockTable: locktable.NewIn(l), ledger: l}
-	if cfg.Mount.Courteous || l.IsShared() {
+	if cfg.Mount.Courteous || l.IsShared() || cfg.isForSavedWork {
 		e.redo = redo.New(l)
 	}
 	f := &FS{engine: e, atimeUpdater: atimeUpdater{e, make(chan struct{}, 1)}}
@@ -100,14 +100,15 @@ func assemble(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *led
 	}
 	f.reader = blobreader.New(blobreader.Config{Store: blobs, Tasks: f.tasks, Session: f.client.Session,
 		CacheBytes: int64(cfg.CacheSize), Timeout: cfg.OpTimeout, Faults: cfg.Faults})
-	f.rescuer = newRescuer(e)
-	f.writer = writeback.New(writeback.Config{Client: f.client, Cache: f.cache, Store: blobs, BlobCache: f.reader.Cache(),
-		Mappings: f.mappings, Tasks: f.tasks, DirtyMax: cfg.DirtyMax, FlushAge: cfg.FlushAge, BlobSize: cfg.BlobSize,
+	f.rescuer = newRescuer(e, meta, blobs)
+	f.writer = writeback.New(f.rescuer.connect(writeback.Config{Client: f.client, Cache: f.cache, Store: blobs,
+		BlobCache: f.reader.Cache(),
+		Mappings:  f.mappings, Tasks: f.tasks, DirtyMax: cfg.DirtyMax, FlushAge: cfg.FlushAge, BlobSize: cfg.BlobSize,
 		InlineMax: cfg.InlineMax, OpTimeout: cfg.OpTimeout, WriteThrough: cfg.WriteThrough, CloseSync: cfg.CloseSync,
 		Now: cfg.Now, IsGateway: cfg.WriteThrough && !cfg.Mount.Courteous,
 		Ledger: l, Tracer: cfg.Tracer, Faults: cfg.Faults, Logger: cfg.Logger,
-		Rescue: f.rescuer.hook(), CanRescue: f.rescuer.hasRoom,
-		LostStores: f.kept.loseStores, Meta: meta, Redo: f.redo, ReadLayouts: f.readLayouts})
+		LostStores: f.kept.loseStores, Meta: meta, Redo: f.redo, ReadLayouts: f.readLayouts,
+		Locked: f.lockTable.Locked, IsForSavedWork: cfg.isForSavedWork}))
 	f.locks = locks.New(locks.Config{Meta: meta, Table: f.lockTable, Client: f.client, Cache: f.cache, Writer: f.writer,
 		Mappings: f.mappings, Tasks: f.tasks, Queue: &f.queue, OpTimeout: cfg.OpTimeout, Logger: cfg.Logger})
 	return f, nil
@@ -121,7 +122,8 @@ func (f *FS) start(awaitDrops func()) {
 		ReleaseClean: f.writer.ReleaseClean, Bases: f.writer.Bases, DropReservations: f.writer.DropReservations,
 		CommitDeletions: f.writer.CommitDeletions, IsWriting: f.writer.IsWriting,
 		OwesDelivery: f.writer.OwesDelivery, Deliver: f.deliver, BacklogLeases: f.writer.BacklogLeases,
-		DropBacklog: f.writer.DropBacklog, LosingLocks: f.redo.Guard, Sending: f.writer.Sending})
+		DropBacklog: f.writer.DropBacklog, LosingLocks: f.redo.Guard, Sending: f.writer.Sending,
+		WriteBack: f.writeBackMappings})
 	f.tasks.Loop(f.writer.FlushLoop, f.writer.PruneLoop, f.writer.ShrinkLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage,
 		f.rescuer.watchRefusal)
 }
@@ -142,7 +144,7 @@ func (f *FS) endSession(end func() bool) {
 }
 
 // Close flushes everything, ends the session and waits for all goroutines. If ctx ends first, or if
-// something cannot be flushed, that data is lost and the error says so. Later calls of other
+// something cannot be flushed, that work is saved or lost, and the error says so. Later calls of other
 // methods return fs.ErrClosed. If the session belongs to another process, Close leaves it alone.
 func (f *FS) Close(ctx context.Context) error {
 	f.closed.Do(func() { f.closeErr = f.close(ctx) })
@@ -163,8 +165,8 @@ func (f *FS) close(ctx context.Context) error {
 		err = errors.Join(err, fmt.Errorf("close: about %d bytes could not be flushed and are lost: %w", lost, fs.ErrUnavailable))
 	}
 	f.tasks.Cancel()
-	f.writer.DropBacklog(fmt.Errorf("the mount was closed before its unsynced work was delivered: %w", fs.ErrClosed))
-	f.rescuer.close()
+	f.writer.DropAll()
+	f.rescuer.close(f.client.Latest())
 	f.cache.LoseAll()
 	f.client.Close(ctx)
 	return err

@@ -3,6 +3,7 @@ package vfs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"syscall"
@@ -73,6 +74,9 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 	}
 	atimes := f.atimes.View()
 	n, a, errs, err := f.hold(ctx, ino, flags&OpenIfUsed != 0)
+	if errors.Is(err, fs.ErrAccess) && session.OriginOf(ctx).MayChange() != nil {
+		err = fs.ErrStale // a late delivery may have given the file another number, so the caller looks it up again
+	}
 	if err != nil {
 		return fs.Attr{}, nil, false, fmt.Errorf("open inode %d: %w", ino, err)
 	}
@@ -95,6 +99,9 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 	}
 	if h.writable() && !truncate {
 		f.cache.Contention().OpenedForUpdate(ino)
+	}
+	if flags&syscall.O_ACCMODE != syscall.O_WRONLY {
+		f.rescuer.logs.NoteOpened(ino)
 	}
 	atimes.Show(&a)
 	keepCache = f.cache.Opened(a) // always called: it notes the open

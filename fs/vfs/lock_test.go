@@ -648,7 +648,7 @@ func TestAbandonedRequest_DelaysLaterOnesAndLeavesNoLockInTheMount(t *testing.T)
 		mustBeErr(t, m.lockTable.AwaitClosed(short, h.Ino()), fs.ErrUnavailable)
 		m.sw.set("lock.answer", nil)
 		must.Succeed(t, m.lockTable.AwaitClosed(ctxT(t), h.Ino()))
-		if locked := m.lockTable.Locked(m.client.Session()); locked != nil {
+		if locked := m.lockTable.Locked(); locked != nil {
 			t.Errorf("the mount would reclaim locks on %v", locked)
 		}
 	})

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -26,6 +27,10 @@ var contestedLock = rangeLock(1, fs.LockWrite, 0, 9)
 
 // withAbsentHolder runs a test for each way in which the leader may know, or not know, of the lock.
 func withAbsentHolder(t *testing.T, test func(*testing.T, *absentHolder)) {
+	withAbsentHolderAfter(t, func(*absentHolder) {}, test)
+}
+
+func withAbsentHolderAfter(t *testing.T, last func(*absentHolder), test func(*testing.T, *absentHolder)) {
 	for _, way := range []string{"known", "delegated", "new leader"} {
 		runInFakeTime(t, way, func(t *testing.T) {
 			a := &absentHolder{world: newWorld(t, memleader.Config{Expires: true})}
@@ -37,6 +42,7 @@ func withAbsentHolder(t *testing.T, test func(*testing.T, *absentHolder)) {
 			}
 			mustLock(t, a.own, contestedLock, fs.LockGranted)
 			time.Sleep(time.Minute) // the note is renewed several times
+			last(a)
 			a.since = time.Now()
 			a.holder.sw.set("*", fs.ErrUnavailable)
 			defer a.holder.sw.set("*", nil)
@@ -116,19 +122,20 @@ func TestLockNote_LosesTheFilesThatAreClosed(t *testing.T) {
 	})
 }
 
-func TestLock_OutlivesASilenceInWhichOthersChangeOtherNames(t *testing.T) {
+func TestLock_OutlivesASilenceInWhichOthersChangeItsDirectory(t *testing.T) {
 	create := func(name string) func(*mount, fs.Ino) {
 		return func(m *mount, dir fs.Ino) { m.mustMake(dir, name, fs.TypeRegular) }
 	}
 	for name, c := range map[string]struct {
-		meanwhile func(m *mount, dir fs.Ino)
-		keeps     bool
+		meanwhile    func(m *mount, dir fs.Ino)
+		keepsSession bool
+		conflicts    bool
 	}{
-		"another name":  {create("theirs"), true},
-		"the same name": {create("ours"), false},
+		"another name":  {create("theirs"), true, false},
+		"the same name": {create("ours"), false, true},
 		"a chmod": {func(m *mount, dir fs.Ino) {
 			must.Get(m.Setattr(ctxT(m.t), dir, fs.Setattr{Set: fs.SetMode, Mode: 0o700}))
-		}, false},
+		}, false, false},
 	} {
 		runInFakeTime(t, name, func(t *testing.T) {
 			w, cfg := newWorld(t, memleader.Config{Expires: true}), Config{Boottime: uptime, Hard: true}
@@ -142,7 +149,7 @@ func TestLock_OutlivesASilenceInWhichOthersChangeOtherNames(t *testing.T) {
 			must.Succeed(t, err)
 			defer h.Release()
 			mustLock(t, h, contestedLock, fs.LockGranted)
-			ours := holder.mustMake(dir, "ours", fs.TypeRegular)
+			ours, session := holder.mustMake(dir, "ours", fs.TypeRegular), holder.Session()
 
 			holder.sw.set("*", fs.ErrUnavailable)
 			time.Sleep(15 * time.Second)
@@ -151,15 +158,93 @@ func TestLock_OutlivesASilenceInWhichOthersChangeOtherNames(t *testing.T) {
 			holder.sw.set("*", nil)
 			must.Happen(t, waitMax, "the mount is back", holder.cache.Valid)
 
-			if lost := h.LockLost(); (lost == nil) != c.keeps {
-				t.Fatalf("the loss of the lock is %v", lost)
+			err = holder.Sync(ctxT(t))
+			if (err != nil) != c.conflicts || (holder.Session() == session) != c.keepsSession {
+				t.Errorf("sync: %v; session %d after %d", err, holder.Session(), session)
 			}
-			if !c.keeps {
-				_ = holder.Sync(ctxT(t)) // takes the error of the conflict
-			} else {
-				must.Get(holder.Lookup(ctxT(t), dir, "theirs"))
+			must.Succeed(t, h.LockLost())
+			if !c.conflicts {
 				other.mustFind(dir, "ours", ours)
 			}
 		})
 	}
+}
+
+// withConflict is withAbsentHolder for a holder that has unsynced writes to f and to another file. The
+// other mount has changed that one since.
+func withConflict(t *testing.T, path string, test func(*testing.T, *absentHolder)) {
+	write := func(a *absentHolder) {
+		s := newScript(a.holder)
+		s.find("f")
+		s.run("mkdir d; " + path + " > base; sync; " + path + " >> ours")
+		a.own.mustWrite(a.holder.t, []byte("locked"), 0)
+	}
+	withAbsentHolderAfter(t, write, func(t *testing.T, a *absentHolder) {
+		newScript(a.other).run(path + " >> theirs; sync")
+		test(t, a)
+	})
+}
+
+// The file may be the log of a database, whose program must not go on over a hole.
+func TestLock_IsLostWithAConflictInItsDirectory(t *testing.T) {
+	withConflict(t, "g", func(t *testing.T, a *absentHolder) {
+		a.holder.sw.set("*", nil)
+		if err := a.holder.Sync(ctxT(t)); !errors.As(err, new(*Conflict)) || a.own.LockLost() == nil {
+			t.Errorf("sync: %v; the loss of the lock: %v", err, a.own.LockLost())
+		}
+		a.other.mustHold(map[string]string{"d/": "", "f": "", "f!": "locked", "g": "basetheirs", "g!": "baseours"})
+		mustLock(t, a.theirs, contestedLock, fs.LockGranted)
+	})
+}
+
+func TestLock_IsLostIfTheMountIsUpgradedWhileItMoves(t *testing.T) {
+	withConflict(t, "d/g", func(t *testing.T, a *absentHolder) {
+		a.holder.sw.set("opensession", fs.ErrUnavailable)
+		a.holder.sw.set("*", nil)
+		must.Happen(t, waitMax, "the session is given up", func() bool { return a.holder.client.Session() == nil })
+		if handover := a.holder.Leave(); !handover.EndedWithLocks {
+			t.Error("the next process would not know that the lock is gone")
+		}
+	})
+}
+
+func TestLock_OutlivesAConflictInAnotherDirectory(t *testing.T) {
+	withConflict(t, "d/g", func(t *testing.T, a *absentHolder) {
+		a.holder.sw.set("closesession", fs.ErrUnavailable)
+		time.AfterFunc(3*time.Second, func() { a.holder.sw.set("closesession", nil) })
+		granted := underWay(func() error { return errOf(a.theirs.Lock(t.Context(), contestedLock, true)) })
+		a.holder.sw.set("*", nil)
+		if err := a.holder.Sync(ctxT(t)); !errors.As(err, new(*Conflict)) {
+			t.Errorf("sync: %v", err)
+		}
+		a.other.mustHold(map[string]string{"f": "locked", "d/": "", "d/g": "basetheirs", "d/g!": "baseours"})
+		a.own.mustWrite(t, []byte(" still"), 6)
+		a.own.mustFlush(t)
+
+		a.holder.sw.set("*", fs.ErrUnavailable) // the next leader knows that the new session has a lock
+		must.Succeed(t, a.meta.Failover())
+		time.Sleep(time.Minute)
+		a.holder.sw.set("*", nil)
+		if len(granted) > 0 {
+			t.Fatal("the lock has two holders")
+		}
+		must.Get(a.own.Unlock(ctxT(t), contestedLock))
+		must.Succeed(t, <-granted)
+	})
+}
+
+func TestLock_ThatOthersHaveHadIsNotMovedToTheNextSession(t *testing.T) {
+	withConflict(t, "d/g", func(t *testing.T, a *absentHolder) {
+		a.holder.sw.set("opensession", fs.ErrUnavailable)
+		a.holder.sw.set("*", nil)
+		must.Happen(t, waitMax, "the session is given up", func() bool { return a.holder.client.Session() == nil })
+		must.Get(a.theirs.Lock(t.Context(), contestedLock, true))
+		must.Get(a.theirs.Unlock(ctxT(t), contestedLock))
+		a.holder.sw.set("opensession", nil)
+		if err := a.holder.Sync(ctxT(t)); !errors.As(err, new(*Conflict)) || a.own.LockLost() == nil {
+			t.Errorf("sync: %v; the loss of the lock: %v", err, a.own.LockLost())
+		}
+		a.theirs.mustBe(t, nil)
+		mustLock(t, a.theirs, contestedLock, fs.LockGranted)
+	})
 }

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/mapped"
 	"dfs/raftmeta/memleader"
 	"dfs/test/must"
 )
@@ -190,22 +190,44 @@ func TestFsync_IsNotFailedByARefusalThatWasInFlightWhenItBegan(t *testing.T) {
 	})
 }
 
-func TestWriteBeyondAQuota_IsSavedUntilItsFileIsRemoved(t *testing.T) {
-	runInFakeTime(t, "", func(t *testing.T) {
-		m := newCrampedMount(t, Config{})
-		m.refuse("result", fs.CodeQuota)
-		mustBeErr(t, m.f.Fsync(ctxT(t), false), fs.ErrQuota)
-		m.refuse("result", fs.CodeOK)
-		must.Happen(t, time.Minute, "the file is saved", func() bool { r := m.Rescues(); return len(r) == 1 && r[0].LacksRoom })
-		saved := m.Rescues()[0]
-		wantSaved(t, saved, "files", m.f, m.data)
-		for _, want := range [][]fs.Ino{nil, {m.f.Ino()}} {
-			if got := m.SupersededIn(ctxT(t), saved.Dir); !slices.Equal(got, want) {
-				t.Errorf("superseded are %v, want %v", got, want)
-			}
-			_ = m.other.Unlink(ctxT(t), fs.RootIno, "f") // it fails the second time
-		}
-	})
+func TestWriteBeyondAQuota_ArrivesOnceThereIsRoom(t *testing.T) {
+	type tree = map[string]string
+	data := string(pattern(1, 70_000))
+	for name, c := range map[string]struct {
+		ours, theirs string // meanwhile
+		want         tree
+	}{
+		"under its name":               {"", "", tree{"f": data}},
+		"beside the name that it had":  {"mv f g", "", tree{"g": "", "f!": data}},
+		"not after a removal":          {"rm f", "", tree{}},
+		"although mv has removed it":   {"cat f; rm f", "", tree{"f!": data}},
+		"although others remove it":    {"", "rm f", tree{"f!": data}},
+		"beside a later version":       {"f > later", "", tree{"f": "later", "f!": data}},
+		"beside the version of others": {"", "f > theirs", tree{"f": "theirs", "f!": data}},
+	} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			m := newCrampedMount(t, Config{Mount: fs.Mount{Courteous: true}})
+			s := newScript(m.mount)
+			s.run("sync; rm old; f > ; sync")
+			s.find("f")
+			m.f.mustWrite(t, m.data, 0)
+			m.refuse("result", fs.CodeQuota)
+			mustBeErr(t, m.f.Fsync(ctxT(t), false), fs.ErrQuota)
+			m.f.Release()
+			must.Happen(t, time.Minute, "the file is saved", func() bool { r := m.Rescues(); return len(r) == 1 && r[0].Done })
+			wantSaved(t, m.Rescues()[0], "files", m.f, m.data)
+			stop := m.deliverInBackground()
+			must.Happen(t, time.Minute, "the status tells", func() bool { return len(m.SavedStatus().Failed) == 1 })
+			stop()
+
+			m.refuse("result", fs.CodeOK)
+			s.run(c.ours)
+			_ = m.Sync(ctxT(t)) // it reports the loss
+			newScript(m.other).run(c.theirs + "; sync")
+			m.deliverAll()
+			m.other.mustHold(c.want)
+		})
+	}
 }
 
 func TestFullCluster_KeepsTheDataIfTheLocalDiskCannotTakeIt(t *testing.T) {
@@ -245,4 +267,35 @@ func TestWriteBeyondAQuota_ThatCannotBeSavedFailsFsyncUntilItsFileIsRemoved(t *t
 func (m *crampedMount) breakLocalDisk() {
 	dir := m.cfg.RescueDirs[0]
 	must.Succeed(m.t, os.Remove(dir), os.WriteFile(dir, nil, 0o600))
+}
+
+func TestStoresBeyondAQuota_ArriveOnceThereIsRoom(t *testing.T) {
+	runInFakeTime(t, "", func(t *testing.T) {
+		m := newCrampedMount(t, Config{Mount: fs.Mount{Courteous: true}})
+		m.f.mustFlush(t)
+		m.refuse("result", fs.CodeQuota)
+		page := pattern(7, mapped.PageSize)
+		must.Get(m.f.WritePages(ctxT(t), page, 0))
+		mustBeErr(t, m.f.Fsync(ctxT(t), false), fs.ErrQuota)
+		m.refuse("result", fs.CodeOK)
+		must.Happen(t, time.Minute, "the stores are saved", func() bool { r := m.Rescues(); return len(r) == 1 && r[0].Done })
+		m.deliverAll()
+		m.other.open("f", rw).mustBe(t, append(page, m.data[len(page):]...))
+	})
+}
+
+// Removals need no room, so they could overtake the changes that they build on.
+func TestNamesBeyondAQuota_ArriveInTheirOrder(t *testing.T) {
+	for commands, name := range map[string]string{"ln a b; rm a": "b", "x > 1; rm x": "a", "mkdir d; rmdir d": "a"} {
+		runInFakeTime(t, commands, func(t *testing.T) {
+			m := newCrampedMount(t, Config{Mount: fs.Mount{Courteous: true}})
+			newScript(m.mount).run("sync; rm old; rm f; a > precious; sync;" + commands)
+			m.refuse("result", fs.CodeQuota)
+			mustBeErr(t, m.Sync(ctxT(t)), fs.ErrQuota)
+			m.deliverFor(10 * time.Second)
+			m.refuse("result", fs.CodeOK)
+			m.deliverAll()
+			m.other.mustHold(map[string]string{name: "precious"})
+		})
+	}
 }

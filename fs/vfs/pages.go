@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"dfs/fs"
 	"dfs/fs/lazycontext"
 	"dfs/fs/retry"
@@ -193,6 +195,29 @@ func (h *Handle) WroteThrough(p []byte, off uint64) {
 		Data: [][]byte{p[from-off : to-off]}, Alone: f.cache.IsAlone(ino), Covered: true}) {
 		h.n.WriteBackSoon()
 	}
+}
+
+// writeBackMax limits writeBackMappings. It starts on no further file after that time.
+const writeBackMax = 5 * time.Second
+
+// writeBackMappings implements client.Hooks.WriteBack. It drops the pages, too. A program that touches
+// one of them again then waits until there is a new session.
+func (f *FS) writeBackMappings() {
+	if f.redo == nil {
+		return
+	}
+	var dropping errgroup.Group
+	dropping.SetLimit(dropsAtOnceMax)
+	end := time.Now().Add(writeBackMax)
+	for _, ino := range f.mappings.All() {
+		dropping.Go(func() error {
+			if time.Now().Before(end) {
+				f.cache.DropPages(ino) // the stores in pages that stay are refused, and reported
+			}
+			return nil
+		})
+	}
+	_ = dropping.Wait() // none fails
 }
 
 // twinTime bounds the reading of a file for its twins. Another mount waits meanwhile.

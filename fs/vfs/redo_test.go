@@ -279,6 +279,22 @@ func TestCrash_KeepsTheStoresInTheKernelAndTheirLock(t *testing.T) {
 	}
 }
 
+func TestEndedSession_DeliversTheStoresInTheKernel(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, b *mount) {
+		page := bytes.Repeat([]byte("."), mapped.PageSize)
+		h := a.stored("index", page)
+		h.mapPage(t)
+		copy(page, "ours")
+		kernel := &dirtyKernel{Kernel: a, page: page}
+		kernel.through.Store(h)
+		a.SetKernel(kernel)
+		a.endSessionMeanwhile(b, "other > theirs")
+		must.Happen(t, waitMax, "the page is written back", kernel.isClean.Load)
+		h.mustFlush(t)
+		b.open("index", rw).mustBe(t, page)
+	})
+}
+
 // dirtyKernel has stores in the first page of a file. It keeps that until it has a handle.
 type dirtyKernel struct {
 	Kernel
@@ -377,33 +393,69 @@ func TestEndedSession_RepeatsNoCommitThatOthersHaveUndone(t *testing.T) {
 	})
 }
 
-func TestConflict_CostsOneFileAndNoBytes(t *testing.T) {
+// conflict has three scripts, and the tree after the late delivery of ours.
+type conflict struct {
+	stored, ours, theirs string
+	want                 map[string]string
+}
+
+func conflicts() map[string]conflict {
 	type tree = map[string]string
-	for name, c := range map[string]struct {
-		stored, ours, theirs string
-		want                 tree
-	}{
-		"both append":        {"f.txt > a", "f.txt >> b", "f.txt >> c", tree{"f.txt": "ac", "f!.txt": "ab"}},
-		"both rewrite":       {"f > a", "f > b", "f > c", tree{"f": "c", "f!": "b"}},
-		"they rewrite":       {"f > *; cat f", "f >> b", "f > c", tree{"f": "c", "f!": bulky + "b"}},
-		"they remove":        {"f > a", "f > b", "rm f", tree{"f!": "b"}},
-		"they replace":       {"f > a", "f > b", "t > c; mv t f", tree{"f": "c", "f!": "b"}},
-		"both replace":       {"f > a", "t > b; mv t f", "u > c; mv u f", tree{"f": "c", "f!": "b"}},
-		"we replace":         {"f > a", "t > b; mv t f", "f >> c", tree{"f": "ac", "f!": "b"}},
-		"both create":        {"", "f > b; f >> b", "f > c", tree{"f": "c", "f!": "bb"}},
-		"both use one temp":  {"", "t > b; mv t f", "t > c", tree{"t": "c", "f": "b"}},
-		"we remove":          {"f > a", "rm f", "f >> c", tree{"f": "ac"}},
-		"we remove and make": {"f > a", "rm f; f > b", "f >> c", tree{"f": "ac", "f!": "b"}},
-		"we write and move":  {"f > a", "f >> b; mv f g", "f >> c", tree{"f": "ac", "g": "ab"}},
-		"we move and write":  {"f > a", "mv f g; g >> b", "f >> c", tree{"g": "ac", "g!": "ab"}},
-		"both move":          {"f > a", "mv f g", "mv f h", tree{"h": "a"}},
-		"we change the mode": {"f > a", "chmod f 666", "chmod f 600", tree{"f": "a"}},
+	return map[string]conflict{
+		"both append":                          {"f.txt > a", "f.txt >> b", "f.txt >> c", tree{"f.txt": "ac", "f!.txt": "ab"}},
+		"both rewrite":                         {"f > a", "f > b", "f > c", tree{"f": "c", "f!": "b"}},
+		"they rewrite":                         {"f > *; cat f", "f >> b", "f > c", tree{"f": "c", "f!": bulky + "b"}},
+		"they remove":                          {"f > a", "f > b", "rm f", tree{"f!": "b"}},
+		"they replace":                         {"f > a", "f > b", "t > c; mv t f", tree{"f": "c", "f!": "b"}},
+		"both replace":                         {"f > a", "t > b; mv t f", "u > c; mv u f", tree{"f": "c", "f!": "b"}},
+		"we replace":                           {"f > a", "t > b; mv t f", "f >> c", tree{"f": "ac", "f!": "b"}},
+		"both create":                          {"", "f > b; f >> b", "f > c", tree{"f": "c", "f!": "bb"}},
+		"both use one temp":                    {"", "t > b; mv t f", "t > c", tree{"t": "c", "f": "b"}},
+		"we remove":                            {"f > a", "rm f", "f >> c", tree{"f": "ac"}},
+		"we remove and make":                   {"f > a", "rm f; f > b", "f >> c", tree{"f": "ac", "f!": "b"}},
+		"we write and move":                    {"f > a", "f >> b; mv f g", "f >> c", tree{"f": "ac", "g": "ab"}},
+		"we move and write":                    {"f > a", "mv f g; g >> b", "f >> c", tree{"g": "ac", "g!": "ab"}},
+		"both move":                            {"f > a", "mv f g", "mv f h", tree{"h": "a"}},
+		"we change the mode":                   {"f > a", "chmod f 666", "chmod f 600", tree{"f": "a"}},
+		"we write and remove one of two names": {"f > a; ln f g", "g >> b; rm g", "f >> c", tree{"f": "ac", "g": "ac", "g!": "ab"}},
+		"we write and replace one of two names": {"f > a; ln f g", "g >> b; t > d; mv t g", "f >> c",
+			tree{"f": "ac", "g": "ac", "g!": "ab", "g!-2": "d"}},
 		"both make a directory": {"", "mkdir d; d/f > b", "mkdir d; d/g > c",
 			tree{"d/": "", "d/g": "c", "d!/": "", "d!/f": "b"}},
 		"they fill a directory": {"mkdir d", "rmdir d", "d/f > c", tree{"d/": "", "d/f": "c"}},
 		"they remove a directory": {"mkdir d; d/f > a", "d/f > b; d/g > b", "rm d/f; rmdir d",
 			tree{"removed-directory!/": "", "removed-directory!/f!": "b", "removed-directory!/g!": "b"}},
-	} {
+	}
+}
+
+// The reply to a later commit has told the mount a Version that includes the commit without a reply.
+func TestEndedSession_TakesNoChangeOfOthersForItsCommitWithoutAReply(t *testing.T) {
+	for theirs, want := range map[string]map[string]string{"": {"f": "abd"}, "f >> c": {"f": "abc", "f!": "abd"}} {
+		inherited(t, func(t *testing.T, a *lineage, b *mount) {
+			s := newScript(a.mount)
+			s.run("f > a; sync; f >> b")
+			_, ino := s.find("f")
+			var replies atomic.Int32
+			a.sw.hook("flush.decide.after", func() error {
+				if replies.Add(1) == 1 {
+					time.Sleep(2 * time.Second)
+					return fs.ErrUnavailable
+				}
+				return nil
+			})
+			a.writer.StartFlush()
+			synctest.Wait()
+			must.Succeed(t, a.Setxattr(ctxT(t), ino, "user.a", nil, 0), a.Commit(ctxT(t)))
+			s.run("f >> d")
+			a.endSessionMeanwhile(b, theirs)
+			_ = a.Sync(ctxT(t)) // it reports the conflict
+			b.mustHold(want)
+		})
+	}
+}
+
+func TestConflict_CostsOneFileAndNoBytes(t *testing.T) {
+	for name, c := range conflicts() {
 		t.Run(name, func(t *testing.T) {
 			inherited(t, func(t *testing.T, a *lineage, b *mount) {
 				newScript(a.mount).run(c.stored + "; sync; before > x;" + c.ours + "; after > y")
@@ -443,6 +495,23 @@ func TestCrash_GivesNoNameToAFileThatHasLostData(t *testing.T) {
 	})
 }
 
+func TestCrash_AfterAConflictLeavesOutNoNewName(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, b *mount) {
+		newScript(a.mount).run("f > a; sync; f > b; ln f g")
+		a.sw.hook("deliver.decide.before", func() error {
+			if a.writer.Losses().AnyIncomplete() {
+				return fs.ErrUnavailable
+			}
+			return nil
+		})
+		a.endSessionMeanwhile(b, "f > c")
+		must.Happen(t, time.Minute, "the conflict is reported", a.writer.Losses().AnyIncomplete)
+		a.crash(nil)
+		_ = a.Sync(ctxT(t)) // it reports the conflict
+		b.mustHold(map[string]string{"f": "c", "f!": "b", "g": "b"})
+	})
+}
+
 func TestConflictCopy_IsPrivateAndNamedByFsync(t *testing.T) {
 	inherited(t, func(t *testing.T, a *lineage, b *mount) {
 		newScript(a.mount).run("f > a; sync; f >> b; chmod f 666")
@@ -456,6 +525,26 @@ func TestConflictCopy_IsPrivateAndNamedByFsync(t *testing.T) {
 			t.Errorf("the mode is %o", mode)
 		}
 		h.mustFlush(t)
+	})
+}
+
+func TestConflictCopy_TakesChangesOfExtendedAttributesThatItLacks(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, b *mount) {
+		s := newScript(a.mount)
+		s.run("f > a")
+		_, ino := s.find("f")
+		must.Succeed(t, a.Setxattr(ctxT(t), ino, "user.gone", nil, 0), a.Setxattr(ctxT(t), ino, "user.kept", nil, 0))
+		s.run("sync; f >> b")
+		must.Succeed(t, a.Removexattr(ctxT(t), ino, "user.gone"), a.Setxattr(ctxT(t), ino, "user.kept", []byte("new"), fs.XattrReplace))
+		a.endSessionMeanwhile(b, "f >> c")
+		c, is := errors.AsType[*Conflict](a.Sync(ctxT(t)))
+		if !is {
+			t.Fatal("the last error is no conflict")
+		}
+		ours := must.Get(b.Lookup(ctxT(t), fs.RootIno, c.Copy)).Ino
+		if value := must.Get(b.Getxattr(ctxT(t), ours, "user.kept")); string(value) != "new" {
+			t.Errorf("the copy has %q", value)
+		}
 	})
 }
 

@@ -4,19 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sort"
 	"sync"
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/broadcast"
 	"dfs/fs/retry"
 	"dfs/fs/vfs/blobreader"
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/internal/baseline"
 	"dfs/fs/vfs/internal/rescuedir"
+	"dfs/fs/vfs/internal/savedwork"
+	"dfs/fs/vfs/savedlog"
 	"dfs/fs/vfs/writeback"
 )
 
@@ -46,7 +46,7 @@ type Rescue struct {
 	Complete   int    // files that are as programs would have read them
 	Incomplete int    // files of which only the changed parts are saved
 	Failed     int    // files that are not saved
-	LacksRoom  bool   // the cause is a full cluster or quota
+	HasLog     bool   // a mount delivers the work by itself
 }
 
 // String is for people.
@@ -54,6 +54,8 @@ func (r Rescue) String() string {
 	switch {
 	case !r.Done:
 		return "unsynced files are being saved on the local disk"
+	case r.Dir != "" && r.Complete+r.Incomplete+r.Failed == 0:
+		return "unsynced changes of names and attributes are saved in " + r.Dir + r.prospect()
 	case r.Dir == "":
 		return fmt.Sprintf("%d unsynced files could not be saved on the local disk; the log of the mount says why", r.Failed)
 	}
@@ -64,7 +66,14 @@ func (r Rescue) String() string {
 	if r.Failed > 0 {
 		text += fmt.Sprintf("; %d could not be saved", r.Failed)
 	}
-	return text + "; see UID/" + rescuedir.Notes + " there"
+	return text + "; see UID/" + rescuedir.Notes + " there" + r.prospect()
+}
+
+func (r Rescue) prospect() string {
+	if r.HasLog {
+		return ". This mount or the next one delivers the changes"
+	}
+	return ""
 }
 
 // Rescues returns the last rescues, the oldest first. After Close all are done.
@@ -79,26 +88,14 @@ func (f *FS) Rescues() []Rescue {
 	return list
 }
 
-// NextRescue returns a channel that is closed when the next rescue is done.
-func (f *FS) NextRescue() <-chan struct{} { return f.rescuer.done.Next() }
-
-// SupersededIn returns the inodes that have been committed or removed since this process has saved
-// them in a Rescue.Dir. They must not be delivered.
-func (f *FS) SupersededIn(ctx context.Context, dir string) []fs.Ino {
-	r := f.rescuer
-	r.mu.Lock()
-	saved := slices.Clone(r.contents[filepath.Base(dir)])
-	r.mu.Unlock()
-	return slices.DeleteFunc(saved, func(ino fs.Ino) bool { return !f.writer.IsSuperseded(ctx, ino) })
-}
+// AppliedName is the file with which "dfs rescue apply" marks the directory of a user.
+const AppliedName = rescuedir.AppliedName
 
 type (
 	// SavedFiles lists what one rescue has saved for one user.
 	SavedFiles = rescuedir.Index
 	// SavedFile is one of SavedFiles.
 	SavedFile = rescuedir.Saved
-	// SavedSymlink is a symlink in SavedFiles.
-	SavedSymlink = rescuedir.Symlink
 	// SavedDirectory is the state of a directory on which SavedFiles build.
 	SavedDirectory = baseline.Directory
 	// SavedPermissions are those of a SavedDirectory, or of a directory above it.
@@ -134,34 +131,34 @@ type rescuer struct {
 	stopFetching context.CancelCauseFunc
 	running      sync.WaitGroup
 	slots        chan struct{} // a token for each running rescue
-	done         broadcast.Change
+	logs         *savedwork.Keeper
 
-	mu       sync.Mutex
-	pathOf   func(fs.Ino) string
-	last     []*Rescue
-	contents map[string][]fs.Ino // of those among last for which the cluster had no room, by the name of Dir
-	closed   bool
+	mu     sync.Mutex
+	pathOf func(fs.Ino) string
+	last   []*Rescue
+	closed bool
 }
 
-func newRescuer(e *engine) *rescuer {
-	r := &rescuer{engine: e, slots: make(chan struct{}, rescuesRunningMax), contents: map[string][]fs.Ino{},
+func newRescuer(e *engine, meta fs.Meta, blobs Blobs) *rescuer {
+	r := &rescuer{engine: e, slots: make(chan struct{}, rescuesRunningMax),
 		pathOf: func(ino fs.Ino) string { return fmt.Sprintf("(inode %d)", ino) }}
 	r.fetching, r.stopFetching = context.WithCancelCause(context.Background())
+	r.logs = savedwork.New(savedwork.Config{Mount: e.client, Dirs: e.cfg.RescueDirs, Path: e.cfg.Mount.Path, Logger: e.cfg.Logger,
+		Deliver: func(ctx context.Context, log *savedlog.Log) error { return e.deliverLog(ctx, meta, blobs, log) }})
 	return r
 }
 
-// hook returns writeback.Config.Rescue.
-func (r *rescuer) hook() func([]writeback.Unsynced, error) {
-	if len(r.cfg.RescueDirs) == 0 {
-		return nil
+// connect sets the hooks of a Writer, unless rescues are switched off. The user then accepts the loss.
+func (r *rescuer) connect(cfg writeback.Config) writeback.Config {
+	if len(r.cfg.RescueDirs) > 0 {
+		cfg.Rescue, cfg.CanRescue, cfg.Keep, cfg.Removed = r.start, r.hasRoom, r.keep, r.logs.NoteRemoved
 	}
-	return r.start
+	return cfg
 }
 
-// hasRoom implements writeback.Config.CanRescue. A user who has switched rescues off accepts the loss.
+// hasRoom implements writeback.Config.CanRescue.
 func (r *rescuer) hasRoom(bytes int64) bool {
-	return len(r.cfg.RescueDirs) == 0 ||
-		len(r.slots) < rescuesRunningMax && rescuedir.HasRoom(r.cfg.RescueDirs, r.cfg.Mount.Path, bytes)
+	return len(r.slots) < rescuesRunningMax && rescuedir.HasRoom(r.cfg.RescueDirs, r.cfg.Mount.Path, bytes)
 }
 
 // watchRefusal saves the unsynced files once when the cluster refuses the mount's certificate, until
@@ -189,36 +186,37 @@ func (r *rescuer) start(unsynced []writeback.Unsynced, cause error) {
 	if r.closed { // Close has saved these files
 		return
 	}
-	job := rescuedir.Job{Dirs: r.cfg.RescueDirs, Mount: r.cfg.Mount.Path, Cause: cause, Time: r.cfg.Now(),
+	job := &rescuedir.Job{Dirs: r.cfg.RescueDirs, Mount: r.cfg.Mount.Path, Cause: cause, Time: r.cfg.Now(),
 		Root: Identity{Cluster: r.client.Cluster(), Ino: r.client.Root()}}
-	var inos []fs.Ino
 	for i := range unsynced {
-		r.addTo(&job, &unsynced[i])
-		inos = append(inos, unsynced[i].Attr.Ino)
+		r.addTo(job, &unsynced[i])
 	}
 	record := &Rescue{}
-	if len(r.last) >= rescuesKept {
-		delete(r.contents, filepath.Base(r.last[0].Dir))
-	}
 	r.last = append(slices.Clone(r.last[max(0, len(r.last)+1-rescuesKept):]), record)
+	var logged *savedwork.Job
+	if r.needsLog(cause) {
+		logged = r.logs.Begin(job)
+	}
 	select {
 	case r.slots <- struct{}{}:
 		r.running.Go(func() {
 			defer func() { <-r.slots }()
-			r.save(&job, record, inos)
+			r.save(job, logged, record)
 		})
 	default:
 		*record = Rescue{Done: true, Failed: len(job.Files)}
-		r.cfg.Logger.Error("unsynced files are not saved, because the disk has not taken the earlier ones yet",
+		r.cfg.Logger.Error("unsynced files are not copied, because the disk has not taken the earlier ones yet",
 			"files", len(job.Files))
+		if logged != nil {
+			r.running.Go(func() { _ = r.logs.Saved(logged) }) // Keep reports an error
+		}
 	}
 }
 
 func (r *rescuer) addTo(job *rescuedir.Job, u *writeback.Unsynced) {
 	path := r.pathOf(u.Attr.Ino)
 	if u.OnlyName {
-		job.Names = append(job.Names, rescuedir.Name{Path: path, Ino: u.Attr.Ino, UID: u.Attr.UID, Target: u.Target,
-			OldName: u.OldName, Dir: u.Dir})
+		job.Names = append(job.Names, rescuedir.Name{Path: path, UID: u.Attr.UID, Target: u.Target, OldName: u.OldName})
 		return
 	}
 	job.Files = append(job.Files, rescuedir.File{Path: path, Attr: u.Attr, Data: u.Data, Committed: u.Committed,
@@ -228,7 +226,8 @@ func (r *rescuer) addTo(job *rescuedir.Job, u *writeback.Unsynced) {
 		}})
 }
 
-func (r *rescuer) save(job *rescuedir.Job, record *Rescue, inos []fs.Ino) {
+// save writes the copies of a job. logged is nil if that has no log.
+func (r *rescuer) save(job *rescuedir.Job, logged *savedwork.Job, record *Rescue) {
 	ctx, cancel := context.WithCancelCause(r.fetching)
 	defer cancel(nil)
 	defer time.AfterFunc(rescueFetchMax, func() { cancel(errFetchTime) }).Stop()
@@ -239,10 +238,16 @@ func (r *rescuer) save(job *rescuedir.Job, record *Rescue, inos []fs.Ino) {
 			}
 		})
 	})
+	if logged != nil {
+		_ = logged.Prepare() // Saved returns the error, too
+	}
 	saved, err := job.Save(ctx)
 	result := Rescue{Dir: saved.Dir, Done: true, Complete: saved.Complete, Incomplete: saved.Incomplete,
-		Failed:    len(job.Files) - saved.Complete - saved.Incomplete,
-		LacksRoom: errors.Is(job.Cause, fs.ErrNoSpace) || errors.Is(job.Cause, fs.ErrQuota)}
+		Failed: len(job.Files) - saved.Complete - saved.Incomplete}
+	if logged != nil {
+		logErr := r.logs.Saved(logged)
+		result.HasLog, err = logErr == nil, errors.Join(err, logErr)
+	}
 	if err != nil {
 		r.cfg.Logger.Error("cannot save all unsynced files on the local disk", "files", result.Failed, "err", err)
 	}
@@ -253,11 +258,7 @@ func (r *rescuer) save(job *rescuedir.Job, record *Rescue, inos []fs.Ino) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	*record = result
-	if result.LacksRoom && slices.Contains(r.last, record) {
-		r.contents[filepath.Base(result.Dir)] = inos
-	}
 	r.record()
-	r.done.Announce()
 }
 
 // fetch gets ranges of a file's committed content, as it was when the mount changed the file. Blobs
@@ -342,8 +343,8 @@ func overlapping(ranges []fs.Range, r fs.Range) []fs.Range {
 	return ranges[first:end]
 }
 
-// close waits until all rescues are done.
-func (r *rescuer) close() {
+// close waits until all rescues are done. ended is for savedwork.Keeper.Close.
+func (r *rescuer) close(ended ...fs.Session) {
 	r.mu.Lock()
 	r.closed = true
 	r.mu.Unlock()
@@ -351,4 +352,5 @@ func (r *rescuer) close() {
 	r.running.Wait()
 	limit.Stop()
 	r.stopFetching(nil)
+	r.logs.Close(ended...)
 }

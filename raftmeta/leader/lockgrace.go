@@ -2,10 +2,12 @@ package leader
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/lifecycle"
 	"dfs/raftmeta/state"
 )
 
@@ -97,6 +99,40 @@ func (ls *lockService) missingNote(e *session, c *fs.LockCall) *command.NoteLock
 	return &command.NoteLocks{Session: e.ID, Epoch: e.Epoch, Note: e.lockNotes.replace(e.lockNotes.proposed.Slots | slot)}
 }
 
+// noteOfAll returns the command that records all locks of a session which its note lacks, or nil. mu is
+// held.
+func (ls *lockService) noteOfAll(e *session) *command.NoteLocks {
+	slots := ls.slotsOf(e)
+	if slots&^e.lockNotes.applied == 0 || !ls.needsNotes(e) {
+		return nil
+	}
+	return &command.NoteLocks{Session: e.ID, Epoch: e.Epoch, Note: e.lockNotes.replace(e.lockNotes.proposed.Slots | slots)}
+}
+
+func (ls *lockService) slotsOf(e *session) (slots command.LockSlots) {
+	for ino := range ls.Inodes(e.ID) {
+		slots |= command.LockSlotOf(ino)
+	}
+	return slots
+}
+
+// mayMove reports whether a session is suspended, and nobody else can have had its locks on some
+// files. Below LevelLockNotes, a later leader might ignore fs.LockReclaim.From. mu is held.
+func (ls *lockService) mayMove(from *session, locked []fs.Ino) bool {
+	return from.life.Phase() == lifecycle.Suspended && ls.t.level.Load() >= state.LevelLockNotes &&
+		!slices.ContainsFunc(locked, from.lockedByOthers.MayHave)
+}
+
+// move is lock.Table.Move, if both sessions have one owner and the locks are intact. mu is held.
+func (ls *lockService) move(to fs.SessionID, at fs.Time, c fs.LockReclaim) bool {
+	var locked []fs.Ino
+	for _, l := range c.Locks {
+		locked = append(locked, l.Ino)
+	}
+	from := ls.t.sessions[c.From]
+	return from != nil && from.owner == ls.t.sessions[to].owner && ls.mayMove(from, locked) && ls.Move(to, at, c)
+}
+
 func (ls *lockService) needsNotes(e *session) bool {
 	return e.mount.Courteous && ls.t.level.Load() >= state.LevelLockNotes
 }
@@ -127,9 +163,7 @@ func (ls *lockService) renewLockNotes() {
 		n.renewed, n.wasLapsed = t.clock.Now(), lapsed
 		var slots command.LockSlots
 		if !lapsed {
-			for ino := range ls.Inodes(e.ID) {
-				slots |= command.LockSlotOf(ino)
-			}
+			slots = ls.slotsOf(e)
 		}
 		if slots != n.proposed.Slots || slots != n.applied {
 			cmd := &command.NoteLocks{Session: e.ID, Epoch: e.Epoch, Note: n.replace(slots)}

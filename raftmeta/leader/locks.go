@@ -224,15 +224,20 @@ func (ls *lockService) wakeWaiters() {
 	}
 }
 
-// reclaim takes over the locks that a session tells a new leader. mu is held. If two sessions tell
-// conflicting locks, the second one is ended, so that it does not rely on a lock that it does not have.
+// reclaim takes over the locks that a session tells a new leader, or moves from its mount's last
+// session. mu is held. If another session holds one of them, or may have had it, the claiming session is
+// ended, so that it does not rely on a lock that it does not have.
 func (ls *lockService) reclaim(e *session, c fs.LockReclaim) error {
 	c.Locks = ls.withoutUnpinned(e, c.Locks)
-	if !ls.Reclaim(e.ID, fs.TimeOf(time.Now()), c) {
-		ls.t.l.logger.Error("a session claims locks that another one holds; it is ended", "session", e.ID,
+	take := ls.Reclaim
+	if c.From != 0 {
+		take = ls.move
+	}
+	if !take(e.ID, fs.TimeOf(time.Now()), c) {
+		ls.t.l.logger.Error("a session claims locks that another one may hold; it is ended", "session", e.ID,
 			"host", e.mount.Host, "path", e.mount.Path)
-		ls.t.step(e, lifecycle.Expire, "it claims locks that another session holds")
-		return fmt.Errorf("session %d claims locks that another one holds: %w", e.ID, fs.ErrUnavailable)
+		ls.t.step(e, lifecycle.Expire, "it claims locks that another session may hold")
+		return fmt.Errorf("session %d claims locks that another one may hold: %w", e.ID, fs.ErrUnavailable)
 	}
 	ls.wakeWaiters()
 	return nil

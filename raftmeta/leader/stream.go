@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/command"
 	"dfs/raftmeta/leader/internal/lifecycle"
 	"dfs/raftmeta/leader/internal/outbox"
 	"dfs/raftmeta/state"
@@ -77,6 +78,7 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 		return err
 	}
 	first, prunes, late := false, false, b.Late
+	var moved *command.NoteLocks
 	err = s.withSession(ctx, func(e *session) error {
 		s.t.step(e, lifecycle.Keepalive, "")
 		late = late || heard-e.heard > keepaliveGapMax
@@ -102,6 +104,9 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 			e.introduce(b)
 			e.life.Report()
 			s.t.pins.completePins(e)
+			if b.Locks.From != 0 {
+				moved = s.t.locks.noteOfAll(e)
+			}
 		}
 		for _, ino := range b.Unpins { // before a release lets a Pin ask whether the file is open
 			s.t.pins.unpin(e, ino)
@@ -109,6 +114,9 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 		s.answerWriterChecks(b)
 		return nil
 	})
+	if err == nil && moved != nil { // after the ack, the mount closes the session that has the old note
+		err = s.t.locks.applyNote(ctx, moved)
+	}
 	if err != nil {
 		return err
 	}

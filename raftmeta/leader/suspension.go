@@ -12,7 +12,8 @@ import (
 )
 
 // resume is the first step of Attach. If the session is suspended, and held does not answer that,
-// it returns the stream that tells the mount. Otherwise the session becomes active, or ends.
+// it returns the stream that tells the mount. It also returns such a stream, with Conflict set, if the
+// work conflicts and the next session can take the locks over. Otherwise the session becomes active, or ends.
 func (t *sessionTable) resume(ctx context.Context, e *session, held *fs.Held) (refusal fs.Stream, err error) {
 	begun := false
 	err = t.withSession(ctx, e.Session, func(e *session) error {
@@ -23,7 +24,7 @@ func (t *sessionTable) resume(ctx context.Context, e *session, held *fs.Held) (r
 			t.step(e, lifecycle.Expire, "others have needed its leases, and its version of dfs cannot resume")
 			return e.checkActive()
 		case held.Work.Suspension != uint64(e.life.Mark()):
-			refusal = newSuspensionStream(e.life.Mark())
+			refusal = newSuspensionStream(e.life.Mark(), false)
 			return nil
 		}
 		t.step(e, lifecycle.Resume, "")
@@ -41,6 +42,11 @@ func (t *sessionTable) resume(ctx context.Context, e *session, held *fs.Held) (r
 		return nil, nil
 	}
 	t.step(e, lifecycle.ResumeFailed, "")
+	if err == nil && held.Work.MovesLocks && t.locks.mayMove(e, held.Work.Locked) {
+		t.l.logger.Info("the work of a session conflicts; its locks go to the mount's next session", "session", e.ID,
+			"reason", conflict)
+		return newSuspensionStream(e.life.Mark(), true), nil
+	}
 	if err == nil {
 		t.step(e, lifecycle.Expire, conflict)
 	}
@@ -61,9 +67,9 @@ func (t *sessionTable) findConflict(ctx context.Context, e *session, work *fs.Wo
 }
 
 // newSuspensionStream returns the stream that tells a mount of a suspension. It takes no keepalives.
-func newSuspensionStream(mark command.AbsenceMark) fs.Stream {
+func newSuspensionStream(mark command.AbsenceMark, isConflict bool) fs.Stream {
 	n := &suspensionStream{events: make(chan fs.Event, 1)}
-	n.events <- fs.Event{Suspension: uint64(mark)}
+	n.events <- fs.Event{Suspension: uint64(mark), Conflict: isConflict}
 	return n
 }
 

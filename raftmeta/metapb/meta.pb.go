@@ -3261,6 +3261,7 @@ type Hello struct {
 	Suspension    uint64                 `protobuf:"varint,6,opt,name=suspension,proto3" json:"suspension,omitempty"` // of the Notice that the following fields answer
 	Bases         []*Base                `protobuf:"bytes,7,rep,name=bases,proto3" json:"bases,omitempty"`
 	Locked        []uint64               `protobuf:"varint,8,rep,packed,name=locked,proto3" json:"locked,omitempty"`
+	MovesLocks    bool                   `protobuf:"varint,9,opt,name=moves_locks,json=movesLocks,proto3" json:"moves_locks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3349,6 +3350,13 @@ func (x *Hello) GetLocked() []uint64 {
 		return x.Locked
 	}
 	return nil
+}
+
+func (x *Hello) GetMovesLocks() bool {
+	if x != nil {
+		return x.MovesLocks
+	}
+	return false
 }
 
 // Base is fs.Base.
@@ -3656,6 +3664,7 @@ type Notice struct {
 	WriterChecks    []uint64               `protobuf:"varint,25,rep,packed,name=writer_checks,json=writerChecks,proto3" json:"writer_checks,omitempty"` // files of which another mount asks whether this one is still writing them
 	WriterCheck     uint64                 `protobuf:"varint,26,opt,name=writer_check,json=writerCheck,proto3" json:"writer_check,omitempty"`           // the number by which the mount answers writer_checks
 	ChecksWriters   bool                   `protobuf:"varint,27,opt,name=checks_writers,json=checksWriters,proto3" json:"checks_writers,omitempty"`     // the leader has the service Writers
+	Conflict        bool                   `protobuf:"varint,28,opt,name=conflict,proto3" json:"conflict,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3875,6 +3884,13 @@ func (x *Notice) GetWriterCheck() uint64 {
 func (x *Notice) GetChecksWriters() bool {
 	if x != nil {
 		return x.ChecksWriters
+	}
+	return false
+}
+
+func (x *Notice) GetConflict() bool {
+	if x != nil {
+		return x.Conflict
 	}
 	return false
 }
@@ -4161,6 +4177,7 @@ type LockClaim struct {
 	Locks         []*Lock                `protobuf:"bytes,1,rep,name=locks,proto3" json:"locks,omitempty"`
 	Seq           uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
 	Died          uint64                 `protobuf:"varint,3,opt,name=died,proto3" json:"died,omitempty"`
+	From          uint64                 `protobuf:"varint,4,opt,name=from,proto3" json:"from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4212,6 +4229,13 @@ func (x *LockClaim) GetSeq() uint64 {
 func (x *LockClaim) GetDied() uint64 {
 	if x != nil {
 		return x.Died
+	}
+	return 0
+}
+
+func (x *LockClaim) GetFrom() uint64 {
+	if x != nil {
+		return x.From
 	}
 	return 0
 }
@@ -10877,7 +10901,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tFromMount\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.dfs.meta.v1.HelloH\x00R\x05hello\x12'\n" +
 	"\x04beat\x18\x02 \x01(\v2\x11.dfs.meta.v1.BeatH\x00R\x04beatB\x06\n" +
-	"\x04kind\"\x92\x02\n" +
+	"\x04kind\"\xb3\x02\n" +
 	"\x05Hello\x12.\n" +
 	"\asession\x18\x01 \x01(\v2\x14.dfs.meta.v1.SessionR\asession\x12\x12\n" +
 	"\x04pins\x18\x02 \x03(\x04R\x04pins\x12+\n" +
@@ -10889,7 +10913,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"suspension\x18\x06 \x01(\x04R\n" +
 	"suspension\x12'\n" +
 	"\x05bases\x18\a \x03(\v2\x11.dfs.meta.v1.BaseR\x05bases\x12\x16\n" +
-	"\x06locked\x18\b \x03(\x04R\x06locked\"\x89\x01\n" +
+	"\x06locked\x18\b \x03(\x04R\x06locked\x12\x1f\n" +
+	"\vmoves_locks\x18\t \x01(\bR\n" +
+	"movesLocks\"\x89\x01\n" +
 	"\x04Base\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x18\n" +
@@ -10917,7 +10943,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x0echecks_writers\x18\x10 \x01(\bR\rchecksWriters\x12!\n" +
 	"\fwriter_check\x18\x11 \x01(\x04R\vwriterCheck\x12\x18\n" +
 	"\awriting\x18\x12 \x03(\x04R\awriting\x12)\n" +
-	"\x04sent\x18\x13 \x01(\v2\x15.dfs.meta.v1.SendTimeR\x04sent\"\x86\a\n" +
+	"\x04sent\x18\x13 \x01(\v2\x15.dfs.meta.v1.SendTimeR\x04sent\"\xa2\a\n" +
 	"\x06Notice\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12+\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\x12!\n" +
@@ -10955,7 +10981,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tbatch_ops\x18\x18 \x01(\rR\bbatchOps\x12#\n" +
 	"\rwriter_checks\x18\x19 \x03(\x04R\fwriterChecks\x12!\n" +
 	"\fwriter_check\x18\x1a \x01(\x04R\vwriterCheck\x12%\n" +
-	"\x0echecks_writers\x18\x1b \x01(\bR\rchecksWriters\"\x90\x01\n" +
+	"\x0echecks_writers\x18\x1b \x01(\bR\rchecksWriters\x12\x1a\n" +
+	"\bconflict\x18\x1c \x01(\bR\bconflict\"\x90\x01\n" +
 	"\x04Lock\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -10979,11 +11006,12 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\bconflict\x18\x02 \x01(\v2\x11.dfs.meta.v1.LockR\bconflict\x12\x10\n" +
 	"\x03own\x18\x03 \x01(\bR\x03own\x12%\n" +
 	"\x0eopen_elsewhere\x18\x04 \x01(\bR\ropenElsewhere\x12\x1c\n" +
-	"\tdelegated\x18\x05 \x01(\bR\tdelegated\"Z\n" +
+	"\tdelegated\x18\x05 \x01(\bR\tdelegated\"n\n" +
 	"\tLockClaim\x12'\n" +
 	"\x05locks\x18\x01 \x03(\v2\x11.dfs.meta.v1.LockR\x05locks\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +
-	"\x04died\x18\x03 \x01(\x04R\x04died\"6\n" +
+	"\x04died\x18\x03 \x01(\x04R\x04died\x12\x12\n" +
+	"\x04from\x18\x04 \x01(\x04R\x04from\"6\n" +
 	"\fLocksRequest\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"y\n" +

@@ -16,7 +16,7 @@ import (
 func (c *Client) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Stream, error) {
 	hello := &metapb.Hello{Session: toSession(s), Pins: each(held.Pins, toIno), Leases: toHeld(held.Leases),
 		Flushed: held.Flushed, CanResume: held.CanResume, Suspension: held.Work.Suspension,
-		Bases: each(held.Work.Bases, toBase), Locked: each(held.Work.Locked, toIno)}
+		Bases: each(held.Work.Bases, toBase), Locked: each(held.Work.Locked, toIno), MovesLocks: held.Work.MovesLocks}
 	if err := checkHello(hello); err != nil {
 		return nil, err
 	}

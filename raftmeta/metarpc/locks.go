@@ -79,11 +79,12 @@ func toLockClaim(c fs.LockReclaim) *metapb.LockClaim {
 	if c.Seq == 0 && c.Locks == nil {
 		return nil
 	}
-	return &metapb.LockClaim{Locks: each(c.Locks, toLock), Seq: c.Seq, Died: c.Died}
+	return &metapb.LockClaim{Locks: each(c.Locks, toLock), Seq: c.Seq, Died: c.Died, From: uint64(c.From)}
 }
 
 func fromLockClaim(c *metapb.LockClaim) fs.LockReclaim {
-	return fs.LockReclaim{Locks: each(c.GetLocks(), fromLock), Seq: c.GetSeq(), Died: c.GetDied()}
+	return fs.LockReclaim{Locks: each(c.GetLocks(), fromLock), Seq: c.GetSeq(), Died: c.GetDied(),
+		From: fs.SessionID(c.GetFrom())}
 }
 
 func toLockList(l *fs.LockList) *metapb.LocksReply {

@@ -50,7 +50,7 @@ func (s *Server) attach(stream metapb.Meta_AttachServer) (fs.Stream, error) {
 	}
 	held := fs.Held{Pins: each(hello.GetPins(), fromIno), Leases: fromLeases(withoutGaps(hello.GetLeases())),
 		Flushed: hello.GetFlushed(), CanResume: hello.GetCanResume(), Work: fs.Work{Suspension: hello.GetSuspension(),
-			Bases: each(hello.GetBases(), fromBase), Locked: each(hello.GetLocked(), fromIno)}}
+			Bases: each(hello.GetBases(), fromBase), Locked: each(hello.GetLocked(), fromIno), MovesLocks: hello.GetMovesLocks()}}
 	return s.meta.Attach(stream.Context(), fromSession(hello.GetSession()), held)
 }
 

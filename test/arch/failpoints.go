@@ -21,7 +21,6 @@ var failpoints = []string{
 	"state.catchup", "state.drop", "state.read", "takeover.left", "takeover.mount.after", "takeover.mount.before",
 	"takeover.prepared", "takeover.start", "term.prepare", "trash.start",
 	"deliver.decide.before", "deliver.decide.after",
-	"rescue.filled", "rescue.publish", "rescue.published", "rescue.rename", "rescue.recorded",
 	// raftmeta/memleader
 	"abort", "allocinos", "attach", "beat", "closesession", "commit", "commit.answer", "getattr", "getxattr",
 	"layout", "listxattr", "lock", "lock.answer", "lookup", "opensession", "pin", "readdir", "readlink", "room",

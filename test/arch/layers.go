@@ -23,7 +23,7 @@ var layers = map[string]int{
 
 	"fs/vfs/blobcache": 1, "fs/vfs/dirty": 1, "fs/vfs/session": 1, "fs/vfs/mapped": 1, "fs/vfs/locktable": 1,
 	"fs/vfs/internal/losses": 1, "fs/vfs/internal/oplock": 1, "fs/vfs/internal/baseline": 1,
-	"fs/vfs/redo": 1, "fs/vfs/stride": 1, "fs/vfs/atime": 1, "fs/vfs/uplink": 1,
+	"fs/vfs/redo": 1, "fs/vfs/savedlog": 1, "fs/vfs/stride": 1, "fs/vfs/atime": 1, "fs/vfs/uplink": 1,
 	"fs/vfs/tasks": 1, "fs/vfs/journal": 1, "fs/vfs/reservation": 1,
 
 	"fs/vfs": 2, "fs/vfs/cache": 2, "fs/vfs/client": 2, "fs/vfs/writeback": 2, "fs/vfs/locks": 2, "fs/vfs/blobreader": 2,
@@ -76,6 +76,7 @@ var sameLayer = []struct{ from, to, why string }{
 	{"fs/vfs/mapped", "fs/vfs/dirty", "a twin costs memory as dirty data does"},
 	{"fs/vfs/redo", "fs/vfs/dirty", "it joins writes"},
 	{"fs/vfs/redo", "fs/vfs/stride", "it clones a large file in steps"},
+	{"fs/vfs/redo", "fs/vfs/savedlog", "it saves its entries there"},
 	{"fs/vfs/redo", "fs/vfs/journal", "it has the operations of the journal"},
 	{"fs/vfs/uplink", "blob", "the store reports its progress"},
 	{"fs/vfs/locktable", "fs/lock", "it keeps ranges of locks"},

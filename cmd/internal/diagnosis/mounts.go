@@ -13,11 +13,8 @@ import (
 	"dfs/fs"
 )
 
-// These begin the lines of a mount's status file about the files that earlier mounts have saved.
-const (
-	UndeliveredPrefix = "NOT DELIVERED: "
-	BesidePrefix      = "DELIVERED UNDER OTHER NAMES: "
-)
+// UndeliveredPrefix begins the line of a mount's status file about saved work that it cannot deliver.
+const UndeliveredPrefix = "NOT DELIVERED: "
 
 // lossFindings returns a finding for each mount that has lost unsynced changes.
 func lossFindings(s *fs.Status) (list []Finding) {

@@ -137,7 +137,7 @@ func TestFormat_HasTheseLayouts(t *testing.T) {
 		reflect.TypeFor[Counters](): "88: Process@0 LockLosses@8 SyncError@16 Replayed@24 LockedUpto@32 DentriesFor@40 " +
 			"LoggedFor@48 LastItem@56 NewestBuffer@64 Deliveries@72 IsLate@76 Halted@80",
 		reflect.TypeFor[Base](): "336: Ino@0 Stand@8 Version@16 Size@24 WrittenAt@32 UID@40 GID@44 Mode@48 Type@52 " +
-			"IsNew@53 IsLeased@54 IsUnnamed@55 IsForeign@56 IsCopy@57 Name@64",
+			"IsNew@53 IsLeased@54 IsUnnamed@55 IsForeign@56 IsCopy@57 IsChecked@58 LacksData@59 Name@64",
 		reflect.TypeFor[Receipt](): "64: Request@0 Item@8 TxSeq@16 TxSession@24 Ino@32 Replaced@40 Bytes@48 Op@56 IsUnknown@60",
 		reflect.TypeFor[piece]():   "16: number@0 offset@8 length@12",
 		reflect.TypeFor[head]():    "40: piece@0 kind@16 itemLength@20 txSession@24 txSeq@32",

@@ -20,6 +20,8 @@ type Sessions struct {
 	Latest    fs.Session
 	Asked     fs.Scope     // what the mount has asked for
 	Abandoned []fs.Session // of processes that have died
+	// IsMovingLocks says that no leader has confirmed the locks for Latest; see fs.Event.Conflict.
+	IsMovingLocks bool `json:",omitempty"`
 }
 
 // Root has the permissions of the root directory, through which programs reach the status files.
@@ -33,7 +35,7 @@ type Rescue struct {
 	Dir                          string
 	Done                         bool
 	Complete, Incomplete, Failed int
-	LacksRoom                    bool
+	HasLog                       bool
 }
 
 // Losses is fusefs.Losses.

@@ -93,6 +93,8 @@ type Base struct {
 	IsUnnamed     bool // the mount has removed its last name
 	IsForeign     bool // others have changed it, or may rely on it as it is
 	IsCopy        bool // Stand is a conflict copy
+	IsChecked     bool // a delivery has set LacksData
+	LacksData     bool // the file has lost data before the delivery, and so gets no new name
 	Name          Name
 }
 

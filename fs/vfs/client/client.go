@@ -58,6 +58,9 @@ type Hooks struct {
 	// Sending is called by CommitOrAbort. It gets the result if that becomes known; nil: the
 	// transaction is aborted. It may be nil.
 	Sending func(context.Context, *fs.Tx) (decided func(*fs.TxResult))
+	// WriteBack is called before a session ends, so that the stores to mappings become a part of its
+	// work. It may be nil.
+	WriteBack func()
 	// LosingLocks is called with the locked files before their session ends. It may be nil.
 	LosingLocks func([]fs.Ino)
 	// Gone is called for an open inode that the cluster has deleted between two sessions.
@@ -111,6 +114,7 @@ type Client struct {
 	starting    atomic.Pointer[session.Session] // is being prepared, or is inherited and about to be
 	attached    atomic.Pointer[session.Session] // starting, once the leader has answered for it
 	abandoned   []fs.Session                    // of processes that have died; only keepSession uses them
+	donor       atomic.Pointer[session.Session] // has been given up, and still has the locks; see movelocks.go
 
 	admission  chan error    // has the first result of Attach that is nil or ErrBusy
 	suspension uint64        // the fs.Event.Suspension that the next Attach answers; only keepSession uses it
@@ -174,7 +178,7 @@ func (c *Client) AwaitAdmission(ctx context.Context) error {
 // Close ends the sessions, after Config.Tasks was cancelled. It tries that even if ctx is over,
 // because it frees pins and staged blobs at once. Otherwise the session expires.
 func (c *Client) Close(ctx context.Context) {
-	open := c.abandoned
+	open := c.formerSessions()
 	if s := c.Session(); s != nil {
 		open = append(open, s.Session)
 	}
@@ -221,6 +225,9 @@ func (c *Client) BeginChange(ctx context.Context) (context.Context, error) {
 	ctx = c.Begin(ctx)
 	return ctx, cmp.Or(c.MayChange(), session.OriginOf(ctx).MayChange())
 }
+
+// Latest returns the session that was opened last, even if it has ended.
+func (c *Client) Latest() fs.Session { return *c.latest.Load() }
 
 // SessionID returns the id of the latest session.
 func (c *Client) SessionID() fs.SessionID { return c.latest.Load().ID }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
@@ -25,12 +26,22 @@ func Continue(cfg Config, before *ledger.Sessions, used *ledger.Session) *Client
 	return c
 }
 
+// After is Continue for a client that opens a new session after Start, and leaves the latest one alone.
+func After(cfg Config, before *ledger.Sessions) *Client {
+	c := Continue(cfg, before, nil)
+	c.abandoned = slices.Clone(before.Abandoned)
+	return c
+}
+
 // Recover is Continue for a process that has died, and has left a redo log. The latest session goes
 // on once that is delivered, unless it has ended meanwhile.
 func Recover(cfg Config, before *ledger.Sessions) *Client {
-	c := Continue(cfg, before, nil)
-	c.abandoned = before.Abandoned
-	c.starting.Store(session.Inherit(before.Latest, cfg.Ledger.FirstNumber()))
+	c := After(cfg, before)
+	s := session.Inherit(before.Latest, cfg.Ledger.FirstNumber())
+	if before.IsMovingLocks { // others may have had the locks
+		s.Abandon()
+	}
+	c.starting.Store(s)
 	return c
 }
 
@@ -40,8 +51,9 @@ func (c *Client) Inherited() *session.Session { return cmp.Or(c.Session(), c.sta
 
 // recordSessions writes the sessions into the ledger, before the latest one holds anything.
 func (c *Client) recordSessions() {
-	c.cfg.Ledger.Sessions.Set(&ledger.Sessions{Latest: *c.latest.Load(), Abandoned: c.abandoned,
-		Asked: fs.Scope{Subtree: c.cfg.Mount.Subtree, ReadOnly: c.cfg.Mount.ReadOnly}})
+	c.cfg.Ledger.Sessions.Set(&ledger.Sessions{Latest: *c.latest.Load(), Abandoned: c.formerSessions(),
+		IsMovingLocks: c.donor.Load() != nil,
+		Asked:         fs.Scope{Subtree: c.cfg.Mount.Subtree, ReadOnly: c.cfg.Mount.ReadOnly}})
 }
 
 // endAbandoned ends the sessions that no process uses, so that nobody waits for their leases and locks.
@@ -61,9 +73,13 @@ func (c *Client) endAbandoned(ctx context.Context, next *session.Session) error 
 	if c.hooks.AwaitDrops != nil {
 		c.hooks.AwaitDrops()
 	}
+	return c.closeAbandoned(ctx)
+}
+
+func (c *Client) closeAbandoned(ctx context.Context) error {
 	for _, s := range c.abandoned {
 		if err := c.meta.CloseSession(ctx, s); err != nil && fs.CodeOf(err) != fs.CodePermission { // of an earlier certificate
-			return fmt.Errorf("end session %d of an earlier process: %w", s.ID, err)
+			return fmt.Errorf("end the earlier session %d: %w", s.ID, err)
 		}
 	}
 	c.abandoned = nil
@@ -78,6 +94,9 @@ func (c *Client) Detach(save func(*session.Session)) {
 	c.keeping.Wait()
 	c.turnover.Lock()
 	defer c.turnover.Unlock()
+	if donor := c.donor.Load(); donor != nil { // the next process closes it
+		c.loseLocks(donor)
+	}
 	save(c.Session())
 }
 

@@ -26,7 +26,10 @@ const (
 	keepalivesPerTimeout = 10
 )
 
-var errSuspended = errors.New("the session is suspended")
+var (
+	errSuspended = errors.New("the session is suspended")
+	errConflict  = errors.New("others have changed the work of the suspended session")
+)
 
 // stream is the connection of a session to one leader.
 type stream struct {
@@ -81,8 +84,9 @@ func (c *Client) attach(ctx context.Context, s *session.Session, backlog []fs.Ba
 	// Leases come first: a file that is closed meanwhile must not be listed without its lease.
 	held := fs.Held{Leases: c.cache.Reclaim(), Pins: c.Pins.List(), Flushed: c.hooks.Flushed()}
 	if held.CanResume = c.hooks.Bases != nil; c.suspension != 0 {
+		locked := c.cfg.Locks.Locked()
 		held.Work = fs.Work{Suspension: c.suspension, Bases: append(c.hooks.Bases(held.Leases), backlog...),
-			Locked: c.cfg.Locks.Locked(s)}
+			Locked: locked, MovesLocks: len(locked) > 0 && c.cfg.Mount.Courteous && c.Session() == s}
 	}
 	cached := held.Leases // those of mappings
 	for _, b := range backlog {
@@ -153,7 +157,11 @@ func (c *Client) keepAlive(ctx context.Context, st *stream) (replied bool, err e
 		case <-c.cache.KeepaliveDue():
 			err = c.sendKeepalive(st)
 		case event := <-st.events:
-			if c.suspension = event.Suspension; c.suspension != 0 {
+			c.suspension = event.Suspension
+			if event.Conflict {
+				return false, errConflict
+			}
+			if c.suspension != 0 {
 				return false, errSuspended
 			}
 			if event.Ack != 0 {
@@ -213,6 +221,9 @@ func (c *Client) nextKeepalive(st *stream) fs.Keepalive {
 	if k.Pins = c.Pins.TakeUnreported(); k.Seq == 1 {
 		k.Pins = journal.Distinct(append(k.Pins, c.Pins.Unlisted()...))
 		k.Locks, k.ChecksLocks = c.cfg.Locks.Reclaim(st.session), c.hooks.CheckLocks != nil
+		if donor := c.donor.Load(); donor != nil {
+			k.Locks.From = donor.ID
+		}
 		k.Version, k.PID, k.Courteous = c.cfg.Mount.Version, c.cfg.Mount.PID, c.cfg.Mount.Courteous
 		k.ChecksWriters = c.hooks.IsWriting != nil
 	}

@@ -26,7 +26,10 @@ func (c *Client) resumeInherited(ctx context.Context, s *session.Session) bool {
 	if c.hooks.AwaitDrops != nil { // the first Attach releases the leases on what the kernel has cached
 		c.hooks.AwaitDrops()
 	}
-	err := c.endAbandoned(ctx, s)
+	err := error(fs.ErrFenced)
+	if !s.Ended() { // otherwise Recover has given it up
+		err = c.endAbandoned(ctx, s)
+	}
 	if err == nil {
 		err = c.start(ctx, s, func(context.Context) error { return nil })
 	}
@@ -47,11 +50,13 @@ func (c *Client) resumeInherited(ctx context.Context, s *session.Session) bool {
 
 // prepareSession makes a new session the current one. If that fails, the next session ends this one.
 func (c *Client) prepareSession(ctx context.Context, s *session.Session) error {
+	c.claimLocks(s)
 	err := c.endAbandoned(ctx, s)
 	if err == nil {
 		err = c.start(ctx, s, func(ctx context.Context) error { return c.repinAll(ctx, s) })
 	}
 	if err != nil {
+		c.loseMovedLocks(s)
 		c.abandoned = append(c.abandoned, s.Session)
 	}
 	return err
@@ -98,10 +103,13 @@ func (c *Client) deliver(ctx context.Context, s *session.Session, acked <-chan s
 	}
 	select {
 	case <-acked:
-		return c.hooks.Deliver(ctx, s)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	if err := c.endDonor(ctx); err != nil {
+		return err
+	}
+	return c.hooks.Deliver(ctx, s)
 }
 
 func (c *Client) owesDelivery() bool { return c.hooks.OwesDelivery != nil && c.hooks.OwesDelivery() }

@@ -44,6 +44,10 @@ func (c *Client) keepAttached(ctx context.Context, s *session.Session, onAck fun
 			c.hooks.ReleaseClean(ctx)
 			continue
 		}
+		if errors.Is(err, errConflict) {
+			c.leaveWithLocks(s)
+			return true
+		}
 		// After the certificate was replaced by one with another name, the session is not ours any more.
 		if errors.Is(err, fs.ErrFenced) || fs.CodeOf(err) == fs.CodePermission {
 			return true
@@ -62,7 +66,16 @@ func (c *Client) keepAttached(ctx context.Context, s *session.Session, onAck fun
 }
 
 // Fenced must be called when a call has shown that a session is over. The client opens the next one.
-func (c *Client) Fenced(s *session.Session) { c.end(s, c.sessions.Drop) }
+func (c *Client) Fenced(s *session.Session) {
+	c.writeBack(s)
+	c.end(s, c.sessions.Drop)
+}
+
+func (c *Client) writeBack(s *session.Session) {
+	if c.hooks.WriteBack != nil && c.Session() == s {
+		c.hooks.WriteBack()
+	}
+}
 
 // end drops all that belongs to a session, if drop returns true.
 func (c *Client) end(s *session.Session, drop func(*session.Session) bool) {
@@ -72,21 +85,26 @@ func (c *Client) end(s *session.Session, drop func(*session.Session) bool) {
 		if !drop(s) {
 			return false
 		}
-		if c.hooks.LosingLocks != nil {
-			c.hooks.LosingLocks(c.cfg.Locks.Locked(s))
-		}
-		// The handles fail first, so that no request of the next session gets through one of them.
-		hadLocks := c.cfg.Locks.EndSession(s)
-		c.Origins.End(hadLocks, c.hooks.Drain())
 		if !c.cfg.Mount.ReadOnly {
 			c.log.Error("the session was fenced; a new session is opened", "session", s.ID, "epoch", s.Epoch)
 		}
-		if hadLocks {
-			c.log.Error("file locks are lost: all files that are open for writing, or locked, " +
-				"fail with EIO until programs open them again")
-		}
+		c.loseLocks(s)
 		return true
 	})
+}
+
+// loseLocks ends the locks of a session, and the requests that began under it; turnover is held.
+func (c *Client) loseLocks(s *session.Session) {
+	if c.hooks.LosingLocks != nil {
+		c.hooks.LosingLocks(c.cfg.Locks.Locked())
+	}
+	// The handles fail first, so that no request of the next session gets through one of them.
+	hadLocks := c.cfg.Locks.EndSession(s)
+	c.Origins.End(hadLocks, c.hooks.Drain())
+	if hadLocks {
+		c.log.Error("file locks are lost: all files that are open for writing, or locked, " +
+			"fail with EIO until programs open them again")
+	}
 }
 
 // openNextSession opens a new session, pins what is open here and makes the session the current
@@ -100,7 +118,7 @@ func (c *Client) openNextSession(ctx context.Context) error {
 	}
 	for wait := Backoff(); ctx.Err() == nil; _ = wait.Sleep(ctx) {
 		s, err := c.openSession(ctx)
-		if errors.Is(err, fs.ErrWrongCluster) || errors.Is(err, errOtherSquash) {
+		if errors.Is(err, fs.ErrWrongCluster) || errors.Is(err, ErrOtherSquash) {
 			return err
 		}
 		if err == nil {
@@ -152,14 +170,14 @@ func (c *Client) checkSuccessor(s *fs.Session) error {
 			s.ID, last.ID, fs.ErrWrongCluster)
 	}
 	if last != nil && s.Squash != last.Squash {
-		return errOtherSquash
+		return ErrOtherSquash
 	}
 	return nil
 }
 
-// errOtherSquash ends a mount whose certificate was replaced by one for other users. The mount may have
+// ErrOtherSquash ends a mount whose certificate was replaced by one for other users. The mount may have
 // told its kernel to check no permissions, and every local user would get those of the new certificate.
-var errOtherSquash = fmt.Errorf("the new certificate is for other users than the one before: %w", fs.ErrAccess)
+var ErrOtherSquash = fmt.Errorf("the new certificate is for other users than the one before: %w", fs.ErrAccess)
 
 // Squash returns the users that the mount's certificate may act as. It never changes.
 func (c *Client) Squash() fs.Squash { return c.latest.Load().Squash }

@@ -341,6 +341,28 @@ func (t *Table) EndSession(s *session.Session) (hadLocks bool) {
 	return hadLocks
 }
 
+// Suspend ends the delegations, and invalidates the replies to earlier calls. Move or EndSession follows.
+func (t *Table) Suspend() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	clear(t.delegations)
+	t.nextGeneration()
+}
+
+// Move gives the locks of a suspended session to the next one, which must claim them.
+func (t *Table) Move(from, to *session.Session) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, owners := range t.owners {
+		for _, o := range owners {
+			if o.session == from {
+				o.session = to
+			}
+		}
+	}
+	t.nextGeneration()
+}
+
 // LoseFile drops the locks on a file, and fails their handles. The leader does not have these locks.
 func (t *Table) LoseFile(ino fs.Ino) {
 	t.mu.Lock()
@@ -437,13 +459,13 @@ func (t *Table) Idle() bool {
 	return len(t.closing)+len(t.inFlight)+len(t.tickets) == 0
 }
 
-// Locked returns the files on which a session holds locks.
-func (t *Table) Locked(s *session.Session) (inos []fs.Ino) {
+// Locked returns the files on which the mount holds locks.
+func (t *Table) Locked() (inos []fs.Ino) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for ino, owners := range t.owners {
 		for _, o := range owners {
-			if o.session == s && len(o.reclaimable(true)) > 0 {
+			if len(o.held) > 0 {
 				inos = append(inos, ino)
 				break
 			}

@@ -329,8 +329,8 @@ func TestEndOfSession_FailsAllHandlesOfAnOwner(t *testing.T) {
 	}
 	other := &fs.Lock{Ino: 2, Kind: fs.LockRange, Type: fs.LockWrite}
 	grant(table, 0, s, table.Use(other), &handle{}, other)
-	if len(table.Locked(s)) != 2 || table.Locked(&session.Session{}) != nil {
-		t.Errorf("locked: %v; by another session: %v", table.Locked(s), table.Locked(&session.Session{}))
+	if len(table.Locked()) != 2 {
+		t.Errorf("locked: %v", table.Locked())
 	}
 	if table.EndSession(s); !first.lost || !second.lost || table.Losses() == 0 {
 		t.Errorf("the handles fail: %v, %v; %d losses", first.lost, second.lost, table.Losses())

@@ -2,6 +2,7 @@ package mapped
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
@@ -341,6 +342,13 @@ func (m *Files) Forget(ino fs.Ino) { m.Dropped(ino, ^uint64(0)) }
 
 // Has reports whether the kernel may have pages of the file.
 func (m *Files) Has(ino fs.Ino) bool { return m.about(ino, func(*file) bool { return true }) }
+
+// All returns the files for which Has is true, in ascending order.
+func (m *Files) All() []fs.Ino {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Sorted(maps.Keys(m.files))
+}
 
 // HasTwins reports whether the kernel may have pages that other mounts may have, too.
 func (m *Files) HasTwins(ino fs.Ino) bool {

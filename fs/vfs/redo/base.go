@@ -20,7 +20,7 @@ func (l *Log) use(e *Entry, a *fs.Attr) *base {
 	b := l.bases[a.Ino]
 	if b == nil {
 		b = &base{Base: l.ledger.Bases.Reserve()}
-		b.Stand, b.IsCopy, b.WrittenAt, b.Type = 0, false, 0, a.Type
+		b.Stand, b.IsCopy, b.IsChecked, b.WrittenAt, b.Type = 0, false, false, 0, a.Type
 		b.IsNew, b.IsLeased, b.IsForeign, b.IsUnnamed = false, false, false, a.Nlink == 0 && a.Version > 0
 		b.learn(a)
 		l.ledger.Name(a.Ino, &b.Name)
@@ -152,26 +152,53 @@ func (l *Log) Guard(locked []fs.Ino) {
 	if l == nil {
 		return
 	}
+	dirs := l.directoriesOf(locked)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for ino := range l.guardedBy(locked, dirs) {
+		l.bases[ino].IsForeign = true
+	}
+}
+
+// nearTo returns a function that reports whether Guard would mark an inode.
+func (l *Log) nearTo(locked []fs.Ino) func(fs.Ino) bool {
+	dirs := l.directoriesOf(locked)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	guarded := l.guardedBy(locked, dirs)
+	return func(ino fs.Ino) bool { return guarded[ino] }
+}
+
+// directoriesOf returns the directories through which programs have reached some files.
+func (l *Log) directoriesOf(files []fs.Ino) map[fs.Ino]bool {
 	dirs := map[fs.Ino]bool{}
-	for _, ino := range locked {
+	for _, ino := range files {
 		var name ledger.Name
 		l.ledger.Name(ino, &name)
 		if name.Dir != 0 {
 			dirs[name.Dir] = true
 		}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	return dirs
+}
+
+// guardedBy returns the bases that Guard marks. It adds to dirs; mu is held.
+func (l *Log) guardedBy(locked []fs.Ino, dirs map[fs.Ino]bool) map[fs.Ino]bool {
+	guarded := map[fs.Ino]bool{}
 	for _, ino := range locked {
 		if b := l.bases[ino]; b != nil && b.Name.Dir != 0 {
 			dirs[b.Name.Dir] = true
 		} else if b != nil && !b.IsNew {
-			b.IsForeign = true
+			guarded[ino] = true
 		}
+	}
+	if len(dirs) == 0 {
+		return guarded
 	}
 	for ino, b := range l.bases {
 		if !b.IsNew && (dirs[ino] || b.Type != fs.TypeDir && dirs[b.Name.Dir]) {
-			b.IsForeign = true
+			guarded[ino] = true
 		}
 	}
+	return guarded
 }

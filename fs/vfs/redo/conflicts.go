@@ -21,6 +21,7 @@ type Conflict struct {
 	// the change has no data, and is left out.
 	Copy    string
 	StandIn string // a directory at the root of the mount, because that of Name is gone
+	DirPath string // of Name.Dir, if the change is from a saved log; the front end may not know it
 	IsMixed bool   // where the mount has not written, the copy has the bytes of the other version, or zeros
 }
 
@@ -43,12 +44,23 @@ func (d *delivery) needsLook(s *step) bool {
 	e := s.Op.Effects()
 	isMoved := func(name fs.Name) bool { return d.places[name].Dir != 0 }
 	return slices.ContainsFunc(e.Names, isMoved) || slices.ContainsFunc(s.inos(), d.isForeign) || d.refusalOf(s) != nil ||
-		d.isLate && d.isOld && s.Was[0] != 0 ||
+		slices.ContainsFunc(s.Was[:], d.isLiveCopy) || d.isLate && d.isOld && s.Was[0] != 0 ||
 		d.isLate && changesRights(s.Op) && d.bases[s.subject()].Type == fs.TypeDir && !d.bases[s.subject()].IsNew
 }
 
 func (d *delivery) isForeign(ino fs.Ino) bool {
 	return d.isLate && d.bases[ino] != nil && d.bases[ino].IsForeign
+}
+
+// isLiveCopy reports whether a conflict copy stands for a file that the mount has not removed.
+func (d *delivery) isLiveCopy(ino fs.Ino) bool {
+	return d.bases[ino] != nil && d.bases[ino].IsCopy && !d.bases[ino].IsUnnamed
+}
+
+// mayLoseName reports whether the mount may remove or replace a name of a file. A conflict copy keeps
+// its last one, because the other hard links that the mount has seen lead to the version of others.
+func (d *delivery) mayLoseName(ino fs.Ino) bool {
+	return !d.isForeign(ino) && !(d.isLiveCopy(ino) && d.seen[ino].Nlink == 1)
 }
 
 func changesRights(op fs.Op) bool {
@@ -66,13 +78,22 @@ func changesRights(op fs.Op) bool {
 
 var errIncomplete = errors.New("earlier writes to the file are lost, so it does not get its new name")
 
-// refusalOf returns why a step is lost with an earlier one. No name may show a file that lacks data.
+// refusalOf returns why a step is lost with an earlier one. No name may show a file that lacks data,
+// and a later delivery of the earlier step must find its names and inodes.
 func (d *delivery) refusalOf(s *step) error {
 	e := s.Op.Effects()
+	for _, name := range e.Names {
+		if err := d.lostNames[name]; err != nil {
+			return err
+		}
+	}
+	if err := d.anchored[s.unnamed()]; err != nil {
+		return err
+	}
 	if _, isRename := s.Op.(*fs.Rename); len(e.Names) > 0 && !e.NewNames && !isRename {
 		return nil
 	}
-	if len(e.Names) > 0 && e.Creates == 0 && d.incomplete[s.subject()] {
+	if len(e.Names) > 0 && e.Creates == 0 && d.bases[s.subject()].LacksData {
 		return Refusal{errIncomplete}
 	}
 	for _, ino := range append(e.Changes, s.Was[0]) {
@@ -171,7 +192,7 @@ func (d *delivery) examineRemoval(ctx context.Context, s *step, name fs.Name) (i
 		return false, err
 	case found != d.at(ino) && (d.isGone(ino) && !d.mayBeHidden(ino) || !d.bases[ino].IsUnnamed):
 		return true, nil // others have removed the name, too
-	case found != d.at(ino) || !d.mayChange(name) || !isDir && d.isForeign(ino):
+	case found != d.at(ino) || !d.mayChange(name) || !isDir && !d.mayLoseName(ino):
 		return d.leaveOut(s, name), nil
 	}
 	return false, nil
@@ -192,8 +213,11 @@ func (d *delivery) examineRename(ctx context.Context, s *step, op *fs.Rename) (i
 	case moved != d.at(s.Was[0]) && replaced == d.at(s.Was[0]): // it is there already
 		return true, nil
 	case moved != d.at(s.Was[0]) || !d.mayChange(from) || isExchange && !isAsSeen:
+		if s.Was[1] != 0 { // it keeps its name
+			d.report(Report{Ino: s.Was[1], Err: &Conflict{Name: to}})
+		}
 		return d.leaveOut(s, from), nil
-	case isExchange || isAsSeen && (replaced == 0 || !d.isForeign(s.Was[1])):
+	case isExchange || isAsSeen && (replaced == 0 || d.mayLoseName(s.Was[1])):
 		if place := d.places[to]; place.Dir != 0 {
 			d.conflict(s, d.describe(to, place))
 		}
@@ -278,6 +302,8 @@ func (d *delivery) lose(s *step, refusal error) {
 	switch code := fs.CodeOf(refusal); {
 	case code == fs.CodeNotEmpty:
 		d.leaveOut(s, e.Names[len(e.Names)-1])
+		d.finish(s)
+		return
 	case code == fs.CodeStale: // that would say that the file was removed, and that nobody misses the change
 		d.tell(s, fmt.Errorf("%v: %w", refusal, fs.ErrFenced), e.Data != 0)
 	default:
@@ -287,7 +313,13 @@ func (d *delivery) lose(s *step, refusal error) {
 	if ino := cmp.Or(e.Creates, e.Data); ino != 0 {
 		d.refused[ino] = refusal
 	}
-	d.lost = append(d.lost, s)
+	for _, name := range e.Names {
+		d.lostNames[name], d.anchored[name.Dir] = refusal, refusal
+	}
+	if s.givesName() {
+		d.anchored[s.subject()] = refusal
+	}
+	d.lost, s.entry.isLost = append(d.lost, s), true
 	d.log.deliveryMu.Unlock()
 	d.finish(s)
 }

@@ -107,7 +107,7 @@ func (d *delivery) create(ctx context.Context, place fs.Name, typ fs.FileType, m
 
 // do commits operations that are not in the log, and returns the attributes after the last one.
 func (d *delivery) do(ctx context.Context, ops ...fs.Op) (fs.Attr, error) {
-	results, err := d.cluster.Commit(ctx, ops, nil, func(fs.TxID) {})
+	results, err := d.cluster.Commit(ctx, ops, nil, func(id fs.TxID) { d.checkpoint(id) })
 	if err != nil {
 		return fs.Attr{}, err
 	}

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -35,6 +35,8 @@ type Cluster interface {
 	LacksData(fs.Ino) bool
 	// MayShareBlobs reports whether all files have the same policy.
 	MayShareBlobs() bool
+	// Locked returns the files on which the mount has locks.
+	Locked() []fs.Ino
 	Now() time.Time
 }
 
@@ -60,13 +62,20 @@ const (
 	batchBytesMax = 1 << 20
 	// racesMax is how often a step is examined again, because others keep changing what it is about.
 	racesMax = 16
-	// deathsMax is how many processes may die over the backlog without progress. The next one saves
-	// it.
-	deathsMax = 4
+	// unknownVersion is the Version of a base that matches no state of its file.
+	unknownVersion = math.MaxUint64
 )
+
+// DeathsMax is how many processes may die over a backlog without progress. The next one does not try
+// to deliver it.
+const DeathsMax = 4
 
 // ErrFatal is the error of Deliver for a backlog that may have killed each process that has tried it.
 var ErrFatal = errors.New("the mount's process has died again and again while it sent unsynced work")
+
+// errNearLock ends a late delivery that would depart from a change of a locked file, or of a neighbour.
+// The program would go on over a hole, so the mount must give up its locks first.
+var errNearLock = errors.New("others have changed a file that the mount has locked, or one beside it")
 
 // delivery is the state of Deliver. It lasts until the backlog is gone, through any number of
 // sessions.
@@ -85,9 +94,11 @@ type delivery struct {
 	places       map[fs.Name]fs.Name // where the inode is that the mount has given a name to
 	standIns     map[standIn]fs.Ino
 	standInNames map[fs.Ino]string
-	refused      map[fs.Ino]error // the inode lacks its creation, or some data
-	incomplete   map[fs.Ino]bool  // the file has lost data before the delivery, and so gets no name
-	lost         []*step
+	refused      map[fs.Ino]error  // the inode lacks its creation, or some data
+	lostNames    map[fs.Name]error // a lost step is about the name
+	anchored     map[fs.Ino]error  // a lost step gives the inode a name, or changes a name in it
+	lost         []*step           // their entries stay until they are saved
+	progress     *progress         // nil unless the backlog is saved work
 }
 
 type step struct {
@@ -99,30 +110,32 @@ type step struct {
 }
 
 // Deliver commits the backlog in order, each entry once. It calls report before it departs from an
-// entry. It returns the files that have lost data. After an error it can be called again, under
-// another session.
-func (l *Log) Deliver(ctx context.Context, cluster Cluster, report func(Report)) ([]File, error) {
-	if len(l.Inodes()) > 0 && l.ledger.Deliveries.Add(1) > deathsMax {
-		return nil, ErrFatal
+// entry, and save with the files and the entries that the cluster has refused. After an error it can
+// be called again, under another session.
+func (l *Log) Deliver(ctx context.Context, cluster Cluster, report func(Report), save func([]File, []*Entry)) error {
+	if len(l.Inodes()) > 0 && l.ledger.Deliveries.Add(1) > DeathsMax {
+		return ErrFatal
 	}
-	files, err := l.deliver(ctx, cluster, report)
+	err := l.deliver(ctx, cluster, report, save)
 	for err == nil && !l.endBacklog() { // a flush has ended late
-		files, err = l.deliver(ctx, cluster, report)
+		err = l.deliver(ctx, cluster, report, save)
 	}
 	l.ledger.Deliveries.Store(0) // not deferred: a panic counts as a death
-	return files, err
+	return err
 }
 
-func (l *Log) deliver(ctx context.Context, cluster Cluster, report func(Report)) ([]File, error) {
+func (l *Log) deliver(ctx context.Context, cluster Cluster, report func(Report), save func([]File, []*Entry)) error {
 	d := l.takeBacklog()
 	d.cluster, d.report, d.isLate = cluster, report, l.ledger.IsLate.Load()
-	for ino := range d.bases {
-		if _, isKnown := d.incomplete[ino]; !isKnown {
-			d.incomplete[ino] = cluster.LacksData(ino)
+	defer d.checkpoint(fs.TxID{})
+	for ino, b := range d.bases {
+		if !b.IsChecked { // the reports of the delivery do not count
+			lacksData := cluster.LacksData(ino)
+			d.update(ino, func(b *base) { b.LacksData, b.IsChecked = lacksData, true })
 		}
 	}
 	if err := d.resolveDoubts(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	for size := batchStepsMax; len(d.rest) > 0; {
 		batch := d.nextBatch(size)
@@ -139,10 +152,22 @@ func (l *Log) deliver(ctx context.Context, cluster Cluster, report func(Report))
 			err = d.deliverFirst(ctx)
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return d.filesOf(d.lost), nil
+	save(d.filesOf(d.lost), entriesOf(d.lost))
+	l.deliveryMu.Lock()
+	defer l.deliveryMu.Unlock()
+	l.Remove(entriesOf(d.lost)...)
+	d.lost = nil
+	return nil
+}
+
+func entriesOf(steps []*step) (entries []*Entry) {
+	for _, s := range steps {
+		entries = append(entries, s.entry)
+	}
+	return entries
 }
 
 // takeBacklog adds the backlog to the delivery.
@@ -166,23 +191,19 @@ func (l *Log) takeBacklog() *delivery {
 func newDelivery(l *Log) *delivery {
 	return &delivery{log: l, bases: map[fs.Ino]*ledger.Base{}, ownTimes: map[fs.Ino][]fs.Time{},
 		seen: map[fs.Ino]fs.Attr{}, places: map[fs.Name]fs.Name{}, standIns: map[standIn]fs.Ino{},
-		standInNames: map[fs.Ino]string{}, refused: map[fs.Ino]error{}, incomplete: map[fs.Ino]bool{}}
+		standInNames: map[fs.Ino]string{}, refused: map[fs.Ino]error{}, lostNames: map[fs.Name]error{},
+		anchored: map[fs.Ino]error{}}
 }
 
 // addAll appends the steps of entries, in their order; both locks of the log are held.
 func (d *delivery) addAll(entries []*Entry) {
-	entries = slices.DeleteFunc(slices.Clone(entries), func(e *Entry) bool { return e == nil || e.item == nil })
-	slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.item.Number(), b.item.Number()) })
-	for _, e := range slices.Compact(entries) {
+	for _, e := range inOrder(entries) {
 		d.add(e)
 	}
 }
 
 func (d *delivery) add(e *Entry) {
-	steps, by, err := decode(e.item.Bytes())
-	if err != nil {
-		panic(fmt.Sprint("an entry of the redo log has changed: ", err)) // this process has written or read it
-	}
+	steps, by := mustDecode(e.item.Bytes())
 	for _, b := range e.bases {
 		if d.bases[b.Ino] == nil {
 			d.bases[b.Ino], d.ownTimes[b.Ino] = new(*b.Base), []fs.Time{b.WrittenAt}
@@ -206,7 +227,7 @@ func (l *Log) endBacklog() bool {
 		return false
 	}
 	for _, b := range l.bases { // of stores that have arrived meanwhile
-		b.Stand, b.IsCopy, b.IsForeign = 0, false, false
+		b.Stand, b.IsCopy, b.IsForeign, b.IsChecked = 0, false, false, false
 	}
 	l.delivery = nil
 	l.ledger.IsLate.Store(false)
@@ -219,6 +240,7 @@ func (d *delivery) update(ino fs.Ino, change func(*base)) {
 	d.log.deliveryMu.Lock()
 	defer d.log.deliveryMu.Unlock()
 	change(&base{Base: d.bases[ino]})
+	d.progress.noteChanged(ino)
 	d.log.mu.Lock()
 	defer d.log.mu.Unlock()
 	if b := d.log.bases[ino]; b != nil {
@@ -235,8 +257,8 @@ func (d *delivery) resolveDoubts(ctx context.Context) error {
 			sent[id] = append(sent[id], s)
 		}
 	}
-	inOrder := func(a, b fs.TxID) int { return cmp.Or(cmp.Compare(a.Session, b.Session), cmp.Compare(a.Seq, b.Seq)) }
-	ids, results := slices.SortedFunc(maps.Keys(sent), inOrder), map[fs.TxID]*fs.TxResult{}
+	byID := func(a, b fs.TxID) int { return cmp.Or(cmp.Compare(a.Session, b.Session), cmp.Compare(a.Seq, b.Seq)) }
+	ids, results := slices.SortedFunc(maps.Keys(sent), byID), map[fs.TxID]*fs.TxResult{}
 	var blind []*step // committed, without results
 	for _, id := range ids {
 		result, err := d.cluster.Abort(ctx, id)
@@ -248,13 +270,8 @@ func (d *delivery) resolveDoubts(ctx context.Context) error {
 			blind = append(blind, sent[id]...)
 		}
 	}
-	unchanged, err := d.unchangedSince(ctx, blind)
-	if err != nil {
+	if err := d.learnWithoutResults(ctx, blind); err != nil {
 		return err
-	}
-	d.outdate(blind)
-	for _, a := range unchanged {
-		d.update(a.Ino, func(b *base) { b.learn(&a) })
 	}
 	for _, id := range ids {
 		if results[id] != nil {
@@ -264,31 +281,36 @@ func (d *delivery) resolveDoubts(ctx context.Context) error {
 	return nil
 }
 
-// unchangedSince returns the files of some steps that the mount has changed last, under the mount's
-// numbers. The process after a crash could not tell, because it lacks the times of these steps.
-func (d *delivery) unchangedSince(ctx context.Context, steps []*step) (list []fs.Attr, _ error) {
-	for _, f := range d.filesOf(steps) {
-		if ino := f.Attr.Ino; !f.Attr.IsDir() {
-			a, err := d.cluster.Getattr(ctx, d.at(ino))
+// learnWithoutResults updates the bases of committed steps whose results are gone. It looks at their
+// files now, because the process after a crash would lack the times of these steps.
+func (d *delivery) learnWithoutResults(ctx context.Context, steps []*step) error {
+	written := map[fs.Ino]bool{}
+	for _, s := range steps {
+		written[s.Op.Effects().Data] = true
+	}
+	for _, f := range d.filesOf(slices.DeleteFunc(slices.Clone(steps), (*step).doesNothing)) {
+		ino, a, isForeign := f.Attr.Ino, f.Attr, false
+		if d.bases[ino].IsForeign && !written[ino] { // a new name would hide the changes of others
+			continue
+		}
+		if !a.IsDir() {
+			now, err := d.cluster.Getattr(ctx, d.at(ino))
 			if err != nil {
-				return nil, err
+				return err
 			}
-			if a.Ino != 0 && slices.Contains(d.ownTimes[ino], a.Ctime) {
-				a.Ino = ino
-				list = append(list, a)
+			// The base has the steps already if the mount has got the reply to a later commit.
+			isForeign = now.Ino == 0 || now.Version != d.bases[ino].Version && !slices.Contains(d.ownTimes[ino], now.Ctime)
+			a.Version = unknownVersion
+			if !isForeign {
+				a = now
 			}
 		}
+		d.update(ino, func(b *base) {
+			b.IsForeign = b.IsForeign || isForeign
+			b.learn(&a)
+		})
 	}
-	return list, nil
-}
-
-// outdate takes in committed steps whose results are gone. The Version that it gives to a base may
-// be too low, but never that of a change by others, or of the content without the steps.
-func (d *delivery) outdate(steps []*step) {
-	for _, f := range d.filesOf(slices.DeleteFunc(slices.Clone(steps), (*step).doesNothing)) {
-		f.Attr.Version++
-		d.update(f.Attr.Ino, func(b *base) { b.learn(&f.Attr) })
-	}
+	return nil
 }
 
 // nextBatch returns up to size of the first steps, as far as nothing is known to be in their way.
@@ -322,6 +344,9 @@ func (d *delivery) nextBatch(size int) []*step {
 // deliverFirst deals with the first step, for which the cluster may not be as the mount has seen it.
 func (d *delivery) deliverFirst(ctx context.Context) error {
 	s := d.rest[0]
+	if d.isLate && slices.ContainsFunc(s.inos(), d.log.nearTo(d.cluster.Locked())) {
+		return errNearLock
+	}
 	for try := 1; ; try++ {
 		isDone, err := d.examine(ctx, s)
 		if isDone {
@@ -333,6 +358,10 @@ func (d *delivery) deliverFirst(ctx context.Context) error {
 		}
 		if !isRefusal(err) {
 			return err
+		}
+		if _, is := s.Op.(*fs.Removexattr); is && errors.Is(err, fs.ErrNoXattr) { // a conflict copy has none
+			d.finish(s)
+			return nil
 		}
 		if try < racesMax && d.mayPass(ctx, s, err) {
 			continue
@@ -363,12 +392,10 @@ func (d *delivery) commit(ctx context.Context, steps []*step) error {
 	if err != nil {
 		return err
 	}
+	whole := entriesOf(slices.DeleteFunc(slices.Clone(steps), func(s *step) bool { return !s.isLast || s.entry.isLost }))
 	results, err := d.cluster.Commit(ctx, tx.ops, tx.actors, func(id fs.TxID) {
-		for _, s := range steps {
-			if s.isLast {
-				Mark(id, s.entry)
-			}
-		}
+		Mark(id, whole...)
+		d.checkpoint(id, whole...)
 	})
 	if err == nil {
 		d.committed(steps, results)
@@ -418,13 +445,14 @@ func (d *delivery) followName(s *step) {
 	}
 }
 
-// finish removes steps from the delivery, and their entries from the log.
+// finish removes steps from the delivery, and their entries from the log unless these are lost.
 func (d *delivery) finish(steps ...*step) {
 	d.log.deliveryMu.Lock()
 	defer d.log.deliveryMu.Unlock()
 	for _, s := range steps {
-		if s.isLast {
+		if s.isLast && !s.entry.isLost {
 			d.log.Remove(s.entry)
+			d.progress.noteDone(s.entry)
 		}
 	}
 	if d.rest[len(steps)-1] == steps[len(steps)-1] {

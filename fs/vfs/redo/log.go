@@ -9,7 +9,9 @@
 package redo
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -45,9 +47,11 @@ type Log struct {
 type Entry struct {
 	Range fs.Range // of written data
 
-	item  *ledger.Item
-	bases []*base
-	steps []Step // nil for data, which only item has
+	item    *ledger.Item
+	bases   []*base
+	steps   []Step // nil for data, which only item has
+	isSaved bool   // a saved log has a copy; guarded by Log.mu
+	isLost  bool   // the cluster has refused a step of it in a delivery
 }
 
 // New returns an empty log.
@@ -61,23 +65,38 @@ func (l *Log) Inherit(bases []*ledger.Base) error {
 		l.bases[record.Ino] = &base{Base: record}
 	}
 	for _, item := range l.ledger.Heap.Inherited(ledger.KindChange) {
-		steps, _, err := decode(item.Bytes())
-		if err != nil {
+		if _, err := l.adopt(item); err != nil {
 			return fmt.Errorf("read the unsynced work of the mount: %w", err)
 		}
-		e := &Entry{item: item}
-		for _, s := range steps {
-			for _, ino := range s.inos() {
-				l.use(e, &fs.Attr{Ino: ino})
-			}
-		}
-		l.backlog = append(l.backlog, e)
 	}
 	for _, b := range l.bases {
 		l.removeIfUnused(b)
 	}
 	l.inheritReceipts()
 	return nil
+}
+
+// adopt adds an entry to the backlog that another process has written.
+func (l *Log) adopt(item *ledger.Item) (*Entry, error) {
+	steps, _, err := decode(item.Bytes())
+	if err != nil {
+		return nil, err
+	}
+	e := &Entry{item: item}
+	for _, s := range steps {
+		for _, ino := range s.inos() {
+			l.use(e, &fs.Attr{Ino: ino})
+		}
+	}
+	l.backlog = append(l.backlog, e)
+	return e, nil
+}
+
+// inOrder returns those of some entries that are in the log, each once; mu is held.
+func inOrder(entries []*Entry) []*Entry {
+	entries = slices.DeleteFunc(slices.Clone(entries), func(e *Entry) bool { return e == nil || e.item == nil })
+	slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.item.Number(), b.item.Number()) })
+	return slices.Compact(entries)
 }
 
 // AddOps adds the operations of a call, which the mount has applied with some results. Unless the

@@ -188,7 +188,7 @@ func (d *delivery) translate(op fs.Op) fs.Op {
 	case *fs.Allocate:
 		return changed(op, func(op *fs.Allocate) { op.Ino = d.at(op.Ino) })
 	case *fs.Setxattr:
-		return changed(op, func(op *fs.Setxattr) { op.Ino = d.at(op.Ino) })
+		return changed(op, func(op *fs.Setxattr) { op.Ino, op.Flags = d.at(op.Ino), 0 }) // the mount has checked the flags
 	case *fs.Removexattr:
 		return changed(op, func(op *fs.Removexattr) { op.Ino = d.at(op.Ino) })
 	}

@@ -1,6 +1,7 @@
 package redo
 
 import (
+	"fmt"
 	"slices"
 
 	"dfs/fs"
@@ -30,6 +31,23 @@ func stepsOf(ops []fs.Op, results []fs.Result) []Step {
 
 // doesNothing reports whether a step is a rename between two names of one file.
 func (s Step) doesNothing() bool { return s.Was[0] != 0 && s.Was[0] == s.Was[1] }
+
+// givesName reports whether a step is a rename or a link.
+func (s Step) givesName() bool {
+	e := s.Op.Effects()
+	return len(e.Names) == 2 || e.NewNames && e.Creates == 0
+}
+
+// unnamed returns the inode that a step removes or replaces under one of its names, or 0.
+func (s Step) unnamed() fs.Ino {
+	switch rename, is := s.Op.(*fs.Rename); {
+	case !is:
+		return s.Was[0]
+	case rename.Flags&fs.RenameExchange == 0:
+		return s.Was[1]
+	}
+	return 0
+}
 
 // inos returns the inodes that a step creates or changes. One may be there twice.
 func (s Step) inos() []fs.Ino {
@@ -80,4 +98,13 @@ func decode(entry []byte) (steps []Step, by fs.Actor, err error) {
 		write.Extents[0].Data = entry[uint64(len(entry))-write.Extents[0].Len:]
 	}
 	return steps, by, nil
+}
+
+// mustDecode is decode for an entry that this process has written or read before.
+func mustDecode(entry []byte) ([]Step, fs.Actor) {
+	steps, by, err := decode(entry)
+	if err != nil {
+		panic(fmt.Sprint("an entry of the redo log has changed: ", err))
+	}
+	return steps, by
 }

@@ -36,25 +36,24 @@ func (l *Log) Unsent() []File {
 	return view.filesOf(view.rest)
 }
 
-// Drop removes the backlog. Deliver must not be running.
-func (l *Log) Drop() {
+// Drop removes the backlog. It first passes the entries to save. Deliver must not be running.
+func (l *Log) Drop(save func([]*Entry)) {
 	for isEnded := false; !isEnded; isEnded = l.endBacklog() {
 		l.mu.Lock()
 		entries := l.backlog
 		l.backlog = nil
 		l.mu.Unlock()
-		if l.delivery != nil {
-			for _, s := range l.delivery.rest {
-				entries = append(entries, s.entry)
-			}
+		if d := l.delivery; d != nil {
+			entries = slices.Concat(entries, entriesOf(d.lost), entriesOf(d.rest))
 		}
+		save(entries)
 		l.Remove(entries...)
 	}
 	l.ledger.Deliveries.Store(0)
 }
 
 // MayRead reports whether the backlog may be read once more after ErrFatal. That may be fatal, too.
-func (l *Log) MayRead() bool { return l.ledger.Deliveries.Load() <= deathsMax+1 }
+func (l *Log) MayRead() bool { return l.ledger.Deliveries.Load() <= DeathsMax+1 }
 
 // Inodes returns the inodes that have entries.
 func (l *Log) Inodes() []fs.Ino {

@@ -98,6 +98,9 @@ func (s *Origins) End(hadLocks bool, last uint64) {
 	o := s.Current()
 	if hadLocks {
 		o.end.Store(endedWithLocks)
+		if previous := s.now.Load().previous; previous != nil { // the locks may have moved here from that session
+			previous.end.Store(endedWithLocks)
+		}
 	} else {
 		o.end.Store(ended)
 	}

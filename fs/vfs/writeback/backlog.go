@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync/atomic"
 
 	"dfs/fs"
@@ -13,13 +14,36 @@ import (
 	"dfs/fs/vfs/session"
 )
 
-// This file has the redo log deliver its backlog: the work of a process that has died, or of a
-// session that has ended.
+// This file connects the Writer with the backlog of the redo log: the work of a process that has
+// died, or of a session that has ended.
 
 // backlog is what the Writer knows of that work, besides the log.
 type backlog struct {
-	files        atomic.Pointer[[]Unsynced] // as they were at the end of the session; nil after a crash
+	// files has the inodes as they were at the end of the session. After a crash it has none. A map
+	// never changes once it is stored.
+	files        atomic.Pointer[map[fs.Ino]*Unsynced]
 	isDelivering atomic.Bool
+	refusal      error // see causeOf; only Deliver uses it
+}
+
+// addFiles is called by one goroutine at a time.
+func (b *backlog) addFiles(files []Unsynced) {
+	all := map[fs.Ino]*Unsynced{}
+	if earlier := b.files.Load(); earlier != nil {
+		all = maps.Clone(*earlier)
+	}
+	for i := range files {
+		all[files[i].Attr.Ino] = &files[i]
+	}
+	b.files.Store(&all)
+}
+
+// file may return nil.
+func (b *backlog) file(ino fs.Ino) *Unsynced {
+	if files := b.files.Load(); files != nil {
+		return (*files)[ino]
+	}
+	return nil
 }
 
 // OwesDelivery implements client.Hooks.OwesDelivery.
@@ -71,12 +95,15 @@ func (w *Writer) Deliver(ctx context.Context, s *session.Session) error {
 	if err := w.redo.ResolveReceipts(ctx, to); err != nil {
 		return fmt.Errorf("find out what interrupted calls have done: %w", err)
 	}
-	var refusal error
-	lost, err := w.redo.Deliver(ctx, to, func(r redo.Report) {
+	err := w.redo.Deliver(ctx, to, func(r redo.Report) {
 		if !errors.As(r.Err, new(*redo.Conflict)) {
-			refusal = r.Err
+			w.backlog.refusal = causeOf(w.backlog.refusal, r.Err)
 		}
 		w.reportDelivery(r)
+	}, func(files []redo.File, entries []*redo.Entry) {
+		w.save(w.unsyncedOf(files), w.backlog.refusal)
+		w.keep(w.backlog.refusal, entries)
+		w.backlog.refusal = nil
 	})
 	switch {
 	case errors.Is(err, redo.ErrFatal):
@@ -86,7 +113,6 @@ func (w *Writer) Deliver(ctx context.Context, s *session.Session) error {
 	case err != nil:
 		return fmt.Errorf("deliver unsynced work: %w", err)
 	default:
-		w.save(w.unsyncedOf(lost), refusal)
 		w.backlog.files.Store(nil)
 	}
 	return to.excludeEarlierProcesses(ctx)
@@ -97,31 +123,35 @@ func (w *Writer) reportDelivery(r redo.Report) {
 	defer n.Release()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w.fates.note(r.Ino, creationLost) // or its changes have gone to another inode
 	n.reportLoss(r.Err, r.OfData)
 }
 
-// DropBacklog gives up on the backlog. Config.Rescue gets its files. Deliver must not be running.
+// DropBacklog gives up on the backlog. Config.Rescue gets its files, and Config.Keep its entries.
+// Deliver must not be running.
 func (w *Writer) DropBacklog(cause error) {
 	if !w.redo.IsDue() {
 		return
 	}
-	for _, ino := range w.redo.Inodes() {
-		w.reportDelivery(redo.Report{Ino: ino, OfData: true, Err: cause})
-	}
-	if w.redo.MayRead() {
+	mayRead := w.redo.MayRead()
+	if mayRead {
 		w.save(w.unsyncedOf(w.redo.Unsent()), cause)
 	}
-	w.redo.Drop()
+	w.redo.Drop(func(entries []*redo.Entry) {
+		if mayRead {
+			w.keep(cause, entries)
+		}
+		for _, ino := range w.redo.Inodes() {
+			w.reportDelivery(redo.Report{Ino: ino, OfData: true, Err: cause})
+		}
+	})
 	w.backlog.files.Store(nil)
 }
 
 // unsyncedOf returns what a rescue needs of some inodes in the backlog. After a crash the mount
 // knows nothing of their directories, so "dfs rescue" puts them beside their names.
 func (w *Writer) unsyncedOf(files []redo.File) (list []Unsynced) {
-	known := w.filesAtEnd()
 	for _, f := range files {
-		if u := known[f.Attr.Ino]; u != nil {
+		if u := w.backlog.file(f.Attr.Ino); u != nil {
 			list = append(list, *u)
 		} else if f.Attr.Type == fs.TypeRegular && f.Attr.Nlink > 0 && (f.IsNew || len(f.Data) > 0) {
 			list = append(list, Unsynced{Attr: f.Attr, Data: f.Data, Committed: f.Committed, IsNew: f.IsNew,
@@ -129,14 +159,4 @@ func (w *Writer) unsyncedOf(files []redo.File) (list []Unsynced) {
 		}
 	}
 	return list
-}
-
-func (w *Writer) filesAtEnd() map[fs.Ino]*Unsynced {
-	known := map[fs.Ino]*Unsynced{}
-	if files := w.backlog.files.Load(); files != nil {
-		for i := range *files {
-			known[(*files)[i].Attr.Ino] = &(*files)[i]
-		}
-	}
-	return known
 }

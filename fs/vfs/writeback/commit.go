@@ -143,6 +143,7 @@ func (fl *flush) failPart(p *part, err error) {
 // fail drops the data of a part, and records the late error.
 func (p *part) fail(err error) {
 	n := p.n
+	p.keepChanges(err)
 	p.end(func() {
 		p.lost = err
 		n.reportLoss(err, len(p.segs) > 0)

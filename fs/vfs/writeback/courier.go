@@ -27,6 +27,7 @@ type courier struct {
 func (c *courier) Session() *fs.Session      { return &c.session.Session }
 func (c *courier) MayShareBlobs() bool       { return !c.client.Nodes.Limited() }
 func (c *courier) LacksData(ino fs.Ino) bool { return c.losses.IsIncomplete(ino) }
+func (c *courier) Locked() []fs.Ino          { return c.cfg.Locked() }
 func (c *courier) Now() time.Time            { return c.cfg.Now() }
 
 // noteRetry tells the log and the status file why the delivery waits. With nil, it does not wait
@@ -121,11 +122,11 @@ func (c *courier) excludeEarlierProcesses(ctx context.Context) error {
 }
 
 func (c *courier) ReadVersion(ctx context.Context, ino fs.Ino, version uint64, write func([]byte, uint64) error) error {
-	u := c.filesAtEnd()[ino]
-	if u == nil || u.Layouts == nil || u.Attr.Version != version {
+	layouts := c.layoutsOf(ino, version)
+	if layouts == nil {
 		return fmt.Errorf("the extents of inode %d: %w", ino, fs.ErrNotExist)
 	}
-	return c.cfg.ReadLayouts(ctx, u.Layouts, write)
+	return c.cfg.ReadLayouts(ctx, layouts, write)
 }
 
 // Commit repeats attempts by the rules of a flush, with one exception. No program can free space
@@ -143,7 +144,7 @@ func (c *courier) Commit(ctx context.Context, ops []fs.Op, by fs.Actors, sending
 			c.fullSince = time.Now()
 		}
 		isFinal := retryRuleOf(o.err, o.phase) == final || errors.Is(o.err, fs.ErrTooManyExtents)
-		if errors.Is(o.err, fs.ErrQuota) || errors.Is(o.err, fs.ErrNoSpace) && (isFinal || time.Since(c.fullSince) > fullAfter) {
+		if errors.Is(o.err, fs.ErrQuota) || errors.Is(o.err, fs.ErrNoSpace) && (isFinal || c.isFull()) {
 			isFinal = c.canRescue(c.redo.Bytes())
 		}
 		if isFinal || ctx.Err() != nil {
@@ -152,6 +153,10 @@ func (c *courier) Commit(ctx context.Context, ops []fs.Op, by fs.Actors, sending
 		c.noteRetry(o.err)
 	}
 }
+
+// isFull reports whether the delivery has waited long enough for space. It waits only once, because all
+// calls of the mount wait, too. Saved work is tried again later in any case.
+func (c *courier) isFull() bool { return c.cfg.IsForSavedWork || time.Since(c.fullSince) > fullAfter }
 
 // asRefusal returns a final error as a Refusal, unless it is about the session.
 func (c *courier) asRefusal(ctx context.Context, err error) error {

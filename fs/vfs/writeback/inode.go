@@ -279,6 +279,9 @@ func (w *Writer) NameRemovedFrom(dir fs.Ino, a fs.Attr) {
 		w.ObserveChange(a)
 		return
 	}
+	if w.cfg.Removed != nil {
+		w.cfg.Removed(a.Ino)
+	}
 	if w.client.Pins.IsUnreported(a.Ino) { // it was opened meanwhile, and the leader keeps it for a moment only
 		w.client.Pins.ReportNow()
 	}

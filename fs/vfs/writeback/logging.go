@@ -147,5 +147,5 @@ func (n *Inode) takeAllEntries() []*redo.Entry {
 // postpones reports whether the redo log delivers work that has failed with err. Otherwise it is
 // lost.
 func (s *shared) postpones(err error, entries ...*redo.Entry) bool {
-	return errors.Is(err, fs.ErrFenced) && s.redo.Postpone(entries...)
+	return (errors.Is(err, fs.ErrFenced) || err == errClosing) && s.redo.Postpone(entries...)
 }

@@ -47,7 +47,6 @@ func (n *Inode) reportLoss(err error, ofData bool) {
 	}
 	n.w.cache.Kernel().DropAttr(n.ino) // it may have the size and the times of the lost changes
 	n.lastLoss.Store(&err)
-	n.w.fates.note(n.ino, changesLost)
 	n.w.losses.Record(n.ino, kindOfLoss(ofData), err)
 }
 

@@ -160,12 +160,9 @@ func (c *committer) dropOps(fl *flush, err error, ops ...fs.Op) {
 // reportLostOps records that acknowledged operations will never be committed. inos are all inodes that
 // they change.
 func (c *committer) reportLostOps(ops []fs.Op, inos []fs.Ino, err error) {
-	kinds := kindsOfLoss(ops)
-	for _, op := range ops {
-		c.fates.note(op.Effects().Creates, creationLost)
-	}
+	kinds, entries := kindsOfLoss(ops), c.journal.entriesOf(ops, c.journal.all()...)
+	c.keep(err, entries)
 	for _, ino := range inos {
-		c.fates.note(ino, changesLost)
 		if c.inodes.dropped.remove(ino) { // it has its name again, but not its last writes
 			kinds[ino] = losses.OfData
 		}
@@ -173,7 +170,7 @@ func (c *committer) reportLostOps(ops []fs.Op, inos []fs.Ino, err error) {
 		c.losses.Record(ino, kinds[ino], err)
 		n.Release()
 	}
-	c.redo.Remove(c.journal.entriesOf(ops, c.journal.all()...)...)
+	c.redo.Remove(entries...)
 }
 
 // kindsOfLoss returns what inodes lose with some operations. For all others, that is losses.OfName.

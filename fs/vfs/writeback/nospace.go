@@ -121,7 +121,7 @@ func (c *committer) pauseForSpace(ctx context.Context, fl *flush, sentAt time.Ti
 	_ = fl.spacePause.SleepOr(ctx, fl.wake) // if ctx has ended, the next attempt fails
 }
 
-// canRescue reports whether data that the cluster has no room for may leave the memory.
+// canRescue reports whether the local disk can take so many bytes. Otherwise the mount must keep them.
 func (s *shared) canRescue(bytes int64) bool { return s.cfg.CanRescue == nil || s.cfg.CanRescue(bytes) }
 
 // giveUp is called when awaitSpace has returned false. It drops the data of deleted files, and the

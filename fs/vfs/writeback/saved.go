@@ -1,71 +1,79 @@
 package writeback
 
 import (
-	"context"
+	"cmp"
 	"errors"
-	"sync"
 
 	"dfs/fs"
+	"dfs/fs/vfs/redo"
+	"dfs/fs/vfs/savedlog"
 )
 
-// A rescue for lack of space has all unsynced files. The mount may yet commit some of them, and users
-// remove others to make room. Those must not come back.
+// Entries of the redo log that the mount is about to drop go to a saved log first. Another session
+// delivers that later; see ../redo/DESIGN.md, "Saved work".
 
-// fate is what has become of the changes of a saved inode. Greater values replace smaller ones.
-type fate uint8
-
-const (
-	unknownFate fate = iota
-	notLost
-	changesLost
-	creationLost
-)
-
-// fatesMax bounds the inodes in fates.
-const fatesMax = 1 << 16
-
-// fates has the inodes that this process has saved.
-type fates struct {
-	mu sync.Mutex
-	of map[fs.Ino]fate
+// keep gives Config.Keep a copy of entries. It may block. It is called before their loss is reported.
+func (s *shared) keep(cause error, entries []*redo.Entry) {
+	if s.cfg.Keep == nil {
+		return
+	}
+	s.redo.Save(entries, s.cfg.Locked(), s.losses.IsIncomplete, func(work savedlog.Work) bool {
+		for i := range work.Bases {
+			work.Bases[i].Layouts = s.layoutsOf(work.Bases[i].Ino, work.Bases[i].Version)
+		}
+		return s.cfg.Keep(work, cause)
+	})
 }
 
-func (f *fates) add(files []Unsynced) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.of == nil || len(f.of) > fatesMax {
-		f.of = map[fs.Ino]fate{}
+// layoutsOf returns all extents that a file had at a Version, or nil if the mount does not know them.
+func (s *shared) layoutsOf(ino fs.Ino, version uint64) []*fs.Layout {
+	if u := s.backlog.file(ino); u != nil && u.Attr.Version == version {
+		return u.Layouts
 	}
-	for _, u := range files {
-		f.of[u.Attr.Ino] = max(f.of[u.Attr.Ino], notLost)
+	if a, layouts, _ := s.cache.LastKnown(ino); a.Version == version && s.cache.Pending(ino) == nil {
+		return layouts
 	}
+	return nil
 }
 
-func (f *fates) note(ino fs.Ino, now fate) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if before := f.of[ino]; before != unknownFate {
-		f.of[ino] = max(before, now)
+// keepChanges is keep for a part that is lost. It saves the later changes of the file, too. So the
+// delivery does not put old bytes over them, even if the mount commits them first.
+func (p *part) keepChanges(cause error) {
+	if p.isDeleted() {
+		return
 	}
+	n := p.n
+	n.mu.Lock()
+	entries := append([]*redo.Entry{n.logged.attr}, n.logged.data...)
+	for _, other := range n.inFlight {
+		entries = append(entries, other.entries...)
+	}
+	n.mu.Unlock()
+	n.w.keep(cause, entries)
 }
 
-func (f *fates) get(ino fs.Ino) fate {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.of[ino]
+// LoadSaved makes saved work the backlog of a Writer that has no session yet; see redo.Log.Load.
+func (w *Writer) LoadSaved(work savedlog.Work, record func(savedlog.Progress) error) error {
+	var files []Unsynced
+	for _, b := range work.Bases {
+		if len(b.Layouts) > 0 {
+			files = append(files, Unsynced{Attr: b.Layouts[0].Attr, Layouts: b.Layouts})
+		}
+	}
+	w.backlog.addFiles(files)
+	return w.redo.Load(work, record)
 }
 
-// IsSuperseded reports whether the saved copy of an inode is certainly needless: its changes are
-// committed, or it has been removed since.
-func (w *Writer) IsSuperseded(ctx context.Context, ino fs.Ino) bool {
-	isSettled := !w.IsUnflushed(ino) && w.cache.Pending(ino) == nil && !w.redo.IsDue() // before the fate
-	switch fate := w.fates.get(ino); {
-	case !isSettled || fate == unknownFate || fate == creationLost:
-		return false
-	case fate == notLost:
-		return true
+// ReportConflict reports a conflict that the delivery of saved work has met, as if it were this mount's.
+func (w *Writer) ReportConflict(ino fs.Ino, c *redo.Conflict) {
+	w.reportDelivery(redo.Report{Ino: ino, Err: c})
+}
+
+// causeOf returns the cause to save refused work with, given one more refusal. A lack of room passes,
+// so it counts most.
+func causeOf(earlier, refusal error) error {
+	if errors.Is(refusal, fs.ErrNoSpace) || errors.Is(refusal, fs.ErrQuota) {
+		return refusal
 	}
-	defer w.Use(ino).Release()
-	a, _, err := w.client.FetchAttr(ctx, ino)
-	return errors.Is(err, fs.ErrNotExist) || err == nil && a.Nlink == 0
+	return cmp.Or(earlier, refusal)
 }

@@ -92,16 +92,13 @@ func (w *Writer) rescueFilesOf(fl *flush, cause error) {
 		}
 	}
 	files := slices.DeleteFunc(w.copyUnsynced(), func(u Unsynced) bool { return !inos[u.Attr.Ino] || u.HasGaps })
-	w.fates.add(files)
 	w.save(files, cause)
 }
 
 // rescue gives Config.Rescue the files that are unflushed; packMu is held.
 func (w *Writer) rescue(cause error) {
 	if w.cfg.Rescue != nil {
-		files := w.copyUnsynced()
-		w.fates.add(files)
-		w.save(files, cause)
+		w.save(w.copyUnsynced(), cause)
 	}
 }
 

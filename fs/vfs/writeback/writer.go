@@ -22,6 +22,7 @@ import (
 	"dfs/fs/vfs/mapped"
 	"dfs/fs/vfs/redo"
 	"dfs/fs/vfs/reservation"
+	"dfs/fs/vfs/savedlog"
 	"dfs/fs/vfs/tasks"
 	"dfs/fs/vfs/uplink"
 )
@@ -63,6 +64,15 @@ type Config struct {
 	// Rescue gets a copy of the unsynced files before the mount drops them, and the reason. It must
 	// not block or call the Writer. It may be nil.
 	Rescue func(files []Unsynced, cause error)
+	// Keep gets a copy of the entries of Redo before the mount drops them, after Rescue has got their
+	// files. It reports whether it has taken them. It may block, and may be nil.
+	Keep func(work savedlog.Work, cause error) bool
+	// Removed is called when a file has lost its last name. It may be nil.
+	Removed func(fs.Ino)
+	// Locked returns the files on which the mount has locks. Redo needs it.
+	Locked func() []fs.Ino
+	// IsForSavedWork says that the Writer only delivers a saved log; see LoadSaved.
+	IsForSavedWork bool
 	// CanRescue reports whether Rescue has room for so many bytes. It may block. If it is nil, Rescue
 	// always has.
 	CanRescue func(bytes int64) bool
@@ -84,8 +94,7 @@ type Writer struct {
 	*inodeTable
 	*committer
 	*flusher
-	space   *reserver
-	backlog backlog
+	space *reserver
 }
 
 // shared is the state that all parts of a Writer use.
@@ -104,7 +113,7 @@ type shared struct {
 	uplink  *uplink.Meter
 
 	fullness  fullness
-	fates     fates
+	backlog   backlog
 	crowdedAt atomic.Pointer[time.Time] // see noteSmallSync
 }
 
@@ -130,13 +139,23 @@ func New(cfg Config) *Writer {
 	return w
 }
 
-// Stop stops Config.Tasks, so that no further change is accepted and no flush begins. Config.Rescue
-// gets the files that are still unsynced.
+// Stop stops Config.Tasks, so that no further change is accepted and no flush begins. The work that
+// is not committed from now on becomes the backlog, for DropAll. Without a redo log, Config.Rescue
+// gets its files at once.
 func (w *Writer) Stop() {
-	w.packMu.Lock() // a flush that is started from now on fails at once, and drops its data
+	w.packMu.Lock() // a flush that is started from now on fails at once
 	defer w.packMu.Unlock()
 	w.tasks.Stop()
-	w.rescue(errClosing)
+	w.beginBacklog(errClosing)
+}
+
+// DropAll saves and drops all unsynced work. It is called after Stop, when Config.Tasks has ended.
+func (w *Writer) DropAll() {
+	w.packMu.Lock()
+	w.failDirty(errClosing)
+	w.failJournal()
+	w.packMu.Unlock()
+	w.DropBacklog(errClosing)
 }
 
 // EndSession implements client.Hooks.EndSession: the leases and the reservations are lost. The
@@ -148,23 +167,37 @@ func (w *Writer) EndSession(end func() bool) {
 	if !end() {
 		return
 	}
+	w.beginBacklog(fs.ErrFenced)
+	w.failDirty(fs.ErrFenced)
+	w.cache.LoseAll()
+	w.failJournal()
+	w.space.table.Clear()
+}
+
+// beginBacklog is called when no further flush can succeed; packMu is held.
+func (w *Writer) beginBacklog(cause error) {
 	if w.redo == nil {
-		w.rescue(fs.ErrFenced)
-	} else {
-		w.redo.BeginBacklog(true)
-		w.backlog.files.Store(new(w.copyUnsynced()))
+		w.rescue(cause)
+		return
 	}
+	w.redo.BeginBacklog(true)
+	w.backlog.addFiles(w.copyUnsynced())
+}
+
+// failDirty and failJournal end the work that no flush has begun with; packMu is held.
+func (w *Writer) failDirty(cause error) {
 	for _, n := range w.dirty.all() {
-		n.loseDirty(fs.ErrFenced)
+		n.loseDirty(cause)
 		w.doomed = append(w.doomed, n.flushesInFlight()...)
 	}
-	w.cache.LoseAll()
+}
+
+func (w *Writer) failJournal() {
 	w.journal.close()
-	if fl := w.journal.takeClosed(); fl != nil { // the flush fails, and reports its operations as lost
-		w.startLocked(fl)
+	if fl := w.journal.takeClosed(); fl != nil {
+		w.startLocked(fl) // it fails
 	}
 	w.doomed = append(w.doomed, w.journal.all()...)
-	w.space.table.Clear()
 }
 
 // AwaitLosses implements client.Hooks.AwaitLosses.
@@ -213,10 +246,10 @@ func (s *shared) hasNoClose(op fs.Op) bool {
 	return op.Effects().NewNames || isRename(op)
 }
 
-// shrinkEvery is after how long an idle mount returns the memory of its redo log.
 const shrinkEvery = 10 * time.Second
 
-// ShrinkLoop does that until ctx ends.
+// ShrinkLoop returns the memory of the redo log to the kernel whenever the mount has been idle for
+// shrinkEvery, until ctx ends.
 func (w *Writer) ShrinkLoop(ctx context.Context) {
 	if w.redo != nil {
 		retry.Every(ctx, shrinkEvery, w.redo.Shrink)

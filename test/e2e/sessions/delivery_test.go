@@ -4,18 +4,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"dfs/test/e2e/internal/agent"
-	"dfs/test/e2e/internal/rig"
 	"dfs/test/harness"
 	"dfs/test/must"
 )
 
-// delivery is a mount that is stopped during an outage, and so saves its unsynced files.
+// delivery is a mount that is stopped during an outage, and so saves its unsynced work.
 type delivery struct {
 	*harness.Mount
 	t     *testing.T
@@ -31,8 +29,8 @@ type deliveryCase struct {
 	check                  func(*delivery)
 }
 
-// The cases share one outage, because a mount tries for about a minute before it saves its files.
-func TestNextMount_DeliversSavedFiles(t *testing.T) {
+// The cases share one outage, because a mount tries for about a minute before it saves its work.
+func TestNextMount_DeliversSavedWork(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	harness.Run(t, "chmod", "a+x", c.Dir, filepath.Dir(c.Dir))
@@ -56,7 +54,7 @@ func TestNextMount_DeliversSavedFiles(t *testing.T) {
 	c.Nodes[0].Kill()
 	each(func(d *delivery, _ deliveryCase) { d.Signal(syscall.SIGTERM) })
 	each(func(d *delivery, _ deliveryCase) {
-		if code := d.Wait(2 * time.Minute); code != 1 || !d.Logged("unsynced files are saved") {
+		if code := d.Wait(2 * time.Minute); code != 1 || !d.Logged("unsynced files are saved on the local disk") {
 			t.Fatalf("%s: exit code %d:\n%s", d.dir, code, d.Tail(20))
 		}
 	})
@@ -69,6 +67,9 @@ func TestNextMount_DeliversSavedFiles(t *testing.T) {
 			c.In(t)
 			mounts[i].t = t
 			test.check(mounts[i])
+			if mounts[i].Alive() { // its leases would delay the next case
+				mounts[i].Unmount()
+			}
 		})
 	}
 }
@@ -87,10 +88,10 @@ func (d *delivery) in(m *harness.Mount, script string) {
 		d.c.Addrs(), harness.Program(d.t, "dfs"), d.RescueDir, d.dir, script))
 }
 
-// wantFiles compares all files of the case, as words NAME:CONTENT. A * stands for the time in a name.
+// wantFiles compares all files of the case, as words NAME:CONTENT. A * stands for the mark of a copy.
 func (d *delivery) wantFiles(want string) {
 	d.t.Helper()
-	d.in(d.other, fmt.Sprintf(`test "$(grep -r '' | sed 's/rescued-[^:]*/rescued-*/' | LC_ALL=C sort | xargs)" = %q`, want))
+	d.in(d.other, fmt.Sprintf(`test "$(grep -r '' | sed -E 's/(conflict|rescued)-[^:]*/\1-*/' | LC_ALL=C sort | xargs)" = %q`, want))
 }
 
 func (d *delivery) awaitRemoval() {
@@ -103,141 +104,68 @@ func (d *delivery) awaitRemoval() {
 	})
 }
 
-// startUntil mounts, and returns the helper when that has stopped at a failpoint, such as
-// "STEP=stop@2".
-func (d *delivery) startUntil(failpoint string) (helper int) {
-	d.t.Helper()
-	d.Start([]string{"DFS_FAILPOINTS=" + failpoint}, allowOther()...)
-	must.Happen(d.t, agent.WaitMax, "the helper has stopped", func() bool {
-		child := fmt.Sprintf("\nPPid:\t%d\n", d.WorkerPID())
-		for _, file := range must.Get(filepath.Glob("/proc/[0-9]*/status")) {
-			if status, _ := os.ReadFile(file); strings.Contains(string(status), child) { // it may have ended
-				if _, err := fmt.Sscanf(file, "/proc/%d/", &helper); err == nil && rig.IsStopped(helper) {
-					return true
-				}
-			}
-		}
-		return false
-	})
-	return helper
-}
-
-const (
-	oldDatabase = "echo old | tee a-db readonly; chmod 444 readonly"
-	newDatabase = "exec 3<>a-db; echo new >&3; echo new | tee b-journal c-lock"
-	allNew      = "a-db:new b-journal:new c-lock:new readonly:old"
-)
-
 var deliveryCases = []deliveryCase{
-	{name: "UnderTheirNamesOrBeside",
-		synced:   "mkdir calm busy; echo old | tee calm/log busy/f",
-		unsynced: "exec 3>>calm/log; echo more >&3; mkdir -m 750 calm/sub; echo new | tee calm/sub/f busy/g",
+	{name: "BeforeTheMountIsReady",
+		synced: "mkdir d; echo old | tee d/log d/moved d/removed",
+		unsynced: `exec 3>>d/log; echo more >&3; mkdir -m 750 d/sub; echo new >d/tmp; mv d/tmp d/sub/f
+			mv d/moved d/here; rm d/removed; ln d/sub/f d/hard; ln -s sub/f d/soft`,
 		check: func(d *delivery) {
-			d.in(d.other, "echo theirs >busy/g; sync busy/g")
 			d.Start(nil, "--read-only")
 			awaitStatus(d.t, d.Mount, "the mount is read-only")
 			d.Unmount()
 			d.Start(nil)
+			d.in(d.Mount, `test $(stat -c %a d/sub) = 750; test d/hard -ef d/sub/f; test $(readlink d/soft) = sub/f`)
+			d.wantFiles("d/hard:new d/here:old d/log:more d/log:old d/sub/f:new")
 			d.awaitRemoval()
-			d.wantFiles("busy/f:old busy/g.rescued-*:new busy/g:theirs calm/log:more calm/log:old calm/sub/f:new")
-			d.in(d.Mount, `test $(stat -c %a calm/sub) = 750; grep 'delivered: 3 saved files' ../.dfs/status
-				dfs doctor | grep "$mount has delivered 1 saved file"`)
-			if !d.Logged(`"as":"/` + d.dir + "/busy/g.rescued-") {
-				d.t.Errorf("the log does not name the file:\n%s", d.Tail(10))
+		}},
+	{name: "BesideTheWorkOfOthers", synced: "echo old >f", unsynced: "echo new | tee g h",
+		check: func(d *delivery) {
+			d.in(d.other, "echo theirs >g; sync g")
+			d.Start(nil)
+			d.awaitRemoval()
+			d.wantFiles("f:old g.conflict-*:new g:theirs h:new")
+			d.in(d.Mount, `until dfs doctor | grep "$mount"; do sleep 0.2; done; grep g.conflict- ../.dfs/status`)
+			if !d.Logged(`"path":"/`+d.dir+`/g"`) || !d.Logged(`this mount is \"g.conflict-`) {
+				d.t.Errorf("the log does not name the copy:\n%s", d.Tail(10))
 			}
-			d.Unmount()
+			d.Signal(syscall.SIGTERM)
+			if code := d.Wait(agent.WaitMax); code != 1 {
+				d.t.Errorf("the exit code after a conflict is %d", code)
+			}
 		}},
-	{name: "WithSymlinks", synced: "mkdir calm busy; echo old >calm/f",
-		unsynced: "ln -s f calm/l; echo new >calm/g; mkdir -m 750 new; ln -s ../calm/f new/l; ln -s f busy/l",
+	// The file is larger than the margin of a quota.
+	{name: "OnceThereIsRoom", synced: "echo old >f", unsynced: "echo new >small; seq 9000000 >tmp; mv tmp large",
 		check: func(d *delivery) {
-			d.in(d.other, "echo theirs >busy/l; sync busy/l")
+			d.in(d.other, "dfs quota set /"+d.dir+" --bytes 100KiB")
 			d.Start(nil)
+			for _, replace := range []func(){d.KillWorker, func() { must.Succeed(d.t, d.Upgrade()) }, func() {}} {
+				awaitStatus(d.t, d.Mount, "NOT DELIVERED: the saved work in "+d.RescueDir)
+				d.in(d.Mount, `dfs doctor | grep "$mount has not delivered"; test ! -e large`)
+				replace()
+			}
+			d.in(d.other, "dfs quota rm /"+d.dir)
 			d.awaitRemoval()
-			d.wantFiles("busy/l:theirs calm/f:old calm/g:new")
-			d.in(d.other, `test "$(readlink calm/l new/l busy/l.rescued-* | xargs)" = "f ../calm/f f"; test $(stat -c %a new) = 750`)
-			d.Unmount()
+			d.in(d.other, `test "$(ls | xargs)" = "f large small"; seq 9000000 | cmp - large`)
 		}},
-	{name: "AfterAKillBetweenTwoNames", synced: oldDatabase, unsynced: newDatabase,
+	{name: "UnlessTheCommandHas", synced: "echo old >f", unsynced: "echo new >g",
 		check: func(d *delivery) {
-			d.startUntil("rescue.publish=stop@3")
-			d.wantFiles("a-db:new b-journal:new readonly:old")
-			d.KillWorker()
-			d.awaitRemoval()
-			d.wantFiles(allNew)
-		}},
-	{name: "AfterAnUpgradeBeforeARename", synced: oldDatabase, unsynced: newDatabase + "; chmod 600 a-db",
-		check: func(d *delivery) {
-			d.startUntil("rescue.rename=stop")
-			must.Succeed(d.t, d.Upgrade())
-			d.awaitRemoval()
-			d.wantFiles(allNew)
-		}},
-	{name: "OnceAlthoughUsersChangeThem", synced: "mkdir 1 2", unsynced: "echo new | tee 1/removed 2/changed",
-		check: func(d *delivery) {
-			d.startUntil("rescue.recorded=stop")
-			d.in(d.other, "rm -r 1")
-			d.Stop(agent.WaitMax)
-			d.startUntil("rescue.published=stop")
-			d.in(d.other, "echo changed >2/changed")
-			d.Crash()
+			d.in(d.other, "dfs rescue apply "+d.RescueDir+" --mount $mount; test $(cat g) = new; rm g")
 			d.Start(nil)
-			d.awaitRemoval()
-			d.wantFiles("2/changed:changed")
-			d.in(d.other, "test ! -e 1")
+			d.wantFiles("f:old")
+			if !d.Logged("the mount leaves saved files alone") {
+				d.t.Errorf("the log does not tell:\n%s", d.Tail(10))
+			}
 		}},
-	{name: "OnceWithOtherMountsAndTheCommand", synced: oldDatabase, unsynced: newDatabase,
+	{name: "ForTheirOwners", needsRoot: true, synced: "mkdir home",
+		unsynced: "mkdir home/a; echo new >home/a/f; chown 4001:4100 home/a/f home/a; chmod 750 home/a",
 		check: func(d *delivery) {
-			helper := d.startUntil("rescue.publish=stop@2")
-			second := d.c.Mount("--rescue-dir", d.RescueDir)
-			awaitStatus(d.t, second, "delivering: ")
-			d.in(second, fmt.Sprintf(`set +x; dfs rescue apply $saved 2>&1 | {
-				read line; echo "$line" | grep 'waiting for'; test ! -e b-journal; kill -CONT %d; grep 'is gone'; }`, helper))
-			d.awaitRemoval()
-			d.wantFiles(allNew)
-		}},
-	{name: "AndUnmountsMeanwhile", synced: oldDatabase, unsynced: newDatabase, needsRoot: true,
-		check: func(d *delivery) {
-			d.startUntil("rescue.filled=stop@2")
-			d.Unmount()
-			d.wantFiles("a-db:old readonly:old")
-			d.Start(nil, "--supervise=false")
-			d.awaitRemoval()
-			d.wantFiles(allNew)
-		}},
-	{name: "WhenTheObstacleIsGone",
-		synced:   "mkdir free linked locked elsewhere; echo old >locked/db",
-		unsynced: "exec 3<>locked/db; echo new >&3; echo new | tee free/f linked/f",
-		check: func(d *delivery) {
-			d.in(d.other, "rmdir linked; ln -s elsewhere linked")
-			holder := agent.Start(d.t)
-			holder.Do(agent.In(d.other, agent.Request{Do: "open", Path: d.dir + "/locked/db", To: "db", Flags: syscall.O_RDWR}))
-			holder.Do(agent.Request{Do: "lock", Handle: "db", Flags: syscall.F_SETLK, Len: syscall.F_RDLCK})
-			d.Start(nil)
-			awaitStatus(d.t, d.Mount, "NOT DELIVERED: the saved files in "+d.RescueDir)
-			must.Succeed(d.t, rig.Want(d.Tail(20), "is a symlink", "a program has locked it"))
-			d.wantFiles("free/f:new locked/db:old")
-			d.in(d.Mount, `dfs doctor | grep "$mount has not delivered"; test -z "$(find $saved -path '*/free/f')"
-				dfs rescue ls $saved | grep 'free/f.* earlier'; rm linked free/f`)
-			holder.Do(agent.In(d.other, agent.Request{Do: "close", Handle: "db"}))
-			d.awaitRemoval()
-			d.wantFiles("linked/f.rescued-*:new locked/db:new")
-		}},
-	{name: "WithThePermissionsOfTheirOwners", needsRoot: true,
-		synced: "mkdir home; install -d -o 4002 taken",
-		unsynced: `mkdir home/a; echo new | tee home/a/f taken/f; chown 4001:4100 home/a/f home/a; chmod 750 home/a
-			chown 4002 taken/f`,
-		check: func(d *delivery) {
-			d.in(d.other, "chown 0 taken")
-			for _, file := range must.Get(filepath.Glob(d.RescueDir + "/*/*/README.txt")) {
-				d.in(d.other, "! setpriv --reuid "+filepath.Base(filepath.Dir(file))+" cat "+file)
+			for _, pattern := range []string{"/*/*/README.txt", "/*/.log"} {
+				files := must.Get(filepath.Glob(d.RescueDir + pattern))
+				d.in(d.other, "! setpriv --reuid 4002 cat "+files[0])
 			}
 			d.Start(nil, allowOther()...)
-			if status := awaitStatus(d.t, d.Mount, "NOT DELIVERED: "); strings.Contains(status, "/4001") {
-				d.t.Errorf("the status is:\n%s%s", status, d.Tail(10))
-			}
-			d.wantFiles("home/a/f:new")
-			d.in(d.other, `test "$(stat -c %u:%g:%a home/a home/a/f | xargs)" = "4001:4100:750 4001:4100:644"; chown 4002 taken`)
 			d.awaitRemoval()
-			d.wantFiles("home/a/f:new taken/f.rescued-*:new")
+			d.wantFiles("home/a/f:new")
+			d.in(d.other, `test "$(stat -c %u:%g:%a home/a home/a/f | xargs)" = "4001:4100:750 4001:4100:644"`)
 		}},
 }

@@ -316,6 +316,7 @@ func usage(t *testing.T, c *harness.Cluster, when string) (free []int64) {
 }
 
 // The mount has accepted the files before it learns that the disk is full. Listings make it give way.
+// The other mount removes files without having seen their data, so that arrives as conflict copies.
 func TestFullDisk_KeepsClosedFilesUntilThereIsRoom(t *testing.T) {
 	harness.Parallel(t)
 	if os.Geteuid() != 0 {
@@ -335,5 +336,6 @@ func TestFullDisk_KeepsClosedFilesUntilThereIsRoom(t *testing.T) {
 	must.Eventually(t, 3*time.Minute, func() error {
 		return harness.Command{Argv: []string{"rmdir", a.RescueDir}}.Exec().Failure()
 	})
-	b.Sh(time.Minute, fmt.Sprintf(`diff -r kept %q; test "$(ls)" = kept`, originals))
+	b.Sh(time.Minute, fmt.Sprintf(`diff -r kept %q; test ! -e junk
+		for i in 1 2 3; do cmp %[1]q/$i removed-directory.conflict-*/$i.*; done`, originals))
 }

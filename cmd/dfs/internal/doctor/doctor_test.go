@@ -172,9 +172,6 @@ func TestDoctor_FindsEachProblemAndNothingElse(t *testing.T) {
 		"saved files that stay": {func(x *examination) {
 			x.Reports = map[string]mountReport{"/mnt/z": parseMountReport(diagnosis.UndeliveredPrefix + "the files in /r\n")}
 		}, []string{"mount-saved-files"}, "/mnt/z has not delivered the files in /r"},
-		"saved files beside their names": {func(x *examination) {
-			x.Reports = map[string]mountReport{"/mnt/z": parseMountReport(diagnosis.BesidePrefix + "2 files\n")}
-		}, []string{"mount-saved-files"}, "/mnt/z has delivered 2 files"},
 		"data in memory":  {func(x *examination) { x.Machine.DataType = "tmpfs" }, []string{"data-volatile"}, "power cut"},
 		"unreadable data": {func(x *examination) { x.Machine.DataError = "permission denied" }, []string{"data-unreadable"}, "denied"},
 		"data on NFS":     {func(x *examination) { x.Machine.DataType = "nfs" }, []string{"data-indirect"}, "nfs"},

@@ -25,9 +25,7 @@ type mountReport struct {
 	waits  string // for what its calls wait, and since when, if they do
 	// certificate is the problem with certificates that keeps the mount from the cluster, if any.
 	certificate string
-	// undelivered and beside tell of the files that earlier mounts have saved, if they need
-	// attention.
-	undelivered, beside string
+	undelivered string // the saved work that it cannot deliver, if any
 }
 
 // readMountReports returns the reports of the mounts that respond, by their directories.
@@ -60,8 +58,6 @@ func parseMountReport(text string) (r mountReport) {
 			r.rescue = rescue
 		} else if undelivered, ok := strings.CutPrefix(line, diagnosis.UndeliveredPrefix); ok {
 			r.undelivered = undelivered
-		} else if beside, ok := strings.CutPrefix(line, diagnosis.BesidePrefix); ok {
-			r.beside = beside
 		} else if pid, ok := strings.CutPrefix(line, "process: "); ok {
 			r.pid = pid
 		} else if problem, ok := strings.CutPrefix(line, "certificate: "+diagnosis.CertificateProblem); ok {
@@ -102,8 +98,7 @@ func certificateFindings(x *examination) (list []diagnosis.Finding) {
 	return list
 }
 
-// savedFileFindings returns findings for the mounts of this machine that could not give all saved
-// files their names.
+// savedFileFindings returns findings for the mounts of this machine that cannot deliver saved work.
 func savedFileFindings(x *examination) (list []diagnosis.Finding) {
 	for _, dir := range slices.Sorted(maps.Keys(x.Reports)) {
 		r := x.Reports[dir]
@@ -112,12 +107,6 @@ func savedFileFindings(x *examination) (list []diagnosis.Finding) {
 				fmt.Sprintf("the mount at %s has not delivered %s", dir, r.undelivered),
 				"remove the cause, and the mount tries again by itself; or put the files back by hand, "+
 					"with dfs rescue or as README.txt there says, and remove that directory"))
-		}
-		if r.beside != "" {
-			list = append(list, diagnosis.NewFinding(kind.MountSavedFiles, "",
-				fmt.Sprintf("the mount at %s has delivered %s", dir, r.beside),
-				"compare each with the file that has the name, and keep the right one. This finding ends after a day, "+
-					"or when the mount is upgraded or mounted again"))
 		}
 	}
 	return list

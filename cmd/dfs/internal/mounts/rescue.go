@@ -16,15 +16,15 @@ import (
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/paths"
+	"dfs/cmd/dfs/internal/rescue"
 	"dfs/cmd/internal/config"
-	"dfs/cmd/internal/rescue"
 	"dfs/fs/retry"
 )
 
 const rescueLong = `List or put back the unsynced files that mounts have saved on this machine.
 
-The next mount of the same filesystem puts saved files back by itself, and removes their copies. Use
-these commands for the files that it could not deliver, and for those that dfs 0.5.0 or older has saved.
+The next mount of the same filesystem delivers saved work by itself, and removes the copies. Use
+these commands for the files that it cannot deliver, and for those that dfs 0.5.0 or older has saved.
 
 DIRECTORY is a --rescue-dir, one rescue in it, or the directory of one user in that. The default is
 where dfsmount saves files. Only root sees the files that root's mounts have saved. It handles the
@@ -33,7 +33,7 @@ files of each user with that user's permissions.
   new       the file never reached the cluster
   newer     nobody has changed the cluster's file since
   conflict  somebody has
-  same      the cluster has the saved content, or has got it earlier
+  same      the cluster has the saved content
 
 The files of one directory belong together, like a database and its journal. "apply" gives them
 their names only if all are whole, and nobody has changed anything in that directory since.
@@ -219,7 +219,7 @@ func (r *rescueRun) handle(dir string, locked rescue.UserDir) (failed error) {
 	if err = errors.Join(failed, err, r.cmd.Context().Err()); err != nil || !r.applies || r.inPlace != "" {
 		return err
 	}
-	return set.MarkApplied()
+	return locked.MarkApplied()
 }
 
 // savedDir is a line of JSON: the saved files of one directory of a mount.
@@ -240,10 +240,10 @@ type savedFile struct {
 
 // handlePlan lists or applies the files of one directory of the mount.
 func (r *rescueRun) handlePlan(dir string, set *rescue.Set, p *rescue.Plan) (failed error) {
-	p.Forced = r.inPlace != ""
 	if err := set.Examine(p); err != nil {
 		return err
 	}
+	p.Forced = r.inPlace != ""
 	if r.applies {
 		progress := output.NewProgress(r.cmd.ErrOrStderr(), filepath.Join(set.Mount, p.Dir), p.Bytes())
 		failed = set.Apply(r.cmd.Context(), p, progress.Add)
@@ -253,10 +253,6 @@ func (r *rescueRun) handlePlan(dir string, set *rescue.Set, p *rescue.Plan) (fai
 	saved := savedDir{dir, set.Mount, p.Dir, p.InPlace(), p.Obstacle, nil, p.Notes}
 	for _, f := range p.Files {
 		saved.Files = append(saved.Files, savedFile{f.Path, f.Size, f.State, f.Detail})
-	}
-	for _, l := range p.Symlinks {
-		detail := fmt.Sprintf("a symlink to %q", l.Target)
-		saved.Files = append(saved.Files, savedFile{l.Path, uint64(len(l.Target)), l.State, detail})
 	}
 	if output.WantsJSON(r.cmd) {
 		return errors.Join(failed, output.WriteJSONLine(w, saved))

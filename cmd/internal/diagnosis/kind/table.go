@@ -201,7 +201,7 @@ var (
 	MountCertificate = row("mount-certificate", critical, "",
 		"a mount has a problem with certificates")
 	MountSavedFiles = row("mount-saved-files", warning, "",
-		"a mount cannot deliver saved files, or has put some beside their names within a day")
+		"a mount cannot deliver the work that is saved on its local disk")
 	DataUnreadable = row("data-unreadable", warning, "",
 		"the data directory could not be examined")
 	DataVolatile = row("data-volatile", warning, "",

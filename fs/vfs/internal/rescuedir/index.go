@@ -19,20 +19,13 @@ const indexName = ".index"
 
 // Index lists the saved files of one user. It is a format: fields may be added, but not changed.
 type Index struct {
-	Mount    string   // the mount point
-	Root     Identity // of its root directory, without a Version
-	Time     time.Time
-	Files    []Saved
-	Symlinks []Symlink
-	// Others counts what only the notes have: lost renames and hard links, and files that are not
-	// saved or have gaps. Renamed has the inodes of the first two.
-	Others  int
-	Renamed []fs.Ino
-	// Dirs has the directories of Files and Symlinks, by their paths. Older versions wrote none.
+	Mount  string   // the mount point
+	Root   Identity // of its root directory, without a Version
+	Time   time.Time
+	Files  []Saved
+	Others int // lost names, and files that are not saved or have gaps; only the notes have them
+	// Dirs has the directories of Files, by their paths. Older versions wrote none.
 	Dirs map[string]baseline.Directory
-	// IsForMounts is set only in the index of a whole Job. It lets a mount deliver the files.
-	// Versions up to 0.5.0 did not set it: they told users to copy the files back themselves.
-	IsForMounts bool
 }
 
 // Identity is one version of an inode.
@@ -62,13 +55,6 @@ type Saved struct {
 	ACL            []byte // the value of fs.XattrACLAccess; empty: none
 }
 
-// Symlink is a new symlink in an Index.
-type Symlink struct {
-	Path   string // from the root of the mount
-	Target string
-	Ino    fs.Ino
-}
-
 // ReadIndex reads the Index in the directory of a user.
 func ReadIndex(dir string) (index Index, err error) {
 	data, err := os.ReadFile(filepath.Join(dir, indexName))
@@ -83,9 +69,7 @@ func (u *userDir) directories() map[string]baseline.Directory {
 	dirOf := func(file string) string { return path.Dir(localName(file)) }
 	partial := map[string]bool{}
 	for _, n := range u.job.Names {
-		if n.Target == "" || n.UID != u.uid { // a symlink is applied with the files
-			partial[dirOf(n.Path)] = true
-		}
+		partial[dirOf(n.Path)] = true
 	}
 	for i := range u.job.Files {
 		if f := &u.job.Files[i]; f.Attr.UID != u.uid { // each user's files are applied separately
@@ -103,23 +87,11 @@ func (u *userDir) directories() map[string]baseline.Directory {
 		d.IsPartial = d.IsPartial || e.Dir.IsPartial || partial[name] || e.tree == "" || e.HasGaps
 		dirs[name] = d
 	}
-	for _, n := range u.names {
-		if _, found := dirs[dirOf(n.Path)]; !found && n.Target != "" {
-			dirs[dirOf(n.Path)] = n.Dir
-		}
-	}
 	return dirs
 }
 
 func (u *userDir) writeIndex() error {
-	index := Index{Mount: u.job.Mount, Root: u.job.Root, Time: u.job.Time, Dirs: u.directories()}
-	for _, n := range u.names {
-		if n.Target == "" {
-			index.Others, index.Renamed = index.Others+1, append(index.Renamed, n.Ino)
-		} else {
-			index.Symlinks = append(index.Symlinks, Symlink{localName(n.Path), n.Target, n.Ino})
-		}
-	}
+	index := Index{Mount: u.job.Mount, Root: u.job.Root, Time: u.job.Time, Others: len(u.names), Dirs: u.directories()}
 	for _, e := range u.entries {
 		if e.tree == "" || e.HasGaps {
 			index.Others++
@@ -140,17 +112,19 @@ func (u *userDir) writeIndex() error {
 	return u.replace(indexName, data.Bytes())
 }
 
-// writeRootIndex writes an Index that no other user can change. It tells a mount whether the files
-// are from its filesystem. It also has the paths and owners of the users' files, and the
-// directories, so that root can create lost directories for them.
+// writeRootIndex writes an Index that no user can change, with the paths and owners of their files, and
+// the directories. With it, root can create lost directories for them.
 func (j *Job) writeRootIndex(root *os.Root, users []*userDir) error {
-	index := Index{Mount: j.Mount, Root: j.Root, Time: j.Time, Dirs: map[string]baseline.Directory{}, IsForMounts: true}
+	index := Index{Mount: j.Mount, Root: j.Root, Time: j.Time, Dirs: map[string]baseline.Directory{}}
 	for _, u := range users {
 		for _, e := range u.entries {
 			if name := localName(e.Path); u.uid != 0 && e.tree != "" && !e.HasGaps {
 				index.Files, index.Dirs[path.Dir(name)] = append(index.Files, Saved{Path: name, UID: u.uid}), e.Dir
 			}
 		}
+	}
+	if os.Geteuid() != 0 || len(index.Files) == 0 {
+		return nil
 	}
 	file, err := root.OpenFile(indexName, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

@@ -1,12 +1,13 @@
 // Package rescuedir writes the unsynced files of a mount to a local disk.
 //
 //	DIR/2026-01-31T08-15-00Z-k3x7qa2m/  one for each Job; only the user of the process may enter it
-//	    .index                          the cluster, and the paths of other users' files
+//	    .log                            the work itself, for the next mount; see package savedlog
+//	    .index                          the paths of other users' files
 //	    .created                        the directories that root has created for these files
 //	    1000/                           one for each owner of files; locked with flock while in use
 //	        README.txt                  lists the files, and the real ranges of incomplete ones
-//	        .index                      the same for package rescue, which puts the files back
-//	        .progress, APPLIED          how far that package has got
+//	        .index                      the same for "dfs rescue"
+//	        APPLIED                     that command has put all files back
 //	        files/PATH                  files as programs would have read them
 //	        incomplete/PATH             files with holes in place of content that is in the cluster
 //
@@ -14,7 +15,7 @@
 //
 // A user gets the directory only when nothing more is written in it. Until then it belongs to the
 // process. So root never follows a path that another user can change. Caveat: after a crash in
-// between, the directory stays with root until a mount delivers it.
+// between, root must hand the directory over with chown -R.
 package rescuedir
 
 import (
@@ -25,6 +26,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"dfs/fs"
@@ -44,6 +46,16 @@ type Job struct {
 	Time  time.Time
 	Files []File
 	Names []Name
+
+	created sync.Once
+	dir     string
+	dirErr  error
+}
+
+// Dir returns the directory of the job. The first call creates it. Any goroutine may call Dir.
+func (j *Job) Dir() (string, error) {
+	j.created.Do(func() { j.dir, j.dirErr = j.createRoot() })
+	return j.dir, j.dirErr
 }
 
 // File is a regular file to save.
@@ -75,10 +87,8 @@ type WriteAt func(p []byte, off uint64) error
 // else a hard link.
 type Name struct {
 	Path            string
-	Ino             fs.Ino
 	UID             uint32
 	Target, OldName string
-	Dir             baseline.Directory
 }
 
 // Result says what is on the disk.
@@ -90,7 +100,11 @@ type Result struct {
 // Save first makes the data in memory durable. Then it completes the files from the cluster, the
 // smallest first, until ctx ends. After an error the result is valid, too.
 func (j *Job) Save(ctx context.Context) (Result, error) {
-	root, err := j.createRoot()
+	dir, err := j.Dir()
+	if err != nil {
+		return Result{}, err
+	}
+	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return Result{}, err
 	}
@@ -111,7 +125,7 @@ func (j *Job) Save(ctx context.Context) (Result, error) {
 		result.Incomplete += len(u.incomplete())
 		result.Complete += u.countComplete()
 	}
-	if len(users) > 0 {
+	if len(users) > 0 || len(j.Files)+len(j.Names) == 0 {
 		result.Dir = root.Name()
 	}
 	return result, errors.Join(errs...)

@@ -161,14 +161,9 @@ func TestJob_LocksItsFilesUntilTheyAreSaved(t *testing.T) {
 		whileSaving = lock()
 		return nil
 	}
-	job := newJob(top, f)
-	job.Root = Identity{Cluster: "c", Ino: 7}
-	saved := must.Get(job.Save(t.Context()))
+	must.Get(newJob(top, f).Save(t.Context()))
 	if after := lock(); !errors.Is(whileSaving, unix.EWOULDBLOCK) || after != nil {
 		t.Errorf("locking returns %v during the job, and %v after it", whileSaving, after)
-	}
-	if index := must.Get(ReadIndex(saved.Dir)); !index.IsForMounts || index.Root != job.Root {
-		t.Errorf("the index of the job is %+v", index)
 	}
 }
 
@@ -269,7 +264,7 @@ func TestIndex_DescribesEachSavedFile(t *testing.T) {
 		File{Path: "/new", Attr: attr, Data: data, IsNew: true},
 		File{Path: "/old", Attr: attr, Data: data, Committed: 4, ACL: []byte("acl"), KnowsACL: true, OwnCtimes: []fs.Time{6},
 			Fetch: func(context.Context, []fs.Range, WriteAt) error { return fs.ErrUnavailable }})
-	job.Root.Cluster, job.Names = "c", []Name{{Path: "/name", Ino: 7}, {Path: "/link", Ino: 8, Target: "to"}}
+	job.Root.Cluster, job.Names = "c", []Name{{Path: "/name"}}
 	index := must.Get(ReadIndex(filepath.Join(must.Get(job.Save(t.Context())).Dir, "0")))
 	want := []Saved{
 		{Path: "new", Copy: "files/new", Ino: 2, Size: 4, Mode: 0o640, GID: 8, Mtime: 5, Complete: true,
@@ -280,9 +275,6 @@ func TestIndex_DescribesEachSavedFile(t *testing.T) {
 	}
 	if !reflect.DeepEqual(index.Files, want) || index.Others != 1 {
 		t.Errorf("%d others and\n%+v, want 1 and\n%+v", index.Others, index.Files, want)
-	}
-	if !reflect.DeepEqual(index.Symlinks, []Symlink{{"link", "to", 8}}) || !reflect.DeepEqual(index.Renamed, []fs.Ino{7}) {
-		t.Errorf("the symlinks are %+v, and renamed are %v", index.Symlinks, index.Renamed)
 	}
 }
 

@@ -19,9 +19,9 @@ const introduction = `Unsynced files of user %d on the dfs mount at %q, saved at
 Cause: %v.
 
 The cluster may lack these changes, and others may have changed the files since. The next mount
-of this filesystem puts the files back, logs that, and removes their copies here. "dfs rescue ls"
-compares the remaining files with the cluster, and "dfs rescue apply" puts them back by hand.
-If this directory stays, remove it when you no longer need it.
+of this filesystem delivers the changes, and removes this directory. If it cannot, "dfs rescue ls"
+compares the files with the cluster, and "dfs rescue apply" puts them back. Then remove this
+directory when you no longer need it.
 
 If a program wrote to a file through a shared mapping (mmap), the copy lacks the stores that the
 kernel had not yet written back, even if the file is listed as complete.

@@ -24,16 +24,16 @@ const (
 )
 
 // createRoot makes the directory of the job, in the first of Dirs that works.
-func (j *Job) createRoot() (*os.Root, error) {
+func (j *Job) createRoot() (string, error) {
 	var errs []error
 	for _, dir := range j.Dirs {
-		root, err := j.createRootIn(dir)
+		path, err := j.createRootIn(dir)
 		if err == nil {
-			return root, nil
+			return path, nil
 		}
 		errs = append(errs, fmt.Errorf("rescue directory %s: %w", dir, err))
 	}
-	return nil, errors.Join(errs...)
+	return "", errors.Join(errs...)
 }
 
 // HasRoom reports whether a Job with these Dirs and Mount could save so many bytes of data now.
@@ -45,7 +45,7 @@ func HasRoom(dirs []string, mount string, bytes int64) bool {
 		}
 		defer parent.Close()
 		if unix.Access(parent.Name(), unix.W_OK) == nil {
-			return freeBytes(parent) > uint64(bytes)+overheadBytes
+			return freeBytes(parent) > 2*uint64(bytes)+overheadBytes // the log and the copies
 		}
 	}
 	return false
@@ -70,21 +70,18 @@ func openParent(dir, mount string) (*os.Root, error) {
 	return parent, nil
 }
 
-func (j *Job) createRootIn(dir string) (*os.Root, error) {
+func (j *Job) createRootIn(dir string) (string, error) {
 	parent, err := openParent(dir, j.Mount)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	defer parent.Close()
 	name := j.Time.UTC().Format("2006-01-02T15-04-05Z-") + strings.ToLower(rand.Text()[:8])
 	// Other users stay out. A directory in the mount may keep an owner from a file, now or later.
 	if err := parent.Mkdir(name, 0o700); err != nil {
-		return nil, err
+		return "", err
 	}
-	if err := errors.Join(parent.Chmod(name, 0o700), syncPath(parent, ".")); err != nil {
-		return nil, err
-	}
-	return parent.OpenRoot(name)
+	return filepath.Join(parent.Name(), name), errors.Join(parent.Chmod(name, 0o700), syncPath(parent, "."))
 }
 
 // sharedMode is the mode of the directories above those of jobs. They show only times. Without

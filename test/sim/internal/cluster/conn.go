@@ -25,14 +25,17 @@ type Link struct {
 	Refused      func()                      // is called when the cluster has refused a transaction or a blob
 	RefusedOp    func(fs.Op, fs.Code)        // is called, too, if one operation is the reason
 	Attaches     func(fs.SessionID, fs.Held) // is called when an Attach reaches the leader
-	Sends        func(fs.TxID)               // is called by the goroutine that sends a transaction
+	Sends        func(*fs.Tx)                // is called by the goroutine that sends a transaction
+	Conflicts    func(fs.SessionID)          // is called when a mount gets fs.Event.Conflict
+	MovedLocks   func(from, to fs.SessionID) // is called when it gets the reply to a fs.LockReclaim.From
 	Opens        func(*Conn)                 // is called when a process asks for a new session
 }
 
 // NewLink returns a link whose events nobody watches.
 func NewLink(name string) *Link {
 	return &Link{Name: name, Rejects: true, Refused: func() {}, RefusedOp: func(fs.Op, fs.Code) {},
-		Attaches: func(fs.SessionID, fs.Held) {}, Sends: func(fs.TxID) {}, Opens: func(*Conn) {}}
+		Attaches: func(fs.SessionID, fs.Held) {}, Sends: func(*fs.Tx) {}, Opens: func(*Conn) {},
+		Conflicts: func(fs.SessionID) {}, MovedLocks: func(_, _ fs.SessionID) {}}
 }
 
 // FullAfter is for how long all nodes must be full before a mount may give up work; see docs/guarantees.md.
@@ -45,8 +48,9 @@ type Conn struct {
 	c    *Cluster
 	link *Link
 
-	attaches  int     // rises when a leader begins or ends an Attach
-	confirmed *stream // has brought the last reply to a keepalive; may be nil
+	attaches  int          // rises when a leader begins or ends an Attach
+	attached  fs.SessionID // the newest session in one
+	confirmed *stream      // has brought the last reply to a keepalive; may be nil
 }
 
 // Connect returns the connection for a new process.

@@ -118,7 +118,7 @@ func (n *Conn) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (fs.LockA
 // Commit encodes the transaction and its result, so that the mount and the leader share no memory.
 func (n *Conn) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	sent := command.Encode(&command.Tx{Tx: *tx})
-	n.link.Sends(tx.ID)
+	n.link.Sends(tx)
 	result, err := Call(ctx, n, "Commit", tx.ID, func(ctx context.Context, l *leader.Leader) (*fs.TxResult, error) {
 		return l.Commit(ctx, &must.Get(command.Decode(sent)).(*command.Tx).Tx)
 	})

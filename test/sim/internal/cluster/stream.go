@@ -12,14 +12,15 @@ import (
 // stream is the mount's end of a session's stream. Like TCP, it keeps the order in each direction,
 // holds messages back while the link is cut, and loses them only when it breaks.
 type stream struct {
-	n          *Conn
-	remote     fs.Stream
-	leader     *leader.Leader
-	attach     int             // see Conn.attaches
-	ctx        context.Context // ends when the mount's end is closed or broken
-	end        context.CancelCauseFunc
-	keepalives chan parcel[fs.Keepalive]
-	events     chan parcel[fs.Event]
+	n              *Conn
+	session, donor fs.SessionID // donor is fs.LockReclaim.From
+	remote         fs.Stream
+	leader         *leader.Leader
+	attach         int             // see Conn.attaches
+	ctx            context.Context // ends when the mount's end is closed or broken
+	end            context.CancelCauseFunc
+	keepalives     chan parcel[fs.Keepalive]
+	events         chan parcel[fs.Event]
 }
 
 // parcel is a message in flight, or the error that ends the stream.
@@ -35,10 +36,10 @@ const window = 64
 func (n *Conn) Attach(ctx context.Context, session fs.Session, held fs.Held) (fs.Stream, error) {
 	s, err := Call(ctx, n, "Attach", held, func(ctx context.Context, l *leader.Leader) (*stream, error) {
 		n.link.Attaches(session.ID, held)
-		n.attaches++
+		n.noteAttach(session.ID)
 		remote, err := l.Attach(ctx, session, held)
-		n.attaches++
-		return &stream{n: n, remote: remote, leader: l, attach: n.attaches}, err
+		n.noteAttach(session.ID)
+		return &stream{n: n, session: session.ID, remote: remote, leader: l, attach: n.attaches}, err
 	})
 	if err != nil {
 		return nil, err
@@ -48,6 +49,14 @@ func (n *Conn) Attach(ctx context.Context, session fs.Session, held fs.Held) (fs
 	go s.carryKeepalives()
 	go s.carryEvents()
 	return s, nil
+}
+
+// noteAttach ignores a late call for an earlier session, which does not replace the latest stream.
+func (n *Conn) noteAttach(session fs.SessionID) {
+	if session >= n.attached {
+		n.attached = session
+		n.attaches++
+	}
 }
 
 // IsAttached reports whether the latest leader has replied to a keepalive on the latest stream. It then
@@ -111,7 +120,10 @@ func (s *stream) carryEvents() {
 	}
 }
 
-func (s *stream) Send(k fs.Keepalive) error { return post(s, s.keepalives, &k, nil) }
+func (s *stream) Send(k fs.Keepalive) error {
+	s.donor = max(s.donor, k.Locks.From)
+	return post(s, s.keepalives, &k, nil)
+}
 
 func (s *stream) Recv() (fs.Event, error) {
 	select {
@@ -124,6 +136,12 @@ func (s *stream) Recv() (fs.Event, error) {
 		}
 		if p.message.Ack > 0 {
 			s.n.confirmed = s
+		}
+		if p.message.Ack > 0 && s.donor != 0 && !s.n.Dead {
+			s.n.link.MovedLocks(s.donor, s.session)
+		}
+		if p.message.Conflict && !s.n.Dead {
+			s.n.link.Conflicts(s.session)
 		}
 		return *p.message, p.err
 	case <-s.ctx.Done():

@@ -7,7 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"strings"
+	"regexp"
 	"syscall"
 	"time"
 
@@ -16,10 +16,13 @@ import (
 
 const (
 	// runsMax bounds the runs of one process, because a mount never unmaps its ledger.
-	runsMax = 200
+	runsMax = 100
 	// runTimeMax ends a run in which a goroutine never blocks. A run takes a fraction of a second.
 	runTimeMax = 2 * time.Minute
 )
+
+// lastWords finds the line in which Go says why a process ends.
+var lastWords = regexp.MustCompile(`(?m)^(panic: |fatal error: |runtime: |SIG[A-Z]+: ).*`)
 
 // Worker runs one plan at a time, in a child process. Close must follow.
 type Worker struct {
@@ -58,9 +61,7 @@ func (w *Worker) Run(r plan.Request) (result plan.Result) {
 		w.Close()
 	}
 	if err != nil {
-		_, message, _ := strings.Cut(w.stderr.String(), "panic: ")
-		message, _, _ = strings.Cut(message, "\n")
-		result.Failure = fmt.Sprintf("panic: the simulation has died (%v): %s", err, message)
+		result.Failure = fmt.Sprintf("panic: the simulation has died (%v): %s", err, lastWords.FindString(w.stderr.String()))
 	}
 	return result
 }

@@ -158,7 +158,9 @@ func (s *Nodes) countRemoval(id fs.NodeID, d fs.Doubted) (*fs.Removal, error) {
 func (s *Nodes) checkDeparture(d *healthtest.Departure, blobs []state.BlobRecord) error {
 	before := func(r *state.BlobRecord, id fs.NodeID) bool {
 		n := s.node(id)
-		return n.serves(&r.BlobInfo, nil) || d.ForGood && slices.Contains(d.Nodes, id) && n != nil && n.isSound(&r.BlobInfo)
+		// A copy is back with its disk before the node has verified it. Until then, a stop only delays that.
+		return n.serves(&r.BlobInfo, nil) && (d.ForGood || !n.damage.Has(r.ID)) ||
+			d.ForGood && slices.Contains(d.Nodes, id) && n != nil && n.isSound(&r.BlobInfo)
 	}
 	after := func(r *state.BlobRecord, id fs.NodeID) bool {
 		return !slices.Contains(d.Nodes, id) && s.node(id).serves(&r.BlobInfo, d.Disks[id])

@@ -68,6 +68,9 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 		w.suspended(cmd)
 	case *command.SetQuota, *command.SetPolicy:
 		w.limited, w.treesChanged = time.Now().Add(limitLag), w.moment
+		for _, s := range w.suspensions {
+			s.limited = true
+		}
 		w.limits.update(w.View())
 	case *command.QuotaScan:
 		w.treesChanged = w.moment

@@ -28,6 +28,7 @@ type lateness struct {
 	model.Span              // End is math.MaxInt until the work is delivered
 	session    fs.SessionID // the last one that has ended meanwhile
 	synced     model.Moment // mount.synced at the beginning
+	unnames    []fs.Ino     // its work removes or replaces a name of each
 }
 
 // owed returns the lateness that has not ended, or nil.
@@ -45,7 +46,7 @@ func (m *mount) beginLateness(id fs.SessionID) {
 	case l != nil:
 		l.session = id
 	default:
-		m.late = append(m.late, &lateness{model.Span{Begin: m.hiddenSince(id), End: math.MaxInt}, id, m.synced})
+		m.late = append(m.late, &lateness{Span: model.Span{Begin: m.hiddenSince(id), End: math.MaxInt}, session: id, synced: m.synced})
 	}
 }
 
@@ -66,9 +67,16 @@ func (m *mount) atFailpoint(name string) error {
 }
 
 // noteSent is called for each transaction that a process sends.
-func (m *mount) noteSent(id fs.TxID) {
-	if m.courier == seeded.Goroutine() {
-		m.deliveries[id] = true
+func (m *mount) noteSent(tx *fs.Tx) {
+	if m.courier != seeded.Goroutine() {
+		return
+	}
+	m.deliveries[tx.ID] = true
+	for i, op := range tx.Ops {
+		// A delivery checks the names of a removal or a rename right before it, the new name last.
+		if check, is := op.(*fs.CheckName); is && m.owed() != nil && len(tx.Ops[i+1].Effects().Changes) > 0 {
+			m.owed().unnames = append(m.owed().unnames, check.Ino)
+		}
 	}
 }
 
@@ -157,6 +165,15 @@ func (m *mount) mayConflict() bool {
 		}
 	}
 	return m.isContested(l) || slices.ContainsFunc(m.losses, func(lost loss) bool { return lost.at > l.synced })
+}
+
+// isRemovedTwice reports whether others have removed a file first, whose name late work removes, too.
+func (w *world) isRemovedTwice(d deletion) bool {
+	return slices.ContainsFunc(w.mounts, func(m *mount) bool {
+		return (d.call == nil || d.Mount != m.id) && slices.ContainsFunc(m.late, func(l *lateness) bool {
+			return l.Begin < w.orphaned[d.file] && w.orphaned[d.file] < l.End && slices.Contains(l.unnames, d.file)
+		})
+	})
 }
 
 // hasRemoved reports whether the mount has moved a file to the trash before a lateness.

@@ -200,7 +200,7 @@ func Validate(p *plan.Plan) error {
 // Expected lists what a long run must reach.
 func Expected() []string {
 	list := []string{cluster.InDoubt, cluster.Dropped, cluster.Repeated, cluster.Collected, expiry, away, lossReported,
-		cluster.Denied, suspendedSession, resumedWork, resumedBeside, rescued, auditedRecord, auditedPin, oneMoment, chained}
+		cluster.Denied, suspendedSession, resumedWork, resumedBeside, movedLocks, rescued, auditedRecord, auditedPin, oneMoment, chained}
 	list = append(list, storage.Expected...)
 	list = append(list, cachedName, cachedMissing, cachedAttr, severalLocks, expiredInTrash, purgedForSpace, checkedLease,
 		checkedOrphan, checkedSharedBlob, checkedSmallSync, strandedRead, deliveredAfterCrash, deliveredLate, conflictReported)

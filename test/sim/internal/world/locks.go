@@ -232,7 +232,7 @@ func (c *caller) checkLostLocks(k *call) {
 		for _, o := range claims {
 			r := o.request
 			isHeld := o.state == fs.LockGranted && o.released == 0 && o.doubted == 0 && r.session == r.lastSession
-			if isHeld && r.Mount == k.Mount && 0 < opened && opened <= r.session && r.session < k.session {
+			if isHeld && r.Mount == k.Mount && 0 < opened && opened <= r.session && c.lastHolder(r.session) < k.session {
 				c.failf("lost lock: #%d has succeeded, although the lock of #%d has ended with its session", k.ID, r.ID)
 			}
 		}
@@ -297,7 +297,7 @@ func (w *world) certain(o *claim) model.Span {
 	if o.state != fs.LockGranted {
 		return model.Span{Begin: math.MaxInt}
 	}
-	return model.Span{Begin: o.request.End, End: min(o.released, cmp.Or(w.hiddenSince(o.request.session), math.MaxInt))}
+	return model.Span{Begin: o.request.End, End: min(o.released, cmp.Or(w.hiddenSince(w.lastHolder(o.request.session)), math.MaxInt))}
 }
 
 // mayBlock reports whether a claim explains why a call has met a conflict.
@@ -355,7 +355,7 @@ func (w *world) checkLockGrace(held, next *claim) {
 	if !isPromised || held.state != fs.LockGranted || next.state != fs.LockGranted || held.doubted != 0 {
 		return
 	}
-	granted, until := next.request.End, min(held.released, cmp.Or(w.ended[held.request.session], math.MaxInt))
+	granted, until := next.request.End, min(held.released, cmp.Or(w.ended[w.lastHolder(held.request.session)], math.MaxInt))
 	isLive := next.request.session == next.request.lastSession && granted < w.certain(next).End
 	if isLive && held.request.End < next.request.Begin && granted < until &&
 		next.answered.Sub(held.request.began) < (fs.LockTimeouts-1)*w.sessionTimeout() {

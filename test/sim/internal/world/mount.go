@@ -63,7 +63,8 @@ type process struct {
 func newMount(w *world, index int) *mount {
 	m := &mount{world: w, id: model.Mount(index + 1), handles: map[uint64]*handle{}, reached: map[fs.Ino]fs.Name{}}
 	m.link = cluster.Link{Name: string(rune('a' + index)), Refused: m.noteCause, RefusedOp: m.noteRefusedOp,
-		Attaches: m.noteAttach, Sends: m.noteSent, Opens: m.auditTurnover}
+		Attaches: m.noteAttach, Sends: m.noteSent, Opens: m.auditTurnover, Conflicts: m.noteConflict,
+		MovedLocks: m.noteMovedLocks}
 	return m
 }
 

@@ -37,7 +37,7 @@ func (w *world) noteEffect(op fs.Op, r *fs.Result) {
 func (w *world) checkReliance() {
 	for i, lost := range w.calls {
 		gaveName := len(lost.names) > 1 || lost.linked != 0 || lost.created != 0
-		if !gaveName || !lost.OK() || lost.Committed != 0 || lost.Delivered != 0 {
+		if !gaveName || !lost.OK() || lost.MayBeNeedless || lost.Committed != 0 || lost.Delivered != 0 {
 			continue
 		}
 		cause, _ := w.history.CauseAfter(lost.Mount, lost.Begin)

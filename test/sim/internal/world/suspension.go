@@ -14,6 +14,7 @@ import (
 const (
 	suspendedSession = "fault session suspended"
 	resumedWork      = "fault session resumed with its work"
+	movedLocks       = "fault locks moved to the next session"
 	resumedBeside    = "fault session resumed beside new names"
 )
 
@@ -27,6 +28,7 @@ type suspension struct {
 	names   map[fs.Name]bool
 	written []fs.Ino // those of them whose data has changed
 	work    fs.Work  // of its last Attach
+	limited bool     // a quota or a policy was set, which changes the rules of directories
 }
 
 func (w *world) suspended(cmd *command.Suspend) {
@@ -89,7 +91,7 @@ func (w *world) isInTheWay(s *suspension, b fs.Base) bool {
 	if len(b.Names) == 0 || s.record.Suspension == 0 {
 		return s.changed[b.Ino]
 	}
-	return s.itself[b.Ino] || slices.ContainsFunc(b.Names, func(name string) bool {
+	return s.itself[b.Ino] || s.limited && s.changed[b.Ino] || slices.ContainsFunc(b.Names, func(name string) bool {
 		child, _ := w.View().Child(b.Ino, name) // the directory may be gone
 		return s.names[fs.Name{Dir: b.Ino, Name: name}] || s.changed[child]
 	})
@@ -134,6 +136,33 @@ func (w *world) noteResumed(id fs.SessionID) {
 	}
 }
 
+// noteConflict is called when a mount gives a suspended session up. The log ends it later.
+func (m *mount) noteConflict(id fs.SessionID) {
+	if m.ended[id] == 0 {
+		m.Notef(m.link.Name, "gives session %d up", id)
+		m.checkEndOfSuspension(id)
+		m.sessionEnded(&command.EndSession{Session: id})
+	}
+}
+
+// noteMovedLocks is called when the leader has confirmed that the locks of a session have lasted.
+func (m *mount) noteMovedLocks(from, to fs.SessionID) {
+	if m.heirs[from] == 0 {
+		m.Notef(m.link.Name, "has moved the locks of session %d to %d", from, to)
+		m.Reached[movedLocks]++
+		m.heirs[from] = to
+		m.backdateReleases(from, m.suspensions[from])
+	}
+}
+
+// lastHolder returns the last session that has had the locks of a session.
+func (w *world) lastHolder(id fs.SessionID) fs.SessionID {
+	for w.heirs[id] != 0 {
+		id = w.heirs[id]
+	}
+	return id
+}
+
 // isOvertaken reports whether an operation from before a suspension is in a directory in which others
 // have used one of its mount's names meanwhile, and have left it free again.
 func (m *mount) isOvertaken(op fs.Op) bool {
@@ -148,11 +177,16 @@ func (m *mount) isOvertaken(op fs.Op) bool {
 func (w *world) backdateReleases(id fs.SessionID, s *suspension) {
 	for ino, claims := range w.claims {
 		for _, o := range claims {
-			if o.request.session == id && o.released > s.since && !o.unlocked && !slices.Contains(s.work.Locked, ino) {
+			if w.mayHaveHeld(id, o) && o.released > s.since && !o.unlocked && !slices.Contains(s.work.Locked, ino) {
 				o.released = s.since
 			}
 		}
 	}
+}
+
+// mayHaveHeld reports whether a claim was made under a session, or has come to it.
+func (w *world) mayHaveHeld(id fs.SessionID, o *claim) bool {
+	return o.request.session <= id && w.lastHolder(o.request.session) == w.lastHolder(id)
 }
 
 // checkEndOfSuspension fails the run if a mount has come back, and loses its work although nobody

@@ -61,7 +61,8 @@ func (w *world) checkPurges() {
 func (w *world) checkTrash(now *model.Call) {
 	w.checkPurges()
 	for _, d := range w.deletions {
-		if w.history.IsIdle(model.Ino(d.file), model.Span{Begin: d.Begin, End: now.End}, nil) {
+		if w.history.IsIdle(model.Ino(d.file), model.Span{Begin: d.Begin, End: now.End}, nil) &&
+			!w.excuse("change of a removed file", w.isRemovedTwice(d)) {
 			im := w.image(d.file.In(fs.Trash))
 			im.Ino = d.file
 			w.sawCommitted(now, im)

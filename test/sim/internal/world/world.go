@@ -72,6 +72,7 @@ type world struct {
 	sessions    map[fs.SessionID]*mount       // all that were opened
 	ended       map[fs.SessionID]model.Moment // when the log has ended a session, or its process has died
 	suspensions map[fs.SessionID]*suspension
+	heirs       map[fs.SessionID]fs.SessionID // the session that has taken over its locks
 	back        map[fs.SessionID]model.Moment // when its last absence has ended
 	unproven    map[fs.Ino]bool               // directories with a change that no result of a transaction shows
 	versions    map[fs.Ino]uint64             // in the last result, or ambiguous
@@ -147,7 +148,7 @@ func (w *world) takeTurns(env *cluster.Env) plan.Result {
 func (w *world) form(env *cluster.Env) {
 	w.running, w.stamps, w.snapshots = map[uint64]*call{}, map[fs.Time]*call{}, map[string]*image{}
 	w.writes, w.unproven, w.suspensions = map[fs.Ino]int{}, map[fs.Ino]bool{}, map[fs.SessionID]*suspension{}
-	w.back = map[fs.SessionID]model.Moment{}
+	w.back, w.heirs = map[fs.SessionID]model.Moment{}, map[fs.SessionID]fs.SessionID{}
 	w.versions, w.sessions, w.ended = map[fs.Ino]uint64{}, map[fs.SessionID]*mount{}, map[fs.SessionID]model.Moment{}
 	w.claims, w.committedTxs, w.orphaned = map[fs.Ino][]*claim{}, map[fs.TxID]bool{}, map[fs.Ino]model.Moment{}
 	w.moved = map[fs.Ino]model.Moment{}

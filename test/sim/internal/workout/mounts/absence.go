@@ -12,6 +12,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs"
+	"dfs/test/must"
 	"dfs/test/sim/internal/workout"
 )
 
@@ -33,6 +34,7 @@ func (a *accepted) note(names []fs.Name, nodes ...*node) {
 type contest struct {
 	before, theirs tree            // the cluster's, when the worker has left and when it returns
 	changed        map[fs.Ino]bool // the files that the other mount has made or changed
+	isLockLost     bool            // the worker has a lock, and has lost it before any delivery
 
 	// A conflict may reach these. For a directory, that includes all of its names.
 	inodes map[fs.Ino]bool
@@ -67,8 +69,11 @@ func (c *contest) spread(changes []footprint) {
 // absence cuts the worker off with its unsynced work, and lets the other mount go on.
 func (a *accepted) absence() {
 	a.arm(nil)
-	a.worker.awaitProcess()
-	synced, crashes, endings := a.leave(), a.crashes, a.endings
+	isRecovered := a.worker.awaitProcess() == a.served
+	crashes, endings := a.crashes, a.endings
+	synced := a.leave()
+	isEnded := a.endings > endings
+	endings = a.endings
 	c := &contest{before: a.committed(), changed: map[fs.Ino]bool{}, inodes: map[fs.Ino]bool{}, names: map[fs.Name]bool{}}
 	if a.OneIn(2) {
 		a.changeElsewhere(c, fs.Name{Dir: a.top, Name: fmt.Sprint("unrelated-", a.Uint32())}, writes)
@@ -76,7 +81,10 @@ func (a *accepted) absence() {
 	for range workout.Pick(a.Run, 0, 1, 1, 3) {
 		a.interfere(c)
 	}
+	c.spread(a.unsynced)
+	mayLoseLock := isEnded || !isRecovered || a.isNearLock(c)
 	if a.locked != nil {
+		c.isLockLost = isEnded || !a.worker.cfg.Mount.Courteous
 		for _, f := range a.unsynced {
 			for _, n := range f.nodes {
 				c.inodes[n.ino] = true
@@ -86,7 +94,37 @@ func (a *accepted) absence() {
 	c.spread(a.unsynced)
 	c.theirs, a.conflicts = a.committed(), map[fs.Ino][]*vfs.Conflict{}
 
-	a.Notef("the worker returns; contested: %v %v", c.inodes, c.names)
+	a.Notef("contested: %v %v", c.inodes, c.names)
+	var reporter *mount
+	if len(a.worker.cfg.RescueDirs) > 0 && a.OneIn(2) {
+		reporter, c.isLockLost = a.replaceWorker(), a.locked != nil
+		defer reporter.unmount()
+		<-synced
+	} else {
+		a.letWorkerReturn()
+		reporter = a.worker
+		if err := <-synced; err != nil && a.crashes == crashes && len(a.conflicts) == 0 {
+			a.Failf("wrongly refused: a sync has failed, although its work has arrived: %v", err)
+		}
+		if !mayLoseLock && a.crashes == crashes && a.endings == endings {
+			a.checkLockLasts()
+		}
+	}
+	a.checkLockEnds()
+	got := a.committed()
+	a.compare(got, c)
+	a.checkTheirs(got, c)
+	a.checkOurs(got, c)
+	a.checkReports(got, c, a.crashes > crashes || a.endings > endings)
+	if err := reporter.Sync(a.Ctx); (err != nil) != (len(a.conflicts) > 0) && a.crashes == crashes {
+		a.Failf("silent loss: a sync has returned %v after conflicts for %d inodes", err, len(a.conflicts))
+	}
+	a.startOver(got)
+}
+
+// letWorkerReturn ends an absence. It returns when the worker has delivered its work.
+func (a *accepted) letWorkerReturn() {
+	a.Notef("the worker returns")
 	a.worker.link.CutUntil = time.Now()
 	a.arm(a.drawDeliveryTraps(a.crash, a.loseReply, a.endSession))
 	a.awaitDelivery()
@@ -94,19 +132,52 @@ func (a *accepted) absence() {
 	a.ending.Wait()
 	a.awaitDelivery()
 	a.call("commit", func() error { return a.worker.Commit(a.worker.ctx) }, nil)
-	if err := <-synced; err != nil && a.crashes == crashes && len(a.conflicts) == 0 {
-		a.Failf("wrongly refused: a sync has failed, although its work has arrived: %v", err)
-	}
+}
 
-	got := a.committed()
-	a.compare(got, c)
-	a.checkTheirs(got, c)
-	a.checkOurs(got, c)
-	a.checkReports(got, c, a.crashes > crashes || a.endings > endings)
-	if err := a.worker.Sync(a.Ctx); (err != nil) != (len(a.conflicts) > 0) && a.crashes == crashes {
-		a.Failf("silent loss: a sync has returned %v after conflicts for %d inodes", err, len(a.conflicts))
+// isNearLock reports whether a conflict may reach a directory that the locked file has been in.
+func (a *accepted) isNearLock(c *contest) bool {
+	if a.locked == nil {
+		return false
 	}
-	a.startOver(got)
+	dirs := map[fs.Ino]bool{}
+	for _, name := range slices.Concat(a.tree.namesOf(a.locked), c.before.namesOf(c.before.find(a.locked.ino))) {
+		dirs[name.Dir] = true
+	}
+	isNear := c.inodes[a.locked.ino] || len(dirs) == 0
+	for name := range c.names {
+		isNear = isNear || dirs[name.Dir]
+	}
+	for _, t := range []tree{a.tree, c.before} {
+		for name, n := range t {
+			isNear = isNear || dirs[name.Dir] && (c.inodes[n.ino] || c.inodes[name.Dir])
+		}
+	}
+	return isNear
+}
+
+// checkLockEnds demands that the worker's programs do not go on with a locked file that lacks their
+// changes.
+func (a *accepted) checkLockEnds() {
+	if h := a.handles[a.locked]; h != nil && len(a.conflicts[a.locked.ino]) > 0 && h.LockLost() == nil {
+		a.Failf("locks: the lock on inode %d lasts, although %v", a.locked.ino, a.conflicts[a.locked.ino][0])
+	}
+}
+
+// checkLockLasts demands that no conflict elsewhere has cost a courteous worker its lock. The lock on a file
+// that the cluster does not have cannot be claimed.
+func (a *accepted) checkLockLasts() {
+	if a.locked == nil || !a.worker.cfg.Mount.Courteous || a.committed().find(a.locked.ino) == nil {
+		return
+	}
+	if err := a.handles[a.locked].LockLost(); err != nil {
+		a.Failf("lost lock: a short absence has cost the lock on inode %d: %v", a.locked.ino, err)
+	}
+	_, h, _, err := a.other.Open(a.Ctx, a.locked.ino, syscall.O_RDONLY)
+	a.Must("wrongly refused: open", err)
+	defer h.Release()
+	if must.Get(h.Lock(a.Ctx, wholeFile, false)) != fs.LockBusy {
+		a.Failf("lost lock: after an absence, another mount gets the lock on inode %d", a.locked.ino)
+	}
 }
 
 // leave returns when the worker is cut off, and can commit nothing more. A sync may be waiting
@@ -128,6 +199,7 @@ func (a *accepted) leave() <-chan error {
 	}
 	a.Notef("FAULT absence: %v", cut())
 	if a.OneIn(2) {
+		a.endings++
 		m.endSession()
 	}
 	time.Sleep(2 * sessionTimeout)
@@ -217,7 +289,7 @@ func (a *accepted) writeElsewhere(c *contest, name fs.Name) error {
 // file alone whose lock was lost.
 func (a *accepted) checkTheirs(got tree, c *contest) {
 	for _, theirs := range c.theirs.files() {
-		isGuarded := a.locked != nil && a.locked.ino == theirs.ino && a.handles[a.locked].LockLost() != nil
+		isGuarded := c.isLockLost && a.locked.ino == theirs.ino
 		if !c.changed[theirs.ino] && !isGuarded {
 			continue
 		}

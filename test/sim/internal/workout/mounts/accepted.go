@@ -32,9 +32,12 @@ type accepted struct {
 
 	traps     []trap
 	crashes   int
+	served    *cluster.Conn              // of the last process that has finished a call, and so its delivery
 	endings   int                        // of sessions, during a delivery
 	ending    sync.WaitGroup             // the ends of sessions that traps have begun
 	conflicts map[fs.Ino][]*vfs.Conflict // nil: there must be none
+
+	isUnmounting bool // the worker saves its work, and reports it as lost
 }
 
 // Accepted lets a mount change a small tree while it crashes and loses its sessions. Each change
@@ -84,7 +87,15 @@ func (a *accepted) prepare() {
 		limit := fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 30}}
 		a.Must("quota", a.cluster.Leader().SetQuota(a.Ctx, fs.QuotaOf{}, limit))
 	}
-	a.worker, a.tree = a.addMount(cfg, vfs.NewInheritable), tree{}
+	if a.OneIn(3) {
+		cfg.RescueDirs = a.newDisk()
+	}
+	a.tree = tree{}
+	a.startWorker(cfg)
+}
+
+func (a *accepted) startWorker(cfg vfs.Config) {
+	a.worker = a.addMount(cfg, vfs.NewInheritable)
 	a.worker.onStart = a.serve
 	a.serve(a.worker.FS, a.worker.conn)
 }
@@ -100,7 +111,7 @@ func (a *accepted) serve(process *vfs.FS, conn *cluster.Conn) {
 		return fs.Name{}, false
 	})
 	process.OnLoss(func(ino fs.Ino, err error) {
-		if conn.Dead {
+		if conn.Dead || a.isUnmounting {
 			return
 		}
 		a.Notef("LOSS of inode %d: %v", ino, err)
@@ -132,6 +143,7 @@ func (a *accepted) call(what string, do func() error, isDone func() bool) {
 		a.Notef("%s: %v", what, err)
 		if !conn.Dead {
 			a.Must("wrongly refused: "+what, err)
+			a.served = conn
 			return
 		}
 		if isDone != nil && isDone() {

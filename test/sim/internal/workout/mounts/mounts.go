@@ -3,6 +3,7 @@ package mounts
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"dfs/fs"
@@ -84,11 +85,21 @@ func (s *site) failover() {
 }
 
 func (s *site) unmount() {
-	for _, m := range s.mounts {
-		s.Must("umount", m.Close(s.Ctx))
-		m.ledger.Close()
+	for len(s.mounts) > 0 {
+		s.mounts[0].unmount()
 	}
 	s.Must("fsck", s.cluster.Check())
+}
+
+func (m *mount) unmount() {
+	m.site.Must("umount", m.Close(m.site.Ctx))
+	m.forget()
+}
+
+// forget takes a closed mount from its site.
+func (m *mount) forget() {
+	m.ledger.Close()
+	m.site.mounts = slices.DeleteFunc(m.site.mounts, func(other *mount) bool { return other == m })
 }
 
 func (m *mount) open(ino fs.Ino, flags uint32) *handle {
@@ -140,11 +151,15 @@ func (m *mount) kill() {
 	m.cancel()
 	go func() {
 		_ = process.Close(dead) // it reaches nobody
+		time.Sleep(time.Minute) // a call may still read the ledger
 		old.Close()
 	}()
 }
 
 func (m *mount) takeOver() {
+	if len(m.cfg.RescueDirs) > 0 {
+		m.cfg.RescueDirs = m.site.newDisk()
+	}
 	before, conn := m.ledger.Predecessor(), m.site.cluster.Connect(m.link)
 	process := must.Get(vfs.Continue(m.site.Ctx, m.cfg, conn, conn, before))
 	process.SetKernel(m.kernel)

@@ -2,10 +2,6 @@
 // puts them back.
 //
 // The files of one directory are judged (plan.go) and applied (apply.go) together, through a mount.
-// "dfs rescue" does that on request. A mount does it unattended: it finds its rescues (find.go),
-// and removes the copies that it has delivered (deliver.go). Both lock the directory of a user
-// (userdir.go), and record each step there (progress.go), so either can go on after the other was
-// killed.
 //
 // Caveat: the owner of saved files can change their index, so it must run as that user. Root only
 // creates directories for the user, from an index of its own (asroot.go).
@@ -28,12 +24,7 @@ import (
 type Set struct {
 	vfs.SavedFiles
 	saved, mount *os.Root
-	inos         map[fs.Ino]bool // of the saved files and symlinks, and of the drafts
-	superseded   map[fs.Ino]bool // see Deliver
-	progress     []progress      // for each of Files, and then of Symlinks
-	hasGap       bool            // the disk has not taken all of progress
-	isUnattended bool            // see Deliver
-	faults       fs.Faults
+	inos         map[fs.Ino]bool // of the saved files
 }
 
 // Open opens the directory of a user. If mountPoint is empty, it is that of the mount which has
@@ -45,15 +36,6 @@ func Open(dir, mountPoint string) (s *Set, err error) {
 	}
 	for i := range s.Files {
 		s.inos[s.Files[i].Ino] = true
-	}
-	for _, l := range s.Symlinks {
-		s.inos[l.Ino] = true
-	}
-	if s.progress, err = readProgress(dir, len(s.Files)+len(s.Symlinks)); err != nil {
-		return nil, err
-	}
-	for _, p := range s.progress {
-		s.inos[p.draft] = true
 	}
 	s.Mount = cmp.Or(mountPoint, s.Mount)
 	if s.mount, err = os.OpenRoot(s.Mount); err != nil {

@@ -18,18 +18,16 @@ import (
 // Plan says what Apply does with the saved files of one directory. They may belong together, like a
 // database and its journal. So either all get their names, or none does.
 type Plan struct {
-	Dir      string // from the root of the mount
-	Files    []File
-	Symlinks []Symlink
+	Dir   string // from the root of the mount
+	Files []File
 	// Obstacle says why the saved files get new names. If it is empty, they replace the originals.
 	Obstacle string
-	// Forced replaces the originals in spite of an obstacle. The caller may set it before Examine.
+	// Forced replaces the originals in spite of an obstacle. The caller may set it.
 	Forced bool
 	// Notes say what is left to the user.
 	Notes []string
 
 	openParent *parent // see findOpenParent
-	resumes    bool    // an interrupted run has begun to give the files their own names
 }
 
 // isPrivate reports whether only their owner may access the restored files. That is needed when a
@@ -54,32 +52,13 @@ func (p *Plan) Bytes() (bytes int64) {
 
 // Plans returns an empty plan for each directory, parents first. Examine completes them.
 func (s *Set) Plans() (plans []*Plan) {
-	byDir := map[string]*Plan{}
-	planOf := func(file string) *Plan {
-		dir := path.Dir("/" + file)
-		if byDir[dir] == nil {
-			byDir[dir] = &Plan{Dir: path.Clean("." + dir)}
-		}
-		return byDir[dir]
-	}
+	byDir := map[string][]File{}
 	for i := range s.Files {
-		if f := &s.Files[i]; !s.superseded[f.Ino] {
-			p := planOf(f.Path)
-			p.Files = append(p.Files, File{SavedFile: f, number: i})
-		}
-	}
-	for i := range s.Symlinks {
-		l := Symlink{SavedSymlink: &s.Symlinks[i], State: New, number: len(s.Files) + i}
-		if s.progress[l.number].isDone {
-			l.State = Same
-		}
-		if !s.superseded[l.Ino] {
-			p := planOf(l.Path)
-			p.Symlinks = append(p.Symlinks, l)
-		}
+		dir := path.Dir("/" + s.Files[i].Path)
+		byDir[dir] = append(byDir[dir], File{SavedFile: &s.Files[i]})
 	}
 	for _, dir := range slices.Sorted(maps.Keys(byDir)) {
-		plans = append(plans, byDir[dir])
+		plans = append(plans, &Plan{Dir: path.Clean("." + dir), Files: byDir[dir]})
 	}
 	return plans
 }
@@ -87,7 +66,7 @@ func (s *Set) Plans() (plans []*Plan) {
 // Examine compares the files of a plan and their directory with the cluster.
 func (s *Set) Examine(p *Plan) (err error) {
 	for i := range p.Files {
-		if err := s.compare(p, &p.Files[i]); err != nil {
+		if err := s.compare(&p.Files[i]); err != nil {
 			return fmt.Errorf("%q: %w", p.Files[i].Path, err)
 		}
 	}
@@ -118,7 +97,7 @@ func (s *Set) findObstacle(p *Plan) (string, error) {
 		switch now, err := s.inspect(f.Path); {
 		case err != nil:
 			return "", err
-		case now.isBaseOf(f.SavedFile), f.isPlaced && now.id == f.now.id:
+		case now.isBaseOf(f.SavedFile):
 		case now.info != nil && now.id.Ino != f.Ino:
 			return fmt.Sprintf("another file has the name %q: a rename is lost, or somebody has created it", f.Path), nil
 		default:
@@ -137,7 +116,6 @@ func (s *Set) findChange(p *Plan, base *vfs.SavedDirectory) (string, error) {
 		return "", err
 	case now.info == nil || !now.info.IsDir():
 		return "the directory was moved or removed", nil
-	case p.resumes && now.id.Ino == base.Ino: // the interrupted run has changed the directory
 	case !base.IsNew && !base.Matches(now.id.Ino, now.id.Version, ctimeOf(now.info)):
 		return "the directory has changed since", nil
 	}

@@ -27,7 +27,7 @@ func CreateDirsFor(uid uint32, rescueDir, mountPoint, only string) (notes []stri
 	if s == nil {
 		return nil, err
 	}
-	defer s.Close() // all is synced
+	defer s.Close() // the sync of the files commits their directories
 	s.Files = slices.DeleteFunc(s.Files, func(f vfs.SavedFile) bool { return f.UID != uid })
 	c, err := newDirCreator(s, uid)
 	if err != nil {
@@ -129,7 +129,7 @@ func (c *dirCreator) descend(at *os.Root, dirs []parent) error {
 		if !c.isLost(&dirs[1]) || !c.createsIn(&dirs[0], now) {
 			return nil
 		}
-		if err := c.create(at, &dirs[1]); err != nil {
+		if err := c.create(here, &dirs[1]); err != nil {
 			return err
 		}
 	}
@@ -141,8 +141,8 @@ func (c *dirCreator) descend(at *os.Root, dirs []parent) error {
 	return c.descend(next, dirs[1:])
 }
 
-// createsIn reports whether root creates the lost subdirectories of dir. It leaves that to a user
-// who can do it, because the saved files in dir get their names only while dir is unchanged.
+// createsIn reports whether root creates the lost subdirectories of dir. It leaves that to a user who can
+// do it, because the saved files in dir get their names only while dir is unchanged.
 func (c *dirCreator) createsIn(dir *parent, now permissions) bool {
 	saved := &dir.saved
 	if !saved.IsKnown || now.uid != saved.UID || now.gid != saved.GID || now.mode|0o700 != saved.Mode|0o700 ||
@@ -154,23 +154,20 @@ func (c *dirCreator) createsIn(dir *parent, now permissions) bool {
 	return c.created[dir.path] || !userMayWrite
 }
 
-// create syncs the directory, because createdName should not list one that a crash can still take
-// away.
-func (c *dirCreator) create(above *os.Root, dir *parent) error {
-	saved := dir.saved
-	if !saved.KnowsACL {
-		saved.Mode = 0o700
+func (c *dirCreator) create(in *Set, dir *parent) error {
+	local := parent{path.Base(dir.path), dir.saved}
+	if !dir.saved.KnowsACL {
+		local.saved.Mode = 0o700
 	}
-	_ = syncFile(above, ".") // takes the error of the loss that is being mended
-	isRestored, err := createRestored(above, path.Base(dir.path), saved)
-	if err != nil {
+	if err := in.mount.Mkdir(local.path, 0o700); err != nil {
 		return err
 	}
 	c.created[dir.path] = true
-	if !isRestored || !saved.KnowsACL {
+	isRestored, err := in.restoreParent(&local)
+	if !isRestored || !dir.saved.KnowsACL {
 		c.notes = append(c.notes, dir.noteLost())
 	}
-	return syncFile(above, ".")
+	return err
 }
 
 // openSubdir returns nil if the name is a symlink, or no directory.

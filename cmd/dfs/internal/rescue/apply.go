@@ -3,12 +3,12 @@ package rescue
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -17,13 +17,11 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/fusefs"
-	"dfs/fs/vfs"
 )
 
 var (
 	errJustChanged = errors.New("it has just been changed; run the command again")
 	errHasLinks    = errors.New("only a rename could replace it in one step, but it has hard links; copy it back yourself")
-	errLocked      = errors.New("a program has locked it")
 )
 
 // draft is a file without a name that has the whole content and the permissions of a saved file.
@@ -34,28 +32,16 @@ type draft struct {
 	replaces  bool   // a file has that path now
 	renames   bool   // and cannot keep its inode
 	isPrivate bool   // see Plan.isPrivate
-	ino       fs.Ino
 }
 
 // Apply writes the files of an examined plan to the mount, and syncs them. It first writes all of
 // them without names. So a lack of space or an interruption leaves the directory as it is. It
-// calls count with each part of Plan.Bytes that is done. If it is killed while it gives the files
-// their names, the next run goes on from there. Symlinks come last.
-func (s *Set) Apply(ctx context.Context, p *Plan, count func(bytes int64)) error {
-	if err := s.applyFiles(ctx, p, count); err != nil {
-		return err
-	}
-	return s.applySymlinks(p)
-}
-
-func (s *Set) applyFiles(ctx context.Context, p *Plan, count func(bytes int64)) (failed error) {
-	if !slices.ContainsFunc(p.Files, func(f File) bool { return f.State != Same || !s.progress[f.number].isDone }) {
-		return nil // their directory may have been removed on purpose since
-	}
+// calls count with each part of Plan.Bytes that is done.
+func (s *Set) Apply(ctx context.Context, p *Plan, count func(bytes int64)) (failed error) {
 	if err := s.createParents(p); err != nil {
 		return err
 	}
-	dir, err := s.openDir(p.Dir)
+	dir, err := s.mount.Open(p.Dir)
 	if err != nil {
 		return err
 	}
@@ -78,52 +64,11 @@ func (s *Set) applyFiles(ctx context.Context, p *Plan, count func(bytes int64)) 
 			return cmp.Or(err, errJustChanged)
 		}
 	}
-	s.recordDrafts(drafts)
-	if err := s.publishAll(drafts); err != nil {
-		return errors.Join(failed, err)
-	}
-	return errors.Join(failed, s.finish(p, dir, drafts))
-}
-
-// finish records the files of a plan as done, as far as they are known to be durable.
-func (s *Set) finish(p *Plan, dir *os.File, drafts []*draft) error {
-	var done []*File
-	for i := range p.Files {
-		if f := &p.Files[i]; s.isUnattended && f.at != "" && !s.progress[f.number].isDone {
-			if err := syncFile(s.mount, f.at); err != nil { // the content may be only in the mount's memory
-				return err
-			}
-			done = append(done, f)
-		}
-	}
-	for _, d := range drafts {
-		d.at = d.to
-		done = append(done, d.File)
-	}
-	if s.isUnattended {
-		if err := cmp.Or(dir.Sync(), s.faults.At("rescue.published")); err != nil {
-			return err
-		}
-	}
-	s.recordDone(done)
-	return nil
-}
-
-func syncFile(in *os.Root, name string) error {
-	f, err := in.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a FIFO by now
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return errors.Join(failed, s.publishAll(drafts))
 }
 
 // prepare returns the draft of a file, or nil if the cluster has its content already.
 func (s *Set) prepare(ctx context.Context, dir *os.File, p *Plan, f *File, count func(int64)) (*draft, error) {
-	if temporary := temporaryName(s.progress[f.number].draft); s.isDraft(path.Join(p.Dir, temporary), f) {
-		if err := unix.Unlinkat(int(dir.Fd()), temporary, 0); err != nil {
-			return nil, err
-		}
-	}
 	if f.State == Same {
 		return nil, nil
 	}
@@ -141,7 +86,7 @@ func (s *Set) prepare(ctx context.Context, dir *os.File, p *Plan, f *File, count
 		if same, err := s.hasContent(d.to, f.SavedFile); err != nil {
 			return nil, err
 		} else if same {
-			f.Detail, f.at = fmt.Sprintf("already in %q", d.to), d.to
+			f.Detail = fmt.Sprintf("already in %q", d.to)
 			return nil, nil
 		}
 	}
@@ -158,11 +103,6 @@ func (s *Set) prepare(ctx context.Context, dir *os.File, p *Plan, f *File, count
 }
 
 func (s *Set) fill(ctx context.Context, d *draft, count func(int64)) error {
-	info, err := d.file.Stat()
-	if err != nil {
-		return err
-	}
-	d.ino = inoOf(info)
 	if d.replaces || !d.Complete {
 		if err := s.copyBase(d); err != nil {
 			return err
@@ -171,14 +111,14 @@ func (s *Set) fill(ctx context.Context, d *draft, count func(int64)) error {
 	if err := d.file.Truncate(int64(d.Size)); err != nil {
 		return err
 	}
-	err = s.eachDifference(d.file, d.SavedFile, count, func(chunk []byte, off int64) error {
+	err := s.eachDifference(d.file, d.SavedFile, count, func(chunk []byte, off int64) error {
 		_, err := d.file.WriteAt(chunk, off)
 		return cmp.Or(err, ctx.Err())
 	})
 	if err != nil {
 		return err
 	}
-	err = cmp.Or(s.restorePermissions(d), setMtime(d.file, d.Mtime), s.faults.At("rescue.filled"), d.file.Sync())
+	err = cmp.Or(s.restorePermissions(d), setMtime(d.file, d.Mtime), d.file.Sync())
 	if err != nil || !d.replaces {
 		return err
 	}
@@ -216,21 +156,13 @@ func (s *Set) copyBase(d *draft) error {
 	if err = cmp.Or(err, copyXattrs(d.file, base)); err != nil {
 		return err
 	}
-	return s.checkUnchanged(d, base)
+	return d.checkUnchanged(base)
 }
 
-// checkUnchanged returns an error unless the cluster's file is as Examine has seen it. An
-// unattended run also leaves a locked file alone, because nobody has stopped its programs.
-func (s *Set) checkUnchanged(d *draft, now *os.File) error {
+// checkUnchanged returns an error unless the cluster's file is as Examine has seen it.
+func (d *draft) checkUnchanged(now *os.File) error {
 	if id, err := identityOf(now); err != nil || id != d.now.id {
 		return cmp.Or(err, errJustChanged)
-	}
-	if !s.isUnattended || !d.replaces {
-		return nil
-	}
-	lock := unix.Flock_t{Type: unix.F_WRLCK}
-	if err := unix.FcntlFlock(now.Fd(), unix.F_OFD_GETLK, &lock); err != nil || lock.Type != unix.F_UNLCK {
-		return cmp.Or(err, errLocked)
 	}
 	return nil
 }
@@ -264,9 +196,6 @@ func (s *Set) publishAll(drafts []*draft) error {
 }
 
 func (s *Set) publish(d *draft) error {
-	if err := s.faults.At("rescue.publish"); err != nil {
-		return err
-	}
 	switch {
 	case !d.replaces:
 		return d.link(path.Base(d.to))
@@ -287,22 +216,15 @@ func (s *Set) rename(d *draft) error {
 	if now, err := s.inspect(d.to); err != nil || now.id != d.now.id {
 		return cmp.Or(err, errJustChanged)
 	}
-	temporary, dir := temporaryName(d.ino), int(d.dir.Fd())
+	temporary, dir := ".rescue-"+rand.Text(), int(d.dir.Fd())
 	if err := d.link(temporary); err != nil {
 		return err
 	}
-	err := s.faults.At("rescue.rename")
-	if err == nil {
-		err = unix.Renameat(dir, temporary, dir, path.Base(d.to))
-	}
-	if err != nil {
+	if err := unix.Renameat(dir, temporary, dir, path.Base(d.to)); err != nil {
 		return errors.Join(err, unix.Unlinkat(dir, temporary, 0))
 	}
 	return nil
 }
-
-// temporaryName depends only on the inode, so that the next run finds what a killed one has left.
-func temporaryName(ino fs.Ino) string { return fmt.Sprint(".rescue-", uint64(ino)) }
 
 // replaceContent keeps the inode, and so its hard links and the descriptors of other programs.
 func (s *Set) replaceContent(d *draft) error {
@@ -312,7 +234,7 @@ func (s *Set) replaceContent(d *draft) error {
 	}
 	defer target.Close() // it is synced
 	_ = target.Sync()    // takes the error of the loss that is being mended
-	if err := s.checkUnchanged(d, target); err != nil {
+	if err := d.checkUnchanged(target); err != nil {
 		return err
 	}
 	switch err := fusefs.Replace(d.file, target, d.now.id.Version); {
@@ -335,14 +257,6 @@ func setMtime(f *os.File, mtime fs.Time) error {
 
 // ProcPath returns a path that leads to an open file, even past directories that keep the user out.
 func ProcPath(f *os.File) string { return fmt.Sprint("/proc/self/fd/", f.Fd()) }
-
-// destination returns the path that a saved file gets.
-func (s *Set) destination(f *vfs.SavedFile, inPlace bool) string {
-	if inPlace {
-		return f.Path
-	}
-	return conflictName(f.Path, s.Time)
-}
 
 func conflictName(file string, saved time.Time) string {
 	dir, name := path.Split(file)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path"
 	"slices"
 	"syscall"
 	"time"
@@ -31,10 +30,6 @@ type File struct {
 	State  State
 	Detail string // describes the difference, or what Apply has done
 	now    entry
-	number int    // in Set.Files
-	at     string // the path at which the cluster has the saved content; empty: none
-	// isPlaced says that an interrupted run has given the file its name, and that it is unchanged.
-	isPlaced bool
 }
 
 // entry is what the cluster has at a path.
@@ -72,41 +67,8 @@ func (e entry) isBaseOf(f *vfs.SavedFile) bool {
 	return e.info.Mode().IsRegular() && (e.id == f.Base || e.id.Ino == f.Ino && slices.Contains(f.OwnCtimes, ctimeOf(e.info)))
 }
 
-// compare sets the state of a file. A file that was applied before counts as Same, whatever has
-// happened to it since, unless the plan is forced.
-func (s *Set) compare(p *Plan, f *File) (err error) {
-	earlier, again := s.progress[f.number], p.Forced && s.hasCopy(f.SavedFile)
-	to := s.destination(f.SavedFile, earlier.inPlace)
-	if earlier.isDone && !again {
-		f.State, f.Detail, f.at = Same, fmt.Sprintf("written to %q earlier", to), to
-		return nil
-	}
-	if err := s.compareContent(f); err != nil {
-		return err
-	}
-	switch {
-	case f.State == Same:
-		f.at, f.isPlaced = f.Path, earlier.inPlace
-	case !again && s.isDraft(to, f):
-		f.State, f.Detail, f.at = Same, fmt.Sprintf("written to %q earlier", to), to
-	}
-	p.resumes = p.resumes || f.isPlaced || s.isDraft(path.Join(p.Dir, temporaryName(earlier.draft)), f)
-	return nil
-}
-
-// isDraft reports whether a path leads to the draft that an earlier run has made for a file.
-func (s *Set) isDraft(path string, f *File) bool {
-	draft := s.progress[f.number].draft
-	if draft == 0 {
-		return false
-	}
-	info, err := s.mount.Lstat(path)
-	return err == nil && inoOf(info) == draft
-}
-
-func inoOf(info os.FileInfo) fs.Ino { return fs.Ino(info.Sys().(*syscall.Stat_t).Ino) }
-
-func (s *Set) compareContent(f *File) (err error) {
+// compare sets the state of a file.
+func (s *Set) compare(f *File) (err error) {
 	f.now, err = s.inspect(f.Path)
 	if err != nil {
 		return err

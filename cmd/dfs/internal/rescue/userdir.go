@@ -12,13 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/access"
-)
-
-// Names in the directory of a user. Package rescuedir has the whole layout.
-const (
-	indexName   = ".index"
-	notesName   = "README.txt"
-	appliedName = "APPLIED" // "dfs rescue apply" has put all files back
+	"dfs/fs/vfs"
 )
 
 // ErrInUse means that another process has locked the directory of a user.
@@ -30,10 +24,8 @@ type UserDir struct{ *os.File }
 
 // Lock opens and locks the directory of a user. It does not wait, but returns ErrInUse. The error
 // is os.ErrNotExist if a mount has just removed the directory.
-func Lock(dir string) (UserDir, error) { return lock(dir, 0) }
-
-func lock(dir string, flags int) (UserDir, error) {
-	f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY|flags, 0)
+func Lock(dir string) (UserDir, error) {
+	f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
 	if err != nil {
 		return UserDir{}, err
 	}
@@ -61,10 +53,13 @@ func (d UserDir) Owner() (uid uint32, err error) {
 }
 
 // IsApplied reports whether "dfs rescue apply" has put all files back.
-func (d UserDir) IsApplied() bool { return d.has(appliedName) }
+func (d UserDir) IsApplied() bool {
+	return !errors.Is(unix.Fstatat(int(d.Fd()), vfs.AppliedName, &unix.Stat_t{}, unix.AT_SYMLINK_NOFOLLOW), unix.ENOENT)
+}
 
-func (d UserDir) has(name string) bool {
-	return !errors.Is(unix.Fstatat(int(d.Fd()), name, &unix.Stat_t{}, unix.AT_SYMLINK_NOFOLLOW), unix.ENOENT)
+// MarkApplied makes IsApplied true.
+func (d UserDir) MarkApplied() error {
+	return os.WriteFile(ProcPath(d.File)+"/"+vfs.AppliedName, nil, 0o600)
 }
 
 // RunAs runs a command with the permissions of a user, who may have changed the directory. It adds

@@ -10,9 +10,6 @@ import (
 	"slices"
 	"syscall"
 
-	"golang.org/x/sys/unix"
-
-	"dfs/fs"
 	"dfs/fs/vfs"
 )
 
@@ -88,7 +85,11 @@ func (s *Set) createParents(p *Plan) error {
 		if _, err := s.mount.Stat(dir.path); err == nil {
 			continue
 		}
-		isRestored, err := s.createParent(p, &dir)
+		err := s.mount.Mkdir(dir.path, 0o700)
+		isRestored := false
+		if err == nil && dir.saved.IsKnown && dir.saved.KnowsACL && !p.isPrivate() {
+			isRestored, err = s.restoreParent(&dir)
+		}
 		if err != nil {
 			return fmt.Errorf("create the lost directory %q: %w; create it yourself, and run the command again", dir.path, err)
 		}
@@ -97,71 +98,6 @@ func (s *Set) createParents(p *Plan) error {
 		}
 	}
 	return nil
-}
-
-func (s *Set) createParent(p *Plan, dir *parent) (isRestored bool, err error) {
-	above, err := s.openRoot(path.Dir(dir.path))
-	if err != nil {
-		return false, err
-	}
-	defer above.Close()
-	if !dir.saved.IsKnown || !dir.saved.KnowsACL || p.isPrivate() {
-		return false, above.Mkdir(path.Base(dir.path), 0o700)
-	}
-	return createRestored(above, path.Base(dir.path), dir.saved)
-}
-
-// createRestored creates a directory with its saved permissions. The directory gets its name last,
-// because the next run would not restore the permissions of one that exists.
-func createRestored(above *os.Root, name string, saved vfs.SavedPermissions) (isRestored bool, err error) {
-	dir, err := above.Open(".")
-	if err != nil {
-		return false, err
-	}
-	defer dir.Close()
-	fd, temporary := int(dir.Fd()), temporaryDirName(saved.Ino)
-	_ = unix.Unlinkat(fd, temporary, unix.AT_REMOVEDIR) // it exists only after a run was killed
-	if err := unix.Mkdirat(fd, temporary, 0o700); err != nil {
-		return false, err
-	}
-	isRestored, err = (&Set{mount: above}).restoreParent(&parent{temporary, saved})
-	if err == nil {
-		err = unix.Renameat2(fd, temporary, fd, name, unix.RENAME_NOREPLACE)
-	}
-	if err != nil {
-		return false, errors.Join(err, unix.Unlinkat(fd, temporary, unix.AT_REMOVEDIR))
-	}
-	return isRestored, nil
-}
-
-// temporaryDirName has the user, because several may create the same lost directory.
-func temporaryDirName(ino fs.Ino) string { return fmt.Sprint(temporaryName(ino), "-", os.Geteuid()) }
-
-// openRoot opens a directory of the mount. An unattended run follows no symlink: the saved paths had
-// none, and with one, another user could choose where the files go.
-func (s *Set) openRoot(dir string) (*os.Root, error) {
-	if !s.isUnattended || dir == "." {
-		return s.mount.OpenRoot(dir)
-	}
-	above, err := s.openRoot(path.Dir(dir))
-	if err != nil {
-		return nil, err
-	}
-	defer above.Close()
-	root, err := openSubdir(above, path.Base(dir))
-	if root == nil {
-		return nil, cmp.Or(err, fmt.Errorf("%q is a symlink or a file now", dir))
-	}
-	return root, nil
-}
-
-func (s *Set) openDir(dir string) (*os.File, error) {
-	root, err := s.openRoot(dir)
-	if err != nil {
-		return nil, err
-	}
-	defer root.Close()
-	return root.Open(".")
 }
 
 // restoreParent gives a new directory its saved permissions, as far as the user may set them and
