@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -78,5 +79,18 @@ func TestSessionOfAnotherCluster_IsNotTakenForTheOneWithItsNumbers(t *testing.T)
 		if m.Session() != foreign.ID {
 			t.Error("the session was closed")
 		}
+	})
+}
+
+func TestOpen_DoesNotWaitForAClusterThatIsReplaced(t *testing.T) {
+	runInFakeTime(t, "with an unpin in flight", func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).start(t, Config{Hard: true})
+		h := m.createKnown("f")
+		time.Sleep(time.Minute)
+		h.Release()
+		m.sw.set("*", fs.ErrForeignNode)
+		time.Sleep(time.Minute)
+		_, _, _, err := m.Open(ctxT(t), h.Ino(), rw)
+		mustBeErr(t, err, fs.ErrForeignNode)
 	})
 }

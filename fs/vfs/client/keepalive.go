@@ -101,6 +101,9 @@ func (c *Client) attach(ctx context.Context, s *session.Session, backlog []fs.Ba
 		default:
 		}
 	}
+	if errors.Is(err, fs.ErrForeignNode) { // calls must fail now, and not wait for an acknowledgement
+		c.Pins.AcknowledgeAll()
+	}
 	if err != nil {
 		c.cache.ShedLeases(held.Pins)
 		return nil, fmt.Errorf("attach session %d: %w", s.ID, err)

@@ -254,6 +254,14 @@ func (p *Pins) Acknowledged(seq uint64) {
 	}
 }
 
+// AcknowledgeAll is called when the cluster is gone for good, so no keepalive can still arrive.
+func (p *Pins) AcknowledgeAll() {
+	p.mu.Lock()
+	sent := p.sent
+	p.mu.Unlock()
+	p.Acknowledged(sent)
+}
+
 // Reattached is called when a leader has accepted the last List as version 0. Keepalives on the old
 // stream may be lost, so their unpins are sent again. It does no harm to unpin an inode twice, or
 // under a later session.
