@@ -14,13 +14,13 @@ var acceptedFaults = []fault{
 	{"no report names a conflict copy", inWorkout("accepted"), []edit{
 		{"fs/vfs/redo/copies.go", "d.conflict(s, conflict)", ""},
 	}},
-	{"a saved log forgets which transaction is in flight", inWorkout("accepted"), []edit{
+	{"a saved log forgets which transaction is in flight", inVFS("TestSavedWork_IsDeliveredOnce"), []edit{
 		{"fs/vfs/redo/saved.go", "Mark(saved.Tx, e)", ""},
 	}},
-	{"saved work changes a file whose lock is lost", inWorkout("accepted"), []edit{
+	{"saved work changes a file whose lock is lost", inVFS("TestSavedWork_ChangesNothingBeside"), []edit{
 		{"fs/vfs/redo/saved.go", "b.IsForeign || guarded[ino]", "b.IsForeign || false && guarded[ino]"},
 	}},
-	{"a conflict costs the mount its locks", inWorkout("accepted"), []edit{
+	{"a conflict costs the mount its locks", inVFS("TestLock_OutlivesAConflict"), []edit{
 		{"raftmeta/leader/suspension.go", "err == nil && held.Work.MovesLocks", "false && held.Work.MovesLocks"},
 	}},
 }
