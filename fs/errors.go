@@ -198,3 +198,6 @@ func (e *NotLeaderError) Error() string {
 
 // Unwrap makes errors.Is(err, ErrNotLeader) hold.
 func (e *NotLeaderError) Unwrap() error { return ErrNotLeader }
+
+// LacksRoom reports whether an error says that the cluster or a quota is full.
+func LacksRoom(err error) bool { return errors.Is(err, ErrNoSpace) || errors.Is(err, ErrQuota) }

@@ -288,9 +288,10 @@ type Event struct {
 	// says nothing else, and is the only one of its stream. The mount must attach again, with
 	// Held.Work.
 	Suspension uint64
-	// Conflict comes with Suspension, in reply to a Work: others have changed its bases, but have had
-	// none of its locks. The session stays suspended. The mount opens a new one, moves the locks there
-	// (LockReclaim.From), and closes this one.
+	// Conflict is set together with Suspension, in reply to Held.Work. It says that other sessions have
+	// changed inodes which the work builds on, but that none has held one of this session's locks. The
+	// session stays suspended. The mount opens a new session, moves the locks to it (LockReclaim.From),
+	// and closes this one.
 	Conflict bool
 	// Barrier is not 0 while a quota or policy is about to be set. The mount drops its
 	// reservations, and then repeats the number in a keepalive.

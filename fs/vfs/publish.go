@@ -30,7 +30,7 @@ func (h *Handle) CheckRoom(ctx context.Context, size int64) error {
 		return nil
 	}
 	_, err := c.Reserve(c.Begin(ctx), &fs.Addition{Ino: h.Ino(), Announced: uint64(size)}, fs.Return{})
-	if errors.Is(err, fs.ErrQuota) || errors.Is(err, fs.ErrNoSpace) {
+	if fs.LacksRoom(err) {
 		return err
 	}
 	return nil

@@ -31,8 +31,7 @@ func (f *FS) SavedStatus() SavedStatus { return f.rescuer.logs.Status() }
 // isTemporary reports whether work that is dropped for a cause can be delivered later, without a
 // person's help.
 func isTemporary(cause error) bool {
-	return errors.Is(cause, fs.ErrNoSpace) || errors.Is(cause, fs.ErrQuota) || errors.Is(cause, fs.ErrClosed) ||
-		errors.Is(cause, redo.ErrFatal)
+	return fs.LacksRoom(cause) || errors.Is(cause, fs.ErrClosed) || errors.Is(cause, redo.ErrFatal)
 }
 
 // needsLog reports whether a rescue gets a log. A mount whose certificate is refused keeps its work.

@@ -38,8 +38,8 @@ func (c *Client) claimLocks(next *session.Session) {
 	}
 }
 
-// endDonor is called when the leader has acknowledged a keepalive of the new session. It tries until ctx
-// ends, because a failure would cost the locks.
+// endDonor closes the old session, once the leader has confirmed that the new one has its locks. It
+// tries until ctx ends, because the mount would give up the new session and the locks after an error.
 func (c *Client) endDonor(ctx context.Context) error {
 	if c.donor.Load() == nil {
 		return nil

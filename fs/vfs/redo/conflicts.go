@@ -78,8 +78,9 @@ func changesRights(op fs.Op) bool {
 
 var errIncomplete = errors.New("earlier writes to the file are lost, so it does not get its new name")
 
-// refusalOf returns why a step is lost with an earlier one. No name may show a file that lacks data,
-// and a later delivery of the earlier step must find its names and inodes.
+// refusalOf returns an error if a step must be held back because the cluster has refused an earlier one.
+// That is so if the step would give a name to a file that lacks data, or would change a name or remove
+// an inode that the refused step needs when it is delivered later.
 func (d *delivery) refusalOf(s *step) error {
 	e := s.Op.Effects()
 	for _, name := range e.Names {

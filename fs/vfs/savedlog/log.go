@@ -290,7 +290,8 @@ func (l *Log) has(ino fs.Ino) bool {
 	return has && (b.Type != fs.TypeDir || b.IsNew)
 }
 
-// CloseIfEmpty closes a log without entries, and reports whether it has. No Append comes in between.
+// CloseIfEmpty closes the log if it has no entries, and reports whether it did. The check and the close
+// are one step, so the work of a concurrent Append is never dropped.
 func (l *Log) CloseIfEmpty() bool {
 	l.fileMu.Lock()
 	defer l.fileMu.Unlock()

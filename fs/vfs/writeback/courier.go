@@ -154,8 +154,8 @@ func (c *courier) Commit(ctx context.Context, ops []fs.Op, by fs.Actors, sending
 	}
 }
 
-// isFull reports whether the delivery has waited long enough for space. It waits only once, because all
-// calls of the mount wait, too. Saved work is tried again later in any case.
+// isFull reports whether the delivery should stop waiting for space. It waits for fullAfter in total,
+// because it blocks all calls on the mount. A delivery of saved work never waits: it is repeated later.
 func (c *courier) isFull() bool { return c.cfg.IsForSavedWork || time.Since(c.fullSince) > fullAfter }
 
 // asRefusal returns a final error as a Refusal, unless it is about the session.

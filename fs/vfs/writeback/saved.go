@@ -2,7 +2,6 @@ package writeback
 
 import (
 	"cmp"
-	"errors"
 
 	"dfs/fs"
 	"dfs/fs/vfs/redo"
@@ -69,10 +68,10 @@ func (w *Writer) ReportConflict(ino fs.Ino, c *redo.Conflict) {
 	w.reportDelivery(redo.Report{Ino: ino, Err: c})
 }
 
-// causeOf returns the cause to save refused work with, given one more refusal. A lack of room passes,
-// so it counts most.
+// causeOf returns the cause to save refused work with, given one more refusal. A lack of room wins,
+// because the mount can deliver such work by itself later.
 func causeOf(earlier, refusal error) error {
-	if errors.Is(refusal, fs.ErrNoSpace) || errors.Is(refusal, fs.ErrQuota) {
+	if fs.LacksRoom(refusal) {
 		return refusal
 	}
 	return cmp.Or(earlier, refusal)

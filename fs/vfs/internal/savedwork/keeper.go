@@ -93,7 +93,7 @@ func (k *Keeper) Begin(rescue *rescuedir.Job) *Job {
 		first.Deaths = 1
 	}
 	j.isSaving.Store(true)
-	j.lacksRoom.Store(isLackOfRoom(rescue.Cause))
+	j.lacksRoom.Store(fs.LacksRoom(rescue.Cause))
 	j.due = time.Now().Add(retryDelayMin) // the flush that gives up has yet to add its work
 	j.open = sync.OnceValue(func() error {
 		path, err := rescue.Dir()
@@ -114,10 +114,6 @@ func (k *Keeper) Begin(rescue *rescuedir.Job) *Job {
 	defer k.mu.Unlock()
 	k.newest = j
 	return j
-}
-
-func isLackOfRoom(err error) bool {
-	return errors.Is(err, fs.ErrNoSpace) || errors.Is(err, fs.ErrQuota)
 }
 
 // holdNew is rescuedir.Hold for a new directory. Another mount may be looking for a log in it.

@@ -239,7 +239,7 @@ func (k *Keeper) note(j *Job, err error, took time.Duration) {
 			k.cfg.Logger.Error("cannot deliver all saved work; it stays on the local disk, and the mount tries again",
 				"dir", j.dir.Name(), "err", err)
 		}
-		j.lacksRoom.Store(isLackOfRoom(err))
+		j.lacksRoom.Store(fs.LacksRoom(err))
 		j.problem, j.due = err, time.Now().Add(max(j.backoff.Next(), min(restFactor*took, restMax)))
 	}
 }

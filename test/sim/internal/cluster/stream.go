@@ -51,7 +51,8 @@ func (n *Conn) Attach(ctx context.Context, session fs.Session, held fs.Held) (fs
 	return s, nil
 }
 
-// noteAttach ignores a late call for an earlier session, which does not replace the latest stream.
+// noteAttach counts an Attach in Conn.attaches. It skips a delayed Attach of an older session, because
+// that does not replace the stream of the current one.
 func (n *Conn) noteAttach(session fs.SessionID) {
 	if session >= n.attached {
 		n.attached = session

@@ -136,7 +136,8 @@ func (w *world) noteResumed(id fs.SessionID) {
 	}
 }
 
-// noteConflict is called when a mount gives a suspended session up. The log ends it later.
+// noteConflict is called when a mount abandons a suspended session after a conflict. The model counts
+// the session as ended from now on, although the Raft entry that ends it comes later.
 func (m *mount) noteConflict(id fs.SessionID) {
 	if m.ended[id] == 0 {
 		m.Notef(m.link.Name, "gives session %d up", id)
